@@ -227,7 +227,11 @@ func TestReadOnlyImage(t *testing.T) {
 	root := w.newRoot(t, image, "", false)
 	w.policy.Root = &Root{Dir: filepath.Join(filepath.Dir(root.Dir), "flat"), Env: []string{"FROM_IMAGE=1"}}
 	dirs, files := w.policy.MountPoints()
-	if err := root.Flatten(t.Context(), w.policy.Root.Dir, root.Lower, dirs, files); err != nil {
+	merged := w.policy.Root.Dir + "-merged"
+	if _, err := root.Merge(t.Context(), merged, root.Lower); err != nil {
+		t.Fatal(err)
+	}
+	if err := root.Flatten(t.Context(), w.policy.Root.Dir, []string{merged}, dirs, files); err != nil {
 		t.Fatal(err)
 	}
 	r := w.shell(t, `/root/tool && cat /root/other && cat /srv/old/file; echo $(id -un) $PWD $HOME $FROM_IMAGE; true >x >/tmp/x >~/x && ! true >/srv/x && grep -c '^Cap.*0000000000000000' /proc/self/status`)

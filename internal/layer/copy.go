@@ -18,8 +18,10 @@ type copier struct {
 	owners owners
 	buf    []byte
 	links  links
-	// share: link files instead of copying them, unless their mode must change.
+	// share: link files instead of copying them.
 	share bool
+	// widen: add the lacking mode bits.
+	widen bool
 	// origins has pairs of inode numbers: a copy's and its source's.
 	origins []byte
 	// size omits the content that reflinks share.
@@ -34,7 +36,7 @@ func (j job) copyTo(dir string, share bool) (*copier, error) {
 	if err := confine(dir); err != nil {
 		return nil, err
 	}
-	c := &copier{owners: j.Owners, buf: make([]byte, bufferSize), links: links{}, share: share}
+	c := &copier{owners: j.Owners, buf: make([]byte, bufferSize), links: links{}, share: share, widen: j.Op == opMerge}
 	return c, c.directory("", lower)
 }
 
@@ -58,14 +60,14 @@ func (c *copier) directory(prefix string, v view) error {
 	}
 	for _, e := range entries {
 		name := prefix + "/" + e.name
-		if c.share && !e.kind.IsDir() && c.readable(e) && unix.Linkat(e.in.handle(), e.name, unix.AT_FDCWD, name, 0) == nil {
+		if c.share && !e.kind.IsDir() && unix.Linkat(e.in.handle(), e.name, unix.AT_FDCWD, name, 0) == nil {
 			continue
 		}
 		n, err := e.open(c.owners)
 		if err != nil {
 			return at(name, err)
 		}
-		if c.share {
+		if c.widen {
 			n.mode |= c.lacking(&n.stat)
 		}
 		if e.kind.IsDir() {
@@ -99,11 +101,6 @@ func (c *copier) lacking(st *unix.Stat_t) uint32 {
 		needed &= 0o700
 	}
 	return needed &^ st.Mode
-}
-
-func (c *copier) readable(e entry) bool {
-	st, err := e.stat()
-	return err == nil && c.lacking(st) == 0
 }
 
 func (c *copier) subdirectory(name string, n node, parent view) error {
@@ -176,6 +173,14 @@ func (o *origins) same(e, old entry) bool {
 	before, err := old.stat()
 	return err == nil && o.source[now.Ino] == before.Ino && now.Mode == before.Mode && now.Mtim == before.Mtim &&
 		(e.kind.IsDir() || now.Size == before.Size)
+}
+
+func (j job) merge() (Size, error) {
+	c, err := j.copyTo(j.Root.Dir, false)
+	if err != nil {
+		return Size{}, err
+	}
+	return c.size, nil
 }
 
 func (j job) flatten() error {

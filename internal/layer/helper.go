@@ -19,6 +19,7 @@ const (
 	opUnpack  = "unpack"
 	opCopy    = "copy"
 	opFlatten = "flatten"
+	opMerge   = "merge"
 	opDiff    = "diff"
 	opUsage   = "usage"
 	opEmpty   = "empty"
@@ -141,6 +142,8 @@ func (j job) do() (Size, error) {
 		return j.copy()
 	case opFlatten:
 		return Size{}, j.flatten()
+	case opMerge:
+		return j.merge()
 	case opDiff:
 		return Size{}, j.diff()
 	case opUsage:

@@ -203,11 +203,8 @@ func TestFlattenAddsMountPoints(t *testing.T) {
 			t.Fatal(err)
 		}
 		must(t, s.Flatten(t.Context(), flat.Path(), append([]string{links}, s.image(t)...), []string{"/tmp", "/opt/env"}, []string{"/etc/resolv.conf", "/sbin/tool"}))
-		got, su := inside(t, flat, "list"), "bin/su 104755"
-		if os.Getuid() != 0 && !s.IDs.Ranged() { // the commands' user owns it
-			su = "bin/su 104750"
-		}
-		for _, want := range []string{"tmp 40755", "opt/env 40755", "etc/resolv.conf 100644", "bin/tool 100644", "sbin 120777", su, "opaque/new"} {
+		got := inside(t, flat, "list")
+		for _, want := range []string{"tmp 40755", "opt/env 40755", "etc/resolv.conf 100644", "bin/tool 100644", "sbin 120777", "bin/su 104750", "opaque/new"} {
 			if !strings.Contains(got, want) || strings.Contains(got, "opaque/old") {
 				t.Errorf("want %q and no opaque/old in\n%s", want, got)
 			}

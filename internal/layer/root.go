@@ -153,9 +153,17 @@ func (h Host) Unpack(ctx context.Context, dir string, layer io.Reader, limit Siz
 	return job{Op: opUnpack, Root: Root{Host: h, Dir: dir}, Limit: limit}.run(ctx, layer, nil)
 }
 
+// Merge copies lower into the new directory dir, in which every user can read what the image's
+// root can. Hard links would show in the instances' link counts, which cron and gzip check.
+func (h Host) Merge(ctx context.Context, dir string, lower []string) (Size, error) {
+	if err := h.mkdir(dir, 0o755); err != nil {
+		return Size{}, err
+	}
+	return job{Op: opMerge, Root: Root{Host: h, Dir: dir, Lower: lower}}.run(ctx, nil, nil)
+}
+
 // Flatten merges lower into the new directory dir and adds mount points for dirs and files.
-// Every user can read what the image's root can. The result shares inodes with lower,
-// so it must be mounted read-only.
+// The result shares inodes with lower, so it must be mounted read-only.
 func (h Host) Flatten(ctx context.Context, dir string, lower, dirs, files []string) error {
 	if err := h.mkdir(dir, 0o755); err != nil {
 		return err

@@ -196,8 +196,14 @@ func (s *Store) evictTrees(c *census, subject digest.Digest) error {
 	return nil
 }
 
-// removeOrphans removes the trees that belong to no image.
+// removeOrphans removes the trees that belong to no image, and those that are no longer used.
 func (s *Store) removeOrphans(ctx context.Context) (err error) {
+	for dir, t := range s.trees.all() {
+		if t.linksIntoLayers() && !s.catalog.holdsUnknownLayers() {
+			_, evictErr := s.trees.evict(dir)
+			err = errors.Join(err, evictErr)
+		}
+	}
 	c := s.census()
 	for subject := range c.trees {
 		if c.users[subject] == 0 {

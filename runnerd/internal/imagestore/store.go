@@ -208,23 +208,6 @@ func (s *Store) Release(holder string) {
 	}
 }
 
-// Flat is Use for a read-only root: one directory with the whole image, and with mount
-// points for dirs and files. Only the daemon's user can reach the directory by its path.
-func (s *Store) Flat(ctx context.Context, agent, ref, holder string, dirs, files []string) (dir string, image *skerryv1.Image, err error) {
-	u, err := s.Use(ctx, agent, ref, holder)
-	if err != nil {
-		return "", nil, err
-	}
-	if u.Image.GetHostSystem() {
-		return "", nil, problem.Invalid(fieldImage, "start an instance from it", "%.200q has only the HOME and /tmp of an instance", ref)
-	}
-	name := flatName(u.Image.GetId(), dirs, files)
-	dir, err = s.trees.ensure(ctx, name, func(h layer.Host, dir string) (string, layer.Size, error) {
-		return name, layer.Size{}, h.Flatten(ctx, dir, u.Lower, dirs, files)
-	})
-	return dir, u.Image, explain(fieldImage, err)
-}
-
 // EraseAgent deletes all of an agent's images.
 func (s *Store) EraseAgent(ctx context.Context, agent string) error {
 	if agent == "" {

@@ -60,11 +60,6 @@ func (t tree) subject() string {
 	return "sha256:" + hex
 }
 
-func flatName(id string, dirs, files []string) string {
-	const form = 2 // trees of form 1 have files that only root can read
-	return fmt.Sprintf("%s-%.8x", strings.TrimPrefix(id, "sha256:"), sha256.Sum256(fmt.Appendf(nil, "%d %q %q", form, dirs, files)))
-}
-
 // trees is the cache of unpacked trees.
 type trees struct {
 	options layer.Options

@@ -28,7 +28,7 @@ func storedImageHook(store *imagestore.Store) hook {
 			}
 			pulling.Store(record.Id, l.Image)
 			defer pulling.Delete(record.Id)
-			_, err := store.Use(ctx, record.Agent, l.Image, record.Id)
+			_, _, err := store.Flat(ctx, record.Agent, l.Image, record.Id, nil, nil)
 			return refuseImage(err)
 		},
 		waitingFor: func(id string) string {

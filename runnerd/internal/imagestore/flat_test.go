@@ -1,0 +1,30 @@
+package imagestore
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"skerry.internal/internal/layer"
+)
+
+func TestAnEarlierVersionsFlatTreeIsRemovedWhenUnused(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	name := strings.TrimPrefix(f.upload("ann", "app", small(t, "x")).Id, "sha256:") + "-0123456789abcdef"
+	current, _, err := f.Flat(t.Context(), "ann", "app", "command", []string{"/workspace"}, nil)
+	must(t, err)
+	old, err := f.trees.ensure(t.Context(), name, func(_ layer.Host, dir string) (string, layer.Size, error) {
+		return name, layer.Size{}, os.Mkdir(dir, 0o755)
+	})
+	must(t, err)
+	for _, held := range []bool{true, false} {
+		must(t, f.removeOrphans(t.Context()))
+		if _, err := os.Stat(old); (err == nil) != held {
+			t.Errorf("held %v: %v", held, err)
+		}
+		f.Release("command")
+	}
+	_, err = os.Stat(current)
+	must(t, err)
+}
