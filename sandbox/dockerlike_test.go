@@ -25,10 +25,16 @@ func TestI7InstanceSetIDWorksOnlyInItsImage(t *testing.T) {
 		if err := os.Chmod(volume, 0o777); err != nil {
 			t.Fatal(err)
 		}
-		m := w.startInstance(t, root, func(p *Policy) { p.Volumes = []Volume{{Name: "v", Source: volume, Writable: true}} })
+		m := w.startInstance(t, root, func(p *Policy) {
+			p.Volumes = []Volume{{Name: "v", Source: volume, Writable: true}}
+			p.Groups = []int{4242}
+		})
 		m.expect(t, "", `for f in /id /data/v/id /dev/id /dev/shm/id; do cat /usr/bin/id >$f; chmod 4755 $f; done; grep -v nosuid /proc/self/mounts | cut -d' ' -f2 | grep -vx /.skerry`, "/\n")
 		if root.IDs.Ranged() {
 			m.expect(t, "app", `/id -u; /data/v/id -u; /dev/id -u; /dev/shm/id -u`, "0\n1234\n1234\n1234\n")
+		}
+		if root.IDs.Ranged() && os.Getuid() == 0 { // the image's groups, the project's and the agent's
+			m.expect(t, "app", `id -G; grep -cE '16777216 +4242 ' /proc/self/gid_map`, "1235 16777216 65536 50\n1\n")
 		}
 	})
 }

@@ -45,11 +45,19 @@ func (p Policy) sharesHostFiles() bool {
 	return p.Workspace != "" || p.EnvPrefix != "" || len(p.Volumes) > 0 || len(p.Devices) > 0
 }
 
+// needsHostGroups reports whether a user of the sandbox may need them for its mounts or devices.
+func (p Policy) needsHostGroups() bool {
+	return os.Getuid() == 0 && p.sharesHostFiles() || len(p.Volumes) > 0 || len(p.Devices) > 0
+}
+
 // rootSpec is Policy.Spec with the image as the root.
 func (p Policy) rootSpec() (*specs.Spec, error) {
 	env := p.Root.Env
 	if p.writableRoot() {
 		env = append([]string{"PATH=" + rootPath, "HOSTNAME=" + p.withDefaults().Hostname}, env...)
+	}
+	if p.writableRoot() && p.Workspace != "" && os.Getuid() == 0 { // the workspace is not root's, which git would refuse
+		env = append([]string{"GIT_CONFIG_PARAMETERS='safe.directory=*'"}, env...)
 	}
 	p.Env, p.System = p.envWithImage(env), nil
 	if !p.writableRoot() {
@@ -151,12 +159,20 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 	return b.ImageCommand(doc, os.Getuid(), image)
 }
 
-// rootIDs adds the agent's host user, so that root can use its files.
+// rootIDs adds the agent's host user and groups, so that root can use its files.
 func (p Policy) rootIDs() userns.IDs {
 	ids := p.Root.Layer.AllIDs()
 	if os.Getuid() == 0 && p.sharesHostFiles() {
 		ids.UIDs = append(slices.Clip(ids.UIDs), userns.Range{Inside: userns.Size, Host: int(p.HostUID), Count: 1})
 		ids.GIDs = append(slices.Clip(ids.GIDs), userns.Range{Inside: userns.Size, Host: int(p.HostGID), Count: 1})
+		// Init can keep only a mapped group when it adds a user's.
+		next := max(p.Root.Layer.IDCount, userns.Size+1)
+		for i, gid := range slices.Concat(p.DeviceGroups, p.Groups) {
+			mapped := func(r userns.Range) bool { return r.Host <= gid && gid < r.Host+r.Count }
+			if gid != 0 && !slices.ContainsFunc(ids.GIDs, mapped) {
+				ids.GIDs = append(ids.GIDs, userns.Range{Inside: next + i, Host: gid, Count: 1})
+			}
+		}
 	}
 	return ids
 }
@@ -185,7 +201,7 @@ func (p Policy) takeCommand(doc *specs.Spec) *supervisor.Command {
 	if !p.Serve && p.Root == nil && p.Tmp == "" {
 		return nil
 	}
-	c := &supervisor.Command{Args: p.Args, Shell: p.Shell, Env: doc.Process.Env, Cwd: doc.Process.Cwd, User: p.User, KeepGroups: p.sharesHostFiles()}
+	c := &supervisor.Command{Args: p.Args, Shell: p.Shell, Env: doc.Process.Env, Cwd: doc.Process.Cwd, User: p.User, KeepGroups: p.needsHostGroups()}
 	if p.writableRoot() { // init sets them for the user
 		chosen := p.envWithImage(p.Root.Env)
 		c.Env = slices.DeleteFunc(c.Env, func(pair string) bool {

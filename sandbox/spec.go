@@ -123,7 +123,10 @@ func (p Policy) proxyEnvironment() map[string]string {
 		return nil
 	}
 	proxy := "http://127.0.0.1:" + strconv.Itoa(ProxyPort)
-	const direct = "localhost,127.0.0.1,::1"
+	direct := "localhost,127.0.0.1,::1"
+	if p.writableRoot() { // tasks also reach their own servers by these
+		direct += ",0.0.0.0,127.0.1.1," + p.withDefaults().Hostname
+	}
 	return map[string]string{
 		"http_proxy": proxy, "HTTP_PROXY": proxy, "https_proxy": proxy, "HTTPS_PROXY": proxy,
 		"all_proxy": proxy, "ALL_PROXY": proxy, "no_proxy": direct, "NO_PROXY": direct,

@@ -14,7 +14,7 @@ import (
 
 // sudoFiles returns the files of package sudo for a writable root.
 func (p Policy) sudoFiles() ([]supervisor.LayoutFile, error) {
-	config, err1 := json.Marshal(sudo.Config{User: p.SudoUser, KeepGroups: p.sharesHostFiles(), OneID: p.oneID()})
+	config, err1 := json.Marshal(sudo.Config{User: p.SudoUser, KeepGroups: p.needsHostGroups(), OneID: p.oneID()})
 	program, err2 := interpretedBy(InitPath)
 	mode := uint32(0o755)
 	if p.SudoUser != "" {
@@ -29,7 +29,7 @@ func (p Policy) sudoRules() string {
 		return ""
 	}
 	rules := fmt.Sprintf("%q ALL=(ALL:ALL) NOPASSWD: ALL\n", p.SudoUser)
-	if p.sharesHostFiles() {
+	if p.needsHostGroups() {
 		rules += "Defaults preserve_groups\n"
 	}
 	return rules

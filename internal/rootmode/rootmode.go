@@ -15,7 +15,7 @@ const (
 
 // Limit is what Single means to a user, and Remedy how a runner gets Range. Each is one clause of a hint.
 const (
-	Limit  = "root mode single has one user id, so programs that change their user fail, such as sshd, Postfix and PostgreSQL's service"
+	Limit  = "root mode single has one user id, so programs that change their user fail or stay root, such as sshd, Postfix and PostgreSQL's service"
 	Remedy = "for a range of ids, ask the operator to install newuidmap, give the runner's user 65536 ids in /etc/subuid and /etc/subgid, leave images.ids at auto, and restart the runner"
 )
 

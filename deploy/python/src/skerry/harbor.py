@@ -76,7 +76,7 @@ class SkerryEnvironment(BaseEnvironment):
         )
 
     def _has_compose_file(self) -> bool:
-        return (self.environment_dir / "docker-compose.yaml").exists()
+        return Path(self.environment_dir, "docker-compose.yaml").exists()
 
     @contextlib.contextmanager
     def _refusing_at_start(self) -> Iterator[None]:
@@ -96,15 +96,15 @@ class SkerryEnvironment(BaseEnvironment):
 
     def _validate_gpu_support(self) -> None:
         with self._refusing_at_start():
-            super()._validate_gpu_support()  # type: ignore[no-untyped-call]
+            super()._validate_gpu_support()  # type: ignore[no-untyped-call, unused-ignore]
 
     def _validate_tpu_support(self) -> None:
         with self._refusing_at_start():
-            super()._validate_tpu_support()  # type: ignore[no-untyped-call]
+            super()._validate_tpu_support()  # type: ignore[no-untyped-call, unused-ignore]
 
     def _validate_windows_support(self) -> None:
         with self._refusing_at_start():
-            super()._validate_windows_support()  # type: ignore[no-untyped-call]
+            super()._validate_windows_support()  # type: ignore[no-untyped-call, unused-ignore]
 
     def validate_network_policy_support(self, network_policy: NetworkPolicy | None = None) -> None:
         with self._refusing_at_start():

@@ -66,10 +66,25 @@ func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leade
 	if root { // the kernel drops the capabilities with the change to another user
 		plan.caps.needed, plan.user = false, &user
 		if c.KeepGroups {
-			user.Groups = nil
+			user.Groups = withHostGroups(user.Groups)
 		}
 	}
 	return plan, nil
+}
+
+// withHostGroups adds init's groups. It returns nil, which keeps only those, if one of them is not
+// mapped and so cannot be set again.
+func withHostGroups(groups []uint32) []uint32 {
+	const unmapped = 65534
+	own, err := unix.Getgroups()
+	if err != nil || slices.Contains(own, unmapped) {
+		return nil
+	}
+	for _, gid := range own {
+		groups = append(groups, uint32(gid))
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
 }
 
 func findUser(spec string) (passwd.Account, error) {
@@ -103,6 +118,8 @@ func refusal(err error) error { return &wire.StartFailure{What: err.Error()} }
 // explain replaces the failures that a command's own settings caused.
 func (p *leaderPlan) explain(stage uint32, errno syscall.Errno) error {
 	switch {
+	case stage == stageChdir && errno == syscall.EACCES && p.user != nil && p.user.UID != 0:
+		return refusal(fmt.Errorf("cannot change to the directory %.1000q: %w; run the command as root, or in another directory", p.dirName, errno))
 	case stage == stageChdir && p.dir != nil:
 		return refusal(fmt.Errorf("cannot change to the directory %.1000q: %w", p.dirName, errno))
 	case stage == stageUser:

@@ -61,7 +61,7 @@ type Command struct {
 	User string `json:"user,omitempty"`
 	// CheckUser keeps an instance from starting if it has no such user.
 	CheckUser bool `json:"checkUser,omitempty"`
-	// KeepGroups keeps the host's groups, which devices and mounts may need, instead of the user's.
+	// KeepGroups keeps the host's groups, which devices and mounts may need.
 	KeepGroups bool `json:"keepGroups,omitempty"`
 	// SudoUser is ignored. Entry.SudoUser has that user.
 	SudoUser string `json:"sudoUser,omitempty"`
