@@ -122,9 +122,10 @@ func TestInstanceShellDoesNotNoticeAPause(t *testing.T) {
 				t.Fatal(err)
 			}
 			if i == 0 {
-				states := m.childStates(t)
-				if frozen := !signals && canFreeze(); frozen && states != "FF" || signals && states != "TT" {
-					t.Errorf("signals %v: the states are %q", signals, states)
+				if signals {
+					m.awaitChildren(t, "^TT+$")
+				} else if canFreeze() {
+					m.awaitChildren(t, "^FF+$")
 				}
 				if err := other.Cancel(t.Context(), "enough"); err != nil || other.end(t).Kind != supervisor.KindCancelled {
 					t.Errorf("a paused command was not cancelled: %v", err)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -132,9 +133,7 @@ func TestInstanceTerminalPauseAndRenewal(t *testing.T) {
 	if err := m.Pause(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if states := m.childStates(t); states != "TT" && states != "FF" {
-		t.Errorf("the states of paused processes are %q", states)
-	}
+	m.awaitChildren(t, "^(TT|FF)$")
 	if err := m.Resume(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -145,6 +144,17 @@ func TestInstanceTerminalPauseAndRenewal(t *testing.T) {
 	}
 	if exit, err := m.Wait(t.Context()); exit.Kind != supervisor.KindTimedOut {
 		t.Errorf("%+v, %v", exit, err)
+	}
+}
+
+// awaitChildren waits for childStates, because a pause does not wait long for a process that gets no CPU.
+func (m machine) awaitChildren(t *testing.T, pattern string) {
+	t.Helper()
+	want := regexp.MustCompile(pattern)
+	for deadline := time.Now().Add(time.Minute); !want.MatchString(m.childStates(t)); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("the states of paused processes are %q, want %s", m.childStates(t), pattern)
+		}
 	}
 }
 

@@ -21,6 +21,11 @@ const (
 
 // Start begins eviction. All images in use must be held by then.
 func (s *Store) Start() {
+	for _, t := range s.trees.all() {
+		if t.linksIntoLayers() { // before an instance holds its image
+			s.Maintain()
+		}
+	}
 	s.tasks.Go(func() {
 		tick := time.NewTicker(maintainEvery)
 		defer tick.Stop()
