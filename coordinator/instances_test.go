@@ -381,9 +381,13 @@ func TestADrainWaitsForInstancesAndStopsThemAtItsDeadline(t *testing.T) {
 		return must[skerryv1.DrainRunnerResponse](t)(admin.runners.DrainRunner(t.Context(),
 			connect.NewRequest(&skerryv1.DrainRunnerRequest{Runner: "a", DeadlineS: &deadlineS, WaitMs: waitMS}))).GetRunner()
 	}
-	if r := drain(3600, 1500); r.GetSchedule() != skerryv1.RunnerDraining || r.GetDrain().GetInstances() != 1 {
-		t.Errorf("runner %v", r)
-	}
+	k.until("the drain has counted the instance", func() bool {
+		r := drain(3600, 1500)
+		if r.GetSchedule() != skerryv1.RunnerDraining {
+			t.Fatalf("runner %v", r)
+		}
+		return r.GetDrain().GetInstances() == 1
+	})
 	_, err := ann.try(&startRequest{Runner: "a"})
 	wantProblem(t, err, problem.RunnerDraining, "")
 	wantProblem(t, ann.resume(stopped), problem.RunnerDraining, "")

@@ -174,7 +174,7 @@ type ImageConfig struct {
 	Cmd        []string          `protobuf:"bytes,5,rep,name=cmd,proto3" json:"cmd,omitempty"`
 	Labels     map[string]string `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// For builds on this image: the program and arguments that run the shell form of RUN, and
-	// the instructions that run first.
+	// the instructions that run first. A runner before API level 5 drops both, as its response shows.
 	Shell         []string `protobuf:"bytes,7,rep,name=shell,proto3" json:"shell,omitempty"`
 	OnBuild       []string `protobuf:"bytes,8,rep,name=on_build,json=onBuild,proto3" json:"on_build,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -856,7 +856,7 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x127\n" +
 	"\tlast_used\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\blastUsed\x12\x1f\n" +
 	"\vhost_system\x18\f \x01(\bR\n" +
-	"hostSystem\"\xa7\x02\n" +
+	"hostSystem\"\xb3\x02\n" +
 	"\vImageConfig\x12\x10\n" +
 	"\x03env\x18\x01 \x03(\tR\x03env\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
@@ -865,9 +865,9 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	"entrypoint\x18\x04 \x03(\tR\n" +
 	"entrypoint\x12\x10\n" +
 	"\x03cmd\x18\x05 \x03(\tR\x03cmd\x12:\n" +
-	"\x06labels\x18\x06 \x03(\v2\".skerry.v1.ImageConfig.LabelsEntryR\x06labels\x12\x14\n" +
-	"\x05shell\x18\a \x03(\tR\x05shell\x12\x19\n" +
-	"\bon_build\x18\b \x03(\tR\aonBuild\x1a9\n" +
+	"\x06labels\x18\x06 \x03(\v2\".skerry.v1.ImageConfig.LabelsEntryR\x06labels\x12\x1a\n" +
+	"\x05shell\x18\a \x03(\tB\x04\xea\x84\x1c\x00R\x05shell\x12\x1f\n" +
+	"\bon_build\x18\b \x03(\tB\x04\xea\x84\x1c\x00R\aonBuild\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"H\n" +

@@ -102,7 +102,7 @@ func (d *download) receive(p []byte) (int, error) {
 }
 
 func (d *download) connect(ctx context.Context) error {
-	res, err := d.repo.get(ctx, "blobs/"+string(d.blob.Digest), "*/*", d.offset)
+	res, err := d.repo.get(ctx, "blobs/"+string(d.blob.Digest), "*/*", d.offset) //nolint:bodyclose // disconnect closes it
 	if err != nil {
 		return err
 	}

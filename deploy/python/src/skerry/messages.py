@@ -1838,7 +1838,7 @@ class ImageConfig(Message):
 
     shell: Sequence[str] = ()
     """For builds on this image: the program and arguments that run the shell form of RUN, and
-    the instructions that run first."""
+    the instructions that run first. A runner before API level 5 drops both, as its response shows."""
 
     on_build: Sequence[str] = ()
 
