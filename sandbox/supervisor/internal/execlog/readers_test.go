@@ -66,8 +66,8 @@ func TestLogKeepsItsLimitsForASlowReader(t *testing.T) {
 		defer func() { w.Release(); <-done }()
 		logDir := filepath.Join(dir, execdir.LogDir)
 		fast, slow := openReaders(logDir), openReaders(logDir)
+		slow.keepFrom(0) // first, because the writer is running
 		fast.keepFrom(awaitedTotal)
-		slow.keepFrom(0)
 		if written := pass(10*readerPatience, w); written > 40<<10 || w.Snapshot().DroppedBytes > 0 {
 			t.Fatalf("beside a reader that stands still: %+v", w.Snapshot())
 		}
