@@ -15,4 +15,50 @@
 // The directories that Snapshot walks are hostile: their names, links and
 // types may change during the walk. The store's own directory is not. Objects
 // are verified against their digest each time they are read.
+//
+// # Design
+//
+// Digests are SHA-256: hosts have instructions for it, and sha256sum, OCI and REAPI agree on
+// it.
+//
+// Objects are in append-only packs, and every index can be rebuilt from them. Files of 2 MiB
+// or more are chunked with FastCDC 2020, using REAPI's parameters. zstd is used where it saves
+// 10%, except on small directories.
+//
+// A snapshot's digest is that of its root directory, so equal trees have equal digests.
+// Separate commit objects hold the lineage.
+//
+// A snapshot examines only the files with a reported change, and all of them when events may
+// be missing. Every inode is watched, before its status is read, because a directory gets no
+// event for a write through a hard link elsewhere.
+//
+// Only events can tell a rename from a write whose mtime was reset. A large file is not reread
+// after a rename if it has had no other event and nobody has it open for writing.
+//
+// Packs share no extents with workspaces: chunks are not aligned to blocks, so that needs
+// another format. Scratch files go to the persistent home instead.
+//
+// Where a write through a mapping changes no timestamp (tmpfs), the stat cache is trusted only
+// for a file that was watched and had no event.
+//
+// A daemon that is not root opens its own closed files for the duration of a walk, so that
+// snapshots are complete. What a snapshot still omits is the detail of a ready workspace,
+// which blocks moves without new Raft state.
+//
+// The walk is parallel, with a stat cache and Git's rule for racy timestamps. A file that
+// keeps changing is marked unstable. Special files are recorded, never opened.
+//
+// Heads, pins and leases are in bbolt, with added checksums. The file is checked before bbolt
+// maps it, because bbolt panics on damaged pages where nothing can recover.
+//
+// Garbage collection measures age in packs and collections, never by a clock. Long operations
+// hold a session, and a deduplication hit counts as a use. History is limited in length, and
+// pruned below min_snapshots only on request.
+//
+// An indexed directory is not necessarily complete, because a file can have the same bytes. A
+// pull skips a subtree unchecked only below a head, pin or lease.
+//
+// A restore compares a snapshot of the directory with the wanted tree, stages the differing
+// entries durably, saves a plan and renames them in. After an error or a crash, renames undo
+// the plan. It never hard-links from elsewhere into a writable tree.
 package cas

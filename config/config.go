@@ -1,6 +1,3 @@
-// Package config reads a daemon's configuration: one YAML file, overridden by
-// environment variables, overridden by flags. Unknown keys are refused, so that
-// a typing error never leaves a default silently in force.
 package config
 
 import (

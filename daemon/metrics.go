@@ -1,5 +1,3 @@
-// Package daemon has what the mains of all daemons do alike: metrics, health,
-// reloading, systemd's watchdog and diagnostics.
 package daemon
 
 import (

@@ -13,4 +13,15 @@
 // be sparse), its place on that card (ChipID), the number of its device node
 // (LogicID) and the number that the board management uses (PhysicalID). None is
 // ever computed from another.
+//
+// # Design
+//
+// Drivers (ascend, nvidia, cdi, fake) describe devices, their sandbox needs and their probes,
+// and pass one conformance suite. Queue is a pure allocator: all or nothing, weighted
+// fairness, ageing, reservations for large requests, and hard topology rules per server type.
+// Keeper scans, probes and grants. Leases are in the journal.
+//
+// An image gets the host's driver and uses its own toolkit. Driver libraries are mounted one
+// by one in a directory of their own: a sandbox cannot run ldconfig, and a system directory on
+// the search path would override the image's libraries.
 package npu

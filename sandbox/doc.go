@@ -14,4 +14,22 @@
 // itself, and after its verdict End removes what is left; both do nothing with
 // bubblewrap. What a policy asks for and the host cannot give is an error, never
 // a weaker sandbox.
+//
+// # Design
+//
+// containerd runs the spec with listed additions, and the bubblewrap backend translates it to
+// arguments. One supervisor serves both, so logs, verdicts, timeouts and restarts are the same
+// code. With containerd, the daemon starts the supervisor and creates the container, whose
+// init connects back; the next daemon completes an interrupted launch. docs/sandbox.md lists
+// the guarantees.
+//
+// The data directory has mode 0711 and each tree 0700, because bubblewrap resolves descriptors
+// back to paths. If a parent is closed to sandbox users, the supervisor binds the tree in its
+// own mount namespace.
+//
+// /sys is a copy of allowlisted attributes, because a real sysfs exposes host identifiers.
+//
+// The kernel charges inotify to the user who made a namespace. A daemon that is not root
+// therefore starts each family's sandboxes below one user namespace with lower limits. Its own
+// waits share one inotify instance.
 package sandbox

@@ -1,7 +1,3 @@
-// Package oci turns a tree of the store into a container image in an OCI image
-// layout, and an image in a layout into a tree. Both follow the OCI image
-// specification 1.1: an exported tree is one layer, and the layers of an imported
-// image are applied in order, whiteouts included.
 package oci
 
 import (

@@ -1,6 +1,3 @@
-// Package placement chooses a runner for an agent's new workspace. It is a pure
-// function of what is known about the runners and of what is asked for, so that
-// each choice can be explained, repeated and tested without a cluster.
 package placement
 
 import (

@@ -1,7 +1,3 @@
-// Package state is the replicated state of the coordinators and the pure
-// processor that applies commands of the Raft log to it. Nothing here reads a
-// clock, the environment or randomness: time and ids come with each command,
-// stamped by the leader, so that every node computes the same state.
 package state
 
 import (

@@ -1,7 +1,3 @@
-// Package instancefs reads and writes an instance's files. It runs inside the instance, as
-// "runnerd-shim files REQUEST", so that no path resolves in the daemon. It needs only the
-// standard library and x/sys. Requests must stay compatible, because an instance keeps the
-// program that it started with.
 package instancefs
 
 import (

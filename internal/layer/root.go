@@ -1,5 +1,3 @@
-// Package layer unpacks images and manages the writable roots of instances. It imports only
-// the standard library and x/sys, because runnerd-shim links it.
 package layer
 
 import (

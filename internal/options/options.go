@@ -1,5 +1,3 @@
-// Package options reads the request options that the API declares with (opt). The
-// version check, the CLI's flags and the tools' parameters derive from them.
 package options
 
 import (

@@ -1,7 +1,3 @@
-// Package sudo changes users in an instance where the image's own programs cannot: it has no
-// sudo, or the instance has one id. The programs are runnerd-shim under other names.
-//
-// The package needs only the standard library and x/sys.
 package sudo
 
 import (

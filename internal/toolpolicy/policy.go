@@ -1,4 +1,3 @@
-// Package toolpolicy evaluates the tool policies of a token.
 package toolpolicy
 
 import (

@@ -1,5 +1,3 @@
-// Package tracing exports OpenTelemetry spans over OTLP/HTTP. It sets no global state,
-// because skerry dev runs both daemons in one process.
 package tracing
 
 import (

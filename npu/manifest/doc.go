@@ -33,4 +33,7 @@
 //
 // The schema is JSON Schema of draft 2020-12, of which only keywords are taken
 // that are checked.
+//
+// A job is an execution with the operator's command. Jobs always run in a sandbox, because the
+// agent steers them through its files. Host files are declared as assets.
 package manifest

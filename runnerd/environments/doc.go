@@ -1,4 +1,23 @@
 // Package environments gives envmgr what it needs of a runner: directories that
 // are workspaces of their own kind, steps that are executions, and records in
 // the journal.
+//
+// # Design
+//
+// A revision is a workspace that is written once. It reuses quotas, snapshots and recovery.
+//
+// Commands see a tree of hard links into a pool of files, which no sandbox ever mounts
+// writable. The private copy passes to the next change with its stat cache. Unlike an overlay,
+// this needs no privileges or kernel support.
+//
+// A change is acknowledged when the store has it, because every directory can be restored from
+// there. The shared copy of a small change is written during the check. After a large change
+// it is written in the background, and commands see the private copy, read-only. That interim
+// tree is not synced, so a restarted daemon never mounts it. It passes to the next change only
+// when no command can have it mounted. Its files never enter the pool, which holds only what
+// the daemon wrote.
+//
+// A conda tool's cache is inside the prefix, because hard links cannot cross mounts. The
+// daemon moves it out before the commit, and caches its archives and removes it in the
+// background.
 package environments

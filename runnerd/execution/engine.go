@@ -1,6 +1,3 @@
-// Package execution runs commands: it accepts them durably, queues them
-// in each workspace, starts a supervisor for each, and at the end commits the
-// workspace and then the record. A restart of the daemon finds every one again.
 package execution
 
 import (

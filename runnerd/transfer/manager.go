@@ -1,8 +1,3 @@
-// Package transfer copies files between the workspaces of runners: as the
-// source it makes and keeps the tree that holds just what is to be copied and
-// lets others read it; as the target it pulls that tree into the store and puts
-// its files into a workspace, in batches that are committed one by one, so that
-// each file has one true outcome whatever crashes when. It also pulls replicas.
 package transfer
 
 import (

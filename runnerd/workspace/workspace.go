@@ -1,6 +1,3 @@
-// Package workspace keeps the directories of agents on a runner: writers
-// admitted in the order of asking, every change committed to the content store,
-// writes by the daemon held beneath the directory by the kernel.
 package workspace
 
 import (

@@ -15,4 +15,13 @@
 // Open makes an execution's socket before its sandbox starts, Release ends it
 // when no process of it is alive. Close leaves the directories: a later gateway
 // that calls Resume for the same execution is reached by the sandbox as before.
+//
+// For HTTPS credentials, a runner has one CA key, and each sandbox gets a name-constrained
+// certificate for it. They share a subject, so a joined command can use its target's proxy.
+// The trust is a mount and variables, never a change to an image's store, which a snapshot
+// would keep. A terminated tunnel has one connection to its server, so the checks, limits and
+// log record of any tunnel apply.
+//
+// A mapped or NAT64 form of a public address is dropped from a DNS response without denying
+// the name, because DNS64 adds one to every name.
 package egress

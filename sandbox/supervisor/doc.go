@@ -16,4 +16,19 @@
 //
 // These packages depend only on the standard library and golang.org/x/sys, because every
 // execution pays for the shim's start-up time and memory.
+//
+// # Design
+//
+// The runner keeps two supervisors started ahead of time.
+//
+// The daemon finds a supervisor by boot id, PID, start time and a socket. Processes are killed
+// by pidfd or cgroup; before Linux 5.3, by PID after a check of the start time.
+//
+// After a command, the runner prepares the workspace's next sandbox. Its supervisor accepts a
+// command by renaming its directory to the execution's. That fails if recovery has written
+// there, so nothing runs twice.
+//
+// A prepared sandbox has no network policy or credential. It mounts an empty directory, which
+// takes over the content and name of the execution's gateway directory, and its supervisor
+// reads the secrets when the command arrives.
 package supervisor

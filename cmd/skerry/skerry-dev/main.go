@@ -1,7 +1,5 @@
 //go:build linux
 
-// Command skerry-dev is skerry with the daemons' code. skerry starts it for skerry dev
-// and skerry doctor.
 package main
 
 import (

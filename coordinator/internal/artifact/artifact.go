@@ -1,4 +1,3 @@
-// Package artifact records artifact versions and manages their copies on runners.
 package artifact
 
 import (

@@ -1,5 +1,3 @@
-// Package audit records calls in hash-chained files outside Raft, and queries the files
-// of all coordinators.
 package audit
 
 import (

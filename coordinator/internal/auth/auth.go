@@ -1,5 +1,3 @@
-// Package auth authenticates and authorizes callers, and manages tokens, agents and
-// their quotas.
 package auth
 
 import (

@@ -1,4 +1,3 @@
-// Package consensus runs Raft: the log, snapshots, transport and leadership.
 package consensus
 
 import (

@@ -1,5 +1,3 @@
-// Package console serves the web console. It is a client of the API: every page
-// makes its calls with the visitor's token, so it shows only what that token may see.
 package console
 
 import (

@@ -1,6 +1,3 @@
-// Package gangs directs executions that span several runners. The runner of rank 0 keeps
-// a gang's state and takes its decisions. The leader chooses the other runners, and carries
-// messages between the ranks. It keeps nothing that the next leader could not read from them.
 package gangs
 
 import (

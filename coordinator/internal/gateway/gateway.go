@@ -1,4 +1,3 @@
-// Package gateway limits and observes HTTP calls, and passes them to the leader.
 package gateway
 
 import (

@@ -1,5 +1,3 @@
-// Package images serves ImageService and copies images between runners. Runners keep the images
-// and their names; the state has only the deletions that a runner has missed.
 package images
 
 import (

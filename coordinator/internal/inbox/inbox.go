@@ -1,4 +1,3 @@
-// Package inbox delivers timers and finished executions to agents' inboxes.
 package inbox
 
 import (

@@ -1,5 +1,3 @@
-// Package instances places instances on runners, and serves the calls that concern more
-// than one runner. Runners keep the records; the state has only the locations of moved instances.
 package instances
 
 import (

@@ -1,4 +1,3 @@
-// Package membership manages the set of coordinators and the cluster's certificates.
 package membership
 
 import (

@@ -1,6 +1,3 @@
-// Package pools runs work on pilots, which are runners that a provisioner starts as
-// batch jobs. It queues requests on storage runners, moves workspaces to pilots and
-// back, and removes pilots that have left.
 package pools
 
 import (

@@ -1,4 +1,3 @@
-// Package reclaim deletes workspaces, branches and agents, and stops agents' work.
 package reclaim
 
 import (

@@ -1,4 +1,3 @@
-// Package records keeps small named values in the replicated state.
 package records
 
 import (

@@ -1,5 +1,3 @@
-// Package replication tracks workspace heads, replicates them and moves workspaces
-// between runners.
 package replication
 
 import (

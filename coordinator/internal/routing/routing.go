@@ -1,4 +1,3 @@
-// Package routing finds the runner for a call and forwards the call to it.
 package routing
 
 import (

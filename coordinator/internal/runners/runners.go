@@ -1,4 +1,3 @@
-// Package runners registers, lists, drains and removes runners.
 package runners
 
 import (

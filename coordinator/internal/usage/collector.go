@@ -1,4 +1,3 @@
-// Package usage collects what agents use, reports it, and enforces quotas.
 package usage
 
 import (

@@ -1,5 +1,3 @@
-// Package e2b serves E2B's API over instances, so that programs that use its SDKs run on a
-// cluster. It is only a client of the API, makes each call with its caller's token, and stores nothing.
 package e2b
 
 import (

@@ -1,5 +1,3 @@
-// Package imagebuild builds images by running steps in instances. Each step that changes
-// files ends in a snapshot, which is cached under a name derived from its inputs.
 package imagebuild
 
 import (

@@ -1,5 +1,3 @@
-// Package kernels runs code in Jupyter kernels in an instance. A small Python server holds them
-// there, so the callers keep no state. It starts on demand, as the instance's default user.
 package kernels
 
 import (

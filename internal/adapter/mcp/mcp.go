@@ -1,6 +1,3 @@
-// Package mcp offers Skerry to agents as a Model Context Protocol server: the
-// tools that they know by name, as a client of the API. It holds no state of
-// its own; what it names (executions, cursors, snapshots) outlives the session.
 package mcp
 
 import (

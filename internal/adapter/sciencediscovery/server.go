@@ -1,5 +1,3 @@
-// Package sciencediscovery serves ScienceDiscovery's remote runner protocol as a
-// client of the API. Each workspace key is a descendant of the listener's agent.
 package sciencediscovery
 
 import (

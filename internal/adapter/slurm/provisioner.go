@@ -1,9 +1,3 @@
-// Package slurm is the provisioner. It keeps pools of pilots at the size that their demand
-// needs, by submitting and cancelling batch jobs. It is a client of the API.
-//
-// The coordinator records a pilot before its job is submitted, and the job has the
-// pilot's name. A provisioner that restarts, or gets no response from sbatch, therefore
-// finds the job again instead of submitting another.
 package slurm
 
 import (

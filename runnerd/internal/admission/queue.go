@@ -1,5 +1,3 @@
-// Package admission decides which executions may start on a runner. It has no
-// clock, locks or I/O.
 package admission
 
 import (

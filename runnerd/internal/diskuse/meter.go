@@ -1,5 +1,3 @@
-// Package diskuse attributes a runner's disk space to agents, and stops those that
-// use the most before the others run out.
 package diskuse
 
 import (

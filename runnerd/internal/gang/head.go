@@ -1,6 +1,3 @@
-// Package gang keeps the state of a gang on the runner of its rank 0: its ranks, when they
-// start and stop, their merged log and the verdict. It calls nothing. The coordinator delivers
-// the reports of the other ranks, and carries the decisions to them.
 package gang
 
 import (

@@ -1,5 +1,3 @@
-// Package imagestore keeps a runner's images. Each is a pinned tree of OCI blobs in the CAS.
-// Its layers are unpacked once, into a cache that instances and commands share.
 package imagestore
 
 import (

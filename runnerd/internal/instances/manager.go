@@ -1,7 +1,3 @@
-// Package instances manages a runner's instances: long-lived sandboxes with their own writable
-// root. Each is one supervised execution, which the launch hooks build like any other.
-//
-// An instance's directory has "layer", its files, and "run", that of its latest supervisor.
 package instances
 
 import (

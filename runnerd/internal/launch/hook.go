@@ -1,5 +1,3 @@
-// Package launch turns commands, jobs, build steps and tool workers into sandboxes.
-// All of them pass through the same list of hooks, one for each resource.
 package launch
 
 import (

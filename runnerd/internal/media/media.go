@@ -1,4 +1,3 @@
-// Package media prepares untrusted images and audio for a model.
 package media
 
 import (

@@ -1,8 +1,3 @@
-// Package toolhost runs tool workers: resident sandboxes of runnerd-tools, one for each
-// workspace and service.
-//
-// The daemon keeps a request to a worker open while it is in use. A worker exits when
-// it has no open request and no background work, so only a busy one outlives the daemon.
 package toolhost
 
 import (

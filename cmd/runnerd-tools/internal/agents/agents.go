@@ -1,4 +1,3 @@
-// Package agents runs subagents: a model in a tool loop, under a narrower token.
 package agents
 
 import (

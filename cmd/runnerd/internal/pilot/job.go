@@ -1,5 +1,3 @@
-// Package pilot runs a runner inside a Slurm job. A parent process owns the scratch
-// directory and everything that the job starts, and the daemon is its child.
 package pilot
 
 import (

@@ -1,6 +1,3 @@
-// Package sandboxinit is pid 1 inside the sandbox. It starts the command, reaps orphans and
-// reports to the shim. It shares its user and namespaces with the untrusted command, and
-// reaches the shim only through the control socket.
 package sandboxinit
 
 import (

@@ -1,8 +1,3 @@
-// Package shim is the process that supervises one execution. It runs on the host with the
-// daemon's privileges, and outlives the daemon. It owns the output pipes, the log, the
-// timeout and the cgroups, and writes the verdict once no process of the command is alive.
-//
-// Messages from the sandbox enter in runcontrol.go, which checks their sender.
 package shim
 
 import (

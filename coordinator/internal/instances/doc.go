@@ -1,0 +1,20 @@
+// Package instances places instances on runners, and serves the calls that concern more
+// than one runner. Runners keep the records; the state has only the locations of moved instances.
+//
+// # Design
+//
+// Runners report each agent's instances, and the agents in their journals. The leader so
+// knows, without the log, whom to ask for an agent's instances and their commands. It also
+// remembers for 30 seconds which runners have an image.
+//
+// Starts under a quota of instances are serialized until the runner has the record. The leader
+// asks runners for exact counts only when its own upper limit reaches the quota.
+//
+// A stopped instance moves as a hidden snapshot below a new, empty layer. The new runner
+// checks its spec like a start's. One command then records that runner, while the instance's
+// calls are held. A sweep deletes the copy that an interrupted move leaves, but only if the
+// recorded runner has the instance.
+//
+// The command that marks a runner as down lists the instances and named images that only it
+// has, so that a later leader can name a loss.
+package instances

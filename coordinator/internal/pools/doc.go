@@ -1,0 +1,37 @@
+// Package pools runs work on pilots, which are runners that a provisioner starts as
+// batch jobs. It queues requests on storage runners, moves workspaces to pilots and
+// back, and removes pilots that have left.
+//
+// # Design
+//
+// A workspace of a pool has a home, which is a storage runner. It moves only between its home
+// and a pilot, so the home has everything that a pilot starts with.
+//
+// Held executions. The home journals every request, with its id and idempotency key, before
+// any pilot sees it. Requests are therefore not stored in Raft, and the home keeps the
+// idempotency key even if the pilot is lost. The leader mirrors the unfinished ones in memory.
+//
+// At most once. The home records the pilot before the leader sends the request. After a
+// failure, the leader asks that pilot, and only "not found" returns the request to the queue.
+//
+// Plan. A pure function gives each workspace's next request a pilot with room, or packs it
+// onto pilots that a pool could start. Their number is the demand. An ordered request stays
+// held until its turn.
+//
+// Groups. One command records all pilots of a job, and the end of one makes all leave. The
+// plan sends a gang's rank 0 to a group with room and counts it on one pilot per rank. A gang
+// that finds none gets vacancies for a whole job or nothing, so two cannot hold half each. In
+// a full pool, later requests get neither the vacancies nor the pilots that it waits for. A
+// leaving pilot stays until its group's gangs have ended.
+//
+// Idle. A tool worker reports whether it has work in the response that keeps it alive. A pilot
+// adds the busy ones to its load.
+//
+// Records. The leader copies each finished execution and its log to the home, which then
+// reports the completion. Usage is counted on the pilot.
+//
+// No growth. A pilot's branch is erased after the move, and the home's when the workspace
+// returns; until then it is the first replica. One command removes a pilot's runner,
+// certificate holder, join token and branches. Pilot names are random and reserved, so an old
+// certificate needs no deny record.
+package pools

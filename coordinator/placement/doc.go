@@ -1,0 +1,7 @@
+// Package placement chooses a runner for an agent's new workspace. It is a pure
+// function of what is known about the runners and of what is asked for, so that
+// each choice can be explained, repeated and tested without a cluster.
+//
+// Placement is a pure function of the state and the request. In a large cluster the leader
+// keeps a heap of its order for a second, and rereads only the runners at the top.
+package placement

@@ -1,0 +1,11 @@
+// Package layer unpacks images and manages the writable roots of instances. It imports only
+// the standard library and x/sys, because runnerd-shim links it.
+//
+// runnerd-shim layer does all work on a layer's files, chrooted into it. It reads other layers
+// one name at a time and follows no link. A root daemon's helper stays in the host's user
+// namespace, because whiteouts need that before Linux 5.8.
+//
+// An instance's snapshot compares the merged root with the merged image and lists every
+// deletion. Renamed and opaque directories then mean the same to all three methods. The 17th
+// snapshot in a chain replaces the 16 below it.
+package layer

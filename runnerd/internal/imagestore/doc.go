@@ -1,0 +1,31 @@
+// Package imagestore keeps a runner's images. Each is a pinned tree of OCI blobs in the CAS.
+// Its layers are unpacked once, into a cache that instances and commands share.
+//
+// # Design
+//
+// An image is a pinned tree in the store, so garbage collection, scrubs and transfers treat it
+// like any other. The pin is image:HEX:AGENT, with no agent for a registry's image. The tree
+// has the manifest, configuration and layers, unchanged and named by their digests, and
+// record.json with the owner, parent, names and times. A snapshot adds one uncompressed OCI
+// layer.
+//
+// A name carries the time when it was given, and the latest wins, on a runner and between
+// runners. Moving one therefore needs no transaction.
+//
+// A digest is no permission. An upload must contain every blob, and a pull reuses only bytes
+// that a registry sent. Those stay in images/downloads until an image has the layer. Pulls
+// take turns on that file, which is verified and not synced.
+//
+// Each layer is unpacked once into images/AREA/HEX, where the area depends on the ids and the
+// form of whiteouts. It is renamed into place when it is complete and its digest is verified.
+//
+// Unpacking does not sync. One syncfs follows later, and a layer without it is discarded after
+// a reboot. The pin is the only durable step of a snapshot.
+//
+// A read-only image is a copy of its merged layers that every user can read, and a tree of
+// hard links into that copy for each set of mount points. Links into the layers would show in
+// instances, where cron and gzip refuse such files.
+//
+// Each layer has a file with extended attributes beside it, which shows whether a backup has
+// dropped them. An unpacked layer is then unpacked again, and a writable one is refused.
+package imagestore

@@ -1,0 +1,29 @@
+// Package instances manages a runner's instances: long-lived sandboxes with their own writable
+// root. Each is one supervised execution, which the launch hooks build like any other.
+//
+// An instance's directory has "layer", its files, and "run", that of its latest supervisor.
+//
+// # Design
+//
+// An instance's record is in the runner's journal, and its id carries the runner's number, so
+// the coordinator stores nothing unless it moves.
+//
+// All instances of a runner share one range of ids, so an image is unpacked once. Namespaces
+// separate them, and their directories are closed to other users. A root daemon also maps the
+// agent's host user, as 65536, where the instance mounts its files. Its ids above that are not
+// part of a layer's identity, so their number can change.
+//
+// File calls run runnerd-shim files as a command of the instance. The daemon treats its output
+// as hostile.
+//
+// A writable layer is measured after its instance's processes have run, which their CPU clocks
+// show, and only while the free space changes. Idle instances therefore cost no CPU time. The
+// runner's one meter and one brake use these sizes, as they use those of workspaces.
+//
+// Commands in instances take no slots: a server would hold one for ever, and a command that
+// stops a runaway process must not wait behind it. The kernel shares the CPUs between the
+// families' cgroups instead.
+//
+// Before a commit, the workspace's user gets back the files that the instance's users made.
+// The change tracker names the directories to visit.
+package instances
