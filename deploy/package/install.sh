@@ -39,5 +39,5 @@ put 644 share/skerry/monitoring deploy/prometheus/rules/skerry.yml deploy/grafan
 put 644 share/skerry/demo deploy/demo/{analyse.py,proteins.fasta}
 put 755 share/skerry/demo deploy/demo/run.sh
 put 644 share/doc/skerry README.md LICENSE
-put 644 share/doc/skerry/docs docs/*.md
+put 644 share/doc/skerry/docs docs/*.{md,png,svg}
 put 644 share/doc/skerry/docs/reference docs/reference/*.md
