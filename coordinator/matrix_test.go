@@ -20,6 +20,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/internal/buildrecord"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
@@ -47,6 +48,7 @@ const (
 	byWorkspace = `{"workspace":{"id":"$WS"}}`
 	byExecution = `{"executionId":"$EX"}`
 	byInstance  = `{"instanceId":"$VM"}`
+	byBuild     = `{"buildId":"$BUILD"}`
 	onRunner    = `{"workspace":{"runner":"$RUNNER"}}`
 )
 
@@ -139,6 +141,11 @@ var matrix = map[string]cell{
 	"WorkService/CancelWork":                   {body: `{"agent":"annabel"}`, want: problem.NotFound},
 	"ForkService/ForkAgent":                    {body: `{"name":"copy","workspace":{"id":"$WS"}}`, want: problem.NotFound, named: `{"name":"copy","runner":"$RUNNER"}`},
 	"VolumeService/ListVolumes":                {body: `{}`, named: `{"runner":"$RUNNER"}`},
+	"BuildService/CreateBuild":                 {body: `{}`},
+	"BuildService/DeleteBuild":                 {body: byBuild, want: problem.NotFound},
+	"BuildService/GetBuild":                    {body: byBuild, want: problem.NotFound},
+	"BuildService/ListBuilds":                  {body: `{}`},
+	"BuildService/UpdateBuild":                 {body: byBuild, want: problem.NotFound},
 	"ImageService/DeleteImage":                 {body: `{"image":"$IMAGE"}`, want: problem.NotFound},
 	"ImageService/ListImages":                  {body: `{}`, named: `{"runner":"$RUNNER"}`},
 	"ImageService/PullImage":                   {body: `{"reference":"registry.example/a"}`, want: problem.Unsupported, named: `{"runner":"$RUNNER"}`},
@@ -274,7 +281,7 @@ func newEstate(t *testing.T) *estate {
 		"$WS": k.state.Read().WorkspaceOf("annabel", "far").GetId(), "$EX": ex.GetId(), "$TIMER": timer.GetId(), "$TOKEN": token.GetId(), "$RUNNER": "far", "$TR": transfer,
 		"$ART": artifact, "$JOB": job.As(ids.Job).String(), "$OUT": job.As(ids.Output).String(),
 		"$ENV": made.GetEnvironment().GetId(), "$REV": made.GetRevision().GetId(),
-		"$VM": instance, "$IMAGE": snapshot.GetImage().GetId(),
+		"$BUILD": job.As(buildrecord.IDKind).String(), "$VM": instance, "$IMAGE": snapshot.GetImage().GetId(),
 		"$NEAR": k.state.Read().WorkspaceOf("annabel", "near").GetId(),
 	}}
 }
@@ -473,7 +480,7 @@ func TestMatrixOfRunners(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	byID := []string{"$WS", "$EX", "$TR", "$JOB", "$OUT", "$ART", "$VM"}
+	byID := []string{"$WS", "$EX", "$TR", "$JOB", "$OUT", "$ART", "$VM", "$BUILD"}
 	for _, procedure := range procedures() {
 		c := matrix[gateway.MethodLabel(procedure)]
 		if c.named != "" {

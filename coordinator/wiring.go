@@ -240,6 +240,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewArtifactServiceHandler(c.artifacts, opts...))
 	calls.Handle(rpc.NewSkillServiceHandler(c.skills, opts...))
 	calls.Handle(rpc.NewImageServiceHandler(images.Service{Store: c.node, Finder: c.locator.Finder, Copier: c.locator.Copier, Replicas: c.imageReplicas}, opts...))
+	calls.Handle(rpc.NewBuildServiceHandler(images.Builds{Store: c.node, Links: c.locator.Finder.Links, Router: c.locator.Finder.Router}, opts...))
 	calls.Handle(rpc.NewInstanceServiceHandler(c.instances, opts...))
 	calls.Handle(rpc.NewInstanceFileServiceHandler(c.instances, opts...))
 	return calls

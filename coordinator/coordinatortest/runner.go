@@ -40,6 +40,8 @@ type Runner struct {
 	Instances *skerryv1.InstanceReport
 	Images    []*skerryv1.Image
 
+	buildOwners sync.Map // by id
+
 	mu         sync.Mutex
 	instances  map[string]*skerryv1.Instance
 	imageLists int
@@ -101,6 +103,7 @@ func (r *Runner) Handler(ctx context.Context) http.Handler {
 	mux.Handle(rpc.NewInstanceFileServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewInstanceSearchServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewImageServiceHandler(instances{Runner: r}))
+	mux.Handle(rpc.NewBuildServiceHandler(builds{r}))
 	mux.Handle(rpc.NewImageControlServiceHandler(instances{Runner: r}))
 	if r.Transfers == nil {
 		mux.Handle(rpc.NewTransferControlServiceHandler(offers{Runner: r}))

@@ -68,12 +68,26 @@ type gang struct {
 	state     *skerryv1.Gang
 	reachable bool
 	// over says why the gang no longer exists.
-	over string
+	over ending
 	// relays ends the relay of each member, by execution id.
 	relays map[string]context.CancelFunc
 	// refused has the runners that would not take a rank, and misfit since when too few could.
 	refused map[string]string
 	misfit  time.Time
+}
+
+// ending is why a gang no longer exists.
+type ending int
+
+const (
+	notOver ending = iota
+	ended
+	headLost
+)
+
+// text is for the verdicts of the remaining ranks.
+func (e ending) text() string {
+	return [...]string{ended: "its gang has ended", headLost: skerryv1.HeadLost}[e]
 }
 
 // New returns a Director that does nothing before Run.
@@ -132,7 +146,7 @@ func (d *Director) tend(ctx context.Context) bool {
 	for _, l := range d.Links.All() {
 		for _, r := range l.Inventory().Gangs.GetRanks() {
 			k, leads := key{r.GetRunner(), r.GetGang()}, r.GetExecutionId() == r.GetGang()
-			if g := d.gangs[k]; g == nil || leads && g.over == skerryv1.HeadLost && l.Name == k.head {
+			if g := d.gangs[k]; g == nil || leads && g.over == headLost && l.Name == k.head {
 				g = &gang{key: k, relays: map[string]context.CancelFunc{}, refused: map[string]string{}}
 				d.gangs[k] = g
 				d.running.Go(func() { d.watch(ctx, g) })
@@ -142,13 +156,13 @@ func (d *Director) tend(ctx context.Context) bool {
 			}
 		}
 	}
-	maps.DeleteFunc(d.gangs, func(k key, g *gang) bool { return g.over != "" && !reported[k] })
+	maps.DeleteFunc(d.gangs, func(k key, g *gang) bool { return g.over != notOver && !reported[k] })
 	return len(d.gangs) > 0
 }
 
 // order sends a rank its gang's decision, unless it has that. It needs mu.
 func (d *Director) order(ctx context.Context, l *links.Link, r *skerryv1.LiveRank, g *gang) {
-	req := &skerryv1.OrderRankRequest{ExecutionId: r.GetExecutionId(), Stop: cmp.Or(g.over, g.state.GetStop()), Kill: g.state.GetKill()}
+	req := &skerryv1.OrderRankRequest{ExecutionId: r.GetExecutionId(), Stop: cmp.Or(g.over.text(), g.state.GetStop()), Kill: g.state.GetKill(), HeadLost: g.over == headLost}
 	if g.state != nil && !isMember(g.state, r.GetExecutionId()) {
 		req.Stop = cmp.Or(req.Stop, "its gang no longer needs it")
 	}
@@ -177,7 +191,7 @@ func (d *Director) Collect(out chan<- prometheus.Metric) {
 	d.mu.Lock()
 	for _, g := range d.gangs {
 		switch {
-		case g.state == nil || g.over != "":
+		case g.state == nil || g.over != notOver:
 		case g.state.GetStarted():
 			counts["running"]++
 		case len(g.state.GetMembers()) > 1:

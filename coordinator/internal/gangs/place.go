@@ -45,7 +45,7 @@ func (d *Director) place(ctx context.Context) {
 	view := d.Store.Read()
 	d.mu.Lock()
 	for _, g := range slices.SortedFunc(maps.Values(d.gangs), func(a, b *gang) int { return cmp.Compare(a.id, b.id) }) {
-		if s := g.state; g.over == "" && s.GetSnapshot() != "" && !s.GetStarted() && s.GetStop() == "" {
+		if s := g.state; g.over == notOver && s.GetSnapshot() != "" && !s.GetStarted() && s.GetStop() == "" {
 			c, refusal := d.claimOf(view, g)
 			claims, all = append(claims, c), append(all, placing{g, s, g.reachable, refusal})
 		}

@@ -56,8 +56,8 @@ func notFound(err error) bool {
 
 // watch reads a gang's state until the gang has ended, or the runner of its rank 0 is lost.
 func (d *Director) watch(ctx context.Context, g *gang) {
-	head, over, known := contact{links: d.Links, runner: g.head}, "", uint64(0)
-	for over == "" && ctx.Err() == nil {
+	head, over, known := contact{links: d.Links, runner: g.head}, notOver, uint64(0)
+	for over == notOver && ctx.Err() == nil {
 		err := head.call(ctx, func(call context.Context, l *links.Link) error {
 			res, err := l.Gangs.GetGang(call, connect.NewRequest(&skerryv1.GetGangRequest{Id: g.id, KnownRevision: known}))
 			if err == nil {
@@ -68,9 +68,9 @@ func (d *Director) watch(ctx context.Context, g *gang) {
 		})
 		switch {
 		case notFound(err):
-			over = "its gang has ended"
+			over = ended
 		case head.lost():
-			over = skerryv1.HeadLost
+			over = headLost
 			d.Logger.WarnContext(ctx, "rank lost", "execution", g.id, "rank", 0, "runner", g.head)
 		case err != nil:
 			d.update(func() { g.reachable = false })
@@ -90,7 +90,7 @@ func (d *Director) take(ctx context.Context, g *gang, s *skerryv1.Gang) {
 	defer d.mu.Unlock()
 	size := int(s.GetNeed().GetNodes())
 	valid := size > 1 && size <= skerryv1.MaxNodes && (len(s.GetMembers()) == 1 || len(s.GetMembers()) == size)
-	if !valid || g.over != "" || g.reachable && s.GetRevision() <= g.state.GetRevision() {
+	if !valid || g.over != notOver || g.reachable && s.GetRevision() <= g.state.GetRevision() {
 		return
 	}
 	g.state, g.reachable = s, true

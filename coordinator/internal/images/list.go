@@ -10,7 +10,9 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -62,13 +64,18 @@ func (s Service) listed(caller auth.Identity, m *skerryv1.ListImagesRequest) (as
 	case m.GetRunner() != "":
 		return []*raftlogv1.Workspace{{Runner: m.GetRunner()}}, routing.CheckRunner(view, caller, m.GetRunner(), "runner")
 	}
+	return runnersToList(view, s.Finder.Links, caller, (*links.Link).KnowsInstances), nil
+}
+
+// runnersToList returns the caller's runners that have a feature, and the permanent ones that are down.
+func runnersToList(view state.Reader, connected links.Directory, caller auth.Identity, knows func(*links.Link) bool) (asked []*raftlogv1.Workspace) {
 	for _, r := range view.Runners() {
-		link := s.Finder.Links.Get(r.GetName())
-		if caller.Allows(r.GetName()) && (link != nil && link.KnowsInstances() || link == nil && view.Pilot(r.GetName()) == nil) {
+		link := connected.Get(r.GetName())
+		if caller.Allows(r.GetName()) && (link != nil && knows(link) || link == nil && view.Pilot(r.GetName()) == nil) {
 			asked = append(asked, &raftlogv1.Workspace{Runner: r.GetName()})
 		}
 	}
-	return asked, nil
+	return asked
 }
 
 // merge joins the copies of each image, newest first. A name stays with the image that got it last.

@@ -12,12 +12,17 @@ import (
 const (
 	// instanceLevel is the API level from which a runner knows instances.
 	instanceLevel = 4
+	// buildLevel is the one from which it keeps build records.
+	buildLevel = 5
 	// reportLag is how long a runner's report may take to include a new instance.
 	reportLag = 3 * time.Second
 )
 
 // KnowsInstances reports whether the runner's version has instances.
 func (l *Link) KnowsInstances() bool { return l.APILevel >= instanceLevel }
+
+// KnowsBuilds reports whether the runner serves BuildService.
+func (l *Link) KnowsBuilds() bool { return l.APILevel >= buildLevel }
 
 // MovesInstances reports whether the runner serves InstanceControlService.
 func (l *Link) MovesInstances() bool {

@@ -67,6 +67,7 @@ type Link struct {
 	Instances     rpc.InstanceServiceClient
 	InstanceFiles rpc.InstanceFileServiceClient
 	Images        rpc.ImageServiceClient
+	Builds        rpc.BuildServiceClient
 	ImageCopies   rpc.ImageControlServiceClient
 	InstanceMoves rpc.InstanceControlServiceClient
 	Census        *Census
@@ -165,6 +166,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		Instances:     rpc.NewInstanceServiceClient(conn, link.BaseURL, opts...),
 		InstanceFiles: rpc.NewInstanceFileServiceClient(conn, link.BaseURL, opts...),
 		Images:        rpc.NewImageServiceClient(conn, link.BaseURL, opts...),
+		Builds:        rpc.NewBuildServiceClient(conn, link.BaseURL, opts...),
 		ImageCopies:   rpc.NewImageControlServiceClient(conn, link.BaseURL, opts...),
 		InstanceMoves: rpc.NewInstanceControlServiceClient(conn, link.BaseURL, opts...),
 		Census:        &Census{},

@@ -2827,6 +2827,7 @@ type Verdict struct {
 	Hint string `protobuf:"bytes,7,opt,name=hint,proto3" json:"hint,omitempty"`
 	// Set if a pool ended it: "ALLOCATION_ENDED", "PILOT_LOST", or the reason of the
 	// error that kept it from starting. "INSTANCE_NOT_RUNNING" if its instance stopped.
+	// "HEAD_LOST" for a rank that was stopped because no coordinator could reach rank 0.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// With the first two: why the pilot ended, such as "TIME_LIMIT" or "PREEMPTED".
 	PilotEnd string `protobuf:"bytes,9,opt,name=pilot_end,json=pilotEnd,proto3" json:"pilot_end,omitempty"`

@@ -1196,7 +1196,9 @@ type OrderRankRequest struct {
 	// Set instead of hosts: why it must end.
 	Stop string `protobuf:"bytes,3,opt,name=stop,proto3" json:"stop,omitempty"`
 	// With stop: it gets no grace time.
-	Kill          bool `protobuf:"varint,4,opt,name=kill,proto3" json:"kill,omitempty"`
+	Kill bool `protobuf:"varint,4,opt,name=kill,proto3" json:"kill,omitempty"`
+	// With stop: no coordinator can reach rank 0.
+	HeadLost      bool `protobuf:"varint,5,opt,name=head_lost,json=headLost,proto3" json:"head_lost,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1255,6 +1257,13 @@ func (x *OrderRankRequest) GetStop() string {
 func (x *OrderRankRequest) GetKill() bool {
 	if x != nil {
 		return x.Kill
+	}
+	return false
+}
+
+func (x *OrderRankRequest) GetHeadLost() bool {
+	if x != nil {
+		return x.HeadLost
 	}
 	return false
 }
@@ -1396,12 +1405,13 @@ const file_skerry_v1_runnergang_proto_rawDesc = "" +
 	"\x06cursor\x18\x02 \x01(\x04R\x06cursor\x12+\n" +
 	"\x05known\x18\x03 \x01(\v2\x15.skerry.v1.GangMemberR\x05known\"A\n" +
 	"\x10PollRankResponse\x12-\n" +
-	"\x06report\x18\x01 \x01(\v2\x15.skerry.v1.RankReportR\x06report\"\x90\x01\n" +
+	"\x06report\x18\x01 \x01(\v2\x15.skerry.v1.RankReportR\x06report\"\xb3\x01\n" +
 	"\x10OrderRankRequest\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12)\n" +
 	"\x05hosts\x18\x02 \x03(\v2\x13.skerry.v1.RankHostR\x05hosts\x12\x12\n" +
 	"\x04stop\x18\x03 \x01(\tR\x04stop\x12\x1a\n" +
-	"\x04kill\x18\x04 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\x04kill\"\x13\n" +
+	"\x04kill\x18\x04 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\x04kill\x12!\n" +
+	"\thead_lost\x18\x05 \x01(\bB\x04\xea\x84\x1c\x00R\bheadLost\"\x13\n" +
 	"\x11OrderRankResponse2\x83\x04\n" +
 	"\x12GangControlService\x12@\n" +
 	"\aGetGang\x12\x19.skerry.v1.GetGangRequest\x1a\x1a.skerry.v1.GetGangResponse\x12F\n" +

@@ -320,6 +320,95 @@ class DeleteArtifactResponse(Message):
     """What is left of it; unset: nothing."""
 
 
+class BuildResult(Message):
+    """BuildResult has either an image or an error."""
+
+    image_id: str = ""
+
+    error: str = ""
+    """At most 4 KiB."""
+
+    step: str = ""
+    """With error: the builder's name for the step that failed. It may be empty."""
+
+
+class Build(Message):
+    """Build is the record of one image build."""
+
+    id: str = ""
+
+    agent: str = ""
+
+    runner: str = ""
+    """The runner that keeps the record."""
+
+    state: str = ""
+    """"queued" until it has a builder, "running", and finally "completed" or "failed"."""
+
+    names: Sequence[str] = ()
+    """The names that the image gets."""
+
+    labels: Mapping[str, str] = MappingProxyType({})
+
+    created: datetime.datetime | None = None
+
+    finished: datetime.datetime | None = None
+
+    result: BuildResult = unset(BuildResult)
+    """Set when it has finished."""
+
+    log_lines: int = 0
+    """Number of lines in its log."""
+
+
+class CreateBuildResponse(Message):
+    """CreateBuildResponse."""
+
+    build: Build = unset(Build)
+
+
+class UpdateBuildResponse(Message):
+    """UpdateBuildResponse."""
+
+    build: Build = unset(Build)
+    """A build that had finished is returned unchanged."""
+
+
+class BuildLine(Message):
+    """BuildLine is one line of a build's log."""
+
+    time: datetime.datetime | None = None
+
+    kind: str = ""
+    """"output" of a command, or the builder's own "info", "warn" or "error"."""
+
+    text: str = ""
+    """At most 1000 bytes."""
+
+
+class GetBuildResponse(Message):
+    """GetBuildResponse."""
+
+    build: Build = unset(Build)
+
+    lines: Sequence[BuildLine] = ()
+    """The rest of the log. The next position is the build's log_lines."""
+
+
+class ListBuildsResponse(Message):
+    """ListBuildsResponse."""
+
+    builds: Sequence[Build] = ()
+
+    next_page_token: str = ""
+
+    unreachable_runners: Sequence[str] = ()
+
+
+class DeleteBuildResponse(Message):
+    """DeleteBuildResponse."""
+
+
 class AgentDefaults(Message):
     """AgentDefaults has the options of the same names in RunOptions and file requests."""
 
@@ -685,7 +774,8 @@ class Verdict(Message):
 
     reason: str = ""
     """Set if a pool ended it: "ALLOCATION_ENDED", "PILOT_LOST", or the reason of the
-    error that kept it from starting. "INSTANCE_NOT_RUNNING" if its instance stopped."""
+    error that kept it from starting. "INSTANCE_NOT_RUNNING" if its instance stopped.
+    "HEAD_LOST" for a rank that was stopped because no coordinator could reach rank 0."""
 
     pilot_end: str = ""
     """With the first two: why the pilot ended, such as "TIME_LIMIT" or "PREEMPTED"."""

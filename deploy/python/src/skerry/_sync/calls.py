@@ -226,6 +226,127 @@ class ArtifactService:
         )
 
 
+class BuildService:
+    """BuildService keeps the status and the log of image builds. A client, the builder, runs the
+    steps and reports them here. An agent sees only its own builds."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+
+    def create_build(
+        self,
+        *,
+        names: Sequence[str] = (),
+        labels: Mapping[str, str] | None = None,
+        runner: str = "",
+        builder: str = "",
+    ) -> m.CreateBuildResponse:
+        """CreateBuild adds the record of a build.
+
+        names: With labels, at most 32 KiB.
+        runner: The runner or pool of the steps. It may be empty.
+        builder: See UpdateBuildRequest. Empty: the build is queued.
+        """
+        return self._link.call(
+            "skerry.v1.BuildService/CreateBuild",
+            {
+                "names": names or None,
+                "labels": labels or None,
+                "runner": runner or None,
+                "builder": builder or None,
+            },
+            m.CreateBuildResponse,
+        )
+
+    def update_build(
+        self,
+        *,
+        build_id: str = "",
+        builder: str = "",
+        labels: Mapping[str, str] | None = None,
+        position: int = 0,
+        lines: Sequence[m.BuildLine] = (),
+        result: m.BuildResult | None = None,
+    ) -> m.UpdateBuildResponse:
+        """UpdateBuild starts a build, appends to its log or finishes it. A running build fails
+        after 30 seconds without this call.
+
+        builder: Random text that identifies the builder. The first one starts the build, and any other
+            gets ALREADY_EXISTS.
+        labels: Added by the call that starts the build.
+        position: Position of the first of lines, from 0. Lines that the log already has are skipped.
+        lines: A log holds 256 KiB, and each line counts 32 bytes more than its text.
+        result: It finishes the build.
+        """
+        return self._link.call(
+            "skerry.v1.BuildService/UpdateBuild",
+            {
+                "buildId": build_id or None,
+                "builder": builder or None,
+                "labels": labels or None,
+                "position": position or None,
+                "lines": lines or None,
+                "result": result,
+            },
+            m.UpdateBuildResponse,
+        )
+
+    def get_build(
+        self,
+        *,
+        build_id: str = "",
+        position: int | None = None,
+    ) -> m.GetBuildResponse:
+        """GetBuild returns a build, and its log from a position.
+
+        position: Position of the first line to return, from 0. Unset: no lines.
+        """
+        return self._link.call(
+            "skerry.v1.BuildService/GetBuild",
+            {
+                "buildId": build_id or None,
+                "position": position,
+            },
+            m.GetBuildResponse,
+        )
+
+    def list_builds(
+        self,
+        *,
+        labels: Mapping[str, str] | None = None,
+        limit: int = 0,
+        page_token: str = "",
+    ) -> m.ListBuildsResponse:
+        """ListBuilds lists builds, newest first.
+
+        labels: Only builds that have all these labels.
+        limit: 1..100; 0: 100.
+        """
+        return self._link.call(
+            "skerry.v1.BuildService/ListBuilds",
+            {
+                "labels": labels or None,
+                "limit": limit or None,
+                "pageToken": page_token or None,
+            },
+            m.ListBuildsResponse,
+        )
+
+    def delete_build(
+        self,
+        *,
+        build_id: str = "",
+    ) -> m.DeleteBuildResponse:
+        """DeleteBuild removes a build's record and log. Its image stays."""
+        return self._link.call(
+            "skerry.v1.BuildService/DeleteBuild",
+            {
+                "buildId": build_id or None,
+            },
+            m.DeleteBuildResponse,
+        )
+
+
 class DefaultsService:
     """DefaultsService manages the options that apply when an agent's call omits them."""
 
@@ -3289,6 +3410,7 @@ class Calls:
     def __init__(self, link: Link) -> None:
         self.agents = AgentService(link)
         self.artifacts = ArtifactService(link)
+        self.builds = BuildService(link)
         self.defaults = DefaultsService(link)
         self.environments = EnvironmentService(link)
         self.executions = ExecutionService(link)
