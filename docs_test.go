@@ -36,6 +36,19 @@ func TestLinksInTheManualResolve(t *testing.T) {
 	}
 }
 
+func TestTheREADMELinksEveryPage(t *testing.T) {
+	readme, err := os.ReadFile("README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	pages, _ := filepath.Glob("docs/*.md")
+	for _, page := range pages {
+		if !strings.Contains(string(readme), "]("+page+")") {
+			t.Errorf("README.md does not link %s; add it to the table of pages", page)
+		}
+	}
+}
+
 func TestUserPagesNameNoTests(t *testing.T) {
 	pages, _ := filepath.Glob("docs/*.md")
 	for _, page := range append(pages, "README.md") {
