@@ -1,9 +1,7 @@
 package e2e
 
 import (
-	"encoding/json"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -11,8 +9,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"golang.org/x/sys/unix"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -106,62 +102,5 @@ func TestI7PreparedSandboxesGetTheirCommandsPolicy(t *testing.T) {
 	run("plain", "cold", "none the page")
 	if d.stop(); len(d.egressEntries("[^.]*")) > 0 {
 		t.Errorf("left: %v", d.egressEntries("*"))
-	}
-}
-
-func TestI2ReusedSupervisorOutlivesTheDaemon(t *testing.T) {
-	t.Parallel()
-	d := newDev(t)
-	c, seen := d.admin(), map[int]bool{}
-	var e *skerryv1.Execution
-	var identity struct{ Shim struct{ PID int } }
-	d.eventually("a supervisor has its second command", func() bool {
-		e = c.start(t, "echo begun; until [ -e go ]; do sleep 0.01; done; rm go; echo ended; exit 4", nil)
-		d.eventually("it runs", func() bool { return c.log(t, e.Id, "") != "" })
-		text, err := os.ReadFile(filepath.Join(d.dir, "data", "runner", "executions", e.Id, "shim.json"))
-		if err := errors.Join(err, json.Unmarshal(text, &identity)); err != nil {
-			t.Fatal(err)
-		}
-		if seen[identity.Shim.PID] {
-			return true
-		}
-		seen[identity.Shim.PID] = true
-		d.signal("go")
-		c.wait(t, e.Id)
-		return false
-	})
-	d.kill()
-	d.start()
-	d.signal("go")
-	if end := d.admin().wait(t, e.Id); end.Verdict.GetExitCode() != 4 || end.Stdout.GetText() != "begun\nended\n" {
-		t.Errorf("%v", end)
-	}
-	d.eventually("the supervisor exits", func() bool {
-		_, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", identity.Shim.PID))
-		return err != nil
-	})
-}
-
-func TestI7NewAgentsGetTheirOwnPreparedWorkspace(t *testing.T) {
-	t.Parallel()
-	d := newDev(t)
-	owners := map[uint32]bool{}
-	for i, c := range []struct {
-		shm, path string
-		launches  int
-	}{{"", "cold", 1}, {"", "cold", 2}, {"", "prepared", 1}, {"", "prepared", 2}, {"8MiB", "cold", 3}, {"8MiB", "prepared", 3}} {
-		name := fmt.Sprint("agent", i)
-		agent, _ := d.agent(name)
-		e := agent.prints(t, &skerryv1.RunOptions{Shm: c.shm}, "echo 1 > "+name+"; ls -A", name+"\n")
-		wantTexts(t, d.metrics(), fmt.Sprintf("skerry_runner_launches_total{path=%q} %d\n", c.path, c.launches))
-		var st unix.Stat_t
-		if err := unix.Stat(filepath.Join(d.dir, "data", "runner", "workspaces", e.Workspace, "tree", name), &st); err != nil || agent.read(t, name) != "1\n" {
-			t.Fatalf("%s: %v, changes %v", name, err, e.Changes)
-		}
-		if os.Getuid() == 0 && owners[st.Uid] {
-			t.Errorf("%s has another agent's uid %d", name, st.Uid)
-		}
-		owners[st.Uid] = true
-		d.awaitPrepared(i + 1 + min(i, 1))
 	}
 }

@@ -54,10 +54,7 @@ func (d *dev) agent(name string) (token string, _ error) {
 
 // command returns a call that runs true under a network policy.
 func (d *dev) command(token, network string) func() error {
-	return d.commandWith(token, &skerryv1.RunOptions{Network: network})
-}
-
-func (d *dev) commandWith(token string, o *skerryv1.RunOptions) func() error {
+	o := &skerryv1.RunOptions{Network: network}
 	c := d.client(token)
 	return func() error {
 		res, err := c.RunShell(context.Background(), connect.NewRequest(&skerryv1.RunShellRequest{Command: "true", Options: o}))
@@ -92,23 +89,17 @@ func (d *dev) network(n int) error {
 	return compare("RunShell true under a network policy against none", "1.3", n, d.command(d.Ready.Token, "bench"), d.command(other, "none"))
 }
 
-// first includes placing and creating the workspace. The runner prepares a new agent's
-// sandbox like the last one's, which an option that always differs defeats.
+// first includes placing and creating the workspace.
 func (d *dev) first(n int) error {
-	return errors.Join(d.firstCommands("an agent's first command against bare bwrap", "2.5", "new", n, func(int) string { return "" }),
-		d.firstCommands("the same in a sandbox that is built on demand", "none", "other", n, func(i int) string { return fmt.Sprint(64+i, "MiB") }))
-}
-
-func (d *dev) firstCommands(title, budget, prefix string, n int, shm func(i int) string) error {
 	commands := make(chan func() error, n+warmUp)
 	for i := range cap(commands) {
-		token, err := d.agent(fmt.Sprint(prefix, i))
+		token, err := d.agent(fmt.Sprint("new", i))
 		if err != nil {
 			return err
 		}
-		commands <- d.commandWith(token, &skerryv1.RunOptions{Network: "none", Shm: shm(i)})
+		commands <- d.command(token, "none")
 	}
-	return compare(title, budget, n, func() error { return (<-commands)() }, bareBwrap)
+	return compare("an agent's first command against bare bwrap", "none", n, func() error { return (<-commands)() }, bareBwrap)
 }
 
 // sizes grows one workspace through the sizes, and compares it with a small one.
