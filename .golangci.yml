@@ -63,7 +63,7 @@ linters:
       - path: (cas|sandbox/supervisor)/internal/ # exported only to the rest of the store or the supervisor
         linters: [revive]
         text: "^exported: "
-      - path: _test\.go
+      - path: _test\.go|e2e/internal/devtest/
         linters: [forbidigo, errcheck, revive, bodyclose, gocritic]
 formatters:
   enable: [gofmt]

@@ -81,7 +81,7 @@ lint: bin/tools/golangci-lint ## Check style, import rules and common mistakes
 # run concurrently than there are CPUs. The longest packages start first.
 TEST_JOBS ?= $(shell echo $$(($$(nproc) + 3)))
 TEST_PARALLEL ?= 4
-LONGEST := $(if $(filter ./...,$(PACKAGES)),./e2e ./e2e/cluster ./cas ./sandbox ./runnerd ./coordinator ./sandbox/supervisor ./e2e/compat)
+LONGEST := $(if $(filter ./...,$(PACKAGES)),./sandbox ./cas ./runnerd ./coordinator ./e2e/... ./sandbox/supervisor)
 # As root, a missing prerequisite fails a test, and each package gets its own namespaces.
 # An ordinary user's test skips.
 ISOLATE = $(if $(shell deploy/scripts/isolate.sh true 2>/dev/null && echo yes),-exec '$(CURDIR)/deploy/scripts/isolate.sh')
@@ -120,7 +120,7 @@ test-fresh: ## Run make demo and make test on a minimal Debian system with empty
 
 test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2
-test-load: build-tests ## Run the tests at full size, with the load tests (PACKAGES=./e2e for a part)
+test-load: build-tests ## Run the tests at full size, with the load tests (PACKAGES=./e2e/... for a part)
 	@deploy/scripts/setup.sh long
 	@SKERRY_LONG=1 $(RUN_TESTS) -tags long -timeout 60m -skip '^Test(SlurmFault|NewestEngines)' $(LONGEST) $(PACKAGES)
 
@@ -132,11 +132,11 @@ test-harness: TEST_JOBS = 1
 test-harness: TEST_PARALLEL = 1
 test-harness: build-tests ## Run the published Harbor and Inspect (as root; installs them)
 	@deploy/scripts/setup.sh harness
-	@$(RUN_TESTS) -tags harness -run '^TestHarness' ./e2e ./e2e/slurm
+	@$(RUN_TESTS) -tags harness -run '^TestHarness' ./e2e/clients ./e2e/slurm
 
 test-podman: build-tests ## Compare instances and image builds with Podman's (as root; installs it)
 	@deploy/scripts/setup.sh podman
-	@$(RUN_TESTS) -tags podman -run '^TestPodman$$' ./e2e
+	@$(RUN_TESTS) -tags podman -run '^TestPodman$$' ./e2e/builds
 
 test-slurm: setup build-tests ## Run pilots through Slurm's faults (as root)
 	@$(RUN_TESTS) -tags long ./e2e/slurm
@@ -146,11 +146,11 @@ test-slurm-vm: ## Run a pilot under Slurm's cgroup v2 plugins in a Debian 13 VM 
 	@VMTEST_GUEST=slurm deploy/vmtest/vmtest run
 
 test-stack: setup build ## Build the scientific stack and the starter bases beside the bare tools (downloads packages)
-	@SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -tags stack -count=1 -timeout 60m -v -run '^TestStack' ./e2e
+	@SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -tags stack -count=1 -timeout 60m -v -run '^TestStack' ./e2e/workspaces
 
 test-model: setup build ## Run subagents and evolve against llama.cpp with a small model (downloads both)
 	@deploy/scripts/setup-model.sh bin/model
-	@SKERRY_BIN=$(CURDIR)/bin SKERRY_MODEL_DIR=$(CURDIR)/bin/model go test $(GOFLAGS_BUILD) -tags model -count=1 -timeout 60m -v -run '^TestRealModel' ./e2e
+	@SKERRY_BIN=$(CURDIR)/bin SKERRY_MODEL_DIR=$(CURDIR)/bin/model go test $(GOFLAGS_BUILD) -tags model -count=1 -timeout 60m -v -run '^TestRealModel' ./e2e/tools
 
 test-vm: ## Run every case in the virtual machine (as root; CASES="e2e scope" for a part)
 	@deploy/scripts/setup.sh vmtest
@@ -200,7 +200,7 @@ soak: build ## For SOAK (default 5m) each: collect garbage beside four writers, 
 	@SKERRY_LONG=1 SKERRY_SOAK=$(SOAK) go test -count=1 -timeout 0 -v -run 'TestGCWithWriters$$' ./cas
 	@SKERRY_LONG=1 SKERRY_SOAK=$(SOAK) SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$(CURDIR)/bin go test -count=1 -timeout 0 -v -run 'TestI9LinearizableUnderFaults$$|TestI11' ./e2e/cluster
 	@SKERRY_LONG=1 SKERRY_SOAK=$(SOAK) SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$(CURDIR)/bin go test -count=1 -timeout 0 -v -run 'TestF50TransferWhileAllAreKilled$$' ./e2e/cluster
-	@SKERRY_BIN=$(CURDIR)/bin go test -tags long -count=1 -timeout 0 -v -run 'TestI8AThousandOnEightChips$$' ./e2e
+	@SKERRY_BIN=$(CURDIR)/bin go test -tags long -count=1 -timeout 0 -v -run 'TestI8AThousandOnEightChips$$' ./e2e/devices
 
 .PHONY: bench
 bench: build ## Measure the budgets, side by side with their peers

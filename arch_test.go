@@ -100,6 +100,9 @@ func TestImportRules(t *testing.T) {
 			t.Errorf("%s: area %q has no import rule", p.ImportPath, from)
 		}
 		for _, dep := range p.Imports {
+			if from == "e2e" && strings.HasSuffix(dep, "test") { // the harness uses other areas' fixtures
+				continue
+			}
 			if to := area(dep); to != "" && to != from && to != "internal" && !slices.Contains(allowed, to) {
 				t.Errorf("%s imports %s: %s may import %v alone", p.ImportPath, dep, from, allowed)
 			}

@@ -8,20 +8,20 @@ bin=${SKERRY_BIN:-bin}
 go run ./e2e/bench -bin "$bin" -idle 15s "$@"
 go test ./npu ./cas/... ./runnerd/journal ./runnerd/workspace ./sandbox ./sandbox/supervisor -run '^$' -bench . -benchtime 1s
 
-go test -tags bench ./e2e -run '^TestMeasure(MCPCalls|BesideAJob|SourceCall|MemorySearch|LiveLog)$' -count=1 -v | grep p50
-SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e -run '^TestMeasureInstance(s|Workspace)$' -count=1 -timeout 30m -v | grep -E 'budget|FAIL'
+go test -tags bench -p 1 ./e2e/tools ./e2e/executions ./e2e/admin -run '^TestMeasure(MCPCalls|BesideAJob|SourceCall|MemorySearch|LiveLog)$' -count=1 -v | grep p50
+SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e/instances -run '^TestMeasureInstance(s|Workspace)$' -count=1 -timeout 30m -v | grep -E 'budget|FAIL'
 go test -tags bench ./coordinator -run '^TestMeasureConsole$' -count=1 -v | grep p50
-go test -tags bench ./e2e -run '^$' -bench 'Fork$' -benchtime 5x
-go test -tags bench ./e2e -run '^TestMeasureChangedFiles$' -count=1 -v | grep p50
+go test -tags bench ./e2e/workspaces -run '^$' -bench 'Fork$' -benchtime 5x
+go test -tags bench ./e2e/workspaces -run '^TestMeasureChangedFiles$' -count=1 -v | grep p50
 # Checkpoints: some 7 GiB below TMPDIR.
-go test -tags bench ./e2e -run '^TestMeasureCheckpoint' -count=1 -v | grep -E 'budget|FAIL'
+go test -tags bench ./e2e/workspaces -run '^TestMeasureCheckpoint' -count=1 -v | grep -E 'budget|FAIL'
 SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e/slurm -run '^TestMeasure' -count=1 -v | grep -E 'p50|e2e/slurm:'
 SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e/cluster -run '^TestMeasureGangs$' -count=1 -v | grep -E 'budget|FAIL'
 
 # Environments: some 8 GiB below TMPDIR.
-go test -tags bench ./e2e -run '^TestMeasureEnvironment' -count=1 -timeout 30m -v | grep -v '^ *time='
+go test -tags bench ./e2e/workspaces -run '^TestMeasureEnvironment' -count=1 -timeout 30m -v | grep -v '^ *time='
 # The scientific stack is downloaded from the host's package sources.
-SKERRY_BIN=$(realpath "$bin") go test -tags stack ./e2e -run '^TestStackWith' -count=1 -timeout 30m -v | grep -E 'budget|MiB|FAIL'
+SKERRY_BIN=$(realpath "$bin") go test -tags stack ./e2e/workspaces -run '^TestStackWith' -count=1 -timeout 30m -v | grep -E 'budget|MiB|FAIL'
 
 dir=$(mktemp -d "${BENCH_DIR:-/var/tmp}/skerry-bench.XXXXXX")
 trap 'rm -rf "$dir"' EXIT

@@ -1,0 +1,11 @@
+// Package builds tests image builds from Dockerfiles.
+package builds
+
+import (
+	"os"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }

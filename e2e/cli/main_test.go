@@ -1,0 +1,11 @@
+// Package cli tests the CLI in scripts and at a terminal, its hints and the tutorials.
+package cli
+
+import (
+	"os"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }

@@ -1,0 +1,156 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"skerry.internal/e2e/internal/devtest"
+)
+
+// tutorialStep is a shell block of a page, and the output shown after it.
+type tutorialStep struct{ command, output string }
+
+var fencedBlock = regexp.MustCompile("(?ms)^```(\\w+)\n(.*?)^```$")
+
+func readPage(t *testing.T, page string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../..", page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func tutorialSteps(t *testing.T, page string) (steps []tutorialStep) {
+	for _, block := range fencedBlock.FindAllStringSubmatch(readPage(t, page), -1) {
+		if block[1] == "sh" {
+			steps = append(steps, tutorialStep{command: block[2]})
+		} else {
+			steps[len(steps)-1].output = block[2]
+		}
+	}
+	return steps
+}
+
+// matches reads ... as any text in a line, or alone as any lines.
+func (s tutorialStep) matches(output string) bool {
+	pattern := strings.NewReplacer("\n"+`\.\.\.`+"\n", `\n(?s:.*)`, `\.\.\.`, `.*`).Replace(regexp.QuoteMeta(s.output))
+	return s.output == "" || regexp.MustCompile("^"+pattern+"$").MatchString(strings.TrimSuffix(output, "\n")+"\n")
+}
+
+// followTutorial runs a page's steps in one shell, and returns its directory. The first
+// step starts skerry dev, here with a port and a data directory of its own.
+func followTutorial(t *testing.T, page string, env ...string) (*devtest.Dev, string) {
+	steps := tutorialSteps(t, page)
+	flags, ok := strings.CutPrefix(steps[0].command, "skerry dev")
+	if !ok {
+		t.Fatalf("%s starts with %q", page, steps[0].command)
+	}
+	d, dir, outputs := devtest.NewWith(t, strings.Fields(flags), env...), t.TempDir(), t.TempDir()
+	var script strings.Builder
+	for i, s := range steps[1:] {
+		repeat := "false"
+		if strings.Contains(s.command, "wait_ms") { // as the page tells its reader
+			repeat = fmt.Sprintf("grep -qE 'building|not finished' %s/%d", outputs, i)
+		}
+		fmt.Fprintf(&script, "while { %s} >%s/%d; %s; do :; done\n", strings.ReplaceAll(s.command, "http://127.0.0.1:7420", d.Ready.Endpoint), outputs, i, repeat)
+	}
+	shell := exec.CommandContext(t.Context(), "bash", "-c", script.String())
+	shell.Dir, shell.Env = dir, append(d.Env(), "PATH="+devtest.BinDir+":"+os.Getenv("PATH"))
+	stderr, err := shell.CombinedOutput()
+	for i, s := range steps[1:] {
+		if output, _ := os.ReadFile(filepath.Join(outputs, fmt.Sprint(i))); !s.matches(string(output)) || err != nil {
+			t.Fatalf("%s printed:\n%s\nthe page shows:\n%s\nstderr (%v):\n%s", s.command, output, s.output, err, stderr)
+		}
+	}
+	return d, dir
+}
+
+type mcpConfiguration struct {
+	MCPServers struct {
+		Skerry struct {
+			URL, Command string
+			Args         []string
+			Headers      map[string]string
+		}
+	}
+}
+
+// usesOnlyListedTools checks that a page's tools and parameters are in the session's list.
+func usesOnlyListedTools(s devtest.MCPSession, page string) {
+	list, err := s.ListTools(s.T.Context(), nil)
+	if err != nil {
+		s.T.Fatal(err)
+	}
+	listed := map[string]map[string]any{}
+	for _, tool := range list.Tools {
+		listed[tool.Name], _ = tool.InputSchema.(map[string]any)["properties"].(map[string]any)
+	}
+	calls := regexp.MustCompile(`(?m)^tool (\w+) (.*)`).FindAllStringSubmatch(readPage(s.T, page), -1)
+	for _, call := range calls {
+		for _, parameter := range regexp.MustCompile(`"(\w+)":`).FindAllStringSubmatch(call[2], -1) {
+			if listed[call[1]][parameter[1]] == nil {
+				s.T.Errorf("%s: %s with %s is not listed", page, call[1], parameter[1])
+			}
+		}
+	}
+	if len(calls) == 0 {
+		s.T.Errorf("%s calls no tool", page)
+	}
+}
+
+func TestAgentTutorial(t *testing.T) {
+	t.Parallel()
+	d, dir := followTutorial(t, "docs/tutorial-agent.md")
+
+	var written, shown mcpConfiguration
+	text, err := os.ReadFile(filepath.Join(dir, ".mcp.json"))
+	if err != nil || json.Unmarshal(text, &written) != nil {
+		t.Fatalf("%s, %v", text, err)
+	}
+	server := written.MCPServers.Skerry
+	s := d.MCPAt(t, strings.TrimPrefix(server.Headers["Authorization"], "Bearer "), strings.TrimPrefix(server.URL, d.Ready.Endpoint+"/mcp"))
+	s.Shows("read_file", `{"path":"squares.txt"}`, "16\n25\n")
+	usesOnlyListedTools(s, "docs/tutorial-agent.md")
+	usesOnlyListedTools(s, "docs/tutorial-npu.md")
+
+	_, block, _ := strings.Cut(readPage(t, "README.md"), "```json\n")
+	if err := json.NewDecoder(strings.NewReader(block)).Decode(&shown); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(filepath.Join(devtest.BinDir, filepath.Base(shown.MCPServers.Skerry.Command)), shown.MCPServers.Skerry.Args...)
+	cmd.Env = d.Env()
+	stdio, err := sdk.NewClient(&sdk.Implementation{Name: "e2e"}, nil).Connect(t.Context(), &sdk.CommandTransport{Command: cmd}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = stdio.Close() }()
+	devtest.MCPSession{T: t, ClientSession: stdio}.Shows("run_shell", `{"command":"echo connected","wait_ms":30000}`, "---\nconnected\n")
+}
+
+func TestCondaTutorial(t *testing.T) {
+	t.Parallel()
+	tools := filepath.Dir(devtest.ClientTools)
+	if _, err := os.Stat(tools + "/packages/conda-forge"); err != nil && os.Getenv("SKERRY_REQUIRE_PROBES") == "" {
+		t.Skip("run make setup: ", err)
+	}
+	l, err := net.Listen("tcp", "127.0.0.2:0") // sandboxes do not use the proxy for 127.0.0.1
+	if err != nil {
+		t.Fatal(err)
+	}
+	mirror := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.FileServer(http.Dir(tools + "/packages"))}} //nolint:gosec // a test's own server
+	mirror.Start()
+	defer mirror.Close()
+	followTutorial(t, "docs/tutorial-npu.md", "HOME="+t.TempDir(), "MAMBA_CHANNEL_ALIAS="+mirror.URL, "PATH="+tools+"/micromamba/bin:"+os.Getenv("PATH"))
+}

@@ -1,0 +1,113 @@
+package clients
+
+import (
+	"bytes"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+)
+
+func newOthers(t *testing.T) *devtest.Others {
+	t.Helper()
+	for _, lock := range []string{"requirements.txt", "package-lock.json"} {
+		want, err := os.ReadFile(lock)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if have, _ := os.ReadFile(filepath.Join(devtest.ClientTools, lock)); !bytes.Equal(have, want) {
+			if os.Getenv("SKERRY_REQUIRE_PROBES") != "" {
+				t.Fatalf("%s is not what setup installed; run make setup", lock)
+			}
+			t.Skipf("%s is not what setup installed; run make setup", lock)
+		}
+	}
+	a := devtest.NewApart(t, "")
+	tools := filepath.Dir(devtest.ClientTools)
+	a.More = map[string]string{"one": "npu: {drivers: [fake], fake: 4}\nenvironments: {uv: " + tools + "/uv/bin/uv}\nsandbox: {read_only: [" + tools + "]}\n"}
+	unused := httptest.NewServer(http.NotFoundHandler()) // these tools are only listed
+	t.Cleanup(unused.Close)
+	a.More["one"] += fmt.Sprintf("tools: {model: {url: %[1]q, name: m}, web_search: [{provider: searxng, url: %[1]q}], sources: {s: {url: %[1]q}}, "+
+		"web_fetch: {allow: [%[2]q]}, http_request: {allow: [%[2]q]}}\n", unused.URL, unused.Listener.Addr())
+	a.Node("one")
+	a.Node("two")
+	a.Up("one")
+	a.Up("two")
+	a.AwaitOffered(t, 4)
+	o := &devtest.Others{Apart: a, T: t, Dir: t.TempDir()}
+	name, content := devtest.PureWheel("alpha", "1.0")
+	o.Wheel = filepath.Join(o.Dir, name)
+	if err := os.WriteFile(o.Wheel, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
+
+// install builds the wheel of the Python client twice, which must give the same
+// bytes, and installs it into a new environment.
+func install(t *testing.T, o *devtest.Others) {
+	t.Helper()
+	uv := filepath.Join(filepath.Dir(devtest.ClientTools), "uv/bin/uv")
+	var built [2][]byte
+	var wheels []string
+	for i, name := range []string{"first", "second"} {
+		to := filepath.Join(o.Dir, name)
+		o.Run(t, "../../deploy/python", nil, uv, "build", "--quiet", "--offline", "--wheel", "--out-dir", to)
+		var err error
+		if wheels, err = filepath.Glob(filepath.Join(to, "*.whl")); err != nil || len(wheels) != 1 {
+			t.Fatal(wheels, err)
+		}
+		if built[i], err = os.ReadFile(wheels[0]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !bytes.Equal(built[0], built[1]) {
+		t.Error("two builds give two wheels")
+	}
+	venv := filepath.Join(o.Dir, "venv")
+	o.Python = filepath.Join(venv, "bin", "python")
+	o.Run(t, ".", nil, uv, "venv", "--quiet", "--no-config", "--python", "/usr/bin/python3", venv)
+	from := []string{"pip", "install", "--quiet", "--no-config", "--python", o.Python, "--no-index", "--find-links", filepath.Join(devtest.ClientTools, "wheels")}
+	o.Run(t, ".", nil, uv, append(from, wheels[0])...)
+	o.Run(t, ".", nil, o.Python, "-c", "import skerry") // with what it says it needs, and no more
+	o.Run(t, ".", nil, uv, append(from, "--requirements", "requirements.txt")...)
+}
+
+// Clients in other languages do an agent's work on real daemons: the project's
+// own for Python, and the official ones of the Model Context Protocol.
+func TestClients(t *testing.T) {
+	t.Parallel() // it waits, mostly
+	o := newOthers(t)
+	install(t, o)
+	agent := func(name string) []string {
+		_, token := o.Agent(name)
+		return []string{"SKERRY_ENDPOINT=" + o.Ready.Endpoint, "SKERRY_TOKEN=" + token}
+	}
+	t.Run("Python", func(t *testing.T) {
+		t.Parallel()
+		cert, key := devtest.Certificate(t, t.TempDir())
+		more := append(agent("python"), "SKERRY_TEST_WHEEL="+o.Wheel, "SKERRY_TEST_CERTIFICATE="+cert, "SKERRY_TEST_KEY="+key)
+		o.Run(t, "../../deploy/python/tests", more, o.Python, "-m", "unittest")
+	})
+	t.Run("MCPPython", func(t *testing.T) {
+		t.Parallel()
+		o.Run(t, ".", agent("mcp-python"), o.Python, "session.py", o.Wheel, o.Ready.Endpoint+"/mcp", filepath.Join(devtest.BinDir, "skerry")+" mcp")
+	})
+	t.Run("ModelSDKs", func(t *testing.T) {
+		t.Parallel()
+		args := []string{"models.py", o.Wheel, o.Ready.Endpoint + "/mcp?compact=1"}
+		for _, sdk := range []string{"openai", "google", "anthropic"} {
+			_, token := o.Agent(sdk)
+			args = append(args, sdk+"="+token)
+		}
+		o.Run(t, ".", nil, o.Python, args...)
+	})
+	t.Run("MCPTypeScript", func(t *testing.T) {
+		t.Parallel()
+		o.Run(t, devtest.NodeScript(t, "session.mjs"), agent("mcp-typescript"), "node", "session.mjs", o.Ready.Endpoint+"/mcp", o.Wheel)
+	})
+}

@@ -1,0 +1,11 @@
+// Package devices tests NPUs, GPUs, jobs and gangs.
+package devices
+
+import (
+	"os"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }

@@ -1,0 +1,11 @@
+// Package e2b tests the E2B listener.
+package e2b
+
+import (
+	"os"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }

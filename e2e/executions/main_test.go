@@ -1,0 +1,11 @@
+// Package executions tests commands: verdicts, output, limits, backends and restarts.
+package executions
+
+import (
+	"os"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }

@@ -1,0 +1,173 @@
+package instances
+
+import (
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/suitetest"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func TestI10CommandsInInstancesTakeNoSlots(t *testing.T) {
+	t.Parallel()
+	m := devtest.NewMachines(t, "slots: 2")
+	c, paused, x := m.Client(), m.Start(nil), m.Start(nil)
+	for _, in := range []devtest.Machine{paused, paused, x, x} {
+		id := c.Start(t, "echo up; sleep 1000", in.Options()).Id
+		m.D.Eventually("the server runs", func() bool { return c.Log(t, id, "") != "" })
+	}
+	devtest.Succeed(t, m.API().PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: paused.ID})
+	for range 2 { // also after the daemon has found them again
+		x.Prints("echo short", "short\n")
+		m.Client().Prints(t, nil, "echo plain", "plain\n")
+		m.D.Stop()
+		m.D.Start()
+	}
+}
+
+func TestI10EachInstanceKeepsAServer(t *testing.T) {
+	t.Parallel()
+	d := devtest.NewMachines(t, "slots: 8", "--log-level", "warn").D
+	ann, bob := d.MachinesOf(t, "ann"), d.MachinesOf(t, "bob")
+	spec := &skerryv1.InstanceSpec{Image: ann.Load("box", imagetest.Busybox(t)), TimeoutS: 3600}
+	c, all := ann.Client(), make([]devtest.Machine, suitetest.Size(10, 1000))
+	for i := range all {
+		all[i] = ann.Start(spec)
+		o := all[i].Options()
+		o.TimeoutS = 3600
+		c.Start(t, "echo "+all[i].ID+" >/tmp/id; exec httpd -f -p 127.0.0.1:8000 -h /tmp", o)
+	}
+	for _, x := range all {
+		x.Prints("until wget -qO- http://127.0.0.1:8000/id 2>/dev/null; do sleep 0.05; done", x.ID+"\n")
+	}
+	bob.Client().Prints(t, nil, "echo plain", "plain\n")
+	bob.Start(nil).Prints("echo short", "short\n")
+	d.Eventually("only the servers run", func() bool {
+		return strings.Contains(d.Metrics(), "\nskerry_runner_executions_without_slot "+strconv.Itoa(len(all))+"\n")
+	})
+}
+
+func TestI10AnAgentCannotTakeAllInstances(t *testing.T) {
+	t.Parallel()
+	d := devtest.NewMachines(t, "instances: {max: 4}").D
+	ann, bob := d.MachinesOf(t, "ann"), d.MachinesOf(t, "bob")
+	stopped := ann.Start(nil)
+	devtest.Succeed(t, ann.API().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: stopped.ID})
+	for range 3 {
+		ann.Start(nil)
+	}
+	devtest.Refuse(t, ann.API().StartInstance, &skerryv1.StartInstanceRequest{}, problem.LimitExceeded, "instances.reserve_percent")
+	devtest.Refuse(t, ann.API().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: stopped.ID}, problem.LimitExceeded, "instances.reserve_percent")
+	bob.Start(nil).Prints("echo share", "share\n")
+	devtest.Refuse(t, bob.API().StartInstance, &skerryv1.StartInstanceRequest{}, problem.LimitExceeded, "4 instances on this runner (instances.max)")
+}
+
+func TestI10APoolGrowsWhenOnlyTheReserveIsLeft(t *testing.T) {
+	t.Parallel()
+	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	ada, bob := newTenant(s.Apart, "ada"), newTenant(s.Apart, "bob")
+	s.Pilot("cpu", "instances: {max: 3}\n")
+	for range 2 {
+		ada.instance(&skerryv1.StartInstanceRequest{Runner: "cpu"})
+	}
+	devtest.Refuse(t, ada.StartInstance, &skerryv1.StartInstanceRequest{Runner: "cpu", WaitMs: devtest.Millis(300 * time.Millisecond)}, problem.WaitingForPilot, "a pilot")
+	s.AwaitDemand("cpu", 0, 1)
+	bob.instance(&skerryv1.StartInstanceRequest{Runner: "cpu"})
+	ada.deleteAll() // before the pilot ends
+	bob.deleteAll()
+}
+
+func TestI10AFamilysInstancesShareOneCPUWeight(t *testing.T) {
+	t.Parallel()
+	d := devtest.New(t)
+	d.RequireCgroups()
+	groupOf := func(x devtest.Machine) (parent string) {
+		_ = filepath.WalkDir("/sys/fs/cgroup", func(path string, e os.DirEntry, _ error) error {
+			if e != nil && e.Name() == x.ID {
+				files, _ := filepath.Glob(path + "/cpu.[sw][he]*") // shares or weight
+				if members, _ := os.ReadFile(path + "/cgroup.procs"); len(files) > 0 && len(members) > 0 {
+					parent = filepath.Dir(path)
+				}
+			}
+			return nil
+		})
+		return parent
+	}
+	ann, bob := d.MachinesOf(t, "ann"), d.MachinesOf(t, "bob")
+	var groups []string
+	for _, x := range []devtest.Machine{ann.Start(nil), ann.Start(&skerryv1.InstanceSpec{Cpus: 1}), bob.Start(nil)} {
+		x.Prints("sleep 1000 &", "")
+		groups = append(groups, groupOf(x))
+	}
+	if groups[0] == "" || groups[0] != groups[1] || groups[2] == groups[0] || filepath.Dir(groups[2]) != filepath.Dir(groups[0]) {
+		t.Errorf("the CPU cgroups of ann, ann and bob are in %q", groups)
+	}
+}
+
+// newOrdinaryDev starts skerry dev as a user that nothing else has, with a subuid range or without.
+func newOrdinaryDev(t *testing.T, uid int, ranged bool) *devtest.Dev {
+	t.Helper()
+	if os.Getuid() != 0 {
+		t.Skip("only root can start the daemon as another user")
+	}
+	dir, err := os.MkdirTemp("", "ordinary")
+	if err != nil {
+		t.Fatal(err)
+	}
+	script := `cp "${1%/*}"/skerry "${1%/*}"/skerry-dev "${1%/*}"/runnerd-shim "$0"; chown UID "$0"; shift;`
+	if ranged {
+		script += `echo UID:1173741824:65536 >"$0/ids"; mount --bind "$0/ids" /etc/subuid; mount --bind "$0/ids" /etc/subgid
+			echo ordinary:x:UID:UID::/:/bin/sh | cat /etc/passwd - >"$0/passwd"; mount --bind "$0/passwd" /etc/passwd;`
+	}
+	script = strings.ReplaceAll(script+`exec setpriv --reuid UID --regid UID --clear-groups "$0/skerry" "$@"`, "UID", strconv.Itoa(uid))
+	d := &devtest.Dev{T: t, Dir: dir, Wrapper: []string{"unshare", "--mount", "sh", "-ec", script, dir}}
+	t.Cleanup(func() { d.Kill(); d.RemoveData(dir) })
+	d.Start()
+	return d
+}
+
+func TestI10AnAgentCannotTakeAllOfInotify(t *testing.T) {
+	t.Parallel()
+	const takeAll = `python3 -c '
+import ctypes, os, time
+libc, full = ctypes.CDLL(None), False
+while not full:  # each process has few descriptors
+    full = any(libc.inotify_init() < 0 for _ in range(100))
+    if os.fork() == 0:
+        time.sleep(1000)
+    os.closerange(3, 200)'`
+	for i, mode := range []string{"single", "range"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			d := newOrdinaryDev(t, 54378+i, mode == "range")
+			ann, bob := d.MachinesOf(t, "ann"), d.MachinesOf(t, "bob")
+			box := func(m devtest.Machines) devtest.Machine {
+				return m.Start(&skerryv1.InstanceSpec{Image: m.Load("box", imagetest.Busybox(t)), Workspace: true})
+			}
+			own, other := box(ann), box(bob)
+			if in := own.Get(); in.RootMode != mode {
+				t.Fatalf("%v", in)
+			}
+			ann.Start(nil).Prints(takeAll, "")
+			ann.Start(nil).Prints(takeAll, "")
+			devtest.Refuse(t, ann.Files().WatchInstanceFiles, &skerryv1.WatchInstanceFilesRequest{InstanceId: own.ID, Path: "/etc"}, problem.LimitExceeded, "inotify")
+			devtest.Succeed(t, bob.Files().WatchInstanceFiles, &skerryv1.WatchInstanceFilesRequest{InstanceId: other.ID, Path: "/etc"})
+			const works = `python3 -c 'import ctypes; print(ctypes.CDLL(None).inotify_init() >= 0)'`
+			ann.Client().Prints(t, nil, works, "False\n")
+			bob.Client().Prints(t, nil, works, "True\n")
+
+			// Only what has changed is given back to the workspace's user.
+			other.Prints("mkdir -p a/b; echo 1 >a/b/f", "")
+			other.Prints("true", "")
+			other.Prints("mkdir -m 700 a/b/new; echo 2 >a/b/new/f; chown -R app a/b/new a/b/f; mv a/b a/c", "")
+			bob.Client().Prints(t, nil, "echo 3 | tee -a a/c/f >>a/c/new/f; cat a/c/f a/c/new/f", "1\n3\n2\n3\n")
+		})
+	}
+}

@@ -1,0 +1,11 @@
+// Package pools tests pools and their pilots.
+package pools
+
+import (
+	"os"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }

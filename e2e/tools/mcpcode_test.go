@@ -1,0 +1,58 @@
+package tools
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/imagetest"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// showPixel displays a PNG image.
+const showPixel = `display({"image/png": "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAAAAAA6fptVAAAACklEQVR4nGNgAAAAAgABSK+kcQAAAABJRU5ErkJggg=="}, raw=True)`
+
+func TestMCPRunCode(t *testing.T) {
+	t.Parallel()
+	devtest.RequireIPyKernel(t)
+	d := devtest.New(t)
+	_, token := d.Agent("coder")
+	m, s := d.Machines(t, token), d.MCPOverHTTP(t, token)
+	x := m.Start(&skerryv1.InstanceSpec{})
+	run := func(code, more string, parts ...string) {
+		t.Helper()
+		quoted, _ := json.Marshal(code)
+		s.Answers("run_code", `{"instance":"`+x.ID+`",`+more+`"code":`+string(quoted)+`}`, parts...)
+	}
+	x.Prints("echo 'raise SystemExit(9)' >~/socket.py; echo 'n = 40' >~/mine.py", "")
+	run("x = 1", `"language":"cobol",`, "no kernel for 'cobol'", "installed: ")
+	x.Prints("rm ~/socket.py", "")
+	for range 2 { // the key makes it run once
+		run("import mine; mine.n += 1; print('out'); mine.n", `"idempotency_key":"once",`, "completed", "out\n41\n")
+	}
+	run("1 / 0", "", "failed", "ZeroDivisionError")
+	run("import time; time.sleep(600)", `"timeout_s":1,`, "timeout")
+	run("len('"+strings.Repeat("é", 15000)+"') + mine.n", "", "\n15041\n")
+	run("for i in range(50000): print(i)", "", "\n0\n1\n", "omitted", "49999\n")
+	run("mine", `"restart":true,`, "NameError")
+
+	res, err := s.CallTool(t.Context(), &sdk.CallToolParams{Name: "run_code", Arguments: map[string]any{"instance": x.ID, "code": showPixel}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if image, ok := res.Content[len(res.Content)-1].(*sdk.ImageContent); !ok || image.MIMEType != "image/png" {
+		t.Errorf("no image: %v", res.Content)
+	}
+	run("import os; os._exit(1)", "", "KernelDied")
+	devtest.Succeed(t, m.API().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: x.ID})
+	run("2 * 21", "", "stopped")
+	x.Resume()
+	run("2 * 21", "", "\n42\n")
+
+	s.Answers("run_code", `{"code":"1"}`, "instance_start")
+	s.Answers("run_code", `{"code":"1","instance":"`+m.Start(&skerryv1.InstanceSpec{Image: m.Load("bare", imagetest.Busybox(t))}).ID+`"}`, "add ipykernel")
+	d.Prints(d.Ready.Token, `run_code.*RunCommand`, "audit", "--agent", "coder")
+}

@@ -1,0 +1,155 @@
+package workspaces
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"strings"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func TestI11MappedWriteOnTmpfsIsCommitted(t *testing.T) {
+	t.Parallel()
+	c := devtest.NewDevOnTmpfs(t, "600m").Admin()
+	c.Sh(t, "printf 1 > f")
+	c.Sh(t, "touch other") // now the stat cache trusts f
+	c.WantOutput(t, `python3 -c 'import mmap; f = open("f", "r+b"); mmap.mmap(f.fileno(), 0)[0] += 1'; cat f`, nil, "2")
+	if text := c.Read(t, "f"); text != "2" {
+		t.Errorf("the snapshot has %q", text)
+	}
+}
+
+func TestI10HistoryStopsOnlyItsAgent(t *testing.T) {
+	t.Parallel()
+	const rewrite = "head -c 50M /dev/urandom > f"
+	d := devtest.NewDevOnTmpfs(t, "600m", "SKERRY_RUNNERD_LIMITS_WORKSPACE_BYTES=60MiB")
+	a, ann := d.Agent("ann")
+	b, bob := d.Agent("bob")
+	var last *skerryv1.Execution
+	for range 12 {
+		e, err := a.TryShell(t, rewrite, nil)
+		if err == nil && e.State == skerryv1.StateCompleted {
+			last = e
+		} else if err != nil && !strings.Contains(problem.Of(err).GetRemedy(), "skerry workspace prune --keep 1") {
+			t.Fatal(err)
+		}
+		b.WantOutput(t, "head -c 1M /dev/urandom > g; echo ok", nil, "ok\n")
+	}
+	if seq := last.GetSnapshot().GetSeq(); seq < 3 || seq > 5 {
+		t.Fatalf("ann was stopped after %d commands", seq)
+	}
+	d.Prints(ann, "^f", "sh", "ls")
+	d.Prints(ann, `\n1 .*execution`, "workspace", "history")
+	d.Prints(d.Ready.Token, `(?s)\nann .* 50.0 MiB +[12][05]0.\d MiB .*\nbob .*ann gets no new work.*old snapshots`, "runner", "storage", "local")
+	d.MCPOverHTTP(t, ann).Shows("run_shell", `{"command":"true"}`, "workspace_prune with keep_snapshots 1")
+	d.Prints(bob, "NOT_FOUND", "workspace", "prune", "--keep", "1", "--workspace", last.Workspace)
+	d.Prints(ann, "--keep must be", "workspace", "prune", "--keep", "0")
+
+	d.Prints(d.Ready.Token, `^freed [12][05]0.\d MiB`, "workspace", "prune", "--keep", "1", "--workspace", last.Workspace)
+	d.Prints(ann, "workspace_pruned", "inbox")
+	a.WantOutput(t, rewrite+"; echo again", nil, "again\n")
+	d.MCPOverHTTP(t, ann).Shows("workspace_prune", `{"keep_snapshots":1,"logs":true}`, "older snapshots 0 B.* logs 0 B")
+}
+
+func TestI10FullDiskCanBeSeenAndLeft(t *testing.T) {
+	t.Parallel()
+	d := devtest.NewDevOnTmpfs(t, "200m", "SKERRY_RUNNERD_STORE_MIN_FREE=16MiB")
+	b, bob := d.Agent("bob")
+	e := b.Start(t, "head -c 3M /dev/urandom > result; echo written; until [ -e go ]; do sleep 0.05; done", devtest.Background())
+	d.Eventually("the command has written", func() bool { return b.Get(t, e.Id).GetStdout().GetText() != "" })
+	filler := d.Dir + "/filler"
+	devtest.FillDisk(t, filler)
+	if err := os.WriteFile(d.Dir+"/data/runner/workspaces/"+e.Workspace+"/tree/go", nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	stream, err := b.Executions.FollowExecutionLogs(t.Context(), connect.NewRequest(&skerryv1.FollowExecutionLogsRequest{ExecutionId: e.Id}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for !strings.Contains(stream.Msg().GetProblem(), "disk is full") {
+		if !stream.Receive() {
+			t.Fatalf("the follower got no cause: %v", stream.Err())
+		}
+	}
+	_ = stream.Close()
+	d.Prints(d.Ready.Token, "still cannot be committed: the runner's disk is full", "workspace", "repair", "--workspace", e.Workspace)
+	for i := range 100 { // the coordinator shares the disk, and its log still grows
+		d.Agent(fmt.Sprint("other", i))
+	}
+	d.Prints(bob, `\nbob .* 3.0 MiB`, "workspace", "storage")
+	if stuck := scrape(t, d, "skerry_runner_workspaces_stuck"); stuck != "1" {
+		t.Errorf("%q stuck workspaces", stuck)
+	}
+
+	if err := os.Remove(filler); err != nil {
+		t.Fatal(err)
+	}
+	devtest.WantState(t, b.Wait(t, e.Id), skerryv1.StateCompleted, skerryv1.VerdictExited)
+	b.WantOutput(t, "wc -c < result", nil, "3145728\n")
+	if stuck := scrape(t, d, "skerry_runner_workspaces_stuck"); stuck != "0" {
+		t.Errorf("%q stuck workspaces afterwards", stuck)
+	}
+}
+
+func TestI10RunnerStartsAndPrunesOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "")
+	disk := a.Dir + "/one"
+	if err := os.Mkdir(disk, 0o711); err != nil {
+		t.Fatal(err)
+	}
+	devtest.MountTmpfs(t, disk, "160m")
+	a.More = map[string]string{"one": "store: {min_free: 1MiB}\n"}
+	a.Node("one")
+	a.Up("one")
+	ada := a.Mover("ada")
+	var id string
+	for range 4 {
+		id = ada.On(t, "one", "head -c 4M /dev/urandom > f").Workspace
+	}
+	for _, keep := range []string{"3", "2"} { // the reserves must come back
+		a.Crash("one")
+		devtest.FillDisk(t, disk+"/filler")
+		a.Nodes["one"].Start()
+		a.Up("one")
+		devtest.FillDisk(t, disk+"/filler")
+		if res := devtest.OperateJSON[skerryv1.PruneStorageResponse](a, "workspace", "prune", "--keep", keep, "--workspace", id); res.FreedBytes < 4<<20 {
+			t.Fatalf("pruned: %v", res)
+		}
+	}
+}
+
+func TestI10RunningWriterIsStoppedBeforeTheDiskIsFull(t *testing.T) {
+	t.Parallel()
+	d := devtest.NewDevOnTmpfs(t, "160m", "SKERRY_RUNNERD_STORE_MIN_FREE=80MiB")
+	a, _ := d.Agent("ann")
+	e := a.Sh(t, "while :; do head -c 1M /dev/zero >> big || true; sleep 0.1; done")
+	if e.State != skerryv1.StateCancelled || !strings.Contains(e.Verdict.GetDetail(), "about to fill the runner's disk; delete files, or use another runner") {
+		t.Errorf("the writer: %s %v", e.State, e.Verdict)
+	}
+}
+
+// scrape returns the value of a metric without labels.
+func scrape(t *testing.T, d *devtest.Dev, name string) string {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, d.Ready.MetricsURL, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	res, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	text, _ := io.ReadAll(res.Body)
+	_, rest, _ := strings.Cut(string(text), "\n"+name+" ")
+	value, _, _ := strings.Cut(rest, "\n")
+	return value
+}

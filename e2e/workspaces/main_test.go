@@ -1,0 +1,11 @@
+// Package workspaces tests files, forks, transfers, environments, quotas and deletion.
+package workspaces
+
+import (
+	"os"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }
