@@ -123,7 +123,7 @@ var coordinatorParts = map[string][]string{
 	"defaults":    {"auth"},
 	"routing":     {"auth", "defaults", "links"},
 	"runners":     {"auth", "links", "routing"},
-	"images":      {"auth", "links", "records", "routing"},
+	"images":      {"audit", "auth", "links", "records", "routing"},
 	"transfer":    {"auth", "links", "routing"},
 	"replication": {"auth", "links", "routing"},
 	"artifact":    {"auth", "links", "routing"},
