@@ -36,7 +36,6 @@ const (
 	faultBuildEnv = "SKERRY_FAULT_BUILD"      // not empty: an environment is changed
 	faultCtrdEnv  = "SKERRY_FAULT_CONTAINERD" // containerd's socket; empty: bubblewrap
 	faultNetEnv   = "SKERRY_FAULT_NETWORK"    // the commands' network policy, if any
-	faultSpareEnv = "SKERRY_FAULT_SPARE"      // not empty: the workspace is made from the spare
 )
 
 var shimBinary string
@@ -72,14 +71,12 @@ const faultCommands = 2
 
 // faultReport is what a daemon that lives to the end tells.
 type faultReport struct {
-	Steps         []string
-	Executions    []*skerryv1.Execution
-	Ran           string
-	Head          string
-	Prepared      float64 // launches
-	FirstPrepared bool
-	metrics       *prometheus.Registry
-	unreported    int // steps of other agents' commands
+	Steps      []string
+	Executions []*skerryv1.Execution
+	Ran        string
+	Head       string
+	Prepared   float64 // launches
+	metrics    *prometheus.Registry
 	// Of an environment.
 	Revisions []envmgr.Revision
 	Kept      []string // directories of revisions
@@ -103,10 +100,6 @@ func crashingDaemon(dir string, managers []envmgr.Manager, ask func(*faultReport
 	deps := Deps{managers: managers, Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)), Metrics: report.metrics, Step: func(step string) {
 		mu.Lock() // of two at a time one dies
 		defer mu.Unlock()
-		if report.unreported > 0 {
-			report.unreported--
-			return
-		}
 		report.Steps = append(report.Steps, step)
 		if fmt.Sprint(len(report.Steps)) == os.Getenv(faultStepEnv) {
 			fmt.Fprintf(os.Stderr, "crash at step %d: %s\n", len(report.Steps), step)
@@ -119,11 +112,6 @@ func crashingDaemon(dir string, managers []envmgr.Manager, ask func(*faultReport
 		return err
 	}
 	d.releaseQueue() // as a coordinator does when it connects
-	if os.Getenv(faultSpareEnv) != "" {
-		if err := report.prepareSpare(ctx, d, &mu); err != nil {
-			return errors.Join(err, d.Close())
-		}
-	}
 	if err := ask(&report, ctx, d); err != nil {
 		return errors.Join(err, d.Close())
 	}
@@ -137,36 +125,6 @@ func crashingDaemon(dir string, managers []envmgr.Manager, ask func(*faultReport
 	return os.WriteFile(filepath.Join(dir, "report.json"), b, 0o600)
 }
 
-// prepareSpare runs the first commands of two other agents in a new data directory. mu guards unreported.
-func (r *faultReport) prepareSpare(ctx context.Context, d *Daemon, mu *sync.Mutex) error {
-	const stepsOfACommand = 12
-	if len(d.workspaces.All()) > 0 {
-		return nil
-	}
-	mu.Lock()
-	r.unreported = 2 * stepsOfACommand
-	mu.Unlock()
-	for _, agent := range []string{"b", "c"} {
-		w, err := d.workspaces.Get(ctx, ids.New(ids.Workspace, 0, time.Now()).String(), agent, 1)
-		if err == nil {
-			record := &skerryv1.Execution{Agent: agent, Command: &skerryv1.Command{}}
-			_, err = d.engine.Submit(ctx, w, record, execution.Launch{Argv: []string{"true"}, Cwd: ".", Timeout: time.Minute}, record)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
-		mu.Lock()
-		left := r.unreported
-		mu.Unlock()
-		if left == 0 && r.metric("prepared_sandboxes", "") == 3 {
-			break
-		}
-	}
-	return ctx.Err()
-}
-
 // askGateway waits until the gateway has refused a malformed request. A crash breaks the connection.
 const askGateway = `until (exec 3<>/dev/tcp/127.0.0.1/3128; printf 'x\r\n\r\n' >&3; grep -q ' 400 ' <&3); do sleep 0.05; done; `
 
@@ -177,12 +135,8 @@ func (r *faultReport) ask(ctx context.Context, d *Daemon) error {
 		return err
 	}
 	id := ids.New(ids.Workspace, 0, time.UnixMilli(1)).String()
-	for earlier, w := range known {
-		if w.Agent == agent {
-			id = earlier
-		} else {
-			delete(known, earlier)
-		}
+	for earlier := range known {
+		id = earlier
 	}
 	w, err := d.workspaces.Get(ctx, id, agent, 1)
 	if err != nil {
@@ -208,7 +162,6 @@ func (r *faultReport) ask(ctx context.Context, d *Daemon) error {
 			return err
 		}
 		r.Executions = append(r.Executions, e)
-		r.FirstPrepared = r.FirstPrepared || n == 0 && r.metric("launches_total", "prepared") == 1
 	}
 	r.Prepared = r.metric("launches_total", "prepared")
 	all, err := d.engine.List(ctx, agent, "", "", 10)
@@ -282,23 +235,6 @@ func TestI3KilledAtEveryStepWithANetwork(t *testing.T) {
 	want := []string{"accepted", "turn", "sandbox made", "input written", "started", "ended", "released", "snapshot taken", "head moved", "committed", "recorded", "forgotten"}
 	from, to := len(want)+slices.Index(want, "input written")+1, len(want)+slices.Index(want, "ended")+1
 	faultyDaemon{faultNetEnv + "=web"}.killAtEach(t, want, suitetest.Size(from, 1), suitetest.Size(to, faultCommands*len(want)))
-}
-
-// The same for a first command whose workspace and sandbox were made before its agent was known.
-func TestI3KilledAtEveryStepInASpareWorkspace(t *testing.T) {
-	t.Parallel()
-	sandboxtest.RequireBwrap(t)
-	f, whole := faultyDaemon{faultSpareEnv + "=1"}, faultDir(t)
-	f.at(t, whole, 0)
-	r := readReport(t, whole)
-	if checkFaults(t, r, "no crash"); !r.FirstPrepared {
-		t.Fatal("the first command's sandbox was not prepared")
-	}
-	from, to := slices.Index(r.Steps, "input written")+1, slices.Index(r.Steps, "ended")+1
-	eachStep(t, suitetest.Size(to, slices.Index(r.Steps, "recorded")+1), func(step int) bool { return step >= suitetest.Size(from, 1) }, func(t *testing.T, step int) {
-		r, when := f.killAt(t, step)
-		checkFaults(t, r, fmt.Sprintf("crash at step %d, %s", step, when))
-	})
 }
 
 // The same with containerd, whose sandboxes are made in a step of their own.

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 
 // The same as an ordinary user, whose agents share its uid.
 func TestAsOrdinaryUser(t *testing.T) {
-	sandboxtest.AsOrdinaryUser(t, shimBinary, "Conformance|PoolRuns|PoolReuses|I7Sealed|I7Escape|SystemCalls|F15|F16|F21|F22|Granted|Probe|ProcessLimit|OldBwrap|WritablePrefix|GrantedDevices|Try|NeverRoot|Rootfs|Allowlist|HostNetwork")
+	sandboxtest.AsOrdinaryUser(t, shimBinary, "Conformance|PoolRuns|I7Sealed|I7Escape|SystemCalls|F15|F16|F21|F22|Granted|Probe|ProcessLimit|OldBwrap|WritablePrefix|GrantedDevices|Try|NeverRoot|Rootfs|Allowlist|HostNetwork")
 }
 
 const (

@@ -1,17 +1,13 @@
 package sandbox
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/supervisor"
 )
@@ -212,59 +208,4 @@ func TestPoolLeavesBadSecretsToAnOrdinaryLaunch(t *testing.T) {
 	if err != nil || exit.Kind != supervisor.KindStartFailed || !strings.Contains(exit.Detail, "/usr/secret") {
 		t.Errorf("%+v, %v", exit, err)
 	}
-}
-
-// Nothing of an execution stays open in its supervisor or reaches the next one.
-func TestPoolReusesSupervisors(t *testing.T) {
-	w, p := newWorld(t, nil), newPool(t, privateDir(t), time.Hour)
-	secret := filepath.Join(t.TempDir(), "value")
-	mustWork(t, os.WriteFile(secret, []byte("hidden"), 0o600))
-	seen, runs, reuses := map[int]bool{}, 0, 0
-	await(t, "four reuses", func() bool {
-		runs++
-		w.policy.Secrets = nil
-		want := fmt.Sprintf("%d\n0 1 2 3\n", runs)
-		if runs%2 == 0 {
-			w.policy.Secrets, want = []Secret{{Path: secret, Env: "TOKEN"}, {Path: secret, File: "token"}}, "hiddenhidden"+want
-		}
-		spec := w.shellSpec(t, fmt.Sprintf("echo $TOKEN$(cat /run/secrets/token)%d; echo $(ls /proc/self/fd); exit %[1]d", runs))
-		spec.Quota = &supervisor.Quota{Dir: w.workspace, Bytes: 1 << 30}
-		dir := filepath.Join(p.dir, spec.ID)
-		if r := (&begun{p.start(t, dir, spec, supervisor.PathCold), spec.ID, w}).end(t); r.stdout != want || *r.Code != runs {
-			t.Fatalf("run %d: %+v", runs, r)
-		}
-		shim := supervisorOf(t, dir)
-		await(t, "the supervisor to close its files", func() bool { return len(openFiles(shim)) <= 2 }) // Go's poller
-		if seen[shim] {
-			reuses++
-		}
-		seen[shim] = true
-		return reuses == 4
-	})
-	p.Close()
-	for shim := range seen {
-		await(t, "the supervisor's end", func() bool { return syscall.Kill(shim, 0) != nil })
-	}
-}
-
-func supervisorOf(t *testing.T, dir string) int {
-	t.Helper()
-	var identity struct{ Shim struct{ PID int } }
-	text, err := os.ReadFile(filepath.Join(dir, "shim.json"))
-	mustWork(t, err, json.Unmarshal(text, &identity))
-	return identity.Shim.PID
-}
-
-// openFiles omits inherited descriptors and the cgroup files that Go's runtime reads.
-func openFiles(pid int) (files []string) {
-	links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
-	for _, link := range links {
-		fd, _ := strconv.Atoi(filepath.Base(link))
-		flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0)
-		inherited := err == nil && flags&unix.FD_CLOEXEC == 0
-		if file, _ := os.Readlink(link); !inherited && !strings.HasPrefix(filepath.Base(file), "cpu.") {
-			files = append(files, file)
-		}
-	}
-	return files
 }

@@ -98,14 +98,13 @@ type Engine struct {
 	tracer     *tracing.Tracer // nil: tracing is off
 	slots      slots
 	// settling limits the recovery commits in flight.
-	settling  chan struct{}
-	shims     *supervisor.Launcher
-	pool      *supervisor.Pool
-	newcomers newcomers
-	live      *liveSet
-	ids       *idSource
-	oom       oomCounter
-	held      <-chan struct{} // see HoldRecovered
+	settling chan struct{}
+	shims    *supervisor.Launcher
+	pool     *supervisor.Pool
+	live     *liveSet
+	ids      *idSource
+	oom      oomCounter
+	held     <-chan struct{} // see HoldRecovered
 
 	// ctx ends with Close; waiting stops then, executions go on.
 	ctx  context.Context //nolint:containedctx // lifetime of the goroutines below
@@ -133,7 +132,6 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 		e.oom = findOOMCounter(own, "/sys/fs/cgroup")
 	}
 	e.pool = supervisor.NewPool(e.shims, cfg.Dir, poolSize, poolIdle)
-	e.newcomers.pool = e.pool.Beside(newcomerPool)
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	waitingFor := func(x *live) string { return cmp.Or(e.launcher.WaitingFor(x.record.Id), e.slots.waitingFor(x)) }
 	e.Logs = &Logs{root: cfg.Dir, maxBytes: cfg.OutputBytes, maxLines: cfg.OutputLines, live: e.live, log: log, open: e.ctx}
@@ -161,7 +159,6 @@ func (e *Engine) Close() {
 	e.Stop()
 	e.wg.Wait()
 	e.pool.Close()
-	e.newcomers.pool.Close()
 	e.shims.Close()
 }
 

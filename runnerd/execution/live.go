@@ -20,8 +20,6 @@ import (
 type live struct {
 	// spec is what this daemon launched. Only the goroutine in run uses it.
 	spec supervisor.Spec
-	// first is set if it is the first in a new workspace. The same applies.
-	first bool
 	// launching is when its launch began. The same applies.
 	launching time.Time
 	// oomKills is the engine's count at that time, or nil. The same applies.

@@ -33,7 +33,7 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 	}
 	reg.MustRegister(m.total, m.launch, m.duration, m.wait, m.commitFailures, m.launches,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_prepared_sandboxes", Help: "Sandboxes that wait for a command."},
-			func() float64 { return float64(e.pool.Ready() + e.newcomers.pool.Ready()) }),
+			func() float64 { return float64(e.pool.Ready()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_running", Help: "Running executions."},
 			func() float64 { running, _ := e.Queries.Load(); return float64(running) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_without_slot", Help: "Running executions that take no slot, because an instance runs them."},

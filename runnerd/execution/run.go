@@ -224,12 +224,7 @@ func (e *Engine) launch(x *live) (*supervisor.Handle, error) {
 	if l := x.launch; l.Build != nil || l.Job != nil || l.Devices != nil || l.Rank != nil {
 		spec.Parts = nil // the next command needs other mounts
 	}
-	pool, key := e.pool, x.workspaceID()
-	var spare string
-	if spare, x.first = e.workspaces.Spare.Created(key); spare != "" {
-		pool, key = e.newcomers.pool, spare
-	}
-	h, path, err := pool.Start(e.ctx, key, dir, spec)
+	h, path, err := e.pool.Start(e.ctx, x.workspaceID(), dir, spec)
 	if err == nil {
 		x.spec = spec
 		e.metrics.launches.WithLabelValues(string(path)).Inc()
@@ -285,9 +280,6 @@ func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Commi
 	}
 	x.ticket.Release()
 	close(x.done)
-	if x.first {
-		e.newcomers.prepare(e.ctx, e.workspaces.Spare, x)
-	}
 	e.trace(x, record)
 	e.forgetInputs(x)
 	e.cfg.step("forgotten")

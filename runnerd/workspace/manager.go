@@ -59,6 +59,7 @@ func (c Config) step(step string) {
 
 // Manager opens workspaces and keeps them open.
 type Manager struct {
+	// Deprecated: see [Spare].
 	Spare *Spare
 
 	dir      string
@@ -193,9 +194,6 @@ func (m *Manager) load(ctx context.Context, r journal.Workspace) (*Workspace, er
 	if err == nil && w.head.Seq == 0 && w.Fenced() { // SetAside may have been interrupted
 		err = w.readHead(ctx, w.BranchName())
 		w.aside.Store(w.head.Seq > 0)
-	}
-	if err == nil && w.head.Seq == 0 && !w.Fenced() && m.cfg.Kind == ids.Workspace && !m.cfg.Scratch {
-		m.Spare.offer(r.ID, w.dir)
 	}
 	if err == nil {
 		err = errors.Join(w.makeDirs(ctx), w.meter.setProject())

@@ -25,9 +25,6 @@ const (
 // prepareDelay keeps a new sandbox from competing with the previous command's response.
 const prepareDelay = 2 * time.Millisecond
 
-// usedIdle is how long a shim waits for its next sandbox.
-const usedIdle = 2 * time.Second
-
 // Pool builds sandboxes ahead of time, at most one per key. Each runs one command.
 // Unused ones end with the calling process.
 type Pool struct {
@@ -36,8 +33,6 @@ type Pool struct {
 	size     int
 	idle     time.Duration
 	work     sync.WaitGroup
-	used     chan *warmShim // see offer
-	closed   chan struct{}
 
 	mu      sync.Mutex
 	entries []*poolEntry // oldest first
@@ -52,7 +47,7 @@ type poolEntry struct {
 // NewPool keeps up to size sandboxes, each for the idle time. dir is the parent of
 // the executions' directories; NewPool removes what an earlier pool left there.
 func NewPool(l *Launcher, dir string, size int, idle time.Duration) *Pool {
-	p := &Pool{launcher: l, dir: filepath.Clean(dir), size: size, idle: idle, used: make(chan *warmShim), closed: make(chan struct{})}
+	p := &Pool{launcher: l, dir: filepath.Clean(dir), size: size, idle: idle}
 	entries, _ := os.ReadDir(dir) // the first launch reports a failure
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), preparedPrefix) {
@@ -64,7 +59,7 @@ func NewPool(l *Launcher, dir string, size int, idle time.Duration) *Pool {
 
 // Beside returns a pool like p with its own capacity. The caller closes both.
 func (p *Pool) Beside(size int) *Pool {
-	return &Pool{launcher: p.launcher, dir: p.dir, size: size, idle: p.idle, used: p.used, closed: make(chan struct{})}
+	return &Pool{launcher: p.launcher, dir: p.dir, size: size, idle: p.idle}
 }
 
 // Prepare builds a sandbox like that of spec in the background, unless key has one.
@@ -80,7 +75,7 @@ func (p *Pool) Prepare(ctx context.Context, key string, spec Spec) {
 	}
 	e := &poolEntry{prepared: newPrepared(p.dir, &spec), key: key}
 	e.begin = time.AfterFunc(prepareDelay, func() {
-		e.build(ctx, p.usedOr(func() (*warmShim, error) { return startWarm(p.launcher.shimPath) }))
+		e.build(ctx, func() (*warmShim, error) { return startWarm(p.launcher.shimPath) })
 	})
 	e.expiry = time.AfterFunc(p.idle, func() {
 		p.mu.Lock()
@@ -112,7 +107,7 @@ func (p *Pool) Start(ctx context.Context, key, dir string, spec Spec) (*Handle, 
 func (p *Pool) startPooled(ctx context.Context, key, dir string, spec *Spec) (h *Handle, _ LaunchPath, err error) {
 	s := p.take(key)
 	if s != nil && s.matches(spec) {
-		if h, err = s.assign(dir, spec, p.offer); h != nil {
+		if h, err = s.assign(dir, spec); h != nil {
 			return h, PathPrepared, nil
 		}
 	}
@@ -121,8 +116,8 @@ func (p *Pool) startPooled(ctx context.Context, key, dir string, spec *Spec) (h 
 	}
 	s = newPrepared(p.dir, spec)
 	// An execution that has begun to start survives a shutdown (I2).
-	s.build(context.WithoutCancel(ctx), p.usedOr(p.launcher.take))
-	if h, err = s.assign(dir, spec, p.offer); h == nil {
+	s.build(context.WithoutCancel(ctx), p.launcher.take)
+	if h, err = s.assign(dir, spec); h == nil {
 		p.discard(s)
 	}
 	return h, PathCold, err
@@ -147,40 +142,11 @@ func (p *Pool) Ready() (n int) {
 // Close discards the unused sandboxes and waits for their end. No Start may be in flight.
 func (p *Pool) Close() {
 	p.mu.Lock()
-	select {
-	case <-p.closed:
-	default:
-		close(p.closed)
-	}
 	for p.size = 0; len(p.entries) > 0; {
 		p.discard(p.remove(0))
 	}
 	p.mu.Unlock()
 	p.work.Wait()
-}
-
-// offer keeps a shim that has finished an execution for the next sandbox. A new process
-// would cost half as much CPU time as bubblewrap.
-func (p *Pool) offer(s *warmShim) {
-	select {
-	case p.used <- s:
-		return
-	case <-time.After(usedIdle):
-	case <-p.closed:
-	}
-	s.stdin.Close()
-}
-
-// usedOr prefers an offered shim to one from start.
-func (p *Pool) usedOr(start func() (*warmShim, error)) func() (*warmShim, error) {
-	return func() (*warmShim, error) {
-		select {
-		case s := <-p.used:
-			return s, nil
-		default:
-			return start()
-		}
-	}
 }
 
 func (p *Pool) take(key string) *prepared {

@@ -68,24 +68,23 @@ func (s *prepared) receive(want byte) bool {
 	return n == 1 && b[0] == want
 }
 
-// matches reports whether a sandbox built for spec now would be the same. A mounted
-// directory may have been renamed since.
+// matches reports whether a sandbox built for spec now would be the same.
 func (s *prepared) matches(spec *Spec) bool {
-	now := template(spec, s.template.ID)
-	if !reflect.DeepEqual(withoutPaths(s.template), withoutPaths(now)) {
+	if !reflect.DeepEqual(s.template, template(spec, s.template.ID)) {
 		return false
 	}
 	<-s.built
-	host, err := hostState(&now)
+	host, err := hostState(&s.template)
 	return err == nil && host == s.host
 }
 
 // assign starts the command. It returns nil if the sandbox will never run it, and an
 // error if no other can.
-func (s *prepared) assign(dir string, spec *Spec, reuse func(*warmShim)) (*Handle, error) {
+func (s *prepared) assign(dir string, spec *Spec) (*Handle, error) {
 	if !s.ready {
 		return nil, nil
 	}
+	defer s.shim.stdin.Close()
 	if private := spec.Parts.Private; private != "" {
 		if err := handOver(private, s.template.Parts.Private); err != nil {
 			return nil, fmt.Errorf("move %s into the prepared sandbox: %w", private, err)
@@ -94,34 +93,14 @@ func (s *prepared) assign(dir string, spec *Spec, reuse func(*warmShim)) (*Handl
 	if spec.Log.WaitForReader {
 		OpenLog(s.dir).Expect() // the sandbox may have waited for long
 	}
-	// No line end follows, which the shim would take for its next directory.
-	b, err := json.Marshal(wire.Assignment{Dir: dir, Process: spec.Parts.Process, Timeout: spec.Timeout, Quota: spec.Quota})
-	if err == nil {
-		_, err = s.shim.stdin.Write(b)
-	}
+	err := json.NewEncoder(s.shim.stdin).Encode(wire.Assignment{Dir: dir, Process: spec.Parts.Process, Timeout: spec.Timeout, Quota: spec.Quota})
 	if err != nil || !s.receive(wire.MsgGo) {
 		// The shim has exited, possibly after its rename.
 		if renamed, err := execdir.Exists(dir, execdir.SpecFile); !renamed && err == nil {
 			return nil, nil
 		}
 	}
-	end := &shimEnd{gone: make(chan struct{})}
-	go s.follow(end, reuse)
-	return &Handle{dir: dir, end: end}, nil
-}
-
-// follow reports the verdict in end, and passes the shim to reuse if it can supervise
-// another execution.
-func (s *prepared) follow(end *shimEnd, reuse func(*warmShim)) {
-	if !s.receive(wire.MsgEnd) {
-		<-s.shim.end.gone
-		end.complaints = s.shim.end.complaints
-	}
-	if close(end.gone); s.receive(wire.MsgHello) {
-		reuse(s.shim)
-	} else {
-		s.shim.stdin.Close()
-	}
+	return &Handle{dir: dir, end: s.shim.end}, nil
 }
 
 // discard ends an unused sandbox.

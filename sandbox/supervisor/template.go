@@ -26,17 +26,6 @@ func template(s *Spec, name string) Spec {
 	return t
 }
 
-// withoutPaths leaves the comparison of t's files to hostState.
-func withoutPaths(t Spec) Spec {
-	t.Files = slices.Clone(t.Files)
-	for i, f := range t.Files {
-		if f.Path != "" {
-			t.Files[i].Path = "/"
-		}
-	}
-	return t
-}
-
 // hostState describes what a template's paths refer to now: each file's identity,
 // owner and mode, and the mounts above and below it. A sandbox keeps its sources
 // in use, so their inode and device numbers cannot be reused.
@@ -54,7 +43,7 @@ func hostState(t *Spec) (string, error) {
 			return "", err
 		}
 		paths[i] = resolved + "/"
-		fmt.Fprintln(&state, resolved == path, st.Dev, st.Ino, st.Uid, st.Gid, st.Mode)
+		fmt.Fprintln(&state, resolved, st.Dev, st.Ino, st.Uid, st.Gid, st.Mode)
 		if st.Mode&unix.S_IFMT == unix.S_IFREG {
 			fmt.Fprintln(&state, st.Mtim.Nano())
 		}

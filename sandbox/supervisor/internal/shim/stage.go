@@ -16,7 +16,7 @@ import (
 // resolves even an inherited descriptor back to a path and walks it with the
 // rights of the sandbox's user, who may not traverse the data directory's
 // parents. So a privileged shim binds each path below a tmpfs of its own, in a
-// mount namespace that only one of its threads and bubblewrap are in.
+// mount namespace that only its main thread and bubblewrap are in.
 type stage struct {
 	dir string
 	n   int

@@ -42,8 +42,6 @@ type standby struct {
 	parent   int // opened before the stage can cover it
 	name     string
 	assigned *wire.Assignment
-	mark     int           // see execdir.AssignedMark
-	over     chan struct{} // see run.launch
 }
 
 var errDiscarded = errors.New("the prepared sandbox was discarded")
@@ -53,7 +51,7 @@ func newStandby(dir string) (*standby, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open the directory of executions: %w", err)
 	}
-	return &standby{parent: parent, name: filepath.Base(dir), over: make(chan struct{})}, nil
+	return &standby{parent: parent, name: filepath.Base(dir)}, nil
 }
 
 // awaitAssignment blocks until the sandbox has a command. It fails if the daemon
@@ -87,10 +85,10 @@ func (r *run) accept(a *wire.Assignment) (err error) {
 	if _, err := r.child.image.Write(wire.EncodeImage(a.Process)); err != nil {
 		return err
 	}
-	s := r.standby
-	if s.mark, err = unix.MemfdCreate(execdir.AssignedMark(a.Dir), unix.MFD_CLOEXEC); err != nil {
+	if _, err := unix.MemfdCreate(execdir.AssignedMark(a.Dir), unix.MFD_CLOEXEC); err != nil { // stays open
 		return err
 	}
+	s := r.standby
 	if err := unix.Renameat(s.parent, s.name, s.parent, filepath.Base(a.Dir)); err != nil {
 		return err
 	}
@@ -143,9 +141,6 @@ func (r *run) startFailed(f wire.StartFailure) {
 // endsEarly reports whether the verdict may precede the teardown. Init reports the
 // usage only when it has no child left, so no process of the command is alive (I1).
 func (r *run) endsEarly() bool { return r.standby != nil && r.out.usage != nil }
-
-// ranPrepared reports whether the sandbox got a command, which ended early.
-func (r *run) ranPrepared() bool { return r.endsEarly() && r.standby.assigned != nil }
 
 // teardownDelay leaves the CPUs to the commit and the response.
 const teardownDelay = 5 * time.Millisecond

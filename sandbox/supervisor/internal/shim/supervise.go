@@ -24,25 +24,15 @@ var ErrRefused = errors.New("execution refused")
 // Supervise is the shim: it runs the execution in dir to its end. It must be
 // called on the process's main goroutine. A second shim for the same directory
 // returns at once, without an error, so that starting twice is harmless. For dir
-// "-" the shim is a warm one, see Launcher. It may then run several prepared sandboxes in turn.
+// "-" the shim is a warm one, see Launcher.
 func Supervise(dir string) error {
 	runtime.LockOSThread() // bwrap's life hangs on this thread's
-	if dir != wire.WarmDir {
-		return newRun(".").superviseDir(dir)
-	}
-	for uses := 1; ; uses++ {
-		dir, err := awaitDir()
-		if dir == "" || err != nil {
-			return err
-		}
-		r := newRun(".")
-		if err := r.superviseDir(dir); err != nil || uses == maxUses || !r.reset() {
+	if dir == wire.WarmDir {
+		var err error
+		if dir, err = awaitDir(); dir == "" || err != nil {
 			return err
 		}
 	}
-}
-
-func (r *run) superviseDir(dir string) error {
 	dir, err := filepath.Abs(dir)
 	if err == nil {
 		err = os.Chdir(dir) // names stay short: a socket's may have 108 bytes
@@ -61,15 +51,12 @@ func (r *run) superviseDir(dir string) error {
 	if err := refuseIfDone("."); err != nil {
 		return fmt.Errorf("supervise %s: %w", dir, err)
 	}
+	r := newRun(".")
 	defer r.tearDown()
 	if err := r.supervise(dir); err != nil {
 		return fmt.Errorf("supervise %s: %w", dir, err)
 	}
 	lock.Close()
-	if r.ranPrepared() {
-		_ = wire.Send(unix.Stdin, []byte{wire.MsgEnd}) // a later daemon watches the lock
-		return nil
-	}
 	// The end of standard error tells the daemon that there is a verdict, a
 	// little earlier than the end of the process does.
 	unix.Close(unix.Stderr)
@@ -160,7 +147,7 @@ func (r *run) supervise(dir string) error {
 		return r.superviseGuest()
 	}
 	r.holdInstance()
-	if err = r.launch(dir); err != nil {
+	if r.child, err = launch(dir, &r.spec); err != nil {
 		return r.finish(err.Error())
 	}
 	if spec.Root != nil {

@@ -12,8 +12,7 @@ const WarmDir = "-"
 
 // Assignment turns a prepared sandbox into an execution. On the socket that is its
 // standard input, the shim sends MsgReady, reads the assignment, renames its
-// directory to the execution's and sends MsgGo. It may then send MsgEnd for its verdict,
-// and MsgHello when the sandbox is gone and it waits for another directory.
+// directory to the execution's and sends MsgGo.
 //
 // The rename decides whether the command runs. It fails if another shim or Attach has
 // put a file into the execution's directory, so nothing runs twice (I3).
