@@ -212,12 +212,12 @@ const supervisor = module + "sandbox/supervisor"
 // supervisorParts lists what each package in sandbox/supervisor/internal may import of
 // ours. The shim and init are separate processes, and init is inside the sandbox.
 var supervisorParts = map[string][]string{
-	"wire":        {"layer", "userns"},
+	"wire":        {"exitcause", "layer", "userns"},
 	"proc":        {"wire"},
-	"execdir":     {"wire", "proc"},
+	"execdir":     {"wire", "proc", "exitcause"},
 	"execlog":     {"wire", "execdir"},
-	"shim":        {"wire", "proc", "execdir", "execlog", "diskquota", "layer", "userns"},
-	"sandboxinit": {"wire", "proc", "passwd", "sudo", "userns"},
+	"shim":        {"wire", "proc", "execdir", "execlog", "exitcause", "diskquota", "layer", "userns"},
+	"sandboxinit": {"wire", "proc", "exitcause", "passwd", "sudo", "userns"},
 }
 
 func TestSupervisorProcessesStayApart(t *testing.T) {
@@ -253,7 +253,7 @@ func TestShimDependsOnNothingLarge(t *testing.T) {
 			first, _, _ := strings.Cut(dep, "/")
 			standard := !strings.Contains(first, ".")
 			small := strings.HasPrefix(dep, supervisor) || dep == "golang.org/x/sys/unix" ||
-				slices.Contains([]string{"sandbox/diskquota", "internal/layer", "internal/userns", "internal/instancefs", "internal/passwd", "internal/sudo"}, strings.TrimPrefix(dep, module))
+				slices.Contains([]string{"sandbox/diskquota", "internal/exitcause", "internal/layer", "internal/userns", "internal/instancefs", "internal/passwd", "internal/sudo"}, strings.TrimPrefix(dep, module))
 			// archive/tar brings in os/user, which is small without cgo.
 			if !standard && !small || slices.Contains([]string{"net", "crypto/tls"}, dep) {
 				t.Errorf("runnerd-shim depends on %s", dep)

@@ -8,12 +8,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/gang"
@@ -173,6 +173,9 @@ func (g *Gangs) Order(req *skerryv1.OrderRankRequest) error {
 	case x == nil || !x.launch.follows():
 		return nil
 	case req.GetStop() != "":
+		if req.GetHeadLost() && x.supervisor() != nil {
+			x.blame(exitcause.HeadLost)
+		}
 		if req.GetKill() {
 			x.kill(g.open, req.GetStop())
 		}
@@ -268,7 +271,12 @@ func (g *Gangs) report(x *live, cursor uint64) *skerryv1.RankReport {
 		r.WaitingFor = g.waitingFor(x)
 	}
 	report := reportOf(r, cursor, page)
-	report.Member.Host, report.Member.LacksDevices = s.host, strings.HasPrefix(r.WaitingFor, "devices")
+	report.Member.Host, report.Member.LacksDevices = s.host, g.lacksDevices(r.Id)
 	report.Member.Drained = x.launch.leads() && s.exit != nil && page.Next == cursor
 	return report
+}
+
+func (g *Gangs) lacksDevices(id string) bool {
+	broker, ok := g.launcher.(interface{ WaitsForDevices(id string) bool })
+	return ok && broker.WaitsForDevices(id)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"skerry.internal/internal/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/hint"
 	"skerry.internal/runnerd/internal/shell"
@@ -20,7 +21,7 @@ const (
 )
 
 // hint returns Verdict.hint. A cause in the sandbox takes precedence over strict mode.
-func (x *live) hint(ctx context.Context, v *skerryv1.Verdict, stdout, stderr string, others *liveSet) string {
+func (x *live) hint(ctx context.Context, v *skerryv1.Verdict, cause exitcause.Cause, stdout, stderr string, others *liveSet) string {
 	l := &x.launch
 	switch {
 	case l.Build != nil:
@@ -33,7 +34,7 @@ func (x *live) hint(ctx context.Context, v *skerryv1.Verdict, stdout, stderr str
 		return "" // the operator defines the command
 	case v.Kind == skerryv1.VerdictTimedOut:
 		return "the command reached its time limit; set timeout_s to a larger value, if the runner allows it"
-	case v.Kind == skerryv1.VerdictStartFailed && strings.Contains(strings.ToLower(v.Detail), "can't chdir to"):
+	case v.Kind == skerryv1.VerdictStartFailed && cause == exitcause.ChdirFailed:
 		return "the working directory is missing or not accessible; create it first, or choose another"
 	case v.ExitCode == nil:
 		return ""

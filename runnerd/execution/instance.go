@@ -9,8 +9,8 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/internal/layer"
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -119,8 +119,7 @@ func (w *InstanceWork) WithDevices() map[string]bool {
 func (w *InstanceWork) EndCommands(ctx context.Context, id, reason string) error {
 	commands := w.commands(id, false)
 	for _, x := range commands {
-		_, cancelled := x.cancelReason()
-		x.orphaned.Store(!cancelled)
+		x.blame(exitcause.InstanceStopped)
 	}
 	w.cancel(commands, "the instance stopped: "+reason)
 	for _, x := range w.commands(id, true) {
@@ -147,20 +146,12 @@ func (l Launch) startInInstance(ctx context.Context, dir string, spec supervisor
 	}
 	h, err := supervisor.OpenInstance(l.Instance.Dir).Start(ctx, dir, spec)
 	if errors.Is(err, supervisor.ErrNotRunning) {
-		return nil, &RefusedError{Detail: instanceStopped}
+		return nil, errInstanceStopped
 	}
 	return h, err
 }
 
-const instanceStopped = "the instance stopped before the command started"
-
-// explainInInstance completes the verdict of an instance's command.
-func (x *live) explainInInstance(v *skerryv1.Verdict, exit supervisor.Exit) {
-	v.Detail = InstanceDetail(exit)
-	if exit.InstanceStopped || exit.Kind == supervisor.KindCancelled && x.orphaned.Load() || exit.Detail == instanceStopped {
-		v.Reason = problem.InstanceNotRunning
-	}
-}
+var errInstanceStopped = errors.New("the instance stopped before the command started")
 
 // served reports whether an instance's init starts the command.
 func (l Launch) served() bool { return l.Instance != nil && l.Instance.Sandbox == nil }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -48,8 +49,8 @@ type live struct {
 
 	// forwards counts the connections to its ports.
 	forwards atomic.Int32
-	// orphaned is set if the end of its instance cancelled it.
-	orphaned atomic.Bool
+	// cause is that of its cancellation, if it has one.
+	cause atomic.Pointer[exitcause.Cause]
 }
 
 func newLive(w *workspace.Workspace, ticket *workspace.Ticket, record *skerryv1.Execution, l Launch) *live {
@@ -123,6 +124,20 @@ func (x *live) requestCancel(reason string) (h *supervisor.Handle, first bool) {
 		first = true
 	}
 	return x.handle, first
+}
+
+// blame sets the cause of a cancellation that is about to be the first.
+func (x *live) blame(cause exitcause.Cause) {
+	if _, cancelled := x.cancelReason(); !cancelled {
+		x.cause.Store(&cause)
+	}
+}
+
+func (x *live) withCause(exit supervisor.Exit) supervisor.Exit {
+	if cause := x.cause.Load(); cause != nil && exit.Kind == supervisor.KindCancelled {
+		exit.Cause = *cause
+	}
+	return exit
 }
 
 func (x *live) cancelReason() (string, bool) {

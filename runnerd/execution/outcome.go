@@ -4,14 +4,20 @@ import (
 	"regexp"
 	"strings"
 
+	"skerry.internal/internal/exitcause"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/gang"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/supervisor"
 )
 
+// reasons are the causes that the API names.
+var reasons = map[exitcause.Cause]string{exitcause.InstanceStopped: problem.InstanceNotRunning, exitcause.HeadLost: gang.ReasonHeadLost}
+
 // outcome maps the supervisor's exit to the state and verdict of the record.
 func outcome(exit supervisor.Exit) (string, *skerryv1.Verdict) {
-	v := &skerryv1.Verdict{Kind: string(exit.Kind), Signal: exit.Signal, Detail: withoutHostPaths(exit), Limit: exit.Limit, LeftoverProcesses: exit.LeftoverProcesses}
+	v := &skerryv1.Verdict{Kind: string(exit.Kind), Reason: reasons[exit.Cause], Signal: exit.Signal, Detail: withoutHostPaths(exit), Limit: exit.Limit, LeftoverProcesses: exit.LeftoverProcesses}
 	if exit.Code != nil {
 		code := int32(*exit.Code)
 		v.ExitCode = &code
@@ -40,7 +46,8 @@ var absolutePath = regexp.MustCompile(`/[^\s:;,'"()]+`)
 // host, which the daemon's log has; where the command itself could not be
 // started, the path is the agent's own.
 func withoutHostPaths(exit supervisor.Exit) string {
-	if exit.Kind == supervisor.KindStartFailed && exit.Code != nil {
+	refused := exit.Cause == exitcause.BadUser || exit.Cause == exitcause.BadDirectory
+	if exit.Kind == supervisor.KindStartFailed && (exit.Code != nil || refused) {
 		return exit.Detail
 	}
 	return absolutePath.ReplaceAllStringFunc(exit.Detail, func(path string) string {
@@ -60,10 +67,4 @@ func usage(exit supervisor.Exit) *skerryv1.Usage {
 }
 
 // InstanceDetail is the detail of an instance's exit or of its command's, as an agent may see it.
-// What init says about a user or a directory names only the instance's paths.
-func InstanceDetail(exit supervisor.Exit) string {
-	if strings.HasPrefix(exit.Detail, "there is no ") || strings.HasPrefix(exit.Detail, "cannot change to ") {
-		return exit.Detail
-	}
-	return withoutHostPaths(exit)
-}
+func InstanceDetail(exit supervisor.Exit) string { return withoutHostPaths(exit) }

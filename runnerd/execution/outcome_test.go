@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -18,6 +19,8 @@ func TestI7VerdictsNameNoHostPath(t *testing.T) {
 		{supervisor.Exit{Kind: supervisor.KindCancelled, Detail: "remove cgroup /sys/fs/cgroup/memory/x: busy"}, "remove cgroup [path]: busy"},
 		{supervisor.Exit{Kind: supervisor.KindStartFailed, Detail: "bwrap: Can't chdir to /workspace/nowhere: No such file"}, "bwrap: Can't chdir to /workspace/nowhere: No such file"},
 		{supervisor.Exit{Kind: supervisor.KindStartFailed, Code: &code, Detail: "/workspace/x: not found"}, "/workspace/x: not found"},
+		{supervisor.Exit{Kind: supervisor.KindStartFailed, Cause: exitcause.BadUser, Detail: "not in /etc/passwd"}, "not in /etc/passwd"},
+		{supervisor.Exit{Kind: supervisor.KindCancelled, Detail: "there is no need; remove cgroup /sys/fs/cgroup/x: busy"}, "there is no need; remove cgroup [path]: busy"},
 	} {
 		if _, v := outcome(c.exit); v.Detail != c.want {
 			t.Errorf("%q, want %q", v.Detail, c.want)

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -135,7 +136,7 @@ func cancelledBeforeStart(x *live) supervisor.Exit {
 	if reason != "" {
 		detail += ": " + reason
 	}
-	return supervisor.Exit{Kind: supervisor.KindCancelled, Detail: detail}
+	return x.withCause(supervisor.Exit{Kind: supervisor.KindCancelled, Detail: detail})
 }
 
 // supervise starts the supervisor, unless it was found, and waits for the
@@ -149,7 +150,11 @@ func (e *Engine) supervise(x *live, h *supervisor.Handle) (exit supervisor.Exit,
 		began := time.Now()
 		x.launching, x.oomKills = began, e.oom.read()
 		var err error
-		if h, err = e.launch(x); err != nil {
+		h, err = e.launch(x)
+		if errors.Is(err, errInstanceStopped) {
+			return supervisor.Exit{Kind: supervisor.KindStartFailed, Cause: exitcause.InstanceStopped, Detail: err.Error(), Ended: e.cfg.Now()}, true
+		}
+		if err != nil {
 			e.log.Error("execution not started", "execution", id, "err", err)
 			return supervisor.Exit{Kind: supervisor.KindStartFailed, Detail: startProblem(err), Ended: e.cfg.Now()}, true
 		}
@@ -174,7 +179,7 @@ func (e *Engine) supervise(x *live, h *supervisor.Handle) (exit supervisor.Exit,
 		return exit, false
 	}
 	if errors.Is(err, supervisor.ErrNeverStarted) && x.launch.served() {
-		return supervisor.Exit{Kind: supervisor.KindStartFailed, Detail: instanceStopped, Ended: e.cfg.Now()}, true
+		return supervisor.Exit{Kind: supervisor.KindStartFailed, Cause: exitcause.InstanceStopped, Detail: errInstanceStopped.Error(), Ended: e.cfg.Now()}, true
 	}
 	if errors.Is(err, supervisor.ErrNeverStarted) {
 		e.log.Error("execution not started", "execution", id, "err", err)
@@ -184,7 +189,7 @@ func (e *Engine) supervise(x *live, h *supervisor.Handle) (exit supervisor.Exit,
 		e.log.Error("execution lost", "execution", id, "err", err)
 		exit = supervisor.Exit{Kind: supervisor.KindLost, Detail: "its supervisor ended without a verdict", Ended: e.cfg.Now()}
 	}
-	return exit, true
+	return x.withCause(exit), true
 }
 
 // startProblem is what an agent learns of a launch that failed.
@@ -245,15 +250,12 @@ func (e *Engine) tell(x *live, h *supervisor.Handle, reason string) {
 func (e *Engine) finish(x *live, exit supervisor.Exit, committed workspace.Committed) {
 	stdout, stderr := e.Logs.output(x.record.Id)
 	state, verdict := outcome(e.oom.explain(exit, x.oomKills))
-	if x.launch.Instance != nil {
-		x.explainInInstance(verdict, exit)
-	}
 	if e.markCutOff(x, verdict) {
 		state = skerryv1.StateCancelled
 	}
 	end := &skerryv1.Execution{State: state, Verdict: verdict}
 	e.Gangs.conclude(x, end)
-	end.Verdict.Hint = x.hint(e.ctx, end.Verdict, stdout.GetText(), stderr.GetText(), e.live)
+	end.Verdict.Hint = x.hint(e.ctx, end.Verdict, exit.Cause, stdout.GetText(), stderr.GetText(), e.live)
 	record := x.update(func(r *skerryv1.Execution) {
 		r.State, r.Verdict, r.Ranks = end.State, end.Verdict, end.Ranks
 		r.Stdout, r.Stderr = stdout, stderr

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/execlog"
 	"skerry.internal/sandbox/supervisor/internal/proc"
@@ -61,9 +62,9 @@ func settleLost(dir string, id execdir.Identity) error {
 	if err != nil {
 		return err
 	}
-	detail := "the host was restarted while the command ran; its outcome is unknown"
+	cause, detail := exitcause.HostRestarted, "the host was restarted while the command ran; its outcome is unknown"
 	if boot == id.BootID {
-		detail = "the supervisor died while the command ran; its outcome is unknown"
+		cause, detail = exitcause.Other, "the supervisor died while the command ran; its outcome is unknown"
 		if err := id.Init.KillAndWait(); err != nil {
 			return fmt.Errorf("end a lost sandbox: %w", err)
 		}
@@ -78,7 +79,7 @@ func settleLost(dir string, id execdir.Identity) error {
 	if err != nil {
 		detail += "; " + err.Error()
 	}
-	return execdir.WriteExit(dir, Exit{Kind: KindLost, Detail: detail, Ended: time.Now(), Log: stats}, nil)
+	return execdir.WriteExit(dir, Exit{Kind: KindLost, Cause: cause, Detail: detail, Ended: time.Now(), Log: stats}, nil)
 }
 
 // checkNotCopied returns an error if the shim that dir names is alive and holds the

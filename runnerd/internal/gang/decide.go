@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -122,7 +123,6 @@ func firstFailure(g *skerryv1.Gang, ranks []*skerryv1.Rank) (first *skerryv1.Ran
 		return nil
 	}
 	first = ranks[g.GetCause()]
-	abandoned := func(r *skerryv1.Rank) bool { return strings.HasPrefix(r.GetVerdict().GetDetail(), skerryv1.HeadLost) }
 	if (g.GetCause() == 0 || abandoned(first)) && slices.ContainsFunc(ranks, abandoned) {
 		return &skerryv1.Rank{Runner: ranks[0].Runner, State: skerryv1.StateUnknown,
 			Verdict: &skerryv1.Verdict{Kind: skerryv1.VerdictLost, Detail: "its runner was unreachable, so the other ranks were stopped"}}
@@ -134,4 +134,17 @@ func firstFailure(g *skerryv1.Gang, ranks []*skerryv1.Rank) (first *skerryv1.Ran
 		}
 	}
 	return first
+}
+
+// ReasonHeadLost is the Verdict.reason of exitcause.HeadLost.
+const ReasonHeadLost = "HEAD_LOST"
+
+// abandoned reports whether a rank was stopped because no coordinator could reach rank 0.
+func abandoned(r *skerryv1.Rank) bool {
+	v := r.GetVerdict()
+	if v.GetReason() != "" {
+		return v.GetReason() == ReasonHeadLost
+	}
+	cause, _ := exitcause.OfReleased(v.GetKind(), v.GetDetail())
+	return cause == exitcause.HeadLost
 }

@@ -178,7 +178,13 @@ func TestRankZeroIsBlamedForTheLossOfItsRunner(t *testing.T) {
 		},
 		"it is cut off": func(h *Head) {
 			m := member("1")
-			m.Rank.State, m.Rank.Verdict = cancelled, &skerryv1.Verdict{Detail: skerryv1.HeadLost + "; the command was ended"}
+			m.Rank.State, m.Rank.Verdict = cancelled, &skerryv1.Verdict{Kind: skerryv1.VerdictCancelled, Reason: ReasonHeadLost}
+			h.Report(&skerryv1.RankReport{Member: m})
+			end(h, 0, cancelled, 0)
+		},
+		"it is cut off from a released runner": func(h *Head) {
+			m := member("1")
+			m.Rank.State, m.Rank.Verdict = cancelled, &skerryv1.Verdict{Kind: skerryv1.VerdictCancelled, Detail: skerryv1.HeadLost + "; the command was ended"}
 			h.Report(&skerryv1.RankReport{Member: m})
 			end(h, 0, cancelled, 0)
 		},

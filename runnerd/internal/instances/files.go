@@ -15,6 +15,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/internal/instancefs"
 	"skerry.internal/proto/problem"
 	"skerry.internal/sandbox"
@@ -118,7 +119,7 @@ func runProblem(x *Instance, err error) error {
 	}
 	text, remedy, _ := strings.Cut(strings.TrimPrefix(err.Error(), supervisor.ErrNeverStarted.Error()+": "), "; ")
 	field := "path"
-	if strings.Contains(text, " user ") || strings.Contains(text, " group ") {
+	if exitcause.Of(err) == exitcause.BadUser {
 		field = "user"
 	}
 	return problem.Invalid(field, cmp.Or(remedy, "use an absolute path"), "%s", text)

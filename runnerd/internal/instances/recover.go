@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/internal/layer"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -128,7 +129,7 @@ func (r *run) endedMeanwhile(attach error) func() {
 	x := r.instance
 	exit, found, _ := supervisor.ReadExit(x.dir("run"))
 	if !found {
-		exit = supervisor.Exit{Kind: supervisor.KindLost, Detail: "the host was restarted"}
+		exit = supervisor.Exit{Kind: supervisor.KindLost, Cause: exitcause.HostRestarted}
 		x.m.cfg.Log.Warn("instance lost", "instance", x.id, "err", attach)
 		_, _ = supervisor.EndAbandoned(x.dir("run")) // if somebody removed the directory
 	}

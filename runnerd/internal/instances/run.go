@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/internal/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -222,15 +223,14 @@ func causeOf(exit supervisor.Exit, stop *stopRequest) (cause, detail string) {
 	case stop != nil:
 		return stop.cause, stop.reason
 	case exit.Kind == supervisor.KindCancelled: // by an earlier daemon
-		reason, _, _ := strings.Cut(exit.Detail, "; the command ")
-		return causeRequested, reason
+		return causeRequested, exit.CancelReason
 	case exit.Kind == supervisor.KindOOMKilled:
 		return "memory", "it reached its memory limit"
 	case exit.Kind == supervisor.KindQuotaExceeded:
 		return causeDisk, exit.Detail
 	case exit.Kind == supervisor.KindStartFailed:
 		return "start_failed", exit.Detail
-	case strings.HasPrefix(exit.Detail, "the host was restarted"):
+	case exit.Cause == exitcause.HostRestarted:
 		return "reboot", "the host was restarted; files that were written shortly before may be incomplete"
 	}
 	return "lost", "its processes were killed on the host"

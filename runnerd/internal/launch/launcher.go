@@ -53,6 +53,11 @@ func (l *Launcher) WaitingFor(id string) (what string) {
 	return what
 }
 
+// WaitsForDevices reports whether Acquire waits in the broker's queue.
+func (l *Launcher) WaitsForDevices(id string) bool {
+	return l.cfg.Devices != nil && l.cfg.Devices.WaitingFor(id) != ""
+}
+
 // Held implements execution.Launcher.
 func (l *Launcher) Held(id string) []*skerryv1.DeviceUse {
 	if l.cfg.Devices == nil {

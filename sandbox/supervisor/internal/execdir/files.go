@@ -14,6 +14,7 @@
 package execdir
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -153,6 +155,9 @@ func ReadExit(dir string) (wire.Exit, bool, error) {
 	if err := json.Unmarshal(b, &e); err != nil {
 		return wire.Exit{}, false, nil //nolint:nilerr // torn by a power cut: not there
 	}
+	if e.Cause == "" {
+		e.Cause, e.CancelReason = exitcause.OfReleased(string(e.Kind), e.Detail)
+	}
 	return e, true, nil
 }
 
@@ -161,6 +166,7 @@ func ReadExit(dir string) (wire.Exit, bool, error) {
 // workspace may be gone then too, and the daemon, which commits both, must not take
 // the verdict for more than that.
 func WriteExit(dir string, e wire.Exit, to *PendingFile) (err error) {
+	e.Cause = cmp.Or(e.Cause, exitcause.Other)
 	if to == nil {
 		if to, err = NewPendingFile(dir, ExitFile); err != nil {
 			return fmt.Errorf("write exit: %w", err)

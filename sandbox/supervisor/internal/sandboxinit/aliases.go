@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/internal/passwd"
 	"skerry.internal/internal/sudo"
 	"skerry.internal/internal/userns"
@@ -46,7 +47,7 @@ func (a *aliases) prepare(user passwd.Account) (*os.File, error) {
 	}
 	namespace, err := newAlias(user)
 	if err != nil {
-		return nil, refusal(fmt.Errorf("cannot make a namespace for user %d: %w; end some processes, or run the command as root", user.UID, err))
+		return nil, refusal(exitcause.BadUser, fmt.Errorf("cannot make a namespace for user %d: %w; end some processes, or run the command as root", user.UID, err))
 	}
 	if len(a.byUser) == maxAliases {
 		clear(a.byUser) // the garbage collector closes them once no command is starting in them

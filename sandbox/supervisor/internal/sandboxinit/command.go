@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/internal/passwd"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
@@ -33,7 +34,7 @@ func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leade
 	}
 	root := os.Getuid() == 0
 	if !root && int(user.UID) != os.Getuid() {
-		return nil, refusal(errors.New("an instance without an image has only the user agent; start one from an image to be root or another user"))
+		return nil, refusal(exitcause.BadUser, errors.New("an instance without an image has only the user agent; start one from an image to be root or another user"))
 	}
 	alias, err := aliases.prepare(user)
 	if err != nil {
@@ -90,7 +91,7 @@ func withHostGroups(groups []uint32) []uint32 {
 func findUser(spec string) (passwd.Account, error) {
 	user, err := passwd.LookUp(spec)
 	if err != nil {
-		return user, refusal(err)
+		return user, refusal(exitcause.BadUser, err)
 	}
 	return user, nil
 }
@@ -113,17 +114,19 @@ func mergeEnv(lists ...[]string) (env []string, search string) {
 }
 
 // refusal is a failure whose text is complete without an error number.
-func refusal(err error) error { return &wire.StartFailure{What: err.Error()} }
+func refusal(cause exitcause.Cause, err error) error {
+	return &wire.StartFailure{What: err.Error(), Cause: cause}
+}
 
 // explain replaces the failures that a command's own settings caused.
 func (p *leaderPlan) explain(stage uint32, errno syscall.Errno) error {
 	switch {
 	case stage == stageChdir && errno == syscall.EACCES && p.user != nil && p.user.UID != 0:
-		return refusal(fmt.Errorf("cannot change to the directory %.1000q: %w; run the command as root, or in another directory", p.dirName, errno))
+		return refusal(exitcause.BadDirectory, fmt.Errorf("cannot change to the directory %.1000q: %w; run the command as root, or in another directory", p.dirName, errno))
 	case stage == stageChdir && p.dir != nil:
-		return refusal(fmt.Errorf("cannot change to the directory %.1000q: %w", p.dirName, errno))
+		return refusal(exitcause.BadDirectory, fmt.Errorf("cannot change to the directory %.1000q: %w", p.dirName, errno))
 	case stage == stageUser:
-		return refusal(fmt.Errorf("cannot change to user %d and group %d: %w", p.user.UID, p.user.GID, errno))
+		return refusal(exitcause.BadUser, fmt.Errorf("cannot change to user %d and group %d: %w", p.user.UID, p.user.GID, errno))
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -150,7 +151,7 @@ func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err er
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.stopping {
-		return 0, nil, refusal(errors.New("the instance is stopping"))
+		return 0, nil, refusal(exitcause.InstanceStopped, errors.New("the instance is stopping"))
 	}
 	plan.mark = in.marks.next()
 	plan.limits = append(plan.limits, rlimitArg{unix.RLIMIT_LOCKS, [2]uint64{plan.mark, plan.mark}})

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
@@ -45,7 +46,6 @@ func (r *run) finish(broken string) error {
 	}
 	exit.Started, exit.Ended = r.started, r.ended
 	exit.Usage, exit.LeftoverProcesses = usage, r.out.leftover
-	exit.InstanceStopped = r.out.instanceStopped
 	if r.guest != nil {
 		exit.PID = r.guest.pid
 	}
@@ -88,6 +88,9 @@ func (r *run) closePipes(notes *[]string) {
 	}
 	if r.out.broken == "" && r.out.cause == "" {
 		r.out.broken = fmt.Sprintf("the sandbox could not be set up: %s (%s)", said, describe(r.reaper.hostStatus()))
+		if strings.Contains(said, "Can't chdir to") { // bubblewrap reports only text
+			r.out.brokenCause = exitcause.ChdirFailed
+		}
 	}
 }
 

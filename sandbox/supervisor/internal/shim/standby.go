@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
@@ -129,10 +130,11 @@ func (r *run) addSecrets(p *wire.Process) error {
 func (r *run) startFailed(f wire.StartFailure) {
 	if s := r.standby; s != nil && s.assigned != nil && f.What == wire.FailedChdir {
 		r.out.broken = fmt.Sprintf("the sandbox could not be set up: can't chdir to %s: %v", s.assigned.Process.Cwd, f.Errno)
+		r.out.brokenCause = exitcause.ChdirFailed
 		return
 	}
 	if f.Errno == 0 {
-		r.out.broken = f.What
+		r.out.broken, r.out.brokenCause = f.What, f.Cause
 		return
 	}
 	r.out.failure = &f

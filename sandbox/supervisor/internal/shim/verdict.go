@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/sandbox/diskquota"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
@@ -22,8 +23,8 @@ type outcome struct {
 	usage    *wire.Usage     // as init counted it
 	limit    string          // that the cause quota_exceeded names
 	full     *diskquota.Over // the file system's own quota is used up
-	// instanceStopped says that the cause is the end of the command's instance.
-	instanceStopped bool
+	// stopCause refines cause, and brokenCause refines broken.
+	stopCause, brokenCause exitcause.Cause
 }
 
 // cutOff makes the end of the command's instance the cause, and reports whether it did.
@@ -32,7 +33,7 @@ func (o *outcome) cutOff(reason string) bool {
 	if o.cause != "" || o.end != nil {
 		return false
 	}
-	o.cause, o.reason, o.instanceStopped = wire.KindCancelled, "the instance stopped: "+reason, true
+	o.cause, o.reason, o.stopCause = wire.KindCancelled, "the instance stopped: "+reason, exitcause.InstanceStopped
 	return true
 }
 
@@ -40,20 +41,31 @@ func (o *outcome) cutOff(reason string) bool {
 // the shim wished it to keeps its own verdict: end is then set and cause isn't.
 func (o outcome) verdict() wire.Exit {
 	switch {
-	case o.cause != "" && o.end == nil:
-		return wire.Exit{Kind: o.cause, Detail: o.reason, Signal: "SIGKILL", Limit: o.limit}
 	case o.cause != "":
-		return wire.Exit{Kind: o.cause, Detail: o.reason + "; the command " + describe(o.end.Status), Signal: signalOf(o.end.Status), Limit: o.limit}
+		return o.stopped()
 	case o.failure != nil:
 		return failedStart(o.failure)
 	case o.broken != "":
-		return wire.Exit{Kind: wire.KindStartFailed, Detail: o.broken}
+		return wire.Exit{Kind: wire.KindStartFailed, Detail: o.broken, Cause: o.brokenCause}
 	case o.end == nil && o.oomKills > 0:
 		return oomKilled(o.oomKills)
 	case o.end == nil:
 		return wire.Exit{Kind: wire.KindSignaled, Signal: "SIGKILL", Detail: "the sandbox's init ended without a report of the command's status"}
 	}
 	return o.ended()
+}
+
+// stopped is the verdict of a command that the shim ended.
+func (o outcome) stopped() wire.Exit {
+	e := wire.Exit{Kind: o.cause, Cause: o.stopCause, Detail: o.reason, Signal: "SIGKILL", Limit: o.limit}
+	if o.cause == wire.KindCancelled {
+		e.CancelReason = o.reason
+	}
+	if o.end != nil {
+		e.Detail += "; the command " + describe(o.end.Status)
+		e.Signal = signalOf(o.end.Status)
+	}
+	return e
 }
 
 func (o outcome) ended() wire.Exit {

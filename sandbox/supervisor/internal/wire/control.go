@@ -1,12 +1,16 @@
 package wire
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"strings"
 	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/exitcause"
 )
 
 // The control socket is a SOCK_SEQPACKET pair between shim and init, or a
@@ -70,7 +74,12 @@ func ParseLeaderEnd(b []byte) (LeaderEnd, bool) {
 type StartFailure struct {
 	Errno syscall.Errno
 	What  string
+	// Cause is set for a refusal, which has no Errno. It follows the text, after a NUL.
+	Cause exitcause.Cause
 }
+
+// ExitCause serves exitcause.Of.
+func (f StartFailure) ExitCause() exitcause.Cause { return cmp.Or(f.Cause, exitcause.Other) }
 
 func (f StartFailure) Error() string {
 	if f.Errno == 0 {
@@ -82,14 +91,28 @@ func (f StartFailure) Error() string {
 func (f StartFailure) Encode() []byte {
 	b := append(make([]byte, 0, 64), MsgFail)
 	b = binary.LittleEndian.AppendUint32(b, uint32(f.Errno))
-	return append(b, f.What[:min(len(f.What), MaxControlMsg-8)]...)
+	b = append(b, f.What[:min(len(f.What), MaxControlMsg-8-len(f.Cause))]...)
+	if f.Cause == "" {
+		return b
+	}
+	b = append(b, 0)
+	return append(b, f.Cause...)
 }
 
 func ParseStartFailure(b []byte) (StartFailure, bool) {
 	if len(b) < 5 {
 		return StartFailure{}, false
 	}
-	return StartFailure{syscall.Errno(binary.LittleEndian.Uint32(b[1:])), string(b[5:])}, true
+	f := StartFailure{Errno: syscall.Errno(binary.LittleEndian.Uint32(b[1:])), What: string(b[5:])}
+	if f.Errno != 0 {
+		return f, true
+	}
+	if i := strings.LastIndexByte(f.What, 0); i >= 0 {
+		f.What, f.Cause = f.What[:i], exitcause.Cause(f.What[i+1:])
+	} else {
+		f.Cause, _ = exitcause.OfReleased(string(KindStartFailed), f.What)
+	}
+	return f, true
 }
 
 // SetupLimit bounds what comes before the command: a sandbox that can't be set

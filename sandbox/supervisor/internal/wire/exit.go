@@ -3,6 +3,8 @@ package wire
 import (
 	"syscall"
 	"time"
+
+	"skerry.internal/internal/exitcause"
 )
 
 // Kind is how an execution ended.
@@ -42,8 +44,10 @@ type Exit struct {
 	PID uint32 `json:"pid,omitempty"`
 	// LeftoverProcesses outlived the command and its drain time, and were killed.
 	LeftoverProcesses uint32 `json:"leftoverProcesses,omitempty"`
-	// InstanceStopped says that a command was cancelled by the end of its instance.
-	InstanceStopped bool `json:"instanceStopped,omitempty"`
+	// Cause refines Kind. Only the file of a released shim lacks it.
+	Cause exitcause.Cause `json:"cause,omitempty"`
+	// CancelReason is the part of Detail that the cancellation gave.
+	CancelReason string `json:"cancelReason,omitempty"`
 }
 
 // LogStats count payload bytes; Dropped ones were produced but are not kept.

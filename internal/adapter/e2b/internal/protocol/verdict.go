@@ -3,6 +3,7 @@ package protocol
 import (
 	"strings"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -10,7 +11,8 @@ import (
 // SandboxEnded reports whether the end of its sandbox cut a process off.
 func SandboxEnded(v *skerryv1.Verdict) bool {
 	if v.GetReason() == "" { // a runner of API level 4 has only the text
-		return strings.Contains(v.GetDetail(), "the instance stopped")
+		cause, _ := exitcause.OfReleased(v.GetKind(), v.GetDetail())
+		return cause == exitcause.InstanceStopped
 	}
 	return v.Reason == problem.InstanceNotRunning || v.Reason == problem.AllocationEnded
 }
