@@ -12,6 +12,7 @@ import (
 	"skerry.internal/internal/instancefs"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/supervisor"
@@ -83,11 +84,11 @@ func (x *Instance) Connect(ctx context.Context, port uint16) (*execution.Forward
 type engineView struct{ m *Manager }
 
 func (v engineView) StopEach(match func(agent, workspace string) bool, reason string) int {
-	found := v.m.where(func(x *Instance) bool { return x.run != nil && x.run.stop == nil && match(x.agent, x.status.Workspace) })
+	found := v.m.where(func(x *Instance) bool { return x.run != nil && !x.run.stopping() && match(x.agent, x.status.Workspace) })
 	var requests sync.WaitGroup
 	for _, x := range found {
 		requests.Go(func() {
-			x.requestStop(stopRequest{cause: causeRequested, reason: cmp.Or(reason, "the runner's work was cancelled")})
+			x.requestStop(supervised.Stop{Cause: causeRequested, Reason: cmp.Or(reason, "the runner's work was cancelled")})
 		})
 	}
 	requests.Wait()

@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/internal/pause"
 	"skerry.internal/internal/resources"
+	"skerry.internal/runnerd/internal/supervised"
 )
 
 const (
@@ -75,7 +76,7 @@ func (w *watcher) look() {
 		m.layers.measureChanged(m.ctx, refreshFor, nil)
 		w.changed, w.resume = false, time.Now().Add(refreshPause*time.Since(began))
 	}
-	live := func(x *Instance) bool { return x.Created && x.run != nil && x.run.stop == nil }
+	live := func(x *Instance) bool { return x.Created && x.run != nil && !x.run.stopping() }
 	for _, x := range m.where(func(x *Instance) bool { return live(x) && diskUse{x}.mayBeOverLimit() }) {
 		diskUse{x}.measure(m.ctx)
 	}
@@ -119,7 +120,7 @@ func (d diskUse) stopForSize() {
 	x := d.instance
 	var reason string
 	x.update(func() { reason = d.excess() })
-	if reason == "" || x.awaitEnd(x.m.ctx, x.requestStop(stopRequest{cause: causeDisk, reason: reason, kill: true})) != nil {
+	if reason == "" || x.awaitEnd(x.m.ctx, x.requestStop(supervised.Stop{Cause: causeDisk, Reason: reason, Kill: true})) != nil {
 		return
 	}
 	d.measure(x.m.ctx)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/supervised"
 )
 
 const (
@@ -34,14 +35,14 @@ func (m *Manager) pauseExpired() {
 	now := time.Now()
 	for _, x := range m.where(func(x *Instance) bool {
 		s := x.status
-		return s.Spec.OnTimeout == skerryv1.OnTimeoutPause && x.run != nil && x.run.stop == nil && s.Expires != nil && s.Expires.AsTime().Before(now) &&
+		return s.Spec.OnTimeout == skerryv1.OnTimeoutPause && x.run != nil && !x.run.stopping() && s.Expires != nil && s.Expires.AsTime().Before(now) &&
 			len(x.busy) == 0 && x.retryAt.Before(now)
 	}) {
 		x.update(func() { x.retryAt = now.Add(5 * watchEvery) })
 		m.wg.Go(func() {
 			// A command with devices prevents a pause, and must not keep them past the timeout.
 			if x.Status().State != skerryv1.InstanceRunning || x.Hold(m.ctx) != nil && m.ctx.Err() == nil {
-				x.requestStop(stopRequest{cause: causeTimeout, reason: timeoutPassed})
+				x.requestStop(supervised.Stop{Cause: causeTimeout, Reason: timeoutPassed})
 			}
 		})
 	}

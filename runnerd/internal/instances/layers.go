@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/internal/layer"
 	"skerry.internal/runnerd/internal/meter"
+	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/sandbox/diskquota"
 )
 
@@ -64,7 +65,7 @@ func (m *Manager) Layers() *Layers { return m.layers }
 func (l *Layers) List() (all []Layer) {
 	l.m.where(func(x *Instance) bool {
 		all = append(all, Layer{Instance: x.id, Agent: x.agent, Workspace: x.status.Workspace, Measured: x.disk.at.Add(x.disk.idle),
-			Bytes: x.disk.Bytes + x.Copied.Bytes, Entries: x.disk.Entries + x.Copied.Entries, Live: x.run != nil && x.run.stop == nil})
+			Bytes: x.disk.Bytes + x.Copied.Bytes, Entries: x.disk.Entries + x.Copied.Entries, Live: x.run != nil && !x.run.stopping()})
 		return false
 	})
 	return all
@@ -73,7 +74,7 @@ func (l *Layers) List() (all []Layer) {
 // Kill stops an instance for its disk use, without a grace time.
 func (l *Layers) Kill(instance, reason string) {
 	for _, x := range l.m.where(func(x *Instance) bool { return x.id == instance }) {
-		x.requestStop(stopRequest{cause: causeDisk, reason: reason, kill: true})
+		x.requestStop(supervised.Stop{Cause: causeDisk, Reason: reason, Kill: true})
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -30,11 +31,11 @@ func (x *Instance) lock(ctx context.Context) (unlock func(), err error) {
 // active returns the supervisor of an instance that is running or paused.
 func (x *Instance) active() (h supervisor.Instance, paused bool, err error) {
 	x.update(func() {
-		if paused = x.status.State == skerryv1.InstancePaused; !paused && x.status.State != skerryv1.InstanceRunning || x.run.stop != nil {
+		if paused = x.status.State == skerryv1.InstancePaused; !paused && x.status.State != skerryv1.InstanceRunning || x.run.stopping() {
 			err = x.notRunning()
 			return
 		}
-		h = x.run.handle
+		h = x.run.handle()
 	})
 	return h, paused, err
 }
@@ -55,7 +56,7 @@ func (x *Instance) awaitEnd(ctx context.Context, r *run) error {
 
 // Stop returns when no process of the instance is left.
 func (x *Instance) Stop(ctx context.Context, reason string) error {
-	return x.awaitEnd(ctx, x.requestStop(stopRequest{cause: causeRequested, reason: cmp.Or(reason, "it was stopped on request")}))
+	return x.awaitEnd(ctx, x.requestStop(supervised.Stop{Cause: causeRequested, Reason: cmp.Or(reason, "it was stopped on request")}))
 }
 
 // Renew sets the deadline to d from now.
@@ -144,7 +145,7 @@ func (x *Instance) Resume(ctx context.Context, timeout time.Duration, admit func
 	defer unlock()
 	var ending *run
 	x.update(func() {
-		if x.run != nil && x.run.stop != nil {
+		if x.run != nil && x.run.stopping() {
 			ending = x.run
 		}
 	})
@@ -259,7 +260,7 @@ func (x *Instance) remove() error {
 		}
 		x.Deleting = true
 	})
-	if err := x.awaitEnd(m.ctx, x.requestStop(stopRequest{cause: causeRequested, reason: "it was deleted", kill: true})); err != nil {
+	if err := x.awaitEnd(m.ctx, x.requestStop(supervised.Stop{Cause: causeRequested, Reason: "it was deleted", Kill: true})); err != nil {
 		return err
 	}
 	unlock, err := x.lock(m.ctx)

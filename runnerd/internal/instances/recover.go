@@ -14,6 +14,7 @@ import (
 	"skerry.internal/internal/layer"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -68,13 +69,14 @@ func (x *Instance) recover(ctx context.Context) func() {
 	if state == skerryv1.InstanceStopped || state == skerryv1.InstanceFailed {
 		return func() {} // the watcher removes it if that was begun
 	}
-	h, found, err := supervisor.AttachInstance(ctx, x.dir("run"))
-	r := newRun(x, func() {})
+	r := newRun(x)
+	found, err := r.process.Attach(ctx, x.dir("run"))
 	r.counted.inherited = true
-	if x.run = r; state == skerryv1.InstanceStarting && (!x.Created || found == supervisor.StateNeverStarted) && !x.Deleting {
+	x.run = r
+	if state == skerryv1.InstanceStarting && (!x.Created || found.State == supervisor.StateNeverStarted) && !x.Deleting {
 		return func() {
 			x.update(func() {
-				if r.stop == nil {
+				if !r.stopping() {
 					x.begin(x.Launch.Timeout)
 				}
 			})
@@ -82,13 +84,10 @@ func (x *Instance) recover(ctx context.Context) func() {
 		}
 	}
 	r.rejoinWorkspace()
-	if found != supervisor.StateRunning {
+	if found.State != supervisor.StateRunning {
 		return r.endedMeanwhile(err)
 	}
-	r.handle = h
-	if err := m.cfg.Launcher.Resume(x.id, x.workspace, x.Launch); err != nil {
-		m.cfg.Log.ErrorContext(ctx, "instance continues without its network", "instance", x.id, "err", err)
-	}
+	h := r.handle()
 	return func() {
 		// The earlier daemon may have died in a snapshot, or between a pause and its record.
 		if h.AwaitStart(m.ctx) == nil && (state == skerryv1.InstancePaused || h.Resume(m.ctx) == nil) {
@@ -137,7 +136,8 @@ func (r *run) endedMeanwhile(attach error) func() {
 	_, err := os.Stat(x.root().Path())
 	lost := errors.Is(err, os.ErrNotExist)
 	if lost {
-		exit, r.stop = supervisor.Exit{}, &stopRequest{cause: "lost", reason: errFilesLost.Error()}
+		exit = supervisor.Exit{}
+		r.process.Mark(supervised.Stop{Cause: "lost", Reason: errFilesLost.Error()})
 	}
 	return func() { r.end(exit, lost) }
 }

@@ -17,6 +17,7 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -24,51 +25,49 @@ import (
 // run is an instance's life from one start to the next stop.
 type run struct {
 	instance *Instance
+	process  *supervised.Process
 	// started is closed when the instance runs or has ended, and done when it has ended.
 	started, done chan struct{}
 	markStarted   func()
-	cancelStart   context.CancelFunc
 	// Only the run's goroutine uses these. first says that the instance has never run.
 	ticket  *workspace.Ticket
 	first   bool
 	counted measured
 
 	// The Manager's lock guards these.
-	handle supervisor.Instance // without a Handle until there is a supervisor
-	// stop is the first request to stop, if any.
-	stop *stopRequest
 	// init is the host's pid of the sandbox's init, or 0. activity is its last Processes.Activity.
 	init     int
 	activity time.Duration
 }
 
-type stopRequest struct {
-	// cause is the metric's label.
-	cause, reason string
-	kill          bool
-}
-
-func newRun(x *Instance, cancel context.CancelFunc) *run {
-	r := &run{instance: x, started: make(chan struct{}), done: make(chan struct{}), cancelStart: cancel}
+func newRun(x *Instance) *run {
+	r := &run{instance: x, started: make(chan struct{}), done: make(chan struct{})}
+	r.process = supervised.New(supervised.Config{Sandbox: ownSandbox{x}, Serves: true, Log: x.m.cfg.Log.With("instance", x.id)})
 	r.markStarted = sync.OnceFunc(func() { close(r.started) })
 	return r
 }
 
+// handle has no Handle until there is a supervisor.
+func (r *run) handle() supervisor.Instance { return supervisor.Instance{Handle: r.process.Handle()} }
+
+func (r *run) stopping() bool {
+	_, requested := r.process.StopRequest()
+	return requested
+}
+
 // begin starts the instance in the background. The caller holds the Manager's lock.
 func (x *Instance) begin(timeout time.Duration) {
-	ctx, cancel := context.WithCancel(x.m.ctx)
-	r := newRun(x, cancel)
+	r := newRun(x)
 	x.run, x.Launch.Timeout = r, timeout
 	s := x.status
 	s.State, s.Detail, s.Started, s.Stopped, s.Expires = skerryv1.InstanceStarting, "", nil, nil, nil
 	x.m.spawn(func() {
-		defer cancel()
 		began := time.Now()
-		if err := r.boot(ctx); err != nil {
-			r.end(supervisor.Exit{Kind: supervisor.KindStartFailed, Detail: x.startProblem(ctx, err)}, errors.Is(err, errFilesLost))
+		if err := r.boot(); err != nil {
+			r.end(supervisor.Exit{Kind: supervisor.KindStartFailed, Detail: r.startProblem(err)}, errors.Is(err, errFilesLost))
 			return
 		}
-		if r.handle.AwaitStart(x.m.ctx) == nil {
+		if r.handle().AwaitStart(x.m.ctx) == nil {
 			x.update(func() { x.status.State, x.status.Detail = skerryv1.InstanceRunning, "" })
 			x.m.metrics.starts.Observe(time.Since(began).Seconds())
 			r.markStarted()
@@ -77,9 +76,11 @@ func (x *Instance) begin(timeout time.Duration) {
 	})
 }
 
-// boot records the instance before its supervisor can exist, so that a later daemon finds it.
-func (r *run) boot(ctx context.Context) (err error) {
+// boot prepares the instance's files and starts its supervisor.
+func (r *run) boot() error {
 	x := r.instance
+	ctx, cancel := r.process.UntilStopped(x.m.ctx)
+	defer cancel()
 	prepare, first := x.create, true
 	x.update(func() {
 		if x.Created {
@@ -92,27 +93,30 @@ func (r *run) boot(ctx context.Context) (err error) {
 	if err := r.enterWorkspace(ctx); err != nil {
 		return err
 	}
-	var l execution.Launch
 	x.update(func() {
 		now := time.Now()
-		l, x.status.Detail, x.status.Started, x.status.Expires = x.Launch, "", timestamppb.New(now), timestamppb.New(now.Add(x.Launch.Timeout))
+		x.status.Detail, x.status.Started, x.status.Expires = "", timestamppb.New(now), timestamppb.New(now.Add(x.Launch.Timeout))
 	})
-	l.Timeout += x.margin()
-	spec, err := x.m.cfg.Launcher.Spec(ctx, x.id, x.workspace, l)
-	if err == nil {
-		// Later, root must be able to repair /etc/passwd.
-		spec.Command.CheckUser, r.first = first && x.Status().Spec.User != "", first
-		err = cmp.Or(os.RemoveAll(l.Instance.Dir), os.Mkdir(l.Instance.Dir, 0o700), x.save(ctx))
+	return r.process.Start(ctx, x.dir("run"), func(ctx context.Context, dir string, spec supervisor.Spec) (*supervisor.Handle, error) {
+		r.first = first
+		spec.Command.CheckUser = first && x.Status().Spec.User != "" // later, root must be able to repair /etc/passwd
+		return r.spawn(ctx, dir, spec)
+	})
+}
+
+// spawn records the instance before its supervisor can exist, so that a later daemon finds it.
+func (r *run) spawn(ctx context.Context, dir string, spec supervisor.Spec) (*supervisor.Handle, error) {
+	if err := os.RemoveAll(dir); err != nil {
+		return nil, err
 	}
-	if err != nil {
-		return err
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		return nil, err
 	}
-	h, err := x.m.cfg.Engine.Instances.StartSupervisor(ctx, l.Instance.Dir, spec)
-	var stop *stopRequest
-	if x.update(func() { r.handle, stop = h, r.stop }); stop != nil && err == nil {
-		x.deliver(h, stop)
+	if err := r.instance.save(ctx); err != nil {
+		return nil, err
 	}
-	return err
+	h, err := r.instance.m.cfg.Engine.Instances.StartSupervisor(ctx, dir, spec)
+	return h.Handle, err
 }
 
 // enterWorkspace makes the instance a concurrent writer until it stops.
@@ -144,7 +148,8 @@ func (x *Instance) claim() workspace.Claim {
 }
 
 // startProblem is what an agent learns of a start that failed. Other errors may name host paths.
-func (x *Instance) startProblem(ctx context.Context, err error) string {
+func (r *run) startProblem(err error) string {
+	x := r.instance
 	if p, ok := errors.AsType[*problem.Error](err); ok {
 		return strings.TrimSuffix(p.Message+"; "+p.Remedy, "; ")
 	}
@@ -156,18 +161,17 @@ func (x *Instance) startProblem(ctx context.Context, err error) string {
 		return err.Error()
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
 		return "the runner's disk is full; delete instances or images, or use another runner"
-	case ctx.Err() == nil:
-		x.m.cfg.Log.ErrorContext(ctx, "instance not started", "instance", x.id, "err", err)
+	case x.m.ctx.Err() == nil && !r.stopping():
+		x.m.cfg.Log.Error("instance not started", "instance", x.id, "err", err)
 	}
 	return "the runner could not start it; its log has the cause"
 }
 
 func (r *run) watch() {
 	x := r.instance
-	exit, err := r.handle.Wait(x.m.ctx)
-	if err != nil && x.m.ctx.Err() == nil {
-		x.m.cfg.Log.Error("instance lost", "instance", x.id, "err", err)
-		exit = supervisor.Exit{Kind: supervisor.KindLost}
+	exit, ok := r.process.Wait(x.m.ctx)
+	if !ok {
+		return
 	}
 	if exit.Kind == supervisor.KindStartFailed {
 		x.m.cfg.Log.Warn("instance not started", "instance", x.id, "detail", exit.Detail)
@@ -179,16 +183,14 @@ func (r *run) watch() {
 // end releases what a run held. A closing Manager leaves that to the next one.
 func (r *run) end(exit supervisor.Exit, lost bool) {
 	x, m := r.instance, r.instance.m
-	var stop *stopRequest
-	x.update(func() { stop = r.stop })
-	cause, detail := causeOf(exit, stop)
+	cause, detail := r.causeOf(exit)
 	if m.ctx.Err() != nil || m.cfg.Engine.Instances.EndCommands(m.ctx, x.id, detail) != nil {
 		return
 	}
-	m.cfg.Launcher.Release(x.id)
+	r.process.Release()
 	m.usage.countEnd(x.agent, r, exit)
 	r.leaveWorkspace()
-	_ = os.Truncate(x.dir("run/spec.json"), 0) // it has the variables
+	r.process.Forget(x.dir("run"))
 	ephemeral := false
 	x.update(func() {
 		s, now := x.status, time.Now()
@@ -216,12 +218,14 @@ func (r *run) end(exit supervisor.Exit, lost bool) {
 	}
 }
 
-func causeOf(exit supervisor.Exit, stop *stopRequest) (cause, detail string) {
+// causeOf returns the metric's label and the instance's detail.
+func (r *run) causeOf(exit supervisor.Exit) (cause, detail string) {
+	stop, requested := r.process.StopRequest()
 	switch {
 	case exit.Kind == supervisor.KindTimedOut:
 		return causeTimeout, timeoutPassed
-	case stop != nil:
-		return stop.cause, stop.reason
+	case requested:
+		return string(stop.Cause), stop.Reason
 	case exit.Kind == supervisor.KindCancelled: // by an earlier daemon
 		return causeRequested, exit.CancelReason
 	case exit.Kind == supervisor.KindOOMKilled:
@@ -268,30 +272,15 @@ const (
 )
 
 // requestStop returns the run that is to end, or nil if the instance is stopped.
-func (x *Instance) requestStop(stop stopRequest) (r *run) {
-	var h supervisor.Instance
+func (x *Instance) requestStop(stop supervised.Stop) (r *run) {
 	x.update(func() {
-		if r = x.run; r != nil {
-			h, r.stop = r.handle, cmp.Or(r.stop, &stop)
-			r.stop.kill = r.stop.kill || stop.kill
+		r = x.run
+		if r != nil {
+			r.process.Mark(stop)
 		}
 	})
 	if r != nil {
-		r.cancelStart()
-	}
-	if h.Handle != nil {
-		x.deliver(h, &stop)
+		r.process.Stop(x.m.ctx, stop)
 	}
 	return r
-}
-
-func (x *Instance) deliver(h supervisor.Instance, stop *stopRequest) {
-	var kill bool
-	x.update(func() { kill = stop.kill })
-	// A full disk keeps Cancel from storing its reason.
-	if kill || h.Cancel(x.m.ctx, stop.reason) != nil {
-		if err := h.Kill(x.m.ctx, stop.reason); err != nil {
-			x.m.cfg.Log.Warn("stop not delivered", "instance", x.id, "err", err)
-		}
-	}
 }

@@ -64,9 +64,9 @@ func (m *Manager) inits(ctx context.Context) map[*run]int {
 	pids, unknown := map[*run]int{}, map[*run]supervisor.Instance{}
 	m.where(func(x *Instance) bool {
 		switch r := x.run; {
-		case r == nil || r.handle.Handle == nil || x.status.State == skerryv1.InstanceStarting:
+		case r == nil || r.process.Handle() == nil || x.status.State == skerryv1.InstanceStarting:
 		case r.init == 0:
-			unknown[r] = r.handle
+			unknown[r] = r.handle()
 		default:
 			pids[r] = r.init
 		}

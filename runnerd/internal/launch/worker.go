@@ -2,11 +2,12 @@ package launch
 
 import (
 	"context"
-	"errors"
 	"path"
+	"time"
 
 	"skerry.internal/internal/toolspec"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/egress"
 	"skerry.internal/sandbox/supervisor"
@@ -52,45 +53,48 @@ func toolHook(program func() string, host *sandbox.Host) hook {
 	}}
 }
 
-func (l *Launcher) workerRequest(w Worker) *request {
+// WorkerSandbox returns the sandbox of a tool worker.
+func (l *Launcher) WorkerSandbox(w Worker) supervised.Sandbox {
 	agent := user{w.UID, w.GID}
-	return &request{Launch: execution.Launch{Argv: w.Argv, Env: w.Env}, id: w.ID, settings: l.cfg.Settings(), files: w.Files, dir: w.Dir,
-		agent: agent, owner: agent, worker: &w}
+	return workerSandbox{l, &request{Launch: execution.Launch{Argv: w.Argv, Env: w.Env}, id: w.ID, settings: l.cfg.Settings(), files: w.Files, dir: w.Dir,
+		agent: agent, owner: agent, worker: &w}}
 }
 
-// StartWorker starts a worker. After an error, or when the worker has exited, call RemoveWorker.
-func (l *Launcher) StartWorker(ctx context.Context, w Worker) (*supervisor.Handle, error) {
-	r := l.workerRequest(w)
-	spec, err := l.command(ctx, r)
-	if err != nil {
-		return nil, err
-	}
+type workerSandbox struct {
+	l *Launcher
+	r *request
+}
+
+func (s workerSandbox) Spec(ctx context.Context) (supervisor.Spec, error) {
+	spec, err := s.l.command(ctx, s.r)
 	spec.Log = supervisor.LogLimits{HeadBytes: 64 << 10, TailBytes: 1 << 20}
-	h, err := supervisor.Start(ctx, l.cfg.Shim, w.Dir, spec)
-	if err != nil || !h.Connects() {
-		return h, err
-	}
-	if err := l.begin(ctx, r, h, false); err != nil {
-		return nil, errors.Join(err, StopWorker(ctx, h))
-	}
-	return h, nil
+	return spec, err
 }
 
-// ResumeWorker adopts a worker that an earlier daemon started.
-func (l *Launcher) ResumeWorker(w Worker) error { return l.resume(l.workerRequest(w)) }
-
-// StopWorker cancels a worker and waits for its exit.
-func StopWorker(ctx context.Context, h *supervisor.Handle) error {
-	err := h.Cancel(ctx, "the worker is replaced")
-	if err == nil {
-		_, err = h.Wait(ctx)
+// Begin does not complete an earlier daemon's start, because no call waits for that worker.
+func (s workerSandbox) Begin(ctx context.Context, h *supervisor.Handle, found bool) error {
+	if found || !h.Connects() {
+		return nil
 	}
-	return err
+	return s.l.begin(ctx, s.r, h, false)
 }
 
-// RemoveWorker is like Release, but waits for the container's removal, because the
-// worker's successor has the same ID.
-func (l *Launcher) RemoveWorker(ctx context.Context, id string) error {
-	l.release(id)
-	return l.cfg.Host.End(ctx, id)
+func (s workerSandbox) Resume() error { return s.l.resume(s.r) }
+
+// Release waits for the container's removal, because the worker's successor has the same ID.
+func (s workerSandbox) Release() {
+	s.l.release(s.r.id)
+	ctx, cancel := context.WithTimeout(s.l.ends.ctx, workerRemoval)
+	defer cancel()
+	if err := s.l.cfg.Host.End(ctx, s.r.id); err != nil {
+		s.l.cfg.Log.Warn("tool worker not removed", "id", s.r.id, "err", err)
+	}
+}
+
+// workerRemoval keeps a runtime that hangs from blocking the daemon's start or shutdown.
+const workerRemoval = 30 * time.Second
+
+// SpawnWorker is the supervised.Spawn of tool workers.
+func (l *Launcher) SpawnWorker(ctx context.Context, dir string, spec supervisor.Spec) (*supervisor.Handle, error) {
+	return supervisor.Start(ctx, l.cfg.Shim, dir, spec)
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"skerry.internal/cas"
+	"skerry.internal/runnerd/internal/supervised"
 )
 
 // ownedDir has an empty file for each worker of a workspace, since a worker's id is a hash.
@@ -54,7 +55,7 @@ func (h *Host) stopWorker(ctx context.Context, id string) error {
 	if w == nil {
 		return nil
 	}
-	if err := w.handle.Cancel(ctx, "the workspace was deleted"); err != nil {
+	if err := w.process.TryStop(ctx, supervised.Stop{Reason: "the workspace was deleted"}); err != nil {
 		return err
 	}
 	select {

@@ -17,7 +17,7 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/launch"
-	"skerry.internal/sandbox/supervisor"
+	"skerry.internal/runnerd/internal/supervised"
 )
 
 // Grant is what a worker's sandbox gets.
@@ -145,17 +145,16 @@ func (h *Host) get(ctx context.Context, key Key) (*worker, error) {
 		}
 		return nil, problem.Limit("", fmt.Sprintf("%d tool workers", h.cfg.Max), "repeat the call, or ask the operator to raise tools.max_workers").Retry()
 	}
-	handle, err := h.start(context.WithoutCancel(ctx), key, grant)
+	p, err := h.start(context.WithoutCancel(ctx), key, grant)
 	if err != nil {
-		h.remove(ctx, key.id())
 		return nil, err
 	}
-	return h.watch(ctx, key, handle), nil
+	return h.watch(ctx, key, p), nil
 }
 
 // watch registers a worker until it exits. The caller holds mu.
-func (h *Host) watch(ctx context.Context, key Key, handle *supervisor.Handle) *worker {
-	w := newWorker(handle)
+func (h *Host) watch(ctx context.Context, key Key, p *supervised.Process) *worker {
+	w := newWorker(p)
 	h.workers[key.id()] = w
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	h.watchers.Go(func() {
@@ -174,14 +173,14 @@ func (h *Host) watch(ctx context.Context, key Key, handle *supervisor.Handle) *w
 	h.watchers.Go(func() {
 		defer w.release()
 		defer close(w.exited)
-		exit, err := handle.Wait(ctx)
-		if ctx.Err() != nil {
+		exit, ok := p.Wait(ctx)
+		if !ok {
 			return
 		}
-		if err != nil || exit.Code == nil || *exit.Code != 0 {
-			h.cfg.Log.Warn("tool worker failed", "worker", key.Worker, "workspace", key.Workspace, "verdict", exit.Kind, "detail", exit.Detail, "output", output(handle.Dir()), "err", err)
+		if exit.Code == nil || *exit.Code != 0 {
+			h.cfg.Log.Warn("tool worker failed", "worker", key.Worker, "workspace", key.Workspace, "verdict", exit.Kind, "detail", exit.Detail, "output", output(h.runDir(key.id())))
 		}
-		h.remove(ctx, key.id())
+		h.remove(p, key.id())
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		delete(h.workers, key.id())

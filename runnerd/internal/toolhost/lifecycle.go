@@ -3,13 +3,13 @@ package toolhost
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"time"
 
 	"skerry.internal/internal/toolspec"
 	"skerry.internal/runnerd/internal/launch"
+	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -36,22 +36,52 @@ func (h *Host) sandbox(key Key, grant Grant) (launch.Worker, error) {
 	return w, err
 }
 
-func (h *Host) start(ctx context.Context, key Key, grant Grant) (*supervisor.Handle, error) {
+func (h *Host) newProcess(w launch.Worker) *supervised.Process {
+	return supervised.New(supervised.Config{Sandbox: h.cfg.Launcher.WorkerSandbox(w), Log: h.cfg.Log.With("worker", w.ID)})
+}
+
+func (h *Host) start(ctx context.Context, key Key, grant Grant) (*supervised.Process, error) {
 	w, err := h.sandbox(key, grant)
-	record, _ := json.Marshal(launched{key, w.Env[toolspec.SettingsEnv]})
-	err = errors.Join(err, h.recordOwner(key), os.Mkdir(w.Dir, 0o700), os.WriteFile(filepath.Join(w.Dir, launchFile), record, 0o600),
-		os.MkdirAll(w.Files, 0o700), os.Chtimes(w.Files, time.Time{}, time.Now()))
-	if key.UID >= 0 {
-		err = errors.Join(err, os.Chown(w.Files, key.UID, key.GID))
-	}
 	if err != nil {
 		return nil, err
 	}
-	return h.cfg.Launcher.StartWorker(ctx, w)
+	p := h.newProcess(w)
+	err = h.makeDirs(key, w)
+	if err == nil {
+		err = p.Start(ctx, w.Dir, h.cfg.Launcher.SpawnWorker)
+	}
+	if err != nil {
+		h.remove(p, w.ID)
+		return nil, err
+	}
+	return p, nil
 }
 
-func (h *Host) remove(ctx context.Context, id string) {
-	if err := errors.Join(h.cfg.Launcher.RemoveWorker(ctx, id), os.RemoveAll(h.runDir(id))); err != nil {
+func (h *Host) makeDirs(key Key, w launch.Worker) error {
+	if err := h.recordOwner(key); err != nil {
+		return err
+	}
+	if err := os.Mkdir(w.Dir, 0o700); err != nil {
+		return err
+	}
+	record, _ := json.Marshal(launched{key, w.Env[toolspec.SettingsEnv]}) // strings and numbers
+	if err := os.WriteFile(filepath.Join(w.Dir, launchFile), record, 0o600); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(w.Files, 0o700); err != nil {
+		return err
+	}
+	if key.UID >= 0 {
+		if err := os.Chown(w.Files, key.UID, key.GID); err != nil {
+			return err
+		}
+	}
+	return os.Chtimes(w.Files, time.Time{}, time.Now())
+}
+
+func (h *Host) remove(p *supervised.Process, id string) {
+	p.Release()
+	if err := os.RemoveAll(h.runDir(id)); err != nil {
 		h.cfg.Log.Warn("tool worker not removed", "id", id, "err", err)
 	}
 }
@@ -62,14 +92,7 @@ func (h *Host) resume(ctx context.Context) error {
 	defer h.mu.Unlock()
 	running, err := os.ReadDir(h.runDir(""))
 	for _, e := range running {
-		if handle, found, err := supervisor.Attach(ctx, h.runDir(e.Name())); err == nil && found == supervisor.StateRunning {
-			if key, ok := h.reopen(handle); ok {
-				h.watch(ctx, key, handle)
-				continue
-			}
-			_ = launch.StopWorker(ctx, handle) // it may just have exited
-		}
-		h.remove(ctx, e.Name())
+		h.adopt(ctx, e.Name())
 	}
 	kept, _ := os.ReadDir(filepath.Join(h.cfg.Dir, "state"))
 	for _, e := range kept {
@@ -80,18 +103,37 @@ func (h *Host) resume(ctx context.Context) error {
 	return err
 }
 
-func (h *Host) reopen(handle *supervisor.Handle) (Key, bool) {
+// adopt watches an earlier daemon's worker, or removes it. The caller holds mu.
+func (h *Host) adopt(ctx context.Context, id string) {
+	key, w, current := h.recorded(id)
+	if !current {
+		w = launch.Worker{ID: id} // it gets no network back
+	}
+	p := h.newProcess(w)
+	found, _ := p.Attach(ctx, h.runDir(id)) // a directory that cannot be read is removed
+	if found.Resumed && current && p.Handle().Begun() {
+		h.watch(ctx, key, p)
+		return
+	}
+	if found.State == supervisor.StateRunning && p.TryStop(ctx, supervised.Stop{Reason: "the worker is replaced"}) == nil {
+		p.Wait(ctx)
+	}
+	h.remove(p, id)
+}
+
+// recorded returns a worker's sandbox, and whether it was started with today's settings.
+func (h *Host) recorded(id string) (key Key, w launch.Worker, current bool) {
 	var was launched
-	record, err := os.ReadFile(filepath.Join(handle.Dir(), launchFile))
-	if err != nil || json.Unmarshal(record, &was) != nil || !handle.Begun() {
-		return was.Key, false
+	record, err := os.ReadFile(filepath.Join(h.runDir(id), launchFile))
+	if err != nil || json.Unmarshal(record, &was) != nil {
+		return key, w, false
 	}
 	grant, err := h.cfg.Grant(was.Worker)
 	if err != nil {
-		return was.Key, false
+		return key, w, false
 	}
-	w, err := h.sandbox(was.Key, grant)
-	return was.Key, err == nil && w.Env[toolspec.SettingsEnv] == was.Settings && h.cfg.Launcher.ResumeWorker(w) == nil
+	w, err = h.sandbox(was.Key, grant)
+	return was.Key, w, err == nil && w.Env[toolspec.SettingsEnv] == was.Settings
 }
 
 // output returns the start of what a worker printed.

@@ -20,6 +20,7 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
+	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -32,10 +33,10 @@ var errExited = errors.New("the worker exited")
 
 // worker is the daemon's connection to one running worker.
 type worker struct {
-	handle *supervisor.Handle
-	http   *http.Client
-	calls  *connect.Client[skerryv1.CallWorkerRequest, skerryv1.CallWorkerResponse]
-	exited chan struct{}
+	process *supervised.Process
+	http    *http.Client
+	calls   *connect.Client[skerryv1.CallWorkerRequest, skerryv1.CallWorkerResponse]
+	exited  chan struct{}
 	// quiet: it is held and reports no work. One that is not held exits unless it has work.
 	quiet atomic.Bool
 
@@ -44,7 +45,8 @@ type worker struct {
 	idle *time.Timer
 }
 
-func newWorker(handle *supervisor.Handle) *worker {
+func newWorker(p *supervised.Process) *worker {
+	handle := p.Handle()
 	doer := &http.Client{Transport: &http.Transport{DisableCompression: true, MaxIdleConnsPerHost: 8, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		file, err := handle.Connect(ctx, toolspec.Port)
 		for errors.Is(err, supervisor.ErrBusy) {
@@ -57,7 +59,7 @@ func newWorker(handle *supervisor.Handle) *worker {
 		defer func() { _ = file.Close() }()
 		return net.FileConn(file)
 	}}}
-	return &worker{handle: handle, http: doer, exited: make(chan struct{}), calls: connect.NewClient[skerryv1.CallWorkerRequest, skerryv1.CallWorkerResponse](
+	return &worker{process: p, http: doer, exited: make(chan struct{}), calls: connect.NewClient[skerryv1.CallWorkerRequest, skerryv1.CallWorkerResponse](
 		doer, workerURL+skerryv1connect.ToolServiceCallWorkerProcedure, connect.WithReadMaxBytes(15<<20), connect.WithAcceptCompression("gzip", nil, nil))}
 }
 

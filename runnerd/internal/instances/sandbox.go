@@ -1,0 +1,30 @@
+package instances
+
+import (
+	"context"
+
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// ownSandbox is the supervised.Sandbox of an instance.
+type ownSandbox struct{ x *Instance }
+
+func (s ownSandbox) launch() (l execution.Launch) {
+	s.x.update(func() { l = s.x.Launch })
+	l.Timeout += s.x.margin()
+	return l
+}
+
+func (s ownSandbox) Spec(ctx context.Context) (supervisor.Spec, error) {
+	return s.x.m.cfg.Launcher.Spec(ctx, s.x.id, s.x.workspace, s.launch())
+}
+
+// Begin does nothing, because instances do not use containerd.
+func (ownSandbox) Begin(context.Context, *supervisor.Handle, bool) error { return nil }
+
+func (s ownSandbox) Resume() error {
+	return s.x.m.cfg.Launcher.Resume(s.x.id, s.x.workspace, s.launch())
+}
+
+func (s ownSandbox) Release() { s.x.m.cfg.Launcher.Release(s.x.id) }
