@@ -333,6 +333,7 @@ func (d *Daemon) recover(ctx context.Context) error {
 		return err
 	}
 	d.instances = instances.New(instanceConfig(d))
+	d.engine.Instances.Instances = d.instances
 	resumeInstances, err := d.instances.Recover(ctx, recorded)
 	if err == nil {
 		err = d.engine.Recover(ctx, recorded)

@@ -55,7 +55,7 @@ func (i Instances) reserve() int {
 func instanceConfig(d *Daemon) instances.Config {
 	workspaces := d.workspaceConfig()
 	return instances.Config{Dir: filepath.Join(d.cfg.DataDir, "instances"), Shim: d.shim, Records: journal.Instances{Journal: d.journal},
-		Images: d.imageStore, Launcher: d.launcher, Engine: d.engine, Workspaces: d.workspaces, ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits,
+		Images: d.imageStore, Launcher: d.launcher, Runtime: d.engine.Runtime, ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits,
 		Log: d.deps.Logger, Metrics: d.deps.Metrics,
 		Limits: func() instances.Limits {
 			s := d.settings.Load()

@@ -11,6 +11,8 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/supervised"
 )
 
 // Cancel asks for the end of an execution; Await tells when it has come.
@@ -19,15 +21,11 @@ func (e *Engine) Cancel(ctx context.Context, agent, id, reason string) error {
 	if _, err := e.Queries.Get(ctx, agent, id); err != nil {
 		return err
 	}
-	x := e.live.find(id)
+	x := e.live.Find(id)
 	if x == nil {
 		return nil
 	}
-	h, _ := x.requestCancel(reason)
-	if h == nil {
-		return nil
-	}
-	if err := h.Cancel(ctx, reason); err != nil {
+	if err := x.Process.TryStop(ctx, supervised.Stop{Reason: reason}); err != nil {
 		return fmt.Errorf("cancel %s: %w", id, err)
 	}
 	return nil
@@ -37,9 +35,9 @@ func (e *Engine) Cancel(ctx context.Context, agent, id, reason string) error {
 func (e *Engine) CancelWorkspace(ctx context.Context, workspace, reason string) error {
 	var errs []error
 	e.Instances.StopEach(func(_, mounted string) bool { return mounted == workspace }, reason)
-	for _, x := range e.live.all() {
-		if x.workspaceID() == workspace {
-			errs = append(errs, e.Cancel(ctx, x.record.Agent, x.record.Id, reason))
+	for _, x := range e.live.All() {
+		if x.WorkspaceID() == workspace {
+			errs = append(errs, e.Cancel(ctx, x.Agent, x.ID, reason))
 		}
 	}
 	return errors.Join(errs...)
@@ -47,7 +45,7 @@ func (e *Engine) CancelWorkspace(ctx context.Context, workspace, reason string) 
 
 // CancelAll asks for the end of all that has not ended.
 func (e *Engine) CancelAll(reason string) (told int) {
-	return e.cancelEach(e.live.all(), reason) + e.Instances.StopEach(func(string, string) bool { return true }, reason)
+	return e.cancelEach(e.live.All(), reason) + e.Instances.StopEach(func(string, string) bool { return true }, reason)
 }
 
 // CancelAgents cancels the executions of agents, and counts those that had not been cancelled.
@@ -55,36 +53,18 @@ func (e *Engine) CancelAgents(agents []string, queuedOnly bool, reason string) (
 	if !queuedOnly {
 		cancelled = e.Instances.StopEach(func(agent, _ string) bool { return slices.Contains(agents, agent) }, reason)
 	}
-	return cancelled + e.cancelEach(slices.DeleteFunc(e.live.all(), func(x *live) bool {
-		return !slices.Contains(agents, x.record.Agent) || queuedOnly && x.state() != skerryv1.StateQueued
+	return cancelled + e.cancelEach(slices.DeleteFunc(e.live.All(), func(x *live.Execution) bool {
+		return !slices.Contains(agents, x.Agent) || queuedOnly && x.State() != skerryv1.StateQueued
 	}), reason)
 }
 
-func (e *Engine) cancelEach(all []*live, reason string) (cancelled int) {
-	// All are marked before any is stopped, or the next in a queue could start.
-	for _, x := range all {
-		if _, first := x.requestCancel(reason); first {
-			cancelled++
-		}
-	}
-	for _, x := range all {
-		if h := x.supervisor(); h != nil {
-			e.tell(x, h, reason)
-		}
-	}
-	return cancelled
+func (e *Engine) cancelEach(all []*live.Execution, reason string) (cancelled int) {
+	return live.StopEach(e.ctx, all, supervised.Stop{Reason: reason})
 }
 
 // CutOff cancels all executions at the end of a pilot's allocation, and refuses new ones.
 func (e *Engine) CutOff(why *skerryv1.PoolProblem) {
-	e.live.mu.Lock()
-	e.live.cutOff = why
-	e.live.mu.Unlock()
-	for _, x := range e.live.all() {
-		if x.rank != nil {
-			x.rank.update(func(s *rankState) { s.cutOff = true })
-		}
-	}
+	e.live.CutOff(why)
 	e.CancelAll(cutOffReason)
 }
 
@@ -96,26 +76,15 @@ const signalSkew = 2 * time.Second
 // markCutOff turns an end that the allocation caused into a cancellation, and reports
 // whether it did. A scheduler may signal all processes of the job, in any order. That
 // ends the supervisor or the command before the daemon can cancel it.
-func (e *Engine) markCutOff(x *live, v *skerryv1.Verdict) bool {
+func (e *Engine) markCutOff(x *live.Execution, v *skerryv1.Verdict) bool {
 	terminated := v.Kind == skerryv1.VerdictLost || v.Kind == skerryv1.VerdictExited && v.GetExitCode() == 128+int32(syscall.SIGTERM) ||
 		v.Kind == skerryv1.VerdictSignaled && (v.Signal == "SIGTERM" || v.Signal == "SIGKILL")
-	switch {
-	case !terminated || !e.cfg.Pilot:
-	case x.rank != nil: // its gang can cancel it first, because the signal has ended another rank
-		ctx, cancel := context.WithTimeout(context.Background(), signalSkew)
-		x.rank.await(ctx, func(s rankState) bool { return s.cutOff })
-		cancel()
-	default:
-		select {
-		case <-x.cancelled:
-		case <-time.After(signalSkew):
-		}
+	if terminated && e.cfg.Pilot {
+		awaitCutOff(e.live, x)
 	}
-	e.live.mu.Lock()
-	why := e.live.cutOff
-	e.live.mu.Unlock()
-	reason, _ := x.cancelReason()
-	cancelled := v.Kind == skerryv1.VerdictCancelled && (reason == cutOffReason || reason == "")
+	why := e.live.CutBy()
+	stop, _ := x.Process.StopRequest()
+	cancelled := v.Kind == skerryv1.VerdictCancelled && (stop.Reason == cutOffReason || stop.Reason == "")
 	if why == nil || !terminated && !cancelled && v.Kind != skerryv1.VerdictSignaled {
 		return false
 	}
@@ -127,4 +96,16 @@ func (e *Engine) markCutOff(x *live, v *skerryv1.Verdict) bool {
 	rest := strings.TrimPrefix(strings.TrimPrefix(v.Detail, cutOffReason), "; ")
 	v.Detail = strings.TrimSuffix(cutOffReason+" ("+v.PilotEnd+"); "+rest, "; ")
 	return true
+}
+
+func awaitCutOff(all *live.Set, x *live.Execution) {
+	cancelled := x.Process.Stopping()
+	if x.Plan.StoppedByPeers { // the signal may have ended a peer first
+		cancelled = nil
+	}
+	select {
+	case <-all.Cut():
+	case <-cancelled:
+	case <-time.After(signalSkew):
+	}
 }

@@ -22,7 +22,8 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/allocation"
+	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/ranks"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -73,12 +74,6 @@ type Config struct {
 	Step func(step string)
 }
 
-func (c Config) step(step string) {
-	if c.Step != nil {
-		c.Step(step)
-	}
-}
-
 // Engine runs the executions of one runner. Its exported fields do everything else with them.
 type Engine struct {
 	Queries     *Queries
@@ -88,6 +83,8 @@ type Engine struct {
 	Retention   *Retention
 	Instances   *InstanceWork
 	Gangs       *Gangs
+	// Runtime is shared with the runner's instances.
+	Runtime live.Runtime
 
 	cfg        Config
 	journal    *journal.Journal
@@ -96,13 +93,11 @@ type Engine struct {
 	log        *slog.Logger
 	metrics    *metrics
 	tracer     *tracing.Tracer // nil: tracing is off
-	slots      slots
+	slots      *live.Slots
 	// settling limits the recovery commits in flight.
 	settling chan struct{}
-	shims    *supervisor.Launcher
 	pool     *supervisor.Pool
-	live     *liveSet
-	ids      *idSource
+	live     *live.Set
 	oom      oomCounter
 	held     <-chan struct{} // see HoldRecovered
 
@@ -125,32 +120,32 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 		warm = 0
 	}
 	e := &Engine{cfg: cfg, journal: j, workspaces: workspaces, launcher: launcher, log: log,
-		slots: newSlots(cfg), settling: make(chan struct{}, cfg.Slots), shims: supervisor.NewLauncher(cfg.ShimPath, warm),
-		live: &liveSet{byID: map[string]*live{}, storageOnly: cfg.StorageOnly}, ids: &idSource{now: cfg.Now}}
+		slots: live.NewSlots(cfg.Slots, cfg.Capacity), settling: make(chan struct{}, cfg.Slots), live: live.NewSet(cfg.StorageOnly)}
+	e.ctx, e.stop = context.WithCancel(context.Background())
+	e.Runtime = live.Runtime{Open: e.ctx, Executions: e.live, IDs: &live.IDSource{Now: cfg.Now}, Shims: supervisor.NewLauncher(cfg.ShimPath, warm), Workspaces: workspaces}
 	if cfg.SharedCgroup {
 		own, _ := os.ReadFile("/proc/self/cgroup") // without it, there is no counter
 		e.oom = findOOMCounter(own, "/sys/fs/cgroup")
 	}
-	e.pool = supervisor.NewPool(e.shims, cfg.Dir, poolSize, poolIdle)
-	e.ctx, e.stop = context.WithCancel(context.Background())
-	waitingFor := func(x *live) string { return cmp.Or(e.launcher.WaitingFor(x.record.Id), e.slots.waitingFor(x)) }
+	e.pool = supervisor.NewPool(e.Runtime.Shims, cfg.Dir, poolSize, poolIdle)
+	waitingFor := func(x *live.Execution) string { return cmp.Or(e.launcher.WaitingFor(x.ID), e.slots.WaitingFor(x)) }
 	e.Logs = &Logs{root: cfg.Dir, maxBytes: cfg.OutputBytes, maxLines: cfg.OutputLines, live: e.live, log: log, open: e.ctx}
 	e.Queries = &Queries{journal: j, live: e.live, logs: e.Logs, waitingFor: waitingFor, now: cfg.Now, open: e.ctx}
 	e.Interaction = &Interaction{live: e.live, queries: e.Queries, open: e.ctx}
-	e.Held = &HeldRecords{journal: j, live: e.live, logs: e.Logs, ids: e.ids, now: cfg.Now}
+	e.Held = &HeldRecords{journal: j, live: e.live, logs: e.Logs, ids: e.Runtime.IDs, now: cfg.Now}
 	e.Retention = &Retention{root: cfg.Dir, keepFor: cfg.KeepLogs, keepMost: cfg.KeepExecutions, journal: j, queries: e.Queries, log: log, now: cfg.Now, open: e.ctx}
-	e.Instances = &InstanceWork{Instances: noInstances{}, live: e.live, shims: e.shims, interaction: e.Interaction, workspaces: workspaces, cancel: e.cancelEach}
+	e.Instances = &InstanceWork{Instances: noInstances{}, runtime: e.Runtime}
 	e.Queries.instances = e.Instances
-	e.metrics, e.Gangs = newMetrics(reg, e), newGangs(e, reg)
+	e.Gangs = ranks.New(ranks.Config{Runtime: e.Runtime, Dir: cfg.Dir, Journal: j, Launcher: launcher, LogLimits: cfg.GangLog, ReserveAfter: cfg.ReserveAfter,
+		ReadLog: e.Logs.Read, WaitingFor: waitingFor, Go: e.wg.Go, Log: log}, reg)
+	e.metrics = newMetrics(reg, e)
 	return e, nil
 }
 
 // Stop refuses new executions and ends every wait for one. Running ones go on
 // under their supervisors and are found again by Recover.
 func (e *Engine) Stop() {
-	e.live.mu.Lock()
-	e.live.closed = true
-	e.live.mu.Unlock()
+	e.live.Close()
 	e.stop()
 }
 
@@ -159,7 +154,7 @@ func (e *Engine) Close() {
 	e.Stop()
 	e.wg.Wait()
 	e.pool.Close()
-	e.shims.Close()
+	e.Runtime.Shims.Close()
 }
 
 // Submit accepts an execution: when it returns, the execution is durable and
@@ -174,7 +169,7 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if first, err := e.Queries.known(ctx, record, hash); err != nil || first != "" {
 		return first, err
 	}
-	if err := admit(ctx, e.workspaces, w, record.Agent); err != nil && (!l.Cleanup || w != nil && w.Writable() != nil) {
+	if err := e.Runtime.AdmitWrites(ctx, w, record.Agent); err != nil && (!l.Cleanup || w != nil && w.Writable() != nil) {
 		return "", err
 	}
 	l.Trace = traceparent.Of(ctx)
@@ -182,26 +177,19 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if err != nil {
 		return "", fmt.Errorf("accept execution: %w", err)
 	}
-	x, err := e.enqueue(w, record, l)
+	x, err := e.live.Accept(func() *live.Execution { return e.accepted(w, record, l) })
 	if err != nil {
 		return "", err
 	}
-	first, err := e.journal.Accept(context.WithoutCancel(ctx), journal.Accepted{Record: x.record, KeyHash: hash, Launch: launch})
+	first, err := e.journal.Accept(context.WithoutCancel(ctx), journal.Accepted{Record: record, KeyHash: hash, Launch: launch})
 	if err != nil || first != "" {
-		x.ticket.Release()
-		e.live.remove(x.record.Id)
+		x.Plan.Gate.Close()
+		e.live.Remove(x.ID)
 		return first, keyError(err)
 	}
-	e.cfg.step("accepted")
-	e.wg.Go(func() { e.run(x, nil) })
-	return x.record.Id, nil
-}
-
-func admit(ctx context.Context, workspaces *workspace.Manager, w *workspace.Workspace, agent string) error {
-	if w == nil {
-		return workspaces.Admit(ctx, agent)
-	}
-	return w.Admit(ctx)
+	e.step("accepted")
+	e.wg.Go(func() { e.run(x) })
+	return x.ID, nil
 }
 
 func keyError(err error) error {
@@ -223,50 +211,41 @@ func requestHash(req proto.Message) ([]byte, error) {
 	return sum[:], nil
 }
 
-// refusal says why nothing new is accepted. The caller holds mu.
-func (s *liveSet) refusal() error {
-	switch {
-	case s.closed:
-		return shuttingDown()
-	case s.cutOff != nil:
-		return allocation.Refusal()
-	case s.storageOnly:
-		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner", "a storage runner executes nothing")
-	}
-	return nil
-}
+// HostNetworkTier ends the tier of an execution that has the host's network.
+const HostNetworkTier = "+host-network"
 
-// enqueue gives the execution its id and its place. Both in one step, so that
-// ids sort as the queue does, which is how Recover rebuilds the queue.
-func (e *Engine) enqueue(w *workspace.Workspace, record *skerryv1.Execution, l Launch) (*live, error) {
-	e.live.mu.Lock()
-	defer e.live.mu.Unlock()
-	accepted := e.cfg.Now()
-	if err := e.live.refusal(); err != nil {
-		return nil, err
+// accepted completes the record of a new execution.
+func (e *Engine) accepted(w *workspace.Workspace, record *skerryv1.Execution, l Launch) *live.Execution {
+	at := e.cfg.Now()
+	if id, err := ids.Parse(ids.Execution, record.Id); err == nil { // a storage runner accepted it
+		at = id.Time()
+	} else {
+		record.Id = e.NewID(ids.Execution)
 	}
-	switch id, err := ids.Parse(ids.Execution, record.Id); {
-	case err != nil:
-		record.Id = e.ids.next(ids.Execution)
-	case e.live.byID[record.Id] != nil:
-		return nil, fmt.Errorf("execution %s was sent twice", record.Id)
-	default: // a storage runner accepted it
-		accepted = id.Time()
+	record.State, record.Times = skerryv1.StateQueued, &skerryv1.Times{Accepted: timestamppb.New(at)}
+	record.Tier, record.Backend = e.launcher.Tier(), e.launcher.Backend()
+	if l.HostNetwork {
+		record.Tier += HostNetworkTier
 	}
-	ticket, err := enqueueIn(w, record.Id, l, false)
-	if err != nil {
-		return nil, err
-	}
-	record.State, record.Pid = skerryv1.StateQueued, l.standInPID(record.Id)
-	record.Tier, record.Backend = l.tier(e.launcher.Tier()), e.launcher.Backend()
 	if w != nil {
 		record.Workspace, record.Epoch = w.ID, w.Epoch()
 	}
-	record.Times = &skerryv1.Times{Accepted: timestamppb.New(accepted)}
-	x := newLive(w, ticket, record, l)
-	e.live.byID[record.Id] = x
-	return x, nil
+	x := e.newExecution(w, record, l)
+	record.Pid = x.Plan.PID
+	return x
 }
+
+func (e *Engine) step(step string) {
+	if e.cfg.Step != nil {
+		e.cfg.Step(step)
+	}
+}
+
+// SetStrictSlots makes Config.Slots a hard limit, even if one family holds them all.
+func (e *Engine) SetStrictSlots(strict bool) { e.slots.SetStrict(strict) }
+
+// Capacity returns what executions can reserve, and the part that none has requested.
+func (e *Engine) Capacity() (total, free Resources) { return e.cfg.Capacity, e.slots.Unclaimed() }
 
 // Stopped tells whether the engine was stopped: executions that have not ended
 // are left to the next one.

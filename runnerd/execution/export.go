@@ -13,6 +13,7 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/journal"
 )
 
@@ -29,7 +30,7 @@ var logFiles = []string{"log/*", "exit.json"}
 func (h *HeldRecords) Export(ctx context.Context, agent, id string, send func(*skerryv1.ExecutionPart) error) error {
 	r, err := h.journal.Execution(ctx, id)
 	if errors.Is(err, journal.ErrNotFound) || err == nil && (r.Agent != agent || !skerryv1.Terminal(r.State)) {
-		return missing(id)
+		return live.Missing(id)
 	}
 	if err == nil {
 		err = send(&skerryv1.ExecutionPart{Record: r})
@@ -68,7 +69,7 @@ func exportFile(dir fs.FS, name string, send func(*skerryv1.ExecutionPart) error
 
 // Import stores the parts that follow the record r in another runner's Export, and then r.
 func (h *HeldRecords) Import(ctx context.Context, r *skerryv1.Execution, parts iter.Seq2[*skerryv1.ExecutionPart, error]) error {
-	if _, err := ids.Parse(ids.Execution, r.GetId()); err != nil || !skerryv1.Terminal(r.GetState()) || r.GetVerdict() == nil || h.live.find(r.GetId()) != nil {
+	if _, err := ids.Parse(ids.Execution, r.GetId()); err != nil || !skerryv1.Terminal(r.GetState()) || r.GetVerdict() == nil || h.live.Find(r.GetId()) != nil {
 		return problem.Invalid("record", "call through a coordinator", "is not a finished execution")
 	}
 	known, err := h.journal.Execution(ctx, r.Id)

@@ -13,10 +13,10 @@ import (
 )
 
 // SetNumber sets the runner's number, which goes into every new id.
-func (e *Engine) SetNumber(n uint32) { e.ids.setNumber(n) }
+func (e *Engine) SetNumber(n uint32) { e.Runtime.IDs.SetNumber(n) }
 
 // NewID makes an id that carries the runner's number and sorts behind all earlier ones.
-func (e *Engine) NewID(kind ids.Kind) string { return e.ids.next(kind) }
+func (e *Engine) NewID(kind ids.Kind) string { return e.Runtime.IDs.Next(kind) }
 
 // Get calls [Queries.Get].
 func (e *Engine) Get(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {

@@ -12,6 +12,7 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/journal"
 )
 
@@ -19,9 +20,9 @@ import (
 // finished ones between the two.
 type HeldRecords struct {
 	journal *journal.Journal
-	live    *liveSet
+	live    *live.Set
 	logs    *Logs
-	ids     *idSource
+	ids     *live.IDSource
 	now     func() time.Time
 }
 
@@ -36,7 +37,7 @@ func (h *HeldRecords) Hold(ctx context.Context, record *skerryv1.Execution, req 
 	if err != nil {
 		return "", false, err
 	}
-	record.Id, record.State = h.ids.next(ids.Execution), skerryv1.StateQueued
+	record.Id, record.State = h.ids.Next(ids.Execution), skerryv1.StateQueued
 	record.Times = &skerryv1.Times{Accepted: timestamppb.New(h.now())}
 	req.Held.Id = record.Id
 	first, err := h.journal.Hold(context.WithoutCancel(ctx), journal.Accepted{Record: record, KeyHash: hash, Launch: request}, req.Held)

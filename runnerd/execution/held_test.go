@@ -1,14 +1,18 @@
 package execution
 
 import (
+	"log/slog"
 	"testing"
 	"testing/synctest"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/supervised"
 )
 
 func TestCutOffDetailNamesTheCause(t *testing.T) {
-	e := &Engine{Instances: &InstanceWork{Instances: noInstances{}}, live: &liveSet{cutOff: &skerryv1.PoolProblem{Reason: "PREEMPTED"}}}
+	e, x := pilotWith(Launch{})
+	e.live.CutOff(&skerryv1.PoolProblem{Reason: "PREEMPTED"})
 	const cause = "the pilot's allocation ended (PREEMPTED)"
 	for _, c := range []struct{ kind, detail, want string }{
 		{skerryv1.VerdictCancelled, cutOffReason + "; the command was ended by SIGTERM", cause + "; the command was ended by SIGTERM"},
@@ -17,7 +21,7 @@ func TestCutOffDetailNamesTheCause(t *testing.T) {
 		{skerryv1.VerdictExited, "", ""},
 	} {
 		v := &skerryv1.Verdict{Kind: c.kind, Detail: c.detail}
-		if e.markCutOff(&live{}, v); v.Detail != c.want {
+		if e.markCutOff(x, v); v.Detail != c.want {
 			t.Errorf("%s: %q, want %q", c.kind, v.Detail, c.want)
 		}
 	}
@@ -31,8 +35,7 @@ func TestCommandIsSignalledBeforeThePilot(t *testing.T) {
 		{Kind: skerryv1.VerdictExited, ExitCode: new(int32(143))},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			x := newLive(nil, nil, nil, Launch{})
-			e := &Engine{Instances: &InstanceWork{Instances: noInstances{}}, cfg: Config{Pilot: true}, live: &liveSet{byID: map[string]*live{"x": x}}}
+			e, x := pilotWith(Launch{})
 			if e.markCutOff(x, v) {
 				t.Errorf("while the allocation lasts: %v", v)
 			}
@@ -49,9 +52,9 @@ func TestCommandIsSignalledBeforeThePilot(t *testing.T) {
 
 func TestRankIsStoppedBeforeThePilotIsSignalled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x, v := newLive(nil, nil, nil, Launch{Rank: &Rank{Index: 1, Size: 2}}), &skerryv1.Verdict{Kind: skerryv1.VerdictLost}
-		e := &Engine{Instances: &InstanceWork{Instances: noInstances{}}, cfg: Config{Pilot: true}, live: &liveSet{byID: map[string]*live{"x": x}}}
-		x.requestCancel("rank 0 failed")
+		e, x := pilotWith(Launch{Rank: &Rank{Index: 1, Size: 2}})
+		v := &skerryv1.Verdict{Kind: skerryv1.VerdictLost}
+		x.Process.Mark(supervised.Stop{Reason: "rank 0 failed"})
 		go e.markCutOff(x, v)
 		synctest.Wait()
 		e.CutOff(&skerryv1.PoolProblem{Reason: "PREEMPTED"})
@@ -60,4 +63,11 @@ func TestRankIsStoppedBeforeThePilotIsSignalled(t *testing.T) {
 			t.Errorf("the verdict is %v", v)
 		}
 	})
+}
+
+func pilotWith(l Launch) (*Engine, *live.Execution) {
+	e := &Engine{Instances: &InstanceWork{Instances: noInstances{}}, cfg: Config{Pilot: true}, live: live.NewSet(false), metrics: &metrics{}, log: slog.New(slog.DiscardHandler)}
+	x := e.newExecution(nil, &skerryv1.Execution{}, l)
+	e.live.Add(x)
+	return e, x
 }

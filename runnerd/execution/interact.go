@@ -3,17 +3,15 @@ package execution
 import (
 	"context"
 	"errors"
-	"net"
 	"strconv"
-	"sync"
-	"sync/atomic"
-	"syscall"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/portforward"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -22,28 +20,26 @@ const (
 	startPatience = 10 * time.Second
 	// inputPatience bounds a call that writes to a command that reads slowly.
 	inputPatience = 20 * time.Second
-	// MaxForwards bounds the connections to one execution.
-	MaxForwards = 64
 )
 
 // Interaction reaches running commands: their input, terminals and ports.
 type Interaction struct {
-	live    *liveSet
+	live    *live.Set
 	queries *Queries
 	open    context.Context //nolint:containedctx // ends when the engine stops
 }
 
 // owned finds an execution of the agent without reading its output: live is
 // nil when it has ended.
-func (i *Interaction) owned(ctx context.Context, agent, id string) (*live, *skerryv1.Execution, error) {
-	x := i.live.find(id)
+func (i *Interaction) owned(ctx context.Context, agent, id string) (*live.Execution, *skerryv1.Execution, error) {
+	x := i.live.Find(id)
 	if x == nil {
 		r, err := i.queries.Get(ctx, agent, id)
 		return nil, r, err
 	}
-	r := x.snapshot()
+	r := x.Snapshot()
 	if r.Agent != agent {
-		return nil, nil, missing(id)
+		return nil, nil, live.Missing(id)
 	}
 	return x, r, nil
 }
@@ -61,7 +57,7 @@ func (i *Interaction) WriteInput(ctx context.Context, agent, id string, c superv
 	case x == nil:
 		return supervisor.InputState{Accepted: r.InputAccepted, Closed: true}, nil
 	}
-	ctx, done := whileOpen(ctx, i.open)
+	ctx, done := live.WhileOpen(ctx, i.open)
 	defer done()
 	h, err := started(ctx, x)
 	if err != nil {
@@ -127,7 +123,7 @@ func (i *Interaction) ResizeTerminal(ctx context.Context, agent, id string, w su
 	case x == nil:
 		return inputProblem(supervisor.ErrNotRunning)
 	}
-	ctx, done := whileOpen(ctx, i.open)
+	ctx, done := live.WhileOpen(ctx, i.open)
 	defer done()
 	limited, cancel := context.WithTimeout(ctx, startPatience)
 	defer cancel()
@@ -142,21 +138,14 @@ func (i *Interaction) ResizeTerminal(ctx context.Context, agent, id string, w su
 	return inputProblem(err)
 }
 
-// whileOpen ends a call's context when the engine closes, with the reason.
-func whileOpen(ctx, open context.Context) (context.Context, func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(open, func() { cancel(shuttingDown()) })
-	return ctx, func() { stop(); cancel(nil) }
-}
-
 // started waits a moment for the supervisor of an execution that is queued.
-func started(ctx context.Context, x *live) (*supervisor.Handle, error) {
+func started(ctx context.Context, x *live.Execution) (*supervisor.Handle, error) {
 	timer := time.NewTimer(startPatience)
 	defer timer.Stop()
 	select {
-	case <-x.launched:
-		return x.supervisor(), nil
-	case <-x.done:
+	case <-x.Process.Started():
+		return x.Process.Handle(), nil
+	case <-x.Done:
 		return nil, inputProblem(supervisor.ErrNotRunning)
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
@@ -180,17 +169,11 @@ func inputProblem(err error) error {
 		p.Field = "executionId"
 		return p
 	case errors.Is(err, supervisor.ErrNotRunning):
-		return notRunning()
+		return live.NotRunning()
 	case errors.Is(err, context.DeadlineExceeded):
 		return problem.New(connect.CodeUnavailable, problem.OutcomeUnknown, "repeat the call, with the same offset if it wrote input", "the execution's supervisor did not respond in time").Retry().Because(err)
 	}
 	return err
-}
-
-func notRunning() error {
-	p := problem.New(connect.CodeFailedPrecondition, problem.NotRunning, "look at its record with GetExecution", "the execution does not run any more, or not yet")
-	p.Field = "executionId"
-	return p
 }
 
 func offsetProblem(e *supervisor.InputOffsetError) error {
@@ -204,44 +187,6 @@ func offsetProblem(e *supervisor.InputOffsetError) error {
 	return p
 }
 
-// Forward is a connection to a port of an execution's sandbox. What is at its
-// other end may say and do anything.
-type Forward struct {
-	*net.TCPConn
-	// Ended is closed when the execution has ended.
-	Ended <-chan struct{}
-	// Closing is closed when the runner shuts down.
-	Closing <-chan struct{}
-	release func()
-	handle  *supervisor.Handle
-}
-
-// Interrupted reports whether the supervisor is stopping the command, or has
-// stopped it. The kernel closes a killed server's sockets in order, so EOF then
-// does not mean that the response is complete.
-func (f *Forward) Interrupted(ctx context.Context) bool {
-	s, err := f.handle.Status(ctx)
-	if err != nil || s.ShimPID != 0 {
-		return s.Stopping != ""
-	}
-	exit, err := f.handle.Wait(ctx)
-	return err != nil || exit.Kind != supervisor.KindExited
-}
-
-// Close breaks the connection off, whatever is on its way, so that its server
-// does not take a part for the whole; so does the end of this process. It may be
-// called again.
-func (f *Forward) Close() error {
-	f.release()
-	return f.TCPConn.Close()
-}
-
-// Finish closes a connection of which both directions have ended in order.
-func (f *Forward) Finish() error {
-	_ = f.SetLinger(-1) // fails when it was closed before
-	return f.Close()
-}
-
 // Connect connects to a port of the loopback in an execution's sandbox.
 func (i *Interaction) Connect(ctx context.Context, agent, id string, port uint16) (*Forward, error) {
 	x, _, err := i.owned(ctx, agent, id)
@@ -249,79 +194,13 @@ func (i *Interaction) Connect(ctx context.Context, agent, id string, port uint16
 		return nil, err
 	}
 	if x == nil {
-		return nil, notRunning()
+		return nil, live.NotRunning()
 	}
-	waiting, done := whileOpen(ctx, i.open)
+	waiting, done := live.WhileOpen(ctx, i.open)
 	defer done()
 	h, err := started(waiting, x)
 	if err != nil {
 		return nil, err
 	}
-	return i.forward(ctx, h, port, &x.forwards, x.done)
-}
-
-func (i *Interaction) forward(ctx context.Context, h *supervisor.Handle, port uint16, open *atomic.Int32, ended <-chan struct{}) (*Forward, error) {
-	if open.Add(1) > MaxForwards {
-		open.Add(-1)
-		return nil, tooManyForwards()
-	}
-	release := sync.OnceFunc(func() { open.Add(-1) })
-	conn, err := i.connect(ctx, h, port)
-	if err != nil {
-		release()
-		return nil, err
-	}
-	return &Forward{TCPConn: conn, Ended: ended, Closing: i.open.Done(), release: release, handle: h}, nil
-}
-
-func tooManyForwards() error {
-	return problem.Limit("executionId", strconv.Itoa(MaxForwards)+" connections to one execution", "close some of them first").Retry()
-}
-
-func (i *Interaction) connect(ctx context.Context, h *supervisor.Handle, port uint16) (*net.TCPConn, error) {
-	ctx, done := whileOpen(ctx, i.open)
-	defer done()
-	f, err := h.Connect(ctx, port)
-	if err != nil {
-		if cause := context.Cause(ctx); cause != nil {
-			return nil, cause
-		}
-		return nil, connectProblem(err, port)
-	}
-	defer f.Close()
-	conn, err := net.FileConn(f)
-	if err != nil {
-		return nil, err
-	}
-	tcp, ok := conn.(*net.TCPConn)
-	if !ok {
-		_ = conn.Close()
-		return nil, errors.New("the sandbox's connection is not TCP")
-	}
-	if err := tcp.SetLinger(0); err != nil { // see Forward.Close
-		_ = tcp.Close()
-		return nil, err
-	}
-	return tcp, nil
-}
-
-func connectProblem(err error, port uint16) error {
-	var errno syscall.Errno
-	switch {
-	case errors.Is(err, supervisor.ErrBusy):
-		return tooManyForwards()
-	case errors.Is(err, supervisor.ErrNotRunning):
-		return notRunning()
-	case errors.Is(err, supervisor.ErrGatewayPort):
-		return problem.Invalid("port", "forward a port on which the command listens", "%d is the sandbox's proxy, which only its command can use", port)
-	case errors.As(err, &errno):
-		text := "nothing listens on port %d of the sandbox"
-		if errno == syscall.ETIMEDOUT {
-			text = "what listens on port %d of the sandbox does not accept connections"
-		}
-		p := problem.New(connect.CodeUnavailable, problem.PortClosed, "let the command listen on 127.0.0.1 at this port, then try again", text, port).Because(err)
-		p.Field = "port"
-		return p.Retry()
-	}
-	return err
+	return portforward.Dial(ctx, i.open, h, port, &x.Forwards, x.Done)
 }

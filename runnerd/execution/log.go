@@ -15,6 +15,8 @@ import (
 
 	"skerry.internal/internal/termtext"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/ranks"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -22,7 +24,7 @@ import (
 type Logs struct {
 	root               string
 	maxBytes, maxLines int // of each stream's text in a record
-	live               *liveSet
+	live               *live.Set
 	log                *slog.Logger
 	open               context.Context //nolint:containedctx // ends when the engine stops
 }
@@ -41,12 +43,9 @@ func (l *Logs) dir(id string) string {
 	}
 }
 
-// gangDir has what a rank keeps besides its supervisor's directory.
-func (l *Logs) gangDir(id string) string { return filepath.Join(l.root, id+".gang") }
-
 // shown is the directory of the log that callers read. For a gang, that is the merged one.
 func (l *Logs) shown(id string) string {
-	if dir := l.gangDir(id); hasLog(dir) {
+	if dir := ranks.Dir(l.root, id); hasLog(dir) {
 		return dir
 	}
 	return l.dir(id)
@@ -82,14 +81,14 @@ func (l *Logs) Bytes(ctx context.Context, r *skerryv1.Execution) (uint64, error)
 	if skerryv1.Terminal(r.State) {
 		return outputBytes(r), nil
 	}
-	x := l.live.find(r.Id)
+	x := l.live.Find(r.Id)
 	if x == nil {
 		return outputBytes(r), nil
 	}
-	if s, _ := x.rank.get(); s.head != nil {
-		return s.head.LogSize(), nil
+	if size, merged := x.Plan.Group.LogSize(); merged {
+		return size, nil
 	}
-	h := x.supervisor()
+	h := x.Process.Handle()
 	if h == nil {
 		return 0, nil
 	}
@@ -101,7 +100,7 @@ func (l *Logs) Bytes(ctx context.Context, r *skerryv1.Execution) (uint64, error)
 // has ended and all was yielded.
 func (l *Logs) Follow(ctx context.Context, id string, cursor uint64) iter.Seq2[supervisor.LogPage, error] {
 	return func(yield func(supervisor.LogPage, error) bool) {
-		ctx, done := whileOpen(ctx, l.open)
+		ctx, done := live.WhileOpen(ctx, l.open)
 		defer done()
 		if err := l.awaitLaunch(ctx, id); err != nil {
 			yield(supervisor.LogPage{}, err)
@@ -119,14 +118,14 @@ func (l *Logs) Follow(ctx context.Context, id string, cursor uint64) iter.Seq2[s
 }
 
 func (l *Logs) awaitLaunch(ctx context.Context, id string) error {
-	x := l.live.find(id)
+	x := l.live.Find(id)
 	if x == nil {
 		return nil
 	}
 	select {
-	case <-x.launched:
+	case <-x.Process.Started():
 		return nil
-	case <-x.done:
+	case <-x.Done:
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)

@@ -38,8 +38,8 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 			func() float64 { running, _ := e.Queries.Load(); return float64(running) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_without_slot", Help: "Running executions that take no slot, because an instance runs them."},
 			func() (n float64) {
-				for _, x := range e.Queries.live.all() {
-					if x.state() == skerryv1.StateRunning && x.launch.served() {
+				for _, x := range e.Queries.live.All() {
+					if x.State() == skerryv1.StateRunning && x.Plan.Served {
 						n++
 					}
 				}

@@ -7,13 +7,11 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/proto/ids"
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/gang"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/journal"
 )
 
@@ -21,9 +19,9 @@ import (
 type Queries struct {
 	instances  *InstanceWork
 	journal    *journal.Journal
-	live       *liveSet
+	live       *live.Set
 	logs       *Logs
-	waitingFor func(*live) string
+	waitingFor func(*live.Execution) string
 	now        func() time.Time
 	open       context.Context //nolint:containedctx // ends when the engine stops
 }
@@ -42,53 +40,45 @@ func withOutputRef(r *skerryv1.Execution) *skerryv1.Execution {
 }
 
 func (q *Queries) get(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {
-	if x := q.live.find(id); x != nil {
+	if x := q.live.Find(id); x != nil {
 		r := q.current(x)
 		if r.Agent != agent {
-			return nil, missing(id)
+			return nil, live.Missing(id)
 		}
 		if r.State == skerryv1.StateRunning {
 			r.Stdout, r.Stderr = q.logs.output(id)
-			x.askSupervisor(ctx, r)
+			askSupervisor(ctx, x, r)
 		}
 		return r, nil
 	}
 	r, err := q.journal.Execution(ctx, id)
 	if errors.Is(err, journal.ErrNotFound) || (err == nil && r.Agent != agent) {
-		return nil, missing(id)
+		return nil, live.Missing(id)
 	}
 	return r, err
 }
 
 // current returns x's record with what it waits for.
-func (q *Queries) current(x *live) *skerryv1.Execution {
-	r := x.snapshot()
+func (q *Queries) current(x *live.Execution) *skerryv1.Execution {
+	r := x.Snapshot()
 	if r.State == skerryv1.StateQueued && r.WaitingFor == "" {
 		r.WaitingFor = q.waitingFor(x)
 	}
-	if s, _ := x.rank.get(); s.head != nil && r.Ranks == nil {
-		state, _ := s.head.Get()
-		gang.Describe(state, r)
-	}
+	x.Plan.Group.Describe(r)
 	return r
-}
-
-func missing(id string) error {
-	const most = 40
-	return problem.Missing("executionId", "no execution %.*s", most, id)
 }
 
 // Await waits until the execution is terminal, at most for d, and gives it.
 func (q *Queries) Await(ctx context.Context, agent, id string, d time.Duration) (*skerryv1.Execution, error) {
-	x := q.live.find(id)
+	x := q.live.Find(id)
 	if x == nil || d <= 0 {
 		return q.Get(ctx, agent, id)
 	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
-	case <-x.done:
-		if r := x.snapshot(); r.Agent == agent { // as the journal has it
+	case <-x.Done:
+		if r := x.Snapshot(); r.Agent == agent { // as the journal has it
 			return withOutputRef(r), nil
 		}
 	case <-timer.C:
@@ -101,20 +91,16 @@ func (q *Queries) Await(ctx context.Context, agent, id string, d time.Duration) 
 
 // AwaitEnd waits until the execution is terminal and gives it.
 func (q *Queries) AwaitEnd(ctx context.Context, agent, id string) (*skerryv1.Execution, error) {
-	if x := q.live.find(id); x != nil {
+	if x := q.live.Find(id); x != nil {
 		select {
-		case <-x.done:
+		case <-x.Done:
 		case <-q.open.Done():
-			return nil, shuttingDown()
+			return nil, live.ShuttingDown()
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
 	}
 	return q.Get(ctx, agent, id)
-}
-
-func shuttingDown() error {
-	return problem.New(connect.CodeUnavailable, problem.ShuttingDown, "try again", "the runner is shutting down").Retry()
 }
 
 // List gives the agent's executions, newest first, without their output text.
@@ -132,7 +118,7 @@ func (q *Queries) List(ctx context.Context, agent, state, before string, limit i
 		}
 		for _, r := range page {
 			before = r.Id
-			if x := q.live.find(r.Id); x != nil {
+			if x := q.live.Find(r.Id); x != nil {
 				r = q.current(x)
 			}
 			if (state == "" || r.State == state) && r.RankOf == nil && len(all) < limit {
@@ -150,7 +136,7 @@ func (q *Queries) List(ctx context.Context, agent, state, before string, limit i
 // newest first.
 func (q *Queries) Everybody(state, before string, limit int) []*skerryv1.Execution {
 	var out []*skerryv1.Execution
-	for _, x := range q.live.all() {
+	for _, x := range q.live.All() {
 		r := q.current(x)
 		if (state == "" || r.State == state) && (before == "" || r.Id < before) {
 			out = append(out, skerryv1.Outline(r))
@@ -164,7 +150,7 @@ func (q *Queries) Everybody(state, before string, limit int) []*skerryv1.Executi
 func (q *Queries) Jobs(ctx context.Context, agent, before string, limit int) ([]*skerryv1.Execution, error) {
 	all, err := q.journal.Jobs(ctx, agent, before, limit)
 	for i, r := range all {
-		if x := q.live.find(r.Id); x != nil {
+		if x := q.live.Find(r.Id); x != nil {
 			r = q.current(x)
 		}
 		all[i] = withoutText(r)
@@ -183,26 +169,23 @@ func withoutText(r *skerryv1.Execution) *skerryv1.Execution {
 
 // Owner tells whose an execution is.
 func (q *Queries) Owner(ctx context.Context, id string) (agent, workspace string, err error) {
-	if x := q.live.find(id); x != nil {
-		r := x.snapshot()
+	if x := q.live.Find(id); x != nil {
+		r := x.Snapshot()
 		return r.Agent, r.Workspace, nil
 	}
 	r, err := q.journal.Execution(ctx, id)
 	if errors.Is(err, journal.ErrNotFound) {
-		return "", "", missing(id)
+		return "", "", live.Missing(id)
 	}
 	return r.GetAgent(), r.GetWorkspace(), err
 }
 
 // Oldest returns the age of an agent's oldest unfinished execution, and whether it has one.
 func (q *Queries) Oldest(agent string) (age time.Duration, busy bool) {
-	for _, x := range q.live.all() {
-		if x.record.Agent != agent {
-			continue
+	for _, x := range q.live.All() {
+		if x.Agent == agent {
+			age, busy = max(age, q.now().Sub(x.Accepted())), true
 		}
-		x.mu.Lock()
-		age, busy = max(age, q.now().Sub(x.record.GetTimes().GetAccepted().AsTime())), true
-		x.mu.Unlock()
 	}
 	return age, busy
 }
@@ -223,18 +206,18 @@ func (q *Queries) Recorded(ctx context.Context, agent string, match func(*skerry
 }
 
 // Live tells whether the execution has not ended.
-func (q *Queries) Live(id string) bool { return q.live.find(id) != nil }
+func (q *Queries) Live(id string) bool { return q.live.Find(id) != nil }
 
 // Uses tells whether an execution that has not ended needs the directory of a
 // revision of an environment.
 func (q *Queries) Uses(revision string) bool {
-	return q.instances.Uses(revision) || slices.ContainsFunc(q.live.all(), func(x *live) bool { return x.workspaceID() == revision || x.launch.uses(revision) })
+	return q.instances.Uses(revision) || slices.ContainsFunc(q.live.All(), func(x *live.Execution) bool { return x.Uses(revision) })
 }
 
 // Load tells how many executions run and wait.
 func (q *Queries) Load() (running, queued int) {
-	for _, x := range q.live.all() {
-		if x.state() == skerryv1.StateRunning {
+	for _, x := range q.live.All() {
+		if x.State() == skerryv1.StateRunning {
 			running++
 		} else {
 			queued++

@@ -11,6 +11,8 @@ import (
 	"sync"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -24,12 +26,12 @@ func (e *Engine) Recover(ctx context.Context, workspaces map[string]*workspace.W
 	if err != nil {
 		return fmt.Errorf("recover executions: %w", err)
 	}
-	if err := errors.Join(e.ids.resume(ctx, e.journal), e.markLost(ctx, open)); err != nil {
+	if err := errors.Join(e.Runtime.IDs.Resume(ctx, e.journal), e.markLost(ctx, open)); err != nil {
 		return err
 	}
 	for _, r := range open {
 		if err := e.inspect(ctx, r); err != nil {
-			return fmt.Errorf("recover execution %s: %w", r.record.Id, err)
+			return fmt.Errorf("recover execution %s: %w", r.ID, err)
 		}
 	}
 	for id, w := range workspaces {
@@ -40,29 +42,24 @@ func (e *Engine) Recover(ctx context.Context, workspaces map[string]*workspace.W
 		}
 	}
 	// Nothing starts or commits until everything that is running has been counted.
-	var resumed []func()
 	for _, r := range open {
-		run, err := e.resume(r)
-		if err != nil {
-			return fmt.Errorf("recover execution %s: %w", r.record.Id, err)
+		if err := r.Plan.Gate.Enqueue(true); err != nil {
+			return fmt.Errorf("recover execution %s: %w", r.ID, err)
 		}
-		resumed = append(resumed, run)
+		e.live.Add(r.Execution)
 	}
-	for _, run := range resumed {
-		e.wg.Go(run)
+	for _, r := range open {
+		e.wg.Go(func() { e.resume(r) })
 	}
 	return nil
 }
 
 // recovered is an execution that an earlier daemon left open.
 type recovered struct {
-	record *skerryv1.Execution
-	launch Launch
-	w      *workspace.Workspace
+	*live.Execution
 	// mayHaveStarted: it is concurrent, or the first ordered one of its workspace.
 	mayHaveStarted bool
 	lost           bool
-	handle         *supervisor.Handle // nil if it is lost or never started
 }
 
 func (e *Engine) unfinished(ctx context.Context, workspaces map[string]*workspace.Workspace) ([]*recovered, error) {
@@ -73,15 +70,16 @@ func (e *Engine) unfinished(ctx context.Context, workspaces map[string]*workspac
 	var all []*recovered
 	blocked := map[*workspace.Workspace]bool{}
 	for _, o := range open {
-		r := &recovered{record: o.Record, w: workspaces[o.Record.Workspace]}
-		if r.w == nil && o.Record.Workspace != "" {
+		w := workspaces[o.Record.Workspace]
+		if w == nil && o.Record.Workspace != "" {
 			return nil, fmt.Errorf("%s: its workspace %s has no record", o.Record.Id, o.Record.Workspace)
 		}
-		if err := json.Unmarshal(o.Launch, &r.launch); err != nil {
+		var l Launch
+		if err := json.Unmarshal(o.Launch, &l); err != nil {
 			return nil, fmt.Errorf("%s: read launch: %w", o.Record.Id, err)
 		}
-		r.mayHaveStarted = r.launch.Concurrent || !blocked[r.w]
-		blocked[r.w] = blocked[r.w] || !r.launch.Concurrent
+		r := &recovered{Execution: e.newExecution(w, o.Record, l), mayHaveStarted: l.Concurrent || !blocked[w]}
+		blocked[w] = blocked[w] || !l.Concurrent
 		all = append(all, r)
 	}
 	return all, nil
@@ -147,7 +145,7 @@ func (e *Engine) markLost(ctx context.Context, open []*recovered) error {
 	rebooted := meta[bootKey] != "" && meta[bootKey] != boot
 	var lost []string
 	for _, r := range open {
-		id := r.record.Id
+		id := r.ID
 		if r.lost = rebooted && r.mayHaveStarted || strings.Contains(meta[lostKey], id) || id <= meta[metaDisowned]; r.lost {
 			lost = append(lost, id)
 		}
@@ -160,92 +158,54 @@ func (e *Engine) markLost(ctx context.Context, open []*recovered) error {
 
 // inspect finds out whether an execution has started.
 func (e *Engine) inspect(ctx context.Context, r *recovered) (err error) {
-	id := r.record.Id
-	if r.mayHaveStarted && !r.lost {
-		if r.lost, err = e.abandoned(id); err != nil {
-			return err
-		}
+	dir := e.Logs.dir(r.ID)
+	var found supervised.Found
+	switch _, missing := os.Stat(dir); {
+	case r.lost:
+	case !errors.Is(missing, fs.ErrNotExist):
+		found, err = r.Process.Attach(ctx, dir)
+	case r.mayHaveStarted:
+		// If somebody removed the directory of a running sandbox, it would run twice (I3, I6).
+		r.lost, err = supervisor.EndAbandoned(dir)
 	}
-	if r.lost {
-		e.log.Warn("execution lost: the host was restarted or its directory removed", "execution", id)
-		writes(r.w, id)
-		return nil
-	}
-	h, state, err := e.attach(ctx, id)
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
+	case r.lost:
+		e.log.Warn("execution lost: the host was restarted or its directory removed", "execution", r.ID)
+		r.BeginWriting()
+	case r.Started():
+		e.log.Info("execution found again", "execution", r.ID, "state", found.State)
+		r.Update(func(record *skerryv1.Execution) { record.State = skerryv1.StateRunning }) // its exit has the time
+		r.BeginWriting()
+	default:
+		e.log.Info("execution queued again", "execution", r.ID)
 	}
-	if state == supervisor.StateNeverStarted {
-		e.log.Info("execution queued again", "execution", id)
-		return nil
-	}
-	e.log.Info("execution found again", "execution", id, "state", state)
-	if err := e.launcher.Resume(id, r.w, r.launch); err != nil {
-		e.log.Error("execution continues without its network", "execution", id, "err", err)
-	}
-	r.handle = h
-	writes(r.w, id)
 	return nil
 }
 
-// resume puts an execution back into its queue and returns what continues it.
-func (e *Engine) resume(r *recovered) (run func(), err error) {
-	ticket, err := enqueueIn(r.w, r.record.Id, r.launch, true)
-	if err != nil {
-		return nil, err
+// resume continues an execution that is back in its queue.
+func (e *Engine) resume(r *recovered) {
+	defer r.Plan.Gate.Close()
+	switch {
+	case r.lost:
+		e.runLost(r.Execution)
+	case r.Started() || e.awaitRelease(r.Execution):
+		e.run(r.Execution)
 	}
-	x := newLive(r.w, ticket, r.record, r.launch)
-	if x.rank != nil {
-		x.rank.now.hosts = e.Gangs.hostsOf(r.record.Id, r.launch)
-	}
-	if r.handle != nil {
-		x.found(r.handle)
-		x.free = e.slots.occupy(x)
-	}
-	e.live.add(x)
-	if r.lost {
-		return func() { e.runLost(x) }, nil
-	}
-	return func() {
-		if r.handle == nil && !e.awaitRelease(x) {
-			x.ticket.Release()
-			return
-		}
-		e.run(x, r.handle)
-	}, nil
 }
 
 // runLost ends an execution of before a restart of the host.
-func (e *Engine) runLost(x *live) {
-	defer x.ticket.Release()
-	select {
-	case <-x.ticket.Admitted():
-	case <-e.ctx.Done():
+func (e *Engine) runLost(x *live.Execution) {
+	if x.Ticket.Wait(e.ctx) != nil {
 		return
 	}
 	exit := supervisor.Exit{Kind: supervisor.KindLost, Ended: e.cfg.Now(),
 		Detail: "the host was restarted, or the execution's records removed or copied, before the end was committed; its outcome is unknown"}
-	if e.Gangs.enter(x); e.Gangs.leave(x, exit) {
-		e.complete(x, exit, func() {})
+	x.Plan.Gate.Enter()
+	if x.Plan.Gate.Leave(exit) {
+		e.commit(x, ending{Exit: exit})
 	}
-}
-
-// abandoned ends the sandbox of an execution whose directory somebody removed.
-// Without a look it would count as never started, and run twice at once (I3, I6).
-func (e *Engine) abandoned(id string) (bool, error) {
-	dir := e.Logs.dir(id)
-	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	return supervisor.EndAbandoned(dir)
-}
-
-func (e *Engine) attach(ctx context.Context, id string) (*supervisor.Handle, supervisor.State, error) {
-	dir := e.Logs.dir(id)
-	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
-		return nil, supervisor.StateNeverStarted, nil
-	}
-	return supervisor.Attach(ctx, dir)
 }
 
 // HoldRecovered makes the executions that Recover queues wait until release. An agent
@@ -257,13 +217,13 @@ func (e *Engine) HoldRecovered() (release func()) {
 }
 
 // awaitRelease returns false if the engine closes first.
-func (e *Engine) awaitRelease(x *live) bool {
+func (e *Engine) awaitRelease(x *live.Execution) bool {
 	if e.held == nil {
 		return true
 	}
 	select {
 	case <-e.held:
-	case <-x.cancelled:
+	case <-x.Process.Stopping():
 	case <-e.ctx.Done():
 		return false
 	}

@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/internal/skillpack"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/shell"
 	"skerry.internal/sandbox"
 )
@@ -15,10 +16,10 @@ const scriptHeadBytes = 64 << 10
 
 // scriptHead returns the start of a script. It is empty if the daemon cannot read
 // the file; bash then runs it or reports the cause.
-func (x *live) scriptHead(ctx context.Context, path string) string {
-	view, err := x.w.LiveView()
+func scriptHead(ctx context.Context, x *live.Execution, path string) string {
+	view, err := x.Workspace.LiveView()
 	if rest, ok := strings.CutPrefix(path, skillpack.Dir+"/"); ok {
-		view, path = x.w.MountView(x.launch.Attachments.Skills), rest
+		view, path = x.Workspace.MountView(x.Launch.Attachments.Skills), rest
 	}
 	if err != nil {
 		return ""
@@ -32,20 +33,16 @@ func (x *live) scriptHead(ctx context.Context, path string) string {
 	return string(head)
 }
 
-// withInterpreter returns x's launch with the command line that its script needs, and its gang's hosts.
+// withInterpreter returns x's launch with the command line that its script needs.
 // Call it when x starts, because an earlier execution may write the script.
-func (x *live) withInterpreter(ctx context.Context) Launch {
-	l, c := x.launch, x.snapshot().GetCommand()
-	if s, _ := x.rank.get(); s.hosts != nil {
-		rank := *l.Rank
-		rank.Hosts, l.Rank = s.hosts, &rank
-	}
+func withInterpreter(ctx context.Context, x *live.Execution) Launch {
+	l, c := x.Plan.Launch(), x.Command()
 	if path := c.GetScriptPath(); path != "" {
 		file := path
 		if !strings.HasPrefix(path, "/") {
 			file = sandbox.WorkspaceDir + "/" + path
 		}
-		l.Argv = append(shell.Script(file, x.scriptHead(ctx, path), c.ShellMode != skerryv1.ShellPlain), c.Arguments...)
+		l.Argv = append(shell.Script(file, scriptHead(ctx, x, path), c.ShellMode != skerryv1.ShellPlain), c.Arguments...)
 	}
 	return l
 }

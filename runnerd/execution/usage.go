@@ -6,6 +6,7 @@ import (
 	"time"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/meter"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -30,9 +31,9 @@ func (q *Queries) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor) (
 		from = nil
 	}
 	// An execution leaves this list after its end is in the journal, so it is in one of the two.
-	open := map[string]*live{}
-	for _, x := range q.live.all() {
-		open[x.record.Id] = x
+	open := map[string]*live.Execution{}
+	for _, x := range q.live.All() {
+		open[x.ID] = x
 	}
 	readings := q.readings(ctx, open)
 	ends, err := q.journal.EndsAfter(ctx, from.GetAfter(), usagePage)
@@ -56,19 +57,19 @@ func (q *Queries) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor) (
 		delete(readings, id)
 	}
 	for id, reading := range readings {
-		next.Running[id] = sheet.Add(open[id].snapshot(), next.Running[id], reading)
+		next.Running[id] = sheet.Add(open[id].Snapshot(), next.Running[id], reading)
 	}
 	return &skerryv1.ReportUsageResponse{Rows: sheet.Rows(), Cursor: next, More: more}, nil
 }
 
 // readings measures the executions whose commands are running, by id.
-func (q *Queries) readings(ctx context.Context, all map[string]*live) map[string]meter.Reading {
+func (q *Queries) readings(ctx context.Context, all map[string]*live.Execution) map[string]meter.Reading {
 	ctx, cancel := context.WithTimeout(ctx, readingsWait)
 	defer cancel()
 	out, processes := map[string]meter.Reading{}, sync.OnceValue(meter.ScanProcesses)
 	for _, x := range all {
-		h, record, now := x.supervisor(), x.snapshot(), q.now()
-		if h == nil || x.launch.served() || record.State != skerryv1.StateRunning || now.Sub(record.GetTimes().GetStarted().AsTime()) < youngest {
+		h, record, now := x.Process.Handle(), x.Snapshot(), q.now()
+		if h == nil || x.Plan.Served || record.State != skerryv1.StateRunning || now.Sub(record.GetTimes().GetStarted().AsTime()) < youngest {
 			continue
 		}
 		status, err := h.Status(ctx)

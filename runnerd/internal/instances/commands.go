@@ -11,7 +11,8 @@ import (
 
 	"skerry.internal/internal/instancefs"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/portforward"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
@@ -40,11 +41,11 @@ func (x *Instance) running(ctx context.Context) (r *run, h supervisor.Instance, 
 
 // Command makes l a command of the instance, and returns the workspace that it writes to, or nil.
 // One with devices gets what a second sandbox needs.
-func (x *Instance) Command(ctx context.Context, l *execution.Launch, user string, shell bool) (*workspace.Workspace, error) {
+func (x *Instance) Command(ctx context.Context, l *live.Launch, user string, shell bool) (*workspace.Workspace, error) {
 	if _, _, err := x.running(ctx); err != nil {
 		return nil, err
 	}
-	var own execution.Launch
+	var own live.Launch
 	x.update(func() { own = x.Launch })
 	in := *own.Instance
 	in.User, in.Shell = realUser(&in, cmp.Or(user, in.User)), shell
@@ -64,7 +65,7 @@ func (x *Instance) Command(ctx context.Context, l *execution.Launch, user string
 }
 
 // realUser lets the sudo user's name stand for the only user of an instance without an image.
-func realUser(in *execution.Instance, user string) string {
+func realUser(in *live.Instance, user string) string {
 	if in.HostSystem && user != "" && user == in.Sandbox.SudoUser {
 		return sandbox.UserName
 	}
@@ -72,19 +73,17 @@ func realUser(in *execution.Instance, user string) string {
 }
 
 // Connect connects to a port of the instance's loopback interface.
-func (x *Instance) Connect(ctx context.Context, port uint16) (*execution.Forward, error) {
+func (x *Instance) Connect(ctx context.Context, port uint16) (*portforward.Forward, error) {
 	r, h, err := x.running(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return x.m.cfg.Engine.Instances.Connect(ctx, h, port, &x.forwards, r.done)
+	return portforward.Dial(ctx, x.m.cfg.Open, h.Handle, port, &x.forwards, r.done)
 }
 
-// engineView implements execution.Instances.
-type engineView struct{ m *Manager }
-
-func (v engineView) StopEach(match func(agent, workspace string) bool, reason string) int {
-	found := v.m.where(func(x *Instance) bool { return x.run != nil && !x.run.stopping() && match(x.agent, x.status.Workspace) })
+// StopEach asks the instances that match to stop, and counts them.
+func (m *Manager) StopEach(match func(agent, workspace string) bool, reason string) int {
+	found := m.where(func(x *Instance) bool { return x.run != nil && !x.run.stopping() && match(x.agent, x.status.Workspace) })
 	var requests sync.WaitGroup
 	for _, x := range found {
 		requests.Go(func() {
@@ -95,14 +94,16 @@ func (v engineView) StopEach(match func(agent, workspace string) bool, reason st
 	return len(found)
 }
 
-func (v engineView) Uses(revision string) bool {
-	return len(v.m.where(func(x *Instance) bool {
+// Uses reports whether an instance mounts a revision.
+func (m *Manager) Uses(revision string) bool {
+	return len(m.where(func(x *Instance) bool {
 		return x.Launch.Environment == revision && x.status.State != skerryv1.InstanceFailed
 	})) > 0
 }
 
-func (v engineView) BeforeCommit(ctx context.Context, id string) error {
-	x, err := v.m.Find(v.m.Owner(id), id)
+// BeforeCommit gives the files that an instance wrote to its workspace's owner.
+func (m *Manager) BeforeCommit(ctx context.Context, id string) error {
+	x, err := m.Find(m.Owner(id), id)
 	if err != nil {
 		return nil //nolint:nilerr // its removal has done it
 	}

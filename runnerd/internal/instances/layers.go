@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skerry.internal/internal/layer"
+	"skerry.internal/runnerd/internal/instancecmd"
 	"skerry.internal/runnerd/internal/meter"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/sandbox/diskquota"
@@ -92,7 +93,7 @@ func (l *Layers) noteWork(ctx context.Context) {
 		return
 	}
 	scanned := time.Now()
-	processes, withDevices := meter.ScanProcesses(), l.m.cfg.Engine.Instances.WithDevices()
+	processes, withDevices := meter.ScanProcesses(), instancecmd.WithDevices(l.m.cfg.Executions)
 	for r, init := range inits {
 		x, now := r.instance, processes.Activity(init)
 		x.update(func() {

@@ -13,7 +13,8 @@ import (
 	"skerry.internal/internal/layer"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/instancecmd"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -77,13 +78,13 @@ func (x *Instance) Renew(ctx context.Context, d time.Duration) error {
 }
 
 // Filter replaces the network filter, which may be nil.
-func (x *Instance) Filter(ctx context.Context, filter *execution.NetworkFilter, asked *skerryv1.NetworkFilter) error {
+func (x *Instance) Filter(ctx context.Context, filter *live.NetworkFilter, asked *skerryv1.NetworkFilter) error {
 	unlock, err := x.lock(ctx)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	var l execution.Launch
+	var l live.Launch
 	x.update(func() {
 		if x.status.State == skerryv1.InstanceStarting {
 			err = x.notRunning()
@@ -119,7 +120,7 @@ func (x *Instance) Pause(ctx context.Context) error {
 
 // freeze refuses while a second sandbox could change the files.
 func (x *Instance) freeze(ctx context.Context, h supervisor.Instance) error {
-	if id := x.m.cfg.Engine.Instances.DeviceCommand(x.id); id != "" {
+	if id := instancecmd.DeviceCommand(x.m.cfg.Executions, x.id); id != "" {
 		return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceBusy, "wait for its end, or cancel it",
 			"execution %s holds devices in the instance, and cannot be paused", id).Retry()
 	}
@@ -173,7 +174,7 @@ func (x *Instance) Resume(ctx context.Context, timeout time.Duration, admit func
 
 // restart works on a full disk as long as the host allows, so that the agent can delete files.
 func (x *Instance) restart(ctx context.Context, timeout time.Duration, admit func() error) (err error) {
-	if err := cmp.Or(admit(), x.m.cfg.Engine.Instances.Open()); err != nil {
+	if err := cmp.Or(admit(), x.m.cfg.Executions.Refusal()); err != nil {
 		return err
 	}
 	x.exported = ""

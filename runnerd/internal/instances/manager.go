@@ -20,9 +20,9 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/launch"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/upkeep"
 	"skerry.internal/runnerd/workspace"
@@ -42,13 +42,12 @@ type Limits struct {
 
 // Config has what a Manager uses. The caller closes these after it.
 type Config struct {
-	Dir, Shim  string
-	Limits     func() Limits
-	Records    journal.Instances
-	Images     *imagestore.Store
-	Launcher   *launch.Launcher
-	Engine     *execution.Engine
-	Workspaces *workspace.Manager
+	live.Runtime
+	Dir, Shim string
+	Limits    func() Limits
+	Records   journal.Instances
+	Images    *imagestore.Store
+	Launcher  *launch.Launcher
 	// ChangedDirs is that of the store, whose cache keys are the workspaces' ids.
 	ChangedDirs func(workspace string) (dirs map[string]map[string]uint64, known bool)
 	// Space returns the limits of the disk and the store.
@@ -82,8 +81,8 @@ type agentKey struct{ agent, key string }
 // record is what the journal has of an instance.
 type record struct {
 	// Status is the encoded skerryv1.Instance.
-	Status []byte           `json:"status"`
-	Launch execution.Launch `json:"launch"`
+	Status []byte      `json:"status"`
+	Launch live.Launch `json:"launch"`
 	// Request is the hash of the request that the idempotency key belongs to.
 	Request []byte `json:"request,omitempty"`
 	Epoch   uint64 `json:"epoch,omitempty"`
@@ -134,7 +133,6 @@ func New(cfg Config) *Manager {
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.layers = &Layers{m: m}
 	m.metrics = newMetrics(cfg.Metrics, m)
-	cfg.Engine.Instances.Instances = engineView{m}
 	return m
 }
 

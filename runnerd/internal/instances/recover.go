@@ -13,7 +13,7 @@ import (
 	"skerry.internal/internal/exitcause"
 	"skerry.internal/internal/layer"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -132,7 +132,7 @@ func (r *run) endedMeanwhile(attach error) func() {
 		x.m.cfg.Log.Warn("instance lost", "instance", x.id, "err", attach)
 		_, _ = supervisor.EndAbandoned(x.dir("run")) // if somebody removed the directory
 	}
-	exit.Detail = execution.InstanceDetail(exit)
+	exit.Detail = live.Detail(exit)
 	_, err := os.Stat(x.root().Path())
 	lost := errors.Is(err, os.ErrNotExist)
 	if lost {

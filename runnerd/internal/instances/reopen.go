@@ -10,14 +10,14 @@ import (
 
 	"skerry.internal/internal/layer"
 	"skerry.internal/proto/problem"
-	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/live"
 )
 
 var errFilesLost = errors.New("its files are missing on the runner")
 
 // reopen checks that the layer of an earlier run is usable, and finds its image again.
 func (x *Instance) reopen(ctx context.Context) error {
-	var l execution.Launch
+	var l live.Launch
 	x.update(func() { l = x.Launch })
 	in, box := *l.Instance, *l.Instance.Sandbox
 	if _, err := os.Stat(box.Root.Path()); errors.Is(err, os.ErrNotExist) {

@@ -16,7 +16,8 @@ import (
 	"skerry.internal/internal/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/instancecmd"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -115,8 +116,7 @@ func (r *run) spawn(ctx context.Context, dir string, spec supervisor.Spec) (*sup
 	if err := r.instance.save(ctx); err != nil {
 		return nil, err
 	}
-	h, err := r.instance.m.cfg.Engine.Instances.StartSupervisor(ctx, dir, spec)
-	return h.Handle, err
+	return r.instance.m.cfg.Shims.Start(ctx, dir, spec)
 }
 
 // enterWorkspace makes the instance a concurrent writer until it stops.
@@ -127,7 +127,7 @@ func (r *run) enterWorkspace(ctx context.Context) (err error) {
 		return nil
 	}
 	if w == nil || w.Fenced() {
-		return &execution.RefusedError{Detail: "its workspace has left the runner; take a snapshot, and start an instance from that"}
+		return &live.RefusedError{Detail: "its workspace has left the runner; take a snapshot, and start an instance from that"}
 	}
 	if _, err = x.m.cfg.Workspaces.Get(ctx, w.ID, x.agent, x.Epoch); err != nil { // restores a dropped directory
 		return err
@@ -153,7 +153,7 @@ func (r *run) startProblem(err error) string {
 	if p, ok := errors.AsType[*problem.Error](err); ok {
 		return strings.TrimSuffix(p.Message+"; "+p.Remedy, "; ")
 	}
-	if refused, ok := errors.AsType[*execution.RefusedError](err); ok {
+	if refused, ok := errors.AsType[*live.RefusedError](err); ok {
 		return refused.Detail
 	}
 	switch {
@@ -175,7 +175,7 @@ func (r *run) watch() {
 	}
 	if exit.Kind == supervisor.KindStartFailed {
 		x.m.cfg.Log.Warn("instance not started", "instance", x.id, "detail", exit.Detail)
-		exit.Detail = execution.InstanceDetail(exit)
+		exit.Detail = live.Detail(exit)
 	}
 	r.end(exit, false)
 }
@@ -184,7 +184,7 @@ func (r *run) watch() {
 func (r *run) end(exit supervisor.Exit, lost bool) {
 	x, m := r.instance, r.instance.m
 	cause, detail := r.causeOf(exit)
-	if m.ctx.Err() != nil || m.cfg.Engine.Instances.EndCommands(m.ctx, x.id, detail) != nil {
+	if m.ctx.Err() != nil || instancecmd.End(m.ctx, m.cfg.Executions, x.id, detail) != nil {
 		return
 	}
 	r.process.Release()

@@ -3,14 +3,14 @@ package instances
 import (
 	"context"
 
-	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/sandbox/supervisor"
 )
 
 // ownSandbox is the supervised.Sandbox of an instance.
 type ownSandbox struct{ x *Instance }
 
-func (s ownSandbox) launch() (l execution.Launch) {
+func (s ownSandbox) launch() (l live.Launch) {
 	s.x.update(func() { l = s.x.Launch })
 	l.Timeout += s.x.margin()
 	return l

@@ -18,8 +18,8 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
 )
@@ -30,7 +30,7 @@ type Request struct {
 	Status *skerryv1.Instance
 	Hash   []byte
 	// Launch has the variables, network, mounts and timeout. Its Resources become limits.
-	Launch    execution.Launch
+	Launch    live.Launch
 	Workspace *workspace.Workspace
 	DiskLimit int64
 }
@@ -55,10 +55,10 @@ func (m *Manager) known(agent, key string, hash []byte) (*Instance, error) {
 // Start begins to start an instance. Await makes it durable.
 func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 	status := req.Status
-	if err := m.cfg.Engine.Instances.Admit(ctx, req.Workspace, status.Agent); err != nil {
+	if err := m.cfg.Admit(ctx, req.Workspace, status.Agent); err != nil {
 		return nil, err
 	}
-	status.Id, status.Created = m.cfg.Engine.NewID(ids.Instance), timestamppb.Now()
+	status.Id, status.Created = m.cfg.IDs.Next(ids.Instance), timestamppb.Now()
 	r, err := m.newRecord(ctx, req)
 	if err != nil {
 		return nil, err
@@ -84,8 +84,8 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (record, error) {
 	if err != nil {
 		return record{}, err
 	}
-	l.Instance = &execution.Instance{ID: status.Id, Dir: filepath.Join(m.cfg.Dir, status.Id, "run"), Sandbox: &execution.InstanceSandbox{UID: uid, SudoUser: status.Spec.SudoUser, Limits: l.Resources}}
-	l.Resources = execution.Resources{Family: l.Resources.Family}
+	l.Instance = &live.Instance{ID: status.Id, Dir: filepath.Join(m.cfg.Dir, status.Id, "run"), Sandbox: &live.InstanceSandbox{UID: uid, SudoUser: status.Spec.SudoUser, Limits: l.Resources}}
+	l.Resources = live.Resources{Family: l.Resources.Family}
 	r := record{Launch: l, Request: req.Hash, DiskLimit: req.DiskLimit}
 	if w := req.Workspace; w != nil {
 		status.Workspace, r.Epoch = w.ID, w.Epoch()
@@ -146,7 +146,7 @@ func (x *Instance) Await(ctx context.Context, d time.Duration) (*skerryv1.Instan
 
 // create makes the writable layer, after pulling the image if necessary.
 func (x *Instance) create(ctx context.Context) error {
-	var l execution.Launch
+	var l live.Launch
 	status := x.Status()
 	x.update(func() { l = x.Launch })
 	in, box, image := *l.Instance, *l.Instance.Sandbox, imagestore.Unpacked{}
@@ -202,7 +202,7 @@ func defaultWorkdir(spec *skerryv1.InstanceSpec, config *skerryv1.ImageConfig, h
 }
 
 // layerHost gives the files of an instance without an image to the user of the agent's commands.
-func (x *Instance) layerHost(ctx context.Context, l execution.Launch, hostSystem bool) (layer.Host, error) {
+func (x *Instance) layerHost(ctx context.Context, l live.Launch, hostSystem bool) (layer.Host, error) {
 	if !hostSystem {
 		return x.m.cfg.Images.Host(ctx)
 	}

@@ -120,9 +120,6 @@ func (l *Launcher) command(ctx context.Context, r *request) (spec supervisor.Spe
 	if err == nil {
 		spec, err = l.cfg.Host.Command(r.id, p)
 	}
-	if r.Rank != nil {
-		spec.Parts = nil // no later command has its files
-	}
 	if spec.Parts != nil {
 		spec.Parts.Private = p.Egress
 	}

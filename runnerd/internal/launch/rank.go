@@ -13,6 +13,7 @@ import (
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/ranks"
 	"skerry.internal/sandbox"
 )
 
@@ -23,7 +24,10 @@ const (
 	defaultRankGrace = 5 * time.Second
 )
 
-var _ execution.RankLauncher = (*Launcher)(nil)
+var (
+	_ execution.RankLauncher = (*Launcher)(nil)
+	_ ranks.DeviceQueue      = (*Launcher)(nil)
+)
 
 // RankHost implements execution.RankLauncher.
 func (l *Launcher) RankHost(ctx context.Context, id string, launch execution.Launch) (host *skerryv1.RankHost, err error) {

@@ -1,7 +1,8 @@
-package execution
+package live
 
 import (
 	"cmp"
+	"context"
 	"math"
 	"sync"
 
@@ -26,17 +27,18 @@ func (r Resources) amount() admission.Amount {
 	return admission.Amount{MilliCPUs: int64(math.Round(r.CPUs * 1000)), Memory: cmp.Or(r.Memory, r.Shm)}
 }
 
-// slots makes executions wait for an admission.Queue.
-type slots struct {
-	mu *sync.Mutex
+// Slots makes executions wait for an admission.Queue.
+type Slots struct {
+	mu sync.Mutex
 	// queue admits the executions that get a sandbox. served admits the commands that an instance
 	// starts. Those share their instance's limits, and take only descriptors from the runner.
 	queue, served *admission.Queue
 	admitted      map[string]chan struct{}
 }
 
-func newSlots(cfg Config) slots {
-	return slots{new(sync.Mutex), admission.New(cfg.Slots, cfg.Capacity.amount()), admission.New(servedSlots(), admission.Amount{}), map[string]chan struct{}{}}
+// NewSlots admits n executions that together request at most capacity.
+func NewSlots(n int, capacity Resources) *Slots {
+	return &Slots{queue: admission.New(n, capacity.amount()), served: admission.New(servedSlots(), admission.Amount{}), admitted: map[string]chan struct{}{}}
 }
 
 // servedSlots is how many commands may run in all instances together.
@@ -47,19 +49,19 @@ func servedSlots() int {
 	return int(min(files.Cur/descriptorsEach, most))
 }
 
-func (s slots) queueOf(x *live) *admission.Queue {
-	if x.launch.served() {
+func (s *Slots) queueOf(x *Execution) *admission.Queue {
+	if x.Plan.Served {
 		return s.served
 	}
 	return s.queue
 }
 
-func requestOf(x *live) admission.Request {
-	return admission.Request{ID: x.record.Id, Family: x.launch.Resources.Family, Amount: x.launch.Resources.amount()}
+func requestOf(x *Execution) admission.Request {
+	return admission.Request{ID: x.ID, Family: x.Launch.Resources.Family, Amount: x.Launch.Resources.amount()}
 }
 
 // update changes the queue and wakes the executions that may then start.
-func (s slots) update(change func()) {
+func (s *Slots) update(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change()
@@ -68,59 +70,57 @@ func (s slots) update(change func()) {
 	}
 }
 
-func (s slots) release(x *live) {
+func (s *Slots) release(x *Execution) {
 	s.update(func() {
-		s.queueOf(x).Remove(x.record.Id)
-		delete(s.admitted, x.record.Id)
+		s.queueOf(x).Remove(x.ID)
+		delete(s.admitted, x.ID)
 	})
 }
 
-// admit waits until x may start. It returns nil if x is cancelled or closed is
-// closed first. free may be called more than once.
-func (s slots) admit(x *live, closed <-chan struct{}) (free func()) {
+// admit waits until x may start. It returns false if x is cancelled or ctx ends first.
+func (s *Slots) admit(ctx context.Context, x *Execution) bool {
 	admitted := make(chan struct{})
 	s.update(func() {
-		s.admitted[x.record.Id] = admitted
+		s.admitted[x.ID] = admitted
 		s.queueOf(x).Add(requestOf(x))
 	})
 	select {
 	case <-admitted:
-	case <-x.cancelled:
-	case <-closed:
+	case <-x.Process.Stopping():
+	case <-ctx.Done():
 	}
 	// These win a tie: a closing engine frees the slots of executions that still run.
 	select {
-	case <-x.cancelled:
-	case <-closed:
+	case <-x.Process.Stopping():
+	case <-ctx.Done():
 	default:
-		return func() { s.release(x) }
+		return true
 	}
 	s.release(x)
-	return nil
+	return false
 }
 
 // occupy counts an execution that is already running. It never waits.
-func (s slots) occupy(x *live) (free func()) {
+func (s *Slots) occupy(x *Execution) {
 	s.update(func() { s.queueOf(x).Occupy(requestOf(x)) })
-	return func() { s.release(x) }
 }
 
-// waitingFor describes what x waits for in admit.
-func (s slots) waitingFor(x *live) string {
+// WaitingFor says why x has no slot yet, or returns "".
+func (s *Slots) WaitingFor(x *Execution) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.queueOf(x).WaitingFor(x.record.Id)
+	return s.queueOf(x).WaitingFor(x.ID)
 }
 
-// SetStrictSlots makes Config.Slots a hard limit, even if one family holds them all.
-func (e *Engine) SetStrictSlots(strict bool) {
-	e.slots.update(func() { e.slots.queue.Strict = strict })
+// SetStrict makes the number of slots a hard limit, even if one family holds them all.
+func (s *Slots) SetStrict(strict bool) {
+	s.update(func() { s.queue.Strict = strict })
 }
 
-// Capacity returns what executions can reserve, and the part that none has requested.
-func (e *Engine) Capacity() (total, free Resources) {
-	e.slots.mu.Lock()
-	defer e.slots.mu.Unlock()
-	left := e.slots.queue.Unclaimed()
-	return e.cfg.Capacity, Resources{CPUs: float64(left.MilliCPUs) / 1000, Memory: left.Memory}
+// Unclaimed returns the capacity that no execution has requested.
+func (s *Slots) Unclaimed() Resources {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	left := s.queue.Unclaimed()
+	return Resources{CPUs: float64(left.MilliCPUs) / 1000, Memory: left.Memory}
 }

@@ -1,12 +1,10 @@
-package execution
+package live
 
 import (
-	"context"
-	"path/filepath"
 	"time"
 
+	"skerry.internal/internal/layer"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -128,71 +126,29 @@ type Job struct {
 	Grace time.Duration `json:"grace,omitempty"`
 }
 
-// acquires reports whether the launch needs Launcher.Acquire.
-func (l Launch) acquires() bool { return l.Devices != nil || l.Image != "" || l.Rank != nil }
-
-// HostNetworkTier ends the tier of an execution that has the host's network.
-const HostNetworkTier = "+host-network"
-
-func (l Launch) tier(runner string) string {
-	if l.HostNetwork {
-		return runner + HostNetworkTier
-	}
-	return runner
+// Instance is the instance that a launch is, or runs in. Such a launch may have no workspace.
+type Instance struct {
+	ID string `json:"id"`
+	// Dir is that of the instance's supervisor.
+	Dir  string `json:"dir"`
+	User string `json:"user,omitempty"`
+	// Shell makes sh stand in for a missing bash.
+	Shell bool `json:"shell,omitempty"`
+	// HostSystem means that it has no image. Its root then has only HOME and /tmp.
+	HostSystem bool `json:"host_system,omitempty"`
+	// OneID is set for a command if the root mode is "single". Only hints use it.
+	OneID bool `json:"one_id,omitempty"`
+	// Sandbox is set for the instance itself, and for a command with devices, which needs a second one.
+	Sandbox *InstanceSandbox `json:"sandbox,omitempty"`
 }
 
-func (l Launch) claim(id string, force bool) workspace.Claim {
-	return workspace.Claim{Access: workspace.AccessOf(l.Concurrent), Owner: "execution " + id, Force: force}
-}
-
-// uses tells whether the execution needs the directory of a revision or a set of skills.
-func (l Launch) uses(revision string) bool {
-	return l.Environment == revision || filepath.Base(l.Attachments.Skills) == revision || l.Build != nil && l.Build.Tools == revision ||
-		l.Rank != nil && l.Rank.Prefix == revision
-}
-
-// Launcher makes the supervisor's orders for a launch in a workspace, and says
-// which sandbox tier that gives. What Spec sets up on the host for a launch
-// lives until Release, across a restart of the daemon.
-type Launcher interface {
-	Tier() string
-	// Backend names who makes the sandboxes.
-	Backend() string
-	// Acquire waits until the execution, whose turn in its workspace has come, has its
-	// image and devices. The devices are its own until Release, also over a restart of the daemon. It
-	// may give a *RefusedError.
-	Acquire(ctx context.Context, record *skerryv1.Execution, l Launch) error
-	// Held are the devices that an execution has.
-	Held(id string) []*skerryv1.DeviceUse
-	// WaitingFor says what an execution waits for in Acquire; "": nothing.
-	WaitingFor(id string) string
-	// Spec may give a *RefusedError.
-	Spec(ctx context.Context, id string, w *workspace.Workspace, l Launch) (supervisor.Spec, error)
-	// Resume takes up again what Spec of an earlier daemon set up for an execution
-	// that still runs.
-	Resume(id string, w *workspace.Workspace, l Launch) error
-	// Begin makes the sandbox of an execution whose supervisor runs, where that
-	// does not make it itself. found: an earlier daemon started the supervisor and
-	// may have done this. An error ends the execution as start_failed, unless ctx
-	// ended.
-	Begin(ctx context.Context, id string, w *workspace.Workspace, l Launch, h *supervisor.Handle, found bool) error
-	// Release undoes it when no process of the execution is alive, or none was
-	// started. It does nothing for an execution without any.
-	Release(id string)
-}
-
-// RefusedError is a launch that can't be made as it was accepted, for a reason
-// that the agent should know.
-type RefusedError struct{ Detail string }
-
-// Error implements error.
-func (e *RefusedError) Error() string { return e.Detail }
-
-// RankLauncher is a Launcher that can start the ranks of gangs.
-type RankLauncher interface {
-	// RankHost describes this host and the devices that the execution holds, after Acquire.
-	// The caller sets the runner's name. It may return a *RefusedError.
-	RankHost(ctx context.Context, id string, l Launch) (*skerryv1.RankHost, error)
-	// Withdraw undoes Acquire for an execution that may still start.
-	Withdraw(id string)
+// InstanceSandbox is what the sandboxes of an instance share.
+type InstanceSandbox struct {
+	Root     layer.Root `json:"root"`
+	ImageEnv []string   `json:"image_env,omitempty"`
+	SudoUser string     `json:"sudo_user,omitempty"`
+	// UID is the agent's host user, or negative if the daemon is not root.
+	UID int `json:"uid"`
+	// Limits apply where Launch.Resources has none. They reserve nothing.
+	Limits Resources `json:"limits,omitzero"`
 }

@@ -1,8 +1,11 @@
-package execution
+package live
 
 import (
 	"regexp"
 	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/internal/exitcause"
 	"skerry.internal/proto/problem"
@@ -15,9 +18,9 @@ import (
 // reasons are the causes that the API names.
 var reasons = map[exitcause.Cause]string{exitcause.InstanceStopped: problem.InstanceNotRunning, exitcause.HeadLost: gang.ReasonHeadLost}
 
-// outcome maps the supervisor's exit to the state and verdict of the record.
-func outcome(exit supervisor.Exit) (string, *skerryv1.Verdict) {
-	v := &skerryv1.Verdict{Kind: string(exit.Kind), Reason: reasons[exit.Cause], Signal: exit.Signal, Detail: withoutHostPaths(exit), Limit: exit.Limit, LeftoverProcesses: exit.LeftoverProcesses}
+// Outcome maps the supervisor's exit to the state and verdict of the record.
+func Outcome(exit supervisor.Exit) (string, *skerryv1.Verdict) {
+	v := &skerryv1.Verdict{Kind: string(exit.Kind), Reason: reasons[exit.Cause], Signal: exit.Signal, Detail: Detail(exit), Limit: exit.Limit, LeftoverProcesses: exit.LeftoverProcesses}
 	if exit.Code != nil {
 		code := int32(*exit.Code)
 		v.ExitCode = &code
@@ -41,11 +44,11 @@ func outcome(exit supervisor.Exit) (string, *skerryv1.Verdict) {
 
 var absolutePath = regexp.MustCompile(`/[^\s:;,'"()]+`)
 
-// withoutHostPaths is the detail as an agent may see it. What the supervisor
+// Detail is the detail as an agent may see it. What the supervisor
 // says of the sandbox's set-up and of control groups can name paths of the
 // host, which the daemon's log has; where the command itself could not be
 // started, the path is the agent's own.
-func withoutHostPaths(exit supervisor.Exit) string {
+func Detail(exit supervisor.Exit) string {
 	refused := exit.Cause == exitcause.BadUser || exit.Cause == exitcause.BadDirectory
 	if exit.Kind == supervisor.KindStartFailed && (exit.Code != nil || refused) {
 		return exit.Detail
@@ -60,11 +63,21 @@ func withoutHostPaths(exit supervisor.Exit) string {
 	})
 }
 
-func usage(exit supervisor.Exit) *skerryv1.Usage {
+// Usage converts the supervisor's figures.
+func Usage(exit supervisor.Exit) *skerryv1.Usage {
 	return &skerryv1.Usage{UserCpuUs: uint64(exit.Usage.UserMicros), SystemCpuUs: uint64(exit.Usage.SystemMicros),
 		MaxRssBytes: uint64(exit.Usage.MaxRSSBytes), PeakMemoryBytes: uint64(exit.Usage.PeakMemoryBytes),
 		ReadBytes: uint64(exit.Usage.ReadBytes), WrittenBytes: uint64(exit.Usage.WrittenBytes)}
 }
 
-// InstanceDetail is the detail of an instance's exit or of its command's, as an agent may see it.
-func InstanceDetail(exit supervisor.Exit) string { return withoutHostPaths(exit) }
+// SetTimes records when a command ran, and that it is committed now.
+func SetTimes(t *skerryv1.Times, exit supervisor.Exit, now time.Time) {
+	if !exit.Started.IsZero() {
+		t.Started = timestamppb.New(exit.Started)
+	}
+	t.Ended = timestamppb.New(now)
+	if !exit.Ended.IsZero() {
+		t.Ended = timestamppb.New(exit.Ended)
+	}
+	t.Committed = timestamppb.New(now)
+}

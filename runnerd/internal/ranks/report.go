@@ -1,16 +1,14 @@
-package execution
+package ranks
 
 import (
 	"bytes"
-	"context"
-	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/gang"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -24,81 +22,38 @@ const (
 	lineWait = 250 * time.Millisecond
 )
 
-// rank is what a live execution has as a member of a gang.
-type rank struct {
-	// led is closed when rank 0 has stopped leading its gang.
-	led chan struct{}
-
-	mu      sync.Mutex
-	now     rankState
-	changed chan struct{}
-
-	reading sync.Mutex
-	reader  *supervisor.LogReader
-}
-
-type rankState struct {
-	// head is set for rank 0 of a gang of several, once it is loaded.
-	head *gang.Head
-	// turn: its turn in the workspace has come.
-	turn bool
-	// placed: it may hold devices and a slot. withdrawals counts the ends of that.
-	placed      bool
-	withdrawals int
-	// host is set while it is ready, and hosts once it may start.
-	host  *skerryv1.RankHost
-	hosts []*skerryv1.RankHost
-	// exit is set when its command has ended, which is before its record is terminal.
-	exit *supervisor.Exit
-	// cutOff: the pilot's allocation has ended.
-	cutOff bool
-}
-
-func newRank(l Launch) *rank {
-	if l.Rank == nil {
-		return nil
-	}
-	return &rank{led: make(chan struct{}), changed: make(chan struct{}), now: rankState{placed: true}}
-}
-
-// leads reports whether the launch is rank 0 of several.
-func (l Launch) leads() bool { return l.Rank != nil && l.Rank.Index == 0 && l.Rank.Size > 1 }
-
-// follows reports whether the launch is a rank other than 0.
-func (l Launch) follows() bool { return l.Rank != nil && l.Rank.Index > 0 }
-
-// get is also valid for an execution that is no rank.
-func (r *rank) get() (rankState, <-chan struct{}) {
-	if r == nil {
-		return rankState{}, nil
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.now, r.changed
-}
-
-func (r *rank) update(change func(*rankState)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	change(&r.now)
-	close(r.changed)
-	r.changed = make(chan struct{})
-}
-
-// await returns false if ctx ends before the condition holds.
-func (r *rank) await(ctx context.Context, holds func(rankState) bool) (rankState, bool) {
-	for {
-		s, changed := r.get()
-		if holds(s) {
-			return s, true
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return s, false
+// report describes a live rank. Only rank 0 is drained before it is committed.
+func (r *rank) report(cursor uint64) *skerryv1.RankReport {
+	s, _ := r.get()
+	record, page := r.x.Snapshot(), supervisor.LogPage{Next: cursor}
+	if h := r.x.Process.Handle(); h != nil {
+		if read, err := r.read(h.Dir(), cursor); err == nil { // the rank's state matters more
+			page = read
 		}
 	}
+	if s.exit == nil {
+		page = wholeLines(page, time.Now())
+	}
+	if s.exit != nil {
+		record.State, record.Verdict = live.Outcome(*s.exit)
+		record.Usage, record.WaitingFor = live.Usage(*s.exit), ""
+		live.SetTimes(record.Times, *s.exit, time.Now())
+	} else if record.State == skerryv1.StateQueued && s.turn {
+		record.WaitingFor = r.gangs.cfg.WaitingFor(r.x)
+	}
+	report := reportOf(record, cursor, page)
+	report.Member.Host, report.Member.LacksDevices = s.host, record.WaitingFor != "" && r.lacksDevices()
+	report.Member.Drained = !r.follows && s.exit != nil && page.Next == cursor
+	return report
 }
+
+func (r *rank) lacksDevices() bool {
+	broker, ok := r.gangs.cfg.Launcher.(DeviceQueue)
+	return ok && broker.WaitsForDevices(r.x.ID)
+}
+
+// DeviceQueue is a live.Launcher that can tell a wait for devices from its other waits.
+type DeviceQueue interface{ WaitsForDevices(id string) bool }
 
 // read keeps its position in the log, because it is called several times a second.
 func (r *rank) read(dir string, cursor uint64) (supervisor.LogPage, error) {

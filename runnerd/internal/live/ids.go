@@ -1,4 +1,4 @@
-package execution
+package live
 
 import (
 	"context"
@@ -10,30 +10,32 @@ import (
 	"skerry.internal/runnerd/journal"
 )
 
-// idSource makes ids that carry the runner's number and sort behind all earlier ones.
-type idSource struct {
-	now func() time.Time
+// IDSource makes ids that carry the runner's number and sort behind all earlier ones.
+type IDSource struct {
+	Now func() time.Time
 
 	mu     sync.Mutex
 	number uint32
 	lastMS int64
 }
 
-func (s *idSource) setNumber(n uint32) {
+// SetNumber sets the runner's number.
+func (s *IDSource) SetNumber(n uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.number = n
 }
 
-func (s *idSource) next(kind ids.Kind) string {
+// Next returns a new id.
+func (s *IDSource) Next(kind ids.Kind) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lastMS = max(s.now().UnixMilli(), s.lastMS+1)
+	s.lastMS = max(s.Now().UnixMilli(), s.lastMS+1)
 	return ids.New(kind, s.number, time.UnixMilli(s.lastMS)).String()
 }
 
-// resume keeps new ids behind old ones though the clock went back.
-func (s *idSource) resume(ctx context.Context, j *journal.Journal) error {
+// Resume keeps new ids behind old ones though the clock went back.
+func (s *IDSource) Resume(ctx context.Context, j *journal.Journal) error {
 	last, err := j.LastExecution(ctx)
 	if err != nil || last == "" {
 		return err

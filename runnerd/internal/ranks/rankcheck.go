@@ -1,4 +1,4 @@
-package execution
+package ranks
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package execution
+package live
 
 // Attachments are what a sandbox shares with the host or with other sandboxes.
 type Attachments struct {

@@ -1,0 +1,43 @@
+package execution
+
+import (
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/instancecmd"
+	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/ranks"
+	"skerry.internal/runnerd/internal/supervised"
+	"skerry.internal/runnerd/workspace"
+)
+
+// newExecution returns an execution with its plan.
+func (e *Engine) newExecution(w *workspace.Workspace, record *skerryv1.Execution, l Launch) *live.Execution {
+	x := live.New(w, record, l)
+	x.Process = supervised.New(supervised.Config{Sandbox: commandSandbox{x, e.launcher, e.workspaces}, Log: e.log.With("execution", x.ID), Step: e.step})
+	x.Plan = e.planOf(x)
+	return x
+}
+
+// planOf is the only function of the engine that looks at an execution's kind.
+func (e *Engine) planOf(x *live.Execution) live.Plan {
+	l := &x.Launch
+	queue := live.NewQueue(x, e.slots, e.launcher, e.step)
+	files := live.WorkspaceFiles{Execution: x, FreeSlot: queue.FreeSlot, Failures: e.metrics.commitFailures, Log: e.log}
+	starter := &sandboxStarter{x: x, pool: e.pool, launches: e.metrics.launches, suspectHost: e.cfg.LaunchFailed}
+	hints := &commandHints{x: x, others: e.live}
+	p := live.Plan{Gate: queue, Starter: starter, Files: files, Group: live.Alone, Launch: func() Launch { return *l }, Hint: hints.of}
+	if l.Job != nil { // it may also be a rank
+		p.Hint = jobHint
+	}
+	switch {
+	case l.Instance != nil:
+		return instancecmd.Plan(x, p, queue, files, e.Instances.BeforeCommit)
+	case l.Rank != nil:
+		hints.sharesVolumes = l.Rank.Index == 0 && l.Rank.Size > 1 && len(l.Attachments.Volumes) > 0
+		return ranks.Plan(x, p, queue, files, e.Gangs)
+	case l.Build != nil:
+		p.Files, p.Hint, p.Mounts = revisionFiles{files, l.Build}, noHint, l.Build.Tools
+	case l.Job == nil && l.Devices == nil:
+		starter.pooled = true
+	}
+	return p
+}
