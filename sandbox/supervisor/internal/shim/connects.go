@@ -19,40 +19,40 @@ type connects struct {
 	waiting map[uint32]parked
 }
 
-// connect asks init, or says why not. Init hears nothing before the leader
+// ask asks init, or says why not. Init hears nothing before the leader
 // runs: until then the leader itself reads from the control socket.
-func (r *run) connect(conn int, request []byte) (refusal string) {
+func (c *connects) ask(p *process, conn int, request []byte) (refusal string) {
 	port, err := strconv.ParseUint(strings.TrimPrefix(string(request), wire.AskConnect), 10, 16)
 	switch {
 	case err != nil || port == 0:
 		return wire.RefusedMalformed
-	case r.spec.Forward != nil && int(port) == r.spec.Forward.Port:
+	case p.spec.Forward != nil && int(port) == p.spec.Forward.Port:
 		return wire.RefusedGateway
-	case r.leader == 0 || r.out.end != nil || r.killed:
+	case p.leader == 0 || p.out.end != nil || p.killed:
 		return wire.RefusedNotRunning
-	case len(r.connects.waiting) == wire.MaxConnects:
+	case len(c.waiting) == wire.MaxConnects:
 		return wire.RefusedBusy
 	}
-	r.connects.last++
-	id := r.connects.last
-	if err := wire.Send(r.child.control, wire.ConnectRequest{ID: id, Port: uint16(port)}.Encode()); err != nil {
+	c.last++
+	id := c.last
+	if err := wire.Send(p.child.control, wire.ConnectRequest{ID: id, Port: uint16(port)}.Encode()); err != nil {
 		return wire.RefusedNotRunning
 	}
-	if r.connects.waiting == nil {
-		r.connects.waiting = make(map[uint32]parked)
+	if c.waiting == nil {
+		c.waiting = make(map[uint32]parked)
 	}
-	r.connects.waiting[id] = parked{conn, time.Now().Add(connectPatience)}
+	c.waiting[id] = parked{conn, time.Now().Add(connectPatience)}
 	return ""
 }
 
 // connected hands on what init has made.
-func (r *run) connected(msg []byte, file int) {
+func (c *connects) connected(msg []byte, file int) {
 	a, ok := wire.ParseConnectAnswer(msg)
-	p, found := r.connects.waiting[a.ID]
+	p, found := c.waiting[a.ID]
 	if !ok || !found {
 		return
 	}
-	delete(r.connects.waiting, a.ID)
+	delete(c.waiting, a.ID)
 	defer unix.Close(p.conn)
 	if a.Errno == 0 && file >= 0 {
 		_ = wire.Send(p.conn, encode(wire.ConnectReply{}), file)

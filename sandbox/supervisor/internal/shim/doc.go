@@ -2,7 +2,8 @@
 // daemon's privileges, and outlives the daemon. It owns the output pipes, the log, the
 // timeout and the cgroups, and writes the verdict once no process of the command is alive.
 //
-// Messages from the sandbox enter in runcontrol.go, which checks their sender.
+// Messages from the sandbox enter in control.go, which checks their sender. mode.go lists the
+// ways to start a process.
 //
 // # Design
 //

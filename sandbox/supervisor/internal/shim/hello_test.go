@@ -24,9 +24,11 @@ func TestWordOfAnInitThatIsGone(t *testing.T) {
 		"stranger": {1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRun(".")
+			r := newProcess(".")
+			host := modeOf(r, "/").(*hostSandbox)
+			r.mode = host
 			var err error
-			if r.reaper, err = newReaper(); err != nil {
+			if host.reaper, err = newReaper(); err != nil {
 				t.Fatal(err)
 			}
 			r.child.pid = -1
@@ -35,8 +37,8 @@ func TestWordOfAnInitThatIsGone(t *testing.T) {
 			if heard := r.out.broken == ""; heard != test.want {
 				t.Fatalf("heard %v: %s", heard, r.out.broken)
 			}
-			if test.want && (r.identity.Init != proc.ID{PID: test.pid} || r.initFD >= 0) {
-				t.Errorf("identity %+v, descriptor %d", r.identity.Init, r.initFD)
+			if test.want && (r.identity.Init != proc.ID{PID: test.pid} || host.initFD >= 0) {
+				t.Errorf("identity %+v, descriptor %d", r.identity.Init, host.initFD)
 			}
 		})
 	}

@@ -20,10 +20,9 @@ func TestVerdictWaitsForOutputOnASlowDisk(t *testing.T) {
 		}
 		defer unix.Close(p.stop)
 		time.AfterFunc(10*pipeLimit, func() { close(p.done) })
-		var notes []string
-		(&run{pump: p, guest: &guest{}}).closePipes(&notes)
-		if len(notes) > 0 {
-			t.Errorf("it gave up on the output: %q", notes)
+		c := &instanceCommand{p: &process{dir: t.TempDir(), pump: p}, in: &instance{}, stopping: -1}
+		if err := c.finish(); err != nil || len(c.p.notes) > 0 {
+			t.Errorf("it gave up on the output: %q, %v", c.p.notes, err)
 		}
 	})
 }

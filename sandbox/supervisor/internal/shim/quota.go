@@ -16,8 +16,9 @@ import (
 const quotaInterval = time.Second
 
 // quotaWatch is the shim's watch over the workspace. It lives with the shim, so
-// that a command is held to its quota while the daemon is away.
+// that a command is held to its quota while the daemon is away. A nil watch does nothing.
 type quotaWatch struct {
+	p       *process
 	top     *os.File
 	watcher *diskquota.Watcher
 	next    time.Time // of the next look; zero: none
@@ -28,7 +29,7 @@ type quotaWatch struct {
 }
 
 // openQuota gets the watch ready; nil where nothing is to be watched.
-func openQuota(q *wire.Quota) (*quotaWatch, error) {
+func openQuota(p *process, q *wire.Quota) (*quotaWatch, error) {
 	if q == nil || q.Bytes <= 0 && q.Entries <= 0 {
 		return nil, nil
 	}
@@ -36,7 +37,7 @@ func openQuota(q *wire.Quota) (*quotaWatch, error) {
 	if err != nil {
 		return nil, fmt.Errorf("watch the workspace: %w", err)
 	}
-	w := &quotaWatch{top: top}
+	w := &quotaWatch{p: p, top: top}
 	if w.event, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
 		return nil, fmt.Errorf("watch the workspace: %w", err)
 	}
@@ -63,58 +64,57 @@ func (w *quotaWatch) look(now time.Time) {
 	}()
 }
 
-// checkQuota looks, or takes the result of a walk.
-func (r *run) checkQuota(now time.Time, walked bool) {
-	w := r.quota
+// check looks, or takes the result of a walk.
+func (w *quotaWatch) check(now time.Time, walked bool) {
 	if walked {
 		var b [8]byte
 		_, _ = unix.Read(w.event, b[:]) // whatever comes of it: else the loop would spin
 	}
-	if !r.watchesQuota() || r.leader == 0 {
+	if !w.active() || w.p.leader == 0 {
 		return
 	}
 	switch {
 	case walked:
 		w.next = now.Add(quotaInterval)
 		if w.passed {
-			r.exceedQuota(w.over)
+			w.exceed(w.over)
 		}
 	case !w.next.IsZero() && !now.Before(w.next):
 		w.look(now)
 	}
 }
 
-// watchesQuota is true in a command's own grace time too, which may be long enough to fill the disk.
-func (r *run) watchesQuota() bool {
-	return r.quota != nil && (r.inGrace() || r.out.cause == "" && r.out.end == nil)
+// active is true in a command's own grace time too, which may be long enough to fill the disk.
+func (w *quotaWatch) active() bool {
+	return w != nil && (w.p.inGrace() || w.p.out.cause == "" && w.p.out.end == nil)
 }
 
-func (r *run) exceedQuota(over diskquota.Over) {
-	if r.out.cause == "" {
-		r.out.limit = over.Limit
-		r.stop(wire.KindQuotaExceeded, over.Detail())
+func (w *quotaWatch) exceed(over diskquota.Over) {
+	if w.p.out.cause == "" {
+		w.p.out.limit = over.Limit
+		w.p.stop(wire.KindQuotaExceeded, over.Detail())
 	} else {
-		r.notes = append(r.notes, "its grace time was cut short: "+over.Detail())
+		w.p.notes = append(w.p.notes, "its grace time was cut short: "+over.Detail())
 	}
-	r.quota.next = time.Time{}
-	r.cutGrace()
+	w.next = time.Time{}
+	w.p.cutGrace()
 }
 
-// quotaAt is when to look next; zero: not by the clock.
-func (r *run) quotaAt() time.Time {
-	if !r.watchesQuota() {
+// wakeAt is when to look next; zero: not by the clock.
+func (w *quotaWatch) wakeAt() time.Time {
+	if !w.active() {
 		return time.Time{}
 	}
-	return r.quota.next
+	return w.next
 }
 
 // noteFullProject finds out, when a command failed by itself, whether the file
 // system's own quota refused it space.
-func (r *run) noteFullProject() {
-	if r.quota == nil || r.out.end == nil || r.out.cause != "" || r.out.end.Status.Exited() && r.out.end.Status.ExitStatus() == 0 {
+func (w *quotaWatch) noteFullProject() {
+	if w == nil || w.p.out.end == nil || w.p.out.cause != "" || w.p.out.end.Status.Exited() && w.p.out.end.Status.ExitStatus() == 0 {
 		return
 	}
-	if over, full := diskquota.Full(r.quota.top); full {
-		r.out.full = &over
+	if over, full := diskquota.Full(w.top); full {
+		w.p.out.full = &over
 	}
 }

@@ -24,11 +24,11 @@ func entersItself(s *wire.Spec) bool {
 }
 
 // toEnter returns the cgroups into which the shim must move the leader.
-func (r *run) toEnter() proc.Cgroups {
-	if entersItself(&r.spec) {
+func (s *sandbox) toEnter() proc.Cgroups {
+	if entersItself(&s.p.spec) {
 		return nil
 	}
-	return r.cgroups
+	return s.cgroups
 }
 
 // addTasks creates the cgroups and returns init's descriptors of their tasks files.

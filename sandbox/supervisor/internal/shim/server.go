@@ -4,25 +4,29 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"os"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // server answers the daemon. The socket lies in the execution's directory,
 // which only the daemon's user can enter.
 type server struct {
+	p    *process
 	fd   int
 	name string
 	buf  []byte // as large as a request can be, once input is taken
+	// patience is how long a client may take to send its request.
+	patience unix.Timeval
 }
 
-// listen binds name, relative to the current directory: a socket's path is
+// listen needs a short name of p's directory: a socket's path is
 // limited to 108 bytes.
-func listen(name string) (*server, error) {
+func listen(p *process) (*server, error) {
+	name := p.path(execdir.SockFile)
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("shim socket: %w", err)
@@ -35,26 +39,22 @@ func listen(name string) (*server, error) {
 		unix.Close(fd)
 		return nil, fmt.Errorf("shim socket: %w", err)
 	}
-	return &server{fd: fd, name: name}, nil
+	return &server{p: p, fd: fd, name: name, patience: unix.Timeval{Usec: 100_000}}, nil
 }
 
 // serve handles the connections that wait. A client that says nothing is cut
 // off after a moment: it must not keep the shim from its other duties. A busy
 // host can make a canceller that slow; its wish is in its file by then.
-func (s *server) serve(r *run) {
+func (s *server) serve() {
 	for {
 		conn, _, err := unix.Accept4(s.fd, unix.SOCK_CLOEXEC)
 		if err != nil {
 			return
 		}
-		patience := unix.Timeval{Usec: 100_000}
-		if r.instance != nil { // its requests leave no file
-			patience = unix.Timeval{Sec: 10}
-		}
-		_ = unix.SetsockoptTimeval(conn, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &patience)
-		buf := s.buffer(r)
+		_ = unix.SetsockoptTimeval(conn, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &s.patience)
+		buf := s.buffer()
 		if n, _, file, err := wire.Receive(conn, buf, 0); err == nil && n > 0 {
-			reply := r.react(conn, buf[:n], file)
+			reply := s.react(conn, buf[:n], file)
 			if file >= 0 {
 				unix.Close(file)
 			}
@@ -63,16 +63,16 @@ func (s *server) serve(r *run) {
 			}
 			_ = wire.Send(conn, reply)
 		} else {
-			r.checkCancel()
+			s.p.checkCancel()
 		}
 		unix.Close(conn)
 	}
 }
 
-func (s *server) buffer(r *run) []byte {
+func (s *server) buffer() []byte {
 	if s.buf == nil {
 		size := wire.MaxControlMsg
-		if r.input != nil {
+		if s.p.input != nil {
 			size = wire.MaxInputRequest
 		}
 		s.buf = make([]byte, size)
@@ -81,84 +81,61 @@ func (s *server) buffer(r *run) []byte {
 }
 
 // react gives the answer to a request, or nil for one that has to wait.
-func (r *run) react(conn int, request []byte, file int) []byte {
-	if r.instance != nil {
-		if reply, handled := r.serveInstance(conn, string(request), file); handled {
-			return reply
-		}
+func (s *server) react(conn int, request []byte, file int) []byte {
+	if reply, handled := s.p.mode.serve(conn, request, file); handled {
+		return reply
 	}
 	switch {
 	case bytes.HasPrefix(request, []byte(wire.AskInput)):
-		return r.takeInput(conn, request)
+		return s.takeInput(conn, request)
 	case bytes.HasPrefix(request, []byte(wire.AskResize)):
 		w, ok := wire.ParseResize(request)
 		if !ok {
 			return encode(wire.ConnectReply{Refusal: wire.RefusedMalformed})
 		}
-		return encode(wire.ConnectReply{Refusal: r.input.resize(w)})
+		return encode(wire.ConnectReply{Refusal: s.p.input.resize(w)})
 	case bytes.HasPrefix(request, []byte(wire.AskConnect)):
-		if refusal := r.connect(conn, request); refusal != "" {
+		if refusal := s.p.connects.ask(s.p, conn, request); refusal != "" {
 			return encode(wire.ConnectReply{Refusal: refusal})
 		}
 		return nil
 	}
-	return r.answer(string(request))
+	return s.answer(string(request))
 }
 
-func (r *run) takeInput(conn int, request []byte) []byte {
-	if r.input == nil {
+func (s *server) takeInput(conn int, request []byte) []byte {
+	if s.p.input == nil {
 		return encode(wire.InputAnswer{Refusal: wire.RefusedNotInteractive})
 	}
 	q, ok := wire.ParseInputRequest(request)
 	if !ok {
 		return encode(wire.InputAnswer{Refusal: wire.RefusedMalformed})
 	}
-	r.input.flush()
-	a := r.input.accept(q)
-	waits := r.input.full() && a.Refusal == "" && !a.Closed && a.Written == 0 && len(q.Data) > 0
-	if waits && r.input.park(conn) {
+	s.p.input.flush()
+	a := s.p.input.accept(q)
+	waits := s.p.input.full() && a.Refusal == "" && !a.Closed && a.Written == 0 && len(q.Data) > 0
+	if waits && s.p.input.park(conn) {
 		return nil
 	}
-	r.input.flush()
-	a.Closed = r.input.isClosed()
+	s.p.input.flush()
+	a.Closed = s.p.input.isClosed()
 	return encode(a)
 }
 
-func (r *run) answer(request string) []byte {
+func (s *server) answer(request string) []byte {
 	if reason, ok := strings.CutPrefix(request, wire.AskKill); ok {
-		r.stop(wire.KindCancelled, reason)
-		r.kill()
+		s.p.stop(wire.KindCancelled, reason)
+		s.p.kill()
 		return []byte(wire.SaidOK)
 	}
 	switch request {
 	case wire.AskStatus:
-		return encode(r.status())
+		return encode(s.p.status())
 	case wire.AskCancel:
-		r.checkCancel()
-		return []byte(wire.SaidOK)
-	case wire.AskAbort:
-		if r.checkAbort(); r.initFD >= 0 {
-			return []byte(wire.SaidBegun)
-		}
+		s.p.checkCancel()
 		return []byte(wire.SaidOK)
 	}
 	return []byte("unknown request")
-}
-
-func (r *run) status() wire.Status {
-	s := wire.Status{State: wire.StateRunning, ShimPID: os.Getpid(), LeaderPID: r.leader, Log: r.log.Snapshot()}
-	if r.leader != 0 {
-		s.Started = r.started
-	}
-	if r.guest != nil {
-		s.LeaderPID, s.PID = 0, r.guest.pid // only init knows the host's
-	}
-	s.Stopping = r.out.cause
-	if r.input != nil {
-		s.InputBytes = r.input.total
-	}
-	s.Awaiting = r.door.open()
-	return s
 }
 
 func (s *server) close() {

@@ -37,6 +37,15 @@ func (o *outcome) cutOff(reason string) bool {
 	return true
 }
 
+// startFailed records init's report.
+func (o *outcome) startFailed(f wire.StartFailure) {
+	if f.Errno == 0 {
+		o.broken, o.brokenCause = f.What, f.Cause
+		return
+	}
+	o.failure = &f
+}
+
 // verdict decides how an execution ended. A leader that ended by itself before
 // the shim wished it to keeps its own verdict: end is then set and cause isn't.
 func (o outcome) verdict() wire.Exit {

@@ -1,0 +1,183 @@
+package shim
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/wire"
+)
+
+// instanceSandbox is the mode of an instance. Its shim supervises each of its commands in a goroutine.
+type instanceSandbox struct {
+	hostSandbox
+	shared   instance
+	commands sync.WaitGroup
+	// drained becomes readable when the graceful commands of a stopping instance have ended; or it is -1.
+	drained int
+}
+
+// instance is what an instance shares with the goroutines of its commands.
+type instance struct {
+	// stopped says why the instance ends, once it does.
+	stopped  atomic.Pointer[string]
+	graceful graceful
+}
+
+func (s *instanceSandbox) start() error {
+	err := s.hostSandbox.start()
+	if s.p.server != nil {
+		s.p.server.patience = unix.Timeval{Sec: 10} // its requests leave no file
+	}
+	return err
+}
+
+func (s *instanceSandbox) serve(conn int, request []byte, file int) (reply []byte, handled bool) {
+	if nanos, ok := strings.CutPrefix(string(request), wire.AskRenew); ok {
+		return s.renew(nanos), true
+	}
+	var err error
+	switch string(request) {
+	case wire.AskWait: // conn stays open
+	case wire.AskHold:
+		go s.shared.hold(conn)
+	case wire.AskSession:
+		err = s.sendSession(conn)
+	case wire.AskRun:
+		err = s.startCommand(conn, file)
+	default:
+		return s.hostSandbox.serve(conn, request, file)
+	}
+	if err != nil {
+		return encode(wire.ConnectReply{Refusal: err.Error()}), true
+	}
+	return nil, true
+}
+
+var errNotRunning = errors.New(wire.RefusedNotRunning)
+
+func (s *instanceSandbox) serving() bool {
+	return s.p.leader != 0 && s.p.out.cause == "" && s.p.out.end == nil && !s.p.killed
+}
+
+func (s *instanceSandbox) renew(nanos string) []byte {
+	n, err := strconv.ParseInt(nanos, 10, 64)
+	switch {
+	case err != nil:
+		return encode(wire.ConnectReply{Refusal: wire.RefusedMalformed})
+	case !s.serving():
+		return encode(wire.ConnectReply{Refusal: wire.RefusedNotRunning})
+	}
+	s.p.spec.Timeout = time.Duration(n)
+	s.p.deadline = time.Now().Add(s.p.spec.Timeout)
+	return encode(wire.ConnectReply{})
+}
+
+func (s *instanceSandbox) openSession() (int, error) {
+	if !s.serving() {
+		return -1, errNotRunning
+	}
+	ours, theirs, err := controlPair()
+	if err != nil {
+		return -1, err
+	}
+	defer unix.Close(theirs)
+	if wire.Send(s.p.child.control, []byte{wire.MsgSession}, theirs) != nil {
+		unix.Close(ours)
+		return -1, errNotRunning
+	}
+	return ours, nil
+}
+
+// sendSession takes over conn unless it fails.
+func (s *instanceSandbox) sendSession(conn int) error {
+	session, err := s.openSession()
+	if err != nil {
+		return err
+	}
+	_ = wire.Send(conn, encode(wire.ConnectReply{}), session)
+	unix.Close(session)
+	unix.Close(conn)
+	return nil
+}
+
+// startCommand supervises the execution in the directory file. It takes over conn unless it fails.
+func (s *instanceSandbox) startCommand(conn, file int) error {
+	session, err := s.openSession()
+	if err != nil {
+		return err
+	}
+	dir, err := unix.FcntlInt(uintptr(file), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		unix.Close(session)
+		return err
+	}
+	p := newProcess("/proc/self/fd/" + strconv.Itoa(dir))
+	p.identity, p.leader, p.child.control = s.p.identity, s.p.leader, session
+	c := &instanceCommand{p: p, in: &s.shared, cgroups: s.cgroups, forward: s.p.spec.Forward, limits: s.p.spec.Limits, stopping: -1}
+	s.commands.Go(func() {
+		if err := p.supervise(func() mode { return c }); err != nil {
+			_ = wire.Send(conn, encode(wire.ConnectReply{Refusal: err.Error()}))
+		}
+		unix.Close(conn)
+		c.release()
+		unix.Close(dir)
+	})
+	return nil
+}
+
+// hold serves wire.AskHold.
+func (in *instance) hold(conn int) {
+	defer unix.Close(conn)
+	event, err := in.graceful.add()
+	if err != nil {
+		return
+	}
+	defer in.graceful.remove(event)
+	fds := []unix.PollFd{{Fd: int32(conn), Events: unix.POLLIN}, {Fd: int32(event), Events: unix.POLLIN}}
+	for fds[0].Revents == 0 {
+		if _, err := unix.Poll(fds, -1); err != nil && err != unix.EINTR {
+			return
+		}
+		if fds[1].Revents != 0 {
+			_ = wire.Send(conn, []byte(wire.SaidStopping+*in.stopped.Load())) // the next poll notices a failure
+			fds[1] = unix.PollFd{Fd: -1}
+		}
+	}
+}
+
+// terminate lets the commands with their own grace time end first.
+func (s *instanceSandbox) terminate() {
+	s.shared.stopped.Store(new(s.p.out.reason))
+	_ = s.cgroups.Thaw() // frozen processes can still be killed
+	s.p.deadline = time.Time{}
+	s.drained = s.shared.graceful.stop()
+	if s.drained < 0 {
+		s.p.terminate()
+	}
+}
+
+func (s *instanceSandbox) descriptors() (end, event int) { return s.reaper.event, s.drained }
+
+func (s *instanceSandbox) onEvent() {
+	s.drained = -1
+	if s.p.killAt.IsZero() && !s.p.killed {
+		s.p.terminate()
+	}
+}
+
+// finish follows the verdicts of the commands, which also report the kills for memory.
+func (s *instanceSandbox) finish() error {
+	s.p.server.close()
+	s.commands.Wait()
+	s.explainSetup()
+	usage := s.remove()
+	exit := s.p.out.verdict()
+	exit.Usage = usage
+	return s.p.record(exit)
+}
