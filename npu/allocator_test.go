@@ -466,6 +466,7 @@ func BenchmarkNext(b *testing.B) {
 		count  int
 	}{{"agents=10000", 10_000, 1}, {"agents=20", 20, 1}, {"agents=10000/nothing-fits", 10_000, 2}} {
 		b.Run(test.name, func(b *testing.B) {
+			b.Log("budget: 1 ms")
 			q := NewQueue(Policy{MaxQueued: 10_000})
 			chips(q, 64, 8)
 			for i := range 10_000 {

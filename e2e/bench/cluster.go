@@ -63,7 +63,7 @@ func cluster(rounds int) error {
 	}
 	defer func() { _ = c.testcluster("down") }()
 	time.Sleep(10 * time.Second)
-	fmt.Println("idle memory in a cluster of 3 coordinators and 1 runner; budgets: coordinator <= 50 MiB, runnerd <= 40 MiB")
+	fmt.Println("idle memory in a cluster of 3 coordinators and 1 runner; budgets: coordinator <= 50 MiB, runnerd <= 40 MiB, and 8 MiB per supervisor")
 	for _, n := range c.Nodes {
 		fmt.Printf("  %-3s %-11s %5.1f MiB\n", n.Name, n.Role, measure.Resident(n.Process.PID))
 	}

@@ -173,6 +173,7 @@ func (b *bench) measure(ctx context.Context, s step) error {
 
 // print writes seconds, and the ratio of ours to each peer's.
 func (b *bench) print() error {
+	fmt.Print("budgets: a first snapshot 0.5 x restic; no change 1.2 x find; a restore 1 x restic, borg and rsync; an edit of a large file 1 x borg and casync\n\n")
 	w := tabwriter.NewWriter(os.Stdout, 0, 8, 1, ' ', 0)
 	fmt.Fprintln(w, "| what\t| tool\t| seconds\t| skerry / tool\t|")
 	fmt.Fprintln(w, "|---\t|---\t|---\t|---\t|")

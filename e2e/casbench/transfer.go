@@ -248,6 +248,7 @@ func (b *bench) editPart(round uint64) error {
 
 // print writes medians, and the ratio of the pull's to rsync's.
 func (t *transfer) print() error {
+	fmt.Print("budget: 0.3 x rsync after a small change\n\n")
 	median := func(key series) float64 {
 		all := slices.Sorted(slices.Values(t.times[key]))
 		if len(all) == 0 {

@@ -41,11 +41,11 @@ func TestMeasureBesideAJob(t *testing.T) {
 			return err
 		})
 	}
-	compareOption(t, "live list of 200 files", func(on bool) error {
+	compareOption(t, "live list of 200 files (budget 1.5)", func(on bool) error {
 		_, err := in[on].Files.ListFiles(t.Context(), connect.NewRequest(&skerryv1.ListFilesRequest{Path: "src", Live: &on}))
 		return err
 	})
-	compareOption(t, "live grep of 200 files", func(on bool) error {
+	compareOption(t, "live grep of 200 files (budget 1.5)", func(on bool) error {
 		_, err := in[on].Files.GrepFiles(t.Context(), connect.NewRequest(&skerryv1.GrepFilesRequest{Path: "src", Pattern: "absent", Live: &on}))
 		return err
 	})

@@ -93,5 +93,5 @@ func TestMeasureWarmPilot(t *testing.T) {
 			took[i] = append(took[i], time.Since(start))
 		}
 	}
-	t.Logf("true on a warm pilot, p50 of %d: %v by the API, %v by skerry sh; srun in an allocation %v", rounds, median(took[0]), median(took[1]), median(took[2]))
+	t.Logf("true on a warm pilot, p50 of %d: %v by the API, %v by skerry sh; srun in an allocation %v (budget: no slower)", rounds, median(took[0]), median(took[1]), median(took[2]))
 }

@@ -56,7 +56,7 @@ func TestMeasureMCPCalls(t *testing.T) {
 	for i, w := range ways {
 		slices.Sort(took[i])
 		slices.Sort(more[i])
-		t.Logf("run_shell true, p50 of %d: %-19s %v, adds %v", rounds, w.name, took[i][rounds/2].Round(10*time.Microsecond), more[i][rounds/2].Round(10*time.Microsecond))
+		t.Logf("run_shell true, p50 of %d: %-19s %v, adds %v (budget 2 ms for a plain POST)", rounds, w.name, took[i][rounds/2].Round(10*time.Microsecond), more[i][rounds/2].Round(10*time.Microsecond))
 	}
 }
 

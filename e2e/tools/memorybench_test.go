@@ -45,6 +45,6 @@ func TestMeasureMemorySearch(t *testing.T) {
 		}
 		slices.Sort(own)
 		slices.Sort(peer)
-		t.Logf("%s, p50: memory_search %v, ripgrep %v", word, own[10], peer[10])
+		t.Logf("%s, p50: memory_search %v, ripgrep %v (budget: faster)", word, own[10], peer[10])
 	}
 }

@@ -36,5 +36,5 @@ func TestMeasureSourceCall(t *testing.T) {
 	first := added[0]
 	slices.Sort(direct)
 	slices.Sort(added)
-	t.Logf("echo, p50 of %d: direct %v, mcp_call adds %v (p99 %v, first call %v)", rounds, direct[rounds/2], added[rounds/2], added[rounds*99/100], first)
+	t.Logf("echo, p50 of %d: direct %v, mcp_call adds %v (p99 %v, first call %v; budget 5 ms)", rounds, direct[rounds/2], added[rounds/2], added[rounds*99/100], first)
 }

@@ -124,9 +124,9 @@ func (b *environmentBench) transaction() {
 		}
 	}
 
-	fmt.Printf("install of %d packages, p50 of %d: %.2f s, the bare tool %.2f s: %+.0f %%, %+.2f s\n", benchPackages, benchRounds, devtest.Middle(ours).Seconds(), devtest.Middle(bare).Seconds(),
+	fmt.Printf("install of %d packages, p50 of %d: %.2f s, the bare tool %.2f s: %+.0f %%, %+.2f s (budget: 15 %% or 2 s more)\n", benchPackages, benchRounds, devtest.Middle(ours).Seconds(), devtest.Middle(bare).Seconds(),
 		100*(devtest.Middle(ours).Seconds()/devtest.Middle(bare).Seconds()-1), (devtest.Middle(ours) - devtest.Middle(bare)).Seconds())
-	fmt.Printf("head switched by a rollback, p50 of %d: %d ms, longest %d ms\n", len(heads), devtest.Middle(heads).Milliseconds(), slices.Max(heads).Milliseconds())
+	fmt.Printf("head switched by a rollback, p50 of %d: %d ms, longest %d ms (budget 100 ms)\n", len(heads), devtest.Middle(heads).Milliseconds(), slices.Max(heads).Milliseconds())
 }
 
 // shipping moves a large environment, the same again, and one with a little more.
@@ -144,7 +144,7 @@ func (b *environmentBench) shipping() {
 	}
 	b.install(env, "bulk")
 	ship("at first")
-	ship("again")
+	ship("again (budget 1 s)")
 	b.install(env, "more")
-	ship("with 1 % more")
+	ship("with 1 % more (budget: 3 % of the bytes)")
 }

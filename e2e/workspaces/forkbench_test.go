@@ -42,6 +42,7 @@ func BenchmarkFork(b *testing.B) {
 			}
 			b.ReportMetric(float64(forking.Milliseconds())/float64(b.N), "fork-ms")
 			b.ReportMetric(float64(copying.Milliseconds())/float64(b.N), "cp-ms")
+			b.Log("budget: no slower than cp")
 		})
 	}
 }

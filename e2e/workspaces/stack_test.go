@@ -118,7 +118,7 @@ func TestStackWithConda(t *testing.T) {
 		other.compare("micromamba: the "+agent+" agent builds the lock and runs Python", map[string]string{"second": "1.25 times", "third": "faster"}[agent],
 			"skerry env create --name stack --lock lock.json"+stackFirstCommand, mamba+"create -f explicit.txt -p ./"+agent+"; "+agent+"/bin/python -c pass", "")
 		other.run(`skerry sh --env stack "$PLOT"`)
-		t.Logf("%d MiB more", h.mebibytes()-before)
+		t.Logf("%d MiB more (budget: 5%% of the prefix)", h.mebibytes()-before)
 		if now := strings.Count(h.Log.String(), "msg=egress"); now != connections || now == 0 {
 			t.Errorf("%d connections before the build and %d after it", connections, now)
 		}

@@ -8,6 +8,7 @@ import (
 
 // BenchmarkFileHistory looks for a file that the oldest of 1,000 commits made.
 func BenchmarkFileHistory(b *testing.B) {
+	b.Log("budget: 20 ms")
 	w := newBed(b).workspace(b)
 	tree(b, w, map[string]string{"d/e/old": "x", "d/new": ""})
 	for i := range 1000 {

@@ -289,6 +289,7 @@ func BenchmarkGrep(b *testing.B) {
 	}{{"Needle", false, true, []string{"-F"}}, {"needle", false, false, []string{"-F", "-i"}}, {`need[a-z]+\b`, true, false, []string{"-i"}}} {
 		for name, v := range map[string]*View{"": v, "/live": w.MountView(w.Tree())} {
 			b.Run(strings.Join(c.rg, "")+name, func(b *testing.B) {
+				b.Log("budget: 1.5 times ripgrep")
 				before := cpu(unix.RUSAGE_SELF)
 				defer func() { b.ReportMetric((cpu(unix.RUSAGE_SELF)-before)/float64(b.N), "cpu-s/op") }()
 				for b.Loop() {
@@ -313,6 +314,7 @@ func BenchmarkGrep(b *testing.B) {
 		})
 	}
 	b.Run("list", func(b *testing.B) {
+		b.Log("budget: 20 ms")
 		for b.Loop() {
 			if _, _, err := v.List(b.Context(), List{Recursive: true, Limit: 500, After: "d100/f50100"}); err != nil {
 				b.Fatal(err)
