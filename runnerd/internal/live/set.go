@@ -138,7 +138,7 @@ func (s *Set) Kill(ctx context.Context, agent, id, reason string) {
 		return
 	}
 	x.Plan.Group.Kill(reason)
-	if x.Started() {
+	if x.State() != skerryv1.StateQueued {
 		x.Process.Stop(ctx, supervised.Stop{Reason: reason, Kill: true})
 	}
 }
