@@ -173,6 +173,7 @@ func (s *Services) Handler() http.Handler {
 	if c.Images != nil {
 		calls := imageCalls{c.Name, c.Images, s.store, c.Transfers}
 		mux.Handle(forAgents(skerryv1connect.NewImageServiceHandler(calls, options...)))
+		mux.Handle(forAgents(skerryv1connect.NewBuildServiceHandler(buildCalls{c.Name, c.Images.Builds, s.engine.NewID}, options...)))
 		mux.Handle(skerryv1connect.NewImageControlServiceHandler(calls, options...))
 		if c.Instances != nil {
 			mux.Handle(skerryv1connect.NewInstanceControlServiceHandler(instanceControl{instanceCalls{submitter: submit, workspaces: s.workspaces}, calls}, options...))

@@ -40,6 +40,9 @@ func (s *Store) Start() {
 			if err := errors.Join(s.evict(s.life, time.Now()), s.trees.sync()); err != nil && s.life.Err() == nil {
 				s.log.Error("image eviction failed", "err", err)
 			}
+			if err := s.Builds.Sweep(); err != nil {
+				s.log.Error("old builds not removed", "err", err)
+			}
 		}
 	})
 }

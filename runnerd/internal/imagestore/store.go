@@ -19,7 +19,11 @@ import (
 	"skerry.internal/internal/rootmode"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/builds"
 )
+
+// buildDir has the records of builds.
+const buildDir = "builds"
 
 // Settings are what a reload can change.
 type Settings struct {
@@ -54,6 +58,9 @@ type Config struct {
 
 // Store is safe for concurrent use.
 type Store struct {
+	// Builds are swept and erased with the images.
+	Builds *builds.Store
+
 	cfg     Config
 	cas     *cas.Store
 	catalog *catalog
@@ -82,6 +89,7 @@ type Unpacked struct {
 // Open loads the images of a store. The caller calls Hold for those in use, Start, and finally Close.
 func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, reg prometheus.Registerer) (*Store, error) {
 	s := &Store{cfg: cfg, cas: store, holds: newHolds(), log: log, wake: make(chan struct{}, 1)}
+	s.Builds = builds.New(filepath.Join(cfg.Probe.Dir, buildDir))
 	var err error
 	if s.catalog, err = loadCatalog(ctx, store, s.holds, log); err != nil {
 		return nil, fmt.Errorf("load images: %w", err)
@@ -206,10 +214,13 @@ func (s *Store) Release(holder string) {
 	}
 }
 
-// EraseAgent deletes all of an agent's images.
+// EraseAgent deletes all of an agent's images and builds.
 func (s *Store) EraseAgent(ctx context.Context, agent string) error {
 	if agent == "" {
 		return os.ErrInvalid
+	}
+	if err := s.Builds.Erase(agent); err != nil {
+		return err
 	}
 	if _, err := s.catalog.dropUnreadable(ctx, func(_, owner string) bool { return owner == agent }); err != nil {
 		return err

@@ -86,7 +86,7 @@ func loadTrees(o layer.Options, holds *holds) (*trees, error) {
 		return nil, err
 	}
 	for _, e := range areas {
-		if e.Name() == spoolDir {
+		if e.Name() == spoolDir || e.Name() == buildDir {
 			continue
 		}
 		a := area{dir: filepath.Join(o.Dir, e.Name())}

@@ -16,7 +16,7 @@ import (
 
 func imageCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "image", Short: "Pull, load, build and manage images", Example: "  skerry image pull registry.example/debian:12\n  skerry image list"}
-	return group(c, imagePull(a), imageLoad(a), imageBuild(a), imageList(a), imageTag(a), imageDelete(a), imagePrune(a))
+	return group(c, imagePull(a), imageLoad(a), imageBuild(a), imageBuilds(a), imageList(a), imageTag(a), imageDelete(a), imagePrune(a))
 }
 
 func imagePull(a *app) *cobra.Command {

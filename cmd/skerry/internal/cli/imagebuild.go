@@ -5,10 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -16,12 +18,14 @@ import (
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/imagebuild/dockerfile"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // imageBuilder is one run of image build.
 type imageBuilder struct {
 	app          *app
 	builder      imagebuild.Builder
+	record       *imagebuild.Record
 	file, target string
 	names, args  []string
 	// midLine is set while a command's output lacks its last newline.
@@ -35,7 +39,8 @@ func imageBuild(a *app) *cobra.Command {
 		Long:    "Build an image from a Dockerfile and the local directory CONTEXT, and print its ID. The steps run in instances, and their output goes to standard error.",
 		Example: "  skerry image build -t task:1 --network mirror .\n  skerry image build -f docker/Dockerfile --build-arg VERSION=3 --target test .",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			b.builder.API, b.builder.Output, b.builder.Report = c, b, b.report
+			b.record = imagebuild.NewRecord(imagebuild.Records(c))
+			b.builder.API, b.builder.Output, b.builder.Report = c, io.MultiWriter(b, b.record), b.report
 			return b.run(cmd.Context(), args[0])
 		}),
 	}
@@ -67,6 +72,7 @@ func (b *imageBuilder) endLine() {
 }
 
 func (b *imageBuilder) report(line string) {
+	b.record.Info(line)
 	b.endLine()
 	_, _ = fmt.Fprintf(b.app.stderr, "=> %s\n", display.OneLine(line))
 }
@@ -106,15 +112,51 @@ func (b *imageBuilder) run(ctx context.Context, dir string) error {
 		return err
 	}
 	defer func() { _ = o.Context.Close() }()
-	stage, err := file.Build(ctx, &b.builder, o)
-	if b.endLine(); err != nil {
-		return cmp.Or(interrupted(ctx), err)
-	}
-	image, err := stage.Commit(ctx, b.names)
+	finish := b.startRecord(ctx)
+	image, err := b.build(ctx, file, o)
+	finish(image, err)
 	if err != nil {
 		return err
 	}
 	return b.app.report(image, "%s\n", image.Id)
+}
+
+func (b *imageBuilder) build(ctx context.Context, file *dockerfile.File, o dockerfile.Options) (*skerryv1.Image, error) {
+	stage, err := file.Build(ctx, &b.builder, o)
+	b.endLine()
+	if err != nil {
+		return nil, cmp.Or(interrupted(ctx), err)
+	}
+	return stage.Commit(ctx, b.names)
+}
+
+// startRecord only warns about errors, because the user has the output and the result without a record.
+func (b *imageBuilder) startRecord(ctx context.Context) (finish func(*skerryv1.Image, error)) {
+	if err := b.record.Create(ctx, b.names, b.builder.Runner); err != nil {
+		return func(_ *skerryv1.Image, failure error) {
+			if failure == nil { // a failure often has the same cause
+				b.report("warning: the build has no record: " + display.Message(err))
+			}
+		}
+	}
+	b.report("build " + b.record.ID)
+	stop := b.record.Keep(ctx, func(error) {}) // Finish tries again
+	return func(image *skerryv1.Image, failure error) {
+		stop()
+		result := &skerryv1.BuildResult{ImageId: image.GetId()}
+		if failure != nil {
+			result = &skerryv1.BuildResult{Error: display.Message(failure)}
+		}
+		limited := ctx
+		if ctx.Err() != nil || client.Temporary(failure) {
+			var cancel context.CancelFunc
+			limited, cancel = context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
+			defer cancel()
+		}
+		if err := b.record.Finish(limited, result); err != nil {
+			b.report("warning: the build's record lacks its result: " + display.Message(err))
+		}
+	}
 }
 
 func interrupted(ctx context.Context) error {

@@ -7,14 +7,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
 	"strconv"
-	"strings"
-	"time"
 
-	"github.com/google/uuid"
+	"connectrpc.com/connect"
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/lazyre"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -42,12 +40,11 @@ func (s *server) register(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	rec := record{Status: waiting, Tags: tags,
-		settings: settings{Build: uuid.NewString(), Created: time.Now().UTC(), CPUs: float64(max(req.CPUs, req.MaxCPUs)), MemoryMB: uint64(max(req.MemoryMB, req.MaxMemoryMB))}}
-	if _, err := protocol.Retry(r.Context(), func(bool) (*skerryv1.Image, error) { return s.writeRecord(r.Context(), n, rec, "") }); err != nil {
+	build, err := s.createRecord(r.Context(), n, tags, settings{CPUs: float64(max(req.CPUs, req.MaxCPUs)), MemoryMB: uint64(max(req.MemoryMB, req.MaxMemoryMB))})
+	if err != nil {
 		return err
 	}
-	protocol.Respond(w, http.StatusAccepted, map[string]any{"templateID": n, "buildID": rec.Build, "public": false, "names": []name{n}, "aliases": []name{n}, "tags": tags})
+	protocol.Respond(w, http.StatusAccepted, map[string]any{"templateID": n, "buildID": build, "public": false, "names": []name{n}, "aliases": []name{n}, "tags": tags})
 	return nil
 }
 
@@ -99,77 +96,73 @@ func (s *server) start(w http.ResponseWriter, r *http.Request, n name, _ string)
 	if err = cmp.Or(err, c.check()); err != nil {
 		return err
 	}
-	rec, old, err := s.readRecord(r.Context(), n, r.PathValue("build"))
-	if err != nil {
+	if err := s.launch(context.WithoutCancel(r.Context()), n, r.PathValue("build"), c); err != nil {
 		return err
-	}
-	text, _ := json.Marshal(c) // it was decoded from JSON
-	switch request := fmt.Sprintf("%x", sha256.Sum256(text)); {
-	case rec.Status == waiting:
-		ctx := context.WithoutCancel(r.Context())
-		rec.Status, rec.Request = building, request
-		image, err := protocol.Retry(ctx, func(bool) (*skerryv1.Image, error) { return s.writeRecord(ctx, n, rec, old) })
-		if err != nil {
-			return err
-		}
-		go (&job{server: s, name: n, recipe: c, record: rec, recordImage: image.Id, agent: image.Agent}).run(ctx)
-	case rec.Request != request:
-		return protocol.Errorf(http.StatusBadRequest, "the build has started with other steps; request a new build")
 	}
 	protocol.Respond(w, http.StatusAccepted, nil)
 	return nil
 }
 
-var levels = []string{"debug", "info", "warn", "error"}
-
-func (s *server) status(w http.ResponseWriter, r *http.Request, n name, _ string) error {
-	rec, _, err := s.readRecord(r.Context(), n, r.PathValue("build"))
+// launch runs a build, unless some listener has started it with the same recipe.
+func (s *server) launch(ctx context.Context, n name, build string, c recipe) error {
+	text, _ := json.Marshal(c) // it was decoded from JSON
+	request := fmt.Sprintf("%x", sha256.Sum256(text))
+	res, err := s.readRecord(ctx, n, build, nil)
 	if err != nil {
 		return err
 	}
-	least := slices.Index(levels, cmp.Or(r.URL.Query().Get("level"), "debug"))
-	if least < 0 {
-		return protocol.Errorf(http.StatusBadRequest, "level: use one of %s", strings.Join(levels, ", "))
+	if b := res.Build; b.State == skerryv1.StateQueued {
+		j := &job{server: s, name: n, agent: b.Agent, tags: suffixes(b, n.tagged()), recipe: c, record: imagebuild.NewRecord(imagebuild.Records(s.api))}
+		err = retry(ctx, func() error { return j.record.Claim(ctx, b.Id, map[string]string{requestLabel: request}) })
+		if err == nil {
+			go j.run(ctx, settingsOf(b))
+			return nil
+		}
+		if connect.CodeOf(err) != connect.CodeAlreadyExists {
+			return err
+		}
+		if res, err = s.readRecord(ctx, n, build, nil); err != nil {
+			return err
+		}
 	}
-	entries, _, err := window(r, "logsOffset", slices.DeleteFunc(rec.Log, func(e entry) bool { return slices.Index(levels, e.Level) < least }))
-	if err != nil {
-		return err
+	switch res.Build.Labels[requestLabel] {
+	case request:
+		return nil
+	case "":
+		return protocol.Errorf(http.StatusBadRequest, "the build has ended; request a new build")
 	}
-	protocol.Respond(w, http.StatusOK, struct {
-		Template name     `json:"templateID"`
-		Build    string   `json:"buildID"`
-		Status   string   `json:"status"`
-		Logs     []string `json:"logs"`
-		Entries  []entry  `json:"logEntries"`
-		Reason   *reason  `json:"reason,omitempty"`
-	}{n, rec.Build, rec.Status, []string{}, entries, rec.Reason})
-	return nil
+	return protocol.Errorf(http.StatusBadRequest, "the build has started with other steps; request a new build")
 }
 
-// window returns the part of a list that starts at a parameter's value, and the position of the next part or "".
-// Without the parameter limit, it returns all the rest.
-func window[T any](r *http.Request, parameter string, all []T) (part []T, next string, _ error) {
+// bounds returns the values of a parameter and of limit, which default to 0.
+func bounds(r *http.Request, parameter string) (offset, limit int, _ error) {
 	var numbers [2]int
 	for i, key := range []string{parameter, "limit"} {
 		value, err := strconv.ParseUint(cmp.Or(r.URL.Query().Get(key), "0"), 10, 30)
 		if err != nil {
-			return nil, "", protocol.Errorf(http.StatusBadRequest, "%s: %.100q is not valid; send a whole number", key, r.URL.Query().Get(key))
+			return 0, 0, protocol.Errorf(http.StatusBadRequest, "%s: %.100q is not valid; send a whole number", key, r.URL.Query().Get(key))
 		}
 		numbers[i] = int(value)
 	}
-	from := min(numbers[0], len(all))
-	to := min(from+cmp.Or(numbers[1], len(all)), len(all))
+	return numbers[0], numbers[1], nil
+}
+
+// window returns a part of a list, and the position of the next part or "". With limit 0, it returns all the rest.
+func window[T any](all []T, offset, limit int) (part []T, next string) {
+	from := min(offset, len(all))
+	to := min(from+cmp.Or(limit, len(all)), len(all))
 	if to < len(all) {
 		next = strconv.Itoa(to)
 	}
-	return append([]T{}, all[from:to]...), next, nil
+	return append([]T{}, all[from:to]...), next
 }
 
 func respondPage[T any](w http.ResponseWriter, r *http.Request, all []T) error {
-	part, next, err := window(r, "nextToken", all)
+	offset, limit, err := bounds(r, "nextToken")
 	if err != nil {
 		return err
 	}
+	part, next := window(all, offset, limit)
 	if next != "" {
 		w.Header().Set("X-Next-Token", next)
 	}

@@ -107,12 +107,16 @@ func (s *server) delete(w http.ResponseWriter, r *http.Request, n name, tag stri
 		}
 		return noContent(w, err)
 	}
+	records, err := s.removeRecords(ctx, n)
+	if err != nil {
+		return err
+	}
 	builds, err := s.removeAll(ctx, n.cached())
 	if err != nil {
 		return err
 	}
 	tags, err := s.removeAll(ctx, n.tagged())
-	if err == nil && builds+tags == 0 {
+	if err == nil && records+builds+tags == 0 {
 		return notFound(n)
 	}
 	return noContent(w, err)
@@ -183,17 +187,24 @@ func (s *server) listTemplates(w http.ResponseWriter, r *http.Request) error {
 	return respondPage(w, r, all)
 }
 
-// builds returns a template's builds that have a tag or a record, newest first.
+// builds returns a template's builds that have an image or a record, newest first.
 func (s *server) builds(ctx context.Context, n name) ([]buildInfo, error) {
-	records, err := s.list(ctx, n.record(""))
+	records, err := s.listRecords(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	cached, err := s.list(ctx, n.cached()+"image.")
 	if err != nil {
 		return nil, err
 	}
 	images, err := s.list(ctx, n.tagged())
 	byID := map[string]buildInfo{}
-	for _, image := range records {
-		r := recordOf(image)
-		byID[r.Build] = buildInfo{r.Build, r.Status, r.Created, r.Updated, r.CPUs, r.MemoryMB, []string{}}
+	for _, image := range cached {
+		byID[storedOf(image).Build] = infoOf(n, image)
+	}
+	for _, b := range records {
+		own := settingsOf(b)
+		byID[own.Build] = buildInfo{own.Build, statuses[b.State], own.Created, cmp.Or(b.Finished, b.Created).AsTime(), own.CPUs, own.MemoryMB, []string{}}
 	}
 	for _, image := range images {
 		byID[storedOf(image).Build] = infoOf(n, image)

@@ -8,95 +8,54 @@ import (
 	"strconv"
 	"strings"
 
-	"time"
-
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/panics"
-	"skerry.internal/internal/pause"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // job runs one build, and keeps its record current.
 type job struct {
-	server      *server
-	name        name
-	agent       string
-	recipe      recipe
-	record      record
-	recordImage string
+	server *server
+	name   name
+	agent  string
+	tags   []string
+	recipe recipe
+	record *imagebuild.Record
 
-	output buildLog
 	// step is what is running, as in reason.
 	step string
 	// missing has the packages that E2B would add to the base image.
 	missing []string
 }
 
-func (j *job) run(ctx context.Context) {
-	work, cancel := context.WithCancel(ctx)
-	defer cancel()
-	done, own := make(chan *reason, 1), j.record
-	go func() { done <- j.attempt(work, own) }()
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case why := <-done:
-			j.finish(ctx, why)
-			return
-		case <-tick.C:
-		}
-		if len(j.output.entries(false)) == len(j.record.Log) && time.Since(j.record.Updated) < lease/6 {
-			continue
-		}
-		// After the lease, clients see the build as failed.
-		if err := j.save(ctx); err != nil && time.Since(j.record.Updated) > lease {
-			cancel()
-			<-done
-			j.finish(ctx, &reason{Message: "the build's progress could not be stored: " + protocol.Describe(err).Message})
-			return
-		}
+// run stops the steps if the record is lost, because clients then see the build as failed.
+func (j *job) run(ctx context.Context, own settings) {
+	work, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stop := j.record.Keep(ctx, cancel)
+	result := j.attempt(work, own)
+	stop()
+	if lost := context.Cause(work); lost != nil && result.Error != "" {
+		result = &skerryv1.BuildResult{Error: "the build's progress could not be stored: " + protocol.Describe(lost).Message}
+	}
+	if err := j.record.Finish(ctx, result); err != nil && !noRecord(err) {
+		j.server.log.WarnContext(ctx, "the result of a template's build was not stored", "agent", j.agent, "template", j.name, "build", j.record.ID, "err", err)
 	}
 }
 
-func (j *job) save(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, lease)
-	defer cancel()
-	j.record.Log = j.output.entries(j.record.Status != building)
-	image, err := j.server.writeRecord(ctx, j.name, j.record, j.recordImage)
-	if err == nil {
-		j.recordImage, j.record.Updated = image.Id, time.Now()
-	}
-	return err
-}
-
-func (j *job) finish(ctx context.Context, why *reason) {
-	if j.record.Status, j.record.Reason = ready, why; why != nil {
-		why.Message = why.Message[:min(len(why.Message), 4*maxLine)]
-		j.record.Status = failed
-		j.output.say("error", why.Message)
-	}
-	err := j.save(ctx)
-	for end := time.Now().Add(lease); err != nil && time.Now().Before(end) && pause.For(ctx, time.Second); {
-		err = j.save(ctx)
-	}
-	if err != nil {
-		j.server.log.WarnContext(ctx, "the result of a template's build was not stored", "agent", j.agent, "template", j.name, "status", j.record.Status, "err", err)
-	}
-}
-
-// attempt returns why the build failed, or nil.
-func (j *job) attempt(ctx context.Context, r record) (why *reason) {
+func (j *job) attempt(ctx context.Context, own settings) (result *skerryv1.BuildResult) {
 	defer func() {
 		if value := recover(); value != nil {
 			panics.Report(j.server.log, "template build", value)
-			why = &reason{"an internal error ended the build; report it to the operator", j.step}
+			result = &skerryv1.BuildResult{Error: "an internal error ended the build; report it to the operator", Step: j.step}
 		}
 	}()
-	if err := j.build(ctx, r); err != nil {
-		return &reason{explain(err), j.step}
+	image, err := j.build(ctx, own)
+	if err != nil {
+		return &skerryv1.BuildResult{Error: explain(err), Step: j.step}
 	}
-	return nil
+	return &skerryv1.BuildResult{ImageId: image.Id}
 }
 
 // explain replaces imagebuild's advice about flags.
@@ -104,14 +63,14 @@ func explain(err error) string {
 	return strings.ReplaceAll(protocol.Describe(err).Message, "name a network policy with --network", "ask the operator to give the E2B listener a network policy")
 }
 
-func (j *job) build(ctx context.Context, r record) error {
-	b := j.server.builder(&j.output)
+func (j *job) build(ctx context.Context, own settings) (*skerryv1.Image, error) {
+	b := j.server.builder(&j.record.Log)
 	b.Shared, b.NoCache, b.Pull = j.server.stepsOf(j.agent), j.recipe.Force, j.recipe.Force
 	j.step = "base"
-	j.output.say("info", "FROM "+j.recipe.FromImage+j.recipe.FromTemplate)
-	s, err := protocol.Retry(ctx, func(bool) (stage, error) { return j.base(ctx, b, &r.settings) })
+	j.record.Info("FROM " + j.recipe.FromImage + j.recipe.FromTemplate)
+	s, err := protocol.Retry(ctx, func(bool) (stage, error) { return j.base(ctx, b, &own) })
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for i, t := range j.recipe.Steps {
 		j.step, b.NoCache = strconv.Itoa(i+1), b.NoCache || t.Force
@@ -120,32 +79,32 @@ func (j *job) build(ctx context.Context, r record) error {
 			what = t.arg(0)
 		}
 		title := fmt.Sprintf("[%d/%d] %s %s", i+1, len(j.recipe.Steps), t.Type, strings.TrimSpace(what))
-		j.output.say("info", title)
+		j.record.Info(title)
 		if err := retry(ctx, func() error { return s.apply(ctx, t) }); err != nil {
-			return j.failure(title, err)
+			return nil, j.failure(title, err)
 		}
 	}
-	return j.commit(ctx, s, r)
+	return j.commit(ctx, s, own)
 }
 
 // commit stores the stage under the build's id, and moves the tags to it.
-func (j *job) commit(ctx context.Context, s stage, r record) error {
+func (j *job) commit(ctx context.Context, s stage, own settings) (*skerryv1.Image, error) {
 	if j.step = "finalize"; j.recipe.Start != "" || j.recipe.Ready != "" {
-		r.Start, r.Ready = j.recipe.commands()
-		r.StartUser, r.StartDir = "", ""
+		own.Start, own.Ready = j.recipe.commands()
+		own.StartUser, own.StartDir = "", ""
 	}
 	const title = "Giving user access to /home/user, /usr/local and /code"
-	j.output.say("info", title)
+	j.record.Info(title)
 	if err := retry(ctx, func() error { return runSystem(ctx, s.Stage, "finalize") }); err != nil {
-		return j.failure(title, err)
+		return nil, j.failure(title, err)
 	}
-	setLabel(s.Config, settingsLabel, r.settings)
-	return retry(ctx, func() error {
-		image, err := s.Cache(ctx, j.name.image(r.Build))
+	setLabel(s.Config, settingsLabel, own)
+	return protocol.Retry(ctx, func(bool) (*skerryv1.Image, error) {
+		image, err := s.Cache(ctx, j.name.image(own.Build))
 		if err != nil {
-			return err
+			return nil, err
 		}
-		return j.server.assign(ctx, image.Id, j.name, r.Tags)
+		return image, j.server.assign(ctx, image.Id, j.name, j.tags)
 	})
 }
 
@@ -166,7 +125,7 @@ func (j *job) base(ctx context.Context, b *imagebuild.Builder, own *settings) (s
 	if from.Build == "" {
 		j.recipe.Steps = j.recipe.keepWorkdir(s.Config.Workdir)
 		for _, warning := range j.recipe.ignored(s.Config) {
-			j.output.say("warn", warning)
+			j.record.Warn(warning)
 		}
 	}
 	s.SudoUser, s.Config.User, s.Config.Workdir = protocol.DefaultUser, cmp.Or(from.User, protocol.DefaultUser), ""

@@ -92,7 +92,7 @@ func isBuildID(text string) bool {
 // tagged is the prefix of the image names that are the template's tags.
 func (n name) tagged() string { return namespace + string(n) + ":" }
 
-// cached is the prefix of the names of its builds and their records, which can be evicted.
+// cached is the prefix of the names of its builds, which can be evicted.
 func (n name) cached() string {
 	return fmt.Sprintf("%se2b.%.16x.", instanceio.CachePrefix, sha256.Sum256([]byte(n)))
 }
@@ -104,5 +104,3 @@ func (n name) image(tag string) string {
 	}
 	return n.tagged() + cmp.Or(tag, defaultTag)
 }
-
-func (n name) record(build string) string { return n.cached() + "record." + build }

@@ -1,168 +1,123 @@
 package templates
 
 import (
-	"bytes"
 	"context"
+	"encoding/base32"
 	"encoding/json"
-	"fmt"
 	"net/http"
-	"slices"
 	"strings"
-	"sync"
-	"time"
+
+	"connectrpc.com/connect"
+	"github.com/google/uuid"
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
+	"skerry.internal/internal/buildrecord"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// Statuses of a build.
+const ready = "ready"
+
+// statuses has E2B's name for each state of a build.
+var statuses = map[string]string{skerryv1.StateQueued: "waiting", skerryv1.StateRunning: "building", skerryv1.StateCompleted: ready, skerryv1.StateFailed: "error"}
+
+// Besides settingsLabel, a build has its template's name, and a digest of its steps that identifies a repeated start.
 const (
-	waiting  = "waiting"
-	building = "building"
-	ready    = "ready"
-	failed   = "error"
+	nameLabel    = "skerry.e2b.name"
+	requestLabel = "skerry.e2b.request"
 )
 
-const (
-	recordLabel = "skerry.e2b.build"
-	// lease is how long a build's record and instance stay valid without a renewal by its listener.
-	lease = 30 * time.Second
-)
+// E2B's clients need a UUID, so they get the 128 bits of a build's id in that form.
+const idPrefix = string(buildrecord.IDKind) + "_"
 
-// record is the state of a build. It is the label of an image without files, so that every listener can read it.
-type record struct {
-	settings
-	Tags   []string `json:"tags"`
-	Status string   `json:"status"`
-	// Request is a digest of the steps, which identifies a repeated start.
-	Request string    `json:"request,omitempty"`
-	Updated time.Time `json:"updated"`
-	Reason  *reason   `json:"reason,omitempty"`
-	Log     []entry   `json:"log,omitempty"`
+var idEncoding = base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz").WithPadding(base32.NoPadding)
+
+func recordID(build uuid.UUID) string { return idPrefix + idEncoding.EncodeToString(build[:]) }
+
+func buildID(record string) string {
+	raw, _ := idEncoding.DecodeString(strings.TrimPrefix(record, idPrefix)) // a runner made it
+	id, _ := uuid.FromBytes(raw)
+	return id.String()
 }
 
-type reason struct {
-	Message string `json:"message"`
-	// Step is "base", a number from 1, or "finalize".
-	Step string `json:"step,omitempty"`
+// settingsOf returns what a build was registered with.
+func settingsOf(b *skerryv1.Build) (s settings) {
+	_ = json.Unmarshal([]byte(b.Labels[settingsLabel]), &s) // without the label, it has the defaults
+	s.Build, s.Created = buildID(b.Id), b.Created.AsTime()
+	return s
 }
 
-type entry struct {
-	Timestamp time.Time `json:"timestamp"`
-	Level     string    `json:"level"`
-	Message   string    `json:"message"`
-}
-
-func recordOf(image *skerryv1.Image) record {
-	r := label[record](image, recordLabel)
-	if r.Status == building && time.Since(r.Updated) > lease {
-		r.Status, r.Reason = failed, &reason{Message: "the listener that ran the build stopped or lost the cluster; build the template again, and its finished steps come from the cache"}
+// createRecord adds a queued build, and returns E2B's id of it.
+func (s *server) createRecord(ctx context.Context, n name, tags []string, own settings) (string, error) {
+	text, _ := json.Marshal(own) // it has strings, numbers and times
+	req := &skerryv1.CreateBuildRequest{Runner: s.cfg.Runner, Labels: map[string]string{nameLabel: string(n), settingsLabel: string(text)}}
+	for _, tag := range tags {
+		req.Names = append(req.Names, n.image(tag))
 	}
-	return r
+	res, err := call(ctx, imagebuild.Records(s.api).CreateBuild, req)
+	return buildID(res.GetBuild().GetId()), err
 }
 
-// readRecord also returns the id of the record's image.
-func (s store) readRecord(ctx context.Context, n name, build string) (record, string, error) {
-	if isBuildID(build) {
-		if image, err := s.find(ctx, n.record(build), true); err != nil || image != nil {
-			return recordOf(image), image.GetId(), err
-		}
+// readRecord returns a build, and its log if position is set. A build that has an image but no
+// record is ready: its record has expired, or an earlier version made it.
+func (s store) readRecord(ctx context.Context, n name, build string, position *uint32) (*skerryv1.GetBuildResponse, error) {
+	missing := protocol.Errorf(http.StatusNotFound, "build '%.100s' of template '%s' not found; build the template again", build, n)
+	if !isBuildID(build) {
+		return nil, missing
 	}
-	return record{}, "", protocol.Errorf(http.StatusNotFound, "build '%.100s' of template '%s' not found; build the template again", build, n)
-}
-
-// writeRecord replaces the record in the image old, which may be empty, and returns the new image.
-func (s store) writeRecord(ctx context.Context, n name, r record, old string) (*skerryv1.Image, error) {
-	stage, err := (&imagebuild.Builder{API: s.api}).From(ctx, imagebuild.Scratch)
+	id := recordID(uuid.MustParse(build))
+	res, err := call(ctx, imagebuild.Records(s.api).GetBuild, &skerryv1.GetBuildRequest{BuildId: id, Position: position})
+	if res.GetBuild().GetLabels()[nameLabel] == string(n) || err != nil && !noRecord(err) {
+		return res, err
+	}
+	image, err := s.find(ctx, n.image(build), true)
 	if err != nil {
 		return nil, err
 	}
-	r.Updated = time.Now().UTC()
-	setLabel(stage.Config, recordLabel, r)
-	image, err := stage.Cache(ctx, n.record(r.Build))
-	if err == nil && old != "" {
-		_ = s.remove(ctx, old) // it has no name, so otherwise it is evicted
+	if image == nil {
+		return nil, missing
 	}
-	return image, err
+	return &skerryv1.GetBuildResponse{Build: &skerryv1.Build{Id: id, State: skerryv1.StateCompleted}}, nil
 }
 
-// An image's labels may have 256 KiB, of which a log takes at most headBytes + tailBytes and a line.
-const (
-	headBytes = 128 << 10
-	tailBytes = 32 << 10
-	maxLine   = 1000
-)
-
-// buildLog collects the start and the end of a build's output. Clients read by position, so
-// the end is added only when the build has finished.
-type buildLog struct {
-	mu                 sync.Mutex
-	head, tail         []entry
-	headSize, tailSize int
-	omitted            int
-	partial            []byte
-}
-
-// Write implements io.Writer.
-func (l *buildLog) Write(data []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for line := range bytes.Lines(data) {
-		l.partial = append(l.partial, line[:min(len(line), maxLine-len(l.partial))]...)
-		if bytes.HasSuffix(line, []byte("\n")) {
-			l.endLine()
+func (s store) listRecords(ctx context.Context, n name) (all []*skerryv1.Build, _ error) {
+	req := &skerryv1.ListBuildsRequest{Labels: map[string]string{nameLabel: string(n)}}
+	for {
+		res, err := call(ctx, imagebuild.Records(s.api).ListBuilds, req)
+		if err != nil && !noRecord(err) {
+			return nil, err
+		}
+		all = append(all, res.GetBuilds()...)
+		req.PageToken = res.GetNextPageToken()
+		if req.PageToken == "" {
+			return all, nil
 		}
 	}
-	return len(data), nil
 }
 
-func (l *buildLog) endLine() {
-	if len(l.partial) > 0 {
-		l.add("info", strings.TrimRight(string(l.partial), "\r\n"))
-		l.partial = l.partial[:0]
+// removeRecords also stops the template's running builds, at their next update.
+func (s store) removeRecords(ctx context.Context, n name) (count int, _ error) {
+	all, err := s.listRecords(ctx, n)
+	for _, b := range all {
+		_, err := call(ctx, imagebuild.Records(s.api).DeleteBuild, &skerryv1.DeleteBuildRequest{BuildId: b.Id})
+		if err != nil && !noRecord(err) {
+			return 0, err
+		}
 	}
+	return len(all), err
 }
 
-// say adds a line of the build's own.
-func (l *buildLog) say(level, text string) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.endLine()
-	l.add(level, text[:min(len(text), maxLine)])
+// noRecord includes a cluster that is too old to have any.
+func noRecord(err error) bool {
+	return connect.CodeOf(err) == connect.CodeNotFound || problem.Of(err).GetReason() == problem.Unsupported
 }
 
-func (l *buildLog) add(level, text string) {
-	e := entry{time.Now().UTC().Truncate(time.Millisecond), level, text}
-	if l.headSize < headBytes {
-		l.head, l.headSize = append(l.head, e), l.headSize+encodedSize(e)
-		return
+// call repeats a request while a daemon is unreachable.
+func call[Req, Res any](ctx context.Context, method func(context.Context, *connect.Request[Req]) (*connect.Response[Res], error), req *Req) (*Res, error) {
+	res, err := protocol.Retry(ctx, func(bool) (*connect.Response[Res], error) { return method(ctx, connect.NewRequest(req)) })
+	if err != nil {
+		return nil, err
 	}
-	l.tail, l.tailSize = append(l.tail, e), l.tailSize+encodedSize(e)
-	for l.tailSize > tailBytes {
-		l.tail, l.tailSize, l.omitted = l.tail[1:], l.tailSize-encodedSize(l.tail[0]), l.omitted+1
-	}
-}
-
-func (l *buildLog) entries(finished bool) []entry {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	all := slices.Clone(l.head)
-	if !finished {
-		return all
-	}
-	if l.omitted > 0 {
-		all = append(all, entry{l.tail[0].Timestamp, "warn", fmt.Sprintf("%d lines are omitted; skerry exec list shows the steps, which have their own logs", l.omitted)})
-	}
-	return append(all, l.tail...)
-}
-
-func encodedSize(e entry) int {
-	text, _ := json.Marshal(e) // it has strings and a time
-	return len(text) + 1
-}
-
-func (l *buildLog) lastLine() string {
-	all := l.entries(true)
-	return all[len(all)-1].Message // each step logs its title
+	return res.Msg, nil
 }

@@ -67,10 +67,10 @@ func storedOf(image *skerryv1.Image) stored {
 	return s
 }
 
-// suffixes returns the rest of those names of an image that start with prefix.
-func suffixes(image *skerryv1.Image, prefix string) []string {
+// suffixes returns the rest of those names of an image or build that start with prefix.
+func suffixes(named interface{ GetNames() []string }, prefix string) []string {
 	all := []string{}
-	for _, text := range image.GetNames() {
+	for _, text := range named.GetNames() {
 		if rest, ok := strings.CutPrefix(text, prefix); ok {
 			all = append(all, rest)
 		}

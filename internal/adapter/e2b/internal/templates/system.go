@@ -30,14 +30,14 @@ func (j *job) provision(ctx context.Context, s stage, image string) (err error) 
 	}
 	j.missing, err = j.server.missingPackages(ctx, image)
 	if len(j.missing) > 0 {
-		j.output.say("warn", "E2B installs these packages, but Skerry does not, and the base image lacks them: "+strings.Join(j.missing, ", ")+"; install those that you need in a step")
+		j.record.Warn("E2B installs these packages, but Skerry does not, and the base image lacks them: " + strings.Join(j.missing, ", ") + "; install those that you need in a step")
 	}
 	return err
 }
 
 // missingPackages returns the packages that E2B would add to a stored image. A cached step has no output, so a label caches the list.
 func (s *server) missingPackages(ctx context.Context, image string) ([]string, error) {
-	var output buildLog
+	var output imagebuild.Log
 	b := s.builder(&output)
 	b.NoCache = true
 	base, err := b.Find(ctx, image)
@@ -56,8 +56,8 @@ func (s *server) missingPackages(ctx context.Context, image string) ([]string, e
 		return nil, err
 	}
 	var missing []string
-	for _, e := range output.entries(true) {
-		if names, ok := strings.CutPrefix(e.Message, "missing:"); ok {
+	for _, line := range output.Lines() {
+		if names, ok := strings.CutPrefix(line.Text, "missing:"); ok {
 			missing = strings.Fields(names)
 		}
 	}
@@ -68,7 +68,8 @@ func (s *server) missingPackages(ctx context.Context, image string) ([]string, e
 
 // failure adds the end of the log to a step's error, because Harbor and Inspect show only the error.
 func (j *job) failure(title string, err error) error {
-	last := j.output.lastLine()
+	lines := j.record.Lines()
+	last := lines[len(lines)-1].Text // each step logs its title
 	if strings.HasSuffix(last, "not found") && len(j.missing) > 0 {
 		last += "; unlike E2B, Skerry does not install " + strings.Join(j.missing, ", ")
 	}

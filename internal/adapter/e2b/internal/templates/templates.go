@@ -1,5 +1,5 @@
 // Package templates serves E2B's templates and snapshots as an agent's images. A tag is the
-// image name e2b/NAME:TAG. Uploads and the records of builds are images in the build cache.
+// image name e2b/NAME:TAG. Uploads are images in the build cache.
 package templates
 
 import (
@@ -14,6 +14,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
+	"skerry.internal/internal/buildrecord"
 )
 
 const (
@@ -131,8 +132,8 @@ func (s *server) parent(ctx context.Context, c recipe) (*protocol.Template, erro
 	return t, nil
 }
 
-func (s *server) builder(output *buildLog) *imagebuild.Builder {
-	return &imagebuild.Builder{API: s.api, Output: output, Report: func(text string) { output.say("info", text) }, Network: s.cfg.Network, Runner: s.cfg.Runner, Lease: lease}
+func (s *server) builder(output *imagebuild.Log) *imagebuild.Builder {
+	return &imagebuild.Builder{API: s.api, Output: output, Report: output.Info, Network: s.cfg.Network, Runner: s.cfg.Runner, Lease: buildrecord.Lease}
 }
 
 func (s *server) stepsOf(agent string) *imagebuild.Steps {

@@ -3,10 +3,13 @@ package templates
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/distribution/reference"
+	"github.com/google/uuid"
 
-	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/internal/buildrecord"
+	"skerry.internal/proto/ids"
 )
 
 func FuzzTargetIsAnImageName(f *testing.F) {
@@ -19,7 +22,7 @@ func FuzzTargetIsAnImageName(f *testing.F) {
 			return
 		}
 		const build = "00000000-0000-0000-0000-000000000001"
-		for _, image := range []string{n.image(tags[0]), n.image(build), n.record(build)} {
+		for _, image := range []string{n.image(tags[0]), n.image(build)} {
 			if _, err := reference.ParseDockerRef(image); err != nil {
 				t.Errorf("%q gives %q: %v", text, image, err)
 			}
@@ -27,24 +30,11 @@ func FuzzTargetIsAnImageName(f *testing.F) {
 	})
 }
 
-func FuzzLogFitsInALabel(f *testing.F) {
-	for _, seed := range []string{"\n", "a\n", "\x00<\xff", strings.Repeat("\x01", 5000) + "\n"} {
-		f.Add([]byte(seed))
+func TestBuildIDKeepsTheRecordsID(t *testing.T) {
+	id := ids.New(buildrecord.IDKind, 7, time.Now()).String()
+	if got := recordID(uuid.MustParse(buildID(id))); got != id {
+		t.Errorf("%s became %s", id, got)
 	}
-	f.Fuzz(func(t *testing.T, data []byte) {
-		var l buildLog
-		for range 4000 {
-			_, _ = l.Write(data)
-		}
-		before := l.entries(false)
-		l.say("error", "last")
-		config := &skerryv1.ImageConfig{}
-		all := l.entries(true)
-		setLabel(config, recordLabel, record{Log: all})
-		if size := len(config.Labels[recordLabel]); size > 200<<10 || all[len(all)-1].Message != "last" || len(before) > 0 && all[len(before)-1] != before[len(before)-1] {
-			t.Errorf("%d bytes in %d entries", size, len(all))
-		}
-	})
 }
 
 func TestIdleStartCommandIsDropped(t *testing.T) {

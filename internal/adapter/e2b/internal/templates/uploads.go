@@ -56,7 +56,7 @@ func (s *server) upload(w http.ResponseWriter, r *http.Request) error {
 	if err != nil || time.Now().Unix() > t.Expires {
 		return protocol.Errorf(http.StatusUnauthorized, "the upload's URL is not valid, or has expired; build the template again")
 	}
-	stage, err := s.builder(&buildLog{}).From(ctx, imagebuild.Scratch)
+	stage, err := s.builder(&imagebuild.Log{}).From(ctx, imagebuild.Scratch)
 	if err != nil {
 		return err
 	}
