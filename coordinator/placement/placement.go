@@ -1,252 +1,62 @@
 package placement
 
-import (
-	"cmp"
-	"fmt"
-	"slices"
-	"strings"
+import "skerry.internal/coordinator/internal/fit"
 
-	"skerry.internal/coordinator/state"
-	skerryv1 "skerry.internal/proto/skerry/v1"
+type (
+	// Runner is what is known of one. Slices and maps are only read.
+	Runner = fit.Runner
+	// Devices counts those of one kind.
+	Devices = fit.Devices
+	// Request is what the workspace needs. The zero value needs nothing.
+	Request = fit.Request
+	// Needs are the resources and data that a command requests.
+	Needs = fit.Needs
+	// Condition is one on a runner's labels.
+	Condition = fit.Condition
+	// Decision names every runner once: candidates by preference, rejections by name.
+	Decision = fit.Decision
+	// Candidate is a runner that can be taken, and what weighs for and against it.
+	Candidate = fit.Candidate
+	// Rejection is a runner that cannot, and why not.
+	Rejection = fit.Rejection
+	// Reason says in one word why a runner is not taken.
+	Reason = fit.Reason
 )
 
-// Policies: what decides between runners that are equally near to the data.
+// Policies. Spread takes the least busy runner, and Pack the busiest that has a free slot.
 const (
-	// Spread takes the least busy runner and, of equally busy ones, the one with the
-	// fewest workspaces per slot.
-	Spread = "spread"
-	// Pack fills the busiest one that still has a free slot, so that others stay
-	// empty for large work.
-	Pack = "pack"
+	Spread = fit.Spread
+	Pack   = fit.Pack
 )
 
-// Runner is what is known of one. Slices and maps are only read.
-type Runner struct {
-	Name   string
-	Labels map[string]string
-	Tier   string
-	Slots  uint32
-	// Busy is how many executions run or wait there.
-	Busy uint32
-	Up   bool
-	// Schedule is "", "cordoned", "draining" or "drained".
-	Schedule string
-	// Devices that it offers, by kind, and how many of them nobody has.
-	Devices      map[string]Devices
-	Environments []string
-	// Replicas is how many of the agent's workspaces have their latest state there.
-	Replicas int
-	// Occupied: the agent has a workspace there already.
-	Occupied bool
-	// Workspaces is how many it has, of all agents.
-	Workspaces uint32
-	// LaunchProblem is why it cannot start commands; "": it can.
-	LaunchProblem string
-	// Capacity is nil if it is unknown.
-	Capacity *skerryv1.Capacity
-	// Volumes are those that the agent may mount there.
-	Volumes  []string
-	APILevel uint32
-	// Storage runners and pilots get workspaces only through pools.
-	Storage, Pilot bool
-	// HostNetworks are its network policies that give the host's network.
-	HostNetworks []string
-}
-
-// Devices are counted alike: each is as good as another.
-type Devices struct{ Count, Free uint32 }
-
-// Request is what the workspace needs. The zero value needs nothing.
-type Request struct {
-	// Scope are the runners that the token may use; empty: all.
-	Scope       []string
-	Selector    []Condition
-	Tier        string
-	NPU         uint32
-	Environment string
-	// Policy is Spread unless it is Pack.
-	Policy string
-	Needs  Needs
-}
-
-// Reason says in one word why a runner is not taken.
-type Reason string
+// MaxConditions is how many conditions a selector may have.
+const MaxConditions = fit.MaxConditions
 
 // Reasons, in the order in which they are looked for.
 const (
-	OutOfScope  Reason = "out_of_scope"
-	Down        Reason = "down"
-	Storage     Reason = "storage"
-	Pilot       Reason = "pilot"
-	Cordoned    Reason = "cordoned"
-	Draining    Reason = "draining"
-	Unhealthy   Reason = "unhealthy"
-	Occupied    Reason = "workspace"
-	Label       Reason = "label"
-	Tier        Reason = "tier"
-	NPU         Reason = "npu"
-	Environment Reason = "environment"
-	Resources   Reason = "resources"
+	OutOfScope  = fit.OutOfScope
+	Down        = fit.Down
+	Storage     = fit.Storage
+	Pilot       = fit.Pilot
+	Cordoned    = fit.Cordoned
+	Draining    = fit.Draining
+	Unhealthy   = fit.Unhealthy
+	Occupied    = fit.Occupied
+	Label       = fit.Label
+	Tier        = fit.Tier
+	NPU         = fit.NPU
+	Environment = fit.Environment
+	Resources   = fit.Resources
 )
 
-// Candidate is a runner that can be taken, and what weighs for and against it.
-type Candidate struct {
-	Runner  string
-	Reasons []string
-}
-
-// Rejection is a runner that cannot, and why not.
-type Rejection struct {
-	Runner  string
-	Reason  Reason
-	Message string
-}
-
-// Decision names every runner once: candidates by preference, rejections by name.
-type Decision struct {
-	Candidates []Candidate
-	Rejected   []Rejection
-}
-
 // Place decides. The order of runners does not matter.
-func Place(runners []Runner, req Request) Decision {
-	var fit []Runner
-	var d Decision
-	for _, r := range runners {
-		if reason, message := why(r, req); reason != "" {
-			d.Rejected = append(d.Rejected, Rejection{r.Name, reason, message})
-			continue
-		}
-		fit = append(fit, r)
-	}
-	slices.SortFunc(fit, func(a, b Runner) int { return prefer(a, b, req) })
-	for _, r := range fit {
-		d.Candidates = append(d.Candidates, Candidate{r.Name, weights(r, req)})
-	}
-	slices.SortFunc(d.Rejected, func(a, b Rejection) int { return cmp.Compare(a.Runner, b.Runner) })
-	return d
-}
+func Place(runners []Runner, req Request) Decision { return fit.Workspace.Place(runners, req) }
 
-// Best is the first of Place's candidates; "": there is none. It weighs no
-// reasons up and orders nothing, which counts where there are thousands.
-func Best(runners []Runner, req Request) string {
-	var best *Runner
-	for i := range runners {
-		if reason, _ := why(runners[i], req); reason == "" && (best == nil || prefer(runners[i], *best, req) < 0) {
-			best = &runners[i]
-		}
-	}
-	if best == nil {
-		return ""
-	}
-	return best.Name
-}
+// Best returns the first of Place's candidates, or "". It explains and sorts nothing.
+func Best(runners []Runner, req Request) string { return fit.Workspace.Best(runners, req) }
 
-// why gives the first reason against a runner; "": none.
-func why(r Runner, req Request) (Reason, string) {
-	switch {
-	case !state.AllowsRunner(req.Scope, r.Name):
-		return OutOfScope, "the token allows only " + strings.Join(req.Scope, ", ")
-	case !r.Up:
-		return Down, "it is not connected"
-	case r.Storage:
-		return Storage, "it only stores data"
-	case r.Pilot:
-		return Pilot, "it gets its work from its pool's queue"
-	case r.Schedule == "cordoned":
-		return Cordoned, "it takes no new workspaces (skerry runner uncordon)"
-	case r.Schedule != "":
-		return Draining, "it is " + r.Schedule + " and takes no work (skerry runner uncordon)"
-	case r.LaunchProblem != "":
-		return Unhealthy, r.LaunchProblem
-	case r.Occupied:
-		return Occupied, "the agent has a workspace there already"
-	}
-	for _, c := range req.Selector {
-		if !c.Holds(r.Labels) {
-			return Label, fmt.Sprintf("it does not match %s: its %s", c, label(r.Labels, c.Key))
-		}
-	}
-	switch offered := r.Devices[skerryv1.DeviceNPU].Count; {
-	case req.Tier != "" && !AtLeast(r.Tier, req.Tier):
-		return Tier, fmt.Sprintf("its sandbox is %s, weaker than %s", orNone(r.Tier), req.Tier)
-	case offered < req.NPU:
-		return NPU, fmt.Sprintf("it offers %d NPUs, %d needed", offered, req.NPU)
-	case req.Environment != "" && !slices.Contains(r.Environments, req.Environment):
-		return Environment, fmt.Sprintf("it does not have environment %q", req.Environment)
-	}
-	if err := req.Needs.Check("", r); err != nil {
-		return Resources, err.Error()
-	}
-	return "", ""
-}
+// ParseCondition reads "k=v", "k!=v" or "k in (v, w)".
+func ParseCondition(text string) (Condition, error) { return fit.ParseCondition(text) }
 
-func label(labels map[string]string, key string) string {
-	if value, ok := labels[key]; ok {
-		return fmt.Sprintf("%s is %q", key, value)
-	}
-	return key + " is not set"
-}
-
-func orNone(tier string) string { return cmp.Or(tier, "none") }
-
-// prefer orders runners that fit: volumes, devices and resources that are free now, data that lies there,
-// a free slot, the policy's load, the name.
-func prefer(a, b Runner, req Request) int {
-	load := compareLoad(a, b)
-	if req.Policy == Pack {
-		load = -load
-	} else if load == 0 {
-		load = cmp.Compare(uint64(a.Workspaces)*uint64(slots(b)), uint64(b.Workspaces)*uint64(slots(a)))
-	}
-	return cmp.Or(req.Needs.prefer(a, b), falseFirst(waits(a, req), waits(b, req)), falseFirst(req.Needs.waits(a), req.Needs.waits(b)),
-		cmp.Compare(b.Replicas, a.Replicas), falseFirst(full(a), full(b)), load, cmp.Compare(a.Name, b.Name))
-}
-
-func falseFirst(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return 1
-	}
-	return -1
-}
-
-// waits tells whether the request would wait there for devices.
-func waits(r Runner, req Request) bool { return r.Devices[skerryv1.DeviceNPU].Free < req.NPU }
-
-func full(r Runner) bool { return r.Busy >= slots(r) }
-
-// compareLoad compares busy parts of the slots without rounding; of full
-// runners the one with the longer queue for a slot is busier, too.
-func compareLoad(a, b Runner) int {
-	return cmp.Compare(uint64(a.Busy)*uint64(slots(b)), uint64(b.Busy)*uint64(slots(a)))
-}
-
-func slots(r Runner) uint32 { return max(r.Slots, 1) }
-
-func weights(r Runner, req Request) []string {
-	out := req.Needs.weights(r)
-	if r.Replicas > 0 {
-		out = append(out, fmt.Sprintf("has the latest state of %d of the agent's workspaces", r.Replicas))
-	}
-	if req.NPU > 0 {
-		npus := fmt.Sprintf("%d of %d NPUs free", r.Devices[skerryv1.DeviceNPU].Free, r.Devices[skerryv1.DeviceNPU].Count)
-		if waits(r, req) {
-			npus += ": it would wait for them"
-		}
-		out = append(out, npus)
-	}
-	busy := fmt.Sprintf("%d of %d slots busy", r.Busy, slots(r))
-	if full(r) {
-		busy += ": new work would wait"
-	} else if req.Policy == Pack {
-		busy += ": the pack policy prefers busier runners"
-	}
-	out = append(out, busy)
-	if r.Workspaces > 0 && req.Policy != Pack {
-		out = append(out, fmt.Sprintf("workspaces: %d", r.Workspaces))
-	}
-	return out
-}
+// AtLeast reports whether a sandbox tier has all the guarantees of another. The backend does not count.
+func AtLeast(tier, least string) bool { return fit.AtLeast(tier, least) }

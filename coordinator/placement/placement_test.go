@@ -163,7 +163,8 @@ func TestPropertyDecisions(t *testing.T) {
 		req := Request{Tier: rapid.SampledFrom([]string{"", base}).Draw(t, "least"), NPU: rapid.Uint32Range(0, 2).Draw(t, "need"),
 			Policy: rapid.SampledFrom([]string{"", Spread, Pack}).Draw(t, "policy")}
 		if rapid.Bool().Draw(t, "select") {
-			req.Selector = []Condition{{Key: "k", Values: []string{"a"}, text: "k=a"}}
+			c, _ := ParseCondition("k=a")
+			req.Selector = []Condition{c}
 		}
 		d := Place(runners, req)
 		if again := Place(rapid.Permutation(runners).Draw(t, "order"), req); !reflect.DeepEqual(d, again) {

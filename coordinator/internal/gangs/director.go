@@ -13,11 +13,11 @@ import (
 	"connectrpc.com/connect"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
-	"skerry.internal/coordinator/placement"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -27,7 +27,7 @@ import (
 const roundEvery = 500 * time.Millisecond
 
 type placer interface {
-	RunnersFor(view state.Reader, agent string) []placement.Runner
+	RunnersFor(view state.Reader, agent string) []fit.Runner
 }
 
 type grants interface {

@@ -3,17 +3,15 @@ package gangs
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/input"
-	"skerry.internal/coordinator/placement"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -35,7 +33,7 @@ type demand struct {
 // network is empty for a job.
 func (d *Director) Check(ctx context.Context, head string, need *skerryv1.Held, network string) error {
 	w := demand{caller: auth.Caller(ctx), head: head, need: need, network: network}
-	if l := d.Links.Get(head); l == nil || need.GetNodes() > skerryv1.MaxNodes || network != "" && w.lacksNetwork(l.Inventory().Gangs) {
+	if l := d.Links.Get(head); l == nil || need.GetNodes() > skerryv1.MaxNodes || w.work().LacksHostNetwork(l.Inventory().Gangs) {
 		return nil // that runner explains it
 	}
 	_, err := d.survey(d.Store.Read(), w)
@@ -45,37 +43,42 @@ func (d *Director) Check(ctx context.Context, head string, need *skerryv1.Held, 
 // survey returns the runners that could take a rank now, best first. It returns an error if too few ever could.
 // A runner that is down or cordoned may return to service.
 func (d *Director) survey(view state.Reader, w demand) (usable []string, err error) {
-	var possible []placement.Runner
-	lacking, ready := map[string]string{}, map[string]bool{}
+	var ready []fit.Runner
+	work, possible, lacking := w.work(), 1, map[string]string{}
 	for _, r := range d.Placer.RunnersFor(view, w.caller.Subject) {
-		if r.Name == w.head || r.Storage || !w.caller.Allows(r.Name) || !together(view, w.head, r.Name) {
+		if r.Name == w.head || !together(view, w.head, r.Name) {
 			continue
 		}
-		known := r.Up && r.Capacity != nil
-		if why := cmp.Or(w.refused[r.Name], d.lacks(w, r, known)); why != "" {
-			lacking[r.Name] = why
-			continue
-		}
-		ready[r.Name] = known && r.Schedule == "" && r.LaunchProblem == ""
-		if !known {
-			r.Devices = map[string]placement.Devices{skerryv1.DeviceNPU: {Count: math.MaxUint32}}
-		}
-		r.Up, r.Pilot, r.Occupied, r.Schedule, r.LaunchProblem = true, false, false, "", ""
-		possible = append(possible, r)
-	}
-	decided := placement.Place(possible, w.request())
-	for _, r := range decided.Rejected {
-		lacking[r.Runner] = r.Message
-	}
-	for _, c := range decided.Candidates {
-		if ready[c.Runner] {
-			usable = append(usable, c.Runner)
+		h := d.hostOf(r)
+		switch why := fit.Rank.Reject(h, work); {
+		case why.Reason == fit.OutOfScope || why.Reason == fit.Storage:
+		case why.Reason != "" || w.refused[r.Name] != "":
+			lacking[r.Name] = cmp.Or(w.refused[r.Name], why.Message)
+		default:
+			possible++
+			if fit.RankStart.Fits(h, work) {
+				ready = append(ready, r)
+			}
 		}
 	}
-	if fit := len(decided.Candidates) + 1; fit < int(w.need.GetNodes()) {
-		err = tooFew(w, fit, lacking, view.Pilot(w.head) != nil)
+	slices.SortFunc(ready, func(a, b fit.Runner) int { return fit.Prefer(a, b, work.Request) })
+	for _, r := range ready {
+		usable = append(usable, r.Name)
+	}
+	if possible < int(w.need.GetNodes()) {
+		err = tooFew(w, possible, lacking, view.Pilot(w.head) != nil)
 	}
 	return usable, err
+}
+
+func (d *Director) hostOf(r fit.Runner) *fit.Host {
+	h := &fit.Host{Runner: r}
+	if l := d.Links.Get(r.Name); l != nil {
+		h.Gangs = l.Inventory().Gangs
+	} else {
+		h.Up = false // it may have disconnected since r was read
+	}
+	return h
 }
 
 // together reports whether two runners can be in one gang: both are permanent, or pilots of one job.
@@ -87,50 +90,25 @@ func together(view state.Reader, head, other string) bool {
 	return a.GetGroup() != "" && a.GetGroup() == b.GetGroup() && b.GetReason() == ""
 }
 
-func (w demand) request() placement.Request {
-	req := placement.Request{NPU: w.need.GetNpus(), Needs: placement.Needs{CPUs: w.need.GetCpus(), Memory: int64(min(w.need.GetMemory(), math.MaxInt64))}}
-	for _, text := range w.need.GetSelector() {
-		if c, err := placement.ParseCondition(text); err == nil { // routing has checked it
-			req.Selector = append(req.Selector, c)
-		}
-	}
-	return req
+func (w demand) work() *fit.Work {
+	work := fit.WorkOf(w.need, w.caller.Runners)
+	work.Network = w.network
+	work.Granted = w.granted || w.caller.GrantsNetwork(w.network)
+	return work
 }
 
-// lacks adds to placement's checks those that it only weighs or does not know.
-func (d *Director) lacks(w demand, r placement.Runner, known bool) string {
-	l := d.Links.Get(r.Name)
-	if l == nil || !known {
-		return ""
-	}
-	missing := slices.IndexFunc(w.need.GetVolumes(), func(name string) bool { return !slices.Contains(r.Volumes, name) })
-	switch report := l.Inventory().Gangs; {
-	case report == nil:
-		return "it is too old for gangs"
-	case w.network != "" && w.lacksNetwork(report):
-		return fmt.Sprintf("it has no host network policy %.64q for your token", w.network)
-	case missing >= 0:
-		return fmt.Sprintf("it has no volume %.64q for your project", w.need.GetVolumes()[missing])
-	}
-	return ""
-}
-
-func (w demand) lacksNetwork(r *skerryv1.GangReport) bool {
-	return !slices.Contains(r.GetNetworks(), w.network) || !w.granted && !w.caller.GrantsNetwork(w.network) && !slices.Contains(r.GetPublicNetworks(), w.network)
-}
-
-func tooFew(w demand, fit int, lacking map[string]string, pilot bool) error {
+func tooFew(w demand, possible int, lacking map[string]string, pilot bool) error {
 	const named = 5
 	var reasons []string
 	for _, name := range slices.Sorted(maps.Keys(lacking))[:min(len(lacking), named)] {
 		reasons = append(reasons, name+": "+input.Clip(lacking[name], input.MaxDetail))
 	}
 	remedy := "request fewer nodes or less on each, or ask an admin for more runners that your token allows"
-	if pilot && fit == 1 {
+	if pilot && possible == 1 {
 		remedy = "set nodes in the request, so that the pool starts a job of that size"
 	}
 	e := problem.New(connect.CodeFailedPrecondition, problem.NoRunner, remedy, "the gang needs %d runners, and only %d can serve it%s",
-		w.need.GetNodes(), fit, strings.TrimSuffix(" ("+strings.Join(reasons, "; ")+")", " ()"))
+		w.need.GetNodes(), possible, strings.TrimSuffix(" ("+strings.Join(reasons, "; ")+")", " ()"))
 	e.Field = "nodes"
 	return e
 }

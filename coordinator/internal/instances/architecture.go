@@ -14,14 +14,12 @@ import (
 // probeWait is how long a runner gets to refuse an image, for which it needs only the manifest.
 const probeWait = 3 * time.Second
 
-func (h host) architecture() string { return h.report.GetSummary().GetArchitecture() }
-
 // withArchitecture finds an architecture for an image that no runner has. It starts the pull
 // on the preferred runner, and drops that runner's architecture if the image lacks it.
 func (s *Scheduler) withArchitecture(ctx context.Context, image string, able []host) []host {
 	for len(able) > 0 {
 		first := able[0]
-		same := func(h host) bool { return h.architecture() == first.architecture() }
+		same := func(h host) bool { return h.Architecture() == first.Architecture() }
 		others := slices.DeleteFunc(slices.Clone(able), same)
 		if len(others) == 0 {
 			break

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/coordinator/placement"
+	"skerry.internal/coordinator/internal/fit"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -13,7 +13,7 @@ func TestPlace(t *testing.T) {
 	on := func(runner, architecture string, pullable bool) Location {
 		return Location{Image: &skerryv1.Image{Architecture: architecture}, Holders: map[string]string{runner: architecture}, Pullable: pullable}
 	}
-	zone, err := placement.ParseCondition("zone=b")
+	zone, err := fit.ParseCondition("zone=b")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -29,38 +29,38 @@ func TestPlace(t *testing.T) {
 		"full":            {func(_, b *host, n *need) { b.live, n.image = 10, on("b", "amd64", true) }, "a b", "", ""},
 		"copied image":    {func(_, _ *host, n *need) { n.image = on("b", "amd64", false) }, "b a", "", ""},
 		"architecture": {func(a, _ *host, n *need) {
-			a.report.Summary.Architecture, n.image = "arm64", on("c", "amd64", false)
+			a.Instances.Summary.Architecture, n.image = "arm64", on("c", "amd64", false)
 		}, "b", "", "it is arm64, and the image is for amd64"},
-		"known architecture of a tag": {func(a, _ *host, n *need) { a.report.Summary.Architecture, n.image = "arm64", on("c", "amd64", true) }, "b", "", ""},
+		"known architecture of a tag": {func(a, _ *host, n *need) { a.Instances.Summary.Architecture, n.image = "arm64", on("c", "amd64", true) }, "b", "", ""},
 		"other architecture of a tag": {func(_, _ *host, n *need) { n.image = on("c", "arm64", true) }, "a b", "", ""},
 		"selector": {func(_, b *host, n *need) {
-			b.Labels, n.Selector = map[string]string{"zone": "b"}, []placement.Condition{zone}
+			b.Labels, n.Selector = map[string]string{"zone": "b"}, []fit.Condition{zone}
 		}, "b", "", "zone"},
 		"devices": {func(_, b *host, n *need) {
-			b.Devices, n.NPU = map[string]placement.Devices{skerryv1.DeviceNPU: {Count: 2}}, 2
+			b.Devices, n.NPU = map[string]fit.Devices{skerryv1.DeviceNPU: {Count: 2}}, 2
 		}, "b", "", "0 NPUs"},
 		"volume": {func(_, b *host, n *need) { b.Volumes, n.Needs.Volumes = []string{"v"}, []string{"v"} }, "b", "a", "lacks the volumes v"},
 		"public network": {func(a, b *host, n *need) {
-			a.report.Networks, b.report.PublicNetworks, n.network = []string{"web"}, []string{"web"}, "web"
+			a.Instances.Networks, b.Instances.PublicNetworks, n.Network = []string{"web"}, []string{"web"}, "web"
 		}, "b", "a", "no network policy"},
-		"granted network": {func(_, b *host, n *need) { b.report.Networks, n.network, n.granted = []string{"web"}, "web", true }, "b", "a", "no network policy"},
-		"no bubblewrap":   {func(a, _ *host, _ *need) { a.report.Summary.Problem = "no bubblewrap" }, "b", "a", "no bubblewrap"},
-		"old":             {func(a, _ *host, _ *need) { a.report = nil }, "b", "a", "too old"},
+		"granted network": {func(_, b *host, n *need) { b.Instances.Networks, n.Network, n.Granted = []string{"web"}, "web", true }, "b", "a", "no network policy"},
+		"no bubblewrap":   {func(a, _ *host, _ *need) { a.Instances.Summary.Problem = "no bubblewrap" }, "b", "a", "no bubblewrap"},
+		"old":             {func(a, _ *host, _ *need) { a.Instances = nil }, "b", "a", "too old"},
 		"cordoned":        {func(a, _ *host, _ *need) { a.Schedule = skerryv1.RunnerCordoned }, "b", "", "cordoned"},
 		"draining":        {func(a, _ *host, _ *need) { a.Schedule = skerryv1.RunnerDraining }, "b", "", "draining"},
 		"down":            {func(a, _ *host, _ *need) { a.Up = false }, "b", "", "not connected"},
 		"out of scope":    {func(_, _ *host, n *need) { n.Scope = []string{"b"} }, "b", "", ""},
 		"has a workspace": {func(a, _ *host, _ *need) { a.Occupied = true }, "a b", "", ""},
-		"pilot":           {func(a, _ *host, n *need) { a.Pilot, a.pooled, n.image = true, true, on("a", "amd64", true) }, "b a", "", ""},
+		"pilot":           {func(a, _ *host, n *need) { a.Pilot, a.Pooled, n.image = true, true, on("a", "amd64", true) }, "b a", "", ""},
 		"pilot with a snapshot": {func(_, b *host, n *need) {
-			b.Pilot, b.pooled, n.image = true, true, on("b", "amd64", false)
+			b.Pilot, b.Pooled, n.image = true, true, on("b", "amd64", false)
 		}, "b a", "", ""},
-		"pilots fill": {func(a, b *host, _ *need) { a.pooled, b.pooled, b.live = true, true, 3 }, "b a", "", ""},
+		"pilots fill": {func(a, b *host, _ *need) { a.Pooled, b.Pooled, b.live = true, true, 3 }, "b a", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			hosts, n := make([]host, 2), need{}
 			for i, name := range []string{"a", "b"} {
-				hosts[i] = host{Runner: placement.Runner{Name: name, Up: true}, report: &skerryv1.InstanceReport{Summary: &skerryv1.RunnerInstances{Architecture: "amd64", Max: 10}}}
+				hosts[i] = host{Host: fit.Host{Runner: fit.Runner{Name: name, Up: true}, Instances: &skerryv1.InstanceReport{Summary: &skerryv1.RunnerInstances{Architecture: "amd64", Max: 10}}}}
 			}
 			c.change(&hosts[0], &hosts[1], &n)
 			for range 2 {

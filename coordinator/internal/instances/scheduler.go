@@ -9,12 +9,12 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
-	"skerry.internal/coordinator/placement"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
@@ -68,10 +68,10 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 	if err != nil {
 		return nil, err
 	}
-	q := &search{image: spec.GetImage(), named: req.GetRunner(), until: until, need: need{
-		Request: placement.Request{Scope: caller.Runners, Selector: selector, NPU: req.GetNpu(),
-			Needs: placement.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: spec.GetVolumes()}},
-		network: spec.GetNetwork(), granted: caller.GrantsNetwork(spec.GetNetwork())}}
+	q := &search{image: spec.GetImage(), named: req.GetRunner(), until: until, need: need{Work: fit.Work{
+		Request: fit.Request{Scope: caller.Runners, Selector: selector, NPU: req.GetNpu(),
+			Needs: fit.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: spec.GetVolumes()}},
+		Network: spec.GetNetwork(), Granted: caller.GrantsNetwork(spec.GetNetwork())}}}
 	pool := view.Runner(q.named) == nil && view.Pool(q.named) != nil
 	if q.poolOnly = pool || view.Runner(q.named).GetStorageOnly() && caller.Allows(q.named); q.named != "" && !q.poolOnly {
 		return q, nil
@@ -123,7 +123,7 @@ func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) 
 
 // needsPilot reports whether a further pilot could help. It would refuse what the others refuse.
 func (s *Scheduler) needsPilot(q *search, d decision, err error) bool {
-	return q.pooled != nil && problem.Of(err).GetReason() != problem.Unsupported && !slices.ContainsFunc(d.unable, func(h host) bool { return h.pooled })
+	return q.pooled != nil && problem.Of(err).GetReason() != problem.Unsupported && !slices.ContainsFunc(d.unable, func(h host) bool { return h.Pooled })
 }
 
 func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runner string) error) error {
@@ -173,11 +173,11 @@ func (s *Scheduler) refusal(q *search, d decision, err error, try func(runner st
 		return routing.NoneEligible(d.rejected)
 	}
 	switch why := d.rejected[0]; why.Reason {
-	case placement.Down:
+	case fit.Down:
 		return rpcerr.Unreachable(q.named)
-	case placement.Draining:
+	case fit.Draining:
 		return problem.Draining(q.named, s.Store.Read().Runner(q.named).GetSchedule())
-	case placement.Cordoned:
+	case fit.Cordoned:
 		return problem.New(connect.CodeFailedPrecondition, problem.RunnerCordoned, "name another runner, or omit the runner to have one chosen",
 			"runner %q is cordoned and takes no new instances", q.named)
 	default:
@@ -198,12 +198,12 @@ func (s *Scheduler) hosts(ctx context.Context, q *search) (hosts []host) {
 		if q.named != "" && r.Name != q.named || q.poolOnly && !r.Pilot {
 			continue
 		}
-		h := host{Runner: r, pooled: r.Pilot && (q.named != "" || slices.Contains(pilots, r.Name))}
+		h := host{Host: fit.Host{Runner: r, Pooled: r.Pilot && (q.named != "" || slices.Contains(pilots, r.Name))}}
 		if q.mounts && r.Schedule == skerryv1.RunnerCordoned { // its workspaces stay usable
 			h.Schedule = ""
 		}
 		if l := s.Links.Get(r.Name); l != nil {
-			h.report, h.live, h.memoryFree = l.Census.Report(), l.Census.Live(), l.Inventory().Room.GetMemoryFree()
+			h.Instances, h.live, h.memoryFree = l.Census.Report(), l.Census.Live(), l.Inventory().Room.GetMemoryFree()
 		}
 		hosts = append(hosts, h)
 	}

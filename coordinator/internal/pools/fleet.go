@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
@@ -127,16 +128,16 @@ func (f *fleet) accepting(view state.Reader, name string) *machine {
 	if told.Capacity == nil {
 		return nil
 	}
-	out := &machine{name: name, pool: record.GetPool(), labels: runner.GetLabels(), size: amount{slots: max(runner.GetSlots(), 1), cpus: told.Capacity.GetCpus(), memory: told.Capacity.GetMemory()}}
+	out := &machine{pool: record.GetPool(), size: amount{slots: max(runner.GetSlots(), 1), cpus: told.Capacity.GetCpus(), memory: told.Capacity.GetMemory()}}
 	for _, d := range told.Devices {
 		out.size.npus += d.GetCount()
 	}
+	out.Runner = fit.Runner{Name: name, Labels: runner.GetLabels(), Devices: out.size.devices(), Capacity: told.Capacity}
 	for _, v := range told.Volumes {
-		out.volumes = append(out.volumes, v.GetName())
+		out.Volumes = append(out.Volumes, v.GetName())
 	}
-	out.most = amount{1, out.size.npus, told.Capacity.GetMaxCpus(), told.Capacity.GetMaxMemory()}
 	if cutoff := p.allocation.GetCutoff(); cutoff != nil {
-		if out.longest = cutoff.AsTime().Sub(f.store.Now()) - sendTime; out.longest <= 0 {
+		if out.Longest = cutoff.AsTime().Sub(f.store.Now()) - sendTime; out.Longest <= 0 {
 			return nil
 		}
 	}

@@ -31,8 +31,8 @@ func (f *fleet) usable(view state.Reader, pool string) (pilots []*machine) {
 			starting[p.GetGroup()] = starting[p.GetGroup()] || f.stateOf(view, p) == skerryv1.PilotPending
 			continue
 		}
-		m.group, m.nodes, m.occupied = p.GetGroup(), sizes[p.GetGroup()], l.Running.Load()+l.Queued.Load() > 0 || hasInstances(l)
-		if m.name == m.group { // it comes first, so that it gets rank 0
+		m.group, m.Nodes, m.occupied = p.GetGroup(), sizes[p.GetGroup()], l.Running.Load()+l.Queued.Load() > 0 || hasInstances(l)
+		if m.Name == m.group { // it comes first, so that it gets rank 0
 			i := slices.IndexFunc(append(pilots, m), func(other *machine) bool { return other.group == m.group })
 			pilots = slices.Insert(pilots, i, m)
 		} else {
@@ -64,7 +64,7 @@ func (s *scheduler) chargeRanks(pilots []*machine) {
 	for _, g := range s.gangs {
 		others := slices.DeleteFunc(slices.Clone(pilots), func(m *machine) bool { return m.group != g.first.group || m == g.first })
 		order := func(m *machine) []uint32 {
-			runs := slices.ContainsFunc(ranksOn(s.links.Get(m.name)), func(r *skerryv1.LiveRank) bool { return r.GetGang() == g.GetId() })
+			runs := slices.ContainsFunc(ranksOn(s.links.Get(m.Name)), func(r *skerryv1.LiveRank) bool { return r.GetGang() == g.GetId() })
 			return []uint32{count(!runs), count(!m.hasRoom(need{Held: g.Held}))}
 		}
 		slices.SortStableFunc(others, func(a, b *machine) int { return slices.Compare(order(a), order(b)) })

@@ -2,14 +2,11 @@ package pools
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
-	"skerry.internal/coordinator/placement"
-	"skerry.internal/coordinator/state"
+	"skerry.internal/coordinator/internal/fit"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -31,18 +28,17 @@ func (a amount) within(size amount) bool {
 	return a.slots <= size.slots && a.npus <= size.npus && (size.cpus == 0 || a.cpus <= size.cpus) && (size.memory == 0 || a.memory <= size.memory)
 }
 
+func (a amount) devices() map[string]fit.Devices {
+	return map[string]fit.Devices{skerryv1.DeviceNPU: {Count: a.npus}}
+}
+
 // machine is a pilot that accepts work, or one that a pool could start.
 type machine struct {
-	name, pool string
-	// group names its job, if that has several nodes. nodes is how many it has, or can have.
-	group   string
-	nodes   uint32
-	labels  map[string]string
-	volumes []string
-	// most is the limit for one execution.
-	size, most, used amount
-	// longest is the longest time limit that it accepts; 0: any.
-	longest time.Duration
+	fit.Host
+	pool string
+	// group names its job, if that has several nodes.
+	group      string
+	size, used amount
 	// occupied: it has work that used may not show, such as an instance.
 	occupied bool
 }
@@ -53,79 +49,25 @@ func machineOf(spec *skerryv1.PoolSpec) machine {
 	labels := map[string]string{}
 	maps.Copy(labels, spec.GetLabels())
 	labels[skerryv1.LabelPool] = spec.GetName()
-	return machine{name: pilotName(spec.GetName(), "0000000000"), pool: spec.GetName(), labels: labels, volumes: spec.GetVolumes(), size: size, most: size,
-		nodes: min(spec.GetMaxNodes(), spec.GetMaxPilots()), longest: time.Duration(spec.GetMaxTimeoutS()) * time.Second}
+	runner := fit.Runner{Name: pilotName(spec.GetName(), "0000000000"), Labels: labels, Volumes: spec.GetVolumes(), Devices: size.devices(),
+		Capacity: &skerryv1.Capacity{MaxCpus: size.cpus, MaxMemory: size.memory}}
+	host := fit.Host{Runner: runner, Nodes: min(spec.GetMaxNodes(), spec.GetMaxPilots()), Longest: time.Duration(spec.GetMaxTimeoutS()) * time.Second}
+	return machine{Host: host, pool: spec.GetName(), size: size}
 }
 
 // need is a request with the runner scope of its token.
 type need struct {
 	*skerryv1.Held
-	scope    []string
-	selector []placement.Condition
+	work *fit.Work
 }
 
-func needOf(h *skerryv1.Held, scope []string) need {
-	n := need{Held: h, scope: scope}
-	for _, text := range h.GetSelector() {
-		if c, err := placement.ParseCondition(text); err == nil { // routing has checked it
-			n.selector = append(n.selector, c)
-		}
-	}
-	return n
-}
-
-// Reasons why a machine cannot serve a need.
-const (
-	lacksScope     = "the token does not allow its pilots"
-	lacksLabels    = "its labels do not match"
-	lacksNodes     = "its jobs have too few nodes"
-	lacksNPUs      = "its pilots have too few NPUs"
-	lacksResources = "its pilots have too few CPUs or too little memory"
-	lacksVolume    = "its pilots lack a volume"
-	lacksTime      = "its allocations are shorter than the time limit"
-)
+func needOf(h *skerryv1.Held, scope []string) need { return need{h, fit.WorkOf(h, scope)} }
 
 // lacks returns why m could not serve n even if it were idle, or "".
-func (m *machine) lacks(n need) string {
-	switch {
-	case !state.AllowsRunner(n.scope, m.name):
-		return lacksScope
-	case slices.ContainsFunc(n.selector, func(c placement.Condition) bool { return !c.Holds(m.labels) }):
-		return lacksLabels
-	case n.GetNodes() > max(m.nodes, 1):
-		return lacksNodes
-	case n.GetNpus() > m.most.npus:
-		return lacksNPUs
-	case !amountOf(n.Held).within(m.most):
-		return lacksResources
-	case slices.ContainsFunc(n.GetVolumes(), func(v string) bool { return !slices.Contains(m.volumes, v) }):
-		return lacksVolume
-	case m.longest != 0 && time.Duration(n.GetTimeoutS())*time.Second > m.longest:
-		return lacksTime
-	}
-	return ""
-}
+func (m *machine) lacks(n need) fit.Reason { return fit.Pool.Failed(&m.Host, n.work).Reason }
 
-// explain adds m's limits to a result of lacks, so that the caller can request less.
-func (m *machine) explain(why string) string {
-	var limits []string
-	if why == lacksNodes {
-		limits = append(limits, fmt.Sprint(max(m.nodes, 1)))
-	}
-	if why == lacksNPUs {
-		limits = append(limits, fmt.Sprint(m.most.npus))
-	}
-	if why == lacksResources && m.most.cpus > 0 {
-		limits = append(limits, fmt.Sprintf("%g CPUs", m.most.cpus))
-	}
-	if why == lacksResources && m.most.memory > 0 {
-		limits = append(limits, fmt.Sprintf("%dMiB", m.most.memory>>20))
-	}
-	if len(limits) == 0 {
-		return why
-	}
-	return why + " (at most " + strings.Join(limits, " and ") + ")"
-}
+// explain is lacks as a message, with m's limits so that the caller can request less.
+func (m *machine) explain(n need) string { return fit.Pool.Reject(&m.Host, n.work).Message }
 
 func (m *machine) hasRoom(n need) bool { return m.used.plus(amountOf(n.Held)).within(m.size) }
 
@@ -194,7 +136,7 @@ func (p *planner) serve(c claim) outcome {
 	}
 	if m := choose(c, able); m != nil {
 		m.take(c.Held)
-		return outcome{pilot: m.name}
+		return outcome{pilot: m.Name}
 	}
 	pool := p.poolFor(c.need)
 	// A pilot that started for a busy workspace would be idle.
@@ -216,7 +158,7 @@ func (p *planner) serve(c claim) outcome {
 func choose(c claim, able []*machine) (best *machine) {
 	for _, m := range able {
 		switch {
-		case m.name == c.on && (c.busy || m.hasRoom(c.need)):
+		case m.Name == c.on && (c.busy || m.hasRoom(c.need)):
 			return m
 		case c.busy || !m.hasRoom(c.need):
 		case best == nil || cmp.Or(cmp.Compare(m.size.npus, best.size.npus), cmp.Compare(best.used.slots, m.used.slots)) < 0:

@@ -18,7 +18,7 @@ func offerOf(spec *skerryv1.PoolSpec) offer {
 
 func pilotOf(o offer, name string, used amount) *machine {
 	m := o.machine
-	m.name, m.used = name, used
+	m.Name, m.used = name, used
 	return &m
 }
 
@@ -26,7 +26,7 @@ func TestPlan(t *testing.T) {
 	cpu := offerOf(&skerryv1.PoolSpec{Name: "cpu", Slots: 2, Cpus: 4, MaxPilots: 9, MaxTimeoutS: 600})
 	npu := offerOf(&skerryv1.PoolSpec{Name: "npu", Slots: 8, Npus: 2, MaxPilots: 1, Volumes: []string{"models"}})
 	full, broken, ending := cpu, cpu, pilotOf(cpu, "a", amount{})
-	full.vacancies, broken.troubled, ending.longest = 0, true, time.Minute
+	full.vacancies, broken.troubled, ending.Longest = 0, true, time.Minute
 	asks := func(h *skerryv1.Held) claim { return claim{need: needOf(h, nil)} }
 	plain := asks(&skerryv1.Held{})
 	for name, c := range map[string]struct {
@@ -61,14 +61,14 @@ func TestRefusalsNameTheLimits(t *testing.T) {
 		held    *skerryv1.Held
 		want    string
 	}{
-		{sized, &skerryv1.Held{Npus: 3}, lacksNPUs + " (at most 2)"},
-		{sized, &skerryv1.Held{Memory: 2 << 30}, lacksResources + " (at most 2 CPUs and 1792MiB)"},
-		{unlimited, &skerryv1.Held{Cpus: 2}, lacksResources + " (at most 1.5 CPUs)"},
-		{sized, &skerryv1.Held{Nodes: 2}, lacksNodes + " (at most 1)"},
-		{machineOf(&skerryv1.PoolSpec{MaxNodes: 8, MaxPilots: 4}), &skerryv1.Held{Nodes: 5}, lacksNodes + " (at most 4)"},
-		{sized, &skerryv1.Held{Volumes: []string{"models"}}, lacksVolume},
+		{sized, &skerryv1.Held{Npus: 3}, "its pilots have too few NPUs (at most 2)"},
+		{sized, &skerryv1.Held{Memory: 2 << 30}, "its pilots have too few CPUs or too little memory (at most 2 CPUs and 1792MiB)"},
+		{unlimited, &skerryv1.Held{Cpus: 2}, "its pilots have too few CPUs or too little memory (at most 1.5 CPUs)"},
+		{sized, &skerryv1.Held{Nodes: 2}, "its jobs have too few nodes (at most 1)"},
+		{machineOf(&skerryv1.PoolSpec{MaxNodes: 8, MaxPilots: 4}), &skerryv1.Held{Nodes: 5}, "its jobs have too few nodes (at most 4)"},
+		{sized, &skerryv1.Held{Volumes: []string{"models"}}, "its pilots lack a volume"},
 	} {
-		if got := c.machine.explain(c.machine.lacks(needOf(c.held, nil))); got != c.want {
+		if got := c.machine.explain(needOf(c.held, nil)); got != c.want {
 			t.Errorf("%v: %q, want %q", c.held, got, c.want)
 		}
 	}
@@ -89,7 +89,7 @@ func TestDemandIsExact(t *testing.T) {
 		}
 		for _, m := range pilots {
 			if m.used.slots == 0 || !m.used.within(m.size) {
-				t.Fatalf("pilot %s has %v of %v", m.name, m.used, m.size)
+				t.Fatalf("pilot %s has %v of %v", m.Name, m.used, m.size)
 			}
 		}
 	})

@@ -6,7 +6,7 @@ import (
 )
 
 // job names the batch job of a pilot.
-func (m *machine) job() string { return cmp.Or(m.group, m.name) }
+func (m *machine) job() string { return cmp.Or(m.group, m.Name) }
 
 // byJob collects the pilots of each job, and keeps their order.
 func byJob(pilots []*machine) (jobs [][]*machine) {
@@ -23,7 +23,7 @@ func byJob(pilots []*machine) (jobs [][]*machine) {
 
 // load is 0 for a job whose pilots all accept work and have none.
 func load(job []*machine) uint32 {
-	sum := count(len(job) < int(job[0].nodes))
+	sum := count(len(job) < int(job[0].Nodes))
 	for _, m := range job {
 		sum += max(m.used.slots, count(m.occupied))
 	}
@@ -41,7 +41,7 @@ func (p *planner) serveGang(c claim, able []*machine) outcome {
 	groups := slices.DeleteFunc(byJob(able), func(g []*machine) bool { return len(g) < int(c.GetNodes()) })
 	if chosen := chooseGroup(c, groups); chosen != nil {
 		takeAll(chosen, c.need)
-		return outcome{pilot: chosen[0].name}
+		return outcome{pilot: chosen[0].Name}
 	}
 	pool := p.poolFor(c.need)
 	if !c.busy {
@@ -61,11 +61,11 @@ func chooseGroup(c claim, groups [][]*machine) (best []*machine) {
 	nodes, size := int(c.GetNodes()), 0
 	for _, g := range groups {
 		order := func(m *machine) []uint32 {
-			return []uint32{count(!c.busy || m.name != c.on), count(!m.hasRoom(c.need)), count(m.name != c.on)}
+			return []uint32{count(!c.busy || m.Name != c.on), count(!m.hasRoom(c.need)), count(m.Name != c.on)}
 		}
 		chosen := slices.SortedStableFunc(slices.Values(g), func(a, b *machine) int { return slices.Compare(order(a), order(b)) })[:nodes]
 		switch fits := chosen[nodes-1].hasRoom(c.need); {
-		case chosen[0].name == c.on && (c.busy || fits):
+		case chosen[0].Name == c.on && (c.busy || fits):
 			return chosen
 		case !c.busy && fits && (best == nil || len(g) < size):
 			best, size = chosen, len(g)
@@ -105,7 +105,7 @@ func (p *planner) provide(n need, o *offer, groups [][]*machine) {
 	for _, job := range inTheWay {
 		p.pilots = slices.DeleteFunc(p.pilots, func(m *machine) bool { return m.job() == job[0].job() })
 		if idle {
-			p.replace = append(p.replace, job[0].name)
+			p.replace = append(p.replace, job[0].Name)
 		}
 	}
 }
@@ -114,7 +114,7 @@ func (p *planner) planGroup(o *offer, n need) {
 	group := make([]*machine, n.GetNodes())
 	for i := range group {
 		group[i] = new(o.machine)
-		group[i].nodes = n.GetNodes()
+		group[i].Nodes = n.GetNodes()
 	}
 	takeAll(group, n)
 	o.vacancies -= len(group)

@@ -15,7 +15,7 @@ import (
 func jobOf(o offer, name string, nodes uint32) (pilots []*machine) {
 	for i := range nodes {
 		m := pilotOf(o, fmt.Sprint(name, i), amount{})
-		if m.nodes = nodes; nodes > 1 {
+		if m.Nodes = nodes; nodes > 1 {
 			m.group = name
 		}
 		pilots = append(pilots, m)
@@ -103,7 +103,7 @@ func (s *simulation) round(now, maxRun int) {
 		job := s.find(name).job()
 		s.pilots = slices.DeleteFunc(s.pilots, func(m *machine) bool {
 			if m.job() == job && len(s.ends[m]) > 0 {
-				s.t.Fatalf("%s is replaced while it has work", m.name)
+				s.t.Fatalf("%s is replaced while it has work", m.Name)
 			}
 			return m.job() == job
 		})
@@ -116,7 +116,7 @@ func (s *simulation) round(now, maxRun int) {
 }
 
 func (s *simulation) find(name string) *machine {
-	return s.pilots[slices.IndexFunc(s.pilots, func(m *machine) bool { return m.name == name })]
+	return s.pilots[slices.IndexFunc(s.pilots, func(m *machine) bool { return m.Name == name })]
 }
 
 func (s *simulation) run(c claim, pilot string, end int) {

@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/routing"
@@ -142,16 +143,16 @@ func unservable(view state.Reader, n need) error {
 		spec := state.PoolSpec(pool)
 		fresh := machineOf(spec)
 		switch why := fresh.lacks(n); {
-		case spec.GetMaxPilots() == 0 || why == lacksScope:
+		case spec.GetMaxPilots() == 0 || why == fit.OutOfScope:
 		case why == "":
 			return nil
-		case why == lacksTime:
+		case why == fit.Time:
 			longest = max(longest, spec.GetMaxTimeoutS())
-		case why == lacksNodes:
+		case why == fit.Nodes:
 			remedy = "use fewer nodes, or ask an admin to raise the pool's max_nodes and max"
 			fallthrough
 		default:
-			reasons = append(reasons, spec.GetName()+": "+fresh.explain(why))
+			reasons = append(reasons, spec.GetName()+": "+fresh.explain(n))
 		}
 	}
 	if longest > 0 {

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
@@ -85,7 +86,7 @@ func (s *scheduler) survey() (pilots []*machine, offers []offer) {
 		spec, seen := state.PoolSpec(pool), s.fleet.observed(pool.GetName())
 		o := offer{machine: machineOf(spec), vacancies: int(spec.GetMaxPilots()), troubled: seen.obstacle(s.view) != nil || time.Since(seen.seen) > provisionerLease}
 		for _, m := range s.fleet.usable(s.view, pool.GetName()) {
-			pilots, s.machines[m.name] = append(pilots, m), m
+			pilots, s.machines[m.Name] = append(pilots, m), m
 			o.vacancies--
 		}
 		if spec.GetMaxPilots() > 0 {
@@ -185,7 +186,7 @@ func (s *scheduler) next(l *line) *entry {
 	next, here := l.waiting[0], s.machines[l.ws.GetRunner()]
 	if obstacle := s.obstacle(l); obstacle != "" {
 		if here != nil && l.ws.GetRestore() != nil && !s.moving(l) {
-			s.charge(here.name, next.Held)
+			s.charge(here.Name, next.Held)
 		}
 		for _, e := range l.waiting {
 			e.parked, e.pool, e.obstacle = true, "", obstacle
@@ -272,12 +273,12 @@ func (s *scheduler) giveUp(ctx context.Context, e *entry, c claim, o outcome) {
 		refusal = unservable(s.view, c.need)
 	}
 	for name, m := range s.machines {
-		if why := m.lacks(c.need); why != "" && why != lacksNodes && m.pool == o.pool && !c.busy && s.view.Pilot(name).GetCreated().AsTime().After(id.Time()) {
+		if why := m.lacks(c.need); why != "" && why != fit.Nodes && m.pool == o.pool && !c.busy && s.view.Pilot(name).GetCreated().AsTime().After(id.Time()) {
 			if e.misfits == nil {
 				e.misfits = map[string]bool{}
 			}
 			if e.misfits[m.job()] = true; len(e.misfits) >= maxMisfits {
-				refusal = problem.New(connect.CodeUnavailable, problem.NoRunner, "request less, or ask an admin to correct the pool", "%d new pilots of pool %s could not serve it: %s", maxMisfits, o.pool, m.explain(why))
+				refusal = problem.New(connect.CodeUnavailable, problem.NoRunner, "request less, or ask an admin to correct the pool", "%d new pilots of pool %s could not serve it: %s", maxMisfits, o.pool, m.explain(c.need))
 			}
 		}
 	}
@@ -311,7 +312,7 @@ func (s *scheduler) retire(ctx context.Context, pilots []*machine, offers []offe
 		idle[first.job()] = load(job) == 0
 		i := slices.IndexFunc(offers, func(o offer) bool { return o.pool == first.pool })
 		if idle[first.job()] && i >= 0 && offers[i].vacancies <= 0 && needs.demand[first.pool] > 0 {
-			offers[i].vacancies, needs.replace = 1, append(needs.replace, first.name)
+			offers[i].vacancies, needs.replace = 1, append(needs.replace, first.Name)
 		}
 	}
 	for _, name := range needs.replace {

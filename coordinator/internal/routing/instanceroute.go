@@ -8,8 +8,8 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/rpcerr"
-	"skerry.internal/coordinator/placement"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -121,7 +121,7 @@ func withHosts(c *Router, agent string, asked []*raftlogv1.Workspace) []*raftlog
 
 // MountTarget finds the runner of the workspace or the environment that an instance mounts,
 // as for a command. It replaces an environment's name in the request with its id.
-func (c *Launcher) MountTarget(ctx context.Context, req *skerryv1.StartInstanceRequest, need placement.Request) (_ Target, err error) {
+func (c *Launcher) MountTarget(ctx context.Context, req *skerryv1.StartInstanceRequest, need fit.Request) (_ Target, err error) {
 	const field = "spec.environmentId"
 	spec, environments := req.GetSpec(), c.Router.environments()
 	w := Request{runner: req.GetRunner(), field: "runner", selector: need.Selector, npu: need.NPU, needs: need.Needs, prefix: "spec.", executes: true}

@@ -12,8 +12,8 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/defaults"
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/links"
-	"skerry.internal/coordinator/placement"
 	declared "skerry.internal/internal/options"
 	"skerry.internal/internal/resources"
 	"skerry.internal/internal/toolpolicy"
@@ -96,13 +96,13 @@ type startOptions interface {
 }
 
 // needsOf returns what placement must know of options and the caller's defaults.
-func needsOf(ctx context.Context, prefix string, options startOptions) (placement.Needs, error) {
+func needsOf(ctx context.Context, prefix string, options startOptions) (fit.Needs, error) {
 	if agent := auth.Caller(ctx).Agent; len(agent.GetDefaults()) > 0 {
 		options = proto.CloneOf(options)
 		defaults.Apply(agent, options)
 	}
 	r, err := resources.Parse(prefix, options)
-	needs := placement.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: options.GetVolumes()}
+	needs := fit.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: options.GetVolumes()}
 	if run, ok := options.(*skerryv1.RunOptions); ok && run.GetNodes() > 1 {
 		needs.HostNetwork = run.GetNetwork()
 	}

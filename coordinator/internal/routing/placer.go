@@ -9,10 +9,10 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/coordinator/internal/statestore"
-	"skerry.internal/coordinator/placement"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
@@ -30,9 +30,9 @@ type Placer struct {
 }
 
 // RunnersFor is what placement has to know for a new workspace of an agent.
-func (s *Placer) RunnersFor(view state.Reader, agent string) []placement.Runner {
+func (s *Placer) RunnersFor(view state.Reader, agent string) []fit.Runner {
 	known, project := view.Runners(), view.Agent(agent).GetProject()
-	out := make([]placement.Runner, 0, len(known))
+	out := make([]fit.Runner, 0, len(known))
 	occupied := make(map[string]bool)
 	for _, ws := range view.WorkspacesOfAgent(agent) {
 		occupied[ws.GetRunner()] = true
@@ -46,8 +46,8 @@ func (s *Placer) RunnersFor(view state.Reader, agent string) []placement.Runner 
 }
 
 // describe is what placement has to know of one runner, for an agent of a project.
-func (s *Placer) describe(view state.Reader, r *raftlogv1.Runner, project string) placement.Runner {
-	p := placement.Runner{Name: r.GetName(), Labels: r.GetLabels(), Tier: r.GetTier(), Slots: r.GetSlots(), Schedule: r.GetSchedule(),
+func (s *Placer) describe(view state.Reader, r *raftlogv1.Runner, project string) fit.Runner {
+	p := fit.Runner{Name: r.GetName(), Labels: r.GetLabels(), Tier: r.GetTier(), Slots: r.GetSlots(), Schedule: r.GetSchedule(),
 		Storage: r.GetStorageOnly(), Pilot: view.Pilot(r.GetName()) != nil}
 	l := s.Links.Get(r.GetName())
 	if l == nil {
@@ -63,16 +63,16 @@ func (s *Placer) describe(view state.Reader, r *raftlogv1.Runner, project string
 		}
 	}
 	if len(told.Devices) > 0 {
-		p.Devices = make(map[string]placement.Devices, len(told.Devices))
+		p.Devices = make(map[string]fit.Devices, len(told.Devices))
 	}
 	for _, d := range told.Devices {
-		p.Devices[d.GetKind()] = placement.Devices{Count: d.GetCount(), Free: d.GetFree()}
+		p.Devices[d.GetKind()] = fit.Devices{Count: d.GetCount(), Free: d.GetFree()}
 	}
 	return p
 }
 
 // ranked places a new agent in a large cluster. After "", all runners must be read.
-func (s *Placer) ranked(view state.Reader, agent string, req placement.Request) string {
+func (s *Placer) ranked(view state.Reader, agent string, req fit.Request) string {
 	if s.Links.Count() < rankFrom || len(view.WorkspacesOfAgent(agent)) > 0 {
 		return ""
 	}
@@ -81,8 +81,8 @@ func (s *Placer) ranked(view state.Reader, agent string, req placement.Request) 
 	if r == nil {
 		return ""
 	}
-	return r.best(func() []placement.Runner { return s.RunnersFor(view, agent) },
-		func(name string) placement.Runner { return s.describe(view, view.Runner(name), project) })
+	return r.best(func() []fit.Runner { return s.RunnersFor(view, agent) },
+		func(name string) fit.Runner { return s.describe(view, view.Runner(name), project) })
 }
 
 // busyOf bounds what a runner tells, so that comparing loads cannot overflow.
@@ -91,13 +91,13 @@ func busyOf(l *links.Link) uint32 {
 }
 
 // Conditions reads a selector; field names it in errors.
-func Conditions(selector []string, field string) ([]placement.Condition, error) {
-	if len(selector) > placement.MaxConditions {
+func Conditions(selector []string, field string) ([]fit.Condition, error) {
+	if len(selector) > fit.MaxConditions {
 		return nil, problem.Limit(field, "16 conditions", "use fewer")
 	}
-	var out []placement.Condition
+	var out []fit.Condition
 	for i, text := range selector {
-		condition, err := placement.ParseCondition(text)
+		condition, err := fit.ParseCondition(text)
 		if err != nil {
 			return nil, problem.Invalid(fmt.Sprintf("%s[%d]", field, i), err.Error(), "%.64q is not a valid label selector", text)
 		}
@@ -108,35 +108,33 @@ func Conditions(selector []string, field string) ([]placement.Condition, error) 
 
 // placeAgent chooses a runner for an agent that has none.
 func (s *Placer) placeAgent(view state.Reader, id auth.Identity, w Request) (string, error) {
-	req := placement.Request{Scope: id.Runners, Selector: w.selector, NPU: w.npu, Policy: s.Policy, Needs: w.needs}
+	req := fit.Request{Scope: id.Runners, Selector: w.selector, NPU: w.npu, Policy: s.Policy, Needs: w.needs}
 	if name := s.ranked(view, id.Subject, req); name != "" {
 		return name, nil
 	}
 	runners := s.RunnersFor(view, id.Subject)
-	if name := placement.Best(runners, req); name != "" {
+	if name := fit.Workspace.Best(runners, req); name != "" {
 		return name, nil
 	}
 	// An unhealthy runner is the last resort: its own error names the limit or the failure.
-	for i := range runners {
-		runners[i].LaunchProblem = ""
-	}
-	if name := placement.Best(runners, req); name != "" {
+	checks := fit.Workspace.Without(fit.Unhealthy)
+	if name := checks.Best(runners, req); name != "" {
 		return name, nil
 	}
 	relaxed := req
-	relaxed.Needs = placement.Needs{}
-	if name := placement.Best(runners, relaxed); name != "" {
-		return "", w.needs.Check(w.prefix, runners[slices.IndexFunc(runners, func(r placement.Runner) bool { return r.Name == name })])
+	relaxed.Needs = fit.Needs{}
+	if name := checks.Best(runners, relaxed); name != "" {
+		return "", w.needs.Check(w.prefix, runners[slices.IndexFunc(runners, func(r fit.Runner) bool { return r.Name == name })])
 	}
-	return "", NoneEligible(placement.Place(runners, req).Rejected)
+	return "", NoneEligible(checks.Place(runners, req).Rejected)
 }
 
 // NoneEligible reports why placement found no runner.
-func NoneEligible(rejected []placement.Rejection) error {
+func NoneEligible(rejected []fit.Rejection) error {
 	e := problem.New(connect.CodeUnavailable, problem.NoRunner, "start a runnerd, or wait until one is up (skerry runner list)", "no runner is up").Retry()
 	// Of runners outside of the token's scope nothing is told.
-	visible := slices.DeleteFunc(rejected, func(r placement.Rejection) bool { return r.Reason == placement.OutOfScope })
-	if slices.ContainsFunc(visible, func(r placement.Rejection) bool { return r.Reason != placement.Down }) {
+	visible := slices.DeleteFunc(rejected, func(r fit.Rejection) bool { return r.Reason == fit.OutOfScope })
+	if slices.ContainsFunc(visible, func(r fit.Rejection) bool { return r.Reason != fit.Down }) {
 		e.Message = "no runner is eligible: " + reject(visible)
 		e.Remedy = "relax the requirements, or see the details (skerry runner explain)"
 	}
@@ -144,7 +142,7 @@ func NoneEligible(rejected []placement.Rejection) error {
 }
 
 // reject tells the first few rejections.
-func reject(list []placement.Rejection) string {
+func reject(list []fit.Rejection) string {
 	const most = 5
 	out := ""
 	for i, r := range list {
@@ -163,11 +161,8 @@ func reject(list []placement.Rejection) string {
 // none. Whether the agent has a workspace there is for fits to say.
 func (s *Placer) Choose(ws *raftlogv1.Workspace, fits func(runner string) bool) string {
 	runners := s.RunnersFor(s.Store.Read(), ws.GetAgent())
-	runners = slices.DeleteFunc(runners, func(r placement.Runner) bool { return !fits(r.Name) })
-	for i := range runners {
-		runners[i].Occupied, runners[i].Storage = false, false
-	}
-	return placement.Best(runners, placement.Request{Policy: s.Policy})
+	runners = slices.DeleteFunc(runners, func(r fit.Runner) bool { return !fits(r.Name) })
+	return fit.Workspace.Without(fit.Occupied, fit.Storage).Best(runners, fit.Request{Policy: s.Policy})
 }
 
 // Offered are the permissions that the caller's token has and some runner serves.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"skerry.internal/coordinator/placement"
+	"skerry.internal/coordinator/internal/fit"
 )
 
 const (
@@ -23,18 +23,18 @@ const (
 // It lets a placement read a few runners instead of all.
 type ranking struct {
 	mu      sync.Mutex
-	request placement.Request
-	runners []placement.Runner
+	request fit.Request
+	runners []fit.Runner
 	filled  bool
 }
 
 // best returns the preferred runner, or "" if none of the ranked ones still fits.
 // all reads every runner, and one reads a single one. The result fits by current data.
-func (r *ranking) best(all func() []placement.Runner, one func(name string) placement.Runner) string {
+func (r *ranking) best(all func() []fit.Runner, one func(name string) fit.Runner) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.filled {
-		r.runners, r.filled = slices.DeleteFunc(all(), func(p placement.Runner) bool { return !r.fits(p) }), true
+		r.runners, r.filled = slices.DeleteFunc(all(), func(p fit.Runner) bool { return !r.fits(p) }), true
 		heap.Init(r)
 	}
 	for current := map[string]bool{}; len(r.runners) > 0; {
@@ -53,8 +53,8 @@ func (r *ranking) best(all func() []placement.Runner, one func(name string) plac
 	return ""
 }
 
-func (r *ranking) fits(p placement.Runner) bool {
-	return placement.Best([]placement.Runner{p}, r.request) != ""
+func (r *ranking) fits(p fit.Runner) bool {
+	return fit.Workspace.Fits(&fit.Host{Runner: p}, &fit.Work{Request: r.request})
 }
 
 // Len implements heap.Interface.
@@ -62,14 +62,14 @@ func (r *ranking) Len() int { return len(r.runners) }
 
 // Less implements heap.Interface.
 func (r *ranking) Less(i, j int) bool {
-	return placement.Best([]placement.Runner{r.runners[i], r.runners[j]}, r.request) == r.runners[i].Name
+	return fit.Prefer(r.runners[i], r.runners[j], r.request) < 0
 }
 
 // Swap implements heap.Interface.
 func (r *ranking) Swap(i, j int) { r.runners[i], r.runners[j] = r.runners[j], r.runners[i] }
 
 // Push implements heap.Interface.
-func (r *ranking) Push(p any) { r.runners = append(r.runners, p.(placement.Runner)) } //nolint:forcetypeassert // the heap's element
+func (r *ranking) Push(p any) { r.runners = append(r.runners, p.(fit.Runner)) } //nolint:forcetypeassert // the heap's element
 
 // Pop implements heap.Interface.
 func (r *ranking) Pop() any {
@@ -88,7 +88,7 @@ type rankings struct {
 type rankingKind struct{ project, request string }
 
 // of returns the ranking for a request, or nil if there are too many.
-func (s *rankings) of(project string, req placement.Request) *ranking {
+func (s *rankings) of(project string, req fit.Request) *ranking {
 	kind := rankingKind{project, fmt.Sprintf("%#v", req)}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/links"
-	"skerry.internal/coordinator/placement"
 	"skerry.internal/coordinator/state"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
@@ -19,18 +19,18 @@ import (
 // While only placements add load and runners only leave, a ranking chooses as a full search does.
 func TestPropertyRankingAgreesWithAFullSearch(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var runners []placement.Runner
+		var runners []fit.Runner
 		for i := range rapid.IntRange(1, 12).Draw(t, "runners") {
-			runners = append(runners, placement.Runner{Name: fmt.Sprint(i), Up: rapid.Bool().Draw(t, "up"), Slots: rapid.Uint32Range(1, 3).Draw(t, "slots"),
+			runners = append(runners, fit.Runner{Name: fmt.Sprint(i), Up: rapid.Bool().Draw(t, "up"), Slots: rapid.Uint32Range(1, 3).Draw(t, "slots"),
 				Busy: rapid.Uint32Range(0, 3).Draw(t, "busy"), Workspaces: rapid.Uint32Range(0, 3).Draw(t, "workspaces")})
 		}
-		find := func(name string) *placement.Runner {
-			return &runners[slices.IndexFunc(runners, func(r placement.Runner) bool { return r.Name == name })]
+		find := func(name string) *fit.Runner {
+			return &runners[slices.IndexFunc(runners, func(r fit.Runner) bool { return r.Name == name })]
 		}
-		r := &ranking{request: placement.Request{Policy: rapid.SampledFrom([]string{placement.Spread, placement.Pack}).Draw(t, "policy")}}
+		r := &ranking{request: fit.Request{Policy: rapid.SampledFrom([]string{fit.Spread, fit.Pack}).Draw(t, "policy")}}
 		for range 30 {
-			got := r.best(func() []placement.Runner { return slices.Clone(runners) }, func(name string) placement.Runner { return *find(name) })
-			if want := placement.Best(runners, r.request); got != want {
+			got := r.best(func() []fit.Runner { return slices.Clone(runners) }, func(name string) fit.Runner { return *find(name) })
+			if want := fit.Workspace.Best(runners, r.request); got != want {
 				t.Fatalf("chose %q, want %q of %+v", got, want, runners)
 			}
 			if got == "" {

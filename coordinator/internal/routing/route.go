@@ -9,11 +9,11 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
-	"skerry.internal/coordinator/placement"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/toolpolicy"
 	"skerry.internal/internal/traceparent"
@@ -99,11 +99,11 @@ type Request struct {
 	// field names the request's field that holds the runner.
 	field string
 	// selector bounds the choice where the agent has no runner yet.
-	selector []placement.Condition
+	selector []fit.Condition
 	// npu is how many free devices the runner must have then.
 	npu uint32
 	// needs come from the options, whose names start with prefix in errors.
-	needs  placement.Needs
+	needs  fit.Needs
 	prefix string
 	// executes keeps the call off storage runners.
 	executes bool

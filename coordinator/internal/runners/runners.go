@@ -13,11 +13,11 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
-	"skerry.internal/coordinator/placement"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
@@ -51,7 +51,7 @@ type stopper interface {
 }
 
 type placer interface {
-	RunnersFor(view state.Reader, agent string) []placement.Runner
+	RunnersFor(view state.Reader, agent string) []fit.Runner
 }
 
 const (

@@ -8,11 +8,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/statestore"
-	"skerry.internal/coordinator/placement"
 	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -94,7 +94,7 @@ func (s *Service) ExplainPlacement(ctx context.Context, req *connect.Request[ske
 	switch policy {
 	case "":
 		policy = s.Policy
-	case placement.Spread, placement.Pack:
+	case fit.Spread, fit.Pack:
 	default:
 		return nil, problem.Invalid("policy", "use spread or pack", "unknown policy")
 	}
@@ -106,9 +106,9 @@ func (s *Service) ExplainPlacement(ctx context.Context, req *connect.Request[ske
 	if err != nil {
 		return nil, err
 	}
-	d := placement.Place(s.Placer.RunnersFor(view, agent), placement.Request{Scope: id.Runners, Selector: selector,
+	d := fit.Workspace.Place(s.Placer.RunnersFor(view, agent), fit.Request{Scope: id.Runners, Selector: selector,
 		Tier: input.Clip(req.Msg.GetTier(), input.MaxLabelText), NPU: req.Msg.GetNpu(), Policy: policy,
-		Needs: placement.Needs{CPUs: r.CPUs, Memory: r.Memory, Volumes: req.Msg.GetVolumes()}})
+		Needs: fit.Needs{CPUs: r.CPUs, Memory: r.Memory, Volumes: req.Msg.GetVolumes()}})
 	out := &skerryv1.ExplainPlacementResponse{Policy: policy}
 	if current := view.Agent(agent).GetDefaultRunner(); id.Allows(current) {
 		out.Current = current
@@ -117,7 +117,7 @@ func (s *Service) ExplainPlacement(ctx context.Context, req *connect.Request[ske
 		out.Candidates = append(out.Candidates, &skerryv1.PlacementCandidate{Runner: c.Runner, Reasons: c.Reasons})
 	}
 	for _, r := range d.Rejected {
-		if r.Reason != placement.OutOfScope {
+		if r.Reason != fit.OutOfScope {
 			out.Rejected = append(out.Rejected, &skerryv1.PlacementRejection{Runner: r.Runner, Reason: string(r.Reason), Message: r.Message})
 		}
 	}

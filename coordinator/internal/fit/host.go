@@ -1,0 +1,75 @@
+package fit
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Host is a runner, or a pilot that a pool could start.
+type Host struct {
+	Runner
+	// Instances and Gangs are nil for a runner that is down or too old.
+	Instances *skerryv1.InstanceReport
+	Gangs     *skerryv1.GangReport
+	// Pooled marks a pilot whose pool accepts the work.
+	Pooled bool
+	// Nodes is how many its job has, or can have.
+	Nodes uint32
+	// Longest is the longest time limit that it accepts; 0: any.
+	Longest time.Duration
+}
+
+// Architecture is empty without a report of instances.
+func (h *Host) Architecture() string { return h.Instances.GetSummary().GetArchitecture() }
+
+// RunsAny reports whether one of an image's copies has h's architecture. See Work.Copies.
+func (h *Host) RunsAny(copies map[string]string) bool {
+	for _, architecture := range copies {
+		if architecture == "" || architecture == h.Architecture() {
+			return true
+		}
+	}
+	return false
+}
+
+// reported is false while the runner's devices, volumes and networks are unknown.
+func (h *Host) reported() bool { return h.Up && h.Capacity != nil }
+
+func (h *Host) npus() uint32 { return h.Devices[skerryv1.DeviceNPU].Count }
+
+// Work is what a workspace, an instance, a rank or a pooled command needs.
+type Work struct {
+	Request
+	// Network is the policy. Granted says that it need not be public.
+	Network string
+	Granted bool
+	// Image is nil if the work has none, or a registry may have it for other architectures.
+	// Copies maps each runner that has it to the architecture of its copy.
+	Image  *skerryv1.Image
+	Copies map[string]string
+	Nodes  uint32
+	// Timeout is its time limit.
+	Timeout time.Duration
+}
+
+// WorkOf describes a queued request, whose token has the runner scope.
+func WorkOf(h *skerryv1.Held, scope []string) *Work {
+	w := &Work{Nodes: h.GetNodes(), Timeout: time.Duration(h.GetTimeoutS()) * time.Second}
+	w.Scope, w.NPU = scope, h.GetNpus()
+	w.Needs = Needs{CPUs: h.GetCpus(), Memory: int64(min(h.GetMemory(), math.MaxInt64)), Volumes: h.GetVolumes()}
+	for _, text := range h.GetSelector() {
+		if c, err := ParseCondition(text); err == nil { // routing has checked it
+			w.Selector = append(w.Selector, c)
+		}
+	}
+	return w
+}
+
+// LacksHostNetwork reports whether a runner would refuse the network policy to a rank.
+func (w *Work) LacksHostNetwork(r *skerryv1.GangReport) bool {
+	offered := slices.Contains(r.GetNetworks(), w.Network) && (w.Granted || slices.Contains(r.GetPublicNetworks(), w.Network))
+	return w.Network != "" && !offered
+}
