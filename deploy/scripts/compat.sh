@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Fails if the protobuf or Go API is incompatible with a release named in
-# e2e/compat/testdata/releases. See docs/compatibility.md.
+# e2e/compat/testdata/releases, and lists the exported names that the last one lacks.
+# See docs/compatibility.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath'
@@ -9,6 +10,11 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
 mkdir -p "$tools"
+for source in deploy/tools/apibreaks/*.go; do
+	if [ "$source" -nt "$tools/apibreaks" ]; then
+		rm -f "$tools/apibreaks"
+	fi
+done
 for tool in github.com/bufbuild/buf/cmd/buf ./apibreaks; do
 	if [ deploy/tools/go.mod -nt "$tools/${tool##*/}" ]; then
 		echo "compat: building ${tool##*/}"
@@ -20,7 +26,7 @@ done
 go_breaks() {
 	"$tools/apibreaks" "$work/release" . >"$work/changes"
 	# These constants name the newest versions, so they must grow.
-	grep -vF -e 'coordinator/state.HighestCommand: value changed' -e 'skerry/v1.APILevel: value changed' "$work/changes" || [ $? -eq 1 ]
+	grep -v -e '^+' -e 'coordinator/state.HighestCommand: value changed' -e 'skerry/v1.APILevel: value changed' "$work/changes" || [ $? -eq 1 ]
 }
 
 status=0
@@ -44,4 +50,6 @@ for release in $(<e2e/compat/testdata/releases); do
 		echo "compat: the protobuf and Go APIs are compatible with ${release:0:7}"
 	fi
 done
+echo "compat: exported Go names that are new since ${release:0:7}; the next release must keep them:"
+sed -n 's/^+/ /p' "$work/changes"
 exit $status

@@ -1,5 +1,6 @@
 // Command apibreaks prints the incompatible changes to the importable packages between
-// two checkouts of a module: apibreaks OLD_DIR NEW_DIR.
+// two checkouts of a module: apibreaks OLD_DIR NEW_DIR. Their lines start with "-", and
+// those about new exported names with "+".
 //
 // The apidiff command reports every type that moved behind an alias as changed. This
 // one compares such a type's fields and methods.
@@ -7,6 +8,7 @@ package main
 
 import (
 	"fmt"
+	"go/token"
 	"go/types"
 	"log"
 	"os"
@@ -16,11 +18,15 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
+var files = token.NewFileSet()
+
 func main() {
 	if len(os.Args) != 3 {
 		log.Fatal("usage: apibreaks OLD_DIR NEW_DIR")
 	}
-	for _, c := range apidiff.ModuleChanges(load(os.Args[1]), load(os.Args[2])).Changes {
+	old, current := load(os.Args[1]), load(os.Args[2])
+	printAdditions(old, current)
+	for _, c := range apidiff.ModuleChanges(old, current).Changes {
 		if !c.Compatible {
 			fmt.Println("-", c.Message)
 		}
@@ -29,7 +35,7 @@ func main() {
 
 func load(dir string) *apidiff.Module {
 	const mode = packages.NeedName | packages.NeedFiles | packages.NeedImports | packages.NeedTypes | packages.NeedModule
-	all, err := packages.Load(&packages.Config{Dir: dir, Mode: mode}, "./...")
+	all, err := packages.Load(&packages.Config{Dir: dir, Mode: mode, Fset: files}, "./...")
 	if err != nil || len(all) == 0 || packages.PrintErrors(all) > 0 {
 		log.Fatalf("cannot load the packages in %s: %v", dir, err)
 	}
