@@ -20,7 +20,6 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/rules"
-	"skerry.internal/internal/buildrecord"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
@@ -277,11 +276,12 @@ func newEstate(t *testing.T) *estate {
 	instances := k.instancesAs(secret)
 	instance := instances.start(&skerryv1.StartInstanceRequest{Runner: "far"}).GetId()
 	snapshot := must[skerryv1.SnapshotInstanceResponse](t)(instances.SnapshotInstance(t.Context(), connect.NewRequest(&skerryv1.SnapshotInstanceRequest{InstanceId: instance})))
+	build := must[skerryv1.CreateBuildResponse](t)(k.buildsAs(secret).CreateBuild(t.Context(), connect.NewRequest(&skerryv1.CreateBuildRequest{Runner: "far"})))
 	return &estate{cluster: k, secret: secret, things: map[string]string{
 		"$WS": k.state.Read().WorkspaceOf("annabel", "far").GetId(), "$EX": ex.GetId(), "$TIMER": timer.GetId(), "$TOKEN": token.GetId(), "$RUNNER": "far", "$TR": transfer,
 		"$ART": artifact, "$JOB": job.As(ids.Job).String(), "$OUT": job.As(ids.Output).String(),
 		"$ENV": made.GetEnvironment().GetId(), "$REV": made.GetRevision().GetId(),
-		"$BUILD": job.As(buildrecord.IDKind).String(), "$VM": instance, "$IMAGE": snapshot.GetImage().GetId(),
+		"$BUILD": build.GetBuild().GetId(), "$VM": instance, "$IMAGE": snapshot.GetImage().GetId(),
 		"$NEAR": k.state.Read().WorkspaceOf("annabel", "near").GetId(),
 	}}
 }
@@ -498,7 +498,7 @@ func TestMatrixOfRunners(t *testing.T) {
 		}
 		if c.want == "" && !rules.For(procedure).Open() {
 			reason, answer := e.call(procedure, scoped, e.fill(c.body), c.limit())
-			if reason != "" || strings.Contains(answer, e.things["$WS"]) || strings.Contains(answer, e.things["$EX"]) || strings.Contains(answer, e.things["$VM"]) || strings.Contains(answer, `"far"`) && strings.Contains(procedure, "Runner") {
+			if reason != "" || strings.Contains(answer, e.things["$WS"]) || strings.Contains(answer, e.things["$EX"]) || strings.Contains(answer, e.things["$VM"]) || strings.Contains(answer, e.things["$BUILD"]) || strings.Contains(answer, `"far"`) && strings.Contains(procedure, "Runner") {
 				t.Errorf("%s in scope: %q: %s", procedure, reason, answer)
 			}
 		}

@@ -20,6 +20,7 @@ type machines struct {
 	running, paused, stopped              string // instances
 	waiting, finishedGang, unfinishedGang string // executions
 	sandbox                               e2btest.Sandbox
+	buildStatus                           string // route
 }
 
 func populateMachines(c *cluster) scenario {
@@ -73,6 +74,7 @@ func (s *machines) writeTemplates() {
 		l.call("GET "+path+"/status", "", &build)
 		return build.Status != "building"
 	})
+	s.buildStatus = "GET " + path + "/status"
 	s.sandbox = l.create("app:v1")
 	l.prints(s.sandbox, "echo own > own", "")
 	l.call("POST /sandboxes/"+s.sandbox.SandboxID+"/snapshots", `{"name": "saved"}`, nil)
@@ -93,7 +95,7 @@ func (s *machines) records() map[string]any {
 	values := map[string]any{}
 	s.report(values, "gil", s.agent, "instance list", "image list", "exec status "+s.finishedGang)
 	l := s.listen(s.agent)
-	for _, route := range []string{"GET /v2/sandboxes", "GET /v2/templates", "GET /templates/app/tags", "GET /snapshots"} {
+	for _, route := range []string{"GET /v2/sandboxes", "GET /v2/templates", "GET /templates/app/tags", "GET /templates/app/builds", "GET /snapshots"} {
 		var response any
 		l.call(route, "", &response)
 		known := len(values)
@@ -134,6 +136,11 @@ func (s *machines) useTemplates() {
 	l.prints(s.sandbox, "cat built own /tmp/start; echo $MODE", "built\nown\nstarted\neval\n")
 	l.prints(l.create("app:v1"), "cat built /tmp/start; echo $MODE", "built\nstarted\neval\n")
 	l.prints(l.create("saved"), "cat own", "own\n")
+	var build struct{ Status string }
+	l.call(s.buildStatus, "", &build)
+	if build.Status != "ready" {
+		s.t.Errorf("the release's build is %q", build.Status)
+	}
 }
 
 func (s *machines) useGangs() {

@@ -129,10 +129,7 @@ func (r *Record) update(ctx context.Context, req *skerryv1.UpdateBuildRequest, l
 	}
 	r.sent = len(lines)
 	if res.Msg.GetBuild().GetState() == skerryv1.StateFailed && req.GetResult().GetError() == "" {
-		return ErrExpired
+		return errors.New("the build is recorded as failed, because it did not report in time")
 	}
 	return nil
 }
-
-// ErrExpired says that the cluster has given up on the builder.
-var ErrExpired = errors.New("the build is recorded as failed, because it did not report in time")

@@ -78,10 +78,10 @@ func (r *record) save(b *skerryv1.Build, builder string) error {
 
 func (r *record) expire() {
 	deadline := r.renewed.Add(buildrecord.Lease)
-	why := "the builder stopped or lost the cluster; build again, and the finished steps come from the cache"
+	why := "the builder stopped or lost the cluster; its finished steps are cached"
 	if r.builder == "" {
 		deadline = r.build.GetCreated().AsTime().Add(maxQueued)
-		why = "the build was not started within 6 hours; request a new build"
+		why = "the build was not started within 6 hours"
 	}
 	if !r.finished() && time.Now().After(deadline) {
 		r.fail(&skerryv1.BuildResult{Error: why}, deadline)

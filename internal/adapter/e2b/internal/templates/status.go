@@ -48,6 +48,9 @@ func (s *server) status(w http.ResponseWriter, r *http.Request, n name, _ string
 	var why *reason
 	if result := res.Build.GetResult(); result.GetError() != "" {
 		why = &reason{result.Error, result.Step}
+		if why.Step == "" { // the recipe is not at fault
+			why.Message += "; build the template again"
+		}
 	}
 	protocol.Respond(w, http.StatusOK, struct {
 		Template name     `json:"templateID"`
