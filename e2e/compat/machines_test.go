@@ -31,6 +31,7 @@ func populateMachines(c *cluster) scenario {
 	c.skerry(s.agent, "image", "load", "--runner", "r1", "--name", "box", imagetest.Bash(c.t).ArchiveFile(c.t, "box"))
 	s.writeInstances()
 	s.writeTemplates()
+	s.buildWithCurrentClients()
 	s.writeGangs()
 	return s
 }
@@ -78,6 +79,24 @@ func (s *machines) writeTemplates() {
 	s.sandbox = l.create("app:v1")
 	l.prints(s.sandbox, "echo own > own", "")
 	l.call("POST /sandboxes/"+s.sandbox.SandboxID+"/snapshots", `{"name": "saved"}`, nil)
+}
+
+// buildWithCurrentClients uses the release's daemons, which have no build records.
+func (s *machines) buildWithCurrentClients() {
+	released := s.bin
+	s.bin = currentBinaries(s.t)
+	defer func() { s.bin = released }()
+	const tooOld = "too old for build records"
+	s.write("Dockerfile", "FROM box\nENV A=1\n")
+	if out, err := s.command(s.agent, "image", "build", s.dir).CombinedOutput(); err != nil || !strings.Contains(string(out), tooOld) {
+		s.t.Errorf("image build: %v: %s", err, out)
+	}
+	l := s.listen(s.agent)
+	l.call(s.buildStatus, "", nil)
+	l.call("GET /templates/app/builds", "", nil)
+	if err := l.harness().Call("POST /v3/templates", `{"name": "new"}`, nil); err == nil || !strings.Contains(err.Error(), tooOld) {
+		s.t.Errorf("a new template: %v", err)
+	}
 }
 
 func (s *machines) writeGangs() {

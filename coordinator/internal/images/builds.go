@@ -98,16 +98,17 @@ func (s Builds) route(ctx context.Context, text string) (routing.Target, error) 
 	return to, err
 }
 
-// UpdateBuild implements BuildServiceHandler. The audit log gets the result, but not the progress.
+// UpdateBuild implements BuildServiceHandler. The audit log gets the result and refusals, but not the progress.
 func (s Builds) UpdateBuild(ctx context.Context, req *connect.Request[skerryv1.UpdateBuildRequest]) (*connect.Response[skerryv1.UpdateBuildResponse], error) {
-	if req.Msg.GetResult() == nil {
-		audit.Unchanged(ctx)
-	}
 	to, err := s.route(ctx, req.Msg.GetBuildId())
 	if err != nil {
 		return nil, err
 	}
-	return routing.Forward(ctx, to, req.Msg, to.Link.Builds.UpdateBuild, routing.Repeatable)
+	res, err := routing.Forward(ctx, to, req.Msg, to.Link.Builds.UpdateBuild, routing.Repeatable)
+	if err == nil && req.Msg.GetResult() == nil {
+		audit.Unchanged(ctx)
+	}
+	return res, err
 }
 
 // GetBuild implements BuildServiceHandler.
