@@ -31,7 +31,7 @@ func TestInstancesSpreadAndWriteNothingToRaft(t *testing.T) {
 	k.run(instanceRunner("b", 5))
 	k.run(instanceRunner("c", 5))
 	ann := k.instancesAs(k.token("agent", "ann"))
-	before, on := k.node.Raft.LastIndex(), map[string]int{}
+	before, on := k.settledIndex(), map[string]int{}
 	var started []string
 	for i := range 12 {
 		instance := ann.start(&startRequest{IdempotencyKey: fmt.Sprint("key", i)})

@@ -43,7 +43,7 @@ func TestRunnerComesAndGoes(t *testing.T) {
 	if got := k.listRunners(ann)["r1"]; got.GetState() != "down" || got.GetRunning() != 0 || got.GetLastSeen() == nil {
 		t.Errorf("down: %v", got)
 	}
-	applied := k.node.Raft.LastIndex()
+	applied := k.settledIndex()
 	k.run(r)
 	// Only the token for this second run and the change of state: nothing that is known already.
 	if got := k.node.Raft.LastIndex() - applied; got != 2 {
@@ -54,13 +54,19 @@ func TestRunnerComesAndGoes(t *testing.T) {
 	}
 }
 
+// settledIndex returns the log's index after the first grant key, which a leader adds in the background.
+func (k *cluster) settledIndex() uint64 {
+	k.until("the grant key", func() bool { return len(k.state.Read().GrantKeys()) > 0 })
+	return k.node.Raft.LastIndex()
+}
+
 // A runner that dials again within the grace never counts as down in the log.
 func TestShortBreakIsNotCommitted(t *testing.T) {
 	cfg := testConfig(t.TempDir())
 	cfg.RunnerGrace = DefaultConfig().RunnerGrace
 	k := startWith(t, cfg)
 	r := k.runner("r1")
-	applied := k.node.Raft.LastIndex()
+	applied := k.settledIndex()
 	_ = k.links.Get("r1").Conn.Close()
 	k.until("second link", func() bool { return r.Attached() == 2 && k.links.Get("r1") != nil })
 	if got := k.node.Raft.LastIndex(); got != applied {
@@ -203,7 +209,7 @@ func TestHeadsAreCommittedOnce(t *testing.T) {
 	}
 	report(state(1, 1, "d1", "ready"))
 	k.until("first head", func() bool { return head().GetHead().GetDigest() == "d1" })
-	applied := k.node.Raft.LastIndex()
+	applied := k.settledIndex()
 	// Repeats, stale and forged ones, and one for a workspace that is not this runner's.
 	report(state(1, 1, "d1", "ready"), state(0, 1, "d0", "ready"), state(9, 2, "d9", "ready"), &skerryv1.Workspace{Id: "ws_x", Epoch: 1})
 	report(state(2, 1, "d2", "needs_repair"))
@@ -232,7 +238,7 @@ func TestHeadsOfAllRunnersAreBounded(t *testing.T) {
 	for ; taken < replication.MaxHeadsCommands; taken++ {
 		k.heads.Slots <- struct{}{}
 	}
-	applied := k.node.Raft.LastIndex()
+	applied := k.settledIndex()
 	for seq := range uint64(20) {
 		digest := fmt.Sprint("d", seq)
 		r.Report(&skerryv1.WatchWorkspacesResponse{Workspaces: []*skerryv1.Workspace{{Id: id, Epoch: 1, State: "ready",

@@ -39,7 +39,7 @@ func TestCallsReachTheAgentsWorkspace(t *testing.T) {
 	if headers.Get("Authorization") != "" {
 		t.Error("the agent's token reached the runner")
 	}
-	applied := k.node.Raft.LastIndex()
+	applied := k.settledIndex()
 	must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), shell("true")))
 	must[skerryv1.GetExecutionResponse](t)(ann.executions.GetExecution(t.Context(), get(ex.GetId())))
 	if got := k.node.Raft.LastIndex(); got != applied {
