@@ -20,7 +20,7 @@ type machines struct {
 	running, paused, stopped              string // instances
 	waiting, finishedGang, unfinishedGang string // executions
 	sandbox                               e2btest.Sandbox
-	buildStatus                           string // route
+	buildStatus, failedStatus             string // routes
 }
 
 func populateMachines(c *cluster) scenario {
@@ -66,16 +66,20 @@ func (s *machines) writeInstances() {
 
 func (s *machines) writeTemplates() {
 	l := s.listen(s.agent)
-	var build struct{ TemplateID, BuildID, Status string }
-	l.call("POST /v3/templates", `{"name": "app:v1"}`, &build)
-	path := "/templates/" + build.TemplateID + "/builds/" + build.BuildID
-	l.call("POST /v2"+path, `{"fromImage": "box", "startCmd": "echo started > /tmp/start", "readyCmd": "test -s /tmp/start",
-		"steps": [{"type": "ENV", "args": ["MODE", "eval"]}, {"type": "RUN", "args": ["echo built > built"]}]}`, nil)
-	eventually(func() bool {
-		l.call("GET "+path+"/status", "", &build)
-		return build.Status != "building"
-	})
-	s.buildStatus = "GET " + path + "/status"
+	build := func(name, recipe string) (statusRoute string) {
+		var b struct{ TemplateID, BuildID, Status string }
+		l.call("POST /v3/templates", `{"name": "`+name+`"}`, &b)
+		path := "/templates/" + b.TemplateID + "/builds/" + b.BuildID
+		l.call("POST /v2"+path, recipe, nil)
+		eventually(func() bool {
+			l.call("GET "+path+"/status", "", &b)
+			return b.Status != "building"
+		})
+		return "GET " + path + "/status"
+	}
+	s.buildStatus = build("app:v1", `{"fromImage": "box", "startCmd": "echo started > /tmp/start", "readyCmd": "test -s /tmp/start",
+		"steps": [{"type": "ENV", "args": ["MODE", "eval"]}, {"type": "RUN", "args": ["echo built > built"]}]}`)
+	s.failedStatus = build("app:v2", `{"fromImage": "box", "steps": [{"type": "RUN", "args": ["echo broken; false"]}]}`)
 	s.sandbox = l.create("app:v1")
 	l.prints(s.sandbox, "echo own > own", "")
 	l.call("POST /sandboxes/"+s.sandbox.SandboxID+"/snapshots", `{"name": "saved"}`, nil)
@@ -114,7 +118,7 @@ func (s *machines) records() map[string]any {
 	values := map[string]any{}
 	s.report(values, "gil", s.agent, "instance list", "image list", "exec status "+s.finishedGang)
 	l := s.listen(s.agent)
-	for _, route := range []string{"GET /v2/sandboxes", "GET /v2/templates", "GET /templates/app/tags", "GET /templates/app/builds", "GET /snapshots"} {
+	for _, route := range []string{"GET /v2/sandboxes", "GET /v2/templates", "GET /templates/app/tags", "GET /templates/app/builds", "GET /snapshots", s.buildStatus, s.failedStatus} {
 		var response any
 		l.call(route, "", &response)
 		known := len(values)

@@ -193,14 +193,19 @@ func (s *server) builds(ctx context.Context, n name) ([]buildInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	cached, err := s.list(ctx, n.cached()+"image.")
+	cached, err := s.list(ctx, n.cached())
 	if err != nil {
 		return nil, err
 	}
 	images, err := s.list(ctx, n.tagged())
 	byID := map[string]buildInfo{}
 	for _, image := range cached {
-		byID[storedOf(image).Build] = infoOf(n, image)
+		if len(suffixes(image, n.releasedRecord(""))) > 0 {
+			info := releasedRecordOf(image).info()
+			byID[info.Build] = info
+		} else if build := storedOf(image).Build; byID[build].Build == "" {
+			byID[build] = infoOf(n, image)
+		}
 	}
 	for _, b := range records {
 		own := settingsOf(b)

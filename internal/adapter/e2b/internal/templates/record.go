@@ -60,7 +60,7 @@ func (s *server) createRecord(ctx context.Context, n name, tags []string, own se
 }
 
 // readRecord returns a build, and its log if position is set. A build that has an image but no
-// record is ready: its record has expired, or an earlier version made it.
+// record is ready: its record has expired.
 func (s store) readRecord(ctx context.Context, n name, build string, position *uint32) (*skerryv1.GetBuildResponse, error) {
 	missing := protocol.Errorf(http.StatusNotFound, "build '%.100s' of template '%s' not found; build the template again", build, n)
 	if !isBuildID(build) {
@@ -71,7 +71,14 @@ func (s store) readRecord(ctx context.Context, n name, build string, position *u
 	if res.GetBuild().GetLabels()[nameLabel] == string(n) || err != nil && !noRecord(err) {
 		return res, err
 	}
-	image, err := s.find(ctx, n.image(build), true)
+	image, err := s.find(ctx, n.releasedRecord(build), true)
+	if err != nil {
+		return nil, err
+	}
+	if image != nil {
+		return releasedRecordOf(image).response(id, position), nil
+	}
+	image, err = s.find(ctx, n.image(build), true)
 	if err != nil {
 		return nil, err
 	}
