@@ -80,7 +80,7 @@ lint: bin/tools/golangci-lint ## Check style, import rules and common mistakes
 # Many tests wait for disks, elections and processes, so more packages and tests
 # run concurrently than there are CPUs. The longest packages start first.
 TEST_JOBS ?= $(shell echo $$(($$(nproc) + 3)))
-TEST_PARALLEL ?= 4
+TEST_PARALLEL ?= 3
 LONGEST := $(if $(filter ./...,$(PACKAGES)),./sandbox ./cas ./runnerd ./coordinator ./e2e/... ./sandbox/supervisor)
 # As root, a missing prerequisite fails a test, and each package gets its own namespaces.
 # An ordinary user's test skips.
@@ -94,15 +94,35 @@ INSTALLER_TESTS := (Pip|OldestPip|Conda[A-Z]|RealConda|F40Conda|Rattler|UV|REnvi
 TOOL_TESTS := Test($(CLIENT_TESTS)|$(INSTALLER_TESTS))
 TOOL_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' '^func $(TOOL_TESTS)\b' .)))
 
-.PHONY: build-tests
-build-tests: build
+# Only the command line sets these, because the names are common in environments.
+RUN :=
+TAGS :=
+BASE :=
+COMMIT :=
+DRY :=
+# The seed of suitetest.Sample. Successive commits test different cases; an empty seed tests all.
+SAMPLE = $(if $(RUN),,$(shell git rev-parse --short=8 HEAD 2>/dev/null))
+
+.PHONY: build-testrun build-tests
+build-testrun:
 	@go build $(GOFLAGS_BUILD) -o bin/ ./deploy/testcluster ./deploy/testrun
+build-tests: build build-testrun
 	@deploy/scripts/fetch-modules.sh
 
 .PHONY: test
-test: build-tests ## Install what the tests need and run them, except those of test-tools
+test: build-tests ## Install what the tests need and run them, except those of test-tools (RUN=NAME for one test)
 	@deploy/scripts/setup.sh test
-	@$(RUN_TESTS) -skip '^$(TOOL_TESTS)$$' $(LONGEST) $(PACKAGES)
+	@SKERRY_SAMPLE='$(SAMPLE)' $(RUN_TESTS) -tags '$(TAGS)' $(if $(RUN),-name '$(value RUN)',-skip '^$(TOOL_TESTS)$$') $(LONGEST) $(PACKAGES)
+
+# With a fixed version, a commit does not link the programs again. With -trimpath, the
+# linter uses the packages that were compiled for the tests.
+.PHONY: quick
+quick: LDFLAGS = -s -w -X main.version=dev
+quick: TEST_PARALLEL = 4
+quick: $(if $(DRY),build-testrun,build-tests bin/tools/golangci-lint) ## Lint and test the current change (BASE=REV or COMMIT=REV for another; DRY=1 only lists the tests)
+	@$(if $(DRY),,deploy/scripts/setup.sh test && deploy/scripts/setup.sh lint)
+	@SKERRY_SAMPLE='$(SAMPLE)' GOFLAGS="$$(go env GOFLAGS) -trimpath" $(RUN_TESTS) -o bin/tests/test -skip '^$(TOOL_TESTS)$$' \
+		-quick -base '$(BASE)' -commit '$(COMMIT)' $(if $(DRY),-n) -lint deploy/scripts/lint-files.sh ./...
 
 # The race detector does not slow installers down, so their tests run only once, with it.
 .PHONY: test-tools

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Lints the shell and Python files that were added after the baseline commit,
 # committed or not: shellcheck and ruff on all of them, mypy on all but tests.
-# The Python client is checked as a whole.
+# The Python client is checked as a whole. Arguments limit the check to those files.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 baseline=e9883f8
@@ -10,6 +10,7 @@ config=deploy/python/pyproject.toml
 
 git cat-file -e "$baseline^{commit}" || { echo "lint: commit $baseline is missing; run git fetch --unshallow" >&2; exit 1; }
 added=$(git -c core.quotePath=off diff --name-only --find-renames --diff-filter=A "$baseline" && git -c core.quotePath=off ls-files --others --exclude-standard)
+[ $# -eq 0 ] || added=$(grep -Fxf <(printf '%s\n' "$@") <<<"$added" || true)
 
 shell=() python=() typed=()
 while IFS= read -r file; do
@@ -33,6 +34,7 @@ for file in "${typed[@]}"; do # one by one, because scripts in different directo
 	MYPYPATH=deploy/python/src $tools/mypy --config-file $config --cache-dir bin/mypy-cache --follow-imports silent --no-error-summary "$file" || status=1
 done
 
+[[ $# -eq 0 || $* =~ deploy/python/|e2e/clients/ ]] || exit $status
 cd deploy/python
 $tools/python -B unasync.py --check || status=1
 $tools/ruff check --quiet --no-cache --config pyproject.toml . ../../e2e/clients || status=1

@@ -16,6 +16,7 @@ import (
 // binary is the test program of a package.
 type binary struct {
 	importPath, dir, file string
+	test2json             string
 }
 
 func goCommand(args ...string) *exec.Cmd {
@@ -31,6 +32,11 @@ func build(out string, flags, patterns []string) (all []binary, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("list packages: %w", err)
 	}
+	// Starting it through go tool would cost more than most packages' tests.
+	test2json, err := goCommand("tool", "-n", "test2json").Output()
+	if err != nil {
+		return nil, fmt.Errorf("find test2json: %w", err)
+	}
 	// go test names a binary after its package, so namesakes need separate directories.
 	var groups [][]string
 	namesakes := map[string]int{}
@@ -42,7 +48,7 @@ func build(out string, flags, patterns []string) (all []binary, err error) {
 			groups = append(groups, nil)
 		}
 		groups[group] = append(groups[group], importPath)
-		all = append(all, binary{importPath, dir, filepath.Join(out, strconv.Itoa(group), name)})
+		all = append(all, binary{importPath, dir, filepath.Join(out, strconv.Itoa(group), name), strings.TrimSpace(string(test2json))})
 	}
 	for i, group := range groups {
 		// Debug information takes a third of the link time; make lint vets.
@@ -56,9 +62,10 @@ func build(out string, flags, patterns []string) (all []binary, err error) {
 
 // run saves the events beside the binary, in the format of go test -json.
 func (b binary) run(wrapper string, args []string) *result {
-	argv := slices.Concat([]string{"tool", "test2json", "-t", "-p", b.importPath, wrapper, b.file}, args)
-	cmd := goCommand(slices.DeleteFunc(argv, func(arg string) bool { return arg == "" })...)
+	argv := slices.Concat([]string{"-t", "-p", b.importPath, wrapper, b.file}, args)
+	cmd := exec.Command(b.test2json, slices.DeleteFunc(argv, func(arg string) bool { return arg == "" })...)
 	cmd.Dir = b.dir
+	cmd.Stderr = os.Stderr
 	began := time.Now()
 	events, err := cmd.Output()
 	r := parse(strings.TrimPrefix(b.importPath, "skerry.internal/"), events)
