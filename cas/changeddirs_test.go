@@ -22,7 +22,7 @@ func TestChangedDirsLeadToEveryChange(t *testing.T) {
 	}
 	const agent = 7
 	eachTracking(t, func(t *testing.T, cfg Config) {
-		for seed := range suitetest.Size(2, 50) {
+		for _, seed := range suitetest.SampleRange(t, 1, suitetest.Size(2, 50)) {
 			f := newTracked(t, cfg)
 			c := churn{rand.New(rand.NewPCG(uint64(seed), 1)), f.dir, f.dir + ".outside"}
 			must(t, os.Mkdir(c.outside, 0o755))

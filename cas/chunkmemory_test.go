@@ -3,6 +3,7 @@ package cas
 import (
 	"bytes"
 	"errors"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -15,6 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"skerry.internal/cas/internal/chunking"
+	"skerry.internal/internal/suitetest"
 )
 
 // rememberAll makes a store remember every chunked file, with a state of the
@@ -137,12 +139,14 @@ func writeSparse(path string, b []byte, sparse bool) error {
 // for their digests, and the whole's hash begins near it; also when the
 // content behind has moved.
 func TestMemorySparesHashing(t *testing.T) {
-	for name, change := range map[string]func([]byte) []byte{
+	cases := map[string]func([]byte) []byte{
 		"overwritten": func(b []byte) []byte { b = slices.Clone(b); copy(b[20<<20:], "edited"); return b },
 		"moved":       func(b []byte) []byte { return slices.Insert(slices.Clone(b), 20<<20, 'x') },
 		"appended":    func(b []byte) []byte { return append(slices.Clone(b), "more"...) },
 		"cut":         func(b []byte) []byte { return b[:20<<20] },
-	} {
+	}
+	for _, name := range suitetest.Sample(t, 1, slices.Sorted(maps.Keys(cases))) {
+		change := cases[name]
 		t.Run(name, func(t *testing.T) {
 			s := openStore(t, t.TempDir(), rememberAll())
 			work := t.TempDir()

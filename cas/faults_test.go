@@ -1,6 +1,7 @@
 package cas
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -12,6 +13,7 @@ import (
 
 	"skerry.internal/cas/internal/metadb"
 	"skerry.internal/cas/internal/packfile"
+	"skerry.internal/internal/suitetest"
 )
 
 var errCrash = errors.New("crashed here")
@@ -22,6 +24,7 @@ type crash struct {
 	t     *testing.T
 	dir   string
 	n     int
+	named string // if set, it crashes at the first step of this name
 	steps int
 	work  int    // how many steps were made before the store was closed
 	step  string // the one it crashed at
@@ -30,7 +33,7 @@ type crash struct {
 
 func (c *crash) at(step string) error {
 	c.steps++
-	if c.image == "" && c.steps >= c.n {
+	if c.image == "" && c.steps >= c.n && (c.named == "" || c.named == step) {
 		c.step, c.image = step, copyStoreTo(c.t, memoryDir(c.t), c.dir)
 	}
 	if c.image != "" {
@@ -98,10 +101,11 @@ func TestCrashAtEveryStep(t *testing.T) {
 	steps := make(map[string]int)
 	var mu sync.Mutex
 	t.Run("step", func(t *testing.T) { // ends when all in it have
-		for n := 1; n <= whole.work; n++ {
+		for _, i := range suitetest.SampleRange(t, 20, whole.work) {
+			n := i + 1
 			t.Run(strconv.Itoa(n), func(t *testing.T) {
 				t.Parallel()
-				step := crashAt(t, n)
+				step := crashAt(t, n, "")
 				mu.Lock()
 				defer mu.Unlock()
 				steps[step]++
@@ -112,19 +116,19 @@ func TestCrashAtEveryStep(t *testing.T) {
 	for _, step := range []string{"create pack", "write pack", "fsync pack", "fsync full pack", "write index run", "index run written",
 		"commit meta.db", "meta.db committed", "fsync index run", "rename index run",
 		"fsync index directory", "merge index runs", "remove merged run", "merged runs removed", "remove old run", "thin index run", "index thinned", "move pack to trash", "remove index run", "free pack", "large payload written"} {
-		if steps[step] == 0 {
+		if steps[step] == 0 && crashAt(t, 1, step) != step {
 			t.Errorf("never crashed at %q", step)
 		}
 	}
 }
 
-// crashAt crashes a store at its n-th step, checks what it left, and returns the
-// step's name.
-func crashAt(t *testing.T, n int) string {
-	c := &crash{t: t, dir: memoryDir(t), n: n}
+// crashAt crashes a store at its n-th step, or the next one with a name. It checks what
+// the store left, and returns the step's name.
+func crashAt(t *testing.T, n int, named string) string {
+	c := &crash{t: t, dir: memoryDir(t), n: n, named: named}
 	acked, err := crashRun(t, c)
 	if !errors.Is(err, errCrash) {
-		t.Fatalf("step %d, %q: %v", n, c.step, err)
+		t.Fatalf("step %d, %q: %v", n, cmp.Or(c.step, named), err)
 	}
 	for _, torn := range []bool{false, true} {
 		image := c.image

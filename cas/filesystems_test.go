@@ -49,7 +49,7 @@ func mountOverlay(t *testing.T, layers string) string {
 }
 
 func TestI11SnapshotsOnEveryFileSystem(t *testing.T) {
-	for _, fs := range []struct {
+	for _, fs := range suitetest.Sample(t, 4, []struct {
 		kind                      string
 		overlay, tracked, stamped bool
 	}{
@@ -60,7 +60,7 @@ func TestI11SnapshotsOnEveryFileSystem(t *testing.T) {
 		{kind: "ramfs"},
 		{kind: "ext4", overlay: true, stamped: true},
 		{kind: "tmpfs", overlay: true},
-	} {
+	}) {
 		t.Run(fmt.Sprint(fs.kind, " overlay=", fs.overlay), func(t *testing.T) {
 			mount, modes := mountFileSystem(t, fs.kind), []Tracking{TrackingAuto}
 			if fs.overlay {
@@ -70,7 +70,7 @@ func TestI11SnapshotsOnEveryFileSystem(t *testing.T) {
 			if fs.tracked {
 				modes = append(modes, TrackingInotify, TrackingOff)
 			}
-			for _, mode := range modes {
+			for _, mode := range suitetest.Sample(t, 1, modes) {
 				for seed := range suitetest.Size(1, 20) {
 					t.Run(fmt.Sprint(mode, " seed ", seed), func(t *testing.T) {
 						f := newTrackedIn(t, Config{Tracking: mode}, fmt.Sprint(mount, "/", mode, seed))

@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/cas/internal/object"
 	"skerry.internal/cas/internal/packindex"
+	"skerry.internal/internal/suitetest"
 )
 
 // flipStore makes a store of one sealed pack and returns its objects.
@@ -75,8 +76,8 @@ func TestFlipEveryByteOfAnIndex(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for at := range int64(len(good)) {
-		flipBit(t, path, at)
+	for _, at := range suitetest.SampleRange(t, 64, len(good)) {
+		flipBit(t, path, int64(at))
 		s, err := Open(t.Context(), dir, Config{})
 		if err != nil {
 			t.Fatalf("byte %d: %v", at, err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"skerry.internal/cas/internal/object"
+	"skerry.internal/internal/suitetest"
 )
 
 func restore(t testing.TB, s *Store, tree Digest, dest string, o RestoreOptions) RestoreResult {
@@ -49,7 +50,7 @@ func TestRestoreSeedsTheCache(t *testing.T) {
 	if err := errors.Join(err1, err2, compareTrees(want, made)); err != nil {
 		t.Error(err)
 	}
-	for round := range 20 {
+	for round := range suitetest.Size(5, 20) {
 		dest := filepath.Join(base, fmt.Sprint("dest", round))
 		restore(t, s, tree, dest, RestoreOptions{CacheKey: dest})
 		if err := os.WriteFile(filepath.Join(dest, "new\nline and \\ and 'quote'"), []byte("odd NAME"), 0o644); err != nil {

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/suitetest"
 )
 
 // copyClone stands for a clone where the file system has none.
@@ -33,7 +36,7 @@ func TestRestoreClones(t *testing.T) {
 	content := slices.Concat(randomBytes(1, 6<<20), make([]byte, 2200<<10), randomBytes(2, 1<<20))
 	edited := slices.Clone(content)
 	copy(edited[3<<20:], "edited")
-	for name, tc := range map[string]struct {
+	cases := map[string]struct {
 		before func(path string) error
 		kept   int64 // at least
 	}{
@@ -53,7 +56,9 @@ func TestRestoreClones(t *testing.T) {
 			dir := filepath.Dir(p)
 			return errors.Join(os.Rename(dir, dir+"2"), os.Symlink("d2", dir), os.WriteFile(p, content, 0o600))
 		}, 0},
-	} {
+	}
+	for _, name := range suitetest.Sample(t, 3, slices.Sorted(maps.Keys(cases))) {
+		tc := cases[name]
 		for _, remember := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s/%v", name, remember), func(t *testing.T) {
 				cfg := Config{clone: copyClone}

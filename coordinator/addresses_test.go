@@ -2,8 +2,10 @@ package coordinator
 
 import (
 	"crypto/tls"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"skerry.internal/coordinator/ca"
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/membership"
+	"skerry.internal/internal/suitetest"
 	pki "skerry.internal/proto/identity"
 )
 
@@ -49,12 +52,14 @@ func (n *node) certify(t *testing.T, id *pki.Identity, peer pki.Peer, issued tim
 }
 
 func TestStoppedClusterFormsAgain(t *testing.T) {
-	for name, tt := range map[string]struct{ move, expire, snapshot bool }{
+	cases := map[string]struct{ move, expire, snapshot bool }{
 		"in another subnet":                   {move: true},
 		"in another subnet, from a snapshot":  {move: true, snapshot: true},
 		"with expired certificates":           {expire: true},
 		"in another subnet, after the expiry": {move: true, expire: true},
-	} {
+	}
+	for _, name := range suitetest.Sample(t, 2, slices.Sorted(maps.Keys(cases))) {
+		tt := cases[name]
 		t.Run(name, func(t *testing.T) {
 			f := startFleet(t, 3)
 			secret, nodes := f.mustToken("agent", "ann"), f.running()

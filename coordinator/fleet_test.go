@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -66,7 +67,7 @@ func TestI9AcknowledgedSurvivesAnyMinority(t *testing.T) {
 // F46: a leader that was cut off answers no reads, not even before it notices
 // that another leads; so a token that was revoked is worth nothing there.
 func TestF46DeposedLeaderRefusesReads(t *testing.T) {
-	for _, way := range []string{"both", "in", "out"} {
+	for _, way := range suitetest.Sample(t, 1, []string{"both", "in", "out"}) {
 		t.Run(way, func(t *testing.T) {
 			f := startFleet(t, 3)
 			old := f.leader()

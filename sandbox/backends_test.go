@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"skerry.internal/internal/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -18,10 +20,24 @@ type opener func(t testing.TB, change func(*Config)) *world
 
 // perBackend runs the test against every backend of this machine. An ordinary
 // user's machine has bubblewrap alone: containerd is for a daemon that is root.
+// make test samples one backend, except for the tests of isolation.
 func perBackend(t *testing.T, test func(t *testing.T, open opener)) {
-	t.Run(Bubblewrap, func(t *testing.T) { test(t, newWorld) })
-	t.Run("prepared", func(t *testing.T) { test(t, onPool) })
-	t.Run(Containerd, func(t *testing.T) { test(t, onContainerd(sandboxtest.StartContainerd(t))) })
+	tests := map[string]func(*testing.T){
+		Bubblewrap: func(t *testing.T) { test(t, newWorld) },
+		"prepared": func(t *testing.T) { test(t, onPool) },
+		Containerd: func(t *testing.T) { test(t, onContainerd(sandboxtest.StartContainerd(t))) },
+	}
+	backends := []string{Bubblewrap, "prepared", Containerd}
+	switch {
+	case strings.HasPrefix(t.Name(), "TestI7"):
+	case os.Getuid() == 0:
+		backends = suitetest.Sample(t, 1, backends)
+	default: // containerd only reports its skip
+		backends = append(suitetest.Sample(t, 1, backends[:2]), Containerd)
+	}
+	for _, name := range backends {
+		t.Run(name, tests[name])
+	}
 }
 
 func onContainerd(c *sandboxtest.Containerd) opener {

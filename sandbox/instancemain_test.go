@@ -5,9 +5,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -110,14 +112,23 @@ func (m machine) stop(t *testing.T) supervisor.Exit {
 }
 
 // perRoot runs a test with every method and kind of ids that this user can have.
+// make test samples two, except for TestInstanceRoot.
 func perRoot(t *testing.T, test func(*testing.T, *world, layer.Root)) {
 	w, full := newWorld(t, nil), os.Getuid() == 0 || os.Getenv(withSubIDs) != ""
+	tests := map[string]func(*testing.T){}
 	for _, method := range []layer.Method{layer.Overlay, layer.FUSE, layer.Copy} {
 		for _, ids := range []string{"range", "single"} {
 			if full || ids == "single" && method != layer.FUSE {
-				t.Run(fmt.Sprintf("%s,%s", method, ids), func(t *testing.T) { test(t, w, w.newRoot(t, instanceImage, method, ids == "single")) })
+				tests[fmt.Sprintf("%s,%s", method, ids)] = func(t *testing.T) { test(t, w, w.newRoot(t, instanceImage, method, ids == "single")) }
 			}
 		}
+	}
+	names := slices.Sorted(maps.Keys(tests))
+	if t.Name() != "TestInstanceRoot" {
+		names = suitetest.Sample(t, 2, names)
+	}
+	for _, name := range names {
+		t.Run(name, tests[name])
 	}
 }
 

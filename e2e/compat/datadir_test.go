@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"skerry.internal/internal/suitetest"
 )
 
 const (
@@ -53,7 +55,9 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 	if len(releases) != len(scenarios) {
 		t.Fatalf("%d releases have %d scenarios; add one for the new release", len(releases), len(scenarios))
 	}
-	for i, release := range releases {
+	latest := len(releases) - 1
+	for _, i := range append(suitetest.SampleRange(t, 1, latest), latest) {
+		release := releases[i]
 		t.Run(release[:7], func(t *testing.T) {
 			t.Parallel()
 			var more map[string]string

@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -99,9 +100,10 @@ func TestI2EndWhileTheDaemonIsDown(t *testing.T) {
 func TestI3NothingIsLostOrRunTwiceUnderKills(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
-	const rounds, each = 6, 8
+	const each = 8
+	rounds := suitetest.SampleRange(t, 3, 6)
 	var ids []string
-	for r := range rounds {
+	for _, r := range rounds {
 		c := d.Admin()
 		for i := range each {
 			ids = append(ids, c.Start(t, fmt.Sprintf("echo %d.%d >> ran", r, i), nil).Id)
@@ -115,7 +117,7 @@ func TestI3NothingIsLostOrRunTwiceUnderKills(t *testing.T) {
 		devtest.WantState(t, c.Wait(t, id), "completed", "exited")
 	}
 	var want strings.Builder
-	for r := range rounds {
+	for _, r := range rounds {
 		for i := range each {
 			fmt.Fprintf(&want, "%d.%d\n", r, i)
 		}

@@ -25,7 +25,7 @@ func TestI11ABackupWithoutAttributesIsRefused(t *testing.T) {
 	const whole, unmarked = "--xattrs --xattrs-include='*' --numeric-owner", " --exclude=mark" // as from a release without marks
 	a.RestartAfter("one", "tar "+whole+" --sparse -cf backup.tar one/{cas,images,instances,journal.db*}")
 	restore := func(flags string) { a.RestartAfter("one", "mv one $(mktemp -d -p .); tar "+flags+" -xf backup.tar") }
-	for _, flags := range []string{"", "--xattrs", whole + " --no-same-owner", unmarked} {
+	for _, flags := range suitetest.Sample(t, 2, []string{"", "--xattrs", whole + " --no-same-owner", unmarked}) {
 		restore(flags)
 		const cause = "restored without extended attributes or owners"
 		if in := devtest.Succeed(t, x.API().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: x.ID}).Instance; in.State != skerryv1.InstanceStopped {

@@ -6,16 +6,19 @@ import (
 	"crypto/x509"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/suitetest"
 )
 
 // relayed is a leader, a follower and a runner on loopback.
@@ -168,12 +171,12 @@ func TestCompletionReachesInboxAfterClientLeaves(t *testing.T) {
 	checks := map[string]func(*testing.T){}
 	for role, address := range map[string]string{"leader": r.leader, "follower": r.follower} {
 		admin := &waiter{t, r, address, r.admin}
-		for name, begin := range departures {
+		for _, name := range suitetest.Sample(t, 3, slices.Sorted(maps.Keys(departures))) {
 			w := &waiter{t, r, address, admin.await(`sk_\w+`, "token", "create", "--agent", role+"-"+name)}
 			if got := w.post(t.Context(), "/mcp", toolCall(`"name":"run_shell","arguments":{"command":"echo delivered"}`)); !strings.Contains(got, "completed") {
 				t.Fatal(got)
 			}
-			leave := begin(w)
+			leave := departures[name](w)
 			id := w.await(`ex_\w+`, "exec", "list", "--state", "running")
 			leave()
 			w.await(id, "exec", "list", "--state", "running")

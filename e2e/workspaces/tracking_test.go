@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/suitetest"
 )
 
 func TestI1TrackedCommitsHaveEveryChange(t *testing.T) {
 	t.Parallel()
-	for _, mode := range []string{"auto", "inotify", "off"} {
+	for _, mode := range suitetest.Sample(t, 1, []string{"auto", "inotify", "off"}) {
 		t.Run(mode, func(t *testing.T) {
 			d := devtest.New(t, "SKERRY_RUNNERD_STORE_CHANGE_TRACKING="+mode)
 			c := d.Admin()

@@ -237,7 +237,7 @@ func TestTransferCancel(t *testing.T) {
 	}
 	m.Wait(t, hold.Id)
 	// At any moment: what is told is what is there.
-	for i := range 4 {
+	for _, i := range suitetest.SampleRange(t, 1, 4) {
 		name := fmt.Sprintf("t%d", i)
 		tr := m.Transfer(t, &skerryv1.StartTransferRequest{Source: from, Target: to}, "d:"+name)
 		time.Sleep(time.Duration(i*150) * time.Millisecond)

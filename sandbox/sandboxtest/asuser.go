@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"syscall"
 	"testing"
+
+	"skerry.internal/internal/suitetest"
 )
 
 // OrdinaryUID is who AsOrdinaryUser runs tests as.
@@ -36,6 +38,7 @@ func AsOrdinaryUser(t *testing.T, shim, pattern string) {
 	cmd := exec.CommandContext(t.Context(), binary, "-test.run", pattern, "-test.v")
 	cmd.Dir = tmp
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + tmp, "TMPDIR=" + tmp, shimEnv + "=" + shim, RequireProbesEnv + "=" + os.Getenv(RequireProbesEnv)}
+	cmd.Env = append(cmd.Env, suitetest.SampleEnv+"="+os.Getenv(suitetest.SampleEnv))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: OrdinaryUID, Gid: OrdinaryUID}}
 	out, err := cmd.CombinedOutput()
 	if err != nil {

@@ -19,20 +19,27 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
 // WithEachBackend runs a test against skerry dev with the given runner configuration.
+// make test samples one backend.
 func WithEachBackend(t *testing.T, config string, test func(*testing.T, *Dev)) {
-	t.Run("bubblewrap", func(t *testing.T) {
-		test(t, NewWith(t, []string{"--runner-config", WriteFile(t, filepath.Join(t.TempDir(), "runnerd.yaml"), config)}))
-	})
-	t.Run("containerd", func(t *testing.T) {
-		d, ctrd := NewContainerdDev(t, config)
-		test(t, d)
-		NoContainers(d, ctrd)
-	})
+	tests := map[string]func(*testing.T){
+		"bubblewrap": func(t *testing.T) {
+			test(t, NewWith(t, []string{"--runner-config", WriteFile(t, filepath.Join(t.TempDir(), "runnerd.yaml"), config)}))
+		},
+		"containerd": func(t *testing.T) {
+			d, ctrd := NewContainerdDev(t, config)
+			test(t, d)
+			NoContainers(d, ctrd)
+		},
+	}
+	for _, name := range suitetest.Sample(t, 1, []string{"bubblewrap", "containerd"}) {
+		t.Run(name, tests[name])
+	}
 }
 
 // NewContainerdDev starts skerry dev with sandboxes of a containerd of its own.
