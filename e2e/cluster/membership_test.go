@@ -128,9 +128,10 @@ const nextVersion = "9.9.9-next"
 func (b *testbed) upgrade(coordinators []string) {
 	b.t.Helper()
 	bin := b.t.TempDir()
-	// go build does not link them again while they are up to date.
+	// go build does not link them again while they are up to date. With the tag of
+	// make build, it compiles nothing.
 	kept := filepath.Join(cmp.Or(os.Getenv("SKERRY_BIN"), b.t.TempDir()), "next")
-	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X main.version="+nextVersion, "-o", kept+"/",
+	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-tags", "grpcnotrace", "-ldflags", "-s -w -X main.version="+nextVersion, "-o", kept+"/",
 		"../../cmd/coordinator", "../../cmd/runnerd", "../../cmd/runnerd-shim")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {

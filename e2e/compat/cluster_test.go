@@ -184,10 +184,12 @@ func (c *cluster) request(t *testing.T, method, url, body string) (status int, t
 
 // eventually polls ok and reports whether it became true.
 func eventually(ok func() bool) bool {
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+	pause := 20 * time.Millisecond
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(pause) {
 		if ok() {
 			return true
 		}
+		pause = min(2*pause, time.Second) // most polls start a program
 	}
 	return false
 }

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -59,17 +60,18 @@ type smokeReport struct {
 	}
 }
 
+var interpreter = sync.OnceValues(exec.Command("python3", "-c", "import sys; print(sys.executable)").Output)
+
 // python finds an interpreter, or skips the test.
 func python(t *testing.T) string {
 	t.Helper()
-	path, err := exec.LookPath("python3")
-	if err != nil {
+	if _, err := exec.LookPath("python3"); err != nil {
 		if os.Getenv("SKERRY_REQUIRE_PROBES") != "" {
 			t.Fatal(err)
 		}
 		t.Skip("no python3")
 	}
-	real, err := exec.Command(path, "-c", "import sys; print(sys.executable)").Output()
+	real, err := interpreter()
 	if err != nil {
 		t.Fatal(err)
 	}
