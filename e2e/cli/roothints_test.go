@@ -39,7 +39,7 @@ func TestDevNamesOneID(t *testing.T) {
 
 func TestPoolNamesOneIDBeforeAnyInstance(t *testing.T) {
 	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	s.Pilot("cpu", "images: {ids: single}\n")
 	s.Eventually("the pilot has a root mode", func() bool {
 		pilots := s.Pool("cpu").GetPilots()

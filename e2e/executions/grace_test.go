@@ -86,7 +86,7 @@ func TestGrace(t *testing.T) {
 
 func TestGraceEndsBeforeAPilotsAllocation(t *testing.T) {
 	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	ada := s.Mover("ada")
 	endsIn := func(d time.Duration) string {
 		return fmt.Sprintf("pilot: {expires: %q, handover: 30m}\n", time.Now().Add(d).Format(time.RFC3339))

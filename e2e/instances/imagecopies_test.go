@@ -55,7 +55,7 @@ func TestImagesAndForksTravelBetweenRunners(t *testing.T) {
 
 func TestPilotGetsAnImageThroughTheStorageRunner(t *testing.T) {
 	t.Parallel()
-	registry, s := imagetest.StartRegistry(t, true), devtest.NewPoolSite(t, devtest.CpuPool())
+	registry, s := imagetest.StartRegistry(t, true), devtest.NewPoolSite(t, devtest.CPUPool())
 	ref := registry.Push(t, "app:1", imagetest.Bash(t).With(t, imagetest.Text("version", 0o644, "1")))
 	config, err := os.ReadFile(s.Dir + "/store.yaml")
 	ann := imageOwner(s.Apart, "ann")

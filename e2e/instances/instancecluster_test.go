@@ -240,7 +240,7 @@ func TestAnInstanceKeepsItsWorkspaceFromMoving(t *testing.T) {
 
 func TestPoolStartsAPilotForInstances(t *testing.T) {
 	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	ada := newTenant(s.Apart, "ada")
 	refused := func(req *skerryv1.StartInstanceRequest, reason, text string) {
 		t.Helper()

@@ -71,7 +71,7 @@ func TestI10AnAgentCannotTakeAllInstances(t *testing.T) {
 
 func TestI10APoolGrowsWhenOnlyTheReserveIsLeft(t *testing.T) {
 	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	ada, bob := newTenant(s.Apart, "ada"), newTenant(s.Apart, "bob")
 	s.Pilot("cpu", "instances: {max: 3}\n")
 	for range 2 {

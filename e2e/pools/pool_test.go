@@ -20,7 +20,7 @@ import (
 
 func TestPoolScalesFromZero(t *testing.T) {
 	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	c, token := s.Agent("ada")
 	h := &http.Client{Transport: devtest.Bearer(token)}
 	k, ada := &devtest.Keeper{Client: c, T: t, Env: rpc.NewEnvironmentServiceClient(h, s.Ready.Endpoint)}, &devtest.Maker{Mover: &devtest.Mover{Client: c}, Art: rpc.NewArtifactServiceClient(h, s.Ready.Endpoint)}
@@ -52,7 +52,7 @@ func TestPoolScalesFromZero(t *testing.T) {
 	created := s.Create("cpu")
 	one := created.Pilot.Name
 	s.Eventually("it names the pending reason", func() bool {
-		s.Update(&skerryv1.UpdatePoolRequest{Spec: devtest.CpuPool(), Jobs: map[string]*skerryv1.PilotJob{one: {Id: "7", State: "PENDING", Reason: "Resources"}}})
+		s.Update(&skerryv1.UpdatePoolRequest{Spec: devtest.CPUPool(), Jobs: map[string]*skerryv1.PilotJob{one: {Id: "7", State: "PENDING", Reason: "Resources"}}})
 		return strings.Contains(c.Get(t, second.Id).WaitingFor, "job 7 is PENDING (Resources)")
 	})
 	console := s.Visitor(t, s.Ready.Token)
@@ -125,7 +125,7 @@ func TestPoolScalesFromZero(t *testing.T) {
 
 func TestPoolSpreadsABurst(t *testing.T) {
 	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	one := s.Pilot("cpu", "slots: 1\n")
 	ada, bob := s.Mover("ada"), s.Mover("bob")
 	bob.Sh(t, "echo mine > f")
@@ -176,7 +176,7 @@ func TestPoolSpreadsABurst(t *testing.T) {
 
 func TestI11PilotsEndAndVanish(t *testing.T) {
 	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	ada := s.Mover("ada")
 	// The allocation has half an hour left, and is cut short by a restart.
 	short := s.Pilot("cpu", fmt.Sprintf("pilot: {expires: %q, handover: 30m}\n", time.Now().Add(time.Hour).Format(time.RFC3339)))
@@ -225,7 +225,7 @@ func TestI11PilotsEndAndVanish(t *testing.T) {
 
 func TestPoolsServeJobsAndEnvironments(t *testing.T) {
 	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CpuPool(), &skerryv1.PoolSpec{Name: "npu", Slots: 2, Npus: 2, MaxPilots: 1})
+	s := devtest.NewPoolSite(t, devtest.CPUPool(), &skerryv1.PoolSpec{Name: "npu", Slots: 2, Npus: 2, MaxPilots: 1})
 	k := s.Keeper("ada")
 	_, err := k.Env.CreateEnvironment(t.Context(), connect.NewRequest(&skerryv1.CreateEnvironmentRequest{Name: "science", Language: "python"}))
 	if p := problem.Of(err); p.GetReason() != problem.WaitingForPilot || !p.GetRetryable() {
@@ -276,7 +276,7 @@ func TestPoolsServeJobsAndEnvironments(t *testing.T) {
 
 func TestPoolServesToolsAndForks(t *testing.T) {
 	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	c, token := s.Agent("ada")
 	tools := s.MCPOverHTTP(t, token)
 	text, _ := tools.Good("run_shell", map[string]any{"command": "echo made > f", "wait_ms": 0})

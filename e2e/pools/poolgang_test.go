@@ -15,7 +15,7 @@ import (
 func TestPoolRunsAGangInOneJob(t *testing.T) {
 	t.Parallel()
 	const config = "network: {policies: {fabric: {host: true, public: true, interface: lo}}}\n"
-	spec := devtest.CpuPool()
+	spec := devtest.CPUPool()
 	spec.MaxNodes = 2
 	s := devtest.NewPoolSite(t, spec)
 	ada := s.Mover("ada")

@@ -29,7 +29,7 @@ func awaitIdle(s *devtest.PoolSite, idle bool) {
 func TestToolWorkersOnPilots(t *testing.T) {
 	t.Parallel()
 	type m = map[string]any
-	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	c, token := s.Agent("ada")
 	c.Write(t, "MEMORY.md", "a needle\n")
 	tools := s.MCPAt(t, token, "?toolsets=memory,agents")
@@ -88,7 +88,7 @@ func TestToolWorkersOnPilots(t *testing.T) {
 
 func TestPoolLimitsAndQuotas(t *testing.T) {
 	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	ada, bob := s.Mover("ada"), s.Mover("bob")
 	keyed := &skerryv1.RunOptions{Background: true, IdempotencyKey: "once"}
 	first := ada.Start(t, "true", keyed)
@@ -130,7 +130,7 @@ func TestPoolLimitsAndQuotas(t *testing.T) {
 
 func TestFullPoolReplacesAnIdlePilot(t *testing.T) {
 	t.Parallel()
-	spec := devtest.CpuPool()
+	spec := devtest.CPUPool()
 	spec.MaxPilots = 1
 	s := devtest.NewPoolSite(t, spec)
 	ada, bob := s.Mover("ada"), s.Mover("bob")

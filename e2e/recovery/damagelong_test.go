@@ -49,7 +49,7 @@ func TestForkOfADamagedWorkspaceWaitsForTheRepair(t *testing.T) {
 
 func TestDamagedHomeIsRepairedFromThePilot(t *testing.T) {
 	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	c, _ := s.Agent("ada")
 	c.Write(t, "f", "at home")
 	e := c.Start(t, "touch g", devtest.Background())

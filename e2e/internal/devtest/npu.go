@@ -83,7 +83,7 @@ outputs: ["out/*.txt"]
 output_list: out/list
 `
 
-// The config may change or go once the job is accepted: it has its own.
+// CopyScript reads the job's own copy of the config, so the original may change or go.
 const CopyScript = `set -eu
 [ ! -w "$1" ] && [ ! -w "$0" ]
 mkdir -p out

@@ -21,7 +21,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-func CpuPool() *skerryv1.PoolSpec {
+func CPUPool() *skerryv1.PoolSpec {
 	return &skerryv1.PoolSpec{Name: "cpu", Slots: 1, MaxPilots: 2, MaxTimeoutS: 3600, Labels: map[string]string{"kind": "plain"}}
 }
 
