@@ -290,13 +290,16 @@ func (f faultyDaemon) killAt(t *testing.T, steps ...int) (r faultReport, when st
 }
 
 // eachStep runs the test for the chosen steps from 1 to n, some at the same time, and
-// returns when all have ended.
+// returns when all have ended. make test samples a quarter of them.
 func eachStep(t *testing.T, n int, chosen func(step int) bool, test func(t *testing.T, step int)) {
+	var steps []int
+	for step := 1; step <= n; step++ {
+		if chosen(step) {
+			steps = append(steps, step)
+		}
+	}
 	t.Run("step", func(t *testing.T) {
-		for step := 1; step <= n; step++ {
-			if !chosen(step) {
-				continue
-			}
+		for _, step := range suitetest.Sample(t, (len(steps)+3)/4, steps) {
 			t.Run(fmt.Sprint(step), func(t *testing.T) {
 				t.Parallel()
 				test(t, step)
