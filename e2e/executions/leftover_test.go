@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -91,7 +90,7 @@ func TestManyExecutionsLeaveNothing(t *testing.T) {
 	runShort(d, agents, 40) // what is opened once is not a leak
 	fillPool(d, agents[0])
 	runShort(d, agents, 8)
-	prepared := len(agents) + 1 // one is for the next new agent
+	prepared := len(agents)
 	d.AwaitPrepared(prepared)
 	before := count(d, nil)
 	n := suitetest.Size(60, 1000)
@@ -99,9 +98,7 @@ func TestManyExecutionsLeaveNothing(t *testing.T) {
 	if len(ids) != n {
 		t.Fatalf("%d executions ended", len(ids))
 	}
-	d.Eventually("sandboxes are prepared", func() bool { // the new agent's may have expired
-		return regexp.MustCompile(fmt.Sprintf(`skerry_runner_prepared_sandboxes (%d|%d)\n`, len(agents), prepared)).MatchString(d.Metrics())
-	})
+	d.AwaitPrepared(prepared)
 	var after traces
 	d.Eventually("all is gone", func() bool {
 		after = count(d, ids)
