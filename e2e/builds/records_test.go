@@ -29,7 +29,7 @@ func TestBuildRecords(t *testing.T) {
 
 func TestBuildRecordOutlastsItsPilotUntilAPurge(t *testing.T) {
 	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CpuPool())
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	pilot := s.Pilot("cpu", "")
 	admin := devtest.ImageUser{Dev: s.Dev, T: t, Dir: t.TempDir(), Token: s.Ready.Token}
 	u := admin
