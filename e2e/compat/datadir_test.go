@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"skerry.internal/internal/suitetest"
 )
 
 const (
@@ -55,9 +53,7 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 	if len(releases) != len(scenarios) {
 		t.Fatalf("%d releases have %d scenarios; add one for the new release", len(releases), len(scenarios))
 	}
-	latest := len(releases) - 1
-	for _, i := range append(suitetest.SampleRange(t, 1, latest), latest) {
-		release := releases[i]
+	for i, release := range releases {
 		t.Run(release[:7], func(t *testing.T) {
 			t.Parallel()
 			var more map[string]string
