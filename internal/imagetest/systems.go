@@ -56,11 +56,6 @@ func Program(t testing.TB, name string) (files []File) {
 	libraries, _ := exec.CommandContext(t.Context(), "ldd", program).Output() // it fails for a static program
 	for _, library := range regexp.MustCompile(`/\S+`).FindAllString(string(libraries), -1) {
 		add(library[1:], library)
-		// Before 2.34, glibc loads this one to read /etc/passwd.
-		nss := path.Join(path.Dir(library), "libnss_files.so.2")
-		if _, err := os.Stat(nss); err == nil && path.Base(library) == "libc.so.6" {
-			add(nss[1:], nss)
-		}
 	}
 	return files
 }

@@ -118,7 +118,15 @@ func libraries(t testing.TB, program string) []string {
 	if err != nil {
 		t.Fatalf("ldd %s: %v", program, err)
 	}
-	return absolute.FindAllString(string(out), -1)
+	all := absolute.FindAllString(string(out), -1)
+	for _, lib := range all {
+		// Before 2.34, glibc loads this one to read /etc/passwd.
+		nss := filepath.Join(filepath.Dir(lib), "libnss_files.so.2")
+		if _, err := os.Stat(nss); err == nil {
+			return append(all, nss)
+		}
+	}
+	return all
 }
 
 type archive struct {
