@@ -153,3 +153,18 @@ func scrape(t *testing.T, d *devtest.Dev, name string) string {
 	value, _, _ := strings.Cut(rest, "\n")
 	return value
 }
+
+func TestACommandCanBeCancelledOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	d := devtest.NewDevOnTmpfs(t, "200m", "SKERRY_RUNNERD_STORE_MIN_FREE=16MiB")
+	b, _ := d.Agent("bob")
+	e := b.Start(t, "echo up; sleep 1000", devtest.Background())
+	d.Eventually("the command runs", func() bool { return b.Get(t, e.Id).GetStdout().GetText() != "" })
+	filler := d.Dir + "/filler"
+	devtest.FillDisk(t, filler)
+	devtest.Succeed(t, b.Executions.CancelExecution, &skerryv1.CancelExecutionRequest{ExecutionId: e.Id, WaitMs: new(uint32(0))})
+	if err := os.Remove(filler); err != nil {
+		t.Fatal(err)
+	}
+	devtest.WantState(t, b.Wait(t, e.Id), skerryv1.StateCancelled, skerryv1.VerdictCancelled)
+}

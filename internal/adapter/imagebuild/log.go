@@ -1,7 +1,6 @@
 package imagebuild
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,9 +12,11 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// With two more lines, these are within buildrecord.MaxLog.
+// With three more lines, these are within buildrecord.MaxLog.
 const (
 	headBytes = 128 << 10
+	// stepBytes extends a full head with the builder's own lines, so that a reader still sees the progress.
+	stepBytes = 48 << 10
 	tailBytes = 64 << 10
 )
 
@@ -27,17 +28,26 @@ type Log struct {
 	headSize, tailSize int
 	omitted            int
 	partial            []byte
+	// redraw is set after a carriage return.
+	redraw bool
 }
 
-// Write adds a command's output.
+// Write adds a command's output. Of a line that a progress bar redraws, it keeps the last state.
 func (l *Log) Write(data []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for line := range bytes.Lines(data) {
-		l.partial = append(l.partial, line[:min(len(line), buildrecord.MaxLine-len(l.partial))]...)
-		if bytes.HasSuffix(line, []byte("\n")) {
-			l.endLine()
+	for _, b := range data {
+		switch {
+		case b == '\n':
+			l.add(buildrecord.Output, string(l.partial))
+			l.partial = l.partial[:0]
+		case b == '\r':
+		case l.redraw:
+			l.partial = append(l.partial[:0], b)
+		case len(l.partial) < buildrecord.MaxLine:
+			l.partial = append(l.partial, b)
 		}
+		l.redraw = b == '\r'
 	}
 	return len(data), nil
 }
@@ -57,7 +67,7 @@ func (l *Log) say(kind, text string) {
 
 func (l *Log) endLine() {
 	if len(l.partial) > 0 {
-		l.add(buildrecord.Output, strings.TrimRight(string(l.partial), "\r\n"))
+		l.add(buildrecord.Output, string(l.partial))
 		l.partial = l.partial[:0]
 	}
 }
@@ -65,9 +75,14 @@ func (l *Log) endLine() {
 func (l *Log) add(kind, text string) {
 	line := &skerryv1.BuildLine{Time: timestamppb.Now(), Kind: kind, Text: clip(text, buildrecord.MaxLine)}
 	if l.headSize < headBytes {
-		l.head = append(l.head, line)
-		l.headSize += buildrecord.Size(line)
+		l.addToHead(line)
 		return
+	}
+	if len(l.tail) == 0 {
+		l.addToHead(&skerryv1.BuildLine{Time: line.Time, Kind: buildrecord.Warn, Text: "the log is long, so only the steps follow, and the last output when the build ends"})
+	}
+	if kind == buildrecord.Info && l.headSize < headBytes+stepBytes {
+		l.addToHead(line)
 	}
 	l.tail = append(l.tail, line)
 	l.tailSize += buildrecord.Size(line)
@@ -76,6 +91,11 @@ func (l *Log) add(kind, text string) {
 		l.tail = l.tail[1:]
 		l.omitted++
 	}
+}
+
+func (l *Log) addToHead(line *skerryv1.BuildLine) {
+	l.head = append(l.head, line)
+	l.headSize += buildrecord.Size(line)
 }
 
 // settled returns the lines whose position is final.

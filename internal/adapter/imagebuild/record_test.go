@@ -26,6 +26,9 @@ func FuzzLogFitsInARecord(f *testing.F) {
 		for range 9000 {
 			_, _ = l.Write(data)
 		}
+		for range 200 {
+			l.Info(string(data))
+		}
 		before := l.settled()
 		l.Warn("last")
 		all, size := l.Lines(), 0
@@ -39,6 +42,17 @@ func FuzzLogFitsInARecord(f *testing.F) {
 			t.Errorf("%d bytes in %d lines", size, len(all))
 		}
 	})
+}
+
+func TestALongLogShowsItsStepsAndTheLastOfAProgressBar(t *testing.T) {
+	var l Log
+	_, _ = l.Write([]byte(strings.Repeat("downloading\r", 200) + "FATAL\r"))
+	_, _ = l.Write([]byte("\n" + strings.Repeat("x\n", 10000)))
+	l.Info("RUN second")
+	lines := l.settled()
+	if last := lines[len(lines)-2:]; lines[0].Text != "FATAL" || last[0].Kind != buildrecord.Warn || last[1].Text != "RUN second" {
+		t.Errorf("%v ... %v", lines[0], last)
+	}
 }
 
 // leasedBuild loses its responses until a time, and fails when its lease ends.

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
@@ -39,6 +40,9 @@ func imageBuild(a *app) *cobra.Command {
 		Long:    "Build an image from a Dockerfile and the local directory CONTEXT, and print its ID. The steps run in instances, and their output goes to standard error.",
 		Example: "  skerry image build -t task:1 --network mirror .\n  skerry image build -f docker/Dockerfile --build-arg VERSION=3 --target test .",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			if err := checkTags(cmd.Context(), c, b.names); err != nil {
+				return err
+			}
 			b.record = imagebuild.NewRecord(imagebuild.Records(c))
 			b.builder.API, b.builder.Output, b.builder.Report = c, io.MultiWriter(b, b.record), b.report
 			return b.run(cmd.Context(), args[0])
@@ -55,6 +59,17 @@ func imageBuild(a *app) *cobra.Command {
 	flags.BoolVar(&b.builder.Pull, "pull", false, "ask the registry for newer base images")
 	secondsFlag(c, &b.builder.TimeoutS, "limit of each step (default: the runner's)")
 	return c
+}
+
+// checkTags has the cluster parse the names, so that a bad one costs no build. The build reports other errors.
+func checkTags(ctx context.Context, c *client.Client, names []string) error {
+	for _, name := range names {
+		_, err := c.Images.ListImages(ctx, connect.NewRequest(&skerryv1.ListImagesRequest{Image: name, Limit: 1}))
+		if connect.CodeOf(err) == connect.CodeInvalidArgument || strings.Contains(name, "@") || strings.HasPrefix(name, "sha256:") {
+			return fmt.Errorf("--tag: %.200q is not an image name; use NAME or NAME:TAG, with a lower-case NAME", name)
+		}
+	}
+	return nil
 }
 
 // Write passes on a command's output.
