@@ -22,7 +22,7 @@ func TestBuildRecords(t *testing.T) {
 		skerry image builds list
 		newest > id`,
 		"=> Dockerfile:3: RUN", "\nsaid\ufffd\n1\n", "said\ufffd\n=> error: Dockerfile:3: the command exited with code 3", " failed\n", "failed", "code 3", "completed", "good:1")
-	u.Expect(`fails skerry image build -t early:1 -t MyApp .; skerry image list | grep early | wc -l`, `--tag: "MyApp" is not`, "\n0\n")
+	u.Expect(`fails skerry image build -t early:1 -t MyApp .; skerry image list | sed -n /early/p | wc -l`, `--tag: "MyApp" is not`, "\n0\n")
 	other := u
 	_, other.Token = u.Agent("bob")
 	other.Expect(`fails skerry image builds logs $(cat id); skerry image builds list | wc -l`, "no such build", "\n1\n")
