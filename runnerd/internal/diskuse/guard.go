@@ -142,6 +142,7 @@ func (g *Guard) assess(limits []upkeep.Limit, agent string) (near bool, done <-c
 
 // Explain sets the Refusal of freshly measured agents.
 func (g *Guard) Explain(ctx context.Context, fresh map[string]*Use) {
+	g.space.Refresh()                // the report also shows the current free space
 	limits, _ := g.space.Limits(ctx) // without them there is nothing to explain
 	all := map[string]*Use{}
 	g.mu.Lock()
