@@ -271,7 +271,11 @@ type PullImageRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Reference string                 `protobuf:"bytes,1,opt,name=reference,proto3" json:"reference,omitempty"`
 	// Empty: one is chosen.
-	Runner        string `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
+	Runner string `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
+	// Instead of runner: pull on a storage runner, from which this pool's pilots copy the image.
+	Pool string `protobuf:"bytes,3,opt,name=pool,proto3" json:"pool,omitempty"`
+	// Do not resolve a tag that a runner has. It is copied from that runner if necessary.
+	IfMissing     bool `protobuf:"varint,4,opt,name=if_missing,json=ifMissing,proto3" json:"if_missing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -320,9 +324,25 @@ func (x *PullImageRequest) GetRunner() string {
 	return ""
 }
 
+func (x *PullImageRequest) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
+}
+
+func (x *PullImageRequest) GetIfMissing() bool {
+	if x != nil {
+		return x.IfMissing
+	}
+	return false
+}
+
 type PullImageResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Image         *Image                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Image *Image                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	// With if_missing: the runner already had the image.
+	AlreadyStored bool `protobuf:"varint,2,opt,name=already_stored,json=alreadyStored,proto3" json:"already_stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -362,6 +382,13 @@ func (x *PullImageResponse) GetImage() *Image {
 		return x.Image
 	}
 	return nil
+}
+
+func (x *PullImageResponse) GetAlreadyStored() bool {
+	if x != nil {
+		return x.AlreadyStored
+	}
+	return false
 }
 
 type UploadImageRequest struct {
@@ -870,12 +897,16 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	"\bon_build\x18\b \x03(\tB\x04\xea\x84\x1c\x00R\aonBuild\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"H\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x01\n" +
 	"\x10PullImageRequest\x12\x1c\n" +
 	"\treference\x18\x01 \x01(\tR\treference\x12\x16\n" +
-	"\x06runner\x18\x02 \x01(\tR\x06runner\";\n" +
+	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x18\n" +
+	"\x04pool\x18\x03 \x01(\tB\x04\xea\x84\x1c\x00R\x04pool\x12#\n" +
+	"\n" +
+	"if_missing\x18\x04 \x01(\bB\x04\xea\x84\x1c\x00R\tifMissing\"b\n" +
 	"\x11PullImageResponse\x12&\n" +
-	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\"T\n" +
+	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\x12%\n" +
+	"\x0ealready_stored\x18\x02 \x01(\bR\ralreadyStored\"T\n" +
 	"\x12UploadImageRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x12\n" +

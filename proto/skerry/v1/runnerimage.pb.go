@@ -29,7 +29,9 @@ type StoredImage struct {
 	// Digest of its tree in the runner's store.
 	Tree string `protobuf:"bytes,2,opt,name=tree,proto3" json:"tree,omitempty"`
 	// When each of the image's names was given, in their order.
-	Named         []*timestamppb.Timestamp `protobuf:"bytes,3,rep,name=named,proto3" json:"named,omitempty"`
+	Named []*timestamppb.Timestamp `protobuf:"bytes,3,rep,name=named,proto3" json:"named,omitempty"`
+	// It has layers that are stored as trees, which a runner before API level 5 cannot read.
+	LayerTrees    bool `protobuf:"varint,4,opt,name=layer_trees,json=layerTrees,proto3" json:"layer_trees,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -83,6 +85,13 @@ func (x *StoredImage) GetNamed() []*timestamppb.Timestamp {
 		return x.Named
 	}
 	return nil
+}
+
+func (x *StoredImage) GetLayerTrees() bool {
+	if x != nil {
+		return x.LayerTrees
+	}
+	return false
 }
 
 type ListStoredImagesRequest struct {
@@ -311,8 +320,10 @@ func (x *CopyImageRequest) GetSource() *PullSource {
 }
 
 type CopyImageResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Image         *Image                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Image *Image                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	// "direct" or "relay". Empty before API level 5.
+	Route         string `protobuf:"bytes,2,opt,name=route,proto3" json:"route,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -354,15 +365,24 @@ func (x *CopyImageResponse) GetImage() *Image {
 	return nil
 }
 
+func (x *CopyImageResponse) GetRoute() string {
+	if x != nil {
+		return x.Route
+	}
+	return ""
+}
+
 var File_skerry_v1_runnerimage_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerimage_proto_rawDesc = "" +
 	"\n" +
-	"\x1bskerry/v1/runnerimage.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15skerry/v1/image.proto\x1a\x1eskerry/v1/runnertransfer.proto\"{\n" +
+	"\x1bskerry/v1/runnerimage.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15skerry/v1/image.proto\x1a\x1eskerry/v1/runnertransfer.proto\"\x9c\x01\n" +
 	"\vStoredImage\x12&\n" +
 	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\x12\x12\n" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\x120\n" +
-	"\x05named\x18\x03 \x03(\v2\x1a.google.protobuf.TimestampR\x05named\"\x9a\x01\n" +
+	"\x05named\x18\x03 \x03(\v2\x1a.google.protobuf.TimestampR\x05named\x12\x1f\n" +
+	"\vlayer_trees\x18\x04 \x01(\bR\n" +
+	"layerTrees\"\x9a\x01\n" +
 	"\x17ListStoredImagesRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\teverybody\x18\x02 \x01(\bR\teverybody\x12\x14\n" +
@@ -380,9 +400,10 @@ const file_skerry_v1_runnerimage_proto_rawDesc = "" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +
 	"\x04tree\x18\x03 \x01(\tR\x04tree\x12-\n" +
-	"\x06source\x18\x04 \x01(\v2\x15.skerry.v1.PullSourceR\x06source\";\n" +
+	"\x06source\x18\x04 \x01(\v2\x15.skerry.v1.PullSourceR\x06source\"Q\n" +
 	"\x11CopyImageResponse\x12&\n" +
-	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image2\xba\x01\n" +
+	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\x12\x14\n" +
+	"\x05route\x18\x02 \x01(\tR\x05route2\xba\x01\n" +
 	"\x13ImageControlService\x12[\n" +
 	"\x10ListStoredImages\x12\".skerry.v1.ListStoredImagesRequest\x1a#.skerry.v1.ListStoredImagesResponse\x12F\n" +
 	"\tCopyImage\x12\x1b.skerry.v1.CopyImageRequest\x1a\x1c.skerry.v1.CopyImageResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"

@@ -1973,6 +1973,9 @@ class PullImageResponse(Message):
 
     image: Image = unset(Image)
 
+    already_stored: bool = False
+    """With if_missing: the runner already had the image."""
+
 
 class UploadImageResponse(Message):
     """UploadImageResponse."""

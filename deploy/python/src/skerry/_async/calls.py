@@ -1402,16 +1402,22 @@ class ImageService:
         *,
         reference: str = "",
         runner: str = "",
+        pool: str = "",
+        if_missing: bool = False,
     ) -> m.PullImageResponse:
         """PullImage fetches an image from an allowed registry. A known tag is resolved again.
 
         runner: Empty: one is chosen.
+        pool: Instead of runner: pull on a storage runner, from which this pool's pilots copy the image.
+        if_missing: Do not resolve a tag that a runner has. It is copied from that runner if necessary.
         """
         return await self._link.call(
             "skerry.v1.ImageService/PullImage",
             {
                 "reference": reference or None,
                 "runner": runner or None,
+                "pool": pool or None,
+                "ifMissing": if_missing or None,
             },
             m.PullImageResponse,
         )
