@@ -25,6 +25,12 @@
 // or more are chunked with FastCDC 2020, using REAPI's parameters. zstd is used where it saves
 // 10%, except on small directories.
 //
+// zstd costs more than the rest of a write, so DeferCompression lets bulk writes skip it. They
+// are ordinary raw records, as durable as any. Compress later moves them as garbage collection
+// moves records, so the format and recovery are the same. Small writes are compressed
+// immediately, because a few bytes do not justify rewriting a pack. So are writes that would
+// only wait for the disk.
+//
 // A snapshot's digest is that of its root directory, so equal trees have equal digests.
 // Separate commit objects hold the lineage.
 //

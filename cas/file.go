@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"skerry.internal/cas/internal/chunking"
+	"skerry.internal/cas/internal/object"
 )
 
 // File reads a committed file. Each object it reads is verified against its
@@ -50,22 +51,29 @@ func (s *Store) OpenFile(ctx context.Context, x Entry) (*File, error) {
 // Size returns the file's size in bytes.
 func (f *File) Size() int64 { return f.list.Size }
 
-// chunk returns the content of chunk i.
-func (f *File) chunk(i int) ([]byte, error) {
+// chunk returns the content of chunk i. It caches the chunk unless it reads into scratch.
+func (f *File) chunk(i int, scratch *object.Scratch) ([]byte, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.cached == i {
 		return f.data, nil
 	}
+	release, err := f.store.enter(f.ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
 	ref := f.list.Chunks[i]
-	data, err := f.store.GetBytes(f.ctx, Digest{ref.Digest})
+	data, err := f.store.getInto(Digest{ref.Digest}, scratch)
 	if err != nil {
 		return nil, err
 	}
 	if int64(len(data)) != ref.Size {
 		return nil, fmt.Errorf("chunk %s has %d bytes, its file says %d: %w", ref.Digest, len(data), ref.Size, ErrCorrupt)
 	}
-	f.cached, f.data = i, data
+	if scratch == nil {
+		f.cached, f.data = i, data
+	}
 	return data, nil
 }
 
@@ -80,7 +88,7 @@ func (f *File) ReadAt(p []byte, off int64) (int, error) {
 			return n, io.EOF
 		}
 		i := f.list.At(off)
-		data, err := f.chunk(i)
+		data, err := f.chunk(i, nil)
 		if err != nil {
 			return n, err
 		}
@@ -106,10 +114,12 @@ func (f *File) Read(p []byte) (int, error) {
 
 // WriteTo implements io.WriterTo.
 func (f *File) WriteTo(w io.Writer) (int64, error) {
+	scratch := object.NewScratch()
+	defer scratch.Release()
 	written := int64(0)
 	for f.pos < f.list.Size {
 		i := f.list.At(f.pos)
-		data, err := f.chunk(i)
+		data, err := f.chunk(i, scratch)
 		if err != nil {
 			return written, err
 		}

@@ -253,6 +253,7 @@ func (g *collection) tryBury() bool {
 		}
 		if bits.Any {
 			dead[run] = bits.Bits
+			g.store.unrecordedSweep = true
 		}
 	}
 	g.store.index.Bury(dead)

@@ -3,7 +3,6 @@ package cas
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -51,6 +50,7 @@ func (g *collection) sweep() error {
 	if err := g.commitSweep(drop, thin); err != nil {
 		return err
 	}
+	g.store.unrecordedSweep = false
 	if err := g.dropPacks(drop); err != nil {
 		return err
 	}
@@ -164,43 +164,22 @@ func liveOf(r *packindex.Run, packs map[uint64]*packUse) map[uint64][]int {
 }
 
 func (g *collection) moveRecords(run *packindex.Run, seq uint64, list []int) (moved int64, err error) {
-	f, err := os.Open(filepath.Join(g.store.packDir(), packfile.Name(seq)))
+	mover, err := g.store.newRecordMover(seq)
 	if err != nil {
 		return moved, err
 	}
-	defer f.Close()
+	defer mover.close()
 	for _, j := range list {
 		if err := g.stop(); err != nil {
 			return moved, err
 		}
-		n, err := g.moveRecord(f, run.Entry(j))
+		n, err := mover.move(run.Entry(j))
 		if err != nil {
 			return moved, err
 		}
 		moved += n
 	}
 	return moved, nil
-}
-
-func (g *collection) moveRecord(f *os.File, e packindex.Entry) (int64, error) {
-	corrupt := func(reason string) error {
-		return &CorruptError{Digest: Digest{e.Digest}, Pack: e.Loc.Pack, Offset: e.Loc.Off, Reason: reason}
-	}
-	if e.Loc.Stored > object.MaxObjectSize {
-		return 0, corrupt("index names an impossible size")
-	}
-	raw := make([]byte, object.RecordHeaderSize+e.Loc.Stored)
-	if _, err := f.ReadAt(raw, e.Loc.Off); err != nil {
-		return 0, corrupt(err.Error())
-	}
-	h, err := object.ParseRecordHeader(raw)
-	if err == nil {
-		_, err = h.Open(raw[object.RecordHeaderSize:])
-	}
-	if err != nil || h.Digest != e.Digest {
-		return 0, corrupt(fmt.Sprint("cannot be moved: ", err))
-	}
-	return int64(len(raw)), g.store.writer.Move(h, raw[object.RecordHeaderSize:])
 }
 
 // record writes the decision into meta.db.
@@ -211,7 +190,7 @@ func (g *collection) record(tx *metadb.Tx, pos packfile.Position, drop, thin []*
 		errs = append(errs, tx.Put(metadb.BucketDead, key, mergeOffsets(tx.Get(metadb.BucketDead, key), u.dead)))
 	}
 	for _, u := range drop {
-		errs = append(errs, tx.Put(metadb.BucketTrash, metadb.BEBytes(u.seq), []byte{1}), tx.Del(metadb.BucketDead, metadb.BEBytes(u.seq)))
+		errs = append(errs, markTrash(tx, u.seq), g.store.backlog.subtract(tx, u.seq, g.store.backlog.of(u.seq)))
 	}
 	if len(drop)+len(thin) > 0 {
 		errs = append(errs, tx.Put(metadb.BucketEpochs, []byte("sweep"), metadb.LEBytes(1)))

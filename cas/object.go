@@ -27,17 +27,19 @@ func (s *Store) putRecord(kind Kind, d Digest, content []byte, rides bool) (bool
 	if len(content) > object.MaxObjectSize {
 		return false, &LimitError{What: "bytes in one object", Limit: object.MaxObjectSize}
 	}
-	h, payload := object.RecordHeader{Kind: object.Kind(kind), Digest: d.sum, Size: uint64(len(content))}, content
-	if kind != KindDirectory || len(content) >= compressDirFrom {
-		h.Codec, payload = object.Compress(content)
+	h := object.RecordHeader{Kind: object.Kind(kind), Digest: d.sum, Size: uint64(len(content)), Stored: uint64(len(content))}
+	if kind == KindDirectory && len(content) < compressDirFrom {
+		return s.writer.Append(h, content, rides)
 	}
-	h.Stored = uint64(len(payload))
-	return s.writer.Append(h, payload, rides)
+	return s.appendContent(h, content, rides)
 }
 
 // get returns the verified content of an object. A collection may move the
 // object while it is read: then it is looked up again.
-func (s *Store) get(d Digest) ([]byte, error) {
+func (s *Store) get(d Digest) ([]byte, error) { return s.getInto(d, nil) }
+
+// getInto is get with memory for the content.
+func (s *Store) getInto(d Digest, scratch *object.Scratch) ([]byte, error) {
 	var last packindex.Loc
 	for {
 		l, ok := s.index.Find(d.sum)
@@ -47,7 +49,7 @@ func (s *Store) get(d Digest) ([]byte, error) {
 			}
 			return nil, fmt.Errorf("object %s: %w", d, ErrNotFound)
 		}
-		content, err := s.reader.Read(d.sum, l)
+		content, err := s.reader.Read(d.sum, l, scratch)
 		if err == nil {
 			return content, nil
 		}

@@ -3,10 +3,8 @@ package cas
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"slices"
 
 	"skerry.internal/cas/internal/chunking"
 )
@@ -31,22 +29,21 @@ func (s *Store) putFile(r io.Reader) (Entry, error) {
 	buf := largeBuffers.Get().(*[2 * ChunkedFrom]byte)
 	defer largeBuffers.Put(buf)
 	x := Entry{Type: TypeFile, Digest: DigestOf(nil)}
-	n, err := io.ReadFull(r, buf[:ChunkedFrom])
+	n, err := chunking.Fill(r, buf[:ChunkedFrom])
 	switch {
-	case errors.Is(err, io.EOF):
-		return x, nil
-	case errors.Is(err, io.ErrUnexpectedEOF):
+	case err != nil || n == 0:
+		return x, err
+	case n < ChunkedFrom:
 		x.Size, x.Digest = int64(n), DigestOf(buf[:n])
 		_, err := s.put(KindBlob, x.Digest, buf[:n])
-		return x, err
-	case err != nil:
 		return x, err
 	}
 	pipe := chunking.NewPipe(s.cfg.Workers, chunking.NewWholeHash(), nil, func(j *chunking.Job) error {
 		_, err := s.put(KindBlob, Digest{j.Digest}, j.Chunk())
 		return err
 	})
-	list, err := pipe.CutInto(io.MultiReader(bytes.NewReader(slices.Clone(buf[:n])), r), buf[:])
+	// The first read copies the start of buf onto itself.
+	list, err := pipe.CutInto(io.MultiReader(bytes.NewReader(buf[:n]), r), buf[:])
 	if err != nil {
 		return x, err
 	}

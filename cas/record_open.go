@@ -54,24 +54,34 @@ var strictDecoder = sync.OnceValues(func() (*zstd.Decoder, error) {
 })
 
 // Open returns the content that payload holds, which may alias payload, after
-// it was checked against checksum, size and digest. It uses Size bytes of
-// memory at most; the caller bounds Size first. Failures are ErrCorrupt.
+// it was checked against checksum, size and digest. It uses about Size bytes of
+// memory; the caller bounds Size first. Failures are ErrCorrupt.
 func (r RecordHeader) Open(payload []byte) ([]byte, error) {
-	content, err := r.open(payload)
+	content, err := r.open(payload, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", err, ErrCorrupt)
 	}
 	return content, nil
 }
 
-func (r RecordHeader) open(payload []byte) ([]byte, error) {
+// Verify is Open for a caller that does not need the content. It reuses its memory.
+func (r RecordHeader) Verify(payload []byte) error {
+	scratch := object.NewScratch()
+	defer scratch.Release()
+	if _, err := r.open(payload, scratch); err != nil {
+		return fmt.Errorf("%w: %w", err, ErrCorrupt)
+	}
+	return nil
+}
+
+func (r RecordHeader) open(payload []byte, scratch *object.Scratch) ([]byte, error) {
 	if !r.Holds(payload) {
 		return nil, errors.New("payload checksum is wrong")
 	}
 	content := payload
 	if r.h.Codec == object.CodecZstd {
 		var err error
-		if content, err = r.inflate(payload); err != nil {
+		if content, err = r.inflate(payload, scratch); err != nil {
 			return nil, fmt.Errorf("decompress: %w", err)
 		}
 	}
@@ -81,7 +91,7 @@ func (r RecordHeader) open(payload []byte) ([]byte, error) {
 	return content, nil
 }
 
-func (r RecordHeader) inflate(payload []byte) ([]byte, error) {
+func (r RecordHeader) inflate(payload []byte, scratch *object.Scratch) ([]byte, error) {
 	var frame zstd.Header
 	if err := frame.Decode(payload); err != nil {
 		return nil, err
@@ -93,7 +103,7 @@ func (r RecordHeader) inflate(payload []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	out, err := dec.DecodeAll(payload, make([]byte, 0, r.h.Size))
+	out, err := dec.DecodeAll(payload, scratch.Content(r.h.Size))
 	if err == nil && uint64(len(out)) != r.h.Size {
 		err = fmt.Errorf("frame holds %d bytes, the record says %d", len(out), r.h.Size)
 	}

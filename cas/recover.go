@@ -11,7 +11,6 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/cas/internal/metadb"
 	"skerry.internal/cas/internal/object"
 	"skerry.internal/cas/internal/packfile"
 )
@@ -45,7 +44,7 @@ func (s *Store) recoverPacks(ctx context.Context, seqs []uint64, metaLost bool) 
 	}
 	s.index.SortRuns()
 	if last := s.index.LastSealed(); last > sealed {
-		return s.meta.Update(func(tx *metadb.Tx) error { return metadb.MarkSealed(tx, last) })
+		return s.recoverSealed(sealed, last)
 	}
 	return nil
 }
@@ -155,6 +154,9 @@ func (s *Store) scanOpenPack(f *os.File, seq uint64, durable, size int64) (end i
 			return 0, damaged, err
 		default:
 			s.index.Add(rec.Header.Digest, rec.Loc(seq))
+			if rec.Header.IsRawContent() {
+				s.backlog.add(seq, int64(rec.Header.Size))
+			}
 			end = sc.Off
 		}
 	}

@@ -88,7 +88,8 @@ func (x *Session) missing(refs, missing []Ref) ([]Ref, error) {
 
 // PutRecord appends a record that Open has accepted, as it is stored, unless
 // the object is there, and reports whether it was new. It is durable after
-// Sync. What the object names must have been put or found before.
+// Sync. What the object names must have been put or found before. After
+// DeferCompression, uncompressed file content is compressed like that of any write.
 func (x *Session) PutRecord(ctx context.Context, kind Kind, header RecordHeader, payload []byte) (bool, error) {
 	release, err := x.store.enter(ctx)
 	if err != nil {
@@ -97,7 +98,11 @@ func (x *Session) PutRecord(ctx context.Context, kind Kind, header RecordHeader,
 	defer release()
 	h := header.h
 	h.Kind = object.Kind(kind)
-	fresh, err := x.store.writer.Append(h, payload, false)
+	put := x.store.writer.Append
+	if h.IsRawContent() && x.store.deferral.enabled.Load() {
+		put = x.store.appendContent
+	}
+	fresh, err := put(h, payload, false)
 	if err != nil {
 		return false, fmt.Errorf("put %s: %w", h.Digest, err)
 	}

@@ -63,7 +63,7 @@ func (k *Skimmer) open(record []byte) ([]byte, error) {
 	}
 	payload := record[object.RecordHeaderSize:]
 	if h.Codec != object.CodecZstd {
-		return object.Decompress(h.Codec, payload, h.Size)
+		return object.Decompress(h.Codec, payload, h.Size, nil)
 	}
 	if h.Size > 2*ChunkedFrom { // no file's content is so large
 		return nil, errors.New("impossible size")

@@ -118,6 +118,13 @@ type Store struct {
 	tracker *tracker
 	riding  atomic.Int64 // commits in meta.db's pending bucket, about
 
+	deferral    deferral
+	backlog     backlog
+	compressing sync.Mutex // held by Compress; it comes before maint
+	// unrecordedSweep is set while the index hides records that meta.db does not list
+	// as dead. maint guards it.
+	unrecordedSweep bool
+
 	mu     sync.Mutex
 	idle   sync.Cond // signalled when users drops to 0
 	users  int
@@ -135,6 +142,8 @@ func (s *Store) statCacheDir() string { return filepath.Join(s.dir, "statcache")
 func Open(ctx context.Context, dir string, cfg Config) (_ *Store, err error) {
 	s := &Store{dir: dir, cfg: cfg.withDefaults(), index: packindex.New(), touches: newTouches()}
 	s.damaged.all = make(map[Digest]packindex.Loc)
+	s.backlog.bytes = make(map[uint64]int64)
+	s.deferral = deferral{burst: s.cfg.MaxPackBytes / burstsPerPack, now: time.Now}
 	s.log = s.cfg.Logger
 	s.idle.L = &s.mu
 	defer func() {
@@ -176,6 +185,9 @@ func (s *Store) openPacks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.meta.View(s.backlog.load); err != nil {
+		return err
+	}
 	if err := s.loadRuns(); err != nil {
 		return err
 	}
@@ -190,6 +202,7 @@ func (s *Store) openPacks(ctx context.Context) error {
 	}
 	s.writer = packfile.NewWriter(s.packDir(), s.format.uuid, s.cfg.MaxPackBytes, s.index)
 	s.writer.Sealed, s.writer.Faults = s.sealed, s.cfg.faults
+	s.writer.Deferred = s.backlog.add
 	s.writer.Hit = func(d object.Digest, kind object.Kind) bool { return s.hit(Digest{d}, roleOf(Kind(kind))) }
 	s.reader = packfile.NewReader(s.packDir(), s.writer, corruptAt)
 	if err := s.recoverPacks(ctx, seqs, remains != nil); err != nil {
@@ -217,7 +230,7 @@ func (s *Store) sealed(f *os.File, seq uint64) error {
 		return err
 	}
 	if err = s.cfg.faults.At("index run written"); err == nil {
-		err = s.meta.Update(func(tx *metadb.Tx) error { return metadb.MarkSealed(tx, seq) })
+		err = s.meta.Update(func(tx *metadb.Tx) error { return s.backlog.markSealed(tx, seq) })
 	}
 	if err != nil {
 		return errors.Join(err, run.Close())

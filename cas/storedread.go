@@ -134,7 +134,7 @@ func (s *Store) readStored(d Digest) ([]byte, error) {
 		if !ok {
 			return nil, fmt.Errorf("object %s: %w", d, ErrNotFound)
 		}
-		raw, err := s.reader.ReadRaw(l)
+		raw, err := s.reader.ReadRaw(l, nil)
 		if err == nil && goodRecord(raw, packindex.Entry{Digest: d.sum, Loc: l}) {
 			return raw, nil
 		}

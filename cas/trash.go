@@ -23,6 +23,14 @@ const (
 func (s *Store) trashDir() string    { return filepath.Join(s.dir, "trash") }
 func (s *Store) reservePath() string { return filepath.Join(s.dir, "reserve") }
 
+// markTrash records that a pack is to be removed.
+func markTrash(tx *metadb.Tx, seq uint64) error {
+	if err := tx.Put(metadb.BucketTrash, metadb.BEBytes(seq), []byte{1}); err != nil {
+		return err
+	}
+	return tx.Del(metadb.BucketDead, metadb.BEBytes(seq))
+}
+
 // trashPacks moves packs out of the way for good. meta.db has them in its trash
 // bucket already.
 func (s *Store) trashPacks(seqs []uint64) error {

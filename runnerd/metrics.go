@@ -33,6 +33,8 @@ func registerStore(reg prometheus.Registerer, store *cas.Store) {
 	reg.MustRegister(storeCollector{store: store,
 		objects: prometheus.NewDesc("skerry_runner_store_objects", "Objects in the content store.", nil, nil),
 		bytes:   prometheus.NewDesc("skerry_runner_store_bytes", "Disk space used by the content store's pack files.", nil, nil)})
+	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_store_uncompressed_bytes",
+		Help: "Bytes in the content store that wait for background compression."}, func() float64 { return float64(store.Uncompressed()) }))
 }
 
 // Describe implements prometheus.Collector.

@@ -15,12 +15,25 @@ import (
 type arrival struct {
 	ref     cas.Ref
 	header  cas.RecordHeader
-	record  []byte // header and payload
-	content []byte
+	record  []byte    // header and payload
+	content []byte    // nil for a blob
 	names   []cas.Ref // what a directory or chunk list names
 }
 
 func (a *arrival) payload() []byte { return a.record[cas.RecordHeaderSize:] }
+
+// verify checks the record, and decodes it unless it is a blob.
+func (a *arrival) verify() (err error) {
+	if a.ref.Kind == cas.KindBlob {
+		return a.header.Verify(a.payload())
+	}
+	a.content, err = a.header.Open(a.payload())
+	if err != nil {
+		return err
+	}
+	a.names, err = cas.References(a.ref.Kind, a.content)
+	return err
+}
 
 // receiver takes one answer apart. It believes nothing: what was not asked
 // for, comes twice, is larger than it may be or never ends fails the answer.
@@ -228,16 +241,12 @@ func (r *receiver) whole(b []byte) (int, error) {
 const bigObject = 4 << 20
 
 // open checks what has arrived and passes it on.
-func (r *receiver) open(a arrival) (err error) {
+func (r *receiver) open(a arrival) error {
 	if a.header.Size() > bigObject {
 		r.p.big.Lock()
 		defer r.p.big.Unlock()
 	}
-	a.content, err = a.header.Open(a.payload())
-	if err == nil && a.ref.Kind != cas.KindBlob {
-		a.names, err = cas.References(a.ref.Kind, a.content)
-	}
-	if err != nil {
+	if err := a.verify(); err != nil {
 		r.bad = append(r.bad, a.ref)
 		return r.p.spoiled(a.ref, err)
 	}

@@ -23,8 +23,9 @@ func FuzzAnswer(f *testing.F) {
 			o.root: {Kind: cas.KindDirectory, Digest: o.root, Size: -1},
 			o.blob: {Kind: cas.KindBlob, Digest: o.blob, Size: int64(len(o.content))},
 		}, accept: func(a arrival) error {
-			if seen[a.ref.Digest] || a.ref.Digest != o.root && a.ref.Digest != o.blob || cas.DigestOf(a.content) != a.ref.Digest {
-				t.Errorf("accepted %s with %d bytes", a.ref.Digest, len(a.content))
+			content, err := a.header.Open(a.payload())
+			if err != nil || seen[a.ref.Digest] || a.ref.Digest != o.root && a.ref.Digest != o.blob || cas.DigestOf(content) != a.ref.Digest {
+				t.Errorf("accepted %s with %d bytes", a.ref.Digest, len(content))
 			}
 			seen[a.ref.Digest] = true
 			return nil

@@ -77,6 +77,9 @@ func (h stackHost) settle() float64 {
 			return len(left) == 0
 		})
 	}
+	h.Eventually("the store is compressed", func() bool {
+		return strings.Contains(h.Metrics(), "skerry_runner_store_uncompressed_bytes 0\n")
+	})
 	return time.Since(began).Seconds()
 }
 
@@ -108,7 +111,7 @@ func (h stackHost) mebibytes() int {
 func TestStackWithConda(t *testing.T) {
 	h := newStackHost(t)
 	const mamba = stackMicromamba + " --yes --quiet "
-	h.compare("micromamba: create, cold, and run Python", "1.25 times", "skerry env create --name stack --language python --manager conda $PACKAGES"+stackFirstCommand,
+	h.compare("micromamba: create, cold, and run Python", "1.5 times", "skerry env create --name stack --language python --manager conda $PACKAGES"+stackFirstCommand,
 		mamba+"create -c conda-forge -p ./stack $PACKAGES; stack/bin/python -c pass", "python=3.12 numpy pandas scipy matplotlib")
 	h.compare("micromamba: add a small package", "2 s more", "skerry env install stack $PACKAGES", mamba+"install -c conda-forge -p ./stack $PACKAGES", "tqdm", "idna", "toolz", "attrs", "click")
 	size, _ := h.run(`skerry sh --env stack "$PLOT; du -sm /opt/env"; skerry env export stack >lock.json; skerry env export --format explicit stack >explicit.txt`)

@@ -28,6 +28,8 @@ func (k *Keeper) Reclaim(ctx context.Context, head string, keep int, release fun
 		return ctx.Err()
 	}
 	defer k.space.forget()
+	k.collecting.Add(1)
+	defer k.collecting.Add(-1)
 	options := cas.GCOptions{RewriteBelow: rewriteAfterErasure, KeepLeases: true, Keep: func(name string) int {
 		if name == head {
 			return keep

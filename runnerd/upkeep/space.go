@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -19,6 +20,7 @@ import (
 // time that reading took, so that asking costs a busy runner little.
 type spaceWatch struct {
 	keeper *Keeper
+	free   atomic.Int64 // bytes of the file system, at the last reading
 
 	mu      sync.Mutex
 	expires time.Time
@@ -62,6 +64,7 @@ func (s *spaceWatch) read(ctx context.Context) (limits []Limit, err error) {
 			limits = append(limits, Limit{Text: fmt.Sprintf(format, most), Store: true, Counts: unit != "bytes", Unit: unit, Used: used, Left: most - used, Low: most / 10})
 		}
 	}
+	s.free.Store(times(fs.Bavail, fs.Bsize))
 	s.keeper.metrics.free.Set(float64(times(fs.Bavail, fs.Bsize)))
 	disk("bytes", "min_free", cfg.MinFree, times(fs.Blocks-fs.Bfree, fs.Bsize), times(fs.Bavail, fs.Bsize))
 	if fs.Files > 0 { // others make inodes as they need them

@@ -1,6 +1,10 @@
 // Package upkeep keeps the content store of a runner in order while it works:
 // it collects what nothing needs any more, reads everything again at a set
 // rate to find damage early, and refuses new work before the disk is full.
+//
+// It also lets bulk writes skip compression while there is ample space, and compresses
+// their data afterwards. That work yields by sleeping, not by a low priority: a starved
+// thread would hold the store's locks and one of the Go scheduler's processors.
 package upkeep
 
 import (
@@ -82,6 +86,9 @@ type Keeper struct {
 	erased    bool
 	// reclaimAt holds the earliest time for the next Reclaim, unless one is running.
 	reclaimAt chan time.Time
+	// collecting counts the series of garbage collections in flight. Compression waits for
+	// them, because garbage that it moved to a new pack would survive the series.
+	collecting atomic.Int32
 }
 
 // New makes a keeper of the store that lies on dir's file system. Nothing
@@ -97,6 +104,8 @@ func New(store *cas.Store, record Record, dir string, cfg Config, log *slog.Logg
 func (k *Keeper) Start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	k.cancel = cancel
+	k.allowDeferral(ctx)
+	k.done.Go(func() { k.compressLoop(ctx) })
 	k.done.Go(func() { k.collectLoop(ctx) })
 	k.done.Go(func() { releaseMemory(ctx) })
 	if k.dropAfter > 0 {
@@ -152,7 +161,7 @@ func (k *Keeper) collectLoop(ctx context.Context) {
 		} else if !followUp.IsZero() && time.Now().After(followUp) {
 			k.erased, followUp = true, time.Time{}
 		}
-		tight := k.space.tight(ctx)
+		tight := k.tightAfterCompression(ctx)
 		due := k.cfg.CollectEvery > 0 && time.Since(last) >= k.cfg.CollectEvery
 		if (due || tight || k.erased) && time.Since(tried) >= k.cfg.pause() {
 			tried = time.Now()
@@ -190,6 +199,8 @@ func (k *Keeper) tick() time.Duration {
 // two more passes: one finds what was written since the last, one empties the
 // trash.
 func (k *Keeper) collect(ctx context.Context, tight bool) bool {
+	k.collecting.Add(1)
+	defer k.collecting.Add(-1)
 	keep, passes := k.cfg.KeepSnapshots, 1
 	if tight {
 		keep, passes = k.cfg.MinSnapshots, 3

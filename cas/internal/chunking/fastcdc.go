@@ -54,21 +54,49 @@ func (c *fastCDC) cut(b []byte) int {
 	// Bytes count in pairs, as in the published algorithm: an odd last byte
 	// is not looked at.
 	centre, end := min(len(b), c.avg)&^1, len(b)&^1
-	hash := uint64(0)
-	i := c.min &^ 1
-	for ; i < centre; i++ {
-		hash = hash<<1 + (gear[b[i]] ^ c.seed)
-		if hash&c.small == 0 {
-			return i
-		}
+	start := c.min &^ 1
+	n, hash := roll(b[start:centre], 0, c.small, c.seed)
+	if start+n < centre {
+		return start + n
 	}
-	for ; i < end; i++ {
-		hash = hash<<1 + (gear[b[i]] ^ c.seed)
-		if hash&c.large == 0 {
-			return i
-		}
+	n, _ = roll(b[centre:end], hash, c.large, c.seed)
+	if centre+n < end {
+		return centre + n
 	}
 	return len(b)
+}
+
+// roll continues hash over b, whose length is even. It returns the index at which
+// the hash has no bit of mask, or len(b).
+//
+//go:noinline
+func roll(b []byte, hash, mask, seed uint64) (int, uint64) {
+	table := &gear
+	for i := 0; i < len(b)-1; i += 2 {
+		first, second := table[b[i]]^seed, table[b[i+1]]^seed
+		if (hash<<1+first)&mask == 0 {
+			return i, 0
+		}
+		hash = hash<<2 + (first<<1 + second)
+		if hash&mask == 0 {
+			return i + 1, 0
+		}
+	}
+	return len(b), hash
+}
+
+// Fill reads until buf is full or r ends. Unlike io.ReadFull, it tells the end of r from
+// r's own io.ErrUnexpectedEOF, which means that its source was cut off.
+func Fill(r io.Reader, buf []byte) (n int, err error) {
+	for n < len(buf) && err == nil {
+		var got int
+		got, err = r.Read(buf[n:])
+		n += got
+	}
+	if errors.Is(err, io.EOF) {
+		return n, nil
+	}
+	return n, err
 }
 
 // Each calls fn with each chunk of r in turn; the slice is valid during the
@@ -77,13 +105,12 @@ func (c *fastCDC) Each(r io.Reader, buf []byte, fn func(chunk []byte) error) err
 	have := 0
 	for atEnd := false; ; {
 		if !atEnd {
-			n, err := io.ReadFull(r, buf[have:])
-			have += n
-			if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-				atEnd = true
-			} else if err != nil {
+			n, err := Fill(r, buf[have:])
+			if err != nil {
 				return err
 			}
+			have += n
+			atEnd = have < len(buf)
 		}
 		rest := buf[:have]
 		for len(rest) >= c.max || atEnd && len(rest) > 0 {

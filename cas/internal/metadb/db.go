@@ -24,7 +24,7 @@ var (
 	BucketMeta    = []byte("meta")
 	BucketLeases  = []byte("leases")  // name -> tree, collections left LE64
 	BucketPins    = []byte("pins")    // name -> tree
-	BucketEpochs  = []byte("epochs")  // "mark": last pack at the last collection, "top": highest pack ever, "sealed": highest pack known to be sealed, "sweep": 1 while index runs may know of dead records; LE64
+	BucketEpochs  = []byte("epochs")  // "mark": last pack at the last collection, "top": highest pack ever, "sealed": highest pack known to be sealed, "sweep": 1 while index runs may know of dead records, "raw/" and a pack, BE64: its bytes that wait for compression; LE64
 	BucketDead    = []byte("dead")    // pack, BE64 -> offsets of records that were collected, LE64 each
 	BucketTrash   = []byte("trash")   // pack, BE64 -> it is on its way to the trash
 	BucketShallow = []byte("shallow") // commit whose parent was collected

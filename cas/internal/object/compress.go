@@ -26,51 +26,58 @@ var (
 	})
 )
 
-// Compress answers how content is best stored: as zstd when that saves at
-// least a tenth, raw otherwise. A raw answer aliases content.
-func Compress(content []byte) (codec, []byte) {
+// IsRawContent reports whether the record has uncompressed file content that is large
+// enough to compress.
+func (h *RecordHeader) IsRawContent() bool {
+	return h.Kind == KindBlob && h.Codec == codecRaw && h.Size >= compressMin
+}
+
+// Compress turns a raw record into a zstd one if that saves at least a tenth, and
+// otherwise returns it as it is. It does not update the payload's checksum.
+func (s *Scratch) Compress(h RecordHeader, content []byte) (RecordHeader, []byte) {
 	if len(content) < compressMin {
-		return codecRaw, content
+		return h, content
 	}
 	enc, err := zstdEncoder()
 	if err != nil {
-		return codecRaw, content
+		return h, content
 	}
-	if len(content) > probeWhole && !saves(probe(enc, content), 2*probePart) {
-		return codecRaw, content
+	if len(content) > probeWhole && !saves(s.probe(enc, content), 2*probePart) {
+		return h, content
 	}
-	out := enc.EncodeAll(content, make([]byte, 0, len(content)/2+64))
-	if !saves(len(out), len(content)) {
-		return codecRaw, content
+	s.stored = enc.EncodeAll(content, s.Stored(h.Size/2 + 64)[:0])
+	if !saves(len(s.stored), len(content)) {
+		return h, content
 	}
-	return CodecZstd, out
+	h.Codec, h.Stored = CodecZstd, uint64(len(s.stored))
+	return h, s.stored
 }
 
 func saves(stored, size int) bool { return stored <= size-size/10 }
 
 // probe compresses a part of the start and of the middle and returns the
 // size of the result for 2*probePart bytes.
-func probe(enc *zstd.Encoder, content []byte) int {
-	sample := make([]byte, 0, 2*probePart)
-	sample = append(sample, content[:probePart]...)
-	sample = append(sample, content[len(content)/2:][:probePart]...)
-	return len(enc.EncodeAll(sample, make([]byte, 0, 2*probePart)))
+func (s *Scratch) probe(enc *zstd.Encoder, content []byte) int {
+	s.content = append(s.content[:0], content[:probePart]...)
+	s.content = append(s.content, content[len(content)/2:][:probePart]...)
+	s.stored = enc.EncodeAll(s.content, s.stored[:0])
+	return len(s.stored)
 }
 
 // Decompress returns exactly size bytes or an error; raw content aliases
 // payload.
-func Decompress(c codec, payload []byte, size uint64) ([]byte, error) {
+func Decompress(c codec, payload []byte, size uint64, s *Scratch) ([]byte, error) {
 	switch c {
 	case codecRaw:
 		return payload, nil
 	case CodecZstd:
-		return unzstd(payload, size)
+		return unzstd(payload, size, s)
 	default:
 		return nil, fmt.Errorf("codec %d: %w", c, ErrVersion)
 	}
 }
 
-func unzstd(payload []byte, size uint64) ([]byte, error) {
+func unzstd(payload []byte, size uint64, s *Scratch) ([]byte, error) {
 	dec, err := ZstdDecoder()
 	if err != nil {
 		return nil, err
@@ -82,7 +89,7 @@ func unzstd(payload []byte, size uint64) ([]byte, error) {
 	if !frame.HasFCS || frame.FrameContentSize != size {
 		return nil, fmt.Errorf("frame holds %d bytes, the record says %d", frame.FrameContentSize, size)
 	}
-	out, err := dec.DecodeAll(payload, make([]byte, 0, size))
+	out, err := dec.DecodeAll(payload, s.Content(size))
 	if err != nil {
 		return nil, err
 	}

@@ -108,11 +108,14 @@ func (h *RecordHeader) check(reserved0, reserved1 byte) error {
 
 // Open checks payload against h and returns the content, which may alias
 // payload.
-func (h *RecordHeader) Open(payload []byte) ([]byte, error) {
+func (h *RecordHeader) Open(payload []byte) ([]byte, error) { return h.OpenInto(payload, nil) }
+
+// OpenInto is Open with memory for the content.
+func (h *RecordHeader) OpenInto(payload []byte, s *Scratch) ([]byte, error) {
 	if uint64(len(payload)) != h.Stored || Checksum(payload) != h.PayloadCRC {
 		return nil, errors.New("payload checksum is wrong")
 	}
-	content, err := Decompress(h.Codec, payload, h.Size)
+	content, err := Decompress(h.Codec, payload, h.Size, s)
 	if err != nil {
 		return nil, fmt.Errorf("decompress: %w", err)
 	}

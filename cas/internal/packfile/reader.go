@@ -85,12 +85,12 @@ func (r *Reader) makeRoom() {
 }
 
 // Read returns the verified content of the object d at l.
-func (r *Reader) Read(d object.Digest, l packindex.Loc) ([]byte, error) {
+func (r *Reader) Read(d object.Digest, l packindex.Loc, s *object.Scratch) ([]byte, error) {
 	corrupt := func(reason string) error { return r.corrupt(d, l, reason) }
 	if l.Stored > object.MaxObjectSize {
 		return nil, corrupt("index names an impossible size")
 	}
-	raw, err := r.ReadRaw(l)
+	raw, err := r.ReadRaw(l, s)
 	if errors.Is(err, io.EOF) || errors.Is(err, os.ErrNotExist) {
 		return nil, corrupt("pack is missing or cut off")
 	}
@@ -107,18 +107,18 @@ func (r *Reader) Read(d object.Digest, l packindex.Loc) ([]byte, error) {
 	if h.Digest != d || h.Stored != l.Stored {
 		return nil, corrupt("a different object is at that offset")
 	}
-	content, err := h.Open(raw[object.RecordHeaderSize:])
+	content, err := h.OpenInto(raw[object.RecordHeaderSize:], s)
 	if err != nil {
 		return nil, corrupt(err.Error())
 	}
 	return content, nil
 }
 
-func (r *Reader) ReadRaw(l packindex.Loc) ([]byte, error) {
+func (r *Reader) ReadRaw(l packindex.Loc, s *object.Scratch) ([]byte, error) {
 	if raw, ok := r.writer.readBuffered(l); ok {
 		return raw, nil
 	}
-	raw := make([]byte, object.RecordHeaderSize+l.Stored)
+	raw := s.Stored(object.RecordHeaderSize + l.Stored)
 	for {
 		f, err := r.File(l.Pack)
 		if err != nil {

@@ -13,8 +13,8 @@ import (
 // FuzzRecord: a scanner of any bytes ends, and what it calls good is good.
 func FuzzRecord(f *testing.F) {
 	content := bytes.Repeat([]byte("record "), 200)
-	c, payload := object.Compress(content)
-	h := object.RecordHeader{Kind: object.KindBlob, Codec: c, Digest: object.DigestOf(content), Size: uint64(len(content)), Stored: uint64(len(payload))}
+	h := object.RecordHeader{Kind: object.KindBlob, Digest: object.DigestOf(content), Size: uint64(len(content)), Stored: uint64(len(content))}
+	h, payload := new(object.Scratch).Compress(h, content)
 	f.Add(encodeRecord(h, payload))
 	f.Add(append([]byte("junk"), encodeRecord(h, payload)...))
 	f.Fuzz(func(t *testing.T, b []byte) {

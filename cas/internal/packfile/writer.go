@@ -43,6 +43,7 @@ type Writer struct {
 	index      *packindex.Index
 	Sealed     func(f *os.File, seq uint64) error    // takes over the file of a pack that is full
 	Hit        func(object.Digest, object.Kind) bool // whether the object is there, and is to stay
+	Deferred   func(seq uint64, bytes int64)         // counts a record of AppendDeferred
 	Faults     fault.Hook
 
 	mu      sync.Mutex
@@ -86,6 +87,23 @@ func (w *Writer) Append(h object.RecordHeader, payload []byte, rides bool) (bool
 	h.PayloadCRC = object.Checksum(payload)
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	return w.appendNew(h, payload, rides)
+}
+
+// AppendDeferred is Append for a record that is to be compressed later. It calls
+// Deferred before the pack can be sealed.
+func (w *Writer) AppendDeferred(h object.RecordHeader, payload []byte) (bool, error) {
+	h.PayloadCRC = object.Checksum(payload)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	fresh, err := w.appendNew(h, payload, false)
+	if fresh && err == nil {
+		w.Deferred(w.Seq, int64(h.Size))
+	}
+	return fresh, err
+}
+
+func (w *Writer) appendNew(h object.RecordHeader, payload []byte, rides bool) (bool, error) {
 	if w.Hit(h.Digest, h.Kind) {
 		return false, nil
 	}
@@ -332,6 +350,16 @@ func (w *Writer) sealLocked() error {
 	w.f = nil
 	w.synced.Broadcast()
 	return nil
+}
+
+// Seal ends pack seq if it is the open one.
+func (w *Writer) Seal(seq uint64) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.Seq != seq {
+		return nil
+	}
+	return w.sealLocked()
 }
 
 // WithSealed ends the open pack, if there is one, and runs fn while nothing

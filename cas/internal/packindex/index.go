@@ -61,10 +61,33 @@ func (x *Index) OpenCount() int {
 func (x *Index) OpenEntries() []Entry {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
+	return x.openEntries()
+}
+
+func (x *Index) openEntries() []Entry {
 	entries := append(make([]Entry, 0, len(x.open)+len(x.older)), x.older...)
 	for d, l := range x.open {
 		entries = append(entries, Entry{Digest: d, Loc: l})
 	}
+	return entries
+}
+
+// InPack returns the entries of a pack that are not dead, by offset.
+func (x *Index) InPack(seq uint64) []Entry {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	entries := slices.DeleteFunc(x.openEntries(), func(e Entry) bool { return e.Loc.Pack != seq })
+	for _, r := range x.Runs {
+		if seq < r.First || seq > r.Last {
+			continue
+		}
+		for i := range r.Count {
+			if r.PackOf(i) == seq && !r.IsDead(i) {
+				entries = append(entries, r.Entry(i))
+			}
+		}
+	}
+	slices.SortFunc(entries, func(a, b Entry) int { return cmp.Compare(a.Loc.Off, b.Loc.Off) })
 	return entries
 }
 
