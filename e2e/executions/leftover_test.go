@@ -88,7 +88,7 @@ func TestManyExecutionsLeaveNothing(t *testing.T) {
 		agents[i], _ = d.Agent(fmt.Sprint("agent", i))
 	}
 	runShort(d, agents, 40) // what is opened once is not a leak
-	fillPool(d, agents[0])
+	d.FillJournalPool(agents[0])
 	runShort(d, agents, 8)
 	prepared := len(agents)
 	d.AwaitPrepared(prepared)
@@ -106,31 +106,6 @@ func TestManyExecutionsLeaveNothing(t *testing.T) {
 			after.mounts <= before.mounts && after.descriptors <= before.descriptors+2
 	})
 	t.Logf("before %+v, after %+v", before, after)
-}
-
-// fillPool reads until the runner has opened all connections to its journal
-// that it ever will: one that writes, four that read.
-func fillPool(d *devtest.Dev, c *devtest.Client) {
-	d.T.Helper()
-	d.Eventually("all connections to the journal are open", func() bool {
-		var wg sync.WaitGroup
-		for range 32 {
-			wg.Go(func() {
-				if _, err := c.Executions.ListExecutions(d.T.Context(), connect.NewRequest(&skerryv1.ListExecutionsRequest{})); err != nil {
-					d.T.Error(err)
-				}
-			})
-		}
-		wg.Wait()
-		open := 0
-		links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", d.Ready.PID))
-		for _, link := range links {
-			if file, _ := os.Readlink(link); filepath.Base(file) == "journal.db" {
-				open++
-			}
-		}
-		return open == 5 || d.T.Failed()
-	})
 }
 
 // runShort runs n short commands, shared among the agents, each of which runs

@@ -192,6 +192,10 @@ func TestNetworkLeavesNothing(t *testing.T) {
 		}
 		return len(entries)
 	}
+	// Both keep descriptors, and would otherwise appear at any time.
+	d.FillJournalPool(c)
+	run()
+	d.AwaitPrepared(1)
 	before := fds()
 	for range suitetest.Size(15, 50) {
 		run()

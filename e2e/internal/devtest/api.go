@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -115,4 +118,29 @@ func (d *Dev) StartPreparedWith(t *testing.T, c *Client, command string, o *sker
 
 func (d *Dev) PolicyToken(parent string, flags ...string) string {
 	return d.Command([]string{"SKERRY_TOKEN=" + cmp.Or(parent, d.Ready.Token)}, append([]string{"token", "create", "--agent", "ann"}, flags...)...)
+}
+
+// FillJournalPool reads until the runner has opened all connections to its journal
+// that it ever will: one that writes, four that read.
+func (d *Dev) FillJournalPool(c *Client) {
+	d.T.Helper()
+	d.Eventually("all connections to the journal are open", func() bool {
+		var wg sync.WaitGroup
+		for range 32 {
+			wg.Go(func() {
+				if _, err := c.Executions.ListExecutions(d.T.Context(), connect.NewRequest(&skerryv1.ListExecutionsRequest{})); err != nil {
+					d.T.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+		open := 0
+		links, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", d.Ready.PID))
+		for _, link := range links {
+			if file, _ := os.Readlink(link); filepath.Base(file) == "journal.db" {
+				open++
+			}
+		}
+		return open == 5 || d.T.Failed()
+	})
 }
