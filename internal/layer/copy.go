@@ -130,7 +130,7 @@ func (c *copier) file(name string, n node) error {
 			return nil
 		}
 		c.size.Bytes += n.stat.Blocks * 512
-		return writeSparse(fd, n.content, n.stat.Size, c.buf)
+		return WriteSparse(fd, n.content, n.stat.Size, c.buf)
 	})
 }
 

@@ -81,7 +81,7 @@ func (d *differ) compare(prefix string, current, base view) error {
 		case e.kind.IsDir() && (!same || d.origins != nil):
 			err = d.directory(prefix+name+"/", e, same, current, base)
 		case !same:
-			err = at(prefix+name, d.file(prefix+name, e))
+			err = at(prefix+name, d.file(prefix+name, e, current))
 		}
 		// A running instance may delete a file meanwhile.
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -121,12 +121,12 @@ func (d *differ) directory(name string, e entry, same bool, current, base view) 
 	return d.compare(name, current, base)
 }
 
-func (d *differ) file(name string, e entry) error {
+func (d *differ) file(name string, e entry, dir view) error {
 	n, err := e.open(d.owners)
 	if err != nil {
 		return err
 	}
-	defer n.close()
+	defer func() { n.close() }()
 	h := header(name, tar.TypeReg, n)
 	switch earlier := d.links.first(&n.stat, name); {
 	case earlier != "":
@@ -139,6 +139,9 @@ func (d *differ) file(name string, e entry) error {
 		h.Size = n.stat.Size
 	}
 	if err := d.write(h); err != nil || h.Size == 0 {
+		return err
+	}
+	if err := n.followMetacopy(e, dir, d.lower); err != nil {
 		return err
 	}
 	written, err := io.CopyBuffer(d.out, io.LimitReader(n.content, h.Size), d.buf)

@@ -8,4 +8,8 @@
 // An instance's snapshot compares the merged root with the merged image and lists every
 // deletion. Renamed and opaque directories then mean the same to all three methods. The 17th
 // snapshot in a chain replaces the 16 below it.
+//
+// Layers share content through a Pool, as reflinks or as stubs that the overlay redirects. Each
+// file is its own inode, with its own owner and time. Hard links are not used: equal files seldom
+// have equal times, and cron and gzip refuse a file with several links.
 package layer

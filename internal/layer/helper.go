@@ -35,6 +35,7 @@ type job struct {
 	Op          string
 	Root        Root
 	Owners      owners
+	Pool        Pool
 	Limit       Size
 	Squash      int
 	Dirs, Files []string

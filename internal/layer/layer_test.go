@@ -71,6 +71,9 @@ func names(t *testing.T, layer []byte) (list []string) {
 
 func (s site) unpack(t *testing.T, layer io.Reader) string {
 	t.Helper()
+	if s.Sharing.Pools() {
+		return s.unpackPooled(t, layer)
+	}
 	dir := s.newDir()
 	_, err := s.Unpack(t.Context(), dir, layer, roomy)
 	must(t, err)

@@ -62,7 +62,7 @@ func act(args []string) error {
 	if err := json.Unmarshal([]byte(args[0]), &r); err != nil {
 		return err
 	}
-	return map[string]func() error{"list": list, "change": func() error { return change(r) }, "nest": nest}[args[1]]()
+	return map[string]func() error{"list": list, "change": func() error { return change(r) }, "nest": nest, "rearrange": rearrange}[args[1]]()
 }
 
 // inside runs an action in the mounted root and returns its output.
@@ -98,15 +98,20 @@ func everywhere(t *testing.T, test func(*testing.T, site)) {
 	t.Parallel()
 	self, err := os.Executable()
 	must(t, err)
-	for _, method := range []Method{Overlay, FUSE, Copy} {
+	choices := []Options{{Method: Overlay}, {Method: Overlay, Sharing: Unshared}, {Method: FUSE}, {Method: Copy}}
+	if os.Geteuid() == 0 {
+		choices = append(choices, Options{Method: Overlay, Sharing: Metacopy})
+	}
+	for _, choice := range choices {
+		method := choice.Method
 		for _, single := range []bool{false, true} {
-			t.Run(fmt.Sprintf("%s,single=%t", method, single), func(t *testing.T) {
+			t.Run(strings.TrimSuffix(fmt.Sprintf("%s,single=%t,%s", method, single, choice.Sharing), ","), func(t *testing.T) {
 				dir := filepath.Join(t.TempDir(), `odd, a\ "b"`)
 				if method != FUSE { // it cannot use a path with a colon
 					dir += ":c"
 				}
 				must(t, os.Mkdir(dir, 0o700))
-				h, err := Probe(t.Context(), Options{Shim: self, Dir: dir, Method: method, Single: single, FirstID: testFirstID})
+				h, err := Probe(t.Context(), Options{Shim: self, Dir: dir, Method: method, Sharing: choice.Sharing, Single: single, FirstID: testFirstID})
 				suitetest.Require(t, string(method), err)
 				if h.IDs.Ranged() == single && (single || h.Privileged || os.Getenv(asUser) != "") {
 					t.Fatalf("the probe chose %+v", h.IDs)

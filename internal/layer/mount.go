@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -23,9 +24,13 @@ func (r Root) mount(extraOptions string) error {
 	if r.Method == Copy {
 		return nil
 	}
+	lower, err := r.lowerWithPool()
+	if err != nil {
+		return err
+	}
 	// Descriptors keep the options short and free of separators.
 	var fds []uintptr
-	for _, dir := range append([]string{r.upper(), r.work()}, r.Lower...) {
+	for _, dir := range append([]string{r.upper(), r.work()}, lower...) {
 		fd, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return fmt.Errorf("open a layer: %w", err)
@@ -36,7 +41,17 @@ func (r Root) mount(extraOptions string) error {
 	if r.Method == FUSE {
 		return r.mountFUSE(fds)
 	}
-	options := layerOptions(fds) + ",index=off,metacopy=off" + extraOptions
+	options := layerOptions(fds)
+	if r.Sharing == DataLayer && len(lower) > len(r.Lower) { // two colons precede a data-only layer
+		last := strings.LastIndexByte(options, ':')
+		options = options[:last] + ":" + options[last:]
+	}
+	options += ",index=off" + extraOptions
+	if r.Sharing == Metacopy {
+		options += ",metacopy=on"
+	} else {
+		options += ",metacopy=off"
+	}
 	if r.Privileged {
 		options += ",redirect_dir=on"
 	} else {
@@ -49,6 +64,22 @@ func (r Root) mount(extraOptions string) error {
 		return fmt.Errorf("mount the overlay: %w", err)
 	}
 	return nil
+}
+
+// lowerWithPool returns the image's layers, and those that their stubs need.
+func (r Root) lowerWithPool() ([]string, error) {
+	switch pool := poolOf(r.Lower...); {
+	case pool == "":
+		return r.Lower, nil
+	case r.Sharing == DataLayer:
+		return slices.Concat(r.Lower, []string{pool.data()}), nil
+	case r.Sharing == Metacopy:
+		if _, err := os.Lstat(pool.mask() + reserved); err != nil {
+			return nil, at("the whiteout that hides the pool", err)
+		}
+		return slices.Concat([]string{pool.mask()}, r.Lower, []string{pool.data()}), nil
+	}
+	return nil, errors.New("the layers were unpacked with another images.sharing")
 }
 
 // layerOptions names the upper, the work and the lower directories, in that order.

@@ -24,6 +24,8 @@ type Options struct {
 	Shim, Dir string
 	// Method is the only method to try. "": the best that works.
 	Method Method
+	// Sharing is the only kind to try. "": the best that works.
+	Sharing Sharing
 	// Single forces one id.
 	Single bool
 	// FirstID is the first host id of a root daemon's range.
@@ -56,7 +58,7 @@ func Probe(ctx context.Context, o Options) (Host, error) {
 				err = h.try(ctx, o.Dir)
 			}
 			if err == nil {
-				return h, nil
+				return h.withSharing(ctx, o)
 			}
 			failures = append(failures, fmt.Errorf("%s: %w", method, err))
 		}
@@ -148,8 +150,8 @@ func (j job) probe() error {
 			return err
 		}
 	}
-	if r.Method == Copy {
-		return nil
+	if err := j.shareProbeFile(r.Lower[0]); err != nil || r.Method == Copy {
+		return err
 	}
 	if err := errors.Join(r.whiteout("top/.wh.deleted"), r.whiteout("top/opaque/"+opaqueMarker)); err != nil {
 		return fmt.Errorf("write a whiteout: %w", err)
@@ -168,5 +170,5 @@ func (j job) probe() error {
 			return errors.New("deleted files stay visible")
 		}
 	}
-	return nil
+	return r.checkProbeFile()
 }

@@ -26,6 +26,8 @@ const (
 type Host struct {
 	Method Method     `json:"method"`
 	IDs    userns.IDs `json:"ids"`
+	// Sharing is "" in the roots of earlier versions.
+	Sharing Sharing `json:"sharing,omitempty"`
 	// IDCount, if it is not 0, extends a root daemon's range to this many ids. It is apart from IDs
 	// because layers stay valid when it changes.
 	IDCount int `json:"idCount,omitempty"`
@@ -145,10 +147,10 @@ type Size struct {
 // Unpack extracts an uncompressed OCI layer into the new directory dir, which can then be
 // part of a Root's Lower. It fails with EFBIG beyond limit, and may leave files behind.
 func (h Host) Unpack(ctx context.Context, dir string, layer io.Reader, limit Size) (Size, error) {
-	if err := h.mkdir(dir, 0o755); err != nil {
-		return Size{}, err
-	}
-	return job{Op: opUnpack, Root: Root{Host: h, Dir: dir}, Limit: limit}.run(ctx, layer, nil)
+	return h.UnpackStream(ctx, dir, "", limit, func(s Stream) error {
+		_, err := io.Copy(s, layer)
+		return err
+	})
 }
 
 // Merge copies lower into the new directory dir, in which every user can read what the image's

@@ -34,20 +34,33 @@ type unpacker struct {
 	// devices are left out, and so are the hard links to them. The value is true for a whiteout.
 	devices  map[string]bool
 	deferred int
+	pool     *os.File
+	// pooled is the number of the current entry's content in the pool, or 0.
+	pooled uint64
 }
 
 func (j job) unpack() (Size, error) {
+	pool, err := j.Pool.open()
+	if err != nil {
+		return Size{}, err
+	}
 	if err := confine(j.Root.Dir); err != nil {
 		return Size{}, err
 	}
 	_, _ = unix.FcntlInt(0, unix.F_SETPIPE_SZ, 1<<20) // only for speed
-	u := unpacker{job: j, buf: make([]byte, bufferSize), dirTimes: map[string]unix.Timespec{}, devices: map[string]bool{}}
-	archive := tar.NewReader(bufio.NewReaderSize(os.Stdin, bufferSize))
+	u := unpacker{job: j, pool: pool, buf: make([]byte, bufferSize), dirTimes: map[string]unix.Timespec{}, devices: map[string]bool{}}
+	stream := &frames{in: bufio.NewReaderSize(os.Stdin, bufferSize)}
+	archive := tar.NewReader(stream)
 	for {
 		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
+			_, _ = io.Copy(io.Discard, stream.in) // the sender may have padding left
 			return u.size, u.finish()
-		} else if err != nil {
+		}
+		if err == nil {
+			u.pooled, err = stream.pooled(h)
+		}
+		if err != nil {
 			return Size{}, fmt.Errorf("not a valid tar archive: %w", err)
 		}
 		if err := u.entry(h, archive); err != nil {
@@ -177,7 +190,12 @@ func (u *unpacker) create(name string, h *tar.Header, content io.Reader) error {
 		u.dirTimes[name], u.deferred = a.mtime, u.deferred+len(name)
 		return u.Owners.applyDir(name, a)
 	case tar.TypeReg, tar.TypeGNUSparse, tar.TypeCont:
-		return u.Owners.file(name, a, func(fd int) error { return writeSparse(fd, content, h.Size, u.buf) })
+		return u.Owners.file(name, a, func(fd int) error {
+			if u.pooled != 0 {
+				return u.Root.share(fd, u.pool, u.pooled, h.Size)
+			}
+			return WriteSparse(fd, content, h.Size, u.buf)
+		})
 	case tar.TypeSymlink:
 		if h.Linkname == "" {
 			return errors.New("the symbolic link has no target")
@@ -214,8 +232,8 @@ func isDir(name string) bool {
 	return unix.Lstat(name, &st) == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR
 }
 
-// writeSparse copies size bytes to a new file, and leaves a hole for each buffer of zeros.
-func writeSparse(fd int, content io.Reader, size int64, buf []byte) error {
+// WriteSparse copies size bytes to a new file, and leaves a hole for each buffer of zeros.
+func WriteSparse(fd int, content io.Reader, size int64, buf []byte) error {
 	for offset := int64(0); offset < size; {
 		part := buf[:min(int64(len(buf)), size-offset)]
 		if _, err := io.ReadFull(content, part); err != nil {

@@ -24,6 +24,8 @@ type source struct {
 	opaque []string
 	// redirect is the attribute with the former path of a renamed directory, or "".
 	redirect string
+	// pool has the content of the layer's stubs. It is nil if there are none.
+	pool *os.File
 }
 
 // directory is an open directory of a source. It may be outside the helper's root
@@ -50,6 +52,9 @@ type entry struct {
 func openLower(dirs []string) (v view, err error) {
 	for _, dir := range dirs {
 		s := &source{markers: true, opaque: []string{"trusted.overlay.opaque", "user.overlay.opaque"}}
+		if s.pool, err = poolOf(dir).open(); err != nil {
+			return nil, err
+		}
 		if v, err = v.add(s, dir); err != nil {
 			return nil, err
 		}
@@ -209,11 +214,14 @@ func (e entry) open(o owners) (n node, err error) {
 		size, err = unix.Readlinkat(e.in.handle(), e.name, buf)
 		n.target = string(buf[:max(size, 0)])
 	}
+	if err == nil {
+		n.attributes = o.read(fd, &n.stat)
+		err = n.followStub(e.in.source)
+	}
 	if err != nil {
 		n.close()
 		return node{}, err
 	}
-	n.attributes = o.read(fd, &n.stat)
 	return n, nil
 }
 
