@@ -60,6 +60,7 @@ require (
 )
 
 require (
+	github.com/klauspost/readahead v1.4.0
 	github.com/mattn/go-shellwords v1.0.17
 	github.com/moby/buildkit v0.26.3
 	github.com/moby/patternmatcher v0.6.1

@@ -39,6 +39,8 @@ type Images struct {
 	EvictAfter config.Duration `yaml:"evict_after"`
 	// How an instance's root is made writable: overlay, fuse-overlayfs or copy. With auto, the first that works.
 	Layer string `yaml:"layer"`
+	// How unpacked layers share equal files: data-layer, metacopy, reflink or none. With auto, the first that works.
+	Sharing string `yaml:"sharing"`
 	// With auto, instances get a range of user and group IDs if the daemon is root or has a subuid range. With single, they get one.
 	IDs string `yaml:"ids"`
 	// First of the host UIDs and GIDs that a root daemon gives to instances. Nothing else on the host may use them. 0 means
@@ -73,7 +75,7 @@ var registryPattern = regexp.MustCompile(`^([a-zA-Z0-9][a-zA-Z0-9.-]*|\[[0-9a-fA
 
 func defaultImages() Images {
 	return Images{Allow: []string{}, Registries: map[string]Registry{}, MaxBytes: 128 << 30, MaxEntries: 5_000_000, CacheBytes: 200 << 30,
-		EvictAfter: config.Duration(7 * 24 * time.Hour), Layer: imagesAuto, IDs: imagesAuto}
+		EvictAfter: config.Duration(7 * 24 * time.Hour), Layer: imagesAuto, Sharing: imagesAuto, IDs: imagesAuto}
 }
 
 func (c Config) validateImages() error {
@@ -81,6 +83,8 @@ func (c Config) validateImages() error {
 	switch {
 	case !slices.Contains([]layer.Method{"", imagesAuto, layer.Overlay, layer.FUSE, layer.Copy}, layer.Method(i.Layer)):
 		return &config.FieldError{Field: "images.layer", Problem: "is not auto, overlay, fuse-overlayfs or copy", Remedy: "use the default, auto"}
+	case !slices.Contains([]layer.Sharing{"", imagesAuto, layer.DataLayer, layer.Metacopy, layer.Reflink, layer.Unshared}, layer.Sharing(i.Sharing)):
+		return &config.FieldError{Field: "images.sharing", Problem: "is not auto, data-layer, metacopy, reflink or none", Remedy: "use the default, auto"}
 	case !slices.Contains([]string{"", imagesAuto, imagesSingle}, i.IDs):
 		return &config.FieldError{Field: "images.ids", Problem: "is neither auto nor single", Remedy: "use the default, auto"}
 	case i.EvictAfter < 0:
@@ -174,6 +178,9 @@ func (c Config) layerOptions(shim, dir string) layer.Options {
 	}
 	if c.Images.Layer != imagesAuto {
 		o.Method = layer.Method(c.Images.Layer)
+	}
+	if c.Images.Sharing != imagesAuto {
+		o.Sharing = layer.Sharing(c.Images.Sharing)
 	}
 	return o
 }

@@ -19,6 +19,8 @@ type InstanceDiagnosis struct {
 	Problem  string `json:"problem,omitempty"`
 	// Remedy says how to get the best mode and layer, unless the host has them.
 	Remedy string `json:"remedy,omitempty"`
+	// Sharing is the value of images.sharing that applies.
+	Sharing string `json:"sharing,omitempty"`
 }
 
 // diagnoseInstances probes the file system of data_dir, where writable layers will be.
@@ -36,14 +38,16 @@ func diagnoseInstances(ctx context.Context, cfg Config, shim, backend string) *I
 		host, err = layer.Probe(ctx, cfg.layerOptions(shim, dir))
 	}
 	if err != nil {
-		return &InstanceDiagnosis{Problem: err.Error(), Remedy: "set images.layer to auto, and let runnerd create user namespaces; on Ubuntu, install the AppArmor profile (docs/install.md)"}
+		return &InstanceDiagnosis{Problem: err.Error(), Remedy: "set images.layer and images.sharing to auto, and let runnerd create user namespaces; on Ubuntu, install the AppArmor profile (docs/install.md)"}
 	}
-	d := &InstanceDiagnosis{RootMode: instances.RootMode(host), Layer: string(host.Method)}
+	d := &InstanceDiagnosis{RootMode: instances.RootMode(host), Layer: string(host.Method), Sharing: string(host.Sharing)}
 	switch {
 	case !host.IDs.Ranged() && cfg.Images.IDs != imagesSingle:
 		d.Remedy = "for real users and owners, give this user 65536 ids in /etc/subuid and /etc/subgid, and install newuidmap"
 	case host.Method == layer.Copy && cfg.Images.Layer == imagesAuto:
 		d.Remedy = "to avoid a copy of the image per instance, install fuse-overlayfs, or put data_dir on a local file system"
+	case host.Sharing == layer.Unshared && cfg.Images.Sharing == imagesAuto:
+		d.Remedy = "to let unpacked images share equal files, put data_dir on XFS or Btrfs"
 	}
 	return d
 }
@@ -52,7 +56,7 @@ func (d *InstanceDiagnosis) String() string {
 	if d == nil {
 		return ""
 	}
-	text := fmt.Sprintf("instances: root mode %s, layer %s\n", d.RootMode, d.Layer)
+	text := fmt.Sprintf("instances: root mode %s, layer %s, sharing %s\n", d.RootMode, d.Layer, d.Sharing)
 	if d.Problem != "" {
 		text = "instances: unavailable: " + d.Problem + "\n"
 	}

@@ -159,6 +159,23 @@ func (c *catalog) byID(id, holder string) *image {
 	return nil
 }
 
+// layer returns a blob that serves as l, from a registry's image or one of owner's. It is zero if there is none.
+func (c *catalog) layer(owner string, l Layer) blob {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if users := c.ledger.blobs[l.Digest].users; users[""]+users[owner] == 0 {
+		return blob{}
+	}
+	for _, owners := range c.images {
+		for _, img := range [...]*image{owners[""], owners[owner]} {
+			if img != nil && img.blobs[l.Digest].serves(l) {
+				return img.blobs[l.Digest]
+			}
+		}
+	}
+	return blob{}
+}
+
 func (c *catalog) held(img *image, holder string) *image {
 	if holder != "" {
 		c.holds.add(holder, img.id)
@@ -174,6 +191,7 @@ func (c *catalog) touch(ids []string) (deleted bool) {
 	for _, id := range ids {
 		for _, img := range c.images[id] {
 			img.touch()
+			img.used.ended.Store(true)
 			deleted = deleted || img.Deleted
 		}
 	}
@@ -192,6 +210,7 @@ func (c *catalog) add(ctx context.Context, img *image) (*image, error) {
 	}
 	next.Deleted = false
 	next.touch()
+	next.used.ended.Store(false)
 	c.mu.Lock()
 	for text, n := range img.Names {
 		if other := c.names[nameKey{img.Agent, text}]; other == nil || !other.Names[text].Given.After(n.Given) {

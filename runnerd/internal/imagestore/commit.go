@@ -1,6 +1,7 @@
 package imagestore
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"io"
@@ -34,20 +35,20 @@ func (s *Store) Commit(ctx context.Context, agent, parentID string, root layer.R
 		return nil, explain("", err)
 	}
 	img, err := s.storing(ctx, agent, "instance", func(j *job) (*image, error) {
-		d := draft{hostSystem: true, blobs: map[digest.Digest]cas.Entry{}}
+		d := draft{hostSystem: true, blobs: map[digest.Digest]blob{}}
 		d.config.Platform = ocispec.Platform{OS: "linux", Architecture: runtime.GOARCH}
 		if parentID == "" {
 			root.Lower = nil
 		} else if d, err = s.draftOf(ctx, s.catalog.byID(parentID, j.holder), parentID); err != nil {
 			return nil, err
 		}
-		blob, err := j.diff(ctx, root, d.squash())
+		changes, err := j.diff(ctx, root, d.squash())
 		if err != nil {
 			return nil, err
 		}
-		d.push(blob)
+		d.push(changes)
 		d.config.Created = new(time.Now().UTC())
-		return d.put(ctx, s.cas, config, record{Agent: agent, Parent: parentID, OwnBytes: blob.Size, Names: named.names(false)})
+		return d.put(ctx, s.cas, config, record{Agent: agent, Parent: parentID, OwnBytes: changes.size, Names: named.names(false)})
 	})
 	if err != nil {
 		return nil, err
@@ -66,24 +67,24 @@ func checkNewConfig(c *skerryv1.ImageConfig) error {
 }
 
 // diff stores and unpacks a root's changes as they are read.
-func (j *job) diff(ctx context.Context, root layer.Root, squash int) (blob cas.Entry, err error) {
+func (j *job) diff(ctx context.Context, root layer.Root, squash int) (b blob, err error) {
 	out, in := io.Pipe()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		in.CloseWithError(root.Squash(ctx, in, squash))
 	}()
-	_, err = j.store.trees.create(ctx, j.putAndExtract(ctx, out, "", &blob))
+	_, err = j.store.trees.create(ctx, j.splitAndExtract(ctx, bufio.NewReaderSize(out, 32<<10), "", &b))
 	_ = out.Close()
 	<-done
-	return blob, err
+	return b, err
 }
 
 // draft is an image that is being derived from another. Its layers have no repeats.
 type draft struct {
 	config     configDocument
 	layers     []ocispec.Descriptor
-	blobs      map[digest.Digest]cas.Entry
+	blobs      map[digest.Digest]blob
 	hostSystem bool
 }
 
@@ -117,13 +118,13 @@ func (d *draft) squash() (n int) {
 	return n
 }
 
-func (d *draft) push(blob cas.Entry) {
-	if blob.Size == emptyLayerBytes && len(d.layers) > 0 {
+func (d *draft) push(b blob) {
+	if b.size == emptyLayerBytes && len(d.layers) > 0 {
 		return
 	}
-	sum := digestOf(blob)
-	d.blobs[sum], d.config.RootFS.DiffIDs = blob, append(d.config.RootFS.DiffIDs, sum)
-	d.layers = append(d.layers, ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: sum, Size: blob.Size, Annotations: map[string]string{snapshotKey: "true"}})
+	sum := b.digest
+	d.blobs[sum], d.config.RootFS.DiffIDs = b, append(d.config.RootFS.DiffIDs, sum)
+	d.layers = append(d.layers, ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: sum, Size: b.size, Annotations: map[string]string{snapshotKey: "true"}})
 }
 
 func (d *draft) put(ctx context.Context, store *cas.Store, config *skerryv1.ImageConfig, r record) (*image, error) {

@@ -1,13 +1,16 @@
-// Package imagestore keeps a runner's images. Each is a pinned tree of OCI blobs in the CAS.
+// Package imagestore keeps a runner's images. Each is a pinned tree in the CAS.
 // Its layers are unpacked once, into a cache that instances and commands share.
 //
 // # Design
 //
 // An image is a pinned tree in the store, so garbage collection, scrubs and transfers treat it
 // like any other. The pin is image:HEX:AGENT, with no agent for a registry's image. The tree
-// has the manifest, configuration and layers, unchanged and named by their digests, and
+// has the manifest and configuration, a tree of package layertree for each layer, and
 // record.json with the owner, parent, names and times. A snapshot adds one uncompressed OCI
 // layer.
+//
+// A layer's digest is verified when its archive arrives. A tree is verified against the diff id
+// whenever it is unpacked, so a peer cannot change what an image id means.
 //
 // A name carries the time when it was given, and the latest wins, on a runner and between
 // runners. Moving one therefore needs no transaction.
@@ -18,6 +21,7 @@
 //
 // Each layer is unpacked once into images/AREA/HEX, where the area depends on the ids and the
 // form of whiteouts. It is renamed into place when it is complete and its digest is verified.
+// Its files' content is in the area's pool (package filepool), if the host can share it.
 //
 // Unpacking does not sync. One syncfs follows later, and a layer without it is discarded after
 // a reboot. The pin is the only durable step of a snapshot.

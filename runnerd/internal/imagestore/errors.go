@@ -13,7 +13,10 @@ import (
 	"skerry.internal/proto/problem"
 )
 
-const fieldImage = "image"
+const (
+	fieldImage     = "image"
+	fieldReference = "reference"
+)
 
 // invalid is a fault of an image's content. Its text is safe to show.
 type invalid string

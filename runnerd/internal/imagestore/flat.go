@@ -39,23 +39,23 @@ func (s *Store) Flat(ctx context.Context, agent, ref, holder string, dirs, files
 		return "", nil, problem.Invalid(fieldImage, "start an instance from it", "%.200q has only the HOME and /tmp of an instance", ref)
 	}
 	name := strings.TrimPrefix(u.Image.GetId(), "sha256:") + flatSuffix
-	merged, err := s.trees.ensure(ctx, name, func(h layer.Host, dir string) (string, layer.Size, error) {
-		size, err := s.merge(ctx, agent, h, dir, u.Lower)
+	merged, err := s.trees.ensure(ctx, name, func(to *target) (string, layer.Size, error) {
+		size, err := s.merge(ctx, agent, to.host, to.dir, u.Lower)
 		return name, size, err
 	})
 	if err != nil || len(dirs)+len(files) == 0 {
 		return merged, u.Image, explain(fieldImage, err)
 	}
 	name += fmt.Sprintf("-%.8x", sha256.Sum256(fmt.Appendf(nil, "%q %q", dirs, files)))
-	dir, err = s.trees.ensure(ctx, name, func(h layer.Host, dir string) (string, layer.Size, error) {
-		return name, layer.Size{}, h.Flatten(ctx, dir, []string{merged}, dirs, files)
+	dir, err = s.trees.ensure(ctx, name, func(to *target) (string, layer.Size, error) {
+		return name, layer.Size{}, to.host.Flatten(ctx, to.dir, []string{merged}, dirs, files)
 	})
 	return dir, u.Image, explain(fieldImage, err)
 }
 
 // merge stops when the disk is nearly full.
 func (s *Store) merge(ctx context.Context, agent string, h layer.Host, dir string, lower []string) (layer.Size, error) {
-	if err := s.cfg.Admit(ctx, agent); err != nil {
+	if err := s.admit(ctx, agent); err != nil {
 		return layer.Size{}, err
 	}
 	var watching sync.WaitGroup
@@ -64,7 +64,7 @@ func (s *Store) merge(ctx context.Context, agent string, h layer.Host, dir strin
 	defer cancel(nil)
 	watching.Go(func() {
 		for pause.For(ctx, admitPause) {
-			if err := s.cfg.Admit(ctx, agent); err != nil {
+			if err := s.admit(ctx, agent); err != nil {
 				cancel(err)
 			}
 		}

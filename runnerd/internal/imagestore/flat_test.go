@@ -14,8 +14,8 @@ func TestAnEarlierVersionsFlatTreeIsRemovedWhenUnused(t *testing.T) {
 	name := strings.TrimPrefix(f.upload("ann", "app", small(t, "x")).Id, "sha256:") + "-0123456789abcdef"
 	current, _, err := f.Flat(t.Context(), "ann", "app", "command", []string{"/workspace"}, nil)
 	must(t, err)
-	old, err := f.trees.ensure(t.Context(), name, func(_ layer.Host, dir string) (string, layer.Size, error) {
-		return name, layer.Size{}, os.Mkdir(dir, 0o755)
+	old, err := f.trees.ensure(t.Context(), name, func(to *target) (string, layer.Size, error) {
+		return name, layer.Size{}, os.Mkdir(to.dir, 0o755)
 	})
 	must(t, err)
 	for _, held := range []bool{true, false} {

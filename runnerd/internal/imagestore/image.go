@@ -20,7 +20,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// An image's tree has each blob under the hex digits of its digest, and its record.
+// An image's tree has its blobs and its record.
 const (
 	pinPrefix  = "image:"
 	recordName = "record.json"
@@ -55,29 +55,44 @@ type image struct {
 	id   string
 	tree cas.Digest
 	// blobs has the manifest, the configuration and the layers.
-	blobs map[digest.Digest]cas.Entry
+	blobs map[digest.Digest]blob
 	// layers are to be mounted, the top one first.
 	layers []digest.Digest
 	// fixed has the fields of the API's message that follow from the blobs.
 	fixed *skerryv1.Image
-	used  *atomic.Int64
+	used  *use
 }
 
-func newImage(c contents, blobs map[digest.Digest]cas.Entry, r record) (*image, error) {
+// use is the time of an image's last use, in Unix nanoseconds.
+type use struct {
+	atomic.Int64
+	// ended: a holder has released the image since it was stored.
+	ended atomic.Bool
+}
+
+func newImage(c contents, blobs map[digest.Digest]blob, r record) (*image, error) {
 	r.Manifest = digest.FromBytes(c.rawManifest)
-	img := &image{record: r, id: string(r.Manifest), blobs: map[digest.Digest]cas.Entry{}, used: new(atomic.Int64)}
+	img := &image{record: r, id: string(r.Manifest), blobs: map[digest.Digest]blob{}, used: new(use)}
 	img.used.Store(r.Used.UnixNano())
 	img.fixed = &skerryv1.Image{Id: img.id, Architecture: c.config.Architecture, Config: configOf(c.config.Config), HostSystem: c.manifest.Annotations[hostSystemKey] != ""}
 	for _, i := range c.manifest.stack() {
 		d := c.manifest.Layers[i].Digest
-		img.layers, img.fixed.SizeBytes = append(img.layers, d), img.fixed.SizeBytes+uint64(blobs[d].Size)
+		img.layers, img.fixed.SizeBytes = append(img.layers, d), img.fixed.SizeBytes+uint64(blobs[d].size)
 	}
 	for _, d := range append([]digest.Digest{r.Manifest, c.manifest.Config.Digest}, img.layers...) {
-		blob, ok := blobs[d]
+		b, ok := blobs[d]
 		if !ok {
 			return nil, invalidf("the blob %s is missing", d)
 		}
-		img.blobs[d] = blob
+		img.blobs[d] = b
+	}
+	for _, l := range c.layerList() {
+		b := img.blobs[l.Digest]
+		if err := checkDescriptor(ocispec.Descriptor{Digest: l.DiffID}); err != nil && b.isTree() {
+			return nil, err
+		}
+		b.diffID = l.DiffID
+		img.blobs[l.Digest] = b
 	}
 	if r.Parent == "" {
 		img.OwnBytes = int64(img.fixed.SizeBytes)
@@ -87,21 +102,20 @@ func newImage(c contents, blobs map[digest.Digest]cas.Entry, r record) (*image, 
 
 // putImage stores the documents of an image whose layers are in blobs. The caller keeps a
 // session open until the image is in the catalog.
-func putImage(ctx context.Context, store *cas.Store, c contents, blobs map[digest.Digest]cas.Entry, r record) (*image, error) {
+func putImage(ctx context.Context, store *cas.Store, c contents, blobs map[digest.Digest]blob, r record) (*image, error) {
 	blobs = maps.Clone(blobs)
 	for _, raw := range [][]byte{c.rawManifest, c.rawConfig} {
-		blob, err := store.PutFile(ctx, bytes.NewReader(raw))
+		file, err := store.PutFile(ctx, bytes.NewReader(raw))
 		if err != nil {
 			return nil, err
 		}
-		blobs[digestOf(blob)] = blob
+		b := fileBlob(file)
+		blobs[b.digest] = b
 	}
 	r.Created = time.Now()
 	r.Used = r.Created
 	return newImage(c, blobs, r)
 }
-
-func digestOf(blob cas.Entry) digest.Digest { return digest.Digest(blob.Digest.String()) }
 
 func (img *image) pin() string { return pinPrefix + img.Manifest.Encoded() + ":" + img.Agent }
 
@@ -122,13 +136,11 @@ func (img *image) save(ctx context.Context, store *cas.Store) error {
 		return err
 	}
 	dir := &cas.Directory{Root: true}
-	add := func(name string, e cas.Entry) {
-		dir.Entries = append(dir.Entries, cas.Entry{Name: name, Type: cas.TypeFile, Mode: 0o444, Size: e.Size, Digest: e.Digest, Chunks: e.Chunks})
-	}
 	for _, d := range slices.Sorted(maps.Keys(img.blobs)) {
-		add(d.Encoded(), img.blobs[d])
+		dir.Entries = append(dir.Entries, img.blobs[d].inImage())
 	}
-	add(recordName, last)
+	last.Name, last.Mode = recordName, 0o444
+	dir.Entries = append(dir.Entries, last)
 	if img.tree, err = store.PutDirectory(ctx, dir); err != nil {
 		return err
 	}
@@ -142,10 +154,14 @@ func readImage(ctx context.Context, store *cas.Store, tree cas.Digest) (*image, 
 		return nil, err
 	}
 	var r record
-	blobs := map[digest.Digest]cas.Entry{}
+	blobs := map[digest.Digest]blob{}
 	for _, e := range dir.Entries {
 		if e.Name != recordName {
-			blobs[digestOf(e)] = e
+			b, err := blobOf(e)
+			if err != nil {
+				return nil, err
+			}
+			blobs[b.digest] = b
 			continue
 		}
 		data, err := readBlob(ctx, store, e, "record")
@@ -167,7 +183,7 @@ func readImage(ctx context.Context, store *cas.Store, tree cas.Digest) (*image, 
 	return img, err
 }
 
-func readContents(ctx context.Context, store *cas.Store, blobs map[digest.Digest]cas.Entry, manifest digest.Digest) (contents, error) {
+func readContents(ctx context.Context, store *cas.Store, blobs map[digest.Digest]blob, manifest digest.Digest) (contents, error) {
 	fetch := blobFetcher(ctx, store, blobs)
 	raw, err := fetch.verified(ocispec.Descriptor{Digest: manifest}, "manifest")
 	if err != nil {
@@ -177,18 +193,18 @@ func readContents(ctx context.Context, store *cas.Store, blobs map[digest.Digest
 }
 
 // blobFetcher reads only blobs, never another object of the store that has the same digest.
-func blobFetcher(ctx context.Context, store *cas.Store, blobs map[digest.Digest]cas.Entry) fetcher {
+func blobFetcher(ctx context.Context, store *cas.Store, blobs map[digest.Digest]blob) fetcher {
 	return func(d ocispec.Descriptor, what string) ([]byte, error) {
-		blob, ok := blobs[d.Digest]
+		b, ok := blobs[d.Digest]
 		if !ok {
 			return nil, invalidf("its %s %s is missing", what, d.Digest)
 		}
-		return readBlob(ctx, store, blob, what)
+		return readBlob(ctx, store, b.entry, what)
 	}
 }
 
-func readBlob(ctx context.Context, store *cas.Store, blob cas.Entry, what string) ([]byte, error) {
-	file, err := store.OpenFile(ctx, blob)
+func readBlob(ctx context.Context, store *cas.Store, entry cas.Entry, what string) ([]byte, error) {
+	file, err := store.OpenFile(ctx, entry)
 	if err != nil {
 		return nil, fmt.Errorf("open the %s: %w", what, err)
 	}

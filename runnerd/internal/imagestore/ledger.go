@@ -1,33 +1,44 @@
 package imagestore
 
-import "skerry.internal/cas"
+import (
+	"github.com/opencontainers/go-digest"
+)
 
 // ledger sums each agent's blobs. A blob counts once for each agent that has it, unless a
 // registry's image has it too.
 type ledger struct {
-	// users counts the images that have a blob, by owner.
-	users map[cas.Digest]map[string]int
+	blobs map[digest.Digest]account
 	sums  map[string]uint64
 }
 
+type account struct {
+	// users counts the images that have the blob, by owner.
+	users map[string]int
+	// bytes is the highest charge of its forms.
+	bytes int64
+}
+
 func newLedger() ledger {
-	return ledger{users: map[cas.Digest]map[string]int{}, sums: map[string]uint64{}}
+	return ledger{blobs: map[digest.Digest]account{}, sums: map[string]uint64{}}
 }
 
 // count adds an image if change is 1, and removes it if change is -1.
 func (l ledger) count(img *image, change int) {
-	for _, blob := range img.blobs {
-		owners := l.users[blob.Digest]
-		if owners == nil {
-			owners = map[string]int{}
-			l.users[blob.Digest] = owners
+	for d, b := range img.blobs {
+		a, known := l.blobs[d]
+		if !known {
+			a.users = map[string]int{}
 		}
-		l.charge(owners, -blob.Size)
-		if owners[img.Agent] += change; owners[img.Agent] == 0 {
-			delete(owners, img.Agent)
+		l.charge(a.users, -a.bytes)
+		a.bytes = max(a.bytes, b.charge())
+		a.users[img.Agent] += change
+		if a.users[img.Agent] == 0 {
+			delete(a.users, img.Agent)
 		}
-		if l.charge(owners, blob.Size); len(owners) == 0 {
-			delete(l.users, blob.Digest)
+		l.charge(a.users, a.bytes)
+		l.blobs[d] = a
+		if len(a.users) == 0 {
+			delete(l.blobs, d)
 		}
 	}
 }

@@ -32,9 +32,19 @@ func newMetrics(reg prometheus.Registerer, s *Store) *metrics {
 	if reg != nil {
 		reg.MustRegister(m.pulls, m.seconds, m.bytes, m.evictions,
 			gauge("records", "Stored images, including snapshots.", func() int64 { return int64(len(s.catalog.all())) }),
-			gauge("cache_bytes", "Size of the unused images and unpacked layers that can be evicted (see images.cache_bytes).", func() int64 { return s.census().cached }),
-			gauge("unpacked_bytes", "Size of the files in all unpacked layers.", func() (sum int64) {
-				for _, t := range s.trees.all() {
+			gauge("archive_layers", "Layers of stored images that are archives, and so share no files with others.", func() (n int64) {
+				for _, img := range s.catalog.all() {
+					for _, d := range img.layers {
+						if !img.blobs[d].isTree() {
+							n++
+						}
+					}
+				}
+				return n
+			}),
+			gauge("cache_bytes", "Size of the unused images and unpacked layers that can be evicted (see images.cache_bytes).", func() int64 { return s.census().cached() }),
+			gauge("unpacked_bytes", "Size of the files in all unpacked layers. Shared content counts once.", func() (sum int64) {
+				for _, t := range s.trees.apportioned() {
 					sum += t.Size.Bytes
 				}
 				return sum

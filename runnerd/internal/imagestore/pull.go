@@ -8,29 +8,26 @@ import (
 
 	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
-	"golang.org/x/sync/errgroup"
 
-	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // Pull fetches an image from an allowed registry, and resolves a known tag again.
 func (s *Store) Pull(ctx context.Context, agent, text string) (*skerryv1.Image, error) {
-	const field = "reference"
-	r, err := parseRef(text, field)
+	r, err := parseRef(text, fieldReference)
 	if err != nil {
 		return nil, err
 	}
-	img, err := s.pull(ctx, agent, r, field)
+	img, err := s.pull(ctx, agent, r, fieldReference, nil)
 	if err != nil {
 		return nil, err
 	}
 	return img.message(), nil
 }
 
-// pull joins or starts the pull of a reference. It continues if ctx ends.
-func (s *Store) pull(ctx context.Context, agent string, r ref, field string) (*image, error) {
+// pull joins or starts the pull of a reference. It continues if ctx ends. resolved may be nil.
+func (s *Store) pull(ctx context.Context, agent string, r ref, field string, resolved *contents) (*image, error) {
 	if err := s.cfg.Settings().Allow.check(r, field); err != nil {
 		return nil, err
 	}
@@ -41,14 +38,20 @@ func (s *Store) pull(ctx context.Context, agent string, r ref, field string) (*i
 		}
 		defer s.tasks.Done()
 		began := time.Now()
-		img, err := s.storing(s.life, agent, field, func(j *job) (*image, error) { return j.pull(s.life, r) })
+		img, err := s.storing(s.life, agent, field, func(j *job) (img *image, err error) {
+			err = j.eachSource(s.life, r, func(repo *repository) (err error) {
+				img, err = j.pullFrom(s.life, repo, r, resolved)
+				return err
+			})
+			return img, err
+		})
 		if s.metrics.pulled(began, err); err != nil {
 			s.log.Warn("image pull failed", "image", r.text, "err", err, "cause", errors.Unwrap(err))
 			s.Maintain()
 			return nil, err
 		}
 		for _, d := range img.layers {
-			s.spools.remove(spoolKey{d, img.blobs[d].Size})
+			s.spools.remove(spoolKey{d, img.blobs[d].size})
 		}
 		return img, nil
 	})
@@ -61,15 +64,19 @@ func (s *Store) pull(ctx context.Context, agent string, r ref, field string) (*i
 	}
 }
 
-// pull tries the mirrors and then the registry. It reports the last failure that is more
+// eachSource tries the mirrors and then the registry. It reports the last failure that is more
 // than an unreachable host, because a site with mirrors often cannot reach the registry.
-func (j *job) pull(ctx context.Context, r ref) (_ *image, failure error) {
+func (j *job) eachSource(ctx context.Context, r ref, try func(*repository) error) (failure error) {
 	host := reference.Domain(r.named)
 	for _, source := range append(slices.Clone(j.limits.Registries[host].Mirrors), host) {
-		img, err := j.pullFrom(ctx, source, r)
+		repo, err := openRepository(j.limits, source, r.named)
+		if err == nil {
+			err = try(repo)
+			repo.transport.CloseIdleConnections()
+		}
 		var typed *problem.Error
 		if errors.As(err, &typed); err == nil || ctx.Err() != nil || typed != nil && typed.Reason == problem.LimitExceeded {
-			return img, err
+			return err
 		}
 		if source != host {
 			j.store.log.InfoContext(ctx, "image pull from a mirror failed", "image", r.text, "mirror", source, "err", err)
@@ -77,44 +84,27 @@ func (j *job) pull(ctx context.Context, r ref) (_ *image, failure error) {
 		if failure == nil || typed == nil || !typed.Retryable {
 			failure = err
 		}
-		j.stored.Store(0)
-		j.unpacked.Store(0)
+		j.bytes.Store(0)
 	}
-	return nil, failure
+	return failure
 }
 
-func (j *job) pullFrom(ctx context.Context, source string, r ref) (*image, error) {
-	repo, err := openRepository(j.limits, source, r.named)
-	if err != nil {
+func (j *job) pullFrom(ctx context.Context, repo *repository, r ref, resolved *contents) (_ *image, err error) {
+	var c contents
+	if resolved != nil {
+		c = *resolved
+	} else if c, err = repo.contents(ctx, r.named); err != nil {
 		return nil, err
 	}
-	defer repo.transport.CloseIdleConnections()
-	c, err := repo.contents(ctx, r.named)
-	if err == nil {
-		err = c.admit(j.limits)
-	}
-	if err != nil {
+	if err := c.admit(j.limits); err != nil {
 		return nil, err
 	}
 	for _, d := range c.manifest.Layers {
 		j.store.holds.add(j.holder, spoolKey{d.Digest, d.Size}.name())
 	}
-	stack := c.manifest.stack()
-	fetched := make([]cas.Entry, len(stack))
-	group, groupCtx := errgroup.WithContext(ctx)
-	group.SetLimit(concurrentLayers)
-	for n, i := range slices.Backward(stack) {
-		group.Go(func() (err error) {
-			fetched[n], err = j.pullLayer(groupCtx, repo, c.manifest.Layers[i])
-			return err
-		})
-	}
-	if err := group.Wait(); err != nil {
+	blobs, err := j.eachLayer(ctx, c, func(ctx context.Context, l Layer) (blob, error) { return j.pullLayer(ctx, repo, l) })
+	if err != nil {
 		return nil, err
-	}
-	blobs := map[digest.Digest]cas.Entry{}
-	for _, blob := range fetched {
-		blobs[digestOf(blob)] = blob
 	}
 	if err := j.checkUnpackedSize(blobs); err != nil {
 		return nil, err
@@ -123,14 +113,14 @@ func (j *job) pullFrom(ctx context.Context, source string, r ref) (*image, error
 }
 
 // checkUnpackedSize also counts the layers that earlier pulls have unpacked.
-func (j *job) checkUnpackedSize(blobs map[digest.Digest]cas.Entry) error {
+func (j *job) checkUnpackedSize(blobs map[digest.Digest]blob) error {
 	sizes := map[string]int64{}
 	for _, t := range j.store.trees.all() {
-		sizes[t.name] = t.Size.Bytes
+		sizes[t.subject()] = t.Size.Bytes
 	}
 	left := j.limits.MaxBytes
 	for d := range blobs {
-		left -= sizes[d.Encoded()]
+		left -= sizes[string(d)]
 		if left < 0 {
 			return tooLarge(j.limits.MaxBytes, "bytes", "max_bytes")
 		}

@@ -180,13 +180,13 @@ func TestDamagedRegistryImageIsPulledAgain(t *testing.T) {
 	t.Parallel()
 	f, content := newFixture(t), rand.Text()
 	image := small(t, content)
-	image.Layers[0] = imagetest.Gzip(t, image.Layers[0]) // the store then keeps its bytes as they are
+	image.Layers[0] = imagetest.Gzip(t, image.Layers[0])
 	top, blobs := image.Blobs(t)
 	ref := f.serve(fakeRegistry(top, blobs, nil)) + "/app"
 	layer := f.catalog.byID(f.use("ann", ref, "a").Image.Id, "").layers[0]
 	f.close()
 	must(t, os.RemoveAll(f.probe.Dir))
-	if n := suitetest.DamageStore(t, f.dir+"/cas", func(stored []byte) bool { return bytes.Contains(stored, image.Layers[0][20:60]) }); n != 1 {
+	if n := suitetest.DamageStore(t, f.dir+"/cas", func(stored []byte) bool { return bytes.Contains(stored, []byte(content)) }); n != 1 {
 		t.Fatalf("damaged %d records of %s", n, layer)
 	}
 	if f.open(); f.read("ann", ref, "file") != content {

@@ -15,8 +15,6 @@ import (
 	"time"
 
 	"github.com/opencontainers/go-digest"
-
-	"skerry.internal/cas"
 )
 
 const spoolDir = "downloads"
@@ -36,11 +34,11 @@ type spool struct {
 	key   spoolKey
 	path  string
 	bytes atomic.Int64
-	// turn is full while a pull has the spool. It guards the file and blob.
+	// turn is full while a pull has the spool. It guards the file.
 	turn chan struct{}
-	// blob is the verified layer, if this process has stored it. Nothing pins it.
-	blob cas.Entry
-	// spools.mu guards users, which includes those that wait, and used.
+	// spools.mu guards the rest. blob is the layer, if this process has stored it. Nothing pins it.
+	blob blob
+	// users includes those that wait.
 	users int
 	used  time.Time
 }
@@ -130,9 +128,28 @@ func (s *spools) leave(sp *spool) {
 	defer s.mu.Unlock()
 	sp.users--
 	sp.used = time.Now()
-	if sp.bytes.Load() == 0 {
+	if sp.bytes.Load() == 0 && sp.blob.digest == "" {
 		s.drop(sp)
 	}
+}
+
+// remember records that a registry's layer is in the CAS.
+func (s *spools) remember(b blob) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	sp := s.get(spoolKey{b.digest, b.size})
+	sp.blob = b
+	sp.used = time.Now()
+}
+
+// stored returns what was remembered, or a zero blob.
+func (s *spools) stored(key spoolKey) blob {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if sp := s.byKey[key]; sp != nil {
+		return sp.blob
+	}
+	return blob{}
 }
 
 // remove deletes a spool, unless a pull has it or waits for it.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -72,6 +73,13 @@ type Store struct {
 	pulls   singleflight.Group
 	wake    chan struct{}
 
+	evicting   sync.Mutex
+	footprints atomic.Pointer[footprints]
+	// started: all images in use are held. unreclaimed: an evicted image may still take space in the CAS.
+	started, unreclaimed atomic.Bool
+	// grown counts the bytes since the last request for an eviction.
+	grown atomic.Int64
+
 	// life ends with Close. Pulls run under it, so that they outlast an impatient caller.
 	life  context.Context //nolint:containedctx // as long as the store
 	stop  context.CancelFunc
@@ -89,6 +97,7 @@ type Unpacked struct {
 // Open loads the images of a store. The caller calls Hold for those in use, Start, and finally Close.
 func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, reg prometheus.Registerer) (*Store, error) {
 	s := &Store{cfg: cfg, cas: store, holds: newHolds(), log: log, wake: make(chan struct{}, 1)}
+	s.footprints.Store(&footprints{})
 	s.Builds = builds.New(filepath.Join(cfg.Probe.Dir, buildDir))
 	var err error
 	if s.catalog, err = loadCatalog(ctx, store, s.holds, log); err != nil {
@@ -170,7 +179,7 @@ func (s *Store) Use(ctx context.Context, agent, ref, holder string) (Unpacked, e
 			return u, err
 		}
 	}
-	img, err := s.pull(ctx, agent, r, fieldImage)
+	img, err := s.pull(ctx, agent, r, fieldImage, nil)
 	if err != nil {
 		return Unpacked{}, err
 	}

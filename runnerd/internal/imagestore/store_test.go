@@ -147,7 +147,7 @@ func TestAPeerCannotForgeALayer(t *testing.T) {
 	_, err := f.Adopt(t.Context(), "bob", honest.id, honest.tree)
 	f.wantProblem(err, problem.InvalidArgument, "another image")
 	forged := honest.blobs[honest.layers[0]]
-	forged.Chunks = other.blobs[other.layers[0]].Chunks
+	forged.entry = other.blobs[other.layers[0]].entry
 	if _, err = f.newJob("bob", "bob").unpackStored(t.Context(), forged); err == nil || len(f.onDisk()) > 0 {
 		t.Errorf("got %v, and the trees %q", err, f.onDisk())
 	}

@@ -3,10 +3,8 @@ package imagestore
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io/fs"
 	"maps"
 	"os"
@@ -15,12 +13,10 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"connectrpc.com/connect"
-	"github.com/google/renameio/v2"
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/layer"
-	"skerry.internal/proto/problem"
+	"skerry.internal/runnerd/internal/filepool"
 )
 
 const (
@@ -28,20 +24,20 @@ const (
 	infoFile   = "info.json"
 	syncedFile = "synced"
 	rootDir    = "root"
+	poolDir    = "pool"
+	// listFile names the files of the pool that a tree uses.
+	listFile = "pooled"
+	// stubsSuffix ends the name of a tree that only an overlay with redirects can show.
+	stubsSuffix = ".stubs"
 	// tempPrefix starts the name of a tree that is being made or removed.
 	tempPrefix = "tmp-"
 )
 
-// area is the directory of the trees for one set of ids and one form of whiteouts. Instances
-// from before a change of those keep using the former area.
-type area struct {
-	dir  string
-	host layer.Host
-}
-
 // treeInfo is stored beside a tree.
 type treeInfo struct {
 	Size layer.Size `json:"size"`
+	// Pooled is the part of Size.Bytes that is in the pool.
+	Pooled int64 `json:"pooled,omitempty"`
 	// Boot is when the tree was written. It is complete in a later boot only if it was synced.
 	Boot string `json:"boot"`
 }
@@ -57,6 +53,7 @@ type tree struct {
 // subject is the digest of the layer or image that the tree was made of.
 func (t tree) subject() string {
 	hex, _, _ := strings.Cut(t.name, "-")
+	hex, _, _ = strings.Cut(hex, ".")
 	return "sha256:" + hex
 }
 
@@ -74,12 +71,28 @@ type trees struct {
 	mu     sync.Mutex
 	ready  map[string]tree // by directory
 	making map[string]chan struct{}
-	trash  []layer.Root
+	trash  []trashed
+	pools  map[string]*filepool.Pool // by area
+}
+
+// trashed is a directory that nothing uses.
+type trashed struct {
+	area area
+	dir  string
+	// listed: the pool counts the files in its list.
+	listed bool
+}
+
+func (t trashed) remove(ctx context.Context) (err error) {
+	if t.listed {
+		err = t.area.pool.Release(filepath.Join(t.dir, listFile))
+	}
+	return errors.Join(err, layer.Root{Host: t.area.host, Dir: t.dir}.Remove(ctx))
 }
 
 func loadTrees(o layer.Options, holds *holds) (*trees, error) {
 	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	t := &trees{options: o, holds: holds, boot: string(boot), ready: map[string]tree{}, making: map[string]chan struct{}{}}
+	t := &trees{options: o, holds: holds, boot: string(boot), ready: map[string]tree{}, making: map[string]chan struct{}{}, pools: map[string]*filepool.Pool{}}
 	t.ranged.Store(expectsRange(o))
 	areas, err := os.ReadDir(o.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -95,19 +108,14 @@ func loadTrees(o layer.Options, holds *holds) (*trees, error) {
 			continue
 		}
 		a.host.Shim = o.Shim
+		if a.pool, err = t.poolOf(a); err != nil {
+			return nil, err
+		}
 		if err := t.load(a); err != nil {
 			return nil, err
 		}
 	}
 	return t, nil
-}
-
-func expectsRange(o layer.Options) bool {
-	if o.Single || os.Geteuid() == 0 {
-		return !o.Single
-	}
-	_, ok := layer.SubordinateIDs()
-	return ok
 }
 
 func readJSON(name string, into any) error {
@@ -121,61 +129,22 @@ func readJSON(name string, into any) error {
 func (t *trees) load(a area) error {
 	entries, err := os.ReadDir(a.dir)
 	for _, e := range entries {
-		if !e.IsDir() {
+		if !e.IsDir() || e.Name() == poolDir {
 			continue
 		}
 		dir, found := filepath.Join(a.dir, e.Name()), tree{area: a, name: e.Name()}
 		found.synced = unix.Access(filepath.Join(dir, syncedFile), unix.F_OK) == nil
 		switch {
 		case strings.HasPrefix(found.name, tempPrefix):
-			t.trash = append(t.trash, layer.Root{Host: a.host, Dir: dir})
-		case readJSON(filepath.Join(dir, infoFile), &found.treeInfo) == nil && (found.synced || found.Boot == t.boot && t.boot != ""):
+			t.trash = append(t.trash, trashed{area: a, dir: dir})
+		case readJSON(filepath.Join(dir, infoFile), &found.treeInfo) == nil && (found.synced || found.Boot == t.boot && t.boot != "") &&
+			(found.Pooled == 0 || a.pool.Load(filepath.Join(dir, listFile)) == nil):
 			t.ready[dir] = found
 		default:
-			err = errors.Join(err, t.discard(a, dir))
+			err = errors.Join(err, t.discard(trashed{area: a, dir: dir}))
 		}
 	}
 	return err
-}
-
-// area probes the host until that succeeds once.
-func (t *trees) area(ctx context.Context) (area, error) {
-	t.probing.Lock()
-	defer t.probing.Unlock()
-	if t.current.dir != "" {
-		return t.current, nil
-	}
-	a, err := t.probe(ctx)
-	if err == nil {
-		t.current = a
-		t.ranged.Store(a.host.IDs.Ranged())
-		return a, nil
-	}
-	if ctx.Err() != nil || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
-		return area{}, explain("", errors.Join(ctx.Err(), err))
-	}
-	cause := strings.NewReplacer(t.options.Dir, "DIR", t.options.Shim, "runnerd-shim", "\n", "; ").Replace(err.Error())
-	return area{}, problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner, or ask the operator to check images.layer and runnerd doctor",
-		"this runner cannot unpack images: %s", cause).Because(err)
-}
-
-func (t *trees) probe(ctx context.Context) (a area, err error) {
-	if err := os.MkdirAll(t.options.Dir, 0o700); err != nil {
-		return a, err
-	}
-	if a.host, err = layer.Probe(ctx, t.options); err != nil {
-		return a, err
-	}
-	form := fmt.Append(nil, a.host.Method == layer.Overlay, a.host.Privileged, a.host.IDs.UIDs, a.host.IDs.GIDs)
-	a.dir = filepath.Join(t.options.Dir, fmt.Sprintf("%.6x", sha256.Sum256(form)))
-	if readJSON(filepath.Join(a.dir, hostFile), new(layer.Host)) == nil {
-		return a, nil
-	}
-	data, err := json.Marshal(a.host)
-	if err = errors.Join(err, os.MkdirAll(a.dir, 0o700)); err != nil {
-		return a, err
-	}
-	return a, renameio.WriteFile(filepath.Join(a.dir, hostFile), data, 0o600)
 }
 
 // find returns the root of a tree that is ready, or "".
@@ -183,14 +152,28 @@ func (t *trees) find(a area, name string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	dir := filepath.Join(a.dir, name)
+	if _, ok := t.ready[dir]; !ok && a.host.Sharing.Redirects() {
+		dir += stubsSuffix
+	}
 	if _, ok := t.ready[dir]; !ok {
 		return ""
 	}
 	return filepath.Join(dir, rootDir)
 }
 
-// filler creates the directory dir and returns the tree's name.
-type filler func(h layer.Host, dir string) (name string, size layer.Size, err error)
+// target is where a tree is made.
+type target struct {
+	host layer.Host
+	dir  string
+	// pool is "" if the tree shares nothing.
+	pool  layer.Pool
+	files *filepool.User
+	// pooled becomes treeInfo.Pooled.
+	pooled int64
+}
+
+// filler creates a target's directory and returns the tree's name.
+type filler func(*target) (name string, size layer.Size, err error)
 
 // ensure returns the root of a tree, which one of its callers makes. The caller holds its subject.
 func (t *trees) ensure(ctx context.Context, name string, fill filler) (string, error) {
@@ -236,32 +219,49 @@ func (t *trees) create(ctx context.Context, fill filler) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	temp := layer.Root{Host: a.host, Dir: filepath.Join(a.dir, tempPrefix+rand.Text())}
-	if err := os.Mkdir(temp.Dir, 0o700); err != nil {
+	temp := trashed{area: a, dir: filepath.Join(a.dir, tempPrefix+rand.Text())}
+	if err := os.Mkdir(temp.dir, 0o700); err != nil {
 		return "", err
 	}
-	defer func() { _ = temp.Remove(context.WithoutCancel(ctx)) }() // else the next start removes it
-	made := tree{area: a, treeInfo: treeInfo{Boot: t.boot}}
-	if made.name, made.Size, err = fill(a.host, filepath.Join(temp.Dir, rootDir)); err != nil {
+	defer func() { _ = temp.remove(context.WithoutCancel(ctx)) }() // else the next start removes it
+	made, err := t.fill(a, temp.dir, fill)
+	if err != nil {
 		return "", err
 	}
-	if err := a.host.Mark(temp.Dir); err != nil {
-		return "", err
-	}
-	data, err := json.Marshal(made.treeInfo)
-	if err = errors.Join(err, os.WriteFile(filepath.Join(temp.Dir, infoFile), data, 0o600)); err != nil {
-		return "", err
-	}
+	temp.listed = made.Pooled > 0
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	dir := filepath.Join(a.dir, made.name)
 	if _, ok := t.ready[dir]; !ok {
-		if err := os.Rename(temp.Dir, dir); err != nil {
+		if err := os.Rename(temp.dir, dir); err != nil {
 			return "", err
 		}
 		t.ready[dir] = made
+		temp.listed = false
 	}
 	return filepath.Join(dir, rootDir), nil
+}
+
+// fill writes a tree and the files beside it.
+func (t *trees) fill(a area, dir string, fill filler) (made tree, err error) {
+	to := &target{host: a.host, dir: filepath.Join(dir, rootDir), files: a.pool.NewUser()}
+	defer func() { _ = to.files.Release() }() // else the next start removes them
+	to.files.Flush = a.host.Sharing == layer.Reflink
+	if a.host.Sharing.Pools() {
+		to.pool = a.pool.Dir
+	}
+	if made.name, made.Size, err = fill(to); err != nil {
+		return made, err
+	}
+	made.area, made.Boot, made.Pooled = a, t.boot, to.pooled
+	if layer.HasStubs(to.dir) {
+		made.name += stubsSuffix
+	}
+	data, err := json.Marshal(made.treeInfo)
+	if err = errors.Join(err, a.host.Mark(dir), os.WriteFile(filepath.Join(dir, infoFile), data, 0o600)); err != nil || made.Pooled == 0 {
+		return made, err
+	}
+	return made, to.files.Save(filepath.Join(dir, listFile))
 }
 
 func (t *trees) all() map[string]tree {
@@ -278,19 +278,20 @@ func (t *trees) evict(dir string) (bool, error) {
 	if !ok || t.holds.has(old.subject()) {
 		return false, nil
 	}
-	if err := t.discard(old.area, dir); err != nil {
+	if err := t.discard(trashed{old.area, dir, old.Pooled > 0}); err != nil {
 		return false, err
 	}
 	delete(t.ready, dir)
 	return true, nil
 }
 
-func (t *trees) discard(a area, dir string) error {
-	temp := filepath.Join(a.dir, tempPrefix+rand.Text())
-	if err := os.Rename(dir, temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
+func (t *trees) discard(old trashed) error {
+	temp := filepath.Join(old.area.dir, tempPrefix+rand.Text())
+	if err := os.Rename(old.dir, temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	t.trash = append(t.trash, layer.Root{Host: a.host, Dir: temp})
+	old.dir = temp
+	t.trash = append(t.trash, old)
 	return nil
 }
 
@@ -300,7 +301,7 @@ func (t *trees) emptyTrash(ctx context.Context) (err error) {
 	t.trash = nil
 	t.mu.Unlock()
 	for _, old := range trash {
-		err = errors.Join(err, old.Remove(ctx))
+		err = errors.Join(err, old.remove(ctx))
 	}
 	return err
 }

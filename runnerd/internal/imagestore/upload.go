@@ -9,14 +9,13 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"os"
 	"path"
 	"strings"
-	"sync/atomic"
 
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skerry.internal/cas"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -34,11 +33,16 @@ func (s *Store) Upload(ctx context.Context, agent, name string, data io.Reader) 
 		return nil, err
 	}
 	img, err := s.storing(ctx, agent, "data", func(j *job) (*image, error) {
-		a, err := j.readArchive(ctx, data)
+		temp, err := s.tempFile(ctx)
 		if err != nil {
 			return nil, err
 		}
-		c, ownNames, err := a.contents(ctx)
+		defer temp.Close()
+		a, err := s.newJob(agent, j.holder).readArchive(ctx, data, temp)
+		if err != nil {
+			return nil, err
+		}
+		c, ownNames, err := a.contents()
 		if err == nil {
 			err = c.admit(j.limits)
 		}
@@ -49,11 +53,17 @@ func (s *Store) Upload(ctx context.Context, agent, name string, data io.Reader) 
 		if name == "" {
 			names = usableNames(ownNames)
 		}
-		img, err := putImage(ctx, s.cas, c, a.blobs, record{Agent: agent, Names: names})
-		if err == nil && !s.cfg.StoreOnly {
-			_, err = j.unpack(ctx, img)
+		blobs, err := j.eachLayer(ctx, c, func(ctx context.Context, l Layer) (blob, error) {
+			m, ok := a.blobs[l.Digest]
+			if !ok {
+				return blob{}, invalidf("the blob %s is missing", l.Digest)
+			}
+			return j.reuseLayer(ctx, agent, l, func() (blob, error) { return j.storeLayer(ctx, l, a.open(m), a.open(m)) })
+		})
+		if err != nil {
+			return nil, err
 		}
-		return img, err
+		return putImage(ctx, s.cas, c, blobs, record{Agent: agent, Names: names})
 	})
 	if err != nil {
 		return nil, err
@@ -61,23 +71,49 @@ func (s *Store) Upload(ctx context.Context, agent, name string, data io.Reader) 
 	return img.message(), nil
 }
 
-// archive is the files of an upload. Its index may come last, so all are stored first.
-type archive struct {
-	store *cas.Store
-	files map[string]cas.Entry
-	links map[string]string
-	blobs map[digest.Digest]cas.Entry
+func (s *Store) tempFile(ctx context.Context) (*os.File, error) {
+	session, err := s.cas.NewSession(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer session.End()
+	return session.TempFile()
 }
 
-func (j *job) readArchive(ctx context.Context, data io.Reader) (*archive, error) {
+// archive is the files of an upload. Its index may come last, so all go to a temporary file first.
+type archive struct {
+	temp  *os.File
+	files map[string]member
+	links map[string]string
+	blobs map[digest.Digest]member
+}
+
+type member struct {
+	digest       digest.Digest
+	offset, size int64
+}
+
+func (a *archive) open(m member) io.Reader { return io.NewSectionReader(a.temp, m.offset, m.size) }
+
+// fetch is a fetcher.
+func (a *archive) fetch(d ocispec.Descriptor, what string) ([]byte, error) {
+	m, ok := a.blobs[d.Digest]
+	if !ok {
+		return nil, invalidf("its %s %s is missing", what, d.Digest)
+	}
+	return readDocument(a.open(m), what)
+}
+
+func (j *job) readArchive(ctx context.Context, data io.Reader, temp *os.File) (*archive, error) {
 	plain, done, err := decompress(data)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	a := &archive{store: j.store.cas, files: map[string]cas.Entry{}, links: map[string]string{}, blobs: map[digest.Digest]cas.Entry{}}
-	var read atomic.Int64
-	r := tar.NewReader(j.metered(ctx, plain, &read))
+	a := &archive{temp: temp, files: map[string]member{}, links: map[string]string{}, blobs: map[digest.Digest]member{}}
+	end, buf := int64(0), make([]byte, bufferSize)
+	// The files are metered apart, because a sparse one is larger than its entry.
+	r := tar.NewReader(j.store.newJob(j.agent, j.holder).metered(ctx, plain))
 	content := readerFunc(func(p []byte) (int, error) {
 		n, err := r.Read(p)
 		return n, archiveError(err)
@@ -94,11 +130,13 @@ func (j *job) readArchive(ctx context.Context, data io.Reader) (*archive, error)
 		}
 		switch name := path.Clean("/" + h.Name); h.Typeflag {
 		case tar.TypeReg:
-			blob, err := j.put(ctx, content, "")
-			if err != nil {
+			sum := newTally()
+			if _, err := io.CopyBuffer(io.MultiWriter(j.meter(ctx), sum, temp), content, buf); err != nil {
 				return nil, err
 			}
-			a.files[name], a.blobs[digestOf(blob)] = blob, blob
+			m := member{sum.Digest(), end, sum.size}
+			a.files[name], a.blobs[m.digest] = m, m
+			end += m.size
 		case tar.TypeSymlink:
 			a.links[name] = path.Join(path.Dir(name), h.Linkname)
 		case tar.TypeLink:
@@ -119,46 +157,46 @@ func archiveError(err error) error {
 	return err
 }
 
-func (a *archive) file(name string) (cas.Entry, error) {
+func (a *archive) file(name string) (member, error) {
 	name = path.Clean("/" + name)
-	if blob, ok := a.files[cmp.Or(a.links[name], name)]; ok {
-		return blob, nil
+	if m, ok := a.files[cmp.Or(a.links[name], name)]; ok {
+		return m, nil
 	}
-	return cas.Entry{}, invalidf("the archive has no file %.200q", name[1:])
+	return member{}, invalidf("the archive has no file %.200q", name[1:])
 }
 
-func (a *archive) decode(ctx context.Context, name, what string, into any) (raw []byte, err error) {
-	blob, err := a.file(name)
+func (a *archive) decode(name, what string, into any) (raw []byte, err error) {
+	m, err := a.file(name)
 	if err != nil {
 		return nil, err
 	}
-	if raw, err = readBlob(ctx, a.store, blob, what); err != nil {
+	if raw, err = readDocument(a.open(m), what); err != nil {
 		return nil, err
 	}
 	return raw, decode(raw, what, into)
 }
 
 // contents returns the archive's image and its names.
-func (a *archive) contents(ctx context.Context) (contents, []string, error) {
+func (a *archive) contents() (contents, []string, error) {
 	_, noIndex := a.file(ocispec.ImageIndexFile)
 	_, noManifest := a.file("manifest.json")
 	if noIndex == nil {
-		c, names, err := a.oci(ctx)
+		c, names, err := a.oci()
 		if !errors.Is(err, emptyIndex) || noManifest != nil {
 			return c, names, err
 		}
 	}
 	if noManifest == nil {
-		return a.docker(ctx)
+		return a.docker()
 	}
 	return contents{}, nil, invalid("the archive has neither index.json nor manifest.json, as docker save and podman save write them")
 }
 
 const severalImages = invalid("the archive has several images, and an upload takes one")
 
-func (a *archive) oci(ctx context.Context) (c contents, names []string, err error) {
+func (a *archive) oci() (c contents, names []string, err error) {
 	var index document
-	if _, err := a.decode(ctx, ocispec.ImageIndexFile, "index", &index); err != nil {
+	if _, err := a.decode(ocispec.ImageIndexFile, "index", &index); err != nil {
 		return c, nil, err
 	}
 	images := candidates(index.Manifests)
@@ -179,7 +217,7 @@ func (a *archive) oci(ctx context.Context) (c contents, names []string, err erro
 	if cmp.Or(names...) == "" { // another platform's entry may have the name
 		names = []string{nameOf(index.Manifests[0])}
 	}
-	fetch := blobFetcher(ctx, a.store, a.blobs)
+	fetch := fetcher(a.fetch)
 	raw, err := fetch.verified(chosen, "manifest")
 	if err != nil {
 		return c, nil, err
@@ -209,12 +247,12 @@ func usableNames(texts []string) map[string]name {
 }
 
 // docker reads the format of docker save, which has no manifest for the image, and makes one.
-func (a *archive) docker(ctx context.Context) (c contents, names []string, err error) {
+func (a *archive) docker() (c contents, names []string, err error) {
 	var images []struct {
 		Config           string
 		RepoTags, Layers []string
 	}
-	if _, err := a.decode(ctx, "manifest.json", "manifest", &images); err != nil {
+	if _, err := a.decode("manifest.json", "manifest", &images); err != nil {
 		return c, nil, err
 	}
 	if len(images) == 0 {
@@ -224,11 +262,11 @@ func (a *archive) docker(ctx context.Context) (c contents, names []string, err e
 	}
 	m := document{SchemaVersion: 2, MediaType: ocispec.MediaTypeImageManifest}
 	for i, file := range append([]string{images[0].Config}, images[0].Layers...) {
-		blob, err := a.file(file)
+		found, err := a.file(file)
 		if err != nil {
 			return c, nil, err
 		}
-		d := ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: digestOf(blob), Size: blob.Size}
+		d := ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer, Digest: found.digest, Size: found.size}
 		if i == 0 {
 			m.Config, m.Config.MediaType = d, ocispec.MediaTypeImageConfig
 		} else {
@@ -237,25 +275,21 @@ func (a *archive) docker(ctx context.Context) (c contents, names []string, err e
 	}
 	raw, err := json.Marshal(m)
 	if err == nil {
-		c, err = resolve(raw, blobFetcher(ctx, a.store, a.blobs))
+		c, err = resolve(raw, a.fetch)
 	}
 	if err == nil {
-		err = a.checkLayers(ctx, c)
+		err = a.checkLayers(c)
 	}
 	return c, images[0].RepoTags, err
 }
 
 // checkLayers compares uncompressed layers with the configuration, a Docker archive's only checksum.
-func (a *archive) checkLayers(ctx context.Context, c contents) error {
+func (a *archive) checkLayers(c contents) error {
 	for i, l := range c.manifest.Layers {
 		if want := c.config.RootFS.DiffIDs[i]; l.Digest != want {
-			file, err := a.store.OpenFile(ctx, a.blobs[l.Digest])
-			if err != nil {
-				return err
-			}
 			magic := make([]byte, len(zstdMagic))
-			_, _ = io.ReadFull(file, magic) // a short layer is not compressed
-			if _ = file.Close(); !bytes.HasPrefix(magic, []byte(gzipMagic)) && !isZstd(magic) {
+			_, _ = io.ReadFull(a.open(a.blobs[l.Digest]), magic) // a short layer is not compressed
+			if !bytes.HasPrefix(magic, []byte(gzipMagic)) && !isZstd(magic) {
 				return invalidf("the layer %.100q has the digest %s", want, l.Digest)
 			}
 		}

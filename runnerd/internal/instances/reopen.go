@@ -39,6 +39,9 @@ func (x *Instance) reopen(ctx context.Context) error {
 		if err := checkLayer(box.Root, host); err != nil {
 			return err
 		}
+		if box.Root.Sharing == layer.Metacopy { // its writable layer may have files that only such a mount can read
+			host.Sharing = layer.Metacopy
+		}
 		box.Root.Host = host
 	}
 	in.Sandbox, l.Instance = &box, &in

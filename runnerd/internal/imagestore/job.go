@@ -1,0 +1,90 @@
+package imagestore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"sync/atomic"
+)
+
+const (
+	// concurrentLayers is how many layers of one image are fetched and unpacked concurrently.
+	concurrentLayers = 4
+	// admitEvery is how many bytes are written between checks of the free space. They can be 2,048 files.
+	admitEvery = 1 << 20
+)
+
+// job is one operation that adds data for an agent.
+type job struct {
+	store  *Store
+	agent  string
+	holder string
+	limits Settings
+	// bytes counts toward limits.MaxBytes.
+	bytes atomic.Int64
+}
+
+func (s *Store) newJob(agent, holder string) *job {
+	return &job{store: s, agent: agent, holder: holder, limits: s.cfg.Settings()}
+}
+
+// working runs f as a job whose blobs and trees are kept until it returns.
+func (s *Store) working(ctx context.Context, agent string, f func(*job) error) error {
+	if err := s.admit(ctx, agent); err != nil {
+		return err
+	}
+	session, err := s.cas.NewSession(ctx)
+	if err != nil {
+		return err
+	}
+	defer session.End()
+	holder, release := s.holds.temporary()
+	defer release()
+	return f(s.newJob(agent, holder))
+}
+
+// storing adds the image that a job makes.
+func (s *Store) storing(ctx context.Context, agent, field string, f func(*job) (*image, error)) (img *image, _ error) {
+	err := s.working(ctx, agent, func(j *job) (err error) {
+		if img, err = f(j); err == nil {
+			img, err = s.catalog.add(ctx, img)
+		}
+		return err
+	})
+	return img, explain(field, err)
+}
+
+// readerFunc is an io.Reader.
+type readerFunc func([]byte) (int, error)
+
+func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
+
+type writerFunc func([]byte) (int, error)
+
+func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
+
+// meter fails at the limit of an image's size, and when the disk is nearly full.
+func (j *job) meter(ctx context.Context) io.Writer {
+	return writerFunc(func(p []byte) (int, error) {
+		sum := j.bytes.Add(int64(len(p)))
+		if sum > j.limits.MaxBytes {
+			return 0, tooLarge(j.limits.MaxBytes, "bytes", "max_bytes")
+		}
+		if sum/admitEvery != (sum-int64(len(p)))/admitEvery {
+			j.store.grew(ctx, admitEvery)
+			if err := cmp.Or(ctx.Err(), j.store.admit(ctx, j.agent)); err != nil {
+				return 0, err
+			}
+		}
+		return len(p), nil
+	})
+}
+
+func (j *job) metered(ctx context.Context, r io.Reader) io.Reader {
+	return io.TeeReader(r, j.meter(ctx))
+}
+
+func (j *job) layerTooLarge() error {
+	return tooLarge(j.limits.MaxEntries, fmt.Sprintf("entries or %d bytes in a layer", j.limits.MaxBytes), "max_entries and images.max_bytes")
+}
