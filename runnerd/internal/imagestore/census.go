@@ -28,31 +28,31 @@ type census struct {
 
 func (c *census) cached() int64 { return c.stored + c.unpacked }
 
-func (s *Store) census() *census {
+func (v *evictor) census() *census {
 	c := &census{users: map[digest.Digest]int{}, unpackers: map[digest.Digest]int{}, trees: map[digest.Digest][]string{}, sizes: map[string]int64{}}
-	for dir, t := range s.trees.apportioned() {
+	for dir, t := range v.trees.apportioned() {
 		subject := digest.Digest(t.subject())
 		c.trees[subject] = append(c.trees[subject], dir)
 		c.sizes[dir] = t.Size.Bytes
-		if !s.holds.has(t.subject()) {
+		if !v.holds.has(t.subject()) {
 			c.unpacked += t.Size.Bytes
 		}
 	}
-	for _, spool := range s.spools.all() {
+	for _, spool := range v.spools.all() {
 		c.users[spool.digest]++
-		if !s.holds.has(spool.name()) {
+		if !v.holds.has(spool.name()) {
 			c.spools = append(c.spools, spool)
 			c.unpacked += spool.bytes
 		}
 	}
-	c.images = s.byLastUse()
+	c.images = v.byLastUse()
 	loose, kept := map[digest.Digest]int64{}, map[digest.Digest]bool{}
 	for _, img := range c.images {
-		keep := s.keeps(img)
+		keep := v.keeps(img)
 		for d, b := range img.blobs {
 			c.users[d]++
 			c.unpackers[d]++
-			loose[d], kept[d] = s.footprint(b), kept[d] || keep
+			loose[d], kept[d] = v.footprint(b), kept[d] || keep
 		}
 	}
 	for d, size := range loose {
@@ -63,13 +63,13 @@ func (s *Store) census() *census {
 	return c
 }
 
-func (s *Store) byLastUse() []*image {
-	images := s.catalog.all()
+func (v *evictor) byLastUse() []*image {
+	images := v.catalog.all()
 	slices.SortFunc(images, func(a, b *image) int { return cmp.Compare(a.used.Load(), b.used.Load()) })
 	return images
 }
 
-func (s *Store) keeps(img *image) bool { return !img.evictable() || s.holds.has(img.id) }
+func (v *evictor) keeps(img *image) bool { return !img.evictable() || v.holds.has(img.id) }
 
 // footprints has the space in the CAS that each layer's tree adds to those that would be evicted later.
 type footprints struct {
@@ -79,22 +79,22 @@ type footprints struct {
 }
 
 // footprint is the size of the archive for a layer that is not measured yet.
-func (s *Store) footprint(b blob) int64 {
-	if size, ok := s.footprints.Load().bytes[b.entry.Digest]; ok {
+func (v *evictor) footprint(b blob) int64 {
+	if size, ok := v.footprints.Load().bytes[b.entry.Digest]; ok {
 		return size
 	}
 	return b.size
 }
 
 // measure updates the footprints, in at most 1% of the time.
-func (s *Store) measure(ctx context.Context) error {
+func (v *evictor) measure(ctx context.Context) error {
 	began := time.Now()
-	if began.Before(s.footprints.Load().next) {
+	if began.Before(v.footprints.Load().next) {
 		return nil
 	}
 	byKept := map[bool][]cas.Digest{}
-	for _, img := range slices.Backward(s.byLastUse()) {
-		kept := s.keeps(img)
+	for _, img := range slices.Backward(v.byLastUse()) {
+		kept := v.keeps(img)
 		for _, l := range img.layerList() {
 			if !l.Tree.IsZero() {
 				byKept[kept] = append(byKept[kept], l.Tree)
@@ -102,7 +102,7 @@ func (s *Store) measure(ctx context.Context) error {
 		}
 	}
 	layers := slices.Concat(byKept[true], byKept[false])
-	sizes, err := s.cas.Footprints(ctx, layers)
+	sizes, err := v.cas.Footprints(ctx, layers)
 	if err != nil {
 		return err
 	}
@@ -110,6 +110,6 @@ func (s *Store) measure(ctx context.Context) error {
 	for i, tree := range layers {
 		measured.bytes[tree] += sizes[i].Bytes
 	}
-	s.footprints.Store(measured)
+	v.footprints.Store(measured)
 	return nil
 }

@@ -28,7 +28,7 @@ func (s *Store) DiskUse() map[string]DiskUse {
 		for d, b := range img.blobs {
 			sizes[owned{img.Agent, d}] = b.charge()
 			if img.Agent == "" {
-				sizes[owned{"", d}] = s.footprint(b)
+				sizes[owned{"", d}] = s.evictor.footprint(b)
 			}
 		}
 	}

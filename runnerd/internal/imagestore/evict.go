@@ -20,15 +20,15 @@ const (
 
 // evict removes what is deleted or too old, and then the least recently used while the cache
 // is over its limit or the disk is low. An agent's named image loses only its unpacked trees.
-func (s *Store) evict(ctx context.Context, now time.Time) error {
-	s.evicting.Lock()
-	defer s.evicting.Unlock()
-	errs := []error{s.removeOrphans(ctx), s.trees.sweepPools()}
-	e, after := s.newEviction(), s.cfg.Settings().EvictAfter
+func (v *evictor) evict(ctx context.Context, now time.Time) error {
+	v.evicting.Lock()
+	defer v.evicting.Unlock()
+	errs := []error{v.removeOrphans(ctx), v.trees.sweepPools()}
+	e, after := v.newEviction(), v.cfg.Settings().EvictAfter
 	var packable, droppable []*image
 	for _, img := range e.images {
 		switch idle := now.Sub(img.lastUsed()); {
-		case s.holds.has(img.id):
+		case v.holds.has(img.id):
 			img.touch()
 		case img.Deleted, after > 0 && idle > after:
 			errs = append(errs, e.drop(ctx, img))
@@ -39,20 +39,20 @@ func (s *Store) evict(ctx context.Context, now time.Time) error {
 			packable = append(packable, img)
 		}
 		if img.lastUsed().Sub(img.Used) > saveUseAfter {
-			errs = append(errs, s.catalog.saveUse(ctx, img))
+			errs = append(errs, v.catalog.saveUse(ctx, img))
 		}
 	}
-	errs = append(errs, e.shrink(ctx, now, packable, droppable), s.evictSpools(ctx, e.census, now, now))
+	errs = append(errs, e.shrink(ctx, now, packable, droppable), v.evictSpools(ctx, e.census, now, now))
 	return errors.Join(errs...)
 }
 
 // evictUsed is the last resort on a full disk. It drops the older half of the registries' images
 // whose use has ended, however recently.
-func (s *Store) evictUsed(ctx context.Context) (err error) {
-	s.evicting.Lock()
-	defer s.evicting.Unlock()
-	e := s.newEviction()
-	used := slices.DeleteFunc(e.images, func(img *image) bool { return img.Agent != "" || !img.used.ended.Load() || s.holds.has(img.id) })
+func (v *evictor) evictUsed(ctx context.Context) (err error) {
+	v.evicting.Lock()
+	defer v.evicting.Unlock()
+	e := v.newEviction()
+	used := slices.DeleteFunc(e.images, func(img *image) bool { return img.Agent != "" || !img.used.ended.Load() || v.holds.has(img.id) })
 	for _, img := range used[:(len(used)+1)/2] {
 		err = errors.Join(err, e.drop(ctx, img))
 	}
@@ -62,15 +62,15 @@ func (s *Store) evictUsed(ctx context.Context) (err error) {
 // eviction keeps a census current while it removes images and trees.
 type eviction struct {
 	*census
-	store  *Store
+	by     *evictor
 	packed map[*image]bool
 }
 
-func (s *Store) newEviction() eviction { return eviction{s.census(), s, map[*image]bool{}} }
+func (v *evictor) newEviction() eviction { return eviction{v.census(), v, map[*image]bool{}} }
 
-func (s *Store) pressed(ctx context.Context, c *census) bool {
-	limit := s.cfg.Settings().CacheBytes
-	return limit > 0 && c.cached() > limit || s.cfg.LowOnSpace(ctx)
+func (v *evictor) pressed(ctx context.Context, c *census) bool {
+	limit := v.cfg.Settings().CacheBytes
+	return limit > 0 && c.cached() > limit || v.cfg.LowOnSpace(ctx)
 }
 
 // shrink takes from the larger part of the cache, so that an image, which is small and needs a
@@ -83,8 +83,8 @@ func (e eviction) shrink(ctx context.Context, now time.Time, packable, droppable
 		}
 		img := (*queue)[0]
 		*queue = (*queue)[1:]
-		err = errors.Join(err, e.store.evictSpools(ctx, e.census, now, img.lastUsed()))
-		if !e.store.pressed(ctx, e.census) {
+		err = errors.Join(err, e.by.evictSpools(ctx, e.census, now, img.lastUsed()))
+		if !e.by.pressed(ctx, e.census) {
 			break
 		}
 		err = errors.Join(err, remove(ctx, img))
@@ -94,17 +94,17 @@ func (e eviction) shrink(ctx context.Context, now time.Time, packable, droppable
 
 // drop removes an image, or only the trees of one that is not evictable.
 func (e eviction) drop(ctx context.Context, img *image) error {
-	s := e.store
+	v := e.by
 	if img.evictable() {
-		if dropped, err := s.catalog.evict(ctx, img); !dropped {
+		if dropped, err := v.catalog.evict(ctx, img); !dropped {
 			return err
 		}
-		s.unreclaimed.Store(true)
-		s.metrics.evictions.WithLabelValues("image").Inc()
+		v.unreclaimed.Store(true)
+		v.metrics.evictions.WithLabelValues("image").Inc()
 		for d, b := range img.blobs {
 			e.users[d]--
 			if e.users[d] == 0 {
-				e.stored -= s.footprint(b)
+				e.stored -= v.footprint(b)
 			}
 		}
 	}
@@ -120,19 +120,19 @@ func (e eviction) pack(ctx context.Context, img *image) (err error) {
 	for d := range img.blobs {
 		e.unpackers[d]--
 		if e.unpackers[d] == 0 {
-			err = errors.Join(err, e.store.evictTrees(e.census, d))
+			err = errors.Join(err, e.by.evictTrees(e.census, d))
 		}
 	}
-	return errors.Join(err, e.store.trees.emptyTrash(ctx))
+	return errors.Join(err, e.by.trees.emptyTrash(ctx))
 }
 
 // evictSpools is evict for what failed pulls left up to the time until.
-func (s *Store) evictSpools(ctx context.Context, c *census, now, until time.Time) error {
+func (v *evictor) evictSpools(ctx context.Context, c *census, now, until time.Time) error {
 	for len(c.spools) > 0 && !c.spools[0].used.After(until) {
 		spool := c.spools[0]
 		c.spools = c.spools[1:]
-		unwanted := now.Sub(spool.used) > keepSpools || s.pressed(ctx, c) && (spool.bytes > 0 || now.Sub(spool.used) > grace)
-		if !unwanted || s.holds.has(spool.name()) || !s.spools.remove(spool.spoolKey) {
+		unwanted := now.Sub(spool.used) > keepSpools || v.pressed(ctx, c) && (spool.bytes > 0 || now.Sub(spool.used) > grace)
+		if !unwanted || v.holds.has(spool.name()) || !v.spools.remove(spool.spoolKey) {
 			continue
 		}
 		c.unpacked -= spool.bytes
@@ -140,44 +140,44 @@ func (s *Store) evictSpools(ctx context.Context, c *census, now, until time.Time
 		if c.users[spool.digest] > 0 {
 			continue
 		}
-		if err := s.evictTrees(c, spool.digest); err != nil {
+		if err := v.evictTrees(c, spool.digest); err != nil {
 			return err
 		}
-		if err := s.trees.emptyTrash(ctx); err != nil {
+		if err := v.trees.emptyTrash(ctx); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Store) evictTrees(c *census, subject digest.Digest) error {
-	if s.catalog.holdsUnknownLayers() {
+func (v *evictor) evictTrees(c *census, subject digest.Digest) error {
+	if v.catalog.holdsUnknownLayers() {
 		return nil
 	}
 	for _, dir := range c.trees[subject] {
-		if gone, err := s.trees.evict(dir); err != nil {
+		if gone, err := v.trees.evict(dir); err != nil {
 			return err
 		} else if gone {
 			c.unpacked -= c.sizes[dir]
-			s.metrics.evictions.WithLabelValues("tree").Inc()
+			v.metrics.evictions.WithLabelValues("tree").Inc()
 		}
 	}
 	return nil
 }
 
 // removeOrphans removes the trees that belong to no image, and those that are no longer used.
-func (s *Store) removeOrphans(ctx context.Context) (err error) {
-	for dir, t := range s.trees.all() {
-		if t.linksIntoLayers() && !s.catalog.holdsUnknownLayers() {
-			_, evictErr := s.trees.evict(dir)
+func (v *evictor) removeOrphans(ctx context.Context) (err error) {
+	for dir, t := range v.trees.all() {
+		if t.linksIntoLayers() && !v.catalog.holdsUnknownLayers() {
+			_, evictErr := v.trees.evict(dir)
 			err = errors.Join(err, evictErr)
 		}
 	}
-	c := s.census()
+	c := v.census()
 	for subject := range c.trees {
 		if c.users[subject] == 0 {
-			err = errors.Join(err, s.evictTrees(c, subject))
+			err = errors.Join(err, v.evictTrees(c, subject))
 		}
 	}
-	return errors.Join(err, s.trees.emptyTrash(ctx))
+	return errors.Join(err, v.trees.emptyTrash(ctx))
 }

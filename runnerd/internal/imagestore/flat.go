@@ -55,7 +55,7 @@ func (s *Store) Flat(ctx context.Context, agent, ref, holder string, dirs, files
 
 // merge stops when the disk is nearly full.
 func (s *Store) merge(ctx context.Context, agent string, h layer.Host, dir string, lower []string) (layer.Size, error) {
-	if err := s.admit(ctx, agent); err != nil {
+	if err := s.evictor.admit(ctx, agent); err != nil {
 		return layer.Size{}, err
 	}
 	var watching sync.WaitGroup
@@ -64,7 +64,7 @@ func (s *Store) merge(ctx context.Context, agent string, h layer.Host, dir strin
 	defer cancel(nil)
 	watching.Go(func() {
 		for pause.For(ctx, admitPause) {
-			if err := s.admit(ctx, agent); err != nil {
+			if err := s.evictor.admit(ctx, agent); err != nil {
 				cancel(err)
 			}
 		}

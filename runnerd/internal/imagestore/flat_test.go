@@ -19,7 +19,7 @@ func TestAnEarlierVersionsFlatTreeIsRemovedWhenUnused(t *testing.T) {
 	})
 	must(t, err)
 	for _, held := range []bool{true, false} {
-		must(t, f.removeOrphans(t.Context()))
+		must(t, f.evictor.removeOrphans(t.Context()))
 		if _, err := os.Stat(old); (err == nil) != held {
 			t.Errorf("held %v: %v", held, err)
 		}

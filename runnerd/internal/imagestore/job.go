@@ -31,7 +31,7 @@ func (s *Store) newJob(agent, holder string) *job {
 
 // working runs f as a job whose blobs and trees are kept until it returns.
 func (s *Store) working(ctx context.Context, agent string, f func(*job) error) error {
-	if err := s.admit(ctx, agent); err != nil {
+	if err := s.evictor.admit(ctx, agent); err != nil {
 		return err
 	}
 	session, err := s.cas.NewSession(ctx)
@@ -72,8 +72,8 @@ func (j *job) meter(ctx context.Context) io.Writer {
 			return 0, tooLarge(j.limits.MaxBytes, "bytes", "max_bytes")
 		}
 		if sum/admitEvery != (sum-int64(len(p)))/admitEvery {
-			j.store.grew(ctx, admitEvery)
-			if err := cmp.Or(ctx.Err(), j.store.admit(ctx, j.agent)); err != nil {
+			j.store.evictor.grew(ctx, admitEvery)
+			if err := cmp.Or(ctx.Err(), j.store.evictor.admit(ctx, j.agent)); err != nil {
 				return 0, err
 			}
 		}

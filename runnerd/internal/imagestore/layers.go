@@ -63,17 +63,17 @@ type Resolved struct {
 	Layers           []Layer
 }
 
-func (s *Store) allowedRef(text string) (ref, error) {
+func (s Settings) allowedRef(text string) (ref, error) {
 	r, err := parseRef(text, fieldReference)
 	if err != nil {
 		return r, err
 	}
-	return r, s.cfg.Settings().Allow.check(r, fieldReference)
+	return r, s.Allow.check(r, fieldReference)
 }
 
 // Resolve is the first step of a pull whose layers the coordinator distributes. It stores nothing.
 func (s *Store) Resolve(ctx context.Context, reference string) (Resolved, error) {
-	r, err := s.allowedRef(reference)
+	r, err := s.cfg.Settings().allowedRef(reference)
 	if err != nil {
 		return Resolved{}, err
 	}
@@ -99,7 +99,7 @@ func (s *Store) PublicLayer(ctx context.Context, l Layer) (Layer, bool) {
 
 // FetchLayer downloads a layer of an image, unless it is here. It is kept like that of a failed pull.
 func (s *Store) FetchLayer(ctx context.Context, agent, reference string, l Layer) (Layer, error) {
-	r, err := s.allowedRef(reference)
+	r, err := s.cfg.Settings().allowedRef(reference)
 	if err = errors.Join(err, checkDescriptor(l.descriptor())); err != nil {
 		return l, explain(fieldReference, err)
 	}
@@ -130,7 +130,7 @@ func (s *Store) AdoptLayer(ctx context.Context, agent string, l Layer) error {
 
 // PullResolved is Pull with the documents that Resolve has returned, here or on another runner.
 func (s *Store) PullResolved(ctx context.Context, agent, reference string, manifest, config []byte) (*skerryv1.Image, error) {
-	r, err := s.allowedRef(reference)
+	r, err := s.cfg.Settings().allowedRef(reference)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"skerry.internal/cas"
 	"skerry.internal/internal/imagetest"
@@ -162,3 +163,5 @@ func (f *fixture) wantProblem(err error, reason, text string) {
 		f.t.Errorf("got %v, want %s with %q and no host path", err, reason, text)
 	}
 }
+
+func (f *fixture) evict(ctx context.Context, now time.Time) error { return f.evictor.evict(ctx, now) }

@@ -42,7 +42,7 @@ func newMetrics(reg prometheus.Registerer, s *Store) *metrics {
 				}
 				return n
 			}),
-			gauge("cache_bytes", "Size of the unused images and unpacked layers that can be evicted (see images.cache_bytes).", func() int64 { return s.census().cached() }),
+			gauge("cache_bytes", "Size of the unused images and unpacked layers that can be evicted (see images.cache_bytes).", func() int64 { return s.evictor.census().cached() }),
 			gauge("unpacked_bytes", "Size of the files in all unpacked layers. Shared content counts once.", func() (sum int64) {
 				for _, t := range s.trees.apportioned() {
 					sum += t.Size.Bytes

@@ -112,7 +112,7 @@ func (s *Store) Delete(ctx context.Context, agent, text string) error {
 	if err := s.catalog.delete(ctx, agent, r); err != nil {
 		return explain(fieldImage, err)
 	}
-	s.freeSpace(ctx)
+	s.evictor.freeSpace(ctx)
 	return nil
 }
 
@@ -126,7 +126,7 @@ func (s *Store) Prune(ctx context.Context, agent string) error {
 			return explain("", err)
 		}
 	}
-	s.freeSpace(ctx)
+	s.evictor.freeSpace(ctx)
 	return nil
 }
 

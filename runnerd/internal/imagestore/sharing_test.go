@@ -93,9 +93,9 @@ func TestSiblingsShareTheirFiles(t *testing.T) {
 		f.wantSibling(ref, i+1)
 		f.restart()
 	}
-	must(t, f.measure(t.Context()))
+	must(t, f.evictor.measure(t.Context()))
 	const distinct = commonBytes + 2*ownBytes
-	for _, got := range []int64{f.DiskUse()[""].Stored, f.DiskUse()[""].Unpacked.Bytes, f.census().cached() / 2} {
+	for _, got := range []int64{f.DiskUse()[""].Stored, f.DiskUse()[""].Unpacked.Bytes, f.evictor.census().cached() / 2} {
 		if got < distinct || got > distinct+10<<10 || len(f.pooled()) != 3 {
 			t.Errorf("%d distinct bytes take %d, and the pool has %q", distinct, got, f.pooled())
 		}
@@ -196,8 +196,8 @@ func TestASetLargerThanTheCacheKeepsItsImages(t *testing.T) {
 	f.settings.CacheBytes = 4 * commonBytes
 	for n := 1; n <= 5; n++ {
 		f.wantSibling(f.publish(sibling(t, n)), n)
-		f.footprints.Store(&footprints{})
-		must(t, errors.Join(f.measure(t.Context()), f.evict(t.Context(), time.Now())))
+		f.evictor.footprints.Store(&footprints{})
+		must(t, errors.Join(f.evictor.measure(t.Context()), f.evict(t.Context(), time.Now())))
 		if len(f.onDisk()) != min(n, 2) {
 			t.Errorf("%d images have %d trees", n, len(f.onDisk()))
 		}
@@ -211,7 +211,7 @@ func TestASetLargerThanTheCacheKeepsItsImages(t *testing.T) {
 func TestAFullDiskEvictsBeforeItRefuses(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	f.started.Store(true)
+	f.evictor.started.Store(true)
 	f.cfg.LowOnSpace = func(context.Context) bool { return len(f.trees.all())+len(f.catalog.all()) > 4 }
 	f.cfg.Admit = func(ctx context.Context, _ string) error {
 		if f.cfg.LowOnSpace(ctx) {

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -71,14 +70,7 @@ type Store struct {
 	log     *slog.Logger
 	metrics *metrics
 	pulls   singleflight.Group
-	wake    chan struct{}
-
-	evicting   sync.Mutex
-	footprints atomic.Pointer[footprints]
-	// started: all images in use are held. unreclaimed: an evicted image may still take space in the CAS.
-	started, unreclaimed atomic.Bool
-	// grown counts the bytes since the last request for an eviction.
-	grown atomic.Int64
+	evictor *evictor
 
 	// life ends with Close. Pulls run under it, so that they outlast an impatient caller.
 	life  context.Context //nolint:containedctx // as long as the store
@@ -96,8 +88,7 @@ type Unpacked struct {
 
 // Open loads the images of a store. The caller calls Hold for those in use, Start, and finally Close.
 func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, reg prometheus.Registerer) (*Store, error) {
-	s := &Store{cfg: cfg, cas: store, holds: newHolds(), log: log, wake: make(chan struct{}, 1)}
-	s.footprints.Store(&footprints{})
+	s := &Store{cfg: cfg, cas: store, holds: newHolds(), log: log}
 	s.Builds = builds.New(filepath.Join(cfg.Probe.Dir, buildDir))
 	var err error
 	if s.catalog, err = loadCatalog(ctx, store, s.holds, log); err != nil {
@@ -109,8 +100,11 @@ func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, r
 	if s.spools, err = loadSpools(filepath.Join(cfg.Probe.Dir, spoolDir)); err != nil {
 		return nil, fmt.Errorf("load unfinished pulls: %w", err)
 	}
-	s.metrics = newMetrics(reg, s)
 	s.life, s.stop = context.WithCancel(context.WithoutCancel(ctx))
+	s.evictor = &evictor{cfg: &s.cfg, cas: store, catalog: s.catalog, trees: s.trees, spools: s.spools, holds: s.holds, log: log, life: s.life, wake: make(chan struct{}, 1)}
+	s.evictor.footprints.Store(&footprints{})
+	s.metrics = newMetrics(reg, s)
+	s.evictor.metrics = s.metrics
 	return s, nil
 }
 
@@ -241,7 +235,7 @@ func (s *Store) EraseAgent(ctx context.Context, agent string) error {
 			}
 		}
 	}
-	return s.removeOrphans(ctx)
+	return s.evictor.removeOrphans(ctx)
 }
 
 // StoredBytes returns the size of each agent's images, without the layers of registry images.

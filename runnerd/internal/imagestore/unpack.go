@@ -37,7 +37,7 @@ func (s poolingSink) File(file cas.Entry, content io.Reader) error {
 
 // extract unpacks a layer.
 func (j *job) extract(ctx context.Context, to *target, send sender) (layer.Size, error) {
-	spare := j.store.spareInodes()
+	spare := j.store.cfg.spareInodes()
 	size, err := to.host.UnpackStream(ctx, to.dir, to.pool, layer.Size{Bytes: j.limits.MaxBytes, Inodes: j.limits.MaxEntries}, func(s layer.Stream) error {
 		if to.pool == "" {
 			return send(layertree.Discard{}, s)
@@ -46,7 +46,7 @@ func (j *job) extract(ctx context.Context, to *target, send sender) (layer.Size,
 	})
 	// The files are still there, so a shortage of inodes can be seen.
 	switch {
-	case err != nil && ctx.Err() == nil && j.store.spareInodes() <= min(spare/100, j.store.cfg.KeepInodes):
+	case err != nil && ctx.Err() == nil && j.store.cfg.spareInodes() <= min(spare/100, j.store.cfg.KeepInodes):
 		return size, tooManyFiles(spare)
 	case errors.Is(err, unix.EFBIG):
 		return size, j.layerTooLarge()
@@ -55,12 +55,12 @@ func (j *job) extract(ctx context.Context, to *target, send sender) (layer.Size,
 }
 
 // spareInodes returns how many files the disk can take before it reaches its reserve.
-func (s *Store) spareInodes() int64 {
+func (c *Config) spareInodes() int64 {
 	var fs unix.Statfs_t
-	if unix.Statfs(s.cfg.Probe.Dir, &fs) != nil || fs.Files == 0 { // some file systems make inodes as they need them
+	if unix.Statfs(c.Probe.Dir, &fs) != nil || fs.Files == 0 { // some file systems make inodes as they need them
 		return math.MaxInt64
 	}
-	return max(int64(min(fs.Ffree, math.MaxInt64))-s.cfg.KeepInodes, 0)
+	return max(int64(min(fs.Ffree, math.MaxInt64))-c.KeepInodes, 0)
 }
 
 // treeName says what an unpacked layer was verified against. Other agents' images share the
@@ -92,7 +92,7 @@ func (j *job) prepare(ctx context.Context, b blob) error {
 
 // unpackStored returns the directory of a layer in the store.
 func (j *job) unpackStored(ctx context.Context, b blob) (string, error) {
-	if err := j.store.admit(ctx, j.agent); err != nil {
+	if err := j.store.evictor.admit(ctx, j.agent); err != nil {
 		return "", err
 	}
 	dir, err := j.store.trees.ensure(ctx, b.treeName(), j.fromStore(ctx, b, false))
@@ -111,33 +111,33 @@ func (j *job) fromStore(ctx context.Context, b blob, repair bool) filler {
 		size, err := j.extract(ctx, to, func(files layertree.Sink, whole io.Writer) error {
 			whole = io.MultiWriter(j.meter(ctx), whole)
 			if b.isTree() {
-				return j.store.sendTree(ctx, b, to, files, whole)
+				return j.sendTree(ctx, b, to, files, whole)
 			}
-			return j.store.sendArchive(ctx, b, whole)
+			return j.sendArchive(ctx, b, whole)
 		})
 		return b.treeName(), size, err
 	}
 }
 
 // sendTree reads from the pool what that has, which needs no decompression.
-func (s *Store) sendTree(ctx context.Context, b blob, to *target, files layertree.Sink, whole io.Writer) error {
+func (j *job) sendTree(ctx context.Context, b blob, to *target, files layertree.Sink, whole io.Writer) error {
 	open := func(file cas.Entry) (io.ReadCloser, error) {
 		if to.pool != "" {
 			if pooled, err := to.files.Open(file); pooled != nil || err != nil {
 				return pooled, err
 			}
 		}
-		return s.cas.OpenFile(ctx, file)
+		return j.store.cas.OpenFile(ctx, file)
 	}
 	sum := newTally()
-	if err := layertree.Join(ctx, s.cas, b.entry.Digest, open, files, io.MultiWriter(whole, sum)); err != nil {
+	if err := layertree.Join(ctx, j.store.cas, b.entry.Digest, open, files, io.MultiWriter(whole, sum)); err != nil {
 		return err
 	}
 	return sum.verify(b.diffID)
 }
 
-func (s *Store) sendArchive(ctx context.Context, b blob, whole io.Writer) error {
-	file, err := s.cas.OpenFile(ctx, b.entry)
+func (j *job) sendArchive(ctx context.Context, b blob, whole io.Writer) error {
+	file, err := j.store.cas.OpenFile(ctx, b.entry)
 	if err != nil {
 		return err
 	}

@@ -20,7 +20,7 @@ func TestAnUnreadableImageKeepsItsLayersWhileInUseAndCanBeGivenUp(t *testing.T) 
 
 	_, err := f.Hold(id, "instance")
 	f.wantProblem(err, problem.StoreFailed, "damaged")
-	must(t, f.removeOrphans(t.Context()))
+	must(t, f.evictor.removeOrphans(t.Context()))
 	if len(f.onDisk()) == 0 {
 		t.Error("the layers of an instance were removed")
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
+	"skerry.internal/cas"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -33,7 +34,7 @@ func (s *Store) Upload(ctx context.Context, agent, name string, data io.Reader) 
 		return nil, err
 	}
 	img, err := s.storing(ctx, agent, "data", func(j *job) (*image, error) {
-		temp, err := s.tempFile(ctx)
+		temp, err := tempFile(ctx, s.cas)
 		if err != nil {
 			return nil, err
 		}
@@ -71,8 +72,8 @@ func (s *Store) Upload(ctx context.Context, agent, name string, data io.Reader) 
 	return img.message(), nil
 }
 
-func (s *Store) tempFile(ctx context.Context) (*os.File, error) {
-	session, err := s.cas.NewSession(ctx)
+func tempFile(ctx context.Context, store *cas.Store) (*os.File, error) {
+	session, err := store.NewSession(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -99,7 +99,7 @@ func TestBadUploadsAreRefusedWithTheirCause(t *testing.T) {
 		_, err := f.Upload(t.Context(), "ann", "bad", bytes.NewReader(c.archive))
 		f.wantProblem(err, c.reason, c.cause)
 	}
-	if must(t, f.removeOrphans(t.Context())); len(f.names("ann")) > 0 || len(f.onDisk()) > 0 {
+	if must(t, f.evictor.removeOrphans(t.Context())); len(f.names("ann")) > 0 || len(f.onDisk()) > 0 {
 		t.Errorf("%q and %q remain", f.names("ann"), f.onDisk())
 	}
 }
