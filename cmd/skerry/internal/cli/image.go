@@ -19,19 +19,6 @@ func imageCommand(a *app) *cobra.Command {
 	return group(c, imagePull(a), imageLoad(a), imageBuild(a), imageBuilds(a), imageList(a), imageTag(a), imageDelete(a), imagePrune(a))
 }
 
-func imagePull(a *app) *cobra.Command {
-	req := &skerryv1.PullImageRequest{}
-	c := &cobra.Command{
-		Use: "pull REFERENCE", Short: "Fetch an image from a registry and print its ID", Example: "  skerry image pull registry.example/debian:12", Args: cobra.ExactArgs(1),
-		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req.Reference = args[0]
-			return call(cmd, a, c.Images.PullImage, req, func(res *skerryv1.PullImageResponse) error { return a.println(res.Image.GetId()) })
-		}),
-	}
-	c.Flags().StringVar(&req.Runner, "runner", "", "runner that stores it (default: one is chosen)")
-	return c
-}
-
 func imageLoad(a *app) *cobra.Command {
 	req := &skerryv1.UploadImageRequest{}
 	c := &cobra.Command{
