@@ -227,6 +227,18 @@ bench: build ## Measure the budgets, side by side with their peers
 	@deploy/scripts/setup.sh bench
 	@SKERRY_BIN=$(CURDIR)/bin e2e/bench/run.sh
 
+# The programs keep their symbols, for profiles.
+.PHONY: bench-images
+FAMILY ?= /var/tmp/skerry-family
+ARGS :=
+bench-images: LDFLAGS = -w -X main.version=dev
+bench-images: build ## Measure cold starts and disk use of 100 images beside Podman (as root; downloads packages; needs 22 GB)
+	@deploy/scripts/setup.sh images
+	@deploy/scripts/fetch-modules.sh
+	@go run $(GOFLAGS_BUILD) ./e2e/internal/imagefamily/generate '$(FAMILY)'
+	@SKERRY_REQUIRE_PROBES=1 SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 2h -v \
+		./e2e/instances -run '^TestMeasureImages$$' -family '$(abspath $(FAMILY))' $(ARGS)
+
 .PHONY: sim
 SIM ?=
 sim: build ## Measure a coordinator with 10,000 simulated runners and 1 M workspaces (SIM="-coordinators 3 -workspaces 100000" for others)

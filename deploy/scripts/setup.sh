@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | tools | long | newest | harness | podman | bench | lint | fresh | vmtest | vmtest-arm64]   (default: tools)
+# Usage: setup.sh [demo | test | tools | long | newest | harness | podman | bench | images | lint | fresh | vmtest | vmtest-arm64]   (default: tools)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
@@ -96,12 +96,12 @@ case $goal in
 demo) for_demo ;;
 test) for_test ;;
 tools | race | long | newest | harness) for_tools ;;
-podman | bench) for_podman ;;
+podman | bench | images) for_podman ;;
 lint) for_lint ;;
 fresh) for_fresh ;;
 vmtest) for_vmtest ;;
 vmtest-arm64) for_vmtest_arm64 ;;
-*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | podman | bench | lint | fresh | vmtest | vmtest-arm64]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | podman | bench | images | lint | fresh | vmtest | vmtest-arm64]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
@@ -231,6 +231,7 @@ fi
 [ "$goal" != long ] || conda_tool conda bin/conda 'conda>=24'
 [ "$goal" != long ] || conda_tool ray bin/ray python=3.12 ray-core=2.54.0
 [ "$goal" != bench ] || conda_tool apptainer bin/apptainer apptainer
+[ "$goal" != images ] || conda_tool python3.12 bin/pip python=3.12 pip
 
 # Harbor and Inspect, at locked versions. They need a newer Python than Debian 12 has.
 harnesses() {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"skerry.internal/e2e/internal/releasetest"
 )
 
 const (
@@ -60,7 +62,7 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 			if i >= firstWithGangs {
 				more = map[string]string{"r1": hostNetwork, "r2": hostNetwork}
 			}
-			checkUpgrade(newCluster(t, releasedBinaries(t, release), more), scenarios[:i+1])
+			checkUpgrade(newCluster(t, releasetest.Binaries(t, repository, release), more), scenarios[:i+1])
 		})
 	}
 }

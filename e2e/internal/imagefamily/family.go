@@ -7,7 +7,7 @@
 //     project's source release, an editable install of it, and five changed files. There is
 //     no .git directory. Every layer has its own modification times. As with pip, the byte
 //     code of an environment contains those times, so no two environments have equal .pyc files.
-//   - [PairA] and [PairB] have about 700 MiB. Their last layers differ in one small package and
+//   - [PairA] and [PairB] have about 630 MiB. Their last layers differ in one small package and
 //     in all times. Their byte code is checked by hash, so it is equal.
 //   - [Large] is PairA with PyTorch and CUDA libraries, about 3 GiB in all.
 package imagefamily
@@ -15,6 +15,7 @@ package imagefamily
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 
@@ -131,6 +132,26 @@ func (f *Family) Sizes(tags ...string) (Sizes, error) {
 		}
 	}
 	return sum, nil
+}
+
+// Preload reads the layers of images into the page cache, so that the first client is not at a disadvantage.
+func (f *Family) Preload(tags ...string) error {
+	layers, err := f.layers(tags)
+	if err != nil {
+		return err
+	}
+	for layer := range layers {
+		file, err := os.Open(f.dir.Blob(layer))
+		if err != nil {
+			return err
+		}
+		_, err = io.Copy(io.Discard, file)
+		file.Close()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (f *Family) layers(tags []string) (map[digest.Digest]int64, error) {

@@ -1,0 +1,53 @@
+// Package releasetest builds the programs of earlier releases.
+package releasetest
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"testing"
+
+	"skerry.internal/internal/suitetest"
+)
+
+// Binaries builds a release from Git history. The result is kept in the user's cache directory.
+func Binaries(t *testing.T, repository, release string) string {
+	t.Helper()
+	if out, err := exec.Command("git", "-C", repository, "cat-file", "-e", release).CombinedOutput(); err != nil {
+		suitetest.Require(t, "a Git clone with commit "+release, fmt.Errorf("%w: %s", err, out))
+	}
+	cache, err := os.UserCacheDir()
+	dir := filepath.Join(cache, "skerry", release)
+	if err != nil || os.MkdirAll(dir, 0o755) != nil {
+		dir = t.TempDir()
+	}
+	complete := filepath.Join(dir, "built-with-"+runtime.Version())
+	if _, err := os.Stat(complete); err == nil {
+		return dir
+	}
+	source := t.TempDir()
+	run(t, exec.Command("bash", "-o", "pipefail", "-c", `git -C "$0" archive "$1" | tar -x -C "$2"`, repository, release, source))
+	Build(t, source, dir)
+	if err := os.WriteFile(complete, nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// Build compiles the programs of a source tree into dir, and returns dir.
+func Build(t *testing.T, source, dir string) string {
+	t.Helper()
+	cmd := exec.Command("go", "-C", source, "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", dir+"/", "./cmd/...")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	run(t, cmd)
+	return dir
+}
+
+func run(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+}
