@@ -15,7 +15,7 @@
 // it is written in the background, and commands see the private copy, read-only. That interim
 // tree is not synced, so a restarted daemon never mounts it. It passes to the next change only
 // when no command can have it mounted. Its files never enter the pool, which holds only what
-// the daemon wrote.
+// the daemon wrote. Writing them takes about as long as storing them, even from raw packs.
 //
 // A conda tool's cache is inside the prefix, because hard links cannot cross mounts. The
 // daemon moves it out before the commit, and caches its archives and removes it in the

@@ -30,6 +30,19 @@ func TestBacklogIsCompressedInTheBackground(t *testing.T) {
 	}
 }
 
+func TestAmpleSpaceAllowsDeferral(t *testing.T) {
+	b := newBed(t, Config{})
+	b.space.expires = time.Now().Add(time.Hour)
+	b.space.free.Store(1 << 40)
+	b.allowDeferral(t.Context())
+	if _, err := b.store.PutBytes(t.Context(), make([]byte, 1<<20)); err != nil {
+		t.Fatal(err)
+	}
+	if got := b.store.Uncompressed(); got != 1<<20 {
+		t.Errorf("%d bytes were deferred", got)
+	}
+}
+
 func TestBacklogDoesNotCountAsShortSpace(t *testing.T) {
 	b := newBed(t, Config{MaxBytes: 1 << 20})
 	b.putDeferred(t)
