@@ -156,7 +156,7 @@ func (c *Coordinator) wireRunners() {
 	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect}
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Events: &c.events, Completions: c.completions, Grants: c.grants, Heads: c.heads,
 		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Holdings: c.holdings, Refuse: c.observer.Refuser(), Logger: c.logger,
-		Version: c.version, Grace: c.cfg.RunnerGrace.D()}
+		Version: c.version, Grace: c.cfg.RunnerGrace.D(), Images: images.Watcher{Index: c.locator.Index, Supplier: c.locator.Supplier}}
 	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger, Migrator: migrator}
 	wireInstances(c)
 }
@@ -164,9 +164,10 @@ func (c *Coordinator) wireRunners() {
 // wireImages builds the parts that copy images and stopped instances.
 func wireImages(c *Coordinator) {
 	router := routing.InstanceRouter{Router: c.router}
-	finder := images.Finder{Links: c.links, Router: router}
-	index := &images.Index{Store: c.node, Links: c.links, Damage: c.replicator.Damage}
-	c.locator = &instances.Locator{Finder: finder, Index: index, Copier: &images.Copier{Store: c.node, Finder: finder, Grants: c.grants}}
+	index := images.NewIndex(c.node, c.links, c.replicator.Damage)
+	finder := images.Finder{Links: c.links, Router: router, Index: index}
+	copier := images.NewCopier(c.node, finder, c.grants, c.logger)
+	c.locator = &instances.Locator{Finder: finder, Index: index, Copier: copier, Supplier: images.NewSupplier(copier)}
 	c.router.Images = c.locator.Ensure
 	c.imageReplicas = &images.Replicas{Store: c.node, Links: c.links, Index: index, Copier: c.locator.Copier, Placer: c.placer, Logger: c.logger,
 		Policy: c.cfg.Replication.Policy, Forget: c.locator.Forget, Behind: c.metrics.imagesBehind.Set}
@@ -239,7 +240,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewProgressServiceHandler(tools, opts...))
 	calls.Handle(rpc.NewArtifactServiceHandler(c.artifacts, opts...))
 	calls.Handle(rpc.NewSkillServiceHandler(c.skills, opts...))
-	calls.Handle(rpc.NewImageServiceHandler(images.Service{Store: c.node, Finder: c.locator.Finder, Copier: c.locator.Copier, Replicas: c.imageReplicas}, opts...))
+	calls.Handle(rpc.NewImageServiceHandler(images.Service{Store: c.node, Finder: c.locator.Finder, Copier: c.locator.Copier, Supplier: c.locator.Supplier, Replicas: c.imageReplicas}, opts...))
 	calls.Handle(rpc.NewBuildServiceHandler(images.Builds{Store: c.node, Links: c.locator.Finder.Links, Router: c.locator.Finder.Router}, opts...))
 	calls.Handle(rpc.NewInstanceServiceHandler(c.instances, opts...))
 	calls.Handle(rpc.NewInstanceFileServiceHandler(c.instances, opts...))

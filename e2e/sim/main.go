@@ -22,6 +22,9 @@ type plan struct {
 	Runners      int           `json:"runners"`
 	Workspaces   int           `json:"workspaces"`
 	Heads        int           `json:"headsPerSecond"`
+	Instances    int           `json:"instances"`
+	Images       int           `json:"images"`
+	Calls        int           `json:"calls"`
 	Until        string        `json:"-"`
 	Idle         time.Duration `json:"-"`
 	Short        time.Duration `json:"-"`
@@ -35,6 +38,9 @@ func main() {
 	flag.IntVar(&p.Runners, "runners", 10_000, "simulated runners")
 	flag.IntVar(&p.Workspaces, "workspaces", 1_000_000, "workspaces in the replicated state")
 	flag.IntVar(&p.Heads, "heads", 10, "heads that each runner reports a second in the storm")
+	flag.IntVar(&p.Instances, "instances", 0, "live instances; if set, starts and commands are measured instead of workspaces")
+	flag.IntVar(&p.Images, "images", 10_000, "with -instances: stored images")
+	flag.IntVar(&p.Calls, "calls", 20_000, "with -instances: starts, and commands, to measure")
 	flag.DurationVar(&p.Idle, "idle", time.Minute, "how long heartbeats alone are measured")
 	flag.DurationVar(&p.Short, "short", 10*time.Second, "length of the other measurements")
 	flag.StringVar(&p.Until, "until", "", "stop after this phase, such as assignments")
@@ -88,14 +94,25 @@ func (r *report) print(asJSON bool) {
 func simulate(ctx context.Context, p plan) (*report, error) {
 	s := &sim{plan: p, report: &report{Plan: p}}
 	defer s.close()
-	for _, phase := range []struct {
+	type phase struct {
 		name string
 		run  func(context.Context) error
-	}{
+	}
+	setup := []phase{
 		{"start", s.start}, {"fill the state", s.fill}, {"restart with the state", s.restartAll}, {"runners come", s.bringRunners},
-		{"heartbeats alone", s.atLeader(s.idle)}, {"writes", s.atLeader(s.writes)}, {"assignments", s.atLeader(s.assignments)}, {"storm of heads", s.atLeader(s.storm)},
+		{"heartbeats alone", s.atLeader(s.idle)},
+	}
+	load := []phase{
+		{"writes", s.atLeader(s.writes)}, {"assignments", s.atLeader(s.assignments)}, {"storm of heads", s.atLeader(s.storm)},
 		{"snapshot", s.atLeader(s.snapshot)}, {"leader killed", s.atLeader(s.failOver)},
-	} {
+	}
+	if p.Instances > 0 {
+		if p.Images < 1 || p.Calls < coldShare {
+			return s.report, fmt.Errorf("-images must be at least 1, and -calls at least %d", coldShare)
+		}
+		load = []phase{{"instances", s.atLeader(s.instances)}}
+	}
+	for _, phase := range append(setup, load...) {
 		fmt.Fprintln(os.Stderr, phase.name)
 		if err := phase.run(ctx); err != nil {
 			return s.report, fmt.Errorf("%s: %w", phase.name, err)

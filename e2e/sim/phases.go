@@ -221,6 +221,9 @@ func (s *sim) bringRunners(ctx context.Context) error {
 		endpoints = append(endpoints, d.endpoint())
 	}
 	s.fleet = newFleet(s.world)
+	if s.plan.Instances > 0 {
+		s.fleet.addInstances(s.plan)
+	}
 	ctx, s.stop = context.WithCancel(ctx)
 	leader, err := s.leader(ctx)
 	if err != nil {

@@ -6,9 +6,11 @@ import (
 	"log/slog"
 	"net/http"
 	"sync/atomic"
+	"time"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/options"
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -25,7 +27,13 @@ type runner struct {
 	// Told of each further number of commits that its workspaces have.
 	seq  atomic.Uint64
 	more chan []*skerryv1.Workspace
+	// host and ends are nil in a simulation without instances.
+	host *instanceHost
+	ends chan *skerryv1.ExecutionEnd
 }
+
+// reportEvery is how often a real runner reports a changed count of instances.
+const reportEvery = time.Second
 
 func newFleet(w *world) (f fleet) {
 	for n, workspaces := range w.workspaces {
@@ -41,10 +49,18 @@ func (f fleet) run(ctx context.Context, tokens map[string]string, trust *tls.Con
 	mux := http.NewServeMux()
 	mux.Handle(rpc.NewRunnerControlServiceHandler(control{}))
 	mux.Handle(rpc.NewFileServiceHandler(files{}))
+	mux.Handle(rpc.NewInstanceServiceHandler(instanceCalls{}))
+	mux.Handle(rpc.NewExecutionServiceHandler(instanceCalls{}))
 	for _, r := range f {
 		name := runnerName(r.number)
 		cfg := link.RunConfig{Endpoints: endpoints, Token: func() (string, error) { return tokens[name], nil }, TLS: trust, Name: name}
-		go func() { _ = link.Run(context.WithValue(ctx, runnerKey{}, r), cfg, mux, slog.New(slog.DiscardHandler)) }()
+		var handler http.Handler = mux
+		if r.host != nil {
+			handler = r.host.images.Handler(mux)
+		}
+		go func() {
+			_ = link.Run(context.WithValue(ctx, runnerKey{}, r), cfg, handler, slog.New(slog.DiscardHandler))
+		}()
 	}
 }
 
@@ -84,8 +100,12 @@ func runnerOf(ctx context.Context) *runner {
 // Attach implements RunnerControlServiceHandler.
 func (control) Attach(ctx context.Context, _ *connect.Request[skerryv1.AttachRequest]) (*connect.Response[skerryv1.AttachResponse], error) {
 	r := runnerOf(ctx)
-	return connect.NewResponse(&skerryv1.AttachResponse{Runner: &skerryv1.Runner{Name: runnerName(r.number), Version: "sim", Tier: "bubblewrap",
-		Slots: 8, Labels: labels(r.number)}}), nil
+	res := &skerryv1.AttachResponse{Runner: &skerryv1.Runner{Name: runnerName(r.number), Version: "sim", Tier: "bubblewrap",
+		Slots: 8, Labels: labels(r.number)}}
+	if r.host != nil {
+		res.ApiLevel, res.Instances = options.Level(), r.host.report()
+	}
+	return connect.NewResponse(res), nil
 }
 
 // WatchWorkspaces implements RunnerControlServiceHandler. As a real runner does
@@ -99,8 +119,19 @@ func (control) WatchWorkspaces(ctx context.Context, _ *connect.Request[skerryv1.
 	if err := out.Send(&skerryv1.WatchWorkspacesResponse{Workspaces: first}); err != nil {
 		return err
 	}
+	var due <-chan time.Time
+	if r.host != nil {
+		due = time.Tick(reportEvery)
+	}
 	for {
 		select {
+		case <-due:
+			if !r.host.changed.Swap(false) {
+				continue
+			}
+			if err := out.Send(&skerryv1.WatchWorkspacesResponse{Inventory: true, Instances: r.host.report()}); err != nil {
+				return err
+			}
 		case list := <-r.more:
 			if err := out.Send(&skerryv1.WatchWorkspacesResponse{Workspaces: list, Running: 1}); err != nil {
 				return err
@@ -111,13 +142,22 @@ func (control) WatchWorkspaces(ctx context.Context, _ *connect.Request[skerryv1.
 	}
 }
 
-// WatchEnds implements RunnerControlServiceHandler: nothing ends here.
+// WatchEnds implements RunnerControlServiceHandler.
 func (control) WatchEnds(ctx context.Context, _ *connect.Request[skerryv1.WatchEndsRequest], out *connect.ServerStream[skerryv1.WatchEndsResponse]) error {
 	if err := out.Send(&skerryv1.WatchEndsResponse{Log: "sim"}); err != nil {
 		return err
 	}
-	<-ctx.Done()
-	return ctx.Err()
+	for seq := uint64(1); ; seq++ {
+		select {
+		case end := <-runnerOf(ctx).ends:
+			end.Seq = seq
+			if err := out.Send(&skerryv1.WatchEndsResponse{Log: "sim", Ends: []*skerryv1.ExecutionEnd{end}}); err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 }
 
 // files is FileService: every workspace is empty.

@@ -3,7 +3,6 @@ package rpc
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"io"
 	"runtime"
 
@@ -20,7 +19,6 @@ import (
 type imageCalls struct {
 	runner    string
 	images    *imagestore.Store
-	store     *cas.Store
 	transfers *transfer.Manager
 }
 
@@ -115,11 +113,11 @@ func (s imageCalls) CopyImage(ctx context.Context, req *connect.Request[skerryv1
 	if err != nil {
 		return nil, problem.Invalid("tree", "call through a coordinator", "is not a digest")
 	}
-	lease := "image-in:" + rand.Text()
-	if err := s.transfers.Bring(ctx, lease, tree, req.Msg.GetSource()); err != nil {
+	route, release, err := s.transfers.Borrow(ctx, tree, req.Msg.GetSource())
+	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = s.store.EndLease(context.WithoutCancel(ctx), lease) }() // otherwise it expires
+	defer release()
 	image, err := s.images.Adopt(ctx, req.Msg.GetAgent(), req.Msg.GetId(), tree)
-	return answer(&skerryv1.CopyImageResponse{Image: s.here(image)}, err)
+	return answer(&skerryv1.CopyImageResponse{Image: s.here(image), Route: route}, err)
 }

@@ -171,10 +171,11 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(forAgents(skerryv1connect.NewInstanceFileServiceHandler(instanceFiles{submitter: submit}, options...)))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceSearchServiceHandler(instanceFiles{submitter: submit}, options...)))
 	if c.Images != nil {
-		calls := imageCalls{c.Name, c.Images, s.store, c.Transfers}
+		calls := imageCalls{c.Name, c.Images, c.Transfers}
 		mux.Handle(forAgents(skerryv1connect.NewImageServiceHandler(calls, options...)))
 		mux.Handle(forAgents(skerryv1connect.NewBuildServiceHandler(buildCalls{c.Name, c.Images.Builds, s.engine.NewID}, options...)))
 		mux.Handle(skerryv1connect.NewImageControlServiceHandler(calls, options...))
+		mux.Handle(skerryv1connect.NewImageSupplyServiceHandler(imageSupply{calls, imagestore.Inventory{Store: c.Images}}, options...))
 		if c.Instances != nil {
 			mux.Handle(skerryv1connect.NewInstanceControlServiceHandler(instanceControl{instanceCalls{submitter: submit, workspaces: s.workspaces}, calls}, options...))
 		}

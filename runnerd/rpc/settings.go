@@ -6,6 +6,7 @@ import (
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/imagestore"
 )
 
 // settings are the fields of Config that Reconfigure changes.
@@ -22,6 +23,9 @@ func (s *Services) Reconfigure(change func(*Config)) {
 	next := *cmp.Or(s.reloaded.Load(), &s.cfg)
 	change(&next)
 	s.reloaded.Store(&next)
+	if next.Images != nil {
+		imagestore.Inventory{Store: next.Images}.Feed().Changed() // a reload can also change images.allow
+	}
 }
 
 func (s *Services) current() settings {

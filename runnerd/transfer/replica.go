@@ -128,6 +128,23 @@ func (m *Manager) Bring(ctx context.Context, lease string, tree cas.Digest, sour
 	return err
 }
 
+// Borrow is Bring without the durable lease: the tree is kept until release, or until the process ends.
+func (m *Manager) Borrow(ctx context.Context, tree cas.Digest, source *skerryv1.PullSource) (route string, release func(), err error) {
+	session, err := m.store.NewSession(ctx)
+	if err != nil {
+		return "", nil, err
+	}
+	if from := source.GetRunner(); from == "" || from == m.cfg.Name {
+		return "", session.End, nil
+	}
+	route, _, err = m.fetch(ctx, m.copies, tree, source, peer.PullOptions{})
+	if err != nil {
+		session.End()
+		return "", nil, err
+	}
+	return route, session.End, nil
+}
+
 // OfferObjects is peer.Server.OfferObjects.
 func (m *Manager) OfferObjects(ctx context.Context, wanted []cas.Ref) (cas.Digest, []cas.Ref, error) {
 	return m.server.OfferObjects(ctx, wanted)

@@ -101,14 +101,13 @@ func (r *Replicas) missedCopies(ctx context.Context, agent, ref string, reached 
 	}
 	r.Index.ReadAll(ctx)
 	name := normalized(ref)
-	for _, n := range r.Index.All() {
+	for _, n := range r.Index.Names.All() {
 		if n.GetAgent() != agent || n.GetImageId() != ref && n.key.name != name {
 			continue
 		}
 		for _, runner := range missed {
-			list, _ := r.Index.of(runner.GetName())
 			// The last list of a runner that has disconnected can lack its newest copies.
-			if list.names[n.key] != nil || r.Links.Get(runner.GetName()) == nil {
+			if r.Index.Names.has(runner.GetName(), n.key) || r.Links.Get(runner.GetName()) == nil {
 				pending = append(pending, deletion{runner.GetNumber(), n.ImageName})
 			}
 		}

@@ -1,7 +1,22 @@
 // Package images serves ImageService and copies images between runners. Runners keep the images
 // and their names; the state has only the deletions that a runner has missed.
 //
-// The leader keeps an index of agents' image names in memory, and rereads a runner's when
-// their checksum changes. Replicas, drains and removals follow from it. A deletion that misses
-// a runner is a record until that runner has applied it.
+// # Design
+//
+// Each runner streams its images, with their names and layers, into an index in the leader's
+// memory. The first report precedes the runner's first call, so a new leader never has a partial
+// list. A call that changes images waits for the runner's next revision. Lookups return samples,
+// so they cost the same in any cluster. Runners before API level 5 are asked instead.
+//
+// Replicas, drains and removals follow from the agents' names. A deletion that misses a runner is
+// a record until that runner has applied it.
+//
+// The leader directs pulls, and holds no layer data. One runner fetches the manifest. For each
+// layer, the first runner that needs it downloads it, and the others copy it from any runner that
+// has it from a registry. Each source has a limit, and each receiver becomes a source, so the time
+// to reach n runners grows with log n.
+//
+// A start does not wait for that. The runner accepts the work and reports a demand when it needs
+// the image, so refused work pulls nothing. It repeats the demand to a new leader, and pulls alone
+// without one. Only a pilot, or a runner that cannot pull the image, gets it before the work.
 package images

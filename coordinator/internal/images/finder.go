@@ -1,10 +1,8 @@
 package images
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/distribution/reference"
@@ -15,30 +13,11 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// Location says where an image is. It is not changed after it is returned.
-type Location struct {
-	// Image is the one that got the name last. It is nil if no runner has one.
-	Image *skerryv1.Image
-	// Holders maps each runner that has it to the architecture of its copy.
-	Holders map[string]string
-	// Pullable says that the name is a registry's, which may have other architectures.
-	Pullable bool
-
-	// outdated are the runners on which the name means an older image.
-	outdated []string
-	// pullers maps the runners that may pull the name to their architecture.
-	pullers map[string]string
-}
-
-// At is the location of an image that only one runner has.
-func At(runner string, image *skerryv1.Image) Location {
-	return Location{Image: image, Holders: map[string]string{runner: image.GetArchitecture()}}
-}
-
 // Finder asks runners for their images.
 type Finder struct {
 	Links  links.Directory
 	Router routing.InstanceRouter
+	Index  *Index
 }
 
 // listing is one runner's response.
@@ -59,56 +38,63 @@ func (f Finder) list(ctx context.Context, runner string, req *skerryv1.ListStore
 	return listing{runner, res.Msg}, nil
 }
 
-// Locate asks all connected runners for an image of the agent or a registry. It ignores
+// Responses say what a name means on the runners that are not indexed.
+type Responses struct {
+	seen []sighting
+	// pullers maps the runners that may pull the name to their architecture.
+	pullers map[string]string
+}
+
+// Found reports whether one of the runners has an image with the name.
+func (r Responses) Found() bool { return len(r.seen) > 0 }
+
+// Ask asks the runners that are not indexed for an image of the agent or a registry. It ignores
 // those that fail, so the runner that gets the work reports a bad name.
-func (f Finder) Locate(ctx context.Context, agent, ref string) Location {
+func (f Finder) Ask(ctx context.Context, agent, ref string) Responses {
 	var asked []*raftlogv1.Workspace
-	for _, link := range f.Links.All() {
-		asked = append(asked, &raftlogv1.Workspace{Runner: link.Name})
+	for _, runner := range f.Index.unindexedRunners() {
+		asked = append(asked, &raftlogv1.Workspace{Runner: runner})
 	}
 	listings, _, _ := routing.FanOut(ctx, asked, true, func(ctx context.Context, at *raftlogv1.Workspace) (listing, error) {
 		l, _ := f.list(ctx, at.GetRunner(), &skerryv1.ListStoredImagesRequest{Agent: agent, Image: ref})
 		return l, nil
 	})
-	return locationOf(ref, listings)
+	return responsesOf(ref, listings)
 }
 
-// locationOf prefers the agent's own image to a registry's, and then the one that was named
-// last. A registry's tag has one image for each architecture.
-func locationOf(ref string, listings []listing) Location {
-	at := Location{Holders: map[string]string{}, pullers: map[string]string{}}
+// Describe returns an image of a runner, or nil if it has none or fails.
+func (f Finder) Describe(ctx context.Context, agent, ref, runner string) *skerryv1.Image {
+	l, err := f.list(ctx, runner, &skerryv1.ListStoredImagesRequest{Agent: agent, Image: ref})
+	if err != nil || len(l.GetImages()) == 0 {
+		return nil
+	}
+	return l.GetImages()[0].GetImage()
+}
+
+func responsesOf(ref string, listings []listing) Responses {
+	r := Responses{pullers: map[string]string{}}
 	for _, l := range listings {
 		if l.GetAllowed() {
-			at.pullers[l.runner] = l.GetArchitecture()
+			r.pullers[l.runner] = l.GetArchitecture()
+		}
+		if len(l.GetImages()) > 0 {
+			stored := l.GetImages()[0]
+			m := stored.GetImage()
+			r.seen = append(r.seen, sighting{l.runner, &indexedImage{id: m.GetId(), agent: m.GetAgent(), architecture: m.GetArchitecture()}, namedAt(stored, ref)})
 		}
 	}
-	listings = slices.DeleteFunc(listings, func(l listing) bool { return len(l.GetImages()) == 0 })
-	slices.SortStableFunc(listings, func(a, b listing) int {
-		x, y := a.GetImages()[0], b.GetImages()[0]
-		return cmp.Or(strings.Compare(y.GetImage().GetAgent(), x.GetImage().GetAgent()), namedAt(y, ref).Compare(namedAt(x, ref)))
-	})
-	if len(listings) > 0 {
-		at.Image = listings[0].GetImages()[0].GetImage()
-	}
-	at.Pullable = at.Image.GetAgent() == "" && !strings.HasPrefix(ref, "sha256:")
-	newest := map[string]string{} // by architecture
-	for _, l := range listings {
-		image := l.GetImages()[0].GetImage()
-		architecture := image.GetArchitecture()
-		if newest[architecture] == "" && (at.Pullable || image.GetId() == at.Image.GetId()) {
-			newest[architecture] = image.GetId()
-		}
-		if image.GetId() == newest[architecture] {
-			at.Holders[l.runner] = architecture
-		} else {
-			at.outdated = append(at.outdated, l.runner)
-		}
-	}
-	return at
+	return r
+}
+
+func locationOf(ref string, listings []listing) Location {
+	return newest(normalized(ref), responsesOf(ref, listings).seen)
 }
 
 // normalized returns the form in which runners compare names.
 func normalized(name string) string {
+	if isID(name) {
+		return name
+	}
 	if ref, err := reference.ParseDockerRef(name); err == nil {
 		return ref.String()
 	}

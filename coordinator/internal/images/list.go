@@ -39,7 +39,7 @@ func (s Service) ListImages(ctx context.Context, req *connect.Request[skerryv1.L
 		return nil, err
 	}
 	if m.GetImage() != "" && !m.GetEverybody() {
-		holders := locationOf(m.GetImage(), slices.Clone(listings)).Holders
+		holders := locationOf(m.GetImage(), listings).Holders
 		listings = slices.DeleteFunc(listings, func(l listing) bool { return !in(holders)(l.runner) })
 	}
 	images := merge(listings)

@@ -39,17 +39,12 @@ type Replicas struct {
 	deleting task.KeyLock // by agent
 }
 
-// Run is a leader's task. It also keeps the index current and completes deletions.
+// Run is a leader's task. It also completes deletions.
 func (r *Replicas) Run(ctx context.Context) {
 	calls := &task.Pool{Size: 8 * links.MaxConcurrent, Retry: time.Second}
 	copies := &task.Pool{Size: concurrentReplicas, Retry: links.ReplicaRetry, MaxRetry: 10 * time.Minute}
 	task.Every(ctx, time.Second, func() {
 		view := r.Store.Read()
-		for _, l := range r.Links.All() {
-			if !r.Index.current(l) {
-				calls.Go(l.Name, func() error { return r.Index.Read(ctx, l) })
-			}
-		}
 		for _, d := range pendingDeletions(r.Store) {
 			runner := view.RunnerByNumber(d.runner)
 			if l := r.Links.Get(runner.GetName()); runner == nil || l != nil && l.MovesInstances() {
@@ -60,7 +55,7 @@ func (r *Replicas) Run(ctx context.Context) {
 	})
 	calls.Wait()
 	copies.Wait()
-	r.Index.change(func() { clear(r.Index.byRunner) }) // it would be outdated in a later term
+	r.Index.Names.endTerm()
 	r.Behind(0)
 }
 
@@ -80,13 +75,13 @@ func (r *Replicas) replicate(ctx context.Context, view state.Reader, copies *tas
 
 func (r *Replicas) awaited(runner *raftlogv1.Runner) bool {
 	l := r.Links.Get(runner.GetName())
-	return runner.GetState() == skerryv1.RunnerUp && !r.Index.Knows(runner.GetName()) && (l == nil || l.MovesInstances())
+	return runner.GetState() == skerryv1.RunnerUp && !r.Index.Names.Knows(runner.GetName()) && (l == nil || l.MovesInstances())
 }
 
 func (r *Replicas) unreplicated(view state.Reader) (single []Named) {
 	deleted, wanted := deletedNames(r.Store), map[string]bool{}
 	isPilot := func(runner string) bool { return view.Pilot(runner) != nil }
-	for _, n := range r.Index.All() {
+	for _, n := range r.Index.Names.All() {
 		if _, known := wanted[n.GetAgent()]; !known {
 			wanted[n.GetAgent()] = r.replicates(view, n.GetAgent())
 		}
@@ -147,12 +142,12 @@ func (r *Replicas) CopyTo(ctx context.Context, n *skerryv1.ImageName, from, runn
 	if source == nil {
 		return rpcerr.Unreachable(from)
 	}
-	to, err := r.Copier.Finder.Router.Reach(n.GetAgent(), runner, "")
+	to, err := r.Copier.finder.Router.Reach(n.GetAgent(), runner, "")
 	if err != nil {
 		return err
 	}
-	before, _ := r.Index.of(from)
-	if err := r.Copier.copy(ctx, from, to, n.GetImageId(), false); err != nil {
+	before := r.Index.Names.ofImage(from, n.GetAgent(), n.GetImageId())
+	if _, err := r.Copier.copy(ctx, from, to, n.GetAgent(), n.GetImageId()); err != nil {
 		return err
 	}
 	r.Forget(n.GetAgent())
@@ -165,9 +160,8 @@ func (r *Replicas) CopyTo(ctx context.Context, n *skerryv1.ImageName, from, runn
 	if err := r.Index.Read(ctx, source); err != nil {
 		return err
 	}
-	after, _ := r.Index.of(from)
-	for key, old := range before.names {
-		if old.GetImageId() == n.GetImageId() && after.names[key] == nil {
+	for _, old := range before {
+		if !r.Index.Names.has(from, keyOf(old)) {
 			if err := r.drop(ctx, to.Link, old); err != nil {
 				return err
 			}

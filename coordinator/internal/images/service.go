@@ -22,6 +22,7 @@ type Service struct {
 	Store    statestore.Store
 	Finder   Finder
 	Copier   *Copier
+	Supplier *Supplier
 	Replicas *Replicas
 }
 
@@ -71,17 +72,9 @@ func in(runners map[string]string) func(string) bool {
 	}
 }
 
-// PullImage implements ImageServiceHandler. The other runners get a moved tag when they next use it.
-func (s Service) PullImage(ctx context.Context, req *connect.Request[skerryv1.PullImageRequest]) (*connect.Response[skerryv1.PullImageResponse], error) {
-	var at Location
-	if req.Msg.GetRunner() == "" {
-		at = s.Finder.Locate(ctx, auth.Caller(ctx).Subject, req.Msg.GetReference())
-	}
-	to, err := s.choose(ctx, req.Msg.GetRunner(), in(at.pullers), func(name string) bool { return s.Store.Read().Pilot(name) == nil }, in(at.Holders), s.usable)
-	if err != nil {
-		return nil, err
-	}
-	return routing.Forward(ctx, to, req.Msg, to.Link.Images.PullImage, routing.Repeatable)
+// locate covers all of the caller's runners.
+func (s Service) locate(ctx context.Context, agent, ref string) Location {
+	return s.Finder.Index.Locate(agent, ref, s.Finder.Ask(ctx, agent, ref), s.connected(ctx)...)
 }
 
 // UploadImage implements ImageServiceHandler.
@@ -97,18 +90,23 @@ func (s Service) UploadImage(ctx context.Context, stream *connect.ClientStream[s
 	if err != nil {
 		return nil, err
 	}
+	s.Finder.Index.Changed(ctx, to.Link)
 	return res, s.Copier.Keep(ctx, to, res.Msg.GetImage())
 }
 
 // TagImage implements ImageServiceHandler.
 func (s Service) TagImage(ctx context.Context, req *connect.Request[skerryv1.TagImageRequest]) (*connect.Response[skerryv1.TagImageResponse], error) {
-	to, err := s.choose(ctx, "", in(s.Finder.Locate(ctx, auth.Caller(ctx).Subject, req.Msg.GetImage()).Holders))
+	to, err := s.choose(ctx, "", in(s.locate(ctx, auth.Caller(ctx).Subject, req.Msg.GetImage()).Holders))
 	if err != nil {
 		return nil, err
 	}
 	res, err := routing.Forward(ctx, to, req.Msg, to.Link.Images.TagImage, routing.Repeatable)
-	if err != nil || req.Msg.GetCache() || req.Msg.GetName() == "" {
-		return res, err
+	if err != nil {
+		return nil, err
+	}
+	s.Finder.Index.Changed(ctx, to.Link)
+	if req.Msg.GetCache() || req.Msg.GetName() == "" {
+		return res, nil
 	}
 	return res, s.Copier.Keep(ctx, to, res.Msg.GetImage())
 }
@@ -165,6 +163,9 @@ func (s Service) deleteCopies(ctx context.Context, owner string, runners []strin
 		var to routing.Target
 		if to, errs[i] = s.Finder.Router.Reach(owner, runner, ""); errs[i] == nil {
 			_, errs[i] = routing.Forward(ctx, to, req, to.Link.Images.DeleteImage, routing.Repeatable)
+		}
+		if errs[i] == nil {
+			s.Finder.Index.Changed(ctx, to.Link)
 		}
 	})
 	// A failure counts most, then a deletion, then a registry's image of that name.

@@ -6,16 +6,13 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/coordinator/internal/routing"
-	"skerry.internal/proto/problem"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // probeWait is how long a runner gets to refuse an image, for which it needs only the manifest.
 const probeWait = 3 * time.Second
 
-// withArchitecture finds an architecture for an image that no runner has. It starts the pull
-// on the preferred runner, and drops that runner's architecture if the image lacks it.
+// withArchitecture finds an architecture for an image that no runner has. It asks
+// the preferred runner, and drops that runner's architecture if the image lacks it.
 func (s *Scheduler) withArchitecture(ctx context.Context, image string, able []host) []host {
 	for len(able) > 0 {
 		first := able[0]
@@ -32,7 +29,6 @@ func (s *Scheduler) withArchitecture(ctx context.Context, image string, able []h
 	return able
 }
 
-// refusesImage leaves the pull running, and the start joins it.
 func (s *Scheduler) refusesImage(ctx context.Context, runner, image string) bool {
 	agent := auth.Caller(ctx).Subject
 	to, err := s.Router.Reach(agent, runner, "runner")
@@ -41,8 +37,6 @@ func (s *Scheduler) refusesImage(ctx context.Context, runner, image string) bool
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeWait)
 	defer cancel()
-	if _, err = routing.Forward(ctx, to, &skerryv1.PullImageRequest{Reference: image}, to.Link.Images.PullImage, routing.Repeatable); err == nil {
-		s.Images.Forget(agent)
-	}
-	return problem.Of(err).GetReason() == problem.Unsupported
+	defer s.Images.Forget(agent) // an older runner may have pulled it
+	return s.Images.Supplier.Refuses(ctx, to, image)
 }

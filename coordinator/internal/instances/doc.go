@@ -4,8 +4,10 @@
 // # Design
 //
 // Runners report each agent's instances, and the agents in their journals. The leader so
-// knows, without the log, whom to ask for an agent's instances and their commands. It also
-// remembers for 30 seconds which runners have an image.
+// knows, without the log, whom to ask for an agent's instances and their commands.
+//
+// In a large cluster, a start compares a sample: some runners with the image or its largest
+// layers, and some at random. It reads all runners only if none of those takes the instance.
 //
 // Starts under a quota of instances are serialized until the runner has the record. The leader
 // asks runners for exact counts only when its own upper limit reaches the quota.

@@ -86,8 +86,8 @@ func (s *Service) forkImage(ctx context.Context, req *skerryv1.ForkInstanceReque
 		}
 		if first != nil {
 			start.Spec = first.GetSpec() // the source's filter may have changed since
-			at, err := s.Images.Locate(ctx, first.GetSpec().GetImage())
-			return cmp.Or(at.Image, &skerryv1.Image{Id: first.GetSpec().GetImage()}), err
+			image := s.Images.Finder.Describe(ctx, first.GetAgent(), first.GetSpec().GetImage(), first.GetRunner())
+			return cmp.Or(image, &skerryv1.Image{Id: first.GetSpec().GetImage()}), nil
 		}
 	}
 	if why := routing.WhyOnlyKnown(ctx); why != "" {

@@ -63,7 +63,7 @@ func (h Holdings) Last(runner string) *raftlogv1.Holdings {
 	switch {
 	case record.GetVersion() == "" && census == nil: // it has never connected
 		return &raftlogv1.Holdings{}
-	case !h.Index.Knows(runner) && (census == nil || record.GetHoldings() != nil || len(census.Report().GetAgents()) > 0):
+	case !h.Index.Names.Knows(runner) && (census == nil || record.GetHoldings() != nil || len(census.Report().GetAgents()) > 0):
 		return record.GetHoldings()
 	}
 	t := tally{}

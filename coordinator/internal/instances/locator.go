@@ -13,7 +13,6 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/coordinator/internal/task"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 const (
@@ -27,47 +26,56 @@ const (
 // Location says where an image is.
 type Location = images.Location
 
-// Locator remembers which runners have an image. It is also an interceptor, which
-// forgets an agent's locations when one of its calls may have changed them.
+// Locator finds images in the index, and remembers the responses of the runners that are too old for it.
+// It is also an interceptor, which forgets an agent's when one of its calls may have changed them.
 type Locator struct {
-	Finder images.Finder
-	Copier *images.Copier
-	Index  *images.Index
+	Finder   images.Finder
+	Copier   *images.Copier
+	Supplier *images.Supplier
+	Index    *images.Index
 
 	asking  task.KeyLock
-	known   cache[Location]
+	known   cache[images.Responses]
 	changes atomic.Uint64
 }
 
-// Locate asks all connected runners for one of the caller's images, unless it did so recently.
-func (l *Locator) Locate(ctx context.Context, image string) (Location, error) {
-	return l.locate(ctx, agentKey{auth.Caller(ctx).Subject, image})
-}
-
-func (l *Locator) locate(ctx context.Context, key agentKey) (Location, error) {
-	if at, ok := l.known.get(key); ok || len(key.name) > maxImageName {
-		return at, nil
+// locate covers the given runners and a sample of the others.
+func (l *Locator) locate(ctx context.Context, agent, image string, runners ...string) (Location, error) {
+	if len(image) > maxImageName {
+		return Location{}, nil
 	}
-	unlock, err := l.asking.Lock(ctx, key.agent+" "+key.name)
+	older, err := l.askOlder(ctx, agentKey{agent, image})
 	if err != nil {
 		return Location{}, err
 	}
+	return l.Index.Locate(agent, image, older, runners...), nil
+}
+
+// askOlder asks the runners that are not indexed, unless it did so recently.
+func (l *Locator) askOlder(ctx context.Context, key agentKey) (images.Responses, error) {
+	if l.Index.Complete() {
+		return images.Responses{}, nil
+	}
+	unlock, err := l.asking.Lock(ctx, key.agent+" "+key.name)
+	if err != nil {
+		return images.Responses{}, err
+	}
 	defer unlock()
-	if at, ok := l.known.get(key); ok {
-		return at, nil
+	if older, ok := l.known.get(key); ok {
+		return older, nil
 	}
 	before := l.changes.Load()
-	at, life := l.Finder.Locate(ctx, key.agent, key.name), locationLife
+	older, life := l.Finder.Ask(ctx, key.agent, key.name), locationLife
 	if ctx.Err() != nil {
-		return Location{}, ctx.Err()
+		return images.Responses{}, ctx.Err()
 	}
-	if at.Image == nil {
+	if !older.Found() {
 		life = missLife
 	}
 	if l.changes.Load() == before {
-		l.known.put(key, at, life)
+		l.known.put(key, older, life)
 	}
-	return at, nil
+	return older, nil
 }
 
 // Ensure brings an image of the target's agent to its runner, if that is needed and possible.
@@ -75,23 +83,19 @@ func (l *Locator) Ensure(ctx context.Context, to routing.Target, image string) e
 	if image == "" || len(image) > maxImageName {
 		return nil
 	}
-	if err := l.Index.CheckReachable(ctx, to.Workspace.GetAgent(), image); err != nil || len(l.Finder.Links.All()) < 2 {
+	agent := to.Workspace.GetAgent()
+	if err := l.Index.CheckReachable(agent, image); err != nil || l.Finder.Links.Count() < 2 {
 		return err
 	}
-	at, err := l.locate(ctx, agentKey{to.Workspace.GetAgent(), image})
+	at, err := l.locate(ctx, agent, image, to.Link.Name)
 	if err != nil {
 		return err
 	}
-	changed, err := l.Copier.Ensure(ctx, to, image, at)
+	changed, err := l.Supplier.Ensure(ctx, to, image, at)
 	if changed {
-		l.Forget(to.Workspace.GetAgent())
+		l.Forget(agent)
 	}
 	return err
-}
-
-// created notes a new snapshot, so that starting it needs no lookup.
-func (l *Locator) created(agent, runner string, image *skerryv1.Image) {
-	l.known.put(agentKey{agent, image.GetId()}, images.At(runner, image), locationLife)
 }
 
 // Forget drops what is known of an agent's images.

@@ -2,10 +2,15 @@ package instances
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"skerry.internal/coordinator/internal/fit"
 )
+
+// A runner is crowded if it has a quarter more instances than the emptiest one, and this many besides. A part of
+// the image, such as a base layer, is worth less than all of it.
+const slackWithLayers, slackWithImage = 4, 32
 
 // host is what placement knows of a runner.
 type host struct {
@@ -13,6 +18,12 @@ type host struct {
 	// live includes the starts that the report may lack.
 	live       uint32
 	memoryFree uint64
+	// lacks is the size of the image's layers that it does not have.
+	lacks int64
+	// tooOld says that its version cannot get the image.
+	tooOld bool
+	// holds and crowded are set by place.
+	holds, crowded bool
 }
 
 // need is what an instance asks of a runner.
@@ -29,6 +40,8 @@ type decision struct {
 	unable []host
 	// rejected says why a runner is not able. It omits those outside the token's scope.
 	rejected []fit.Rejection
+	// permanent says that a permanent runner that executes was considered.
+	permanent bool
 }
 
 // place is a pure function, and the order of hosts does not matter.
@@ -38,12 +51,14 @@ func place(hosts []host, n need) (d decision) {
 		n.Image, n.Copies = n.image.Image, n.image.Holders
 	}
 	for i := range hosts {
+		_, hosts[i].holds = n.image.Holders[hosts[i].Name]
 		d.add(&hosts[i], &n.Work)
 	}
 	// A registry's tag may have other architectures too, but only the known ones are certain.
 	if slices.ContainsFunc(d.able, n.matches) {
 		d.able = slices.DeleteFunc(d.able, func(h host) bool { return !n.matches(h) })
 	}
+	markCrowded(d.able)
 	slices.SortFunc(d.able, n.prefer)
 	slices.SortFunc(d.unable, func(a, b host) int { return cmp.Or(trueFirst(a.Instances != nil, b.Instances != nil), n.prefer(a, b)) })
 	slices.SortFunc(d.rejected, func(a, b fit.Rejection) int { return cmp.Compare(a.Runner, b.Runner) })
@@ -51,6 +66,7 @@ func place(hosts []host, n need) (d decision) {
 }
 
 func (d *decision) add(h *host, w *fit.Work) {
+	d.permanent = d.permanent || !h.Storage && !h.Pilot
 	if why := fit.Instance.Reject(&h.Host, w); why.Reason != "" {
 		if why.Reason != fit.OutOfScope {
 			d.rejected = append(d.rejected, why)
@@ -70,9 +86,21 @@ func (h host) full() bool {
 	return h.live+h.Instances.GetSummary().GetReserve() >= h.Instances.GetSummary().GetMax()
 }
 
-func (n need) holds(h host) bool {
-	_, ok := n.image.Holders[h.Name]
-	return ok
+// markCrowded leaves out pilots, which are filled.
+func markCrowded(hosts []host) {
+	least := uint64(math.MaxUint32)
+	for i := range hosts {
+		if h := &hosts[i]; !h.Pooled && !h.tooOld && !h.full() {
+			least = min(least, uint64(h.live))
+		}
+	}
+	for i := range hosts {
+		h, slack := &hosts[i], uint64(slackWithLayers)
+		if h.holds {
+			slack = slackWithImage
+		}
+		h.crowded = !h.Pooled && uint64(h.live) >= least+least/4+slack
+	}
 }
 
 // matches reports whether a known copy of the image has h's architecture.
@@ -80,9 +108,9 @@ func (n need) matches(h host) bool { return h.RunsAny(n.image.Holders) }
 
 // prefer puts a permanent runner before a pilot, unless that would need a copy of the image.
 func (n need) prefer(a, b host) int {
-	return cmp.Or(trueFirst(!a.full(), !b.full()),
-		trueFirst(n.image.Pullable || n.holds(a), n.image.Pullable || n.holds(b)),
-		trueFirst(!a.Pooled, !b.Pooled), trueFirst(n.holds(a), n.holds(b)),
+	return cmp.Or(trueFirst(!a.tooOld, !b.tooOld), trueFirst(!a.full(), !b.full()),
+		trueFirst(n.image.Pullable || a.holds, n.image.Pullable || b.holds),
+		trueFirst(!a.Pooled, !b.Pooled), trueFirst(!a.crowded, !b.crowded), trueFirst(a.holds, b.holds), cmp.Compare(a.lacks, b.lacks),
 		spread(a, b), cmp.Compare(b.memoryFree, a.memoryFree), cmp.Compare(a.Name, b.Name))
 }
 

@@ -27,8 +27,8 @@ const maxAttempts = 16
 type pools interface {
 	// Check returns an error if no pool could serve the caller's request.
 	Check(ctx context.Context, need *skerryv1.Held) error
-	// Pilots lists the pilots that could run an instance, even if they are full.
-	Pilots(ctx context.Context, need *skerryv1.Held) []string
+	// Pilots lists those of some runners that are pilots and could run an instance, even if they are full.
+	Pilots(ctx context.Context, need *skerryv1.Held, among []string) []string
 	// SummonForInstance requests a pilot with capacity, and waits for it.
 	SummonForInstance(ctx context.Context, need *skerryv1.Held, wait time.Duration) error
 }
@@ -55,6 +55,8 @@ type search struct {
 	pooled   *skerryv1.Held
 	poolOnly bool
 	until    time.Time
+	// previewed says that the registry was asked for the image's layers, and refused that it has none for the runner.
+	previewed, refused bool
 }
 
 // newSearch checks the parts of a request that placement reads.
@@ -88,23 +90,19 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 
 // run calls try for the runners in order of preference, until one takes the instance.
 func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) error) error {
-	hosts := s.hosts(ctx, q)
-	if q.image != "" && (len(s.Links.All()) > 1 || q.pooled != nil) { // a single runner needs no lookup
-		var err error
-		if q.need.image, err = s.Images.Locate(ctx, q.image); err != nil {
-			return err
-		}
+	if next, err := s.runOnSample(ctx, q, try); !next {
+		return err
 	}
-	d := place(hosts, q.need)
-	if q.image != "" && q.need.image.Image == nil {
-		d.able = s.withArchitecture(ctx, q.image, d.able)
+	d, err := s.decide(ctx, q, s.everyRunner(q))
+	if err != nil {
+		return err
 	}
 	next, err := tryEach(d.able, try)
 	if !next {
 		return err
 	}
 	if s.needsPilot(q, d, err) {
-		if err := s.Images.Index.CheckReachable(ctx, auth.Caller(ctx).Subject, input.Clip(q.image, maxImageName)); err != nil {
+		if err := s.Images.Index.CheckReachable(auth.Caller(ctx).Subject, input.Clip(q.image, maxImageName)); err != nil {
 			return err // no pilot could get the image
 		}
 		unserved := s.Pools.Check(ctx, q.pooled)
@@ -114,7 +112,7 @@ func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) 
 		if e := rpcerr.From(unserved); e.Field == "options.timeoutS" {
 			e.Field = "spec.timeoutS"
 		}
-		if err == nil && !slices.ContainsFunc(hosts, func(h host) bool { return !h.Storage && !h.Pilot }) {
+		if err == nil && !d.permanent {
 			return unserved
 		}
 	}
@@ -131,7 +129,10 @@ func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runne
 		return err
 	}
 	q.poolOnly = true
-	d := place(s.hosts(ctx, q), q.need)
+	d, err := s.decide(ctx, q, s.everyRunner(q))
+	if err != nil {
+		return err
+	}
 	next, err := tryEach(d.able, try)
 	if !next {
 		return err
@@ -183,31 +184,6 @@ func (s *Scheduler) refusal(q *search, d decision, err error, try func(runner st
 	default:
 		return problem.New(connect.CodeFailedPrecondition, problem.NoRunner, "use another runner", "runner %q cannot run the instance: %s", q.named, why.Message)
 	}
-}
-
-// hosts describes the runners that a search considers.
-func (s *Scheduler) hosts(ctx context.Context, q *search) (hosts []host) {
-	view := s.Store.Read()
-	var pilots []string
-	if q.pooled != nil {
-		pilots = s.Pools.Pilots(ctx, q.pooled)
-	}
-	runners := s.Placer.RunnersFor(view, auth.Caller(ctx).Subject)
-	hosts = make([]host, 0, len(runners))
-	for _, r := range runners {
-		if q.named != "" && r.Name != q.named || q.poolOnly && !r.Pilot {
-			continue
-		}
-		h := host{Host: fit.Host{Runner: r, Pooled: r.Pilot && (q.named != "" || slices.Contains(pilots, r.Name))}}
-		if q.mounts && r.Schedule == skerryv1.RunnerCordoned { // its workspaces stay usable
-			h.Schedule = ""
-		}
-		if l := s.Links.Get(r.Name); l != nil {
-			h.Instances, h.live, h.memoryFree = l.Census.Report(), l.Census.Live(), l.Inventory().Room.GetMemoryFree()
-		}
-		hosts = append(hosts, h)
-	}
-	return hosts
 }
 
 // refuseStart returns an error if a runner takes no further instance, wherever it was placed.

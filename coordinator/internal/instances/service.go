@@ -92,14 +92,14 @@ func (s *Service) SnapshotInstance(ctx context.Context, req *connect.Request[ske
 		return nil, err
 	}
 	res, err := routing.Forward(ctx, to, req.Msg, to.Link.Instances.SnapshotInstance, routing.Unrepeatable)
+	if err == nil {
+		s.Images.Index.Changed(ctx, to.Link)
+	}
 	if req.Msg.GetName() != "" {
 		if err == nil {
 			err = s.Images.Copier.Keep(ctx, to, res.Msg.GetImage())
 		}
 		s.Images.Forget(auth.Caller(ctx).Subject)
-	}
-	if err == nil {
-		s.Images.created(auth.Caller(ctx).Subject, to.Link.Name, res.Msg.GetImage())
 	}
 	return res, err
 }

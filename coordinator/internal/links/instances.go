@@ -14,6 +14,8 @@ const (
 	instanceLevel = 4
 	// buildLevel is the one from which it keeps build records.
 	buildLevel = 5
+	// treeLevel is the one from which it stores layers as trees.
+	treeLevel = 5
 	// reportLag is how long a runner's report may take to include a new instance.
 	reportLag = 3 * time.Second
 )
@@ -23,6 +25,9 @@ func (l *Link) KnowsInstances() bool { return l.APILevel >= instanceLevel }
 
 // KnowsBuilds reports whether the runner serves BuildService.
 func (l *Link) KnowsBuilds() bool { return l.APILevel >= buildLevel }
+
+// ReadsLayerTrees reports whether the runner can use an image whose layers are trees.
+func (l *Link) ReadsLayerTrees() bool { return l.APILevel >= treeLevel }
 
 // MovesInstances reports whether the runner serves InstanceControlService.
 func (l *Link) MovesInstances() bool {
@@ -175,6 +180,19 @@ func (s *Set) Census(name string) *Census {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.censuses[name]
+}
+
+// Sample returns up to n connected pilots, or other runners, at random.
+func (s *Set) Sample(n int, pilots bool) (names []string) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	for name := range s.byKind[pilots] { // it starts at a random element
+		if len(names) == n {
+			break
+		}
+		names = append(names, name)
+	}
+	return names
 }
 
 // Hosts lists the runners, connected or not, that have an agent as a guest.

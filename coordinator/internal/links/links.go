@@ -44,6 +44,8 @@ type Link struct {
 	Remote, Instance string
 	// APILevel is the runner's options.Level.
 	APILevel uint32
+	// IsPilot says that the runner belongs to a pool.
+	IsPilot bool
 	// Checked: the runner supports store checks and bundles.
 	Checked atomic.Bool
 	// Assigned counts the runner's workspaces, including those being created.
@@ -70,6 +72,7 @@ type Link struct {
 	Builds        rpc.BuildServiceClient
 	ImageCopies   rpc.ImageControlServiceClient
 	InstanceMoves rpc.InstanceControlServiceClient
+	ImageSupply   rpc.ImageSupplyServiceClient
 	Census        *Census
 
 	// Grant keys that it was told, as one text.
@@ -169,6 +172,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		Builds:        rpc.NewBuildServiceClient(conn, link.BaseURL, opts...),
 		ImageCopies:   rpc.NewImageControlServiceClient(conn, link.BaseURL, opts...),
 		InstanceMoves: rpc.NewInstanceControlServiceClient(conn, link.BaseURL, opts...),
+		ImageSupply:   rpc.NewImageSupplyServiceClient(conn, link.BaseURL, opts...),
 		Census:        &Census{},
 	}
 }
@@ -191,6 +195,8 @@ type Set struct {
 	mu      sync.RWMutex
 	byName  map[string]*Link
 	closing bool
+	// byKind has the names in byName, by Link.IsPilot.
+	byKind map[bool]map[string]struct{}
 	// censuses outlive their links.
 	censuses map[string]*Census
 	// Pending "did it come back?" timers by runner name.
@@ -201,7 +207,8 @@ type Set struct {
 
 // NewSet returns an empty Set.
 func NewSet() *Set {
-	return &Set{byName: make(map[string]*Link), grace: make(map[string]*time.Timer), censuses: map[string]*Census{}}
+	return &Set{byName: make(map[string]*Link), grace: make(map[string]*time.Timer), censuses: map[string]*Census{},
+		byKind: map[bool]map[string]struct{}{false: {}, true: {}}}
 }
 
 // Get is the live link of a runner, or nil.
@@ -257,6 +264,7 @@ func (s *Set) Add(l *Link) bool {
 		return false
 	}
 	s.byName[l.Name], s.censuses[l.Name] = l, l.Census
+	s.byKind[l.IsPilot][l.Name] = struct{}{}
 	s.stopGrace(l.Name)
 	return true
 }
@@ -270,6 +278,7 @@ func (s *Set) Remove(l *Link, grace time.Duration, down func()) {
 		return
 	}
 	delete(s.byName, l.Name)
+	delete(s.byKind[l.IsPilot], l.Name)
 	s.startGrace(l.Name, grace, down)
 }
 
@@ -375,6 +384,7 @@ type Directory interface {
 	Get(name string) *Link
 	Open(name string) *Link
 	All() []*Link
+	Sample(n int, pilots bool) []string
 	Count() int
 	Census(name string) *Census
 	Hosts(agent string) []string

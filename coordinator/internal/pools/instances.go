@@ -28,12 +28,12 @@ type holdings interface {
 	ReportLoss(ctx context.Context, runner, event string, lost *raftlogv1.Holdings)
 }
 
-// Pilots lists the pilots that could run an instance, even if they are full.
-func (s *Submitter) Pilots(ctx context.Context, h *skerryv1.Held) (names []string) {
+// Pilots lists those of some runners that are pilots and could run an instance, even if they are full.
+func (s *Submitter) Pilots(ctx context.Context, h *skerryv1.Held, among []string) (names []string) {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
 	view, n := s.store.Read(), needOf(h, auth.Caller(ctx).Runners)
-	for name := range s.fleet.pilots {
+	for _, name := range among {
 		if m := s.fleet.accepting(view, name); m != nil && m.lacks(n) == "" {
 			names = append(names, name)
 		}

@@ -45,6 +45,18 @@ func (s *Placer) RunnersFor(view state.Reader, agent string) []fit.Runner {
 	return out
 }
 
+// Describe is RunnersFor for some runners, without Occupied. It omits unknown names.
+func (s *Placer) Describe(view state.Reader, agent string, names []string) []fit.Runner {
+	project := view.Agent(agent).GetProject()
+	out := make([]fit.Runner, 0, len(names))
+	for _, name := range names {
+		if r := view.Runner(name); r != nil {
+			out = append(out, s.describe(view, r, project))
+		}
+	}
+	return out
+}
+
 // describe is what placement has to know of one runner, for an agent of a project.
 func (s *Placer) describe(view state.Reader, r *raftlogv1.Runner, project string) fit.Runner {
 	p := fit.Runner{Name: r.GetName(), Labels: r.GetLabels(), Tier: r.GetTier(), Slots: r.GetSlots(), Schedule: r.GetSchedule(),

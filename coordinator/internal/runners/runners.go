@@ -37,6 +37,10 @@ type heads interface {
 	FollowHeads(ctx context.Context, l *links.Link) error
 }
 
+type imageWatcher interface {
+	Watch(ctx context.Context, l *links.Link) (start, stop func(), err error)
+}
+
 type leadership interface {
 	Leads() bool
 }
@@ -69,6 +73,7 @@ type Acceptor struct {
 	Completions completions
 	Grants      grants
 	Heads       heads
+	Images      imageWatcher
 	Leadership  leadership
 	Mover       mover
 	Stopper     stopper
@@ -160,11 +165,17 @@ func (a *Acceptor) runLink(ctx context.Context, l *links.Link) error {
 	if err := a.introduce(ctx, l); err != nil {
 		return err
 	}
+	startImages, stopImages, err := a.Images.Watch(ctx, l)
+	if err != nil {
+		return err
+	}
+	defer stopImages()
 	l.Assigned.Store(int32(len(a.Store.Read().WorkspacesOfRunner(l.Name))))
 	if !a.Links.Add(l) {
 		return rpcerr.ShuttingDown()
 	}
 	defer a.Links.Remove(l, a.Grace, func() { a.MarkDown(l.Name) })
+	startImages()
 	if view := a.Store.Read(); view.Runner(l.Name).GetState() == skerryv1.RunnerUp {
 		a.Events.Add(view, l.Name, "reconnected", "")
 	}
@@ -172,7 +183,8 @@ func (a *Acceptor) runLink(ctx context.Context, l *links.Link) error {
 		return fmt.Errorf("mark runner up: %w", err)
 	}
 	a.Logger.InfoContext(ctx, "runner up", "runner", l.Name, "number", l.Number)
-	err := a.follow(ctx, l)
+	err = a.follow(ctx, l)
+	stopImages()
 	a.Events.Add(a.Store.Read(), l.Name, "disconnected", departure(err))
 	a.Links.Remove(l, a.Grace, func() { a.MarkDown(l.Name) })
 	// The runner may be stopping in order: its running calls may still answer.
@@ -221,6 +233,7 @@ func (a *Acceptor) attach(ctx context.Context, l *links.Link) error {
 	l.Running.Store(told.GetRunning())
 	l.Queued.Store(told.GetQueued())
 	l.APILevel = res.Msg.GetApiLevel()
+	l.IsPilot = a.Store.Read().Pilot(l.Name) != nil
 	l.Instance = input.Clip(res.Msg.GetInstance(), input.MaxDetail)
 	l.Take(&skerryv1.WatchWorkspacesResponse{Devices: told.GetDevices(), Environments: told.GetEnvironments(), Instances: res.Msg.GetInstances()})
 	noteGuests(a.Store.Read(), l, res.Msg.GetAgents())

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/imagefeed"
 	"skerry.internal/proto/problem"
 )
 
@@ -36,6 +37,8 @@ type catalog struct {
 	ledger ledger
 	// checksum is that of all images' kept names.
 	checksum uint64
+	// feed reports each change of images and names to the coordinator.
+	feed imagefeed.Feed
 }
 
 func loadCatalog(ctx context.Context, store *cas.Store, holds *holds, log *slog.Logger) (*catalog, error) {
@@ -74,6 +77,7 @@ func (c *catalog) index(img *image) (losers []*image) {
 		c.images[img.id] = map[string]*image{}
 	}
 	c.images[img.id][img.Agent] = img
+	c.feed.Changed(img.key())
 	c.ledger.count(img, 1)
 	c.checksum += checksumOf(img.keptNames())
 	for text, n := range img.Names {
@@ -84,6 +88,7 @@ func (c *catalog) index(img *image) (losers []*image) {
 		}
 		if c.names[key] = img; other != nil && !slices.Contains(losers, other) {
 			losers = append(losers, other)
+			c.feed.Changed(other.key())
 		}
 	}
 	return losers
@@ -95,6 +100,7 @@ func (c *catalog) unindex(img *image) {
 	if old == nil {
 		return
 	}
+	c.feed.Changed(old.key())
 	c.ledger.count(old, -1)
 	c.checksum -= checksumOf(old.keptNames())
 	for text := range old.Names {

@@ -233,7 +233,7 @@ func (img *image) stored() *skerryv1.StoredImage {
 	m := proto.CloneOf(img.fixed)
 	m.Agent, m.Parent, m.OwnBytes = img.Agent, img.Parent, uint64(img.OwnBytes)
 	m.Created, m.LastUsed = timestamppb.New(img.Created), timestamppb.New(img.lastUsed())
-	out := &skerryv1.StoredImage{Image: m, Tree: img.tree.String()}
+	out := &skerryv1.StoredImage{Image: m, Tree: img.tree.String(), LayerTrees: img.hasTrees()}
 	for _, n := range slices.SortedFunc(maps.Values(img.Names), func(a, b name) int { return strings.Compare(a.Text, b.Text) }) {
 		m.Names, out.Named = append(m.Names, n.Text), append(out.Named, timestamppb.New(n.Given))
 	}

@@ -1,0 +1,199 @@
+package images
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
+)
+
+const (
+	// sampleSize is how many runners with an image or a layer a lookup returns.
+	sampleSize = 8
+	// maxOffers is how many sources or pullers are compared.
+	maxOffers = 32
+	// sampledLayers is how many of an image's largest layers lead placement to runners.
+	sampledLayers = 4
+)
+
+// sample yields up to n elements. A map's order is random, so they differ between calls.
+func sample[K comparable, V any](m map[K]V, n int) iter.Seq2[K, V] {
+	return func(yield func(K, V) bool) {
+		left := n
+		for key, value := range m {
+			if left == 0 || !yield(key, value) {
+				return
+			}
+			left--
+		}
+	}
+}
+
+// Locate finds an image of the agent or a registry. The result covers the given runners, those of
+// older, and a sample of the others, so its cost does not depend on the size of the cluster.
+func (x *Index) Locate(agent, ref string, older Responses, runners ...string) Location {
+	name := normalized(ref)
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	meanings := x.catalog.meaningsOf(agent, name)
+	var seen []sighting
+	see := func(inv *inventory) {
+		for _, m := range meanings {
+			if found, ok := m.copies[inv]; ok {
+				seen = append(seen, sighting{inv.link.Name, found.image, m.given})
+				return
+			}
+		}
+	}
+	for _, m := range meanings {
+		for inv := range sample(m.copies, sampleSize) {
+			see(inv)
+		}
+	}
+	for _, runner := range runners {
+		see(x.runners[runner])
+	}
+	for _, s := range older.seen {
+		if x.unindexed[s.runner] != nil {
+			seen = append(seen, s)
+		}
+	}
+	at := newest(name, seen)
+	at.older = older
+	return at
+}
+
+// CheckReachable refuses an agent's name whose image is only on disconnected runners. The name
+// would otherwise mean an older image, or a registry's.
+func (x *Index) CheckReachable(agent, name string) error {
+	key := ownedName{agent, normalized(name)}
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	n := x.Names.unreachable(key)
+	if len(n.Holders) == 0 {
+		return nil
+	}
+	for _, m := range x.catalog.meanings[key] {
+		if !m.given.Before(n.GetGiven().AsTime()) {
+			return nil
+		}
+	}
+	if deletedNames(x.Names.store)(n.ImageName) {
+		return nil
+	}
+	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "repeat the call when it is up again, or give the name to another image",
+		"the image %.200q is only on runner %q, which is not connected", name, slices.Min(n.Holders)).Retry()
+}
+
+// Near returns some runners that have the image or one of its largest layers.
+func (x *Index) Near(at Location) (runners []string) {
+	for runner := range sample(at.Holders, 2*sampleSize) {
+		runners = append(runners, runner)
+	}
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for _, img := range at.current {
+		layers := slices.DeleteFunc(slices.Clone(img.layers), func(l layer) bool { return x.catalog.offered[l] == nil })
+		slices.SortFunc(layers, largestFirst)
+		for _, l := range layers[:min(len(layers), sampledLayers)] {
+			for inv := range sample(x.catalog.offered[l], sampleSize/sampledLayers) {
+				runners = append(runners, inv.link.Name)
+			}
+		}
+	}
+	return runners
+}
+
+func largestFirst(a, b layer) int { return cmp.Compare(b.Value().size, a.Value().size) }
+
+// Lacks returns the size of the image's layers that a runner does not have. It is 0 if they are not known.
+func (x *Index) Lacks(at Location, runner, architecture string) (bytes int64) {
+	img := at.current[architecture]
+	if img == nil || in(at.Holders)(runner) {
+		return 0
+	}
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	inv := x.runners[runner]
+	for _, l := range img.layers {
+		if inv == nil || inv.layers[l].uses == 0 {
+			bytes += l.Value().size
+		}
+	}
+	return bytes
+}
+
+// hasPublic reports whether a runner has a layer from a registry.
+func (x *Index) hasPublic(runner string, l layer) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	inv := x.runners[runner]
+	return inv != nil && inv.layers[l].public > 0
+}
+
+// layerOffers returns some runners that have a layer from a registry. A layer that only agents'
+// images have is never offered, or a manifest could name it to read it.
+func (x *Index) layerOffers(l layer) (offers []offer) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for inv := range sample(x.catalog.offered[l], maxOffers) {
+		offers = append(offers, offer{link: inv.link, peer: inv.peer, tree: inv.layers[l].tree})
+	}
+	return offers
+}
+
+// imageOffers returns some runners on which the name means img, including those that have got it since at was made.
+func (x *Index) imageOffers(at Location, img *indexedImage) (offers []offer) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if m := x.catalog.meanings[ownedName{img.agent, at.name}][img.id]; m != nil {
+		for inv := range sample(m.copies, maxOffers) {
+			offers = append(offers, offer{link: inv.link, peer: inv.peer})
+		}
+	}
+	for _, s := range at.older.seen {
+		if l := x.unindexed[s.runner]; l != nil && s.image.id == img.id {
+			offers = append(offers, offer{link: l})
+		}
+	}
+	return offers
+}
+
+// mayPull reports whether a runner's allowlist has the name.
+func (x *Index) mayPull(at Location, runner string) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	if inv := x.runners[runner]; inv != nil {
+		return inv.group.allows(at.name)
+	}
+	return in(at.older.pullers)(runner)
+}
+
+// pullers returns some runners of an architecture ("": any) that may pull the name and pass a test.
+func (x *Index) pullers(at Location, architecture string, test func(runner string) bool) (runners []string) {
+	for runner, has := range at.older.pullers {
+		if cmp.Or(architecture, has) == has && test(runner) {
+			runners = append(runners, runner)
+		}
+	}
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for _, g := range x.groups {
+		if cmp.Or(architecture, g.architecture) != g.architecture || !g.allows(at.name) {
+			continue
+		}
+		enough := len(runners) + maxOffers
+		for runner := range g.runners {
+			if test(runner) {
+				runners = append(runners, runner)
+			}
+			if len(runners) == enough {
+				break
+			}
+		}
+	}
+	return runners
+}
