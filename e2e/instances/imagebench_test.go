@@ -36,7 +36,7 @@ var (
 	imageFSSize    = flag.String("fs-size", "16G", "size of that file system")
 	withPodman     = flag.Bool("podman", true, "compare with Podman")
 	withRelease    = flag.Bool("release", true, "compare with the release "+archiveRelease[:7])
-	podmanAffinity = flag.Bool("podman-affinity", false, "give Podman each environment in one store, instead of repeating Skerry's placement")
+	podmanAffinity = flag.Bool("podman-affinity", true, "give Podman each environment in one store, instead of repeating Skerry's placement")
 	imageProfiles  = flag.String("profiles", "", "absolute directory for a perf profile of the runners in each timed step")
 )
 

@@ -98,6 +98,16 @@ func (c *imageCluster) join(name, sharing string) {
 	c.runners = append(c.runners, d)
 }
 
+// keepOnly ends the other runners, whose background work would only take time.
+func (c *imageCluster) keepOnly(runner int) {
+	for i, d := range c.runners {
+		if i != runner {
+			d.Kill()
+		}
+	}
+	c.runners = c.runners[runner : runner+1]
+}
+
 func (c *imageCluster) skerry(args ...string) (string, error) {
 	cmd := c.volume.command(c.volume.path("bin/skerry"), args...)
 	cmd.Env = append(cmd.Env, "SKERRY_ENDPOINT="+c.admin.Endpoint, "SKERRY_TOKEN="+c.admin.Token, "SKERRY_CA_FILE="+c.admin.CAFile)

@@ -82,6 +82,7 @@ func (r taskRun) withSkerry(b imageBench) (seconds float64, disk diskUse) {
 		}
 		return err
 	}))
+	c.keepOnly(busiest)
 	c.settle()
 	disk = c.volume.diskUse(r.runners[busiest])
 	b.t.Log("the runner's MiB:", disk)
