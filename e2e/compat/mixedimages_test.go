@@ -3,6 +3,7 @@ package compat
 import (
 	"testing"
 
+	"skerry.internal/e2e/internal/releasetest"
 	"skerry.internal/internal/imagetest"
 )
 
@@ -14,7 +15,7 @@ func TestAReleasedRunnerSharesImagesWithCurrentOnes(t *testing.T) {
 	registry, current, base := imagetest.StartRegistry(t, false), currentBinaries(t), imagetest.Bash(t)
 	c := newCluster(t, current, map[string]string{"r1": registry.Config()})
 	token := c.skerry(c.admin, "cluster", "join-token", "--runner")
-	c.bin = releasedBinaries(t, lines(readFile(t, "testdata/releases"))[lastWithArchives])
+	c.bin = releasetest.Binaries(t, repository, lines(readFile(t, "testdata/releases"))[lastWithArchives])
 	c.join("old", token, registry.Config())
 	c.bin = current
 	agent := c.skerry(c.admin, "token", "create", "--agent", "ann")
