@@ -167,6 +167,9 @@ func (s *Store) Use(ctx context.Context, agent, ref, holder string) (Unpacked, e
 	if err != nil {
 		return Unpacked{}, err
 	}
+	if err := (Inventory{s}).Await(ctx, agent, ref); err != nil {
+		return Unpacked{}, err
+	}
 	if img := s.catalog.find(agent, r, holder); img != nil {
 		u, err := s.unpacked(ctx, agent, img, holder)
 		if !errors.Is(err, cas.ErrCorrupt) || img.Agent != "" || !s.Allows(ref) {
