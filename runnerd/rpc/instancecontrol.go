@@ -13,9 +13,6 @@ import (
 	"skerry.internal/runnerd/internal/instances"
 )
 
-// namesPerMessage keeps a message of ListImageNames below 1 MiB.
-const namesPerMessage = 1000
-
 // instanceControl implements InstanceControlService.
 type instanceControl struct {
 	instances instanceCalls
@@ -75,21 +72,6 @@ func (s instanceControl) importRequest(ctx context.Context, h http.Header, recor
 	r.Launch.Env = status.Spec.Env
 	giveEnvironment(env, rev, &r.Launch)
 	return r, nil
-}
-
-// ListImageNames implements InstanceControlService.
-func (s instanceControl) ListImageNames(_ context.Context, req *connect.Request[skerryv1.ListImageNamesRequest], stream *connect.ServerStream[skerryv1.ListImageNamesResponse]) error {
-	if s.images.images.NamesChecksum() == req.Msg.GetKnown() {
-		return nil
-	}
-	names, checksum := s.images.images.Names()
-	for {
-		page := names[:min(len(names), namesPerMessage)]
-		names = names[len(page):]
-		if err := stream.Send(&skerryv1.ListImageNamesResponse{Names: page, Checksum: checksum}); err != nil || len(names) == 0 {
-			return err
-		}
-	}
 }
 
 // DropImageName implements InstanceControlService.

@@ -30,10 +30,7 @@ func (l *Link) KnowsBuilds() bool { return l.APILevel >= buildLevel }
 func (l *Link) ReadsLayerTrees() bool { return l.APILevel >= treeLevel }
 
 // MovesInstances reports whether the runner serves InstanceControlService.
-func (l *Link) MovesInstances() bool {
-	report := l.Census.Report()
-	return report != nil && report.ImageNamesChecksum != nil
-}
+func (l *Link) MovesInstances() bool { return l.Census.Report().GetMovesInstances() }
 
 // Census is what the leader knows of the instances on one runner. Nothing of it is in
 // the replicated state. The methods that only read accept a nil Census.

@@ -1204,11 +1204,10 @@ type InstanceReport struct {
 	// The network policies that it can serve, and those of them that every token may name.
 	Networks       []string `protobuf:"bytes,3,rep,name=networks,proto3" json:"networks,omitempty"`
 	PublicNetworks []string `protobuf:"bytes,4,rep,name=public_networks,json=publicNetworks,proto3" json:"public_networks,omitempty"`
-	// Changes with the result of ListImageNames, and is 0 if that is empty. Unset for a runner
-	// without InstanceControlService.
-	ImageNamesChecksum *uint64 `protobuf:"varint,5,opt,name=image_names_checksum,json=imageNamesChecksum,proto3,oneof" json:"image_names_checksum,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// It serves InstanceControlService.
+	MovesInstances bool `protobuf:"varint,5,opt,name=moves_instances,json=movesInstances,proto3" json:"moves_instances,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *InstanceReport) Reset() {
@@ -1269,11 +1268,11 @@ func (x *InstanceReport) GetPublicNetworks() []string {
 	return nil
 }
 
-func (x *InstanceReport) GetImageNamesChecksum() uint64 {
-	if x != nil && x.ImageNamesChecksum != nil {
-		return *x.ImageNamesChecksum
+func (x *InstanceReport) GetMovesInstances() bool {
+	if x != nil {
+		return x.MovesInstances
 	}
-	return 0
+	return false
 }
 
 // AgentInstances counts one agent's instances on a runner.
@@ -3122,14 +3121,13 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x04live\x18\x05 \x01(\rR\x04live\x12\x10\n" +
 	"\x03max\x18\x06 \x01(\rR\x03max\x12\x18\n" +
 	"\areserve\x18\x14 \x01(\rR\areserve\x12\x18\n" +
-	"\astopped\x18\a \x01(\rR\astopped\"\x8e\x02\n" +
+	"\astopped\x18\a \x01(\rR\astopped\"\xe7\x01\n" +
 	"\x0eInstanceReport\x124\n" +
 	"\asummary\x18\x01 \x01(\v2\x1a.skerry.v1.RunnerInstancesR\asummary\x121\n" +
 	"\x06agents\x18\x02 \x03(\v2\x19.skerry.v1.AgentInstancesR\x06agents\x12\x1a\n" +
 	"\bnetworks\x18\x03 \x03(\tR\bnetworks\x12'\n" +
-	"\x0fpublic_networks\x18\x04 \x03(\tR\x0epublicNetworks\x125\n" +
-	"\x14image_names_checksum\x18\x05 \x01(\x04H\x00R\x12imageNamesChecksum\x88\x01\x01B\x17\n" +
-	"\x15_image_names_checksum\"\x93\x01\n" +
+	"\x0fpublic_networks\x18\x04 \x03(\tR\x0epublicNetworks\x12'\n" +
+	"\x0fmoves_instances\x18\x05 \x01(\bR\x0emovesInstances\"\x93\x01\n" +
 	"\x0eAgentInstances\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
 	"\x04live\x18\x02 \x01(\rR\x04live\x12\x1d\n" +
@@ -3435,7 +3433,6 @@ func file_skerry_v1_runner_proto_init() {
 	file_skerry_v1_volume_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_runner_proto_msgTypes[8].OneofWrappers = []any{}
-	file_skerry_v1_runner_proto_msgTypes[16].OneofWrappers = []any{}
 	file_skerry_v1_runner_proto_msgTypes[20].OneofWrappers = []any{}
 	file_skerry_v1_runner_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}

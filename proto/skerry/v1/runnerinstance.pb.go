@@ -354,104 +354,6 @@ func (x *ImageName) GetGiven() *timestamppb.Timestamp {
 	return nil
 }
 
-type ListImageNamesRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	// If the names have this checksum, the stream has no message.
-	Known         uint64 `protobuf:"varint,1,opt,name=known,proto3" json:"known,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListImageNamesRequest) Reset() {
-	*x = ListImageNamesRequest{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[6]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListImageNamesRequest) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListImageNamesRequest) ProtoMessage() {}
-
-func (x *ListImageNamesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[6]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListImageNamesRequest.ProtoReflect.Descriptor instead.
-func (*ListImageNamesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{6}
-}
-
-func (x *ListImageNamesRequest) GetKnown() uint64 {
-	if x != nil {
-		return x.Known
-	}
-	return 0
-}
-
-type ListImageNamesResponse struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Names []*ImageName           `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
-	// As in InstanceReport.
-	Checksum      uint64 `protobuf:"varint,2,opt,name=checksum,proto3" json:"checksum,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *ListImageNamesResponse) Reset() {
-	*x = ListImageNamesResponse{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[7]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *ListImageNamesResponse) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*ListImageNamesResponse) ProtoMessage() {}
-
-func (x *ListImageNamesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[7]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use ListImageNamesResponse.ProtoReflect.Descriptor instead.
-func (*ListImageNamesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{7}
-}
-
-func (x *ListImageNamesResponse) GetNames() []*ImageName {
-	if x != nil {
-		return x.Names
-	}
-	return nil
-}
-
-func (x *ListImageNamesResponse) GetChecksum() uint64 {
-	if x != nil {
-		return x.Checksum
-	}
-	return 0
-}
-
 type DropImageNameRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          *ImageName             `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -461,7 +363,7 @@ type DropImageNameRequest struct {
 
 func (x *DropImageNameRequest) Reset() {
 	*x = DropImageNameRequest{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[8]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -473,7 +375,7 @@ func (x *DropImageNameRequest) String() string {
 func (*DropImageNameRequest) ProtoMessage() {}
 
 func (x *DropImageNameRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[8]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -486,7 +388,7 @@ func (x *DropImageNameRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropImageNameRequest.ProtoReflect.Descriptor instead.
 func (*DropImageNameRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DropImageNameRequest) GetName() *ImageName {
@@ -504,7 +406,7 @@ type DropImageNameResponse struct {
 
 func (x *DropImageNameResponse) Reset() {
 	*x = DropImageNameResponse{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[9]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -516,7 +418,7 @@ func (x *DropImageNameResponse) String() string {
 func (*DropImageNameResponse) ProtoMessage() {}
 
 func (x *DropImageNameResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[9]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -529,7 +431,7 @@ func (x *DropImageNameResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropImageNameResponse.ProtoReflect.Descriptor instead.
 func (*DropImageNameResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{7}
 }
 
 var File_skerry_v1_runnerinstance_proto protoreflect.FileDescriptor
@@ -557,19 +459,13 @@ const file_skerry_v1_runnerinstance_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x19\n" +
 	"\bimage_id\x18\x03 \x01(\tR\aimageId\x12\"\n" +
 	"\farchitecture\x18\x04 \x01(\tR\farchitecture\x120\n" +
-	"\x05given\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05given\"-\n" +
-	"\x15ListImageNamesRequest\x12\x14\n" +
-	"\x05known\x18\x01 \x01(\x04R\x05known\"`\n" +
-	"\x16ListImageNamesResponse\x12*\n" +
-	"\x05names\x18\x01 \x03(\v2\x14.skerry.v1.ImageNameR\x05names\x12\x1a\n" +
-	"\bchecksum\x18\x02 \x01(\x04R\bchecksum\"@\n" +
+	"\x05given\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x05given\"@\n" +
 	"\x14DropImageNameRequest\x12(\n" +
 	"\x04name\x18\x01 \x01(\v2\x14.skerry.v1.ImageNameR\x04name\"\x17\n" +
-	"\x15DropImageNameResponse2\xf3\x02\n" +
+	"\x15DropImageNameResponse2\x9a\x02\n" +
 	"\x16InstanceControlService\x12U\n" +
 	"\x0eExportInstance\x12 .skerry.v1.ExportInstanceRequest\x1a!.skerry.v1.ExportInstanceResponse\x12U\n" +
-	"\x0eImportInstance\x12 .skerry.v1.ImportInstanceRequest\x1a!.skerry.v1.ImportInstanceResponse\x12W\n" +
-	"\x0eListImageNames\x12 .skerry.v1.ListImageNamesRequest\x1a!.skerry.v1.ListImageNamesResponse0\x01\x12R\n" +
+	"\x0eImportInstance\x12 .skerry.v1.ImportInstanceRequest\x1a!.skerry.v1.ImportInstanceResponse\x12R\n" +
 	"\rDropImageName\x12\x1f.skerry.v1.DropImageNameRequest\x1a .skerry.v1.DropImageNameResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
@@ -584,7 +480,7 @@ func file_skerry_v1_runnerinstance_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runnerinstance_proto_rawDescData
 }
 
-var file_skerry_v1_runnerinstance_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_skerry_v1_runnerinstance_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_skerry_v1_runnerinstance_proto_goTypes = []any{
 	(*PortableInstance)(nil),       // 0: skerry.v1.PortableInstance
 	(*ExportInstanceRequest)(nil),  // 1: skerry.v1.ExportInstanceRequest
@@ -592,39 +488,34 @@ var file_skerry_v1_runnerinstance_proto_goTypes = []any{
 	(*ImportInstanceRequest)(nil),  // 3: skerry.v1.ImportInstanceRequest
 	(*ImportInstanceResponse)(nil), // 4: skerry.v1.ImportInstanceResponse
 	(*ImageName)(nil),              // 5: skerry.v1.ImageName
-	(*ListImageNamesRequest)(nil),  // 6: skerry.v1.ListImageNamesRequest
-	(*ListImageNamesResponse)(nil), // 7: skerry.v1.ListImageNamesResponse
-	(*DropImageNameRequest)(nil),   // 8: skerry.v1.DropImageNameRequest
-	(*DropImageNameResponse)(nil),  // 9: skerry.v1.DropImageNameResponse
-	(*Instance)(nil),               // 10: skerry.v1.Instance
-	(*StoredImage)(nil),            // 11: skerry.v1.StoredImage
-	(*PeerAddress)(nil),            // 12: skerry.v1.PeerAddress
-	(*CopyImageRequest)(nil),       // 13: skerry.v1.CopyImageRequest
-	(*timestamppb.Timestamp)(nil),  // 14: google.protobuf.Timestamp
+	(*DropImageNameRequest)(nil),   // 6: skerry.v1.DropImageNameRequest
+	(*DropImageNameResponse)(nil),  // 7: skerry.v1.DropImageNameResponse
+	(*Instance)(nil),               // 8: skerry.v1.Instance
+	(*StoredImage)(nil),            // 9: skerry.v1.StoredImage
+	(*PeerAddress)(nil),            // 10: skerry.v1.PeerAddress
+	(*CopyImageRequest)(nil),       // 11: skerry.v1.CopyImageRequest
+	(*timestamppb.Timestamp)(nil),  // 12: google.protobuf.Timestamp
 }
 var file_skerry_v1_runnerinstance_proto_depIdxs = []int32{
-	10, // 0: skerry.v1.PortableInstance.instance:type_name -> skerry.v1.Instance
+	8,  // 0: skerry.v1.PortableInstance.instance:type_name -> skerry.v1.Instance
 	0,  // 1: skerry.v1.ExportInstanceResponse.record:type_name -> skerry.v1.PortableInstance
-	11, // 2: skerry.v1.ExportInstanceResponse.files:type_name -> skerry.v1.StoredImage
-	12, // 3: skerry.v1.ExportInstanceResponse.peer:type_name -> skerry.v1.PeerAddress
+	9,  // 2: skerry.v1.ExportInstanceResponse.files:type_name -> skerry.v1.StoredImage
+	10, // 3: skerry.v1.ExportInstanceResponse.peer:type_name -> skerry.v1.PeerAddress
 	0,  // 4: skerry.v1.ImportInstanceRequest.record:type_name -> skerry.v1.PortableInstance
-	13, // 5: skerry.v1.ImportInstanceRequest.files:type_name -> skerry.v1.CopyImageRequest
-	14, // 6: skerry.v1.ImageName.given:type_name -> google.protobuf.Timestamp
-	5,  // 7: skerry.v1.ListImageNamesResponse.names:type_name -> skerry.v1.ImageName
-	5,  // 8: skerry.v1.DropImageNameRequest.name:type_name -> skerry.v1.ImageName
-	1,  // 9: skerry.v1.InstanceControlService.ExportInstance:input_type -> skerry.v1.ExportInstanceRequest
-	3,  // 10: skerry.v1.InstanceControlService.ImportInstance:input_type -> skerry.v1.ImportInstanceRequest
-	6,  // 11: skerry.v1.InstanceControlService.ListImageNames:input_type -> skerry.v1.ListImageNamesRequest
-	8,  // 12: skerry.v1.InstanceControlService.DropImageName:input_type -> skerry.v1.DropImageNameRequest
-	2,  // 13: skerry.v1.InstanceControlService.ExportInstance:output_type -> skerry.v1.ExportInstanceResponse
-	4,  // 14: skerry.v1.InstanceControlService.ImportInstance:output_type -> skerry.v1.ImportInstanceResponse
-	7,  // 15: skerry.v1.InstanceControlService.ListImageNames:output_type -> skerry.v1.ListImageNamesResponse
-	9,  // 16: skerry.v1.InstanceControlService.DropImageName:output_type -> skerry.v1.DropImageNameResponse
-	13, // [13:17] is the sub-list for method output_type
-	9,  // [9:13] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	11, // 5: skerry.v1.ImportInstanceRequest.files:type_name -> skerry.v1.CopyImageRequest
+	12, // 6: skerry.v1.ImageName.given:type_name -> google.protobuf.Timestamp
+	5,  // 7: skerry.v1.DropImageNameRequest.name:type_name -> skerry.v1.ImageName
+	1,  // 8: skerry.v1.InstanceControlService.ExportInstance:input_type -> skerry.v1.ExportInstanceRequest
+	3,  // 9: skerry.v1.InstanceControlService.ImportInstance:input_type -> skerry.v1.ImportInstanceRequest
+	6,  // 10: skerry.v1.InstanceControlService.DropImageName:input_type -> skerry.v1.DropImageNameRequest
+	2,  // 11: skerry.v1.InstanceControlService.ExportInstance:output_type -> skerry.v1.ExportInstanceResponse
+	4,  // 12: skerry.v1.InstanceControlService.ImportInstance:output_type -> skerry.v1.ImportInstanceResponse
+	7,  // 13: skerry.v1.InstanceControlService.DropImageName:output_type -> skerry.v1.DropImageNameResponse
+	11, // [11:14] is the sub-list for method output_type
+	8,  // [8:11] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerinstance_proto_init() }
@@ -641,7 +532,7 @@ func file_skerry_v1_runnerinstance_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runnerinstance_proto_rawDesc), len(file_skerry_v1_runnerinstance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

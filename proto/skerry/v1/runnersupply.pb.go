@@ -609,7 +609,7 @@ type ResolveImageResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Manifest []byte                 `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	Config   []byte                 `protobuf:"bytes,2,opt,name=config,proto3" json:"config,omitempty"`
-	// Those that the runner has from a registry have a tree.
+	// Without their trees.
 	Layers        []*ImageLayer `protobuf:"bytes,3,rep,name=layers,proto3" json:"layers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

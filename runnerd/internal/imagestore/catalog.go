@@ -35,8 +35,6 @@ type catalog struct {
 	images map[string]map[string]*image // by ID and owner
 	names  map[nameKey]*image
 	ledger ledger
-	// checksum is that of all images' kept names.
-	checksum uint64
 	// feed reports each change of images and names to the coordinator.
 	feed imagefeed.Feed
 }
@@ -79,7 +77,6 @@ func (c *catalog) index(img *image) (losers []*image) {
 	c.images[img.id][img.Agent] = img
 	c.feed.Changed(img.key())
 	c.ledger.count(img, 1)
-	c.checksum += checksumOf(img.keptNames())
 	for text, n := range img.Names {
 		key := nameKey{img.Agent, text}
 		other := c.names[key]
@@ -102,7 +99,6 @@ func (c *catalog) unindex(img *image) {
 	}
 	c.feed.Changed(old.key())
 	c.ledger.count(old, -1)
-	c.checksum -= checksumOf(old.keptNames())
 	for text := range old.Names {
 		if key := (nameKey{old.Agent, text}); c.names[key] == old {
 			delete(c.names, key)

@@ -39,9 +39,6 @@ const (
 	// InstanceControlServiceImportInstanceProcedure is the fully-qualified name of the
 	// InstanceControlService's ImportInstance RPC.
 	InstanceControlServiceImportInstanceProcedure = "/skerry.v1.InstanceControlService/ImportInstance"
-	// InstanceControlServiceListImageNamesProcedure is the fully-qualified name of the
-	// InstanceControlService's ListImageNames RPC.
-	InstanceControlServiceListImageNamesProcedure = "/skerry.v1.InstanceControlService/ListImageNames"
 	// InstanceControlServiceDropImageNameProcedure is the fully-qualified name of the
 	// InstanceControlService's DropImageName RPC.
 	InstanceControlServiceDropImageNameProcedure = "/skerry.v1.InstanceControlService/DropImageName"
@@ -53,8 +50,6 @@ type InstanceControlServiceClient interface {
 	ExportInstance(context.Context, *connect.Request[v1.ExportInstanceRequest]) (*connect.Response[v1.ExportInstanceResponse], error)
 	// ImportInstance makes a stopped copy of another runner's instance. It replaces an earlier copy.
 	ImportInstance(context.Context, *connect.Request[v1.ImportInstanceRequest]) (*connect.Response[v1.ImportInstanceResponse], error)
-	// ListImageNames lists the names that keep agents' images from eviction.
-	ListImageNames(context.Context, *connect.Request[v1.ListImageNamesRequest]) (*connect.ServerStreamForClient[v1.ListImageNamesResponse], error)
 	// DropImageName removes a name, unless it was given after the time in the request.
 	DropImageName(context.Context, *connect.Request[v1.DropImageNameRequest]) (*connect.Response[v1.DropImageNameResponse], error)
 }
@@ -82,12 +77,6 @@ func NewInstanceControlServiceClient(httpClient connect.HTTPClient, baseURL stri
 			connect.WithSchema(instanceControlServiceMethods.ByName("ImportInstance")),
 			connect.WithClientOptions(opts...),
 		),
-		listImageNames: connect.NewClient[v1.ListImageNamesRequest, v1.ListImageNamesResponse](
-			httpClient,
-			baseURL+InstanceControlServiceListImageNamesProcedure,
-			connect.WithSchema(instanceControlServiceMethods.ByName("ListImageNames")),
-			connect.WithClientOptions(opts...),
-		),
 		dropImageName: connect.NewClient[v1.DropImageNameRequest, v1.DropImageNameResponse](
 			httpClient,
 			baseURL+InstanceControlServiceDropImageNameProcedure,
@@ -101,7 +90,6 @@ func NewInstanceControlServiceClient(httpClient connect.HTTPClient, baseURL stri
 type instanceControlServiceClient struct {
 	exportInstance *connect.Client[v1.ExportInstanceRequest, v1.ExportInstanceResponse]
 	importInstance *connect.Client[v1.ImportInstanceRequest, v1.ImportInstanceResponse]
-	listImageNames *connect.Client[v1.ListImageNamesRequest, v1.ListImageNamesResponse]
 	dropImageName  *connect.Client[v1.DropImageNameRequest, v1.DropImageNameResponse]
 }
 
@@ -113,11 +101,6 @@ func (c *instanceControlServiceClient) ExportInstance(ctx context.Context, req *
 // ImportInstance calls skerry.v1.InstanceControlService.ImportInstance.
 func (c *instanceControlServiceClient) ImportInstance(ctx context.Context, req *connect.Request[v1.ImportInstanceRequest]) (*connect.Response[v1.ImportInstanceResponse], error) {
 	return c.importInstance.CallUnary(ctx, req)
-}
-
-// ListImageNames calls skerry.v1.InstanceControlService.ListImageNames.
-func (c *instanceControlServiceClient) ListImageNames(ctx context.Context, req *connect.Request[v1.ListImageNamesRequest]) (*connect.ServerStreamForClient[v1.ListImageNamesResponse], error) {
-	return c.listImageNames.CallServerStream(ctx, req)
 }
 
 // DropImageName calls skerry.v1.InstanceControlService.DropImageName.
@@ -132,8 +115,6 @@ type InstanceControlServiceHandler interface {
 	ExportInstance(context.Context, *connect.Request[v1.ExportInstanceRequest]) (*connect.Response[v1.ExportInstanceResponse], error)
 	// ImportInstance makes a stopped copy of another runner's instance. It replaces an earlier copy.
 	ImportInstance(context.Context, *connect.Request[v1.ImportInstanceRequest]) (*connect.Response[v1.ImportInstanceResponse], error)
-	// ListImageNames lists the names that keep agents' images from eviction.
-	ListImageNames(context.Context, *connect.Request[v1.ListImageNamesRequest], *connect.ServerStream[v1.ListImageNamesResponse]) error
 	// DropImageName removes a name, unless it was given after the time in the request.
 	DropImageName(context.Context, *connect.Request[v1.DropImageNameRequest]) (*connect.Response[v1.DropImageNameResponse], error)
 }
@@ -157,12 +138,6 @@ func NewInstanceControlServiceHandler(svc InstanceControlServiceHandler, opts ..
 		connect.WithSchema(instanceControlServiceMethods.ByName("ImportInstance")),
 		connect.WithHandlerOptions(opts...),
 	)
-	instanceControlServiceListImageNamesHandler := connect.NewServerStreamHandler(
-		InstanceControlServiceListImageNamesProcedure,
-		svc.ListImageNames,
-		connect.WithSchema(instanceControlServiceMethods.ByName("ListImageNames")),
-		connect.WithHandlerOptions(opts...),
-	)
 	instanceControlServiceDropImageNameHandler := connect.NewUnaryHandler(
 		InstanceControlServiceDropImageNameProcedure,
 		svc.DropImageName,
@@ -175,8 +150,6 @@ func NewInstanceControlServiceHandler(svc InstanceControlServiceHandler, opts ..
 			instanceControlServiceExportInstanceHandler.ServeHTTP(w, r)
 		case InstanceControlServiceImportInstanceProcedure:
 			instanceControlServiceImportInstanceHandler.ServeHTTP(w, r)
-		case InstanceControlServiceListImageNamesProcedure:
-			instanceControlServiceListImageNamesHandler.ServeHTTP(w, r)
 		case InstanceControlServiceDropImageNameProcedure:
 			instanceControlServiceDropImageNameHandler.ServeHTTP(w, r)
 		default:
@@ -194,10 +167,6 @@ func (UnimplementedInstanceControlServiceHandler) ExportInstance(context.Context
 
 func (UnimplementedInstanceControlServiceHandler) ImportInstance(context.Context, *connect.Request[v1.ImportInstanceRequest]) (*connect.Response[v1.ImportInstanceResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.InstanceControlService.ImportInstance is not implemented"))
-}
-
-func (UnimplementedInstanceControlServiceHandler) ListImageNames(context.Context, *connect.Request[v1.ListImageNamesRequest], *connect.ServerStream[v1.ListImageNamesResponse]) error {
-	return connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.InstanceControlService.ListImageNames is not implemented"))
 }
 
 func (UnimplementedInstanceControlServiceHandler) DropImageName(context.Context, *connect.Request[v1.DropImageNameRequest]) (*connect.Response[v1.DropImageNameResponse], error) {
