@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -120,10 +121,11 @@ func (s *Store) AdoptLayer(ctx context.Context, agent string, l Layer) error {
 	}
 	b := blob{entry: cas.Entry{Type: cas.TypeDir, Digest: l.Tree}, digest: l.Digest, size: l.Size, diffID: l.DiffID}
 	return explain(fieldReference, s.working(ctx, agent, func(j *job) error {
+		began := time.Now()
 		if err := j.prepare(ctx, b); err != nil {
 			return err
 		}
-		s.spools.remember(b)
+		s.spools.remember(b, began)
 		return nil
 	}))
 }

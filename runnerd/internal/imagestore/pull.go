@@ -38,6 +38,9 @@ func (s *Store) pull(ctx context.Context, agent string, r ref, field string, res
 		}
 		defer s.tasks.Done()
 		began := time.Now()
+		if resolved != nil { // its layers came beforehand
+			began = began.Add(-s.spools.slowest(resolved.layerList()))
+		}
 		img, err := s.storing(s.life, agent, field, func(j *job) (img *image, err error) {
 			err = j.eachSource(s.life, r, func(repo *repository) (err error) {
 				img, err = j.pullFrom(s.life, repo, r, resolved)

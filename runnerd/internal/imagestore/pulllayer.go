@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"syscall"
+	"time"
 
 	"skerry.internal/internal/layer"
 	"skerry.internal/proto/problem"
@@ -33,6 +34,7 @@ func (j *job) pullLayer(ctx context.Context, repo *repository, l Layer) (blob, e
 
 // fetchLayer reads a layer from its spool, and the rest from the registry.
 func (j *job) fetchLayer(ctx context.Context, repo *repository, l Layer, sp *spool) (blob, error) {
+	began := time.Now()
 	file, err := sp.open()
 	if err != nil {
 		return blob{}, err
@@ -51,7 +53,7 @@ func (j *job) fetchLayer(ctx context.Context, repo *repository, l Layer, sp *spo
 	content := j.store.newJob(j.agent, j.holder).metered(ctx, io.MultiReader(io.NewSectionReader(file, 0, offset), spooled))
 	b, err := j.storeLayer(ctx, l, content, io.NewSectionReader(file, 0, l.Size))
 	if err == nil {
-		j.store.spools.remember(b)
+		j.store.spools.remember(b, began)
 	} else if isBadContent(err) {
 		sp.discard()
 	}

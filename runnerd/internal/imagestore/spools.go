@@ -38,6 +38,7 @@ type spool struct {
 	turn chan struct{}
 	// spools.mu guards the rest. blob is the layer, if this process has stored it. Nothing pins it.
 	blob blob
+	took time.Duration
 	// users includes those that wait.
 	users int
 	used  time.Time
@@ -133,13 +134,26 @@ func (s *spools) leave(sp *spool) {
 	}
 }
 
-// remember records that a registry's layer is in the CAS.
-func (s *spools) remember(b blob) {
+// remember records that a registry's layer is in the CAS, after work since began.
+func (s *spools) remember(b blob, began time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sp := s.get(spoolKey{b.digest, b.size})
 	sp.blob = b
+	sp.took = time.Since(began)
 	sp.used = time.Now()
+}
+
+// slowest returns the longest time that one of the remembered layers took.
+func (s *spools) slowest(layers []Layer) (took time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, l := range layers {
+		if sp := s.byKey[l.spool()]; sp != nil {
+			took = max(took, sp.took)
+		}
+	}
+	return took
 }
 
 // stored returns what was remembered, or a zero blob.
