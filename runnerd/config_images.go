@@ -39,7 +39,7 @@ type Images struct {
 	EvictAfter config.Duration `yaml:"evict_after"`
 	// How an instance's root is made writable: overlay, fuse-overlayfs or copy. With auto, the first that works.
 	Layer string `yaml:"layer"`
-	// How unpacked layers share equal files: data-layer, metacopy, reflink or none. With auto, the first that works.
+	// How unpacked layers share equal files: metacopy, reflink or none. With auto, the first that works.
 	Sharing string `yaml:"sharing"`
 	// With auto, instances get a range of user and group IDs if the daemon is root or has a subuid range. With single, they get one.
 	IDs string `yaml:"ids"`
@@ -83,8 +83,8 @@ func (c Config) validateImages() error {
 	switch {
 	case !slices.Contains([]layer.Method{"", imagesAuto, layer.Overlay, layer.FUSE, layer.Copy}, layer.Method(i.Layer)):
 		return &config.FieldError{Field: "images.layer", Problem: "is not auto, overlay, fuse-overlayfs or copy", Remedy: "use the default, auto"}
-	case !slices.Contains([]layer.Sharing{"", imagesAuto, layer.DataLayer, layer.Metacopy, layer.Reflink, layer.Unshared}, layer.Sharing(i.Sharing)):
-		return &config.FieldError{Field: "images.sharing", Problem: "is not auto, data-layer, metacopy, reflink or none", Remedy: "use the default, auto"}
+	case !slices.Contains([]layer.Sharing{"", imagesAuto, layer.Metacopy, layer.Reflink, layer.Unshared}, layer.Sharing(i.Sharing)):
+		return &config.FieldError{Field: "images.sharing", Problem: "is not auto, metacopy, reflink or none", Remedy: "use the default, auto"}
 	case !slices.Contains([]string{"", imagesAuto, imagesSingle}, i.IDs):
 		return &config.FieldError{Field: "images.ids", Problem: "is neither auto nor single", Remedy: "use the default, auto"}
 	case i.EvictAfter < 0:

@@ -98,9 +98,9 @@ func everywhere(t *testing.T, test func(*testing.T, site)) {
 	t.Parallel()
 	self, err := os.Executable()
 	must(t, err)
-	choices := []Options{{Method: Overlay}, {Method: Overlay, Sharing: Unshared}, {Method: FUSE}, {Method: Copy}}
+	choices := []Options{{Method: Overlay}, {Method: FUSE}, {Method: Copy}}
 	if os.Geteuid() == 0 {
-		choices = append(choices, Options{Method: Overlay, Sharing: Metacopy})
+		choices = append(choices, Options{Method: Overlay, Sharing: Unshared})
 	}
 	for _, choice := range choices {
 		method := choice.Method
@@ -115,6 +115,9 @@ func everywhere(t *testing.T, test func(*testing.T, site)) {
 				suitetest.Require(t, string(method), err)
 				if h.IDs.Ranged() == single && (single || h.Privileged || os.Getenv(asUser) != "") {
 					t.Fatalf("the probe chose %+v", h.IDs)
+				}
+				if h.Privileged && choice == (Options{Method: Overlay}) && h.Sharing != Metacopy {
+					t.Fatalf("the probe chose the sharing %s", h.Sharing)
 				}
 				t.Cleanup(func() { must(t, Root{Host: h, Dir: dir}.Remove(context.Background())) })
 				test(t, site{Host: h, dir: dir, next: new(atomic.Int64)})

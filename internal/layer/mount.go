@@ -41,12 +41,7 @@ func (r Root) mount(extraOptions string) error {
 	if r.Method == FUSE {
 		return r.mountFUSE(fds)
 	}
-	options := layerOptions(fds)
-	if r.Sharing == DataLayer && len(lower) > len(r.Lower) { // two colons precede a data-only layer
-		last := strings.LastIndexByte(options, ':')
-		options = options[:last] + ":" + options[last:]
-	}
-	options += ",index=off" + extraOptions
+	options := layerOptions(fds) + ",index=off" + extraOptions
 	if r.Sharing == Metacopy {
 		options += ",metacopy=on"
 	} else {
@@ -71,8 +66,6 @@ func (r Root) lowerWithPool() ([]string, error) {
 	switch pool := poolOf(r.Lower...); {
 	case pool == "":
 		return r.Lower, nil
-	case r.Sharing == DataLayer:
-		return slices.Concat(r.Lower, []string{pool.data()}), nil
 	case r.Sharing == Metacopy:
 		if _, err := os.Lstat(pool.mask() + reserved); err != nil {
 			return nil, at("the whiteout that hides the pool", err)

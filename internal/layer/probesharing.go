@@ -14,7 +14,7 @@ const probeContent = "shared"
 
 // withSharing adds the best sharing that works, or the one that o demands.
 func (h Host) withSharing(ctx context.Context, o Options) (Host, error) {
-	kinds := []Sharing{DataLayer, Metacopy, Reflink, Unshared}
+	kinds := []Sharing{Metacopy, Reflink, Unshared}
 	if o.Sharing != "" {
 		kinds = []Sharing{o.Sharing}
 	}
@@ -35,7 +35,7 @@ func (h Host) trySharing(ctx context.Context, dir string) error {
 	switch {
 	case !h.Sharing.Pools():
 		return nil
-	case h.Sharing.Redirects() && h.Method != Overlay:
+	case h.Sharing == Metacopy && h.Method != Overlay:
 		return errors.New("it needs the kernel's overlay")
 	case h.Sharing == Metacopy && !h.Privileged:
 		return errors.New("it needs root")
@@ -52,7 +52,7 @@ func (j job) shareProbeFile(top string) error {
 	if err := errors.Join(r.MakePool(pool), os.Mkdir(filepath.Dir(pool.File(1)), 0o700), os.WriteFile(pool.File(1), []byte(probeContent), 0o600)); err != nil {
 		return err
 	}
-	if r.Sharing.Redirects() {
+	if r.Sharing == Metacopy {
 		if err := pool.attach(top); err != nil {
 			return err
 		}

@@ -16,19 +16,15 @@ type Sharing string
 
 // The kinds of sharing, best first.
 const (
-	// DataLayer mounts the pool as an overlay's data-only layer. It needs Linux 6.16.
-	DataLayer Sharing = "data-layer"
-	// Metacopy mounts it as a hidden lowest layer. It needs root and Linux 4.19.
+	// Metacopy makes a layer's files stubs with all metadata, which the overlay redirects to the pool
+	// as a hidden lowest layer. It needs root and Linux 4.19.
 	Metacopy Sharing = "metacopy"
 	Reflink  Sharing = "reflink"
 	Unshared Sharing = "none"
 )
 
-// Redirects reports whether a layer's files are stubs: they have all metadata, and the pool has their content.
-func (s Sharing) Redirects() bool { return s == DataLayer || s == Metacopy }
-
 // Pools reports whether layers use a pool.
-func (s Sharing) Pools() bool { return s.Redirects() || s == Reflink }
+func (s Sharing) Pools() bool { return s == Metacopy || s == Reflink }
 
 // Pool is a directory of numbered files, on the file system of the layers. The first number is 1.
 type Pool string
@@ -57,7 +53,7 @@ func (p Pool) File(number uint64) string { return p.data() + redirectTo(number) 
 
 // MakePool creates what a pool lacks.
 func (h Host) MakePool(p Pool) error {
-	if err := os.MkdirAll(p.Dir(), 0o700); err != nil || !h.Privileged || !h.Sharing.Redirects() {
+	if err := os.MkdirAll(p.Dir(), 0o700); err != nil || h.Sharing != Metacopy {
 		return err
 	}
 	if err := os.MkdirAll(p.mask(), 0o700); err != nil {
@@ -85,7 +81,7 @@ func poolOf(layers ...string) Pool {
 	return ""
 }
 
-// HasStubs reports whether a layer can be mounted only with a Sharing that Redirects.
+// HasStubs reports whether a layer can be mounted only with Metacopy.
 func HasStubs(layer string) bool { return poolOf(layer) != "" }
 
 // open returns nil for "".
@@ -119,7 +115,7 @@ func lostContent(err error) error {
 
 // share gives a new file the content of one in the pool.
 func (h Host) share(fd int, pool *os.File, number uint64, size int64) error {
-	if h.Sharing.Redirects() {
+	if h.Sharing == Metacopy {
 		return errors.Join(unix.Ftruncate(fd, size), unix.Fsetxattr(fd, h.overlayAttr("metacopy"), nil, 0),
 			unix.Fsetxattr(fd, h.overlayAttr("redirect"), []byte(redirectTo(number)), 0))
 	}

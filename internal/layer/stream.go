@@ -53,7 +53,7 @@ func (h Host) UnpackStream(ctx context.Context, dir string, pool Pool, limit Siz
 	if err := h.mkdir(dir, 0o755); err != nil {
 		return Size{}, err
 	}
-	if pool != "" && h.Sharing.Redirects() {
+	if pool != "" && h.Sharing == Metacopy {
 		if err := pool.attach(dir); err != nil {
 			return Size{}, err
 		}

@@ -15,7 +15,7 @@ func (n *node) followStub(s *source) error {
 		return nil
 	}
 	fd := int(n.content.Fd())
-	redirect := cmp.Or(xattr(fd, "trusted.overlay.redirect"), xattr(fd, "user.overlay.redirect"))
+	redirect := xattr(fd, "trusted.overlay.redirect")
 	if redirect == "" {
 		return nil
 	}

@@ -152,7 +152,7 @@ func (t *trees) find(a area, name string) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	dir := filepath.Join(a.dir, name)
-	if _, ok := t.ready[dir]; !ok && a.host.Sharing.Redirects() {
+	if _, ok := t.ready[dir]; !ok && a.host.Sharing == layer.Metacopy {
 		dir += stubsSuffix
 	}
 	if _, ok := t.ready[dir]; !ok {

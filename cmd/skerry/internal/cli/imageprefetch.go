@@ -143,7 +143,7 @@ func (f *prefetch) report() error {
 		f.app.fail(f.fatal)
 	}
 	if stored := len(f.in(imagePulled)) + len(f.in(imageAlreadyStored)); stored < len(f.images) {
-		return fmt.Errorf("%d of %d images did not arrive; repeat the command to resume", len(f.images)-stored, len(f.images))
+		return fmt.Errorf("%d of %d images did not arrive; fix the causes, then repeat the command to resume", len(f.images)-stored, len(f.images))
 	}
 	return nil
 }
