@@ -84,7 +84,7 @@ func (c *packCompression) rewrite(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer mover.close()
+	mover.close() // during a pause, it would keep the space of a pack that a garbage collection removes
 	worthwhile, err := c.worthwhile(ctx)
 	if err != nil || !worthwhile {
 		return err
@@ -176,6 +176,7 @@ func (c *packCompression) move(mover *recordMover, e packindex.Entry) error {
 	if err := c.checkSpace(e.Loc); err != nil {
 		return err
 	}
+	defer mover.close()
 	_, err := mover.move(e)
 	if errors.Is(err, ErrCorrupt) {
 		s.noteDamage(Digest{e.Digest}, e.Loc)

@@ -13,7 +13,8 @@ import (
 // recordMover copies records from a sealed pack to the open one. It compresses them
 // if the pack is in the backlog.
 type recordMover struct {
-	from     *os.File
+	path     string
+	from     *os.File // nil after close, until the next move
 	to       *packfile.Writer
 	compress bool
 	in, out  object.Scratch
@@ -24,10 +25,15 @@ func (s *Store) newRecordMover(seq uint64) (*recordMover, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &recordMover{from: f, to: s.writer, compress: s.backlog.of(seq) > 0}, nil
+	return &recordMover{path: f.Name(), from: f, to: s.writer, compress: s.backlog.of(seq) > 0}, nil
 }
 
-func (m *recordMover) close() { m.from.Close() }
+func (m *recordMover) close() {
+	if m.from != nil {
+		m.from.Close()
+		m.from = nil
+	}
+}
 
 // move verifies and copies a record, and returns the size of the copy.
 func (m *recordMover) move(e packindex.Entry) (int64, error) {
@@ -45,6 +51,11 @@ func (m *recordMover) move(e packindex.Entry) (int64, error) {
 func (m *recordMover) read(e packindex.Entry) (h object.RecordHeader, payload []byte, err error) {
 	if e.Loc.Stored > object.MaxObjectSize {
 		return h, nil, corruptAt(e.Digest, e.Loc, "index names an impossible size")
+	}
+	if m.from == nil {
+		if m.from, err = os.Open(m.path); err != nil {
+			return h, nil, err
+		}
 	}
 	record := m.in.Stored(object.RecordHeaderSize + e.Loc.Stored)
 	if _, err := m.from.ReadAt(record, e.Loc.Off); err != nil {
