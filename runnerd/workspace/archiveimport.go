@@ -84,7 +84,7 @@ func (im *Import) read(ctx context.Context, r io.Reader) error {
 			return err
 		}
 		if err != nil {
-			return problem.Invalid("data", "send a complete tar archive", "the archive is damaged or truncated").Because(err)
+			return damagedArchive(err)
 		}
 		if err := im.add(ctx, h, archive); err != nil {
 			return err
@@ -165,7 +165,15 @@ func (im *Import) store(ctx context.Context, size int64, content io.Reader) (cas
 	if err := im.w.Admit(ctx); err != nil {
 		return cas.Entry{}, err
 	}
-	return im.w.manager.store.PutFile(ctx, content)
+	file, err := im.w.manager.store.PutFile(ctx, content)
+	if errors.Is(err, io.ErrUnexpectedEOF) {
+		err = damagedArchive(err)
+	}
+	return file, err
+}
+
+func damagedArchive(cause error) error {
+	return problem.Invalid("data", "send a complete tar archive", "the archive is damaged or truncated").Because(cause)
 }
 
 // refuse reports an entry, unless its directory has been reported already.
