@@ -308,7 +308,12 @@ func TestI10GangEndsWhenARankFillsItsDisk(t *testing.T) {
 	}
 	ada, _ := a.Agent("ada")
 	e := ada.Wait(t, ada.Start(t, `[ $SKERRY_NODE_RANK = 1 ] || sleep 600; echo fills; cat /dev/urandom > big`, gangOf(2, 0)).Id)
-	if e.State == "completed" || e.Verdict.GetRank() != 1 || e.Stdout.GetText() != "[rank 1] fills\n" || !strings.Contains(e.Verdict.Detail, "could not keep its files") {
+	if e.State == "completed" || e.Verdict.GetRank() != 1 || e.Stdout.GetText() != "[rank 1] fills\n" {
+		t.Fatalf("%v", e)
+	}
+	// The files fit in the store only if the runner has stopped the writer early. Otherwise their loss is reported.
+	kept, stopped := e.Ranks[1].Branch != "", strings.Contains(e.Verdict.Detail, "about to fill the runner's disk")
+	if kept == strings.Contains(e.Verdict.Detail, "could not keep its files") || kept && !stopped {
 		t.Fatalf("%v", e)
 	}
 	a.Eventually("the space is free again", func() bool { return ada.Wait(t, ada.Start(t, "true", gangOf(2, 0)).Id).State == "completed" })
