@@ -77,8 +77,7 @@ func capability(value string, rootID int) (string, bool) {
 
 // apply sets all but the time on an open file or directory.
 func (o owners) apply(fd int, a attributes) error {
-	uid, gid := o.onDisk(a.uid, a.gid)
-	if err := errors.Join(unix.Fchown(fd, uid, gid), unix.Fchmod(fd, a.mode&0o7777)); err != nil {
+	if err := o.applyOwnerAndMode(fd, a); err != nil {
 		return err
 	}
 	for name, value := range a.xattrs {
@@ -93,6 +92,23 @@ func (o owners) apply(fd int, a attributes) error {
 		if err != nil && !errors.Is(err, unix.ENOTSUP) && !errors.Is(err, unix.EPERM) {
 			return err
 		}
+	}
+	return nil
+}
+
+// applyOwnerAndMode changes only what differs, because each change goes through the file system's journal.
+func (o owners) applyOwnerAndMode(fd int, a attributes) error {
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil {
+		return err
+	}
+	if uid, gid := o.onDisk(a.uid, a.gid); int(st.Uid) != uid || int(st.Gid) != gid {
+		if err := unix.Fchown(fd, uid, gid); err != nil {
+			return err
+		}
+	}
+	if mode := a.mode & 0o7777; mode != st.Mode&0o7777 || mode > 0o777 { // chown can clear the high bits
+		return unix.Fchmod(fd, mode)
 	}
 	return nil
 }
@@ -122,19 +138,21 @@ func (o owners) special(name, target string, a attributes) (err error) {
 }
 
 // file creates a regular file whose content fill writes.
-func (o owners) file(name string, a attributes, fill func(fd int) error) error {
-	fd, err := unix.Open(name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600)
+func (o owners) file(dir int, name string, a attributes, fill func(fd int) error) error {
+	fd, err := unix.Openat(dir, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, a.mode&0o777)
 	if err != nil {
 		return err
 	}
 	if err = fill(fd); err == nil {
 		err = o.apply(fd, a)
 	}
-	return errors.Join(err, unix.Close(fd), setTime(name, a.mtime))
+	return errors.Join(err, unix.Close(fd), setTimeAt(dir, name, a.mtime))
 }
 
-func setTime(name string, t unix.Timespec) error {
-	return unix.UtimesNanoAt(unix.AT_FDCWD, name, []unix.Timespec{t, t}, unix.AT_SYMLINK_NOFOLLOW)
+func setTime(name string, t unix.Timespec) error { return setTimeAt(unix.AT_FDCWD, name, t) }
+
+func setTimeAt(dir int, name string, t unix.Timespec) error {
+	return unix.UtimesNanoAt(dir, name, []unix.Timespec{t, t}, unix.AT_SYMLINK_NOFOLLOW)
 }
 
 // read returns the attributes of a file. fd is -1 for one that cannot have extended attributes.

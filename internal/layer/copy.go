@@ -125,7 +125,7 @@ func (c *copier) file(name string, n node) error {
 	if n.content == nil {
 		return c.owners.special(name, n.target, n.attributes)
 	}
-	return c.owners.file(name, n.attributes, func(fd int) error {
+	return c.owners.file(unix.AT_FDCWD, name, n.attributes, func(fd int) error {
 		if n.stat.Size == 0 || unix.IoctlFileClone(fd, int(n.content.Fd())) == nil {
 			return nil
 		}

@@ -62,7 +62,9 @@ func (j job) shareProbeFile(top string) error {
 		return err
 	}
 	defer dir.Close()
-	return j.Owners.file(filepath.Join(top, "shared"), attributes{mode: 0o644}, func(fd int) error { return r.share(fd, dir, 1, int64(len(probeContent))) })
+	return j.Owners.file(unix.AT_FDCWD, filepath.Join(top, "shared"), attributes{mode: 0o644}, func(fd int) error {
+		return r.share(fd, dir, 1, int64(len(probeContent)))
+	})
 }
 
 // checkProbeFile moves, extends and reads that file in the mounted root.

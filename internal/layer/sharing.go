@@ -29,8 +29,8 @@ func (s Sharing) Pools() bool { return s == Metacopy || s == Reflink }
 // Pool is a directory of numbered files, on the file system of the layers. The first number is 1.
 type Pool string
 
-// PoolDirFiles is how many consecutive numbers share a directory.
-const PoolDirFiles = 4096
+// PoolDirFiles is how many consecutive numbers share a directory. ext4 compares a new name with all in its block.
+const PoolDirFiles = 64
 
 // poolLinkSuffix follows a layer's name in that of a link to the pool of its stubs.
 const poolLinkSuffix = ".pool"

@@ -34,6 +34,7 @@ type unpacker struct {
 	// devices are left out, and so are the hard links to them. The value is true for a whiteout.
 	devices  map[string]bool
 	deferred int
+	last     lastDir
 	pool     *os.File
 	// pooled is the number of the current entry's content in the pool, or 0.
 	pooled uint64
@@ -74,7 +75,7 @@ func entryPath(name string) (string, error) {
 	if len(name) >= unix.PathMax {
 		return "", unix.ENAMETOOLONG
 	}
-	if slices.Contains(strings.Split(path.Clean(strings.TrimLeft(name, "/")), "/"), "..") {
+	if strings.Contains(name, "..") && slices.Contains(strings.Split(path.Clean(strings.TrimLeft(name, "/")), "/"), "..") {
 		return "", errors.New(`the path contains ".."`)
 	}
 	name = path.Clean("/" + name)
@@ -115,6 +116,7 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	case errors.Is(err, unix.ENOENT):
 		err = u.parents(name)
 	case errors.Is(err, unix.EEXIST):
+		u.last.close()
 		err = os.RemoveAll(name)
 	default:
 		return err
@@ -184,18 +186,13 @@ func (u *unpacker) create(name string, h *tar.Header, content io.Reader) error {
 	a := attributesOf(h)
 	switch h.Typeflag {
 	case tar.TypeDir:
-		if err := unix.Mkdir(name, 0o700); err != nil && !isDir(name) {
+		if err := unix.Mkdir(name, a.mode&0o777); err != nil && !isDir(name) {
 			return err
 		}
 		u.dirTimes[name], u.deferred = a.mtime, u.deferred+len(name)
 		return u.Owners.applyDir(name, a)
 	case tar.TypeReg, tar.TypeGNUSparse, tar.TypeCont:
-		return u.Owners.file(name, a, func(fd int) error {
-			if u.pooled != 0 {
-				return u.Root.share(fd, u.pool, u.pooled, h.Size)
-			}
-			return WriteSparse(fd, content, h.Size, u.buf)
-		})
+		return u.file(name, a, h.Size, content)
 	case tar.TypeSymlink:
 		if h.Linkname == "" {
 			return errors.New("the symbolic link has no target")
@@ -214,6 +211,20 @@ func (u *unpacker) create(name string, h *tar.Header, content io.Reader) error {
 		return nil
 	}
 	return fmt.Errorf("unknown entry type %q", h.Typeflag)
+}
+
+func (u *unpacker) file(name string, a attributes, size int64, content io.Reader) error {
+	parent, base := path.Split(name)
+	dir, err := u.last.open(parent)
+	if err != nil {
+		return err
+	}
+	return u.Owners.file(dir, base, a, func(fd int) error {
+		if u.pooled != 0 {
+			return u.Root.share(fd, u.pool, u.pooled, size)
+		}
+		return WriteSparse(fd, content, size, u.buf)
+	})
 }
 
 func attributesOf(h *tar.Header) attributes {
