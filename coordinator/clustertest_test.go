@@ -48,6 +48,8 @@ type fleet struct {
 	// Names by host:port of Raft and of the API.
 	names map[string]string
 	conns map[*fleetConn]bool
+	// balancers choose where a connection to their address goes.
+	balancers map[string]func(context.Context) string
 }
 
 // node is one coordinator of a fleet, running or not.
@@ -312,6 +314,9 @@ func (n *node) kill() {
 func (f *fleet) dialer(from string) consensus.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		f.mu.Lock()
+		if choose := f.balancers[address]; choose != nil {
+			address = choose(ctx)
+		}
 		to := f.names[address]
 		f.mu.Unlock()
 		if f.isCut(from, to) {

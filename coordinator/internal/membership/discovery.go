@@ -78,6 +78,9 @@ func (d Discovery) receive(conn *tls.ConnectionState, body io.Reader) (others []
 		return nil, errors.New("the addresses are incomplete or too many")
 	}
 	d.Members.Node.NoteAddresses(peer.Name, got.Raft, got.API)
+	if peer.Name != d.Members.Name && len(d.Members.Node.Servers()) == 0 {
+		d.Members.met.Store(got.API)
+	}
 	return got.Others, nil
 }
 
@@ -92,6 +95,7 @@ func (d Discovery) Run(ctx context.Context) {
 	for contact := time.Now(); pause.For(ctx, announcePoll); {
 		if d.settled() {
 			hearsay, contact = nil, time.Now()
+			m.met.Store("")
 			continue
 		}
 		endpoints := slices.Compact(slices.Sorted(slices.Values(append(hearsay, m.OtherEndpoints()...))))

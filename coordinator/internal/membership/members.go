@@ -55,6 +55,10 @@ type Members struct {
 	Heartbeat       time.Duration
 	LeaderWait      time.Duration
 	HighestCommand  func() uint32
+
+	// met is the own endpoint of the coordinator that Discovery reached while this one joins. A round-robin
+	// load balancer can send all of Discovery's calls there, and all announcements back here.
+	met atomic.Value
 }
 
 // self is what this coordinator tells the others of itself.
@@ -225,7 +229,8 @@ func (c *Members) hangUpOnSelf(got httptrace.GotConnInfo) {
 func (c *Members) OtherEndpoints() []string {
 	var out []string
 	noted := slices.Sorted(maps.Values(c.Node.NotedEndpoints()))
-	for _, endpoint := range slices.Concat([]string{c.Leadership.LeaderEndpoint()}, noted, c.otherMembers(), c.Join) {
+	met, _ := c.met.Load().(string)
+	for _, endpoint := range slices.Concat([]string{c.Leadership.LeaderEndpoint()}, noted, c.otherMembers(), c.Join, []string{met}) {
 		if endpoint != "" && endpoint != c.Advertise && !slices.Contains(out, endpoint) {
 			out = append(out, endpoint)
 		}
