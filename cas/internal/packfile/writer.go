@@ -15,14 +15,6 @@ import (
 
 const (
 	writeBuffer = 256 << 10
-	// zeroAhead is how far the open pack is filled with zeros beyond its
-	// records when it is synced: overwriting blocks that exist costs one
-	// flush, appending also costs a journal commit (measured 0.2 against
-	// 0.3 to 0.9 ms on ext4).
-	zeroAhead    = 256 << 10
-	zeroAheadMin = 64 << 10
-	// writebackSteps is in how many parts a pack goes to the disk while it fills.
-	writebackSteps = 16
 	// MaxOpenObjects is how many objects a pack may have when it is sealed,
 	// since the open pack's index lies in memory (about 100 bytes each, and
 	// as much again while its run is sorted and written).
@@ -139,21 +131,12 @@ func (w *Writer) appendLocked(h object.RecordHeader, payload []byte, rides bool)
 		return fmt.Errorf("append to %s: %w", Name(w.Seq), err)
 	}
 	w.startWriteback()
+	w.syncAhead()
 	if !rides {
 		w.needs = w.off
 	}
 	w.index.Add(h.Digest, packindex.Loc{Pack: w.Seq, Off: at, Stored: h.Stored, Size: h.Size})
 	return nil
-}
-
-// startWriteback lets the disk work while more is appended, which shortens the next
-// fsync. That fsync also reports its errors.
-func (w *Writer) startWriteback() {
-	step := max(w.maxSize/writebackSteps, 4096)
-	if end := w.flushed - w.flushed%step; end > w.started {
-		_ = unix.SyncFileRange(int(w.f.Fd()), w.started, end-w.started, unix.SYNC_FILE_RANGE_WRITE)
-		w.started = end
-	}
 }
 
 // Current returns the highest pack there is.
@@ -252,73 +235,6 @@ func (w *Writer) Flush() error {
 	w.zeroed = max(w.zeroed, w.flushed)
 	w.buf = w.buf[:0]
 	return nil
-}
-
-// fillAhead writes zeros behind the records. Failing costs speed only.
-func (w *Writer) fillAhead() {
-	if w.zeroed-w.flushed >= zeroAheadMin || w.flushed >= w.maxSize {
-		return
-	}
-	if _, err := w.f.WriteAt(make([]byte, zeroAhead), w.zeroed); err == nil {
-		w.zeroed += zeroAhead
-	}
-}
-
-// Sync makes every record appended so far durable and answers up to where.
-// Callers at the same time share one fsync.
-func (w *Writer) Sync() (Position, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	target := Position{w.Seq, w.off}
-	for w.failed == nil && w.f != nil && w.Seq == target.Seq && w.durable < target.Off {
-		if w.syncing {
-			w.synced.Wait()
-			continue
-		}
-		if err := w.syncLocked(); err != nil {
-			return Position{}, err
-		}
-	}
-	return target, w.failed
-}
-
-// syncLocked flushes and fsyncs, letting go of the lock while the disk works.
-func (w *Writer) syncLocked() error {
-	if err := w.Flush(); err != nil {
-		return fmt.Errorf("write %s: %w", Name(w.Seq), err)
-	}
-	w.fillAhead()
-	f, upTo := w.f, w.flushed
-	w.syncing = true
-	w.mu.Unlock()
-	err := w.Faults.At("fsync pack")
-	if err == nil {
-		err = unix.Fdatasync(int(f.Fd()))
-	}
-	w.mu.Lock()
-	w.syncing = false
-	w.synced.Broadcast()
-	if err != nil {
-		return w.fail(err)
-	}
-	w.durable = max(w.durable, upTo)
-	return nil
-}
-
-func (w *Writer) fail(err error) error {
-	w.failed = fmt.Errorf("fsync %s: %w: %w", Name(w.Seq), err, object.ErrFailed)
-	return w.failed
-}
-
-// Clean reports whether everything appended that does not ride is durable, and
-// up to where the open pack is.
-func (w *Writer) Clean() (Position, bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.f == nil {
-		return Position{Seq: w.Seq}, w.failed == nil
-	}
-	return Position{w.Seq, w.durable}, w.failed == nil && w.durable >= w.needs
 }
 
 // sealLocked ends the open pack: cut to its records, fsync, index run. The

@@ -14,6 +14,10 @@ import (
 	"skerry.internal/internal/layer"
 )
 
+// flushFrom is the size from which a file goes to the disk immediately. Otherwise the kernel
+// writes gigabytes of a large image in one burst, and the store's syncs wait for them.
+const flushFrom = 32 << 20
+
 // User collects the files of a layer that is being unpacked. Open may run beside the other methods.
 type User struct {
 	// Repair distrusts the pool's files: Open finds none, and Add writes them again.
@@ -99,7 +103,7 @@ func (u *User) write(name string, content io.Reader, size int64) error {
 	case err != nil:
 	case u.Repair: // it may replace the file of a layer that is synced
 		err = unix.Fdatasync(fd)
-	case u.Flush:
+	case u.Flush, size >= flushFrom:
 		_ = unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE) // only for speed
 	}
 	return errors.Join(err, unix.Close(fd))

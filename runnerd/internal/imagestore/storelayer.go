@@ -15,6 +15,9 @@ import (
 	"skerry.internal/runnerd/internal/layertree"
 )
 
+// buffersAhead lets decompression continue while the store waits for the disk.
+const buffersAhead = 32
+
 // eachLayer collects the blobs of an image's layers.
 func (j *job) eachLayer(ctx context.Context, c contents, get func(context.Context, Layer) (blob, error)) (map[digest.Digest]blob, error) {
 	var mu sync.Mutex
@@ -103,7 +106,7 @@ func (j *job) split(ctx context.Context, r io.Reader, want digest.Digest, files 
 			return blob{}, err
 		}
 		defer done()
-		ahead, err := readahead.NewReaderSize(decompressed, 8, bufferSize)
+		ahead, err := readahead.NewReaderSize(decompressed, buffersAhead, bufferSize)
 		if err != nil {
 			return blob{}, err
 		}
