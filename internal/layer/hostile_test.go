@@ -116,3 +116,16 @@ func FuzzUnpack(f *testing.F) {
 		}
 	})
 }
+
+func TestFilesFollowAReplacedParent(t *testing.T) {
+	everywhere(t, func(t *testing.T, s site) {
+		top := s.unpack(t, archive(t, typed(tar.TypeDir, "a", ""), typed(tar.TypeDir, "b", ""),
+			typed(tar.TypeSymlink, "link", "a"), regular("link/first", "1"),
+			typed(tar.TypeSymlink, "link", "b"), regular("link/second", "2")))
+		for _, name := range []string{"a/first", "b/second"} {
+			if _, err := os.Lstat(filepath.Join(top, name)); err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}
