@@ -171,14 +171,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(forAgents(skerryv1connect.NewInstanceFileServiceHandler(instanceFiles{submitter: submit}, options...)))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceSearchServiceHandler(instanceFiles{submitter: submit}, options...)))
 	if c.Images != nil {
-		calls := imageCalls{c.Name, c.Images, c.Transfers}
-		mux.Handle(forAgents(skerryv1connect.NewImageServiceHandler(calls, options...)))
-		mux.Handle(forAgents(skerryv1connect.NewBuildServiceHandler(buildCalls{c.Name, c.Images.Builds, s.engine.NewID}, options...)))
-		mux.Handle(skerryv1connect.NewImageControlServiceHandler(calls, options...))
-		mux.Handle(skerryv1connect.NewImageSupplyServiceHandler(imageSupply{calls, imagestore.Inventory{Store: c.Images}}, options...))
-		if c.Instances != nil {
-			mux.Handle(skerryv1connect.NewInstanceControlServiceHandler(instanceControl{instanceCalls{submitter: submit, workspaces: s.workspaces}, calls}, options...))
-		}
+		s.handleImages(mux, instanceCalls{submitter: submit, workspaces: s.workspaces}, options)
 	}
 	if c.Damage != nil {
 		mux.Handle(skerryv1connect.NewRepairControlServiceHandler(damage.Service{Monitor: c.Damage, Transfers: c.Transfers}, options...))
@@ -211,6 +204,18 @@ func (s *Services) Handler() http.Handler {
 	}
 	mux.Handle(c.Transfers.PeerHandler(func(r *http.Request) string { return r.Header.Get(skerryv1.HeaderReceiver) }))
 	return byFamily(mux)
+}
+
+func (s *Services) handleImages(mux *http.ServeMux, instances instanceCalls, options []connect.HandlerOption) {
+	c := &s.cfg
+	calls := imageCalls{c.Name, c.Images, c.Transfers}
+	mux.Handle(forAgents(skerryv1connect.NewImageServiceHandler(calls, options...)))
+	mux.Handle(forAgents(skerryv1connect.NewBuildServiceHandler(buildCalls{c.Name, c.Images.Builds, s.engine.NewID}, options...)))
+	mux.Handle(skerryv1connect.NewImageControlServiceHandler(calls, options...))
+	mux.Handle(skerryv1connect.NewImageSupplyServiceHandler(imageSupply{calls, imagestore.Inventory{Store: c.Images}}, options...))
+	if c.Instances != nil {
+		mux.Handle(skerryv1connect.NewInstanceControlServiceHandler(instanceControl{instances, calls}, options...))
+	}
 }
 
 func (s *Services) submitter() *submitter {
