@@ -12,6 +12,10 @@
 // A layer's digest is verified when its archive arrives. A tree is verified against the diff id
 // whenever it is unpacked, so a peer cannot change what an image id means.
 //
+// That check needs every byte, so an instance does not start before all files have arrived.
+// Loading them on demand would run unverified files, and a command would depend on the peer,
+// which may be a pilot at the end of its allocation.
+//
 // A name carries the time when it was given, and the latest wins, on a runner and between
 // runners. Moving one therefore needs no transaction.
 //
