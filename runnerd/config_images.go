@@ -17,7 +17,6 @@ import (
 	"skerry.internal/internal/userns"
 	"skerry.internal/runnerd/internal/images"
 	"skerry.internal/runnerd/internal/imagestore"
-	"skerry.internal/runnerd/upkeep"
 )
 
 // Images configures the images of instances and commands; see docs/images.md.
@@ -193,10 +192,7 @@ func openImages(ctx context.Context, d *Daemon) (err error) {
 			defer d.diskGuard.Forget()
 			return d.keeper.Reclaim(ctx, "", 0, d.transfers.ForgetServed)
 		},
-		LowOnSpace: func(ctx context.Context) bool {
-			limits, _ := d.keeper.Limits(ctx) // Admit reports this error
-			return slices.ContainsFunc(limits, func(l upkeep.Limit) bool { return l.Left < l.Low })
-		},
+		LowOnSpace: func(ctx context.Context) bool { return lowOnSpace(ctx, d.keeper) },
 	}, d.deps.Logger, d.deps.Metrics)
 	return err
 }

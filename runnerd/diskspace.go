@@ -3,10 +3,12 @@ package runnerd
 import (
 	"context"
 	"path/filepath"
+	"slices"
 
 	"skerry.internal/internal/ballast"
 	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/outputs"
+	"skerry.internal/runnerd/upkeep"
 )
 
 // concurrentMeasurements limits the directory walks that storage calls cause.
@@ -17,6 +19,12 @@ func releaseForStart(dataDir string) (keep func()) {
 	reserve := ballast.File{Path: filepath.Join(dataDir, "start-reserve"), Size: 16 << 20}
 	_, released := reserve.Release()
 	return func() { reserve.Keep(released) }
+}
+
+// lowOnSpace reports whether caches should shrink. That is before work is refused.
+func lowOnSpace(ctx context.Context, keeper *upkeep.Keeper) bool {
+	limits, _ := keeper.Limits(ctx) // Admit reports this error
+	return slices.ContainsFunc(limits, func(l upkeep.Limit) bool { return l.Left < l.Low })
 }
 
 // watchDisk starts the tasks that keep one agent from filling the disk for the others
@@ -34,6 +42,8 @@ func (d *Daemon) watchDisk(results *outputs.Store) *diskuse.Service {
 	d.diskTasks.Go(func() { d.diskGuard.Run(ctx, meter.Measure) })
 	d.diskTasks.Go(func() { brake.Run(ctx) })
 	d.diskTasks.Go(func() { d.rankCopies.Run(ctx) })
+	low := func(ctx context.Context) bool { return lowOnSpace(ctx, d.keeper) }
+	d.diskTasks.Go(func() { d.rankCopies.FreeSpace(ctx, low) })
 	collect := func(ctx context.Context) {
 		if err := reclaim(ctx, "", 0); err != nil && ctx.Err() == nil {
 			log.Error("collection failed", "err", err)

@@ -2,8 +2,6 @@ package devices
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -290,33 +288,6 @@ func TestGangReservesAndGetsTheLatestFiles(t *testing.T) {
 	}
 	devtest.WantState(t, eve.Wait(t, rival.Id), "completed", "exited")
 	devtest.WantState(t, bob.Wait(t, later.Id), "completed", "exited")
-}
-
-func TestI10GangEndsWhenARankFillsItsDisk(t *testing.T) {
-	t.Parallel()
-	a := devtest.NewApart(t, "")
-	config := fmt.Sprintf(gangRunner, "") + "store: {min_free: 16MiB}\n"
-	a.More = map[string]string{"one": config, "two": config}
-	small := filepath.Join(a.Dir, "two")
-	if err := os.Mkdir(small, 0o711); err != nil {
-		t.Fatal(err)
-	}
-	devtest.MountTmpfs(t, small, "150m")
-	for _, name := range []string{"one", "two"} {
-		a.Node(name)
-		a.Up(name)
-	}
-	ada, _ := a.Agent("ada")
-	e := ada.Wait(t, ada.Start(t, `[ $SKERRY_NODE_RANK = 1 ] || sleep 600; echo fills; cat /dev/urandom > big`, gangOf(2, 0)).Id)
-	if e.State == "completed" || e.Verdict.GetRank() != 1 || e.Stdout.GetText() != "[rank 1] fills\n" {
-		t.Fatalf("%v", e)
-	}
-	// The files fit in the store only if the runner has stopped the writer early. Otherwise their loss is reported.
-	kept, stopped := e.Ranks[1].Branch != "", strings.Contains(e.Verdict.Detail, "about to fill the runner's disk")
-	if kept == strings.Contains(e.Verdict.Detail, "could not keep its files") || kept && !stopped {
-		t.Fatalf("%v", e)
-	}
-	a.Eventually("the space is free again", func() bool { return ada.Wait(t, ada.Start(t, "true", gangOf(2, 0)).Id).State == "completed" })
 }
 
 func TestNoRankStartsWithoutItsVolume(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/pause"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -26,10 +27,11 @@ import (
 
 const (
 	// Life is how long a rank's files, an idle directory and an unused environment are kept.
-	Life       = 24 * time.Hour
-	sweepEvery = 10 * time.Minute
-	pinPrefix  = "rank:"
-	epoch      = 1
+	Life            = 24 * time.Hour
+	sweepEvery      = 10 * time.Minute
+	spaceCheckEvery = 2 * time.Second
+	pinPrefix       = "rank:"
+	epoch           = 1
 )
 
 // Copies are all copies of one runner.
@@ -145,6 +147,34 @@ func (c *Copies) Run(ctx context.Context) {
 		case <-time.After(sweepEvery):
 		}
 	}
+}
+
+// FreeSpace removes idle directories whenever low is true, until ctx ends.
+func (c *Copies) FreeSpace(ctx context.Context, low func(context.Context) bool) {
+	for pause.For(ctx, spaceCheckEvery) {
+		if len(c.Workspaces.All()) == 0 || !low(ctx) {
+			continue
+		}
+		if err := c.dropPinnedDirectories(ctx); err != nil && ctx.Err() == nil {
+			c.Log.Error("directories of ranks not removed", "err", err)
+		}
+	}
+}
+
+// dropPinnedDirectories spares one whose rank has ended before Keep was called, since only it keeps the files.
+func (c *Copies) dropPinnedDirectories(ctx context.Context) error {
+	pins, err := c.Store.Pinned(ctx)
+	for _, w := range c.Workspaces.All() {
+		if !c.take(w.ID) {
+			continue
+		}
+		tree, prefix := w.Head().Tree, pinName(w.Agent, "")
+		if slices.ContainsFunc(pins, func(p cas.Pinned) bool { return p.Tree == tree && strings.HasPrefix(p.Name, prefix) }) {
+			err = errors.Join(err, c.Workspaces.Remove(ctx, w.ID))
+		}
+		c.release(w.ID)
+	}
+	return err
 }
 
 // Drop removes the idle directories, pins and environments that match, and directories that cannot be committed.

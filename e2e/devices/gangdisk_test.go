@@ -1,0 +1,63 @@
+package devices
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// gangWithSmallDisk starts two runners. That of rank 1 has about 110 MiB free.
+func gangWithSmallDisk(t *testing.T) *devtest.Apart {
+	a := devtest.NewApart(t, "")
+	config := fmt.Sprintf(gangRunner, "") + "store: {min_free: 16MiB}\n"
+	a.More = map[string]string{"one": config, "two": config}
+	small := filepath.Join(a.Dir, "two")
+	if err := os.Mkdir(small, 0o711); err != nil {
+		t.Fatal(err)
+	}
+	devtest.MountTmpfs(t, small, "150m")
+	for _, name := range []string{"one", "two"} {
+		a.Node(name)
+		a.Up(name)
+	}
+	return a
+}
+
+func TestI10GangEndsWhenARankFillsItsDisk(t *testing.T) {
+	t.Parallel()
+	a := gangWithSmallDisk(t)
+	ada, _ := a.Agent("ada")
+	const fill = `[ $SKERRY_NODE_RANK = 1 ] || sleep 600; echo fills; dd if=/dev/urandom of=big bs=80M iflag=fullblock`
+	e := ada.Wait(t, ada.Start(t, fill, gangOf(2, 0)).Id)
+	// The runner can stop the writer while its files still fit. They leave less space for the next attempt.
+	for attempts := 1; attempts < 5 && len(e.Ranks) == 2 && e.Ranks[1].Branch != ""; attempts++ {
+		e = ada.Wait(t, ada.Start(t, fill, gangOf(2, 0)).Id)
+	}
+	if e.State == "completed" || e.Verdict.GetRank() != 1 || e.Stdout.GetText() != "[rank 1] fills\n" || !strings.Contains(e.Verdict.Detail, "could not keep its files") {
+		t.Fatalf("%v", e)
+	}
+	a.Eventually("the space is free again", func() bool { return ada.Wait(t, ada.Start(t, "true", gangOf(2, 0)).Id).State == "completed" })
+}
+
+func TestAnIdleDirectoryOfARankDoesNotBlockItsRunner(t *testing.T) {
+	t.Parallel()
+	a := gangWithSmallDisk(t)
+	ada, _ := a.Agent("ada")
+	// Zeros take space only in the directory. They leave less than min_free.
+	const fill = `[ $SKERRY_NODE_RANK = 0 ] || { echo kept > note; fallocate -l 102M big; }`
+	first := ada.Wait(t, ada.Start(t, fill, gangOf(2, 0)).Id)
+	a.Eventually("the directory is removed", func() bool {
+		left, _ := filepath.Glob(filepath.Join(a.Dir, "two/ranks/*/tree/big"))
+		return len(left) == 0
+	})
+	a.Eventually("the next gang runs", func() bool { return ada.Wait(t, ada.Start(t, "true", gangOf(2, 0)).Id).State == "completed" })
+	branch := &skerryv1.WorkspaceSelector{Branch: first.Ranks[1].Branch}
+	if got := (&devtest.Mover{Client: ada}).Cat(t, branch, "note"); got != "kept\n" {
+		t.Errorf("the first gang's file has %q", got)
+	}
+}
