@@ -169,14 +169,17 @@ type ImageConfig struct {
 	Env     []string `protobuf:"bytes,1,rep,name=env,proto3" json:"env,omitempty"`
 	User    string   `protobuf:"bytes,2,opt,name=user,proto3" json:"user,omitempty"`
 	Workdir string   `protobuf:"bytes,3,opt,name=workdir,proto3" json:"workdir,omitempty"`
-	// Kept for clients. An instance runs neither.
+	// An instance runs them only as its main process.
 	Entrypoint []string          `protobuf:"bytes,4,rep,name=entrypoint,proto3" json:"entrypoint,omitempty"`
 	Cmd        []string          `protobuf:"bytes,5,rep,name=cmd,proto3" json:"cmd,omitempty"`
 	Labels     map[string]string `protobuf:"bytes,6,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// For builds on this image: the program and arguments that run the shell form of RUN, and
 	// the instructions that run first. A runner before API level 5 drops both, as its response shows.
-	Shell         []string `protobuf:"bytes,7,rep,name=shell,proto3" json:"shell,omitempty"`
-	OnBuild       []string `protobuf:"bytes,8,rep,name=on_build,json=onBuild,proto3" json:"on_build,omitempty"`
+	Shell   []string `protobuf:"bytes,7,rep,name=shell,proto3" json:"shell,omitempty"`
+	OnBuild []string `protobuf:"bytes,8,rep,name=on_build,json=onBuild,proto3" json:"on_build,omitempty"`
+	// STOPSIGNAL and HEALTHCHECK. A runner before API level 5 drops these too.
+	StopSignal    string       `protobuf:"bytes,9,opt,name=stop_signal,json=stopSignal,proto3" json:"stop_signal,omitempty"`
+	HealthCheck   *HealthCheck `protobuf:"bytes,10,opt,name=health_check,json=healthCheck,proto3" json:"health_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -267,6 +270,110 @@ func (x *ImageConfig) GetOnBuild() []string {
 	return nil
 }
 
+func (x *ImageConfig) GetStopSignal() string {
+	if x != nil {
+		return x.StopSignal
+	}
+	return ""
+}
+
+func (x *ImageConfig) GetHealthCheck() *HealthCheck {
+	if x != nil {
+		return x.HealthCheck
+	}
+	return nil
+}
+
+// HealthCheck is a command that runs repeatedly in an instance, as Docker's HEALTHCHECK does.
+type HealthCheck struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ["CMD", PROGRAM, ARGS...], ["CMD-SHELL", TEXT] or ["NONE"]. Exit code 0 means healthy.
+	Test []string `protobuf:"bytes,1,rep,name=test,proto3" json:"test,omitempty"`
+	// Time between checks, and the limit of each. 0: 30 seconds.
+	IntervalMs uint32 `protobuf:"varint,2,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
+	TimeoutMs  uint32 `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	// Failures do not count for this long after a start, until a check has passed.
+	StartPeriodMs uint32 `protobuf:"varint,4,opt,name=start_period_ms,json=startPeriodMs,proto3" json:"start_period_ms,omitempty"`
+	// Time between checks in that period. 0: 5 seconds.
+	StartIntervalMs uint32 `protobuf:"varint,5,opt,name=start_interval_ms,json=startIntervalMs,proto3" json:"start_interval_ms,omitempty"`
+	// Consecutive failures that make it unhealthy. 0: 3.
+	Retries       uint32 `protobuf:"varint,6,opt,name=retries,proto3" json:"retries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HealthCheck) Reset() {
+	*x = HealthCheck{}
+	mi := &file_skerry_v1_image_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HealthCheck) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HealthCheck) ProtoMessage() {}
+
+func (x *HealthCheck) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_image_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HealthCheck.ProtoReflect.Descriptor instead.
+func (*HealthCheck) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_image_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *HealthCheck) GetTest() []string {
+	if x != nil {
+		return x.Test
+	}
+	return nil
+}
+
+func (x *HealthCheck) GetIntervalMs() uint32 {
+	if x != nil {
+		return x.IntervalMs
+	}
+	return 0
+}
+
+func (x *HealthCheck) GetTimeoutMs() uint32 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
+}
+
+func (x *HealthCheck) GetStartPeriodMs() uint32 {
+	if x != nil {
+		return x.StartPeriodMs
+	}
+	return 0
+}
+
+func (x *HealthCheck) GetStartIntervalMs() uint32 {
+	if x != nil {
+		return x.StartIntervalMs
+	}
+	return 0
+}
+
+func (x *HealthCheck) GetRetries() uint32 {
+	if x != nil {
+		return x.Retries
+	}
+	return 0
+}
+
 type PullImageRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Reference string                 `protobuf:"bytes,1,opt,name=reference,proto3" json:"reference,omitempty"`
@@ -282,7 +389,7 @@ type PullImageRequest struct {
 
 func (x *PullImageRequest) Reset() {
 	*x = PullImageRequest{}
-	mi := &file_skerry_v1_image_proto_msgTypes[2]
+	mi := &file_skerry_v1_image_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -294,7 +401,7 @@ func (x *PullImageRequest) String() string {
 func (*PullImageRequest) ProtoMessage() {}
 
 func (x *PullImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_image_proto_msgTypes[2]
+	mi := &file_skerry_v1_image_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -307,7 +414,7 @@ func (x *PullImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullImageRequest.ProtoReflect.Descriptor instead.
 func (*PullImageRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_image_proto_rawDescGZIP(), []int{2}
+	return file_skerry_v1_image_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *PullImageRequest) GetReference() string {
@@ -349,7 +456,7 @@ type PullImageResponse struct {
 
 func (x *PullImageResponse) Reset() {
 	*x = PullImageResponse{}
-	mi := &file_skerry_v1_image_proto_msgTypes[3]
+	mi := &file_skerry_v1_image_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -361,7 +468,7 @@ func (x *PullImageResponse) String() string {
 func (*PullImageResponse) ProtoMessage() {}
 
 func (x *PullImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_image_proto_msgTypes[3]
+	mi := &file_skerry_v1_image_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -374,7 +481,7 @@ func (x *PullImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PullImageResponse.ProtoReflect.Descriptor instead.
 func (*PullImageResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_image_proto_rawDescGZIP(), []int{3}
+	return file_skerry_v1_image_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PullImageResponse) GetImage() *Image {
@@ -405,7 +512,7 @@ type UploadImageRequest struct {
 
 func (x *UploadImageRequest) Reset() {
 	*x = UploadImageRequest{}
-	mi := &file_skerry_v1_image_proto_msgTypes[4]
+	mi := &file_skerry_v1_image_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -417,7 +524,7 @@ func (x *UploadImageRequest) String() string {
 func (*UploadImageRequest) ProtoMessage() {}
 
 func (x *UploadImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_image_proto_msgTypes[4]
+	mi := &file_skerry_v1_image_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -430,7 +537,7 @@ func (x *UploadImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadImageRequest.ProtoReflect.Descriptor instead.
 func (*UploadImageRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_image_proto_rawDescGZIP(), []int{4}
+	return file_skerry_v1_image_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UploadImageRequest) GetName() string {
@@ -463,7 +570,7 @@ type UploadImageResponse struct {
 
 func (x *UploadImageResponse) Reset() {
 	*x = UploadImageResponse{}
-	mi := &file_skerry_v1_image_proto_msgTypes[5]
+	mi := &file_skerry_v1_image_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -475,7 +582,7 @@ func (x *UploadImageResponse) String() string {
 func (*UploadImageResponse) ProtoMessage() {}
 
 func (x *UploadImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_image_proto_msgTypes[5]
+	mi := &file_skerry_v1_image_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -488,7 +595,7 @@ func (x *UploadImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadImageResponse.ProtoReflect.Descriptor instead.
 func (*UploadImageResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_image_proto_rawDescGZIP(), []int{5}
+	return file_skerry_v1_image_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *UploadImageResponse) GetImage() *Image {
@@ -516,7 +623,7 @@ type ListImagesRequest struct {
 
 func (x *ListImagesRequest) Reset() {
 	*x = ListImagesRequest{}
-	mi := &file_skerry_v1_image_proto_msgTypes[6]
+	mi := &file_skerry_v1_image_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -528,7 +635,7 @@ func (x *ListImagesRequest) String() string {
 func (*ListImagesRequest) ProtoMessage() {}
 
 func (x *ListImagesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_image_proto_msgTypes[6]
+	mi := &file_skerry_v1_image_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -541,7 +648,7 @@ func (x *ListImagesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImagesRequest.ProtoReflect.Descriptor instead.
 func (*ListImagesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_image_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_image_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListImagesRequest) GetImage() string {
@@ -591,7 +698,7 @@ type ListImagesResponse struct {
 
 func (x *ListImagesResponse) Reset() {
 	*x = ListImagesResponse{}
-	mi := &file_skerry_v1_image_proto_msgTypes[7]
+	mi := &file_skerry_v1_image_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +710,7 @@ func (x *ListImagesResponse) String() string {
 func (*ListImagesResponse) ProtoMessage() {}
 
 func (x *ListImagesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_image_proto_msgTypes[7]
+	mi := &file_skerry_v1_image_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +723,7 @@ func (x *ListImagesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListImagesResponse.ProtoReflect.Descriptor instead.
 func (*ListImagesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_image_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_image_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListImagesResponse) GetImages() []*Image {
@@ -655,7 +762,7 @@ type TagImageRequest struct {
 
 func (x *TagImageRequest) Reset() {
 	*x = TagImageRequest{}
-	mi := &file_skerry_v1_image_proto_msgTypes[8]
+	mi := &file_skerry_v1_image_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -667,7 +774,7 @@ func (x *TagImageRequest) String() string {
 func (*TagImageRequest) ProtoMessage() {}
 
 func (x *TagImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_image_proto_msgTypes[8]
+	mi := &file_skerry_v1_image_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -680,7 +787,7 @@ func (x *TagImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TagImageRequest.ProtoReflect.Descriptor instead.
 func (*TagImageRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_image_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_image_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TagImageRequest) GetImage() string {
@@ -720,7 +827,7 @@ type TagImageResponse struct {
 
 func (x *TagImageResponse) Reset() {
 	*x = TagImageResponse{}
-	mi := &file_skerry_v1_image_proto_msgTypes[9]
+	mi := &file_skerry_v1_image_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -732,7 +839,7 @@ func (x *TagImageResponse) String() string {
 func (*TagImageResponse) ProtoMessage() {}
 
 func (x *TagImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_image_proto_msgTypes[9]
+	mi := &file_skerry_v1_image_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -745,7 +852,7 @@ func (x *TagImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TagImageResponse.ProtoReflect.Descriptor instead.
 func (*TagImageResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_image_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_image_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *TagImageResponse) GetImage() *Image {
@@ -771,7 +878,7 @@ type DeleteImageRequest struct {
 
 func (x *DeleteImageRequest) Reset() {
 	*x = DeleteImageRequest{}
-	mi := &file_skerry_v1_image_proto_msgTypes[10]
+	mi := &file_skerry_v1_image_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -783,7 +890,7 @@ func (x *DeleteImageRequest) String() string {
 func (*DeleteImageRequest) ProtoMessage() {}
 
 func (x *DeleteImageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_image_proto_msgTypes[10]
+	mi := &file_skerry_v1_image_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -796,7 +903,7 @@ func (x *DeleteImageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteImageRequest.ProtoReflect.Descriptor instead.
 func (*DeleteImageRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_image_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_image_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteImageRequest) GetImage() string {
@@ -835,7 +942,7 @@ type DeleteImageResponse struct {
 
 func (x *DeleteImageResponse) Reset() {
 	*x = DeleteImageResponse{}
-	mi := &file_skerry_v1_image_proto_msgTypes[11]
+	mi := &file_skerry_v1_image_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -847,7 +954,7 @@ func (x *DeleteImageResponse) String() string {
 func (*DeleteImageResponse) ProtoMessage() {}
 
 func (x *DeleteImageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_image_proto_msgTypes[11]
+	mi := &file_skerry_v1_image_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -860,7 +967,7 @@ func (x *DeleteImageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteImageResponse.ProtoReflect.Descriptor instead.
 func (*DeleteImageResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_image_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_image_proto_rawDescGZIP(), []int{12}
 }
 
 var File_skerry_v1_image_proto protoreflect.FileDescriptor
@@ -883,7 +990,7 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x127\n" +
 	"\tlast_used\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\blastUsed\x12\x1f\n" +
 	"\vhost_system\x18\f \x01(\bR\n" +
-	"hostSystem\"\xb3\x02\n" +
+	"hostSystem\"\x9b\x03\n" +
 	"\vImageConfig\x12\x10\n" +
 	"\x03env\x18\x01 \x03(\tR\x03env\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
@@ -894,10 +1001,23 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	"\x03cmd\x18\x05 \x03(\tR\x03cmd\x12:\n" +
 	"\x06labels\x18\x06 \x03(\v2\".skerry.v1.ImageConfig.LabelsEntryR\x06labels\x12\x1a\n" +
 	"\x05shell\x18\a \x03(\tB\x04\xea\x84\x1c\x00R\x05shell\x12\x1f\n" +
-	"\bon_build\x18\b \x03(\tB\x04\xea\x84\x1c\x00R\aonBuild\x1a9\n" +
+	"\bon_build\x18\b \x03(\tB\x04\xea\x84\x1c\x00R\aonBuild\x12%\n" +
+	"\vstop_signal\x18\t \x01(\tB\x04\xea\x84\x1c\x00R\n" +
+	"stopSignal\x12?\n" +
+	"\fhealth_check\x18\n" +
+	" \x01(\v2\x16.skerry.v1.HealthCheckB\x04\xea\x84\x1c\x00R\vhealthCheck\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x87\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf3\x01\n" +
+	"\vHealthCheck\x12\x18\n" +
+	"\x04test\x18\x01 \x03(\tB\x04\xea\x84\x1c\x00R\x04test\x12%\n" +
+	"\vinterval_ms\x18\x02 \x01(\rB\x04\xea\x84\x1c\x00R\n" +
+	"intervalMs\x12#\n" +
+	"\n" +
+	"timeout_ms\x18\x03 \x01(\rB\x04\xea\x84\x1c\x00R\ttimeoutMs\x12,\n" +
+	"\x0fstart_period_ms\x18\x04 \x01(\rB\x04\xea\x84\x1c\x00R\rstartPeriodMs\x120\n" +
+	"\x11start_interval_ms\x18\x05 \x01(\rB\x04\xea\x84\x1c\x00R\x0fstartIntervalMs\x12\x1e\n" +
+	"\aretries\x18\x06 \x01(\rB\x04\xea\x84\x1c\x00R\aretries\"\x87\x01\n" +
 	"\x10PullImageRequest\x12\x1c\n" +
 	"\treference\x18\x01 \x01(\tR\treference\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x18\n" +
@@ -958,48 +1078,50 @@ func file_skerry_v1_image_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_image_proto_rawDescData
 }
 
-var file_skerry_v1_image_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_skerry_v1_image_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_skerry_v1_image_proto_goTypes = []any{
 	(*Image)(nil),                 // 0: skerry.v1.Image
 	(*ImageConfig)(nil),           // 1: skerry.v1.ImageConfig
-	(*PullImageRequest)(nil),      // 2: skerry.v1.PullImageRequest
-	(*PullImageResponse)(nil),     // 3: skerry.v1.PullImageResponse
-	(*UploadImageRequest)(nil),    // 4: skerry.v1.UploadImageRequest
-	(*UploadImageResponse)(nil),   // 5: skerry.v1.UploadImageResponse
-	(*ListImagesRequest)(nil),     // 6: skerry.v1.ListImagesRequest
-	(*ListImagesResponse)(nil),    // 7: skerry.v1.ListImagesResponse
-	(*TagImageRequest)(nil),       // 8: skerry.v1.TagImageRequest
-	(*TagImageResponse)(nil),      // 9: skerry.v1.TagImageResponse
-	(*DeleteImageRequest)(nil),    // 10: skerry.v1.DeleteImageRequest
-	(*DeleteImageResponse)(nil),   // 11: skerry.v1.DeleteImageResponse
-	nil,                           // 12: skerry.v1.ImageConfig.LabelsEntry
-	(*timestamppb.Timestamp)(nil), // 13: google.protobuf.Timestamp
+	(*HealthCheck)(nil),           // 2: skerry.v1.HealthCheck
+	(*PullImageRequest)(nil),      // 3: skerry.v1.PullImageRequest
+	(*PullImageResponse)(nil),     // 4: skerry.v1.PullImageResponse
+	(*UploadImageRequest)(nil),    // 5: skerry.v1.UploadImageRequest
+	(*UploadImageResponse)(nil),   // 6: skerry.v1.UploadImageResponse
+	(*ListImagesRequest)(nil),     // 7: skerry.v1.ListImagesRequest
+	(*ListImagesResponse)(nil),    // 8: skerry.v1.ListImagesResponse
+	(*TagImageRequest)(nil),       // 9: skerry.v1.TagImageRequest
+	(*TagImageResponse)(nil),      // 10: skerry.v1.TagImageResponse
+	(*DeleteImageRequest)(nil),    // 11: skerry.v1.DeleteImageRequest
+	(*DeleteImageResponse)(nil),   // 12: skerry.v1.DeleteImageResponse
+	nil,                           // 13: skerry.v1.ImageConfig.LabelsEntry
+	(*timestamppb.Timestamp)(nil), // 14: google.protobuf.Timestamp
 }
 var file_skerry_v1_image_proto_depIdxs = []int32{
 	1,  // 0: skerry.v1.Image.config:type_name -> skerry.v1.ImageConfig
-	13, // 1: skerry.v1.Image.created:type_name -> google.protobuf.Timestamp
-	13, // 2: skerry.v1.Image.last_used:type_name -> google.protobuf.Timestamp
-	12, // 3: skerry.v1.ImageConfig.labels:type_name -> skerry.v1.ImageConfig.LabelsEntry
-	0,  // 4: skerry.v1.PullImageResponse.image:type_name -> skerry.v1.Image
-	0,  // 5: skerry.v1.UploadImageResponse.image:type_name -> skerry.v1.Image
-	0,  // 6: skerry.v1.ListImagesResponse.images:type_name -> skerry.v1.Image
-	1,  // 7: skerry.v1.TagImageRequest.config:type_name -> skerry.v1.ImageConfig
-	0,  // 8: skerry.v1.TagImageResponse.image:type_name -> skerry.v1.Image
-	2,  // 9: skerry.v1.ImageService.PullImage:input_type -> skerry.v1.PullImageRequest
-	4,  // 10: skerry.v1.ImageService.UploadImage:input_type -> skerry.v1.UploadImageRequest
-	6,  // 11: skerry.v1.ImageService.ListImages:input_type -> skerry.v1.ListImagesRequest
-	8,  // 12: skerry.v1.ImageService.TagImage:input_type -> skerry.v1.TagImageRequest
-	10, // 13: skerry.v1.ImageService.DeleteImage:input_type -> skerry.v1.DeleteImageRequest
-	3,  // 14: skerry.v1.ImageService.PullImage:output_type -> skerry.v1.PullImageResponse
-	5,  // 15: skerry.v1.ImageService.UploadImage:output_type -> skerry.v1.UploadImageResponse
-	7,  // 16: skerry.v1.ImageService.ListImages:output_type -> skerry.v1.ListImagesResponse
-	9,  // 17: skerry.v1.ImageService.TagImage:output_type -> skerry.v1.TagImageResponse
-	11, // 18: skerry.v1.ImageService.DeleteImage:output_type -> skerry.v1.DeleteImageResponse
-	14, // [14:19] is the sub-list for method output_type
-	9,  // [9:14] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	14, // 1: skerry.v1.Image.created:type_name -> google.protobuf.Timestamp
+	14, // 2: skerry.v1.Image.last_used:type_name -> google.protobuf.Timestamp
+	13, // 3: skerry.v1.ImageConfig.labels:type_name -> skerry.v1.ImageConfig.LabelsEntry
+	2,  // 4: skerry.v1.ImageConfig.health_check:type_name -> skerry.v1.HealthCheck
+	0,  // 5: skerry.v1.PullImageResponse.image:type_name -> skerry.v1.Image
+	0,  // 6: skerry.v1.UploadImageResponse.image:type_name -> skerry.v1.Image
+	0,  // 7: skerry.v1.ListImagesResponse.images:type_name -> skerry.v1.Image
+	1,  // 8: skerry.v1.TagImageRequest.config:type_name -> skerry.v1.ImageConfig
+	0,  // 9: skerry.v1.TagImageResponse.image:type_name -> skerry.v1.Image
+	3,  // 10: skerry.v1.ImageService.PullImage:input_type -> skerry.v1.PullImageRequest
+	5,  // 11: skerry.v1.ImageService.UploadImage:input_type -> skerry.v1.UploadImageRequest
+	7,  // 12: skerry.v1.ImageService.ListImages:input_type -> skerry.v1.ListImagesRequest
+	9,  // 13: skerry.v1.ImageService.TagImage:input_type -> skerry.v1.TagImageRequest
+	11, // 14: skerry.v1.ImageService.DeleteImage:input_type -> skerry.v1.DeleteImageRequest
+	4,  // 15: skerry.v1.ImageService.PullImage:output_type -> skerry.v1.PullImageResponse
+	6,  // 16: skerry.v1.ImageService.UploadImage:output_type -> skerry.v1.UploadImageResponse
+	8,  // 17: skerry.v1.ImageService.ListImages:output_type -> skerry.v1.ListImagesResponse
+	10, // 18: skerry.v1.ImageService.TagImage:output_type -> skerry.v1.TagImageResponse
+	12, // 19: skerry.v1.ImageService.DeleteImage:output_type -> skerry.v1.DeleteImageResponse
+	15, // [15:20] is the sub-list for method output_type
+	10, // [10:15] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_image_proto_init() }
@@ -1014,7 +1136,7 @@ func file_skerry_v1_image_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_image_proto_rawDesc), len(file_skerry_v1_image_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -60,7 +60,24 @@ type InstanceSpec struct {
 	OnTimeout string `protobuf:"bytes,17,opt,name=on_timeout,json=onTimeout,proto3" json:"on_timeout,omitempty"`
 	// A user who may become root with sudo, without a password. If the image has no such
 	// user, it is created with the home directory /home/NAME.
-	SudoUser      string `protobuf:"bytes,18,opt,name=sudo_user,json=sudoUser,proto3" json:"sudo_user,omitempty"`
+	SudoUser string `protobuf:"bytes,18,opt,name=sudo_user,json=sudoUser,proto3" json:"sudo_user,omitempty"`
+	// The agent's instances with this group name run on one runner, and reach each other by name.
+	Group string `protobuf:"bytes,19,opt,name=group,proto3" json:"group,omitempty"`
+	// Names of the instance in its group, besides its host name. Several members can have the same one.
+	Aliases []string `protobuf:"bytes,20,rep,name=aliases,proto3" json:"aliases,omitempty"`
+	// Empty: "skerry", or in a group a name that is made from the ID.
+	Hostname string `protobuf:"bytes,21,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	// Entries for /etc/hosts, as NAME=ADDRESS. They need an image.
+	Hosts []string `protobuf:"bytes,22,rep,name=hosts,proto3" json:"hosts,omitempty"`
+	// ID of a running instance whose loopback interface, address and network policy this one shares.
+	Join string `protobuf:"bytes,23,opt,name=join,proto3" json:"join,omitempty"`
+	// Scratch volumes of the group to mount, as PATH, NAME:PATH or NAME:PATH:ro. They are
+	// deleted with its last member.
+	Scratch []string `protobuf:"bytes,24,rep,name=scratch,proto3" json:"scratch,omitempty"`
+	// Run a main process at each start. The instance stops when it ends.
+	Main *MainProcess `protobuf:"bytes,25,opt,name=main,proto3" json:"main,omitempty"`
+	// Its fields replace those of the image's check. Unset: the image's check runs only with main.
+	HealthCheck   *HealthCheck `protobuf:"bytes,26,opt,name=health_check,json=healthCheck,proto3" json:"health_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -221,6 +238,224 @@ func (x *InstanceSpec) GetSudoUser() string {
 	return ""
 }
 
+func (x *InstanceSpec) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *InstanceSpec) GetAliases() []string {
+	if x != nil {
+		return x.Aliases
+	}
+	return nil
+}
+
+func (x *InstanceSpec) GetHostname() string {
+	if x != nil {
+		return x.Hostname
+	}
+	return ""
+}
+
+func (x *InstanceSpec) GetHosts() []string {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *InstanceSpec) GetJoin() string {
+	if x != nil {
+		return x.Join
+	}
+	return ""
+}
+
+func (x *InstanceSpec) GetScratch() []string {
+	if x != nil {
+		return x.Scratch
+	}
+	return nil
+}
+
+func (x *InstanceSpec) GetMain() *MainProcess {
+	if x != nil {
+		return x.Main
+	}
+	return nil
+}
+
+func (x *InstanceSpec) GetHealthCheck() *HealthCheck {
+	if x != nil {
+		return x.HealthCheck
+	}
+	return nil
+}
+
+// MainProcess is what an instance runs. Without any field, it is the image's ENTRYPOINT and CMD.
+type MainProcess struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Replaces ENTRYPOINT, and drops the image's CMD. One empty string removes it.
+	Entrypoint []string `protobuf:"bytes,1,rep,name=entrypoint,proto3" json:"entrypoint,omitempty"`
+	// Replaces CMD.
+	Cmd []string `protobuf:"bytes,2,rep,name=cmd,proto3" json:"cmd,omitempty"`
+	// What a stop sends first, such as "SIGINT". Empty: the image's STOPSIGNAL, or SIGTERM.
+	StopSignal string `protobuf:"bytes,3,opt,name=stop_signal,json=stopSignal,proto3" json:"stop_signal,omitempty"`
+	// Seconds from that signal to SIGKILL, at most the runner's max_grace. Unset: 10.
+	StopTimeoutS *uint32 `protobuf:"varint,4,opt,name=stop_timeout_s,json=stopTimeoutS,proto3,oneof" json:"stop_timeout_s,omitempty"`
+	// Set: its standard input is written by WriteInput.
+	Interactive   *Interactive `protobuf:"bytes,5,opt,name=interactive,proto3" json:"interactive,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MainProcess) Reset() {
+	*x = MainProcess{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MainProcess) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MainProcess) ProtoMessage() {}
+
+func (x *MainProcess) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MainProcess.ProtoReflect.Descriptor instead.
+func (*MainProcess) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *MainProcess) GetEntrypoint() []string {
+	if x != nil {
+		return x.Entrypoint
+	}
+	return nil
+}
+
+func (x *MainProcess) GetCmd() []string {
+	if x != nil {
+		return x.Cmd
+	}
+	return nil
+}
+
+func (x *MainProcess) GetStopSignal() string {
+	if x != nil {
+		return x.StopSignal
+	}
+	return ""
+}
+
+func (x *MainProcess) GetStopTimeoutS() uint32 {
+	if x != nil && x.StopTimeoutS != nil {
+		return *x.StopTimeoutS
+	}
+	return 0
+}
+
+func (x *MainProcess) GetInteractive() *Interactive {
+	if x != nil {
+		return x.Interactive
+	}
+	return nil
+}
+
+// InstanceHealth is the result of an instance's health checks since its last start.
+type InstanceHealth struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "starting", "healthy" or "unhealthy".
+	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// Consecutive checks that failed.
+	Failures uint32 `protobuf:"varint,2,opt,name=failures,proto3" json:"failures,omitempty"`
+	// The last check's exit code, which is -1 if it timed out or could not run, and up to 4 KiB of its output.
+	ExitCode      int32                  `protobuf:"varint,3,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`
+	Output        string                 `protobuf:"bytes,4,opt,name=output,proto3" json:"output,omitempty"`
+	Checked       *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=checked,proto3" json:"checked,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstanceHealth) Reset() {
+	*x = InstanceHealth{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstanceHealth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstanceHealth) ProtoMessage() {}
+
+func (x *InstanceHealth) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstanceHealth.ProtoReflect.Descriptor instead.
+func (*InstanceHealth) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *InstanceHealth) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *InstanceHealth) GetFailures() uint32 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *InstanceHealth) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *InstanceHealth) GetOutput() string {
+	if x != nil {
+		return x.Output
+	}
+	return ""
+}
+
+func (x *InstanceHealth) GetChecked() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Checked
+	}
+	return nil
+}
+
 // Instance is the record of one instance.
 type Instance struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -253,13 +488,26 @@ type Instance struct {
 	// ID of the mounted workspace, if any.
 	Workspace      string `protobuf:"bytes,17,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	IdempotencyKey string `protobuf:"bytes,18,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Its host name, and its address in its group.
+	Hostname string `protobuf:"bytes,19,opt,name=hostname,proto3" json:"hostname,omitempty"`
+	Address  string `protobuf:"bytes,20,opt,name=address,proto3" json:"address,omitempty"`
+	// Why programs reach the hosts of its network policy only through the proxy variables. Empty if they need none.
+	ProxyOnly string `protobuf:"bytes,21,opt,name=proxy_only,json=proxyOnly,proto3" json:"proxy_only,omitempty"`
+	// ID of the execution of its latest main process.
+	MainExecution string `protobuf:"bytes,22,opt,name=main_execution,json=mainExecution,proto3" json:"main_execution,omitempty"`
+	// Set when that has ended: its exit code, or 128 plus the number of the signal that ended it.
+	ExitCode *int32 `protobuf:"varint,23,opt,name=exit_code,json=exitCode,proto3,oneof" json:"exit_code,omitempty"`
+	// The kernel killed a process at the memory limit while the main process ran.
+	OomKilled bool `protobuf:"varint,24,opt,name=oom_killed,json=oomKilled,proto3" json:"oom_killed,omitempty"`
+	// Unset without a health check.
+	Health        *InstanceHealth `protobuf:"bytes,25,opt,name=health,proto3" json:"health,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[1]
+	mi := &file_skerry_v1_instance_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -271,7 +519,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[1]
+	mi := &file_skerry_v1_instance_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -284,7 +532,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{1}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Instance) GetId() string {
@@ -413,6 +661,55 @@ func (x *Instance) GetIdempotencyKey() string {
 	return ""
 }
 
+func (x *Instance) GetHostname() string {
+	if x != nil {
+		return x.Hostname
+	}
+	return ""
+}
+
+func (x *Instance) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *Instance) GetProxyOnly() string {
+	if x != nil {
+		return x.ProxyOnly
+	}
+	return ""
+}
+
+func (x *Instance) GetMainExecution() string {
+	if x != nil {
+		return x.MainExecution
+	}
+	return ""
+}
+
+func (x *Instance) GetExitCode() int32 {
+	if x != nil && x.ExitCode != nil {
+		return *x.ExitCode
+	}
+	return 0
+}
+
+func (x *Instance) GetOomKilled() bool {
+	if x != nil {
+		return x.OomKilled
+	}
+	return false
+}
+
+func (x *Instance) GetHealth() *InstanceHealth {
+	if x != nil {
+		return x.Health
+	}
+	return nil
+}
+
 type StartInstanceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Spec  *InstanceSpec          `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -427,14 +724,16 @@ type StartInstanceRequest struct {
 	// 0..30000. Unset: 30000.
 	WaitMs *uint32 `protobuf:"varint,6,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
 	// Choose a runner that has at least this many devices. The instance holds none.
-	Npu           uint32 `protobuf:"varint,7,opt,name=npu,proto3" json:"npu,omitempty"`
+	Npu uint32 `protobuf:"varint,7,opt,name=npu,proto3" json:"npu,omitempty"`
+	// Also wait, within wait_ms, while its health is "starting".
+	WaitHealthy   bool `protobuf:"varint,8,opt,name=wait_healthy,json=waitHealthy,proto3" json:"wait_healthy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StartInstanceRequest) Reset() {
 	*x = StartInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[2]
+	mi := &file_skerry_v1_instance_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -446,7 +745,7 @@ func (x *StartInstanceRequest) String() string {
 func (*StartInstanceRequest) ProtoMessage() {}
 
 func (x *StartInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[2]
+	mi := &file_skerry_v1_instance_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -459,7 +758,7 @@ func (x *StartInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartInstanceRequest.ProtoReflect.Descriptor instead.
 func (*StartInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{2}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StartInstanceRequest) GetSpec() *InstanceSpec {
@@ -511,6 +810,13 @@ func (x *StartInstanceRequest) GetNpu() uint32 {
 	return 0
 }
 
+func (x *StartInstanceRequest) GetWaitHealthy() bool {
+	if x != nil {
+		return x.WaitHealthy
+	}
+	return false
+}
+
 type StartInstanceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Instance      *Instance              `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
@@ -520,7 +826,7 @@ type StartInstanceResponse struct {
 
 func (x *StartInstanceResponse) Reset() {
 	*x = StartInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[3]
+	mi := &file_skerry_v1_instance_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -532,7 +838,7 @@ func (x *StartInstanceResponse) String() string {
 func (*StartInstanceResponse) ProtoMessage() {}
 
 func (x *StartInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[3]
+	mi := &file_skerry_v1_instance_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -545,7 +851,7 @@ func (x *StartInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartInstanceResponse.ProtoReflect.Descriptor instead.
 func (*StartInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{3}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StartInstanceResponse) GetInstance() *Instance {
@@ -571,14 +877,16 @@ type ListInstancesRequest struct {
 	// Only the instance that was started with this key.
 	IdempotencyKey string `protobuf:"bytes,7,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// With everybody: only those of this agent.
-	Agent         string `protobuf:"bytes,8,opt,name=agent,proto3" json:"agent,omitempty"`
+	Agent string `protobuf:"bytes,8,opt,name=agent,proto3" json:"agent,omitempty"`
+	// Only the members of this group.
+	Group         string `protobuf:"bytes,9,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[4]
+	mi := &file_skerry_v1_instance_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -590,7 +898,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[4]
+	mi := &file_skerry_v1_instance_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -603,7 +911,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{4}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListInstancesRequest) GetLabels() map[string]string {
@@ -662,6 +970,13 @@ func (x *ListInstancesRequest) GetAgent() string {
 	return ""
 }
 
+func (x *ListInstancesRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
 type ListInstancesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Instances     []*Instance            `protobuf:"bytes,1,rep,name=instances,proto3" json:"instances,omitempty"`
@@ -676,7 +991,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[5]
+	mi := &file_skerry_v1_instance_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -688,7 +1003,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[5]
+	mi := &file_skerry_v1_instance_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -701,7 +1016,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{5}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -738,14 +1053,18 @@ type GetInstanceRequest struct {
 	// 0..30000. Unset: do not wait.
 	WaitMs *uint32 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3,oneof" json:"wait_ms,omitempty"`
 	// Also measure what it uses, which takes a moment.
-	Usage         bool `protobuf:"varint,3,opt,name=usage,proto3" json:"usage,omitempty"`
+	Usage bool `protobuf:"varint,3,opt,name=usage,proto3" json:"usage,omitempty"`
+	// Also wait, within wait_ms, while it runs and its health is "starting".
+	WaitHealthy bool `protobuf:"varint,4,opt,name=wait_healthy,json=waitHealthy,proto3" json:"wait_healthy,omitempty"`
+	// Wait, within wait_ms, until it has stopped.
+	WaitStopped   bool `protobuf:"varint,5,opt,name=wait_stopped,json=waitStopped,proto3" json:"wait_stopped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetInstanceRequest) Reset() {
 	*x = GetInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[6]
+	mi := &file_skerry_v1_instance_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -757,7 +1076,7 @@ func (x *GetInstanceRequest) String() string {
 func (*GetInstanceRequest) ProtoMessage() {}
 
 func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[6]
+	mi := &file_skerry_v1_instance_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -770,7 +1089,7 @@ func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceRequest.ProtoReflect.Descriptor instead.
 func (*GetInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetInstanceRequest) GetInstanceId() string {
@@ -794,6 +1113,20 @@ func (x *GetInstanceRequest) GetUsage() bool {
 	return false
 }
 
+func (x *GetInstanceRequest) GetWaitHealthy() bool {
+	if x != nil {
+		return x.WaitHealthy
+	}
+	return false
+}
+
+func (x *GetInstanceRequest) GetWaitStopped() bool {
+	if x != nil {
+		return x.WaitStopped
+	}
+	return false
+}
+
 type GetInstanceResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Instance *Instance              `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
@@ -805,7 +1138,7 @@ type GetInstanceResponse struct {
 
 func (x *GetInstanceResponse) Reset() {
 	*x = GetInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[7]
+	mi := &file_skerry_v1_instance_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -817,7 +1150,7 @@ func (x *GetInstanceResponse) String() string {
 func (*GetInstanceResponse) ProtoMessage() {}
 
 func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[7]
+	mi := &file_skerry_v1_instance_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -830,7 +1163,7 @@ func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceResponse.ProtoReflect.Descriptor instead.
 func (*GetInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetInstanceResponse) GetInstance() *Instance {
@@ -861,7 +1194,7 @@ type InstanceUsage struct {
 
 func (x *InstanceUsage) Reset() {
 	*x = InstanceUsage{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[8]
+	mi := &file_skerry_v1_instance_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -873,7 +1206,7 @@ func (x *InstanceUsage) String() string {
 func (*InstanceUsage) ProtoMessage() {}
 
 func (x *InstanceUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[8]
+	mi := &file_skerry_v1_instance_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -886,7 +1219,7 @@ func (x *InstanceUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUsage.ProtoReflect.Descriptor instead.
 func (*InstanceUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *InstanceUsage) GetCpus() float64 {
@@ -941,7 +1274,7 @@ type UpdateInstanceRequest struct {
 
 func (x *UpdateInstanceRequest) Reset() {
 	*x = UpdateInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[9]
+	mi := &file_skerry_v1_instance_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -953,7 +1286,7 @@ func (x *UpdateInstanceRequest) String() string {
 func (*UpdateInstanceRequest) ProtoMessage() {}
 
 func (x *UpdateInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[9]
+	mi := &file_skerry_v1_instance_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -966,7 +1299,7 @@ func (x *UpdateInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateInstanceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *UpdateInstanceRequest) GetInstanceId() string {
@@ -1013,7 +1346,7 @@ type UpdateInstanceResponse struct {
 
 func (x *UpdateInstanceResponse) Reset() {
 	*x = UpdateInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[10]
+	mi := &file_skerry_v1_instance_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1025,7 +1358,7 @@ func (x *UpdateInstanceResponse) String() string {
 func (*UpdateInstanceResponse) ProtoMessage() {}
 
 func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[10]
+	mi := &file_skerry_v1_instance_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1038,7 +1371,7 @@ func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateInstanceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateInstanceResponse) GetInstance() *Instance {
@@ -1059,7 +1392,7 @@ type PauseInstanceRequest struct {
 
 func (x *PauseInstanceRequest) Reset() {
 	*x = PauseInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[11]
+	mi := &file_skerry_v1_instance_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +1404,7 @@ func (x *PauseInstanceRequest) String() string {
 func (*PauseInstanceRequest) ProtoMessage() {}
 
 func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[11]
+	mi := &file_skerry_v1_instance_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +1417,7 @@ func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceRequest.ProtoReflect.Descriptor instead.
 func (*PauseInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PauseInstanceRequest) GetInstanceId() string {
@@ -1110,7 +1443,7 @@ type PauseInstanceResponse struct {
 
 func (x *PauseInstanceResponse) Reset() {
 	*x = PauseInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[12]
+	mi := &file_skerry_v1_instance_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1122,7 +1455,7 @@ func (x *PauseInstanceResponse) String() string {
 func (*PauseInstanceResponse) ProtoMessage() {}
 
 func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[12]
+	mi := &file_skerry_v1_instance_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1135,7 +1468,7 @@ func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceResponse.ProtoReflect.Descriptor instead.
 func (*PauseInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PauseInstanceResponse) GetInstance() *Instance {
@@ -1157,7 +1490,7 @@ type ResumeInstanceRequest struct {
 
 func (x *ResumeInstanceRequest) Reset() {
 	*x = ResumeInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[13]
+	mi := &file_skerry_v1_instance_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1169,7 +1502,7 @@ func (x *ResumeInstanceRequest) String() string {
 func (*ResumeInstanceRequest) ProtoMessage() {}
 
 func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[13]
+	mi := &file_skerry_v1_instance_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1182,7 +1515,7 @@ func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ResumeInstanceRequest) GetInstanceId() string {
@@ -1208,7 +1541,7 @@ type ResumeInstanceResponse struct {
 
 func (x *ResumeInstanceResponse) Reset() {
 	*x = ResumeInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[14]
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1220,7 +1553,7 @@ func (x *ResumeInstanceResponse) String() string {
 func (*ResumeInstanceResponse) ProtoMessage() {}
 
 func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[14]
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1233,7 +1566,7 @@ func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResumeInstanceResponse) GetInstance() *Instance {
@@ -1247,14 +1580,19 @@ type StopInstanceRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	InstanceId string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
 	// Becomes the instance's detail. At most 1000 bytes.
-	Reason        string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Replace the main process's stop_signal and stop_timeout_s.
+	Signal   string  `protobuf:"bytes,3,opt,name=signal,proto3" json:"signal,omitempty"`
+	TimeoutS *uint32 `protobuf:"varint,4,opt,name=timeout_s,json=timeoutS,proto3,oneof" json:"timeout_s,omitempty"`
+	// Only send the signal to the main process, and return. The instance stops if that ends.
+	OnlySignal    bool `protobuf:"varint,5,opt,name=only_signal,json=onlySignal,proto3" json:"only_signal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StopInstanceRequest) Reset() {
 	*x = StopInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[15]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +1604,7 @@ func (x *StopInstanceRequest) String() string {
 func (*StopInstanceRequest) ProtoMessage() {}
 
 func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[15]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1279,7 +1617,7 @@ func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceRequest.ProtoReflect.Descriptor instead.
 func (*StopInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *StopInstanceRequest) GetInstanceId() string {
@@ -1296,6 +1634,27 @@ func (x *StopInstanceRequest) GetReason() string {
 	return ""
 }
 
+func (x *StopInstanceRequest) GetSignal() string {
+	if x != nil {
+		return x.Signal
+	}
+	return ""
+}
+
+func (x *StopInstanceRequest) GetTimeoutS() uint32 {
+	if x != nil && x.TimeoutS != nil {
+		return *x.TimeoutS
+	}
+	return 0
+}
+
+func (x *StopInstanceRequest) GetOnlySignal() bool {
+	if x != nil {
+		return x.OnlySignal
+	}
+	return false
+}
+
 type StopInstanceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Instance      *Instance              `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
@@ -1305,7 +1664,7 @@ type StopInstanceResponse struct {
 
 func (x *StopInstanceResponse) Reset() {
 	*x = StopInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1317,7 +1676,7 @@ func (x *StopInstanceResponse) String() string {
 func (*StopInstanceResponse) ProtoMessage() {}
 
 func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1330,7 +1689,7 @@ func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceResponse.ProtoReflect.Descriptor instead.
 func (*StopInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *StopInstanceResponse) GetInstance() *Instance {
@@ -1349,7 +1708,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1361,7 +1720,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1374,7 +1733,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeleteInstanceRequest) GetInstanceId() string {
@@ -1392,7 +1751,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1763,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1776,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
 }
 
 type SnapshotInstanceRequest struct {
@@ -1434,7 +1793,7 @@ type SnapshotInstanceRequest struct {
 
 func (x *SnapshotInstanceRequest) Reset() {
 	*x = SnapshotInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1805,7 @@ func (x *SnapshotInstanceRequest) String() string {
 func (*SnapshotInstanceRequest) ProtoMessage() {}
 
 func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1818,7 @@ func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *SnapshotInstanceRequest) GetInstanceId() string {
@@ -1492,7 +1851,7 @@ type SnapshotInstanceResponse struct {
 
 func (x *SnapshotInstanceResponse) Reset() {
 	*x = SnapshotInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1504,7 +1863,7 @@ func (x *SnapshotInstanceResponse) String() string {
 func (*SnapshotInstanceResponse) ProtoMessage() {}
 
 func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1517,7 +1876,7 @@ func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceResponse.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SnapshotInstanceResponse) GetImage() *Image {
@@ -1549,7 +1908,7 @@ type ForkInstanceRequest struct {
 
 func (x *ForkInstanceRequest) Reset() {
 	*x = ForkInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1920,7 @@ func (x *ForkInstanceRequest) String() string {
 func (*ForkInstanceRequest) ProtoMessage() {}
 
 func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1933,7 @@ func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ForkInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ForkInstanceRequest) GetInstanceId() string {
@@ -1644,7 +2003,7 @@ type ForkInstanceResponse struct {
 
 func (x *ForkInstanceResponse) Reset() {
 	*x = ForkInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1656,7 +2015,7 @@ func (x *ForkInstanceResponse) String() string {
 func (*ForkInstanceResponse) ProtoMessage() {}
 
 func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1669,7 +2028,7 @@ func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ForkInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ForkInstanceResponse) GetInstances() []*Instance {
@@ -1713,7 +2072,7 @@ type InstanceFile struct {
 
 func (x *InstanceFile) Reset() {
 	*x = InstanceFile{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1725,7 +2084,7 @@ func (x *InstanceFile) String() string {
 func (*InstanceFile) ProtoMessage() {}
 
 func (x *InstanceFile) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1738,7 +2097,7 @@ func (x *InstanceFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFile.ProtoReflect.Descriptor instead.
 func (*InstanceFile) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *InstanceFile) GetName() string {
@@ -1847,7 +2206,7 @@ type ListInstanceFilesRequest struct {
 
 func (x *ListInstanceFilesRequest) Reset() {
 	*x = ListInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1859,7 +2218,7 @@ func (x *ListInstanceFilesRequest) String() string {
 func (*ListInstanceFilesRequest) ProtoMessage() {}
 
 func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1872,7 +2231,7 @@ func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListInstanceFilesRequest) GetInstanceId() string {
@@ -1945,7 +2304,7 @@ type ListInstanceFilesResponse struct {
 
 func (x *ListInstanceFilesResponse) Reset() {
 	*x = ListInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1957,7 +2316,7 @@ func (x *ListInstanceFilesResponse) String() string {
 func (*ListInstanceFilesResponse) ProtoMessage() {}
 
 func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1970,7 +2329,7 @@ func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListInstanceFilesResponse) GetFile() *InstanceFile {
@@ -2013,7 +2372,7 @@ type DownloadInstanceFileRequest struct {
 
 func (x *DownloadInstanceFileRequest) Reset() {
 	*x = DownloadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2384,7 @@ func (x *DownloadInstanceFileRequest) String() string {
 func (*DownloadInstanceFileRequest) ProtoMessage() {}
 
 func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2038,7 +2397,7 @@ func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *DownloadInstanceFileRequest) GetInstanceId() string {
@@ -2099,7 +2458,7 @@ type DownloadInstanceFileResponse struct {
 
 func (x *DownloadInstanceFileResponse) Reset() {
 	*x = DownloadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2111,7 +2470,7 @@ func (x *DownloadInstanceFileResponse) String() string {
 func (*DownloadInstanceFileResponse) ProtoMessage() {}
 
 func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2124,7 +2483,7 @@ func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DownloadInstanceFileResponse) GetData() []byte {
@@ -2156,7 +2515,7 @@ type WriteInstanceFileRequest struct {
 
 func (x *WriteInstanceFileRequest) Reset() {
 	*x = WriteInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2168,7 +2527,7 @@ func (x *WriteInstanceFileRequest) String() string {
 func (*WriteInstanceFileRequest) ProtoMessage() {}
 
 func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2181,7 +2540,7 @@ func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *WriteInstanceFileRequest) GetInstanceId() string {
@@ -2252,7 +2611,7 @@ type WriteInstanceFileResponse struct {
 
 func (x *WriteInstanceFileResponse) Reset() {
 	*x = WriteInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2264,7 +2623,7 @@ func (x *WriteInstanceFileResponse) String() string {
 func (*WriteInstanceFileResponse) ProtoMessage() {}
 
 func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2277,7 +2636,7 @@ func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WriteInstanceFileResponse) GetSize() uint64 {
@@ -2306,7 +2665,7 @@ type UploadInstanceFileRequest struct {
 
 func (x *UploadInstanceFileRequest) Reset() {
 	*x = UploadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2318,7 +2677,7 @@ func (x *UploadInstanceFileRequest) String() string {
 func (*UploadInstanceFileRequest) ProtoMessage() {}
 
 func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2331,7 +2690,7 @@ func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *UploadInstanceFileRequest) GetHeader() *WriteInstanceFileRequest {
@@ -2360,7 +2719,7 @@ type UploadInstanceFileResponse struct {
 
 func (x *UploadInstanceFileResponse) Reset() {
 	*x = UploadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2372,7 +2731,7 @@ func (x *UploadInstanceFileResponse) String() string {
 func (*UploadInstanceFileResponse) ProtoMessage() {}
 
 func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2385,7 +2744,7 @@ func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UploadInstanceFileResponse) GetSize() uint64 {
@@ -2419,7 +2778,7 @@ type ChangeInstanceFileRequest struct {
 
 func (x *ChangeInstanceFileRequest) Reset() {
 	*x = ChangeInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2431,7 +2790,7 @@ func (x *ChangeInstanceFileRequest) String() string {
 func (*ChangeInstanceFileRequest) ProtoMessage() {}
 
 func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2444,7 +2803,7 @@ func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ChangeInstanceFileRequest) GetInstanceId() string {
@@ -2499,7 +2858,7 @@ type ChangeInstanceFileResponse struct {
 
 func (x *ChangeInstanceFileResponse) Reset() {
 	*x = ChangeInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2511,7 +2870,7 @@ func (x *ChangeInstanceFileResponse) String() string {
 func (*ChangeInstanceFileResponse) ProtoMessage() {}
 
 func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2524,7 +2883,7 @@ func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ChangeInstanceFileResponse) GetFile() *InstanceFile {
@@ -2557,7 +2916,7 @@ type WatchInstanceFilesRequest struct {
 
 func (x *WatchInstanceFilesRequest) Reset() {
 	*x = WatchInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2569,7 +2928,7 @@ func (x *WatchInstanceFilesRequest) String() string {
 func (*WatchInstanceFilesRequest) ProtoMessage() {}
 
 func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2582,7 +2941,7 @@ func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WatchInstanceFilesRequest) GetInstanceId() string {
@@ -2658,7 +3017,7 @@ type WatchInstanceFilesResponse struct {
 
 func (x *WatchInstanceFilesResponse) Reset() {
 	*x = WatchInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2670,7 +3029,7 @@ func (x *WatchInstanceFilesResponse) String() string {
 func (*WatchInstanceFilesResponse) ProtoMessage() {}
 
 func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2683,7 +3042,7 @@ func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WatchInstanceFilesResponse) GetWatchId() string {
@@ -2715,7 +3074,7 @@ type InstanceFileEvent struct {
 
 func (x *InstanceFileEvent) Reset() {
 	*x = InstanceFileEvent{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +3086,7 @@ func (x *InstanceFileEvent) String() string {
 func (*InstanceFileEvent) ProtoMessage() {}
 
 func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +3099,7 @@ func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFileEvent.ProtoReflect.Descriptor instead.
 func (*InstanceFileEvent) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *InstanceFileEvent) GetName() string {
@@ -2768,7 +3127,7 @@ var File_skerry_v1_instance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xb9\x05\n" +
+	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xf0\a\n" +
 	"\fInstanceSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.skerry.v1.InstanceSpec.LabelsEntryR\x06labels\x12\x1b\n" +
@@ -2789,13 +3148,37 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\tephemeral\x18\x10 \x01(\bR\tephemeral\x12\x1d\n" +
 	"\n" +
 	"on_timeout\x18\x11 \x01(\tR\tonTimeout\x12\x1b\n" +
-	"\tsudo_user\x18\x12 \x01(\tR\bsudoUser\x1a9\n" +
+	"\tsudo_user\x18\x12 \x01(\tR\bsudoUser\x12\x1c\n" +
+	"\x05group\x18\x13 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x05group\x12 \n" +
+	"\aaliases\x18\x14 \x03(\tB\x06\xea\x84\x1c\x02\b\x05R\aaliases\x12\"\n" +
+	"\bhostname\x18\x15 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\bhostname\x12\x1c\n" +
+	"\x05hosts\x18\x16 \x03(\tB\x06\xea\x84\x1c\x02\b\x05R\x05hosts\x12\x1a\n" +
+	"\x04join\x18\x17 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x04join\x12 \n" +
+	"\ascratch\x18\x18 \x03(\tB\x06\xea\x84\x1c\x02\b\x05R\ascratch\x122\n" +
+	"\x04main\x18\x19 \x01(\v2\x16.skerry.v1.MainProcessB\x06\xea\x84\x1c\x02\b\x05R\x04main\x12A\n" +
+	"\fhealth_check\x18\x1a \x01(\v2\x16.skerry.v1.HealthCheckB\x06\xea\x84\x1c\x02\b\x05R\vhealthCheck\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdd\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x80\x02\n" +
+	"\vMainProcess\x12&\n" +
+	"\n" +
+	"entrypoint\x18\x01 \x03(\tB\x06\xea\x84\x1c\x02\b\x05R\n" +
+	"entrypoint\x12\x18\n" +
+	"\x03cmd\x18\x02 \x03(\tB\x06\xea\x84\x1c\x02\b\x05R\x03cmd\x12'\n" +
+	"\vstop_signal\x18\x03 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\n" +
+	"stopSignal\x121\n" +
+	"\x0estop_timeout_s\x18\x04 \x01(\rB\x06\xea\x84\x1c\x02\b\x05H\x00R\fstopTimeoutS\x88\x01\x01\x12@\n" +
+	"\vinteractive\x18\x05 \x01(\v2\x16.skerry.v1.InteractiveB\x06\xea\x84\x1c\x02\b\x05R\vinteractiveB\x11\n" +
+	"\x0f_stop_timeout_s\"\xad\x01\n" +
+	"\x0eInstanceHealth\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1a\n" +
+	"\bfailures\x18\x02 \x01(\rR\bfailures\x12\x1b\n" +
+	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12\x16\n" +
+	"\x06output\x18\x04 \x01(\tR\x06output\x124\n" +
+	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xdb\x06\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -2816,7 +3199,18 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
 	"disk_bytes\x18\x10 \x01(\x04R\tdiskBytes\x12\x1c\n" +
 	"\tworkspace\x18\x11 \x01(\tR\tworkspace\x12'\n" +
-	"\x0fidempotency_key\x18\x12 \x01(\tR\x0eidempotencyKey\"\x86\x02\n" +
+	"\x0fidempotency_key\x18\x12 \x01(\tR\x0eidempotencyKey\x12\x1a\n" +
+	"\bhostname\x18\x13 \x01(\tR\bhostname\x12\x18\n" +
+	"\aaddress\x18\x14 \x01(\tR\aaddress\x12\x1d\n" +
+	"\n" +
+	"proxy_only\x18\x15 \x01(\tR\tproxyOnly\x12%\n" +
+	"\x0emain_execution\x18\x16 \x01(\tR\rmainExecution\x12 \n" +
+	"\texit_code\x18\x17 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x1d\n" +
+	"\n" +
+	"oom_killed\x18\x18 \x01(\bR\toomKilled\x121\n" +
+	"\x06health\x18\x19 \x01(\v2\x19.skerry.v1.InstanceHealthR\x06healthB\f\n" +
+	"\n" +
+	"_exit_code\"\xb1\x02\n" +
 	"\x14StartInstanceRequest\x12+\n" +
 	"\x04spec\x18\x01 \x01(\v2\x17.skerry.v1.InstanceSpecR\x04spec\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12'\n" +
@@ -2824,11 +3218,12 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x0fidempotency_key\x18\x04 \x01(\tR\x0eidempotencyKey\x12\x1b\n" +
 	"\tfirst_use\x18\x05 \x01(\bR\bfirstUse\x12\x1c\n" +
 	"\await_ms\x18\x06 \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12\x10\n" +
-	"\x03npu\x18\a \x01(\rR\x03npuB\n" +
+	"\x03npu\x18\a \x01(\rR\x03npu\x12)\n" +
+	"\fwait_healthy\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\vwaitHealthyB\n" +
 	"\n" +
 	"\b_wait_ms\"H\n" +
 	"\x15StartInstanceResponse\x12/\n" +
-	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xd6\x02\n" +
+	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xf4\x02\n" +
 	"\x14ListInstancesRequest\x12C\n" +
 	"\x06labels\x18\x01 \x03(\v2+.skerry.v1.ListInstancesRequest.LabelsEntryR\x06labels\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -2838,7 +3233,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"page_token\x18\x05 \x01(\tR\tpageToken\x12\x1c\n" +
 	"\teverybody\x18\x06 \x01(\bR\teverybody\x12'\n" +
 	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\x12\x14\n" +
-	"\x05agent\x18\b \x01(\tR\x05agent\x1a9\n" +
+	"\x05agent\x18\b \x01(\tR\x05agent\x12\x1c\n" +
+	"\x05group\x18\t \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x05group\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb9\x01\n" +
@@ -2846,12 +3242,14 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\tinstances\x18\x01 \x03(\v2\x13.skerry.v1.InstanceR\tinstances\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12/\n" +
 	"\x13unreachable_runners\x18\x03 \x03(\tR\x12unreachableRunners\x12\x14\n" +
-	"\x05total\x18\x04 \x01(\rR\x05total\"u\n" +
+	"\x05total\x18\x04 \x01(\rR\x05total\"\xcb\x01\n" +
 	"\x12GetInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x1c\n" +
 	"\await_ms\x18\x02 \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12\x14\n" +
-	"\x05usage\x18\x03 \x01(\bR\x05usageB\n" +
+	"\x05usage\x18\x03 \x01(\bR\x05usage\x12)\n" +
+	"\fwait_healthy\x18\x04 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\vwaitHealthy\x12)\n" +
+	"\fwait_stopped\x18\x05 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\vwaitStoppedB\n" +
 	"\n" +
 	"\b_wait_ms\"v\n" +
 	"\x13GetInstanceResponse\x12/\n" +
@@ -2884,11 +3282,17 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"instanceId\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\"I\n" +
 	"\x16ResumeInstanceResponse\x12/\n" +
-	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"N\n" +
+	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xcf\x01\n" +
 	"\x13StopInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"G\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1e\n" +
+	"\x06signal\x18\x03 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x06signal\x12(\n" +
+	"\ttimeout_s\x18\x04 \x01(\rB\x06\xea\x84\x1c\x02\b\x05H\x00R\btimeoutS\x88\x01\x01\x12'\n" +
+	"\vonly_signal\x18\x05 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\n" +
+	"onlySignalB\f\n" +
+	"\n" +
+	"_timeout_s\"G\n" +
 	"\x14StopInstanceResponse\x12/\n" +
 	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"8\n" +
 	"\x15DeleteInstanceRequest\x12\x1f\n" +
@@ -3049,128 +3453,137 @@ func file_skerry_v1_instance_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_instance_proto_rawDescData
 }
 
-var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_skerry_v1_instance_proto_goTypes = []any{
 	(*InstanceSpec)(nil),                 // 0: skerry.v1.InstanceSpec
-	(*Instance)(nil),                     // 1: skerry.v1.Instance
-	(*StartInstanceRequest)(nil),         // 2: skerry.v1.StartInstanceRequest
-	(*StartInstanceResponse)(nil),        // 3: skerry.v1.StartInstanceResponse
-	(*ListInstancesRequest)(nil),         // 4: skerry.v1.ListInstancesRequest
-	(*ListInstancesResponse)(nil),        // 5: skerry.v1.ListInstancesResponse
-	(*GetInstanceRequest)(nil),           // 6: skerry.v1.GetInstanceRequest
-	(*GetInstanceResponse)(nil),          // 7: skerry.v1.GetInstanceResponse
-	(*InstanceUsage)(nil),                // 8: skerry.v1.InstanceUsage
-	(*UpdateInstanceRequest)(nil),        // 9: skerry.v1.UpdateInstanceRequest
-	(*UpdateInstanceResponse)(nil),       // 10: skerry.v1.UpdateInstanceResponse
-	(*PauseInstanceRequest)(nil),         // 11: skerry.v1.PauseInstanceRequest
-	(*PauseInstanceResponse)(nil),        // 12: skerry.v1.PauseInstanceResponse
-	(*ResumeInstanceRequest)(nil),        // 13: skerry.v1.ResumeInstanceRequest
-	(*ResumeInstanceResponse)(nil),       // 14: skerry.v1.ResumeInstanceResponse
-	(*StopInstanceRequest)(nil),          // 15: skerry.v1.StopInstanceRequest
-	(*StopInstanceResponse)(nil),         // 16: skerry.v1.StopInstanceResponse
-	(*DeleteInstanceRequest)(nil),        // 17: skerry.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 18: skerry.v1.DeleteInstanceResponse
-	(*SnapshotInstanceRequest)(nil),      // 19: skerry.v1.SnapshotInstanceRequest
-	(*SnapshotInstanceResponse)(nil),     // 20: skerry.v1.SnapshotInstanceResponse
-	(*ForkInstanceRequest)(nil),          // 21: skerry.v1.ForkInstanceRequest
-	(*ForkInstanceResponse)(nil),         // 22: skerry.v1.ForkInstanceResponse
-	(*InstanceFile)(nil),                 // 23: skerry.v1.InstanceFile
-	(*ListInstanceFilesRequest)(nil),     // 24: skerry.v1.ListInstanceFilesRequest
-	(*ListInstanceFilesResponse)(nil),    // 25: skerry.v1.ListInstanceFilesResponse
-	(*DownloadInstanceFileRequest)(nil),  // 26: skerry.v1.DownloadInstanceFileRequest
-	(*DownloadInstanceFileResponse)(nil), // 27: skerry.v1.DownloadInstanceFileResponse
-	(*WriteInstanceFileRequest)(nil),     // 28: skerry.v1.WriteInstanceFileRequest
-	(*WriteInstanceFileResponse)(nil),    // 29: skerry.v1.WriteInstanceFileResponse
-	(*UploadInstanceFileRequest)(nil),    // 30: skerry.v1.UploadInstanceFileRequest
-	(*UploadInstanceFileResponse)(nil),   // 31: skerry.v1.UploadInstanceFileResponse
-	(*ChangeInstanceFileRequest)(nil),    // 32: skerry.v1.ChangeInstanceFileRequest
-	(*ChangeInstanceFileResponse)(nil),   // 33: skerry.v1.ChangeInstanceFileResponse
-	(*WatchInstanceFilesRequest)(nil),    // 34: skerry.v1.WatchInstanceFilesRequest
-	(*WatchInstanceFilesResponse)(nil),   // 35: skerry.v1.WatchInstanceFilesResponse
-	(*InstanceFileEvent)(nil),            // 36: skerry.v1.InstanceFileEvent
-	nil,                                  // 37: skerry.v1.InstanceSpec.LabelsEntry
-	nil,                                  // 38: skerry.v1.InstanceSpec.EnvEntry
-	nil,                                  // 39: skerry.v1.ListInstancesRequest.LabelsEntry
-	nil,                                  // 40: skerry.v1.ForkInstanceRequest.LabelsEntry
-	nil,                                  // 41: skerry.v1.InstanceFile.AttributesEntry
-	nil,                                  // 42: skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	(*NetworkFilter)(nil),                // 43: skerry.v1.NetworkFilter
-	(*timestamppb.Timestamp)(nil),        // 44: google.protobuf.Timestamp
-	(*ImageConfig)(nil),                  // 45: skerry.v1.ImageConfig
-	(*Image)(nil),                        // 46: skerry.v1.Image
+	(*MainProcess)(nil),                  // 1: skerry.v1.MainProcess
+	(*InstanceHealth)(nil),               // 2: skerry.v1.InstanceHealth
+	(*Instance)(nil),                     // 3: skerry.v1.Instance
+	(*StartInstanceRequest)(nil),         // 4: skerry.v1.StartInstanceRequest
+	(*StartInstanceResponse)(nil),        // 5: skerry.v1.StartInstanceResponse
+	(*ListInstancesRequest)(nil),         // 6: skerry.v1.ListInstancesRequest
+	(*ListInstancesResponse)(nil),        // 7: skerry.v1.ListInstancesResponse
+	(*GetInstanceRequest)(nil),           // 8: skerry.v1.GetInstanceRequest
+	(*GetInstanceResponse)(nil),          // 9: skerry.v1.GetInstanceResponse
+	(*InstanceUsage)(nil),                // 10: skerry.v1.InstanceUsage
+	(*UpdateInstanceRequest)(nil),        // 11: skerry.v1.UpdateInstanceRequest
+	(*UpdateInstanceResponse)(nil),       // 12: skerry.v1.UpdateInstanceResponse
+	(*PauseInstanceRequest)(nil),         // 13: skerry.v1.PauseInstanceRequest
+	(*PauseInstanceResponse)(nil),        // 14: skerry.v1.PauseInstanceResponse
+	(*ResumeInstanceRequest)(nil),        // 15: skerry.v1.ResumeInstanceRequest
+	(*ResumeInstanceResponse)(nil),       // 16: skerry.v1.ResumeInstanceResponse
+	(*StopInstanceRequest)(nil),          // 17: skerry.v1.StopInstanceRequest
+	(*StopInstanceResponse)(nil),         // 18: skerry.v1.StopInstanceResponse
+	(*DeleteInstanceRequest)(nil),        // 19: skerry.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 20: skerry.v1.DeleteInstanceResponse
+	(*SnapshotInstanceRequest)(nil),      // 21: skerry.v1.SnapshotInstanceRequest
+	(*SnapshotInstanceResponse)(nil),     // 22: skerry.v1.SnapshotInstanceResponse
+	(*ForkInstanceRequest)(nil),          // 23: skerry.v1.ForkInstanceRequest
+	(*ForkInstanceResponse)(nil),         // 24: skerry.v1.ForkInstanceResponse
+	(*InstanceFile)(nil),                 // 25: skerry.v1.InstanceFile
+	(*ListInstanceFilesRequest)(nil),     // 26: skerry.v1.ListInstanceFilesRequest
+	(*ListInstanceFilesResponse)(nil),    // 27: skerry.v1.ListInstanceFilesResponse
+	(*DownloadInstanceFileRequest)(nil),  // 28: skerry.v1.DownloadInstanceFileRequest
+	(*DownloadInstanceFileResponse)(nil), // 29: skerry.v1.DownloadInstanceFileResponse
+	(*WriteInstanceFileRequest)(nil),     // 30: skerry.v1.WriteInstanceFileRequest
+	(*WriteInstanceFileResponse)(nil),    // 31: skerry.v1.WriteInstanceFileResponse
+	(*UploadInstanceFileRequest)(nil),    // 32: skerry.v1.UploadInstanceFileRequest
+	(*UploadInstanceFileResponse)(nil),   // 33: skerry.v1.UploadInstanceFileResponse
+	(*ChangeInstanceFileRequest)(nil),    // 34: skerry.v1.ChangeInstanceFileRequest
+	(*ChangeInstanceFileResponse)(nil),   // 35: skerry.v1.ChangeInstanceFileResponse
+	(*WatchInstanceFilesRequest)(nil),    // 36: skerry.v1.WatchInstanceFilesRequest
+	(*WatchInstanceFilesResponse)(nil),   // 37: skerry.v1.WatchInstanceFilesResponse
+	(*InstanceFileEvent)(nil),            // 38: skerry.v1.InstanceFileEvent
+	nil,                                  // 39: skerry.v1.InstanceSpec.LabelsEntry
+	nil,                                  // 40: skerry.v1.InstanceSpec.EnvEntry
+	nil,                                  // 41: skerry.v1.ListInstancesRequest.LabelsEntry
+	nil,                                  // 42: skerry.v1.ForkInstanceRequest.LabelsEntry
+	nil,                                  // 43: skerry.v1.InstanceFile.AttributesEntry
+	nil,                                  // 44: skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	(*NetworkFilter)(nil),                // 45: skerry.v1.NetworkFilter
+	(*HealthCheck)(nil),                  // 46: skerry.v1.HealthCheck
+	(*Interactive)(nil),                  // 47: skerry.v1.Interactive
+	(*timestamppb.Timestamp)(nil),        // 48: google.protobuf.Timestamp
+	(*ImageConfig)(nil),                  // 49: skerry.v1.ImageConfig
+	(*Image)(nil),                        // 50: skerry.v1.Image
 }
 var file_skerry_v1_instance_proto_depIdxs = []int32{
-	37, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
-	43, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
-	38, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
-	0,  // 3: skerry.v1.Instance.spec:type_name -> skerry.v1.InstanceSpec
-	44, // 4: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
-	44, // 5: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
-	44, // 6: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
-	44, // 7: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
-	0,  // 8: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
-	1,  // 9: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
-	39, // 10: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
-	1,  // 11: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
-	1,  // 12: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
-	8,  // 13: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
-	43, // 14: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
-	1,  // 15: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
-	1,  // 16: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
-	1,  // 17: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
-	1,  // 18: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
-	45, // 19: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
-	46, // 20: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
-	40, // 21: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
-	1,  // 22: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
-	46, // 23: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
-	44, // 24: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
-	41, // 25: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
-	23, // 26: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
-	23, // 27: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
-	23, // 28: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
-	42, // 29: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	28, // 30: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
-	23, // 31: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
-	36, // 32: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
-	23, // 33: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
-	2,  // 34: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
-	4,  // 35: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
-	6,  // 36: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
-	9,  // 37: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
-	11, // 38: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
-	13, // 39: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
-	15, // 40: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
-	17, // 41: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
-	19, // 42: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
-	21, // 43: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
-	24, // 44: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
-	26, // 45: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
-	28, // 46: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
-	30, // 47: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
-	32, // 48: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
-	34, // 49: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
-	3,  // 50: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
-	5,  // 51: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
-	7,  // 52: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
-	10, // 53: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
-	12, // 54: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
-	14, // 55: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
-	16, // 56: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
-	18, // 57: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
-	20, // 58: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
-	22, // 59: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
-	25, // 60: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
-	27, // 61: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
-	29, // 62: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
-	31, // 63: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
-	33, // 64: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
-	35, // 65: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
-	50, // [50:66] is the sub-list for method output_type
-	34, // [34:50] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	39, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
+	45, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
+	40, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
+	1,  // 3: skerry.v1.InstanceSpec.main:type_name -> skerry.v1.MainProcess
+	46, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
+	47, // 5: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
+	48, // 6: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
+	0,  // 7: skerry.v1.Instance.spec:type_name -> skerry.v1.InstanceSpec
+	48, // 8: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	48, // 9: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
+	48, // 10: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
+	48, // 11: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
+	2,  // 12: skerry.v1.Instance.health:type_name -> skerry.v1.InstanceHealth
+	0,  // 13: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
+	3,  // 14: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
+	41, // 15: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
+	3,  // 16: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
+	3,  // 17: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
+	10, // 18: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
+	45, // 19: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
+	3,  // 20: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
+	3,  // 21: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
+	3,  // 22: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
+	3,  // 23: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
+	49, // 24: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
+	50, // 25: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
+	42, // 26: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
+	3,  // 27: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
+	50, // 28: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
+	48, // 29: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
+	43, // 30: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
+	25, // 31: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
+	25, // 32: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
+	25, // 33: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
+	44, // 34: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	30, // 35: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
+	25, // 36: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
+	38, // 37: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
+	25, // 38: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
+	4,  // 39: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
+	6,  // 40: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
+	8,  // 41: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
+	11, // 42: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
+	13, // 43: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
+	15, // 44: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
+	17, // 45: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
+	19, // 46: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
+	21, // 47: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
+	23, // 48: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
+	26, // 49: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
+	28, // 50: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
+	30, // 51: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
+	32, // 52: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
+	34, // 53: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
+	36, // 54: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
+	5,  // 55: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
+	7,  // 56: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
+	9,  // 57: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
+	12, // 58: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
+	14, // 59: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
+	16, // 60: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
+	18, // 61: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
+	20, // 62: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
+	22, // 63: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
+	24, // 64: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
+	27, // 65: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
+	29, // 66: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
+	31, // 67: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
+	33, // 68: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
+	35, // 69: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
+	37, // 70: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
+	55, // [55:71] is the sub-list for method output_type
+	39, // [39:55] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instance_proto_init() }
@@ -3181,16 +3594,19 @@ func file_skerry_v1_instance_proto_init() {
 	file_skerry_v1_execution_proto_init()
 	file_skerry_v1_image_proto_init()
 	file_skerry_v1_rule_proto_init()
-	file_skerry_v1_instance_proto_msgTypes[2].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[6].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[21].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[1].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[3].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[4].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[8].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[17].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_instance_proto_rawDesc), len(file_skerry_v1_instance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   43,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

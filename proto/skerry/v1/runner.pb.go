@@ -1206,8 +1206,10 @@ type InstanceReport struct {
 	PublicNetworks []string `protobuf:"bytes,4,rep,name=public_networks,json=publicNetworks,proto3" json:"public_networks,omitempty"`
 	// It serves InstanceControlService.
 	MovesInstances bool `protobuf:"varint,5,opt,name=moves_instances,json=movesInstances,proto3" json:"moves_instances,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Why its sandboxes have only the proxy, so that it cannot run groups. Empty if they have more.
+	ProxyOnly     string `protobuf:"bytes,6,opt,name=proxy_only,json=proxyOnly,proto3" json:"proxy_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *InstanceReport) Reset() {
@@ -1275,6 +1277,13 @@ func (x *InstanceReport) GetMovesInstances() bool {
 	return false
 }
 
+func (x *InstanceReport) GetProxyOnly() string {
+	if x != nil {
+		return x.ProxyOnly
+	}
+	return ""
+}
+
 // AgentInstances counts one agent's instances on a runner.
 type AgentInstances struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1286,7 +1295,9 @@ type AgentInstances struct {
 	// The workspaces that live ones mount.
 	Workspaces []string `protobuf:"bytes,4,rep,name=workspaces,proto3" json:"workspaces,omitempty"`
 	// Instances that are stopped and can be resumed.
-	Stopped       uint32 `protobuf:"varint,5,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	Stopped uint32 `protobuf:"varint,5,opt,name=stopped,proto3" json:"stopped,omitempty"`
+	// The groups that have a member here, in any state.
+	Groups        []string `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1354,6 +1365,13 @@ func (x *AgentInstances) GetStopped() uint32 {
 		return x.Stopped
 	}
 	return 0
+}
+
+func (x *AgentInstances) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
 }
 
 // RunnerEvent is a change in a runner's condition.
@@ -3121,13 +3139,15 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x04live\x18\x05 \x01(\rR\x04live\x12\x10\n" +
 	"\x03max\x18\x06 \x01(\rR\x03max\x12\x18\n" +
 	"\areserve\x18\x14 \x01(\rR\areserve\x12\x18\n" +
-	"\astopped\x18\a \x01(\rR\astopped\"\xe7\x01\n" +
+	"\astopped\x18\a \x01(\rR\astopped\"\x86\x02\n" +
 	"\x0eInstanceReport\x124\n" +
 	"\asummary\x18\x01 \x01(\v2\x1a.skerry.v1.RunnerInstancesR\asummary\x121\n" +
 	"\x06agents\x18\x02 \x03(\v2\x19.skerry.v1.AgentInstancesR\x06agents\x12\x1a\n" +
 	"\bnetworks\x18\x03 \x03(\tR\bnetworks\x12'\n" +
 	"\x0fpublic_networks\x18\x04 \x03(\tR\x0epublicNetworks\x12'\n" +
-	"\x0fmoves_instances\x18\x05 \x01(\bR\x0emovesInstances\"\x93\x01\n" +
+	"\x0fmoves_instances\x18\x05 \x01(\bR\x0emovesInstances\x12\x1d\n" +
+	"\n" +
+	"proxy_only\x18\x06 \x01(\tR\tproxyOnly\"\xab\x01\n" +
 	"\x0eAgentInstances\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
 	"\x04live\x18\x02 \x01(\rR\x04live\x12\x1d\n" +
@@ -3136,7 +3156,8 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\n" +
 	"workspaces\x18\x04 \x03(\tR\n" +
 	"workspaces\x12\x18\n" +
-	"\astopped\x18\x05 \x01(\rR\astopped\"k\n" +
+	"\astopped\x18\x05 \x01(\rR\astopped\x12\x16\n" +
+	"\x06groups\x18\x06 \x03(\tR\x06groups\"k\n" +
 	"\vRunnerEvent\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +

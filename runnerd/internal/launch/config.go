@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"skerry.internal/internal/sandboxnet"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/internal/images"
@@ -32,6 +33,8 @@ type Config struct {
 	Gateway     *egress.Gateway
 	Devices     *devices.Devices // nil if the host has none
 	Log         *slog.Logger
+	// Peers returns the members of an instance's group, itself included. It is called for each DNS query.
+	Peers func(instance string) []sandboxnet.Peer
 }
 
 // Settings are what a reload can change. A launch reads them once.

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/layer"
+	"skerry.internal/internal/sandboxnet"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -151,4 +152,9 @@ type InstanceSandbox struct {
 	UID int `json:"uid"`
 	// Limits apply where Launch.Resources has none. They reserve nothing.
 	Limits Resources `json:"limits,omitzero"`
+	// Hostname is empty for the default. Hosts are further lines of /etc/hosts.
+	Hostname string   `json:"hostname,omitempty"`
+	Hosts    []string `json:"hosts,omitempty"`
+	// Member is the zero value unless the instance is in a group.
+	Member sandboxnet.Member `json:"member,omitzero"`
 }

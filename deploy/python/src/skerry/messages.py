@@ -1909,6 +1909,27 @@ class ForkAgentResponse(Message):
     """The child's bearer secret. It is returned only once."""
 
 
+class HealthCheck(Message):
+    """HealthCheck is a command that runs repeatedly in an instance, as Docker's HEALTHCHECK does."""
+
+    test: Sequence[str] = ()
+    """["CMD", PROGRAM, ARGS...], ["CMD-SHELL", TEXT] or ["NONE"]. Exit code 0 means healthy."""
+
+    interval_ms: int = 0
+    """Time between checks, and the limit of each. 0: 30 seconds."""
+
+    timeout_ms: int = 0
+
+    start_period_ms: int = 0
+    """Failures do not count for this long after a start, until a check has passed."""
+
+    start_interval_ms: int = 0
+    """Time between checks in that period. 0: 5 seconds."""
+
+    retries: int = 0
+    """Consecutive failures that make it unhealthy. 0: 3."""
+
+
 class ImageConfig(Message):
     """ImageConfig holds the defaults of an image's commands."""
 
@@ -1920,7 +1941,7 @@ class ImageConfig(Message):
     workdir: str = ""
 
     entrypoint: Sequence[str] = ()
-    """Kept for clients. An instance runs neither."""
+    """An instance runs them only as its main process."""
 
     cmd: Sequence[str] = ()
 
@@ -1931,6 +1952,11 @@ class ImageConfig(Message):
     the instructions that run first. A runner before API level 5 drops both, as its response shows."""
 
     on_build: Sequence[str] = ()
+
+    stop_signal: str = ""
+    """STOPSIGNAL and HEALTHCHECK. A runner before API level 5 drops these too."""
+
+    health_check: HealthCheck = unset(HealthCheck)
 
 
 class Image(Message):
@@ -2162,6 +2188,25 @@ class GrepInstanceFilesResponse(Message):
     binary_files: int = 0
 
 
+class MainProcess(Message):
+    """MainProcess is what an instance runs. Without any field, it is the image's ENTRYPOINT and CMD."""
+
+    entrypoint: Sequence[str] = ()
+    """Replaces ENTRYPOINT, and drops the image's CMD. One empty string removes it."""
+
+    cmd: Sequence[str] = ()
+    """Replaces CMD."""
+
+    stop_signal: str = ""
+    """What a stop sends first, such as "SIGINT". Empty: the image's STOPSIGNAL, or SIGTERM."""
+
+    stop_timeout_s: int | None = None
+    """Seconds from that signal to SIGKILL, at most the runner's max_grace. Unset: 10."""
+
+    interactive: Interactive = unset(Interactive)
+    """Set: its standard input is written by WriteInput."""
+
+
 class InstanceSpec(Message):
     """InstanceSpec is what an instance is made of."""
 
@@ -2219,6 +2264,48 @@ class InstanceSpec(Message):
     """A user who may become root with sudo, without a password. If the image has no such
     user, it is created with the home directory /home/NAME."""
 
+    group: str = ""
+    """The agent's instances with this group name run on one runner, and reach each other by name."""
+
+    aliases: Sequence[str] = ()
+    """Names of the instance in its group, besides its host name. Several members can have the same one."""
+
+    hostname: str = ""
+    """Empty: "skerry", or in a group a name that is made from the ID."""
+
+    hosts: Sequence[str] = ()
+    """Entries for /etc/hosts, as NAME=ADDRESS. They need an image."""
+
+    join: str = ""
+    """ID of a running instance whose loopback interface, address and network policy this one shares."""
+
+    scratch: Sequence[str] = ()
+    """Scratch volumes of the group to mount, as PATH, NAME:PATH or NAME:PATH:ro. They are
+    deleted with its last member."""
+
+    main: MainProcess = unset(MainProcess)
+    """Run a main process at each start. The instance stops when it ends."""
+
+    health_check: HealthCheck = unset(HealthCheck)
+    """Its fields replace those of the image's check. Unset: the image's check runs only with main."""
+
+
+class InstanceHealth(Message):
+    """InstanceHealth is the result of an instance's health checks since its last start."""
+
+    state: str = ""
+    """"starting", "healthy" or "unhealthy"."""
+
+    failures: int = 0
+    """Consecutive checks that failed."""
+
+    exit_code: int = 0
+    """The last check's exit code, which is -1 if it timed out or could not run, and up to 4 KiB of its output."""
+
+    output: str = ""
+
+    checked: datetime.datetime | None = None
+
 
 class Instance(Message):
     """Instance is the record of one instance."""
@@ -2269,6 +2356,26 @@ class Instance(Message):
     """ID of the mounted workspace, if any."""
 
     idempotency_key: str = ""
+
+    hostname: str = ""
+    """Its host name, and its address in its group."""
+
+    address: str = ""
+
+    proxy_only: str = ""
+    """Why programs reach the hosts of its network policy only through the proxy variables. Empty if they need none."""
+
+    main_execution: str = ""
+    """ID of the execution of its latest main process."""
+
+    exit_code: int | None = None
+    """Set when that has ended: its exit code, or 128 plus the number of the signal that ended it."""
+
+    oom_killed: bool = False
+    """The kernel killed a process at the memory limit while the main process ran."""
+
+    health: InstanceHealth = unset(InstanceHealth)
+    """Unset without a health check."""
 
 
 class StartInstanceResponse(Message):

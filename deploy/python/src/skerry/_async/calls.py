@@ -1797,6 +1797,7 @@ class InstanceService:
         first_use: bool = False,
         wait_ms: int | None = None,
         npu: int = 0,
+        wait_healthy: bool = False,
     ) -> m.StartInstanceResponse:
         """StartInstance creates an instance and waits up to wait_ms for it to run.
 
@@ -1806,6 +1807,7 @@ class InstanceService:
         first_use: The key was made for this call, so no runner can know it. Never set it in a repetition.
         wait_ms: 0..30000. Unset: 30000.
         npu: Choose a runner that has at least this many devices. The instance holds none.
+        wait_healthy: Also wait, within wait_ms, while its health is "starting".
         """
         return await self._link.start(
             "skerry.v1.InstanceService/StartInstance",
@@ -1817,6 +1819,7 @@ class InstanceService:
                 "firstUse": first_use or None,
                 "waitMs": wait_ms,
                 "npu": npu or None,
+                "waitHealthy": wait_healthy or None,
             },
             m.StartInstanceResponse,
         )
@@ -1832,6 +1835,7 @@ class InstanceService:
         everybody: bool = False,
         idempotency_key: str = "",
         agent: str = "",
+        group: str = "",
     ) -> m.ListInstancesResponse:
         """ListInstances lists the agent's instances on all runners, newest first.
 
@@ -1842,6 +1846,7 @@ class InstanceService:
         everybody: Those of all agents, without their variables. For admins.
         idempotency_key: Only the instance that was started with this key.
         agent: With everybody: only those of this agent.
+        group: Only the members of this group.
         """
         return await self._link.call(
             "skerry.v1.InstanceService/ListInstances",
@@ -1854,6 +1859,7 @@ class InstanceService:
                 "everybody": everybody or None,
                 "idempotencyKey": idempotency_key or None,
                 "agent": agent or None,
+                "group": group or None,
             },
             m.ListInstancesResponse,
         )
@@ -1864,11 +1870,15 @@ class InstanceService:
         instance_id: str = "",
         wait_ms: int | None = None,
         usage: bool = False,
+        wait_healthy: bool = False,
+        wait_stopped: bool = False,
     ) -> m.GetInstanceResponse:
         """GetInstance reads one instance, waiting up to wait_ms while it is starting.
 
         wait_ms: 0..30000. Unset: do not wait.
         usage: Also measure what it uses, which takes a moment.
+        wait_healthy: Also wait, within wait_ms, while it runs and its health is "starting".
+        wait_stopped: Wait, within wait_ms, until it has stopped.
         """
         return await self._link.call(
             "skerry.v1.InstanceService/GetInstance",
@@ -1876,6 +1886,8 @@ class InstanceService:
                 "instanceId": instance_id or None,
                 "waitMs": wait_ms,
                 "usage": usage or None,
+                "waitHealthy": wait_healthy or None,
+                "waitStopped": wait_stopped or None,
             },
             m.GetInstanceResponse,
         )
@@ -1952,16 +1964,24 @@ class InstanceService:
         *,
         instance_id: str = "",
         reason: str = "",
+        signal: str = "",
+        timeout_s: int | None = None,
+        only_signal: bool = False,
     ) -> m.StopInstanceResponse:
         """StopInstance ends all processes and keeps the files.
 
         reason: Becomes the instance's detail. At most 1000 bytes.
+        signal: Replace the main process's stop_signal and stop_timeout_s.
+        only_signal: Only send the signal to the main process, and return. The instance stops if that ends.
         """
         return await self._link.call(
             "skerry.v1.InstanceService/StopInstance",
             {
                 "instanceId": instance_id or None,
                 "reason": reason or None,
+                "signal": signal or None,
+                "timeoutS": timeout_s,
+                "onlySignal": only_signal or None,
             },
             m.StopInstanceResponse,
         )
