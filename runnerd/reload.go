@@ -131,6 +131,9 @@ func (d *Daemon) applySettings(c *rpc.Config) {
 	c.MaxResources, c.Volumes = d.maxResources(), s.volumeList()
 	c.Networks = rpc.Networks{Default: s.Network.Default, All: slices.Sorted(maps.Keys(s.Network.Policies)), Public: s.Network.public(),
 		Host: s.Network.host(), Missing: d.host.Report().Require(sandbox.NetworkAllowed)}
+	if d.host.Report().Has(sandbox.NetworkDirect) {
+		c.Networks.Direct = s.Network.direct()
+	}
 }
 
 func (d *Daemon) workspaceLimits(l Limits) (maxFileBytes int64, quota workspace.Quota) {

@@ -23,7 +23,7 @@ const suseCertificates = "/var/lib/ca-certificates"
 var privateEtc = []string{"/etc/pki/consumer", "/etc/pki/entitlement", "/etc/pki/tls/private", "/etc/ssl/private"}
 
 // generatedEtc are the files that make the sandbox's user resolvable (F22) and
-// name nothing of the host. There is no resolver: names resolve at the egress
+// name nothing of the host. Names resolve at the egress
 // gateway, if a policy grants one at all.
 var generatedEtc = map[string]string{
 	"/etc/passwd": `
@@ -43,12 +43,12 @@ nogroup:x:65534:
 	"/etc/nsswitch.conf": `
 passwd: files
 group: files
-hosts: files
+hosts: files dns
 networks: files
 protocols: files
 services: files
 `,
-	"/etc/resolv.conf": "# no resolver: this sandbox has no network\n",
+	"/etc/resolv.conf": resolvConf,
 	"/etc/hostname":    "skerry\n",
 	"/etc/shells":      "/bin/sh\n/bin/bash\n",
 }

@@ -193,7 +193,7 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	spec.Command, spec.Serve = command, p.Serve
 	spec.ID, spec.SealMounts = id, true
 	triggerAutomounts(p.ReadOnly)
-	spec.Forward, spec.Secrets = p.forward(), p.secrets()
+	spec.Forward, spec.Link, spec.Secrets = p.forward(), p.link(), p.secrets()
 	spec.CPUs = p.CPUSet
 	if len(p.Devices) > 0 || command != nil {
 		spec.Parts = nil // no sandbox may have a device beyond its lease (I8)

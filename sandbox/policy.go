@@ -7,6 +7,8 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+
+	"skerry.internal/internal/sandboxnet"
 )
 
 // Places inside every sandbox.
@@ -49,10 +51,12 @@ const (
 	GroupID  = 1000
 )
 
+const defaultHostname = "skerry"
+
 // Network is what a sandbox can reach.
 type Network string
 
-// What a sandbox can reach. Except with NetworkHost, its only interface is its own loopback.
+// What a sandbox can reach. Except with NetworkHost or a Link, its only interface is its own loopback.
 const (
 	NetworkNone Network = "none"
 	// NetworkAllowlist: pid 1 leads connections to ProxyPort to the egress
@@ -151,6 +155,10 @@ type Policy struct {
 	Network Network
 	// Egress is the host's directory with EgressSocket, for NetworkAllowlist.
 	Egress string
+	// Link can add an interface that leads to the gateway and to a group. Handle.RouterSockets has its other end.
+	Link sandboxnet.Link
+	// Hosts are further lines of an instance's /etc/hosts.
+	Hosts []string
 	// Trust, if set, is the host's directory with the CA of the gateway, from its method Trust.
 	Trust    string
 	Hostname string
@@ -223,7 +231,7 @@ func (p Policy) withDefaults() Policy {
 	orDefault(&p.ShmBytes, DefaultShmBytes)
 	orDefault(&p.HomeBytes, DefaultHomeBytes)
 	orDefault(&p.Network, NetworkNone)
-	orDefault(&p.Hostname, "skerry")
+	orDefault(&p.Hostname, defaultHostname)
 	orDefault(&p.Limits.MaxProcs, DefaultMaxProcs)
 	orDefault(&p.Limits.NoFile, DefaultNoFile)
 	orDefault(&p.HostUID, uint32(os.Getuid()))

@@ -27,7 +27,7 @@ if unshare -U true 2>/dev/null; then echo "nested yes"; else echo "nested no"; f
 // tryComplete runs the script as an execution like any other and judges what it
 // saw.
 func (p *prober) tryComplete(ctx context.Context, nested string) error {
-	seen, failure, err := p.look(ctx, probeScript, false)
+	seen, failure, err := p.look(ctx, probeScript, Policy{})
 	if err != nil {
 		return err
 	}
@@ -62,18 +62,18 @@ const egressHello = "gateway reached"
 
 // tryEgress looks whether a sandbox reaches a gateway, and only that.
 func (p *prober) tryEgress(ctx context.Context) error {
-	seen, failure, err := p.look(ctx, egressScript, true)
+	seen, failure, err := p.look(ctx, egressScript, Policy{Network: NetworkAllowlist})
 	if err != nil {
 		return err
 	}
 	g := Guarantee{Name: NetworkAllowed, Available: failure == "" && slices.Contains(seen, egressHello) && onlyLoopback(seen),
-		Why: "by the egress gateway's socket; no interface"}
+		Why: "by the egress gateway's socket"}
 	if !g.Available {
 		g.Why = strings.TrimSpace(failure + " " + strings.Join(seen, "; "))
 		g.Remedy = "a bubblewrap that brings up the loopback interface; until then only network \"none\" works here"
 	}
 	p.addMade(g)
-	return nil
+	return p.tryDirect(ctx)
 }
 
 // addMade is add for what only a sandbox that was made could have shown.
@@ -130,17 +130,17 @@ func onlyLoopback(seen []string) bool {
 	return true
 }
 
-// look runs the script, with a gateway if egress is set. failure says why it
+// look runs the script, with a gateway if the policy needs one. failure says why it
 // could not, if the sandbox is to blame.
-func (p *prober) look(ctx context.Context, script string, egress bool) (seen []string, failure string, err error) {
+func (p *prober) look(ctx context.Context, script string, policy Policy) (seen []string, failure string, err error) {
 	dir, err := os.MkdirTemp(p.config.StateDir, triedPrefix)
 	if err != nil {
 		return nil, "", err
 	}
 	defer os.RemoveAll(dir)
-	policy := Policy{Args: []string{"bash", "-c", script}}
-	if egress {
-		policy.Network, policy.Egress = NetworkAllowlist, filepath.Join(dir, "net")
+	policy.Args = []string{"bash", "-c", script}
+	if policy.Network == NetworkAllowlist {
+		policy.Egress = filepath.Join(dir, "net")
 		stop, err := p.greet(policy.Egress)
 		if err != nil {
 			return nil, "", err

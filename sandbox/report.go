@@ -81,6 +81,8 @@ const (
 	// ProjectQuota: the file system refuses a write over a workspace's quota.
 	// Without, the quota is watched while a command runs.
 	ProjectQuota = "project-quota"
+	// NetworkDirect: a sandbox can have a routed Policy.Link.
+	NetworkDirect = "network-direct"
 	// Launch: a complete sandbox starts and runs a command.
 	Launch = "launch"
 	// NoPrivileges: a command has no capabilities and cannot gain any.
@@ -94,6 +96,7 @@ var meanings = map[string]string{
 	Seccomp:         "dangerous system calls are blocked",
 	NetworkNoneG:    "sandboxes have only a loopback interface",
 	NetworkAllowed:  "allowed hosts can be reached",
+	NetworkDirect:   "DNS, connections without the proxy, and groups",
 	NestedUserns:    "commands cannot create namespaces",
 	CgroupNamespace: "the host's cgroup paths are hidden",
 	UIDSeparation:   "each agent has its own host uid",

@@ -36,7 +36,13 @@ const rootCapabilities = 1<<unix.CAP_CHOWN | 1<<unix.CAP_DAC_OVERRIDE | 1<<unix.
 const rootPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // rootUserFiles replace a read-only image's, which does not know the sandbox's user and host name.
-var rootUserFiles = []string{"/etc/passwd", "/etc/group", "/etc/hosts"}
+func (p Policy) rootUserFiles() []string {
+	files := []string{"/etc/passwd", "/etc/group", "/etc/hosts"}
+	if p.Link.Routed {
+		files = append(files, "/etc/resolv.conf")
+	}
+	return files
+}
 
 func (p Policy) writableRoot() bool { return p.Root != nil && p.Root.Layer != nil }
 
@@ -61,7 +67,7 @@ func (p Policy) rootSpec() (*specs.Spec, error) {
 	}
 	p.Env, p.System = p.envWithImage(env), nil
 	if !p.writableRoot() {
-		for _, name := range rootUserFiles {
+		for _, name := range p.rootUserFiles() {
 			if !slices.ContainsFunc(p.ReadOnly, func(b Bind) bool { return b.Target == name }) {
 				p.ReadOnly = append(p.ReadOnly, Bind{Source: p.Rootfs + name, Target: name})
 			}
@@ -123,7 +129,7 @@ func (p Policy) rootSysctls() map[string]string {
 // MountPoints returns what Root.Dir must have for a policy.
 func (p Policy) MountPoints() (dirs, files []string) {
 	p.Init, p.System = "", nil
-	dirs, files = []string{path.Dir(InitPath), sysDir}, slices.Clone(rootUserFiles)
+	dirs, files = []string{path.Dir(InitPath), sysDir}, p.rootUserFiles()
 	for _, m := range p.withDefaults().mounts() {
 		if slices.ContainsFunc(dirs, func(dir string) bool { return strings.HasPrefix(m.Destination+"/", dir+"/") }) {
 			continue
@@ -153,8 +159,7 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 	}
 	if p.writableRoot() && p.Serve {
 		image.Entry.Dirs, image.Entry.Files, image.Entry.SudoUser = []string{p.Cwd}, p.rootFiles(), &p.SudoUser
-		image.Entry.Files["/etc/hostname"] = doc.Hostname + "\n"
-		image.Entry.Lines = map[string][]string{"/etc/hosts": {"127.0.0.1\tlocalhost", "::1\tlocalhost ip6-localhost ip6-loopback", "127.0.1.1\t" + doc.Hostname}}
+		p.addNames(&image.Entry)
 	}
 	return b.ImageCommand(doc, os.Getuid(), image)
 }

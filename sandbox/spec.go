@@ -116,8 +116,8 @@ func (p Policy) environment() []string {
 	return pairs
 }
 
-// proxyEnvironment tells programs of the only way out. A command's own values
-// override it: without the proxy nothing is reached, so that they weaken nothing.
+// proxyEnvironment tells programs of the proxy. A command's own values override it,
+// which weakens nothing: every way out leads to the gateway.
 func (p Policy) proxyEnvironment() map[string]string {
 	if p.Network != NetworkAllowlist {
 		return nil

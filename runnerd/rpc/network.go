@@ -24,6 +24,8 @@ type Networks struct {
 	All, Public []string
 	// Host are those of All that give the host's network.
 	Host []string
+	// Direct are those of All that give a plain command DNS and direct connections.
+	Direct []string
 	// Missing says why this host can't serve any that uses the gateway, and what to do; nil: it can.
 	Missing error
 }
@@ -68,6 +70,7 @@ func (s *submitter) applyNetwork(h http.Header, name string, o *skerryv1.RunOpti
 	if l.HostNetwork = slices.Contains(n.Host, l.Network); l.HostNetwork {
 		return checkHostNetwork(l.Network, o)
 	}
+	l.Direct = slices.Contains(n.Direct, l.Network)
 	if l.Network != skerryv1.NetworkNone && o.GetNetworkFilter() != nil {
 		command.NetworkFilter = o.NetworkFilter
 		l.NetworkFilter, err = networkFilter(o.NetworkFilter)

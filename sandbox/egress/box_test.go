@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/sandboxnet"
 	"skerry.internal/internal/suitetest"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/internal/canarytest"
@@ -29,6 +30,8 @@ type box struct {
 	workspace string
 	trust     string
 	n         int
+	link      sandboxnet.Link
+	started   func(*supervisor.Handle)
 }
 
 func newBox(t testing.TB) *box {
@@ -66,7 +69,7 @@ func boxGroup() int {
 // run runs a command in a sandbox that leads to the gateway's directory.
 func (b *box) run(t testing.TB, egressDir string, env map[string]string, args ...string) (stdout, stderr string) {
 	t.Helper()
-	p := sandbox.Policy{Workspace: b.workspace, Args: args, Env: env, Network: sandbox.NetworkAllowlist, Egress: egressDir, Trust: b.trust}
+	p := sandbox.Policy{Workspace: b.workspace, Args: args, Env: env, Network: sandbox.NetworkAllowlist, Egress: egressDir, Trust: b.trust, Link: b.link}
 	if os.Getuid() == 0 {
 		p.HostUID, p.HostGID = boxUID, boxUID
 	}
@@ -83,6 +86,9 @@ func (b *box) run(t testing.TB, egressDir string, env map[string]string, args ..
 	h, err := supervisor.Start(t.Context(), shimBinary, dir, spec)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if b.started != nil {
+		b.started(h)
 	}
 	exit, err := h.Wait(t.Context())
 	if err != nil {

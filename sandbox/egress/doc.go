@@ -12,6 +12,12 @@
 // does asks again, and is judged again. It terminates TLS only for hosts that get
 // a header over HTTPS.
 //
+// A sandbox with a router (internal/sandboxnet) can also connect directly. The gateway is then its DNS
+// server, and maps each allowed name to an address. A connection to that address becomes the request
+// that a client of the proxy would have sent, so all checks are the same code. Only a rule that names
+// its port lets another protocol through. On 80 and 443 that must be SSH: unrelated sites share those
+// ports, and their servers accept more spellings of HTTP and TLS than the gateway could recognize.
+//
 // Open makes an execution's socket before its sandbox starts, Release ends it
 // when no process of it is alive. Close leaves the directories: a later gateway
 // that calls Resume for the same execution is reached by the sandbox as before.

@@ -10,6 +10,14 @@ import (
 	"time"
 )
 
+// Methods in logs and metrics. A direct connection that carries TLS counts as a tunnel.
+const (
+	methodHTTP   = "http"
+	methodTunnel = "connect"
+	methodTCP    = "tcp"
+	methodDNS    = "dns"
+)
+
 // exchange is one request and what becomes of it.
 type exchange struct {
 	s     *session
@@ -17,6 +25,9 @@ type exchange struct {
 	// policy is the session's when the request arrived. revoked says that a later one ended it.
 	policy  *Policy
 	revoked atomic.Bool
+	// mute says that the client would not understand an HTTP response.
+	mute  bool
+	early *dialled // nil unless the server may speak first
 
 	method   string
 	target   string // HOST:PORT
@@ -29,26 +40,23 @@ type exchange struct {
 // refuse answers with r and notes it.
 func (x *exchange) refuse(client net.Conn, r *refusal) {
 	x.decision, x.reason = r.decision, r.reason
+	if x.mute {
+		setLinger(0, client)
+		_ = client.Close()
+		return
+	}
 	_ = client.SetWriteDeadline(time.Now().Add(answerTimeout))
 	_, _ = client.Write([]byte(r.response(x.policy, x.s.g.cfg.Runner, x.target)))
 }
 
 // serve judges the request and, if it is allowed, serves it.
 func (x *exchange) serve(client bufferedConn, q *request) {
-	x.method, x.target = "http", q.target.String()
-	if q.tunnel {
-		x.method = "connect"
+	x.method, x.target = q.label(), q.target.String()
+	if x.early == nil { // otherwise track compares the policy that checked the address with the current one
+		x.policy = x.s.policy.Load()
 	}
-	p := x.s.policy.Load()
-	x.policy = p
-	r := judge(p, q.target)
-	if r == nil {
-		r = x.s.g.cfg.Site.checkSiteAddress(p, q.target)
-	}
-	if r == nil {
-		r = x.s.overBytes()
-	}
-	if r != nil {
+	p := x.policy
+	if r := x.check(q.target); r != nil {
 		x.refuse(client, r)
 		return
 	}
@@ -70,6 +78,8 @@ func (x *exchange) serve(client bufferedConn, q *request) {
 	to := &flowConn{Conn: server, f: f, read: x.countDown, wrote: x.countUp}
 	from := &flowConn{Conn: client, f: f}
 	switch {
+	case q.stream:
+		x.stream(from, to)
 	case q.tunnel && len(p.headersFor(q.target, true)) > 0 && x.s.trusts(q.target):
 		x.terminate(to, client, q.target)
 	case q.tunnel:
@@ -79,9 +89,24 @@ func (x *exchange) serve(client bufferedConn, q *request) {
 	}
 }
 
+// check decides what needs no lookup.
+func (x *exchange) check(t target) *refusal {
+	r := judge(x.policy, t)
+	if r == nil {
+		r = x.s.g.cfg.Site.checkSiteAddress(x.policy, t)
+	}
+	if r == nil {
+		r = x.s.overBytes()
+	}
+	return r
+}
+
 // reach connects to the target, by the operator's proxy if there is one.
 func (x *exchange) reach(q *request) (net.Conn, error) {
 	g := x.s.g
+	if x.early != nil && (q.tunnel || !x.viaUpstream(q.target)) {
+		return x.early.server, x.early.err
+	}
 	if !x.viaUpstream(q.target) {
 		return g.direct(x.s.ctx, x.policy, q.target)
 	}

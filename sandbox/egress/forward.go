@@ -29,6 +29,9 @@ func (x *exchange) forward(from, to *flowConn, client bufferedConn, q *request) 
 		x.answerFailure(client, err)
 		return
 	}
+	if q.websocket && x.switchProtocols(from, to) {
+		return
+	}
 	if q.expects {
 		if _, err := io.WriteString(from, "HTTP/1.1 100 Continue\r\n\r\n"); err != nil {
 			x.ended(err)
@@ -92,7 +95,11 @@ func (x *exchange) head(q *request) (string, error) {
 	if x.viaUpstream(q.target) {
 		uri = "http://" + host + uri
 	}
-	fmt.Fprintf(&b, "%s %s HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n", q.method, uri, host)
+	connection := "Connection: close\r\n"
+	if q.websocket {
+		connection = upgradeFields
+	}
+	fmt.Fprintf(&b, "%s %s HTTP/1.1\r\nHost: %s\r\n%s", q.method, uri, host, connection)
 	if x.viaUpstream(q.target) {
 		b.WriteString(x.s.g.cfg.Upstream.credentials())
 	}

@@ -117,6 +117,9 @@ func newFixture(t testing.TB, change func(*Config, *Policy), answers map[string]
 	if f.dir, err = g.Open("ex_1", "test", os.Getgid()); err != nil {
 		t.Fatal(err)
 	}
+	if strings.HasPrefix(t.Name(), "TestDirectPath/") {
+		f.dir = f.bypassProxy(t)
+	}
 	return f
 }
 

@@ -18,7 +18,7 @@ type metrics struct {
 func newMetrics(reg prometheus.Registerer, g *Gateway) *metrics {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_egress_requests_total",
-			Help: "Network requests from sandboxes, by policy, method (connect, http), decision (allow, deny, limit, fail, malformed) and reason."},
+			Help: "Network requests from sandboxes, by policy, method (connect, http, tcp, dns), decision (allow, deny, limit, fail, malformed) and reason."},
 			[]string{"policy", "method", "decision", "reason"}),
 		bytes: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_egress_bytes_total",
 			Help: "Bytes that sandboxes sent (up) and received (down)."}, []string{"direction"}),

@@ -35,6 +35,18 @@ type request struct {
 	header  []field
 	length  int64 // of the body; -1: chunked
 	expects bool  // 100-continue
+	// Only a direct connection has these. A stream is a tunnel for a protocol other than TLS.
+	stream, websocket bool
+}
+
+func (q *request) label() string {
+	switch {
+	case q.stream:
+		return methodTCP
+	case q.tunnel:
+		return methodTunnel
+	}
+	return methodHTTP
 }
 
 type field struct{ name, value string }
@@ -42,7 +54,10 @@ type field struct{ name, value string }
 // readRequest reads a request's head as RFC 9112 has it, without any of the
 // leniency that it permits: what two parsers could read in two ways is refused.
 // It gives io.EOF if the client closes before it sends anything.
-func readRequest(r *bufio.Reader) (*request, error) {
+func readRequest(r *bufio.Reader) (*request, error) { return readRequestTo(r, nil) }
+
+// readRequestTo reads a request on a direct connection to server, or to the proxy if that is nil.
+func readRequestTo(r *bufio.Reader, server *target) (*request, error) {
 	head, err := readHead(r)
 	if err != nil {
 		return nil, err
@@ -53,10 +68,16 @@ func readRequest(r *bufio.Reader) (*request, error) {
 		return nil, err
 	}
 	q := &request{header: fields}
+	if method, path, _ := strings.Cut(first, " "); server != nil && strings.HasPrefix(path, "/") {
+		first = method + " http://" + server.String() + path
+	}
 	if err := q.parseLine(first); err != nil {
 		return nil, err
 	}
-	if err := q.checkHost(); err != nil {
+	if server != nil && (q.tunnel || q.target != *server) {
+		return nil, deny(reasonHost, "the request is not for %s, to which the client connected", server)
+	}
+	if err := q.checkHost(server != nil); err != nil {
 		return nil, err
 	}
 	return q, q.parseBody()
@@ -201,7 +222,7 @@ func (q *request) all(name string) []string {
 	return out
 }
 
-func (q *request) checkHost() error {
+func (q *request) checkHost(direct bool) error {
 	hosts := q.all("Host")
 	switch {
 	case len(hosts) > 1:
@@ -212,7 +233,7 @@ func (q *request) checkHost() error {
 		return errors.New("there is no Host header")
 	}
 	defaultPort := uint16(portHTTP)
-	if q.tunnel {
+	if q.tunnel || direct {
 		defaultPort = q.target.port
 	}
 	return q.target.sameHost(hosts[0], defaultPort)

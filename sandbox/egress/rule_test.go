@@ -9,7 +9,7 @@ func mustRules(t testing.TB, texts ...string) []Rule {
 	t.Helper()
 	var out []Rule
 	for _, text := range texts {
-		r, err := ParseRule(text)
+		r, err := ParseAllowRule(text)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -40,6 +40,8 @@ type session struct {
 	ca        atomic.Pointer[x509.Certificate] // nil: the sandbox trusts none
 	dir       string
 	listener  *net.UnixListener
+	names     *nameTable
+	pace      *rate.Limiter   // of connections and lookups
 	ctx       context.Context //nolint:containedctx // the execution's lifetime
 	cancel    context.CancelFunc
 
@@ -56,7 +58,7 @@ type session struct {
 }
 
 func newSession(g *Gateway, execution string, p *Policy, dir string, l *net.UnixListener) *session {
-	s := &session{g: g, execution: execution, dir: dir, listener: l, counted: time.Now()}
+	s := &session{g: g, execution: execution, dir: dir, listener: l, names: loadNames(dir), pace: rate.NewLimiter(acceptRate, acceptBurst), counted: time.Now()}
 	s.policy.Store(p)
 	s.loadCA()
 	for i := range s.audits {
@@ -68,34 +70,52 @@ func newSession(g *Gateway, execution string, p *Policy, dir string, l *net.Unix
 
 func (s *session) close() {
 	s.cancel()
+	s.names.close()
 	_ = s.listener.Close()
 }
 
-// serve accepts until the session is closed.
+// entrance is a way into the gateway: the proxy's socket, or a listener of the router.
+type entrance struct {
+	// direct says that the client takes the gateway for the server.
+	direct bool
+	serve  func(*exchange, bufferedConn)
+}
+
+// serve returns when the session is closed and its connections have ended.
 func (s *session) serve() {
-	pace := rate.NewLimiter(acceptRate, acceptBurst)
+	s.accept(s.listener, entrance{serve: (*exchange).serveProxy})
+	s.handlers.Wait() // the last of them may have no room for its record
+	s.flushSuppressed()
+}
+
+// accept returns when the session is closed.
+func (s *session) accept(l net.Listener, e entrance) {
 	for {
-		conn, err := s.listener.Accept()
+		conn, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) || s.ctx.Err() != nil {
 			if err == nil {
 				_ = conn.Close() // accepted while the end came
 			}
-			s.handlers.Wait() // the last of them may have no room for its record
-			s.flushSuppressed()
 			return
 		}
 		if err != nil { // out of descriptors: later there may be some
 			s.g.log.Warn("egress accept", "execution", s.execution, "err", err)
-			_ = pace.WaitN(s.ctx, acceptRate/10)
+			_ = s.pace.WaitN(s.ctx, acceptRate/10)
 			continue
 		}
+		x := s.newExchange()
+		x.mute = e.direct
 		if r := s.admit(); r != nil {
-			s.turnAway(conn, r)
+			x.turnAway(conn, r)
 		} else {
-			s.handlers.Go(func() { s.handle(conn) })
+			s.handlers.Go(func() { s.handle(x, conn, e) })
 		}
-		_ = pace.Wait(s.ctx) // its error is the end, seen above
+		_ = s.pace.Wait(s.ctx) // its error is the end, seen above
 	}
+}
+
+func (s *session) newExchange() *exchange {
+	return &exchange{s: s, policy: s.policy.Load(), began: time.Now()}
 }
 
 // admit counts a connection in, unless there are too many.
@@ -117,37 +137,45 @@ func (s *session) leave() {
 }
 
 // turnAway answers without having read anything.
-func (s *session) turnAway(conn net.Conn, r *refusal) {
+func (x *exchange) turnAway(conn net.Conn, r *refusal) {
 	defer func() { _ = conn.Close() }()
-	x := &exchange{s: s, policy: s.policy.Load(), began: time.Now()}
 	x.refuse(conn, r)
 	x.audit()
 }
 
 // handle serves one connection to its end.
-func (s *session) handle(conn net.Conn) {
-	defer s.leave()
+func (s *session) handle(x *exchange, conn net.Conn, e entrance) {
 	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(s.ctx, func() { _ = conn.Close() })()
-	x := &exchange{s: s, policy: s.policy.Load(), began: time.Now()}
-	defer func() {
-		if p := recover(); p != nil { // one client must not end the daemon
-			panics.Report(s.g.log, "egress gateway", p, "execution", s.execution)
-		}
-	}()
-	r := bufio.NewReaderSize(conn, 4096)
-	_ = conn.SetReadDeadline(x.began.Add(headTimeout))
-	q, err := readRequest(r)
-	if errors.Is(err, io.EOF) || gone(err) || s.ctx.Err() != nil {
+	if e.direct { // init does this for the proxy
+		defer linger(conn)
+	}
+	defer s.leave()
+	defer s.recoverPanic()
+	e.serve(x, bufferedConn{conn, bufio.NewReaderSize(conn, 4096)})
+}
+
+// recoverPanic is deferred, so that one client cannot end the daemon.
+func (s *session) recoverPanic() {
+	if p := recover(); p != nil {
+		panics.Report(s.g.log, "egress gateway", p, "execution", s.execution)
+	}
+}
+
+// serveProxy reads a request to the proxy, and serves it.
+func (x *exchange) serveProxy(client bufferedConn) {
+	_ = client.SetReadDeadline(x.began.Add(headTimeout))
+	q, err := readRequest(client.r)
+	if errors.Is(err, io.EOF) || gone(err) || x.s.ctx.Err() != nil {
 		return // it never asked for anything, or is there no longer
 	}
-	_ = conn.SetReadDeadline(time.Time{})
+	_ = client.SetReadDeadline(time.Time{})
 	defer x.audit()
 	if err != nil {
-		x.refuse(conn, refusalOf(err))
+		x.refuse(client, refusalOf(err))
 		return
 	}
-	x.serve(bufferedConn{conn, r}, q)
+	x.serve(client, q)
 }
 
 // gone says that the connection itself failed.

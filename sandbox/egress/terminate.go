@@ -34,6 +34,7 @@ func (x *exchange) terminate(to *flowConn, client bufferedConn, t target) {
 		x.ended(err)
 		return
 	}
+	x.mute = false // the tunnel carries HTTP
 	ctx, cancel := context.WithCancel(x.s.ctx)
 	defer cancel()
 	x.s.handlers.Go(func() { to.f.closeAtEnd(ctx, client) })
@@ -67,7 +68,7 @@ func (x *exchange) secure(to net.Conn, t target) (*tls.Conn, error) {
 // accept grants the tunnel and makes the TLS connection to the client.
 func (x *exchange) accept(client net.Conn, t target, cert tls.Certificate) (*tls.Conn, error) {
 	_ = client.SetDeadline(time.Now().Add(headTimeout))
-	if _, err := io.WriteString(client, established); err != nil {
+	if err := x.grant(client); err != nil {
 		return nil, err
 	}
 	front := tls.Server(client, &tls.Config{MinVersion: tls.VersionTLS12, NextProtos: http1, SessionTicketsDisabled: true,

@@ -17,7 +17,7 @@ var unrecognizedName = []byte{21, 3, 3, 0, 2, 2, 112}
 // name that is allowed would lead to every other one that the same front
 // servers host.
 func (x *exchange) tunnel(from, to *flowConn, client bufferedConn, q *request) {
-	if _, err := from.Write([]byte(established)); err != nil {
+	if err := x.grant(from); err != nil {
 		x.ended(err)
 		return
 	}

@@ -15,6 +15,8 @@ import (
 type Run struct {
 	// HostNetwork: Network gives the host's network.
 	HostNetwork bool
+	// Direct: it had DNS. Without a Network, that is its group's.
+	Direct bool
 	// SharesVolumes: it is a gang of several ranks that mount a volume.
 	SharesVolumes bool
 	// MayStartInstance: the caller could start an instance on this runner.
@@ -58,7 +60,17 @@ func (r Run) says(messages ...string) bool {
 
 func (r Run) cannotResolve() bool {
 	return r.says("Could not resolve", "in name resolution", "Name or service not known", "unable to resolve host", "Couldn't resolve host",
-		"EAI_AGAIN", "ENOTFOUND", "dns error", "no such host", "Network is unreachable")
+		"EAI_AGAIN", "ENOTFOUND", "dns error", "no such host", "Network is unreachable", "UnknownHostException", "UnresolvedAddressException", "Unknown host",
+		"could not translate host name", "bad address '", "Name does not resolve", "NXDOMAIN", "ENETUNREACH")
+}
+
+// lostOutside reports whether a connection to a name outside the sandbox was refused or reset.
+func (r Run) lostOutside() bool {
+	return r.says("198.19.", "ssh: connect to host") && !r.says("to host localhost", "to host 127.") && r.says("refused", "reset", "REFUSED", "RESET", "Connect call failed")
+}
+
+func (r Run) portHint() string {
+	return "the server is down, or network policy " + r.Network + " does not allow that port; a protocol other than HTTP or TLS needs a rule with its port"
 }
 
 // Of returns the hint for a run, or "".
@@ -88,14 +100,20 @@ func InInstance(r Run, hostSystem bool) string {
 		return "an instance without an image has no root user, and its system is read-only; start an instance from an image"
 	case r.sudoIsPowerless():
 		return "sudo could not raise the user's privileges; run the command with user root; or stop and resume the instance, if an older version of Skerry started it"
+	case r.Network == "" && noNetwork && r.Direct:
+		return "no running member of the instance's group has that name, and the instance has no network policy"
 	case r.Network == "" && noNetwork && len(r.Networks) > 0:
 		return "the instance has no network; start one with one of these network policies: " + strings.Join(r.Networks, ", ")
 	case r.Network == "" && noNetwork:
 		return "the instance has no network; ask an admin for a network policy, and start an instance with it"
 	case r.Network != "" && r.says("CONNECT tunnel failed, response 403", "Tunnel connection failed: 403", "HTTP code 403 from proxy", "Proxy tunneling failed: Forbidden"):
 		return "network policy " + r.Network + " or the instance's filter does not allow that host"
+	case r.Network != "" && r.Direct && r.cannotResolve():
+		return "network policy " + r.Network + " or the instance's filter does not allow that host, or no server or running member of its group has that name"
+	case r.Network != "" && r.Direct && r.lostOutside():
+		return r.portHint()
 	case r.Network != "" && noNetwork && r.cannotResolve():
-		return "a network policy works only through its HTTP proxy; use a program or option that follows $https_proxy"
+		return "network policy " + r.Network + " works only through its HTTP proxy here, and the instance's proxy_only says why; use a program or option that follows $https_proxy"
 	case !r.HasDevices && r.says("npu-smi: command not found", "nvidia-smi: command not found", "No CUDA GPUs are available", "libascend_hal.so"):
 		return "the command had no accelerator; set npu to the number of devices"
 	}
@@ -161,8 +179,12 @@ func (r Run) network() string {
 	case r.Network == "" || r.HostNetwork:
 	case r.says("CONNECT tunnel failed, response 403", "Tunnel connection failed: 403", "HTTP code 403 from proxy", "Proxy tunneling failed: Forbidden"):
 		return "network policy " + r.Network + " does not allow that host; " + remedy
+	case r.Direct && r.cannotResolve():
+		return "network policy " + r.Network + " does not allow that host, or it does not exist; " + remedy
+	case r.Direct && r.lostOutside():
+		return r.portHint()
 	case r.cannotResolve():
-		return "a network policy works only through its HTTP proxy; use a program or option that follows $https_proxy"
+		return "network policy " + r.Network + " gives a command only its HTTP proxy; use a program or option that follows $https_proxy, or run it in an instance"
 	}
 	return ""
 }

@@ -49,7 +49,7 @@ func (x *Instance) Command(ctx context.Context, l *live.Launch, user string, she
 	x.update(func() { own = x.Launch })
 	in := *own.Instance
 	in.User, in.Shell = realUser(&in, cmp.Or(user, in.User)), shell
-	l.Instance, l.Concurrent, l.Network = &in, true, own.Network
+	l.Instance, l.Concurrent, l.Network, l.Direct = &in, true, own.Network, own.Direct
 	if l.Devices == nil {
 		in.Sandbox = nil
 		return x.workspace, nil

@@ -234,6 +234,7 @@ func (x *Instance) Status() *skerryv1.Instance {
 	defer x.m.mu.Unlock()
 	status := proto.CloneOf(x.status)
 	status.DiskBytes += x.Brought
+	status.ProxyOnly = x.proxyOnly()
 	return status
 }
 

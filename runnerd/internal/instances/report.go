@@ -40,6 +40,6 @@ func (m *Manager) Report() *skerryv1.InstanceReport {
 		}
 	}
 	summary.RootMode, summary.Layer = m.rootMode, m.layer
-	return &skerryv1.InstanceReport{Summary: summary, MovesInstances: true,
+	return &skerryv1.InstanceReport{Summary: summary, MovesInstances: true, ProxyOnly: m.cfg.Launcher.ProxyOnly(),
 		Agents: slices.SortedFunc(maps.Values(agents), func(a, b *skerryv1.AgentInstances) int { return cmp.Compare(a.Agent, b.Agent) })}
 }

@@ -58,6 +58,7 @@ func (r *run) stopping() bool {
 
 // begin starts the instance in the background. The caller holds the Manager's lock.
 func (x *Instance) begin(timeout time.Duration) {
+	x.chooseNetwork()
 	r := newRun(x)
 	x.run, x.Launch.Timeout = r, timeout
 	s := x.status

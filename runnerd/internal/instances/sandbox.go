@@ -20,8 +20,9 @@ func (s ownSandbox) Spec(ctx context.Context) (supervisor.Spec, error) {
 	return s.x.m.cfg.Launcher.Spec(ctx, s.x.id, s.x.workspace, s.launch())
 }
 
-// Begin does nothing, because instances do not use containerd.
-func (ownSandbox) Begin(context.Context, *supervisor.Handle, bool) error { return nil }
+func (s ownSandbox) Begin(ctx context.Context, h *supervisor.Handle, found bool) error {
+	return s.x.m.cfg.Launcher.Begin(ctx, s.x.id, s.x.workspace, s.launch(), h, found)
+}
 
 func (s ownSandbox) Resume() error {
 	return s.x.m.cfg.Launcher.Resume(s.x.id, s.x.workspace, s.launch())

@@ -56,9 +56,10 @@ func hooks(c Config) []hook {
 		joinHook(c.ExecutionDir),
 		homeHook(),
 		networkHook(c.Gateway),
+		routerHook(c),
 		rankHook(),
 		rayTokenHook(),
-		generatedHook(c.DataDir, c.Host, c.Log),
+		generatedHook(c.DataDir, c.Log),
 	}
 }
 

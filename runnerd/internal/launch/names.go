@@ -19,11 +19,7 @@ import (
 // hostNamePattern has a letter in its last label, so that no name is an address.
 var hostNamePattern = lazyre.New(`^([a-z0-9]([a-z0-9-]*[a-z0-9])?\.)*([a-z0-9][a-z0-9-]*)?[a-z]([a-z0-9-]*[a-z0-9])?$`)
 
-const (
-	rankPrefix = "rank-"
-	// nsswitchWithDNS is the sandbox's nsswitch.conf with a resolver. An image keeps its own.
-	nsswitchWithDNS = "passwd: files\ngroup: files\nhosts: files dns\nnetworks: files\nprotocols: files\nservices: files\n"
-)
+const rankPrefix = "rank-"
 
 // generatedFile is a file that the runner writes for one sandbox.
 type generatedFile struct {
@@ -32,7 +28,7 @@ type generatedFile struct {
 }
 
 // generatedFiles depends only on what the journal stores.
-func (r *request) generatedFiles(inImage bool) (files []generatedFile) {
+func (r *request) generatedFiles() (files []generatedFile) {
 	add := func(when bool, target string, content func(*request) ([]byte, error)) {
 		if when {
 			files = append(files, generatedFile{target, content})
@@ -41,20 +37,19 @@ func (r *request) generatedFiles(inImage bool) (files []generatedFile) {
 	add(r.HostNetwork || r.Rank != nil, "/etc/hosts", hostsFile)
 	add(r.Rank != nil, "/etc/hostname", func(r *request) ([]byte, error) { return []byte(rankName(r.Rank.Index) + "\n"), nil })
 	add(r.HostNetwork, "/etc/resolv.conf", func(*request) ([]byte, error) { return readIfExists("/etc/resolv.conf") })
-	add(r.HostNetwork && !inImage, "/etc/nsswitch.conf", func(*request) ([]byte, error) { return []byte(nsswitchWithDNS), nil })
 	add(r.Rank != nil && r.Rank.Table != "", rankTablePath, func(r *request) ([]byte, error) { return rankTable(r.Rank) })
 	return files
 }
 
 // generatedHook mounts the generated files. None of them is secret.
-func generatedHook(dataDir string, host *sandbox.Host, log *slog.Logger) hook {
+func generatedHook(dataDir string, log *slog.Logger) hook {
 	store := devices.JobFiles{Dir: filepath.Join(dataDir, "names"), Log: log}
 	source := func(r *request, f generatedFile) string {
 		return filepath.Join(store.Dir, r.id, filepath.Base(f.target))
 	}
 	return hook{
 		prepare: func(_ context.Context, r *request) error {
-			for _, f := range r.generatedFiles(false) {
+			for _, f := range r.generatedFiles() {
 				content, err := f.content(r)
 				if err == nil {
 					err = writeReadable(source(r, f), content)
@@ -66,7 +61,7 @@ func generatedHook(dataDir string, host *sandbox.Host, log *slog.Logger) hook {
 			return nil
 		},
 		apply: func(r *request, p *sandbox.Policy) error {
-			for _, f := range r.generatedFiles(host.Image(*p) != "") {
+			for _, f := range r.generatedFiles() {
 				p.ReadOnly = append(p.ReadOnly, sandbox.Bind{Source: source(r, f), Target: f.target})
 			}
 			return nil

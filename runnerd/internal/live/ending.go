@@ -36,7 +36,7 @@ func (e Ending) SandboxHint() (string, bool) {
 func (e Ending) Run(x *Execution) hint.Run {
 	l, c := &x.Launch, x.Command()
 	run := hint.Run{Command: cmp.Or(c.GetShell(), strings.Join(c.GetArgv(), " ")), Output: tail(e.Stdout) + "\n" + tail(e.Stderr), Failed: e.Verdict.GetExitCode() != 0,
-		Networks: l.Networks, HostNetwork: l.HostNetwork, Joined: l.Attachments.Join != "", Environment: l.Environment != "",
+		Networks: l.Networks, HostNetwork: l.HostNetwork, Direct: l.Direct, Joined: l.Attachments.Join != "", Environment: l.Environment != "",
 		PersistentHome: l.Attachments.PersistentHome, HasDevices: l.Devices != nil, MayStartInstance: l.MayStartInstance}
 	if l.Network != skerryv1.NetworkNone {
 		run.Network = l.Network

@@ -22,6 +22,8 @@ type Launch struct {
 	Network string `json:"network,omitempty"`
 	// HostNetwork: the policy gave the host's network when the request was accepted.
 	HostNetwork bool `json:"host_network,omitempty"`
+	// Direct: the sandbox has DNS, and connects without the proxy.
+	Direct bool `json:"direct,omitempty"`
 	// Networks are the policies that the caller could have named. Only hints use them.
 	Networks []string `json:"networks,omitempty"`
 	// MayStartInstance: the caller could start an instance on this runner. Only hints use it.

@@ -8,8 +8,9 @@
 // exits. A cgroup may not exist, and its I/O counters miss late writeback. Its CPU time is
 // used if larger.
 //
-// Init copies bytes between the proxy port and the gateway's socket without parsing them. A
-// separate process could be killed by the command, and would keep the execution alive.
+// Init copies bytes between the proxy port and the gateway's socket. A separate process could be
+// killed by the command, and would keep the execution alive. In an instance, it reads each request's
+// first line, because only it can see the names in the instance's /etc/hosts.
 //
 // In an instance, init starts the commands. It is pid 1 and not dumpable, and gets each
 // command's socket from the supervisor, so the instance's root can neither signal, trace nor

@@ -143,12 +143,34 @@ func adjustFiles(e *wire.Entry) {
 		}
 	}
 	for name, lines := range e.Lines {
-		text := passwd.ReadText(name)
+		before := passwd.ReadText(name)
+		text := before
+		if name == "/etc/hosts" {
+			text, lines = withoutOwnHosts(text), append(lines, markHosts(e.Hosts)...)
+		}
 		missing := slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(text, line) })
 		if len(missing) > 0 {
-			replaceFile(name, withLines(text, missing...))
+			text = withLines(text, missing...)
+		}
+		if text != before {
+			replaceFile(name, text)
 		}
 	}
+}
+
+// ownHostsMark ends the lines of /etc/hosts that apply to one instance, and not to those of its snapshots.
+const ownHostsMark = " # set by Skerry"
+
+func markHosts(lines []string) (marked []string) {
+	for _, line := range lines {
+		marked = append(marked, line+ownHostsMark)
+	}
+	return marked
+}
+
+func withoutOwnHosts(text string) string {
+	own := func(line string) bool { return strings.HasSuffix(line, ownHostsMark+"\n") }
+	return strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(text)), own), "")
 }
 
 func replaceFile(name, text string) {

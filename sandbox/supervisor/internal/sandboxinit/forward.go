@@ -1,8 +1,10 @@
 package sandboxinit
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"syscall"
 	"time"
@@ -36,6 +38,7 @@ type forwarder struct {
 	socket   string
 	listener *os.File
 	slots    chan struct{}
+	local    *localProxy // nil outside an instance
 }
 
 // listenForward must come before the leader, so that the port is there when the
@@ -97,19 +100,28 @@ func accept(raw syscall.RawConn) (fd int, err error) {
 
 func (f *forwarder) serve(client *os.File) {
 	defer client.Close()
+	request := bufio.NewReaderSize(client, forwardBuffer)
+	if f.local != nil && f.local.serve(client, request) {
+		return
+	}
 	gateway, err := f.dial()
 	if err != nil {
 		_, _ = client.WriteString(gatewayGone)
 		return
 	}
 	defer gateway.Close()
+	relay(client, request, gateway, gateway)
+}
+
+// relay copies request, which reads from client, and response, which reads from server.
+func relay(client *os.File, request io.Reader, server *os.File, response io.Reader) {
 	up := make(chan struct{})
 	go func() {
 		defer close(up)
-		pipe(gateway, client)
+		pipe(server, client, request)
 	}()
-	pipe(client, gateway)
-	// The gateway has said all. Closing now, with the client still sending, would
+	pipe(client, server, response)
+	// The server has said all. Closing now, with the client still sending, would
 	// reset its connection and lose what it has not read yet.
 	_ = client.SetReadDeadline(time.Now().Add(lingerTime))
 	<-up
@@ -131,11 +143,11 @@ func (f *forwarder) dial() (*os.File, error) {
 }
 
 // pipe moves bytes until from ends, and tells to so. What to does not take any
-// more is read all the same for a moment, see serve.
-func pipe(to, from *os.File) {
+// more is read all the same for a moment, see relay.
+func pipe(to, from *os.File, content io.Reader) {
 	buf := make([]byte, forwardBuffer)
 	for taken := true; ; {
-		n, err := from.Read(buf)
+		n, err := content.Read(buf)
 		if n > 0 && taken {
 			if _, werr := to.Write(buf[:n]); werr != nil {
 				taken = false
@@ -146,11 +158,5 @@ func pipe(to, from *os.File) {
 			break
 		}
 	}
-	endWriting(to)
-}
-
-func endWriting(f *os.File) {
-	if raw, err := f.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_WR) })
-	}
+	withFD(to, func(fd int) { _ = unix.Shutdown(fd, unix.SHUT_WR) })
 }

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/sandboxnet"
 	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
@@ -66,6 +67,11 @@ func Init(args []string) error {
 
 // prepare sets up what all commands need.
 func (m *meeting) prepare() error {
+	if m.config.Link {
+		if err := sendNetlink(m.control); err != nil {
+			return err
+		}
+	}
 	if err := m.settle(); err != nil {
 		return err
 	}
@@ -88,12 +94,25 @@ func (m *meeting) prepare() error {
 		if err != nil {
 			return err
 		}
+		if m.config.Serve {
+			f.local = &localProxy{inGroup: m.config.Group, hostPorts: m.config.HostPorts}
+		}
 		go f.run()
 	}
 	if m.config.Scope {
 		return scopeSockets()
 	}
 	return nil
+}
+
+// sendNetlink leaves it to the shim to decide whether it can do without the socket.
+func sendNetlink(control int) error {
+	var files []int
+	if socket, err := sandboxnet.OpenNetlink(); err == nil {
+		defer unix.Close(int(socket))
+		files = append(files, int(socket))
+	}
+	return wire.Send(control, []byte{wire.MsgNetlink}, files...)
 }
 
 // start returns the command's pid once it runs.

@@ -13,11 +13,22 @@ import (
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
+// maxHostPorts keeps init's configuration within one message. At further ports, a server in the instance comes first.
+const maxHostPorts = 32
+
 // configFor is the same however init and shim meet.
 func configFor(s *wire.Spec) wire.InitConfig {
 	c := wire.InitConfig{Drain: s.Drain, Limits: rlimits(s), Forward: s.Forward, Secrets: len(s.Secrets), Input: s.Input, Scope: s.ScopeSockets}
 	if s.Join != "" {
 		c.Forward = nil
+	}
+	if s.Link != nil {
+		c.Link, c.Group = true, s.Link.Member.Number != 0
+		for _, listed := range s.Link.Listed {
+			if s.Serve && listed.Addr().IsLoopback() && len(c.HostPorts) < maxHostPorts {
+				c.HostPorts = append(c.HostPorts, int(listed.Port()))
+			}
+		}
 	}
 	if s.SharedProcs > 0 {
 		c.Threads = int(s.Limits.MaxProcs)

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/sandboxnet"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -42,6 +43,8 @@ func (p *process) handle(msg []byte, pid, file int) {
 		if file >= 0 {
 			p.gotInput(file)
 		}
+	case wire.MsgNetlink:
+		p.network.connect(p, sandboxnet.Netlink(file))
 	case wire.MsgConnected:
 		p.connects.connected(msg, file)
 	case wire.MsgFail:

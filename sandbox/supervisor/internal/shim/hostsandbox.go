@@ -21,6 +21,9 @@ func (h *hostSandbox) start() (err error) {
 	if err := h.becomeReaper(); err != nil {
 		return err
 	}
+	if err := p.network.openGroup(p.spec.Link); err != nil {
+		return err
+	}
 	if p.child, err = launch(h.dir, &p.spec); err != nil {
 		return err
 	}

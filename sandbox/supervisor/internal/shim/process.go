@@ -24,6 +24,7 @@ type process struct {
 	quota    *quotaWatch // nil: none
 	input    *input      // nil unless it is interactive
 	connects connects
+	network  network
 
 	identity execdir.Identity
 	shimFile *execdir.PendingFile

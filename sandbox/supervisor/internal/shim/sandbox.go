@@ -48,6 +48,9 @@ func (s *sandbox) prepare() (err error) {
 	if p.quota, err = openQuota(p, p.spec.Quota); err != nil {
 		return err
 	}
+	if err := p.network.openRouter(p); err != nil {
+		return err
+	}
 	if p.server, err = listen(p); err != nil {
 		return err
 	}

@@ -22,10 +22,14 @@ type InitConfig struct {
 	Serve   bool     // see Spec
 	Scope   bool     // see Spec.ScopeSockets
 	Threads int      // the limit that init enforces, or 0; see Spec.SharedProcs
+	Link    bool     // see MsgNetlink
+	Group   bool     // the sandbox is in a group
+	// HostPorts are the ports of the host's loopback that an instance's policy opens.
+	HostPorts []int
 }
 
 // Encode gives "drain=NANOS", "rlimit=RESOURCE:VALUE", "forward=PORT:SOCKET",
-// "file=NAME", "image=FD", "late=FD", "tasks=FD", "command=FD", "serve=1", "scope=1", "threads=NUMBER", "secrets=NUMBER" and "input=..." lines.
+// "file=NAME", "image=FD", "late=FD", "tasks=FD", "command=FD", "serve=1", "scope=1", "link=1", "group=1", "hostport=PORT", "threads=NUMBER", "secrets=NUMBER" and "input=..." lines.
 func (c InitConfig) Encode() []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "drain=%d\n", c.Drain.Nanoseconds())
@@ -58,6 +62,15 @@ func (c InitConfig) Encode() []byte {
 	}
 	if c.Scope {
 		b.WriteString("scope=1\n")
+	}
+	if c.Link {
+		b.WriteString("link=1\n")
+	}
+	if c.Group {
+		b.WriteString("group=1\n")
+	}
+	for _, port := range c.HostPorts {
+		fmt.Fprintf(&b, "hostport=%d\n", port)
 	}
 	if c.Threads > 0 {
 		fmt.Fprintf(&b, "threads=%d\n", c.Threads)
@@ -119,6 +132,14 @@ func ParseInitConfig(b []byte) (InitConfig, error) {
 			c.Serve = true
 		case "scope":
 			c.Scope = true
+		case "link":
+			c.Link = true
+		case "group":
+			c.Group = true
+		case "hostport":
+			var port int
+			port, err = strconv.Atoi(value)
+			c.HostPorts = append(c.HostPorts, port)
 		case "threads":
 			c.Threads, err = strconv.Atoi(value)
 		case "secrets":

@@ -267,3 +267,6 @@ func Dial(path string, socketType int) (int, error) {
 	}
 	return fd, nil
 }
+
+// MsgNetlink follows MsgHello if InitConfig.Link is set. It carries a routing socket of the sandbox.
+const MsgNetlink = '#'

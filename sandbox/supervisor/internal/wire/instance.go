@@ -104,6 +104,8 @@ type Entry struct {
 	SudoUser *string `json:"sudoUser,omitempty"`
 	// Lines are added to files that lack them.
 	Lines map[string][]string `json:"lines,omitempty"`
+	// Hosts are further lines of /etc/hosts, if Lines names it. They replace those of an earlier Entry.
+	Hosts []string `json:"hosts,omitempty"`
 	// Capabilities is the mask of those that the sandbox keeps.
 	Capabilities uint64 `json:"capabilities,omitempty"`
 	Filter       []byte `json:"filter"`

@@ -32,6 +32,9 @@ const (
 	SaidBegun = "begun"
 )
 
+// AskSocket is followed by an index in sandboxnet.Router.Sockets. The response carries that socket, if there is one.
+const AskSocket = "socket "
+
 // Requests of interactive executions on the shim's socket. "resize ROWS COLS"
 // and "connect PORT" are text; input is
 //

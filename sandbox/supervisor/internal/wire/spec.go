@@ -8,6 +8,8 @@ package wire
 import (
 	"cmp"
 	"time"
+
+	"skerry.internal/internal/sandboxnet"
 )
 
 // SpecVersion is the version of spec.json that this package reads and writes.
@@ -73,6 +75,8 @@ type Spec struct {
 	Quota *Quota `json:"quota,omitempty"`
 	// Forward, if set, is what init listens to inside.
 	Forward *Forward `json:"forward,omitempty"`
+	// Link, if set, is the network that the shim sets up before the command starts.
+	Link *sandboxnet.Link `json:"link,omitempty"`
 	// Join is the directory of a running execution whose network namespace the
 	// sandbox shares. That execution's init serves Forward.
 	Join string `json:"join,omitempty"`
@@ -215,8 +219,7 @@ type Quota struct {
 }
 
 // Forward makes init listen on a port of the sandbox's loopback and join each
-// connection to a unix socket: the only way out of a sandbox whose network name
-// space has no interface. Init moves bytes and looks at none of them.
+// connection to a unix socket. An instance's init serves proxy requests for local names itself.
 type Forward struct {
 	// Port on 127.0.0.1 inside the sandbox.
 	Port int `json:"port"`

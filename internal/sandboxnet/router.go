@@ -1,0 +1,186 @@
+package sandboxnet
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"slices"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Positions in Router.Sockets.
+const (
+	// DNSSocket is a UDP socket at the Resolver's address.
+	DNSSocket = iota
+	// SYNSocket is a raw socket that sees each attempt to connect, also to a port without a listener.
+	SYNSocket
+	// FirstListener is followed by the other listeners, one for each port.
+	FirstListener
+)
+
+// DNSPort is the Resolver's port.
+const DNSPort = 53
+
+const (
+	// insideIndex is that of eth0. It is above those of the tunnel devices that modules add to every namespace.
+	insideIndex = 32
+	// mtu is below IPv6's minimum, which turns IPv6 off. TCP passes whole 64 KiB segments anyway.
+	mtu     = 1272
+	backlog = 256
+)
+
+// Router is one sandbox's part of a router. Its descriptors stay open until the process ends.
+type Router struct {
+	// Namespace lets other members join.
+	Namespace int
+	// Sockets are ready after Connect.
+	Sockets []int
+
+	link    Link
+	netlink Netlink
+	// name and index are those of the router's end of the link.
+	name  string
+	index int
+}
+
+// OpenRouter joins the router in a namespace, or creates one if that is nil.
+func OpenRouter(namespace *os.File, link Link) (*Router, error) {
+	kinds := []socketKind{{unix.AF_NETLINK, unix.SOCK_RAW, unix.NETLINK_ROUTE}, {unix.AF_INET, unix.SOCK_DGRAM}, {unix.AF_INET, unix.SOCK_RAW, unix.IPPROTO_TCP}}
+	for range link.Ports {
+		kinds = append(kinds, socketKind{unix.AF_INET, unix.SOCK_STREAM})
+	}
+	fds, err := openSockets(namespace, kinds)
+	if errors.Is(err, unix.ENOSPC) {
+		return nil, errors.New("the host has reached user.max_net_namespaces or user.max_user_namespaces")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("enter a network namespace: %w", err)
+	}
+	// A new index keeps the sockets apart from those of the member's previous run.
+	r := &Router{Sockets: fds[1:], link: link, netlink: Netlink(fds[0]), name: fmt.Sprint("member", link.Member.Number), index: insideIndex + os.Getpid()}
+	if err := r.configure(); err != nil {
+		return nil, fmt.Errorf("configure a network namespace: %w", err)
+	}
+	return r, nil
+}
+
+func (r *Router) configure() (err error) {
+	if r.Namespace, err = r.netlink.namespace(); err != nil {
+		return err
+	}
+	if err := r.netlink.raise(loopbackIndex); err != nil {
+		return err
+	}
+	if err := r.netlink.addAddress(loopbackIndex, single(Resolver), unix.RT_SCOPE_UNIVERSE); err != nil {
+		return err
+	}
+	for _, prefix := range r.link.outside() {
+		if err := r.netlink.addRoute(localRoute, prefix, loopbackIndex); err != nil {
+			return err
+		}
+	}
+	return r.netlink.removeLink(r.name) // the kernel removes that of a previous run in the background
+}
+
+// Connect gives the sandbox its interface. Packets pass when it returns.
+func (r *Router) Connect(inside Netlink, deadline time.Time) error {
+	if err := r.addPair(inside); err != nil {
+		return fmt.Errorf("create a veth pair: %w", err)
+	}
+	if err := r.route(inside); err != nil {
+		return fmt.Errorf("configure a veth pair: %w", err)
+	}
+	if err := r.listen(); err != nil {
+		return fmt.Errorf("listen on a veth pair: %w", err)
+	}
+	for { // the end that was raised first drops packets until the kernel has noticed the other
+		running, err := r.netlink.running(r.index)
+		if running || err != nil {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return errors.New("the veth pair did not start")
+		}
+		time.Sleep(100 * time.Microsecond)
+	}
+}
+
+func (r *Router) addPair(inside Netlink) error {
+	namespace, err := inside.namespace()
+	if err != nil {
+		return err
+	}
+	defer unix.Close(namespace)
+	end := func(index int, name string) []byte {
+		return slices.Concat(linkHeader(index, unix.IFF_NOARP), attribute(unix.IFLA_IFNAME, text(name)), attribute(unix.IFLA_MTU, u32(mtu)),
+			attribute(unix.IFLA_ADDRESS, []byte{2, 0}, r.link.Address().AsSlice()),
+			attribute(unix.IFLA_NUM_TX_QUEUES, u32(1)), attribute(unix.IFLA_NUM_RX_QUEUES, u32(1))) // the default is one per CPU
+	}
+	peer := attribute(vethInfoPeer, end(insideIndex, "eth0"), attribute(unix.IFLA_NET_NS_FD, u32(namespace)))
+	return r.netlink.change(unix.RTM_NEWLINK, unix.NLM_F_CREATE|unix.NLM_F_EXCL, end(r.index, r.name),
+		attribute(unix.IFLA_LINKINFO, attribute(unix.IFLA_INFO_KIND, text("veth")), attribute(unix.IFLA_INFO_DATA, peer)))
+}
+
+func (r *Router) route(inside Netlink) error {
+	forwards := attribute(unix.IFLA_AF_SPEC, attribute(unix.AF_INET, attribute(unix.IFLA_INET_CONF, attribute(devconfForwarding, u32(1)))))
+	if err := r.netlink.raise(r.index, forwards); err != nil {
+		return err
+	}
+	if err := inside.raise(insideIndex); err != nil {
+		return err
+	}
+	if err := inside.addAddress(insideIndex, netip.PrefixFrom(r.link.Address(), Subnet.Bits()), unix.RT_SCOPE_UNIVERSE); err != nil {
+		return err
+	}
+	for _, prefix := range r.link.outside() {
+		if err := inside.addRoute(gatewayRoute, prefix, insideIndex, attribute(unix.RTA_GATEWAY, Resolver.AsSlice())); err != nil {
+			return err
+		}
+	}
+	return r.netlink.addRoute(linkRoute, single(r.link.Address()), r.index)
+}
+
+func (r *Router) listen() error {
+	for _, fd := range r.Sockets {
+		if err := unix.BindToDevice(fd, r.name); err != nil {
+			return err
+		}
+	}
+	if err := unix.Bind(r.Sockets[DNSSocket], &unix.SockaddrInet4{Addr: Resolver.As4(), Port: DNSPort}); err != nil {
+		return err
+	}
+	for i, port := range r.link.Ports {
+		fd := r.Sockets[FirstListener+i]
+		if err := unix.Bind(fd, &unix.SockaddrInet4{Port: int(port)}); err != nil {
+			return err
+		}
+		if err := unix.Listen(fd, backlog); err != nil {
+			return err
+		}
+	}
+	return keepOnlySYN(r.Sockets[SYNSocket])
+}
+
+// keepOnlySYN also discards what the socket has seen of other members.
+func keepOnlySYN(fd int) error {
+	const flagsOffset, syn, ack, headers = 13, 0x02, 0x10, 64
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LDX | unix.BPF_B | unix.BPF_MSH}, // the length of the IP header
+		{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_IND, K: flagsOffset},
+		{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: syn | ack},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: syn, Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: headers},
+		{Code: unix.BPF_RET | unix.BPF_K},
+	}
+	err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
+	for buf := make([]byte, 1); err == nil; {
+		_, err = unix.Read(fd, buf)
+	}
+	if errors.Is(err, unix.EAGAIN) {
+		return nil
+	}
+	return err
+}

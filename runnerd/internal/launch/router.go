@@ -1,0 +1,60 @@
+package launch
+
+import (
+	"fmt"
+
+	"skerry.internal/internal/sandboxnet"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/egress"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// routerHook gives a sandbox DNS, direct connections and its group. It follows networkHook, which releases both.
+func routerHook(c Config) hook {
+	// open gives a member without a policy a session too, which answers its DNS queries.
+	open := func(r *request) error {
+		if !r.Direct {
+			return nil
+		}
+		_, err := c.Gateway.OpenFor(r.id, &egress.Policy{Name: skerryv1.NetworkNone}, r.gatewayGroup()) // one that is open stays
+		return err
+	}
+	return hook{
+		apply: func(r *request, p *sandbox.Policy) error {
+			if n, _, _ := r.network(); n.Policy != nil { // networkHook reports errors
+				p.Link = n.Policy.Link()
+			}
+			p.Link.Routed = r.Direct
+			if r.Instance != nil {
+				box := r.Instance.Sandbox
+				p.Link.Member, p.Hostname, p.Hosts = box.Member, box.Hostname, box.Hosts
+			}
+			return open(r)
+		},
+		resume: open,
+	}
+}
+
+// serveRouter connects a supervisor's router to the gateway.
+func (l *Launcher) serveRouter(id string, launch execution.Launch, h *supervisor.Handle) {
+	if !launch.Direct || launch.Instance != nil && launch.Instance.ID != id {
+		return
+	}
+	l.cfg.Gateway.ServeRouter(id, h.RouterSockets, func() []sandboxnet.Peer {
+		if launch.Instance == nil || l.cfg.Peers == nil {
+			return nil
+		}
+		return l.cfg.Peers(id)
+	})
+}
+
+// ProxyOnly says why the host's sandboxes cannot have a router, or returns "".
+func (l *Launcher) ProxyOnly() string {
+	g, _ := l.cfg.Host.Report().Get(sandbox.NetworkDirect)
+	if g.Available {
+		return ""
+	}
+	return fmt.Sprintf("the runner's host cannot give a sandbox a network interface (%s); runnerd doctor shows how to fix that", g.Why)
+}

@@ -1,0 +1,55 @@
+package sandbox
+
+import (
+	"context"
+	"slices"
+
+	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// resolvConf lets glibc wait 25 s for a daemon that restarts. Without a router, a query fails immediately.
+var resolvConf = "nameserver " + sandboxnet.Resolver.String() + "\noptions attempts:5\n"
+
+// link returns what the supervisor sets up, or nil.
+func (p Policy) link() *sandboxnet.Link {
+	if p.Join != "" || p.Network == NetworkHost || !p.Link.Routed && !p.Serve {
+		return nil
+	}
+	return &p.Link
+}
+
+// addNames gives an instance's image its host name and resolver.
+func (p Policy) addNames(entry *supervisor.Entry) {
+	name := p.withDefaults().Hostname
+	entry.Files["/etc/hostname"] = name + "\n"
+	if p.Link.Routed {
+		entry.Files["/etc/resolv.conf"] = resolvConf
+	}
+	lines := []string{"127.0.0.1\tlocalhost", "::1\tlocalhost ip6-localhost ip6-loopback"}
+	entry.Hosts = slices.Clone(p.Hosts)
+	switch {
+	case p.Link.Member.Number != 0:
+		entry.Hosts = append(entry.Hosts, p.Link.Address().String()+"\t"+name)
+	case name != defaultHostname:
+		entry.Hosts = append(entry.Hosts, "127.0.1.1\t"+name)
+	default:
+		lines = append(lines, "127.0.1.1\t"+name)
+	}
+	entry.Lines = map[string][]string{"/etc/hosts": lines}
+}
+
+// directScript connects to a listener of the router.
+var directScript = "exec 3<>/dev/tcp/" + sandboxnet.Mapped.Addr().Next().String() + "/80"
+
+// tryDirect checks that a sandbox can have a router.
+func (p *prober) tryDirect(ctx context.Context) error {
+	_, failure, err := p.look(ctx, directScript, Policy{Link: sandboxnet.Link{Routed: true, Ports: []uint16{80}}})
+	if err != nil {
+		return err
+	}
+	p.addMade(Guarantee{Name: NetworkDirect, Available: failure == "", Why: failure,
+		Remedy: "load the kernel module (modprobe veth, and a file in /etc/modules-load.d to keep it), give a root daemon CAP_NET_ADMIN and CAP_NET_RAW, " +
+			"and restart the runner; until then programs need the proxy variables, and groups do not run here"})
+	return nil
+}
