@@ -117,6 +117,10 @@ func parameterName(field string, params []param) string {
 		return "runner_id" + index
 	case "instanceId":
 		return "instance"
+	case "main.entrypoint", "main.cmd", "main.stopSignal":
+		return snake(strings.TrimPrefix(base, "main.")) + index
+	case "healthCheck", "healthCheck.test":
+		return "health_cmd"
 	case "pageToken":
 		return "cursor" + index
 	case "text", "data":

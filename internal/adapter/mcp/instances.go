@@ -27,12 +27,12 @@ var instanceTools = []tool{{
 	handler: typed(startInstance),
 }, {
 	name: "instance_list", title: "List instances", toolset: instanceToolset, permission: skerryv1.PermissionShell, effect: readOnly,
-	description: "List your instances, newest first, or show one after waiting up to 30 seconds for its start.",
+	description: "List your instances, newest first, or show one after waiting up to 30 seconds for its start, health or end.",
 	handler:     typed(listInstances),
 }, {
 	name: "instance_change", title: "Change an instance", toolset: instanceToolset, permission: skerryv1.PermissionShell, effect: destructive,
 	description: "renew sets an instance's timeout. pause suspends its processes, and stop ends them; resume continues after either, with its files. " +
-		"snapshot stores its files as an image. fork starts copies with its files but not its processes. delete removes it.",
+		"snapshot stores its files as an image. fork starts copies with its files but not its processes. signal signals its main process. delete removes it, or a whole group.",
 	handler: typed(changeInstance),
 }, {
 	name: "image_list", title: "List images", toolset: instanceToolset, permission: skerryv1.PermissionShell, effect: readOnly,
@@ -54,44 +54,55 @@ type labelArgs struct {
 	Labels []string `json:"labels,omitempty" max:"64" pairs:"true" jsonschema:"Labels, each as key=value."`
 }
 
-func (a labelArgs) parse() (map[string]string, error) {
-	labels := map[string]string{}
-	for _, pair := range a.Labels {
+func parsePairs(field string, pairs []string) (map[string]string, error) {
+	values := map[string]string{}
+	for _, pair := range pairs {
 		key, value, ok := strings.Cut(pair, "=")
-		if labels[key] = value; !ok {
-			return nil, problem.Invalid("labels", "write it as key=value", "%.64q has no value", pair)
+		if !ok {
+			return nil, problem.Invalid(field, "write it as key=value", "%.64q has no value", pair)
 		}
+		values[key] = value
 	}
-	return labels, nil
+	return values, nil
 }
 
 func startInstance(ctx context.Context, c Clients, a struct {
-	Image       string `json:"image,omitempty" jsonschema:"Registry reference, or a name or ID from image_list. Default: the host's read-only system without root, with a persistent HOME and /tmp."`
-	Timeout     uint32 `json:"timeout_s,omitempty" jsonschema:"Stop after this many seconds unless it is renewed. Default: the runner's."`
-	Network     string `json:"network,omitempty" jsonschema:"Name of a network policy. Default: the runner's, usually no network access."`
-	User        string `json:"user,omitempty" jsonschema:"Default user of commands, by name or number. Default: the image's."`
-	Workspace   bool   `json:"workspace,omitempty" jsonschema:"Mount your workspace at /workspace."`
-	Environment string `json:"environment_id,omitempty" jsonschema:"Name or ID from environment_list, to mount at /opt/env."`
-	Memory      string `json:"memory,omitempty" jsonschema:"Memory limit, such as 32G."`
-	NPU         uint32 `json:"npu,omitempty" max:"1024" jsonschema:"Choose a runner with this many devices. Commands lease them."`
-	Runner      string `json:"runner_id,omitempty" jsonschema:"Runner or pool. Default: one is chosen."`
-	Key         string `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key returns the first instance."`
+	Image       string   `json:"image,omitempty" jsonschema:"Registry reference, or a name or ID from image_list. Default: the host's read-only system without root, with a persistent HOME and /tmp."`
+	Timeout     uint32   `json:"timeout_s,omitempty" jsonschema:"Stop after this many seconds unless it is renewed. Default: the runner's."`
+	Network     string   `json:"network,omitempty" jsonschema:"Name of a network policy. Default: the runner's, usually no network access."`
+	User        string   `json:"user,omitempty" jsonschema:"Default user of commands, by name or number. Default: the image's."`
+	Workspace   bool     `json:"workspace,omitempty" jsonschema:"Mount your workspace at /workspace."`
+	Environment string   `json:"environment_id,omitempty" jsonschema:"Name or ID from environment_list, to mount at /opt/env."`
+	Memory      string   `json:"memory,omitempty" jsonschema:"Memory limit, such as 32G."`
+	NPU         uint32   `json:"npu,omitempty" max:"1024" jsonschema:"Choose a runner with this many devices. Commands lease them."`
+	Runner      string   `json:"runner_id,omitempty" jsonschema:"Runner or pool. Default: one is chosen."`
+	Key         string   `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key returns the first instance."`
+	Env         []string `json:"env,omitempty" max:"256" pairs:"true" jsonschema:"Variables of all its processes, each as NAME=value."`
 	labelArgs
+	serviceArgs
 }) (*result, error) {
-	labels, err := a.parse()
+	labels, err := parsePairs("labels", a.Labels)
 	if err != nil {
+		return nil, err
+	}
+	env, err := parsePairs("env", a.Env)
+	if err != nil {
+		return nil, err
+	}
+	spec := &skerryv1.InstanceSpec{Image: a.Image, TimeoutS: a.Timeout, Network: a.Network, User: a.User, Workspace: a.Workspace, EnvironmentId: a.Environment, Memory: a.Memory, Labels: labels, Env: env}
+	if err := a.apply(spec); err != nil {
 		return nil, err
 	}
 	key := keyOrNew(ctx, a.Key)
 	res, err := invoke(ctx, c.instances().StartInstance, &skerryv1.StartInstanceRequest{Runner: a.Runner, Npu: a.NPU, IdempotencyKey: key, FirstUse: a.Key == "",
-		Spec: &skerryv1.InstanceSpec{Image: a.Image, TimeoutS: a.Timeout, Network: a.Network, User: a.User, Workspace: a.Workspace, EnvironmentId: a.Environment, Memory: a.Memory, Labels: labels}})
+		Spec: spec, WaitHealthy: spec.Main != nil || spec.HealthCheck != nil})
 	if err != nil {
 		return nil, instanceStartError(err, key)
 	}
-	if err := instanceio.Started(res.Instance); err != nil {
-		return nil, problem.Invalid("", "fix the cause and start another", "%s", inToolTerms(err.Error()))
+	if err := requireStarted(ctx, c, res.Instance); err != nil {
+		return nil, err
 	}
-	return message(res, instanceText(res.Instance))
+	return oneInstance(res, res.Instance)
 }
 
 // instanceStartError names the key that makes a repetition safe.
@@ -107,31 +118,46 @@ func instanceStartError(err error, key string) error {
 
 func listInstances(ctx context.Context, c Clients, a struct {
 	Instance string `json:"instance,omitempty" jsonschema:"Show only the instance with this ID."`
+	Until    string `json:"until,omitempty" enum:"healthy,stopped" jsonschema:"With instance: what to wait for. Default: its start."`
+	Group    string `json:"group,omitempty" jsonschema:"List only this group."`
 	Cursor   string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page."`
 	labelArgs
 }) (*result, error) {
 	if a.Instance != "" {
-		return forward(ctx, c.instances().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: a.Instance, WaitMs: new(uint32(30000))},
-			func(r *skerryv1.GetInstanceResponse) string { return instanceText(r.Instance) })
+		return showInstance(ctx, c, a.Instance, a.Until)
 	}
-	labels, err := a.parse()
+	if a.Until != "" {
+		return nil, problem.Invalid("until", "set instance", "needs an instance to wait for")
+	}
+	labels, err := parsePairs("labels", a.Labels)
 	if err != nil {
 		return nil, err
 	}
-	return forward(ctx, c.instances().ListInstances, &skerryv1.ListInstancesRequest{Labels: labels, Limit: listedInstances, PageToken: a.Cursor}, func(r *skerryv1.ListInstancesResponse) string {
+	return forward(ctx, c.instances().ListInstances, &skerryv1.ListInstancesRequest{Labels: labels, Group: a.Group, Limit: listedInstances, PageToken: a.Cursor}, func(r *skerryv1.ListInstancesResponse) string {
 		return listHead(len(r.Instances), "instances", false, r.UnreachableRunners) + rows(r.Instances, instanceText) + nextPage(ctx, r.NextPageToken)
 	})
 }
 
 func changeInstance(ctx context.Context, c Clients, a struct {
-	Operation string `json:"operation" enum:"renew,pause,resume,stop,snapshot,fork,delete" jsonschema:"What to do."`
-	Instance  string `json:"instance" jsonschema:"ID of the instance."`
+	Operation string `json:"operation" enum:"renew,pause,resume,stop,snapshot,fork,delete,signal" jsonschema:"What to do."`
+	Instance  string `json:"instance,omitempty" jsonschema:"ID of the instance."`
+	Group     string `json:"group,omitempty" jsonschema:"For delete, instead of instance: all members of this group."`
+	Signal    string `json:"signal,omitempty" jsonschema:"For signal and stop: such as SIGINT."`
+	Grace     uint32 `json:"stop_timeout_s,omitempty" jsonschema:"For stop: seconds from that signal to SIGKILL. Default: 10."`
 	Timeout   uint32 `json:"timeout_s,omitempty" jsonschema:"For renew, resume and fork: stop this many seconds from now."`
 	Name      string `json:"name,omitempty" jsonschema:"For snapshot: name of the image."`
 	Count     uint32 `json:"count,omitempty" min:"1" max:"32" jsonschema:"For fork: number of copies. Default: 1."`
 	Key       string `json:"idempotency_key,omitempty" jsonschema:"For fork: the same key returns the same copies."`
 }) (*result, error) {
 	api, id := c.instances(), a.Instance
+	switch {
+	case a.Group != "" && (id != "" || a.Operation != "delete"):
+		return nil, problem.Invalid("group", "omit it", "is only for delete without instance")
+	case a.Group != "":
+		return deleteGroup(ctx, c, a.Group)
+	case id == "":
+		return nil, problem.Invalid("instance", "give an ID from instance_list", "is missing")
+	}
 	switch a.Operation {
 	case "renew":
 		if a.Timeout == 0 {
@@ -142,8 +168,8 @@ func changeInstance(ctx context.Context, c Clients, a struct {
 		return changed(ctx, api.PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: id})
 	case "resume":
 		return changed(ctx, api.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: id, TimeoutS: a.Timeout})
-	case "stop":
-		return changed(ctx, api.StopInstance, &skerryv1.StopInstanceRequest{InstanceId: id})
+	case "stop", "signal":
+		return stopInstance(ctx, c, &skerryv1.StopInstanceRequest{InstanceId: id, Signal: a.Signal, OnlySignal: a.Operation == "signal"}, a.Grace)
 	case "snapshot":
 		return forward(ctx, api.SnapshotInstance, &skerryv1.SnapshotInstanceRequest{InstanceId: id, Name: a.Name}, func(r *skerryv1.SnapshotInstanceResponse) string { return imageText(r.Image) })
 	case "fork":
@@ -157,6 +183,16 @@ func changeInstance(ctx context.Context, c Clients, a struct {
 	return forward(ctx, api.DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: id}, func(*skerryv1.DeleteInstanceResponse) string { return "deleted " + id })
 }
 
+func stopInstance(ctx context.Context, c Clients, req *skerryv1.StopInstanceRequest, timeoutS uint32) (*result, error) {
+	if req.OnlySignal && req.Signal == "" {
+		return nil, problem.Invalid("signal", "name one, such as SIGHUP", "is missing")
+	}
+	if timeoutS > 0 {
+		req.TimeoutS = &timeoutS
+	}
+	return changed(ctx, c.instances().StopInstance, req)
+}
+
 // changed forwards a call whose response has an instance.
 func changed[In, Out any](ctx context.Context, m method[In, Out], req *In) (*result, error) {
 	return forward(ctx, m, req, func(r *Out) string {
@@ -164,10 +200,14 @@ func changed[In, Out any](ctx context.Context, m method[In, Out], req *In) (*res
 	})
 }
 
-// instanceText describes an instance on one line, and removes its variables, which may be long or secret.
+// instanceText describes an instance on one line, and removes its variables and commands, which may be long or secret.
+// It keeps the last line of a health check's output.
 func instanceText(in *skerryv1.Instance) string {
 	spec := cmp.Or(in.GetSpec(), &skerryv1.InstanceSpec{})
-	spec.Env = nil
+	spec.Env, spec.Main, spec.HealthCheck, spec.Hosts = nil, nil, nil, nil
+	if health := in.GetHealth(); health != nil {
+		health.Output = lastLine(health.Output)
+	}
 	text := "instance " + in.GetId() + " is " + in.GetState()
 	if in.GetDetail() != "" {
 		text += " (" + pathText(clipText(inToolTerms(in.Detail), 300)) + ")"
@@ -176,7 +216,9 @@ func instanceText(in *skerryv1.Instance) string {
 	for _, key := range slices.Sorted(maps.Keys(spec.Labels)) {
 		labels = append(labels, key+"="+spec.Labels[key])
 	}
-	for _, part := range [][2]string{{"image", spec.Image}, {"user", in.GetUser()}, {"directory", in.GetWorkdir()}, {"network", spec.Network},
+	for _, part := range [][2]string{{"health", instanceio.Health(in)}, {"exit code", instanceio.ExitText(in)}, {"main execution", in.GetMainExecution()},
+		{"group", spec.Group}, {"aliases", strings.Join(spec.Aliases, " ")}, {"address", in.GetAddress()},
+		{"image", spec.Image}, {"user", in.GetUser()}, {"directory", in.GetWorkdir()}, {"network", spec.Network},
 		{"runner", in.GetRunner()}, {instanceio.ExpiryLabel(in), stamp(in.GetExpires())}, {"labels", strings.Join(labels, " ")}} {
 		if part[1] != "" && part[1] != "-" {
 			text += ", " + part[0] + " " + pathText(clipText(part[1], 300))
@@ -187,6 +229,8 @@ func instanceText(in *skerryv1.Instance) string {
 	}
 	if in.GetState() == skerryv1.InstanceStarting {
 		text += "; wait for it with instance_list"
+	} else if instanceio.Health(in) == "starting" {
+		text += "; it is not ready yet: wait with instance_list and until healthy"
 	}
 	return text + "\n"
 }

@@ -13,7 +13,7 @@ const askAdmin = "ask an admin to "
 // RPCs and fields that the daemons' errors name instead.
 var toolTerms = [][2]string{
 	{"execution_status", `GetExecution|ListExecutions`},
-	{"execution_logs", `ReadExecutionLogs|skerry exec logs`},
+	{"execution_logs", `ReadExecutionLogs|skerry (exec|instance) logs`},
 	{"execution_cancel", `CancelExecution`},
 	{"list_files", `ListFiles`}, {"read_file", `ReadFile`}, {"write_file", `WriteFile`},
 	{"edit_file", `EditFile`}, {"grep_files", `GrepFiles`}, {"glob_files", `GlobFiles`},
@@ -32,7 +32,7 @@ var toolTerms = [][2]string{
 	{"list_volumes", `ListVolumes|skerry (volume list|(agent|runner) volumes)`},
 	{"agent_defaults", `[GS]etAgentDefaults|skerry agent defaults`},
 	{"instance_start", `StartInstance|skerry instance start`},
-	{"instance_list", `ListInstances|GetInstance|skerry instance (list|show)`},
+	{"instance_list", `ListInstances|GetInstance|skerry instance (list|show|wait)`},
 	{"instance_change with operation renew", `UpdateInstance|skerry instance renew`},
 	{"instance_change with operation pause", `PauseInstance|skerry instance pause`},
 	{"instance_change with operation resume", `ResumeInstance|skerry instance resume`},

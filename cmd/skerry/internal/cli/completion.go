@@ -43,6 +43,7 @@ var argumentSources = map[string][]source{
 	"workspace delete": {workspaceIDs}, "workspace delete-branch": {nothing}, "deletion undo": {deletionIDs}, "agent purge": {agentNames}, "agent cancel": {agentNames},
 	"instance show": {instanceIDs}, "instance renew": {instanceIDs}, "instance network": {instanceIDs}, "instance pause": {instanceIDs}, "instance resume": {instanceIDs},
 	"instance snapshot": {instanceIDs}, "instance fork": {instanceIDs}, "instance stop": {instanceIDs}, "instance delete": {instanceIDs}, "instance ls": {instanceIDs},
+	"instance logs": {instanceIDs}, "instance wait": {instanceIDs}, "instance signal": {instanceIDs},
 	"image list": {imageNames}, "image tag": {imageNames}, "image delete": {imageNames}, "image builds logs": {buildIDs}, "image builds delete": {buildIDs},
 	"timer cancel":  {timerIDs},
 	"agent archive": {agentNames}, "agent defaults": {agentNames}, "agent fork": {nothing},
@@ -74,6 +75,9 @@ func completeFlag(a *app, c *cobra.Command, f *pflag.Flag) {
 	from, ok := flagSources[f.Name]
 	if !ok || f.Value.Type() == "bool" {
 		return
+	}
+	if f.Name == "join" && c.Parent().Name() == "instance" {
+		from = instanceIDs
 	}
 	_ = c.RegisterFlagCompletionFunc(f.Name, func(cmd *cobra.Command, args []string, word string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		return offer(a, from, completing{cmd, args, word})

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -108,20 +109,30 @@ func printExecution(a *app, e *skerryv1.Execution) error {
 }
 
 func execLogs(a *app) *cobra.Command {
+	c := &cobra.Command{
+		Use: "logs ID", Short: "Print an execution's output", Long: "Print an execution's output unfiltered. To send input, use skerry exec attach. To view output without escape sequences, use skerry top.",
+		Example: "  skerry exec logs --follow ex_01...",
+	}
+	return printsLogs(a, c, func(_ context.Context, _ *client.Client, id string) (string, error) { return id, nil })
+}
+
+// printsLogs makes c print the log of the execution that find returns for its argument.
+func printsLogs(a *app, c *cobra.Command, find func(context.Context, *client.Client, string) (string, error)) *cobra.Command {
 	var follow bool
 	var tail uint32
 	req := &skerryv1.ReadExecutionLogsRequest{}
-	c := &cobra.Command{
-		Use: "logs ID", Short: "Print an execution's output", Long: "Print an execution's output unfiltered. To send input, use skerry exec attach. To view output without escape sequences, use skerry top.",
-		Example: "  skerry exec logs --follow ex_01...", Args: cobra.ExactArgs(1),
-		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			if cmd.Flags().Changed("tail") {
-				req.TailBytes = &tail
-			}
-			out := &logPrinter{app: a, api: c, id: args[0], cursor: req.Cursor, stream: req.Stream}
-			return out.logs(cmd.Context(), follow, req.TailBytes)
-		}),
-	}
+	c.Args = cobra.ExactArgs(1)
+	c.RunE = a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+		id, err := find(cmd.Context(), c, args[0])
+		if err != nil {
+			return err
+		}
+		if cmd.Flags().Changed("tail") {
+			req.TailBytes = &tail
+		}
+		out := &logPrinter{app: a, api: c, id: id, cursor: req.Cursor, stream: req.Stream}
+		return out.logs(cmd.Context(), follow, req.TailBytes)
+	})
 	c.Flags().BoolVar(&follow, "follow", false, "stream output until the execution ends")
 	c.Flags().Uint64Var(&req.Cursor, "cursor", 0, "start at this byte of the output")
 	c.Flags().StringVar(&req.Stream, "stream", "", "print only this stream: stdout or stderr")

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -22,7 +23,7 @@ func instanceCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "instance", Short: "Manage long-lived sandboxes with their own root file system",
 		Example: "  id=$(skerry instance start --image registry.example/debian:12 --timeout 2h)\n  skerry sh --instance $id 'cat /etc/os-release'\n  skerry instance delete $id"}
 	group(c, instanceStart(a), instanceList(a), instanceShow(a), instanceRenew(a), instanceNetwork(a), instancePause(a), instanceResume(a),
-		instanceSnapshot(a), instanceFork(a), instanceStop(a), instanceDelete(a), instanceCopy(a), instanceLs(a))
+		instanceSnapshot(a), instanceFork(a), instanceStop(a), instanceDelete(a), instanceCopy(a), instanceLs(a), instanceLogs(a), instanceWait(a), instanceSignal(a))
 	unknown := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if slices.Contains([]string{"exec", "run", "sh", "shell"}, optional(args, 0)) {
@@ -74,21 +75,22 @@ func instanceList(a *app) *cobra.Command {
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, c.Instances.ListInstances, req, func(res *skerryv1.ListInstancesResponse) error {
 				defer a.warnUnreachable(res.UnreachableRunners)
-				rows := [][]string{{"ID", "STATE", "AGENT", "RUNNER", "IMAGE", "EXPIRES", "LABELS", "DISK"}}
+				rows := [][]string{{"ID", "STATE", "AGENT", "RUNNER", "IMAGE", "EXPIRES", "LABELS", "DISK", "GROUP"}}
 				for _, in := range res.Instances {
 					expires := display.Stamp(in.Expires)
 					if instanceio.AwaitsDeletion(in) {
 						expires += " (deletion)"
 					}
 					maps.DeleteFunc(in.GetSpec().GetLabels(), func(key, _ string) bool { return strings.HasPrefix(key, "e2b.") }) // the listener's own
-					rows = append(rows, []string{in.Id, in.State, in.Agent, in.Runner, imageText(in.GetSpec().GetImage()), expires, display.OrDash(clip(pairsText(in.GetSpec().GetLabels()))),
-						display.Size(in.DiskBytes)})
+					rows = append(rows, []string{in.Id, stateText(in), in.Agent, in.Runner, imageText(in.GetSpec().GetImage()), expires, display.OrDash(clip(pairsText(in.GetSpec().GetLabels()))),
+						display.Size(in.DiskBytes), groupText(in.GetSpec())})
 				}
 				return a.page(rows, res.NextPageToken)
 			})
 		}),
 	}
 	pairsFlag(c, &req.Labels, "label", "filter by label")
+	c.Flags().Var(nonEmpty{&req.Group}, "group", "filter by group")
 	c.Flags().StringVar(&req.State, "state", "", "filter by state: starting, running, paused, stopped or failed")
 	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
 	c.Flags().BoolVar(&req.Everybody, "everybody", false, "list the instances of all agents (admin only)")
@@ -97,6 +99,11 @@ func instanceList(a *app) *cobra.Command {
 	pageFlag(c, &req.PageToken)
 	choices(c, "state", skerryv1.InstanceStarting, skerryv1.InstanceRunning, skerryv1.InstancePaused, skerryv1.InstanceStopped, skerryv1.InstanceFailed)
 	return c
+}
+
+// groupText is the group, followed by the aliases.
+func groupText(s *skerryv1.InstanceSpec) string {
+	return display.OrDash(clip(strings.TrimSuffix(s.GetGroup()+":"+strings.Join(s.GetAliases(), ","), ":")))
 }
 
 // imageText shortens an image's ID, but not its name.
@@ -128,6 +135,9 @@ func instanceRows(in *skerryv1.Instance) [][]string {
 		{"id", in.Id}, {"state", in.State}, {"detail", in.Detail}, {"agent", in.Agent}, {"runner", in.Runner},
 		{"image", s.GetImage()}, {"image id", in.ImageId}, {"root mode", in.RootMode}, {"layer", in.Layer}, {"user", in.User}, {"workdir", in.Workdir},
 		{"labels", pairsText(s.GetLabels())}, {"variables", strings.Join(slices.Sorted(maps.Keys(s.GetEnv())), ",")}, {"network", networkText(s)},
+		{"proxy only", in.ProxyOnly}, {"group", s.GetGroup()}, {"aliases", strings.Join(s.GetAliases(), ",")}, {"host name", in.Hostname}, {"address", in.Address},
+		{"hosts", strings.Join(s.GetHosts(), ",")}, {"joined", s.GetJoin()}, {"scratch", strings.Join(s.GetScratch(), ",")},
+		{"main process", in.MainExecution}, {"exit code", instanceio.ExitText(in)}, {"health", instanceio.Health(in)}, {"last check", lastCheckText(in.Health)},
 		{"workspace", in.Workspace}, {"environment", s.GetEnvironmentId()}, {"volumes", strings.Join(s.GetVolumes(), ",")},
 		{"cpus", cpus}, {"memory", s.GetMemory()}, {"shm", s.GetShm()}, {"disk limit", s.GetDisk()}, {"disk used", display.Size(in.DiskBytes)},
 		{"created", display.Stamp(in.Created)}, {"started", display.Stamp(in.Started)}, {"stopped", display.Stamp(in.Stopped)}, {instanceio.ExpiryLabel(in), display.Stamp(in.Expires)},
@@ -135,31 +145,35 @@ func instanceRows(in *skerryv1.Instance) [][]string {
 }
 
 func instanceStop(a *app) *cobra.Command {
-	var reason string
+	var reason, signal string
+	var timeout *uint32
 	c := &cobra.Command{Use: "stop [ID...]", Short: "End the processes of instances and keep their files", Example: "  skerry instance stop in_01...\n  skerry instance stop --label run=7"}
 	c.Flags().StringVar(&reason, "reason", "", "reason to record")
+	c.Flags().StringVar(&signal, "signal", "", "signal to send to the main process first (default: its stop signal)")
+	c.Flags().Var(wholeUnits{time.Second, func(n uint32) { timeout = &n }}, "timeout", "time from that signal to SIGKILL (default: its stop timeout)")
 	return forInstances(a, c, "stopped", func(ctx context.Context, c *client.Client, id string) error {
-		_, err := c.Instances.StopInstance(ctx, connect.NewRequest(&skerryv1.StopInstanceRequest{InstanceId: id, Reason: reason}))
+		_, err := c.Instances.StopInstance(ctx, connect.NewRequest(&skerryv1.StopInstanceRequest{InstanceId: id, Reason: reason, Signal: signal, TimeoutS: timeout}))
 		return err
 	})
 }
 
 func instanceDelete(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "delete [ID...]", Short: "Stop instances and remove their files", Example: "  skerry instance delete in_01...\n  skerry instance delete --label run=7"}
+	c := &cobra.Command{Use: "delete [ID...]", Short: "Stop instances and remove their files", Example: "  skerry instance delete in_01...\n  skerry instance delete --label run=7\n  skerry instance delete --group run42"}
 	return forInstances(a, c, "deleted", func(ctx context.Context, c *client.Client, id string) error {
 		_, err := c.Instances.DeleteInstance(ctx, connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id}))
 		return err
 	})
 }
 
-// forInstances makes c act on the instances that its arguments or --label select. It
+// forInstances makes c act on the instances that its arguments, or --label and --group, select. It
 // continues after a failure.
 func forInstances(a *app, c *cobra.Command, verb string, act func(context.Context, *client.Client, string) error) *cobra.Command {
-	var labels map[string]string
-	pairsFlag(c, &labels, "label", "select the instances that have this label")
+	filter := &skerryv1.ListInstancesRequest{}
+	c.Flags().Var(nonEmpty{&filter.Group}, "group", "select the members of this group")
+	pairsFlag(c, &filter.Labels, "label", "select the instances that have this label")
 	c.Args = func(_ *cobra.Command, args []string) error {
-		if (len(args) == 0) == (len(labels) == 0) {
-			return errors.New("give either IDs or --label")
+		if (len(args) == 0) == (selectionText(filter) == "") {
+			return errors.New("give either IDs or --label or --group")
 		}
 		return nil
 	}
@@ -167,10 +181,10 @@ func forInstances(a *app, c *cobra.Command, verb string, act func(context.Contex
 		var failures []error
 		if len(ids) == 0 {
 			var err error
-			if ids, err = labelled(cmd.Context(), c, labels); err != nil {
+			if ids, err = instanceio.Matching(cmd.Context(), c.Instances, filter); err != nil {
 				failures = append(failures, err)
 			} else if len(ids) == 0 {
-				_, _ = fmt.Fprintf(a.stderr, "skerry: no instance matches --label %s\n", display.OneLine(pairsText(labels)))
+				_, _ = fmt.Fprintf(a.stderr, "skerry: no instance matches %s\n", display.OneLine(selectionText(filter)))
 			}
 		}
 		done, text := []string{}, ""
@@ -186,23 +200,15 @@ func forInstances(a *app, c *cobra.Command, verb string, act func(context.Contex
 	return c
 }
 
-// labelled returns the IDs that it found, also with an error.
-func labelled(ctx context.Context, c *client.Client, labels map[string]string) (ids []string, partial error) {
-	for req := (&skerryv1.ListInstancesRequest{Labels: labels, Limit: 1000}); ; {
-		res, err := c.Instances.ListInstances(ctx, connect.NewRequest(req))
-		if err != nil {
-			return ids, err
-		}
-		for _, in := range res.Msg.Instances {
-			ids = append(ids, in.Id)
-		}
-		if away := res.Msg.UnreachableRunners; len(away) > 0 {
-			partial = fmt.Errorf("%s; repeat the command when they are up", display.WithoutRunners(away))
-		}
-		if req.PageToken = res.Msg.NextPageToken; req.PageToken == "" {
-			return ids, partial
-		}
+func selectionText(filter *skerryv1.ListInstancesRequest) string {
+	var flags []string
+	if len(filter.Labels) > 0 {
+		flags = append(flags, "--label", pairsText(filter.Labels))
 	}
+	if filter.Group != "" {
+		flags = append(flags, "--group", filter.Group)
+	}
+	return strings.Join(flags, " ")
 }
 
 // concurrently returns each item's result, in order.

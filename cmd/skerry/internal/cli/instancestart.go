@@ -21,12 +21,17 @@ func instanceStart(a *app) *cobra.Command {
 	w := &startWait{app: a}
 	var env []string
 	c := &cobra.Command{
-		Use: "start", Short: "Start an instance and print its ID", Args: cobra.NoArgs,
-		Long:    "Start an instance, wait until it runs, and print its ID. Without --image, it has the host's read-only system with a persistent HOME and /tmp.",
-		Example: "  id=$(skerry instance start --image registry.example/debian:12 --network mirror --timeout 2h)\n  skerry instance start --workspace --label run=7",
+		Use: "start [flags] [-- COMMAND...]", Short: "Start an instance and print its ID",
+		Long: "Start an instance, wait until it runs, and print its ID. Without --image, it has the host's read-only system with a persistent HOME and /tmp.\n\n" +
+			"With --entrypoint or a COMMAND, it has a main process, and stops when that ends. COMMAND replaces the image's CMD, so it follows the image's ENTRYPOINT.",
+		Example: "  id=$(skerry instance start --image registry.example/debian:12 --network mirror --timeout 2h)\n  skerry instance start --workspace --label run=7\n" +
+			"  skerry instance start --image postgres:16 --group run42 --alias db --entrypoint --env POSTGRES_PASSWORD=x\n" +
+			"  skerry instance start --image redis:7 --health-cmd 'redis-cli ping' --health-interval 1s --wait-healthy -- redis-server",
 	}
 	specFlags(c, req.Spec)
-	filter := filterFlags(c)
+	groupFlags(c, req.Spec)
+	mainFlags(c, req.Spec)
+	filter, health := filterFlags(c), healthFlags(c)
 	w.register(c)
 	c.Flags().StringArrayVar(&env, "env", nil, "variable of every command, as NAME=VALUE (repeatable), or the name or ID of an environment to mount")
 	c.Flags().StringVar(&req.Runner, "runner", "", "runner or pool to use (default: one is chosen)")
@@ -38,6 +43,7 @@ func instanceStart(a *app) *cobra.Command {
 			return err
 		}
 		req.Spec.NetworkFilter, req.WaitMs = filter(), w.firstWait()
+		req.Spec.HealthCheck, req.WaitHealthy = health(), w.healthy
 		ctx, cancel := w.limit(cmd.Context())
 		defer cancel()
 		in, err := instanceio.Create(ctx, c.Instances, req, w.report)
@@ -119,12 +125,13 @@ func instanceResume(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if res.Msg.Instance, err = instanceio.Await(cmd.Context(), c.Instances, res.Msg.Instance, w.report); err != nil {
+			if res.Msg.Instance, err = w.await(cmd.Context(), c, res.Msg.Instance); err != nil {
 				return err
 			}
 			return a.print(res.Msg, func() error { return a.printExpiry(res.Msg.Instance) })
 		}),
 	}
+	w.healthyFlag(c)
 	secondsFlag(c, &req.TimeoutS, "stop after this time (default: unchanged if paused, else the instance's timeout)")
 	return c
 }
@@ -134,12 +141,19 @@ type startWait struct {
 	app        *app
 	most       time.Duration
 	background bool
+	healthy    bool
 	shown      string
 }
 
 func (w *startWait) register(c *cobra.Command) {
 	c.Flags().DurationVar(&w.most, "wait", 0, "maximum time to wait; then skerry exits with 124 and the start continues (default: unlimited)")
 	c.Flags().BoolVar(&w.background, "background", false, "do not wait")
+	w.healthyFlag(c)
+	c.MarkFlagsMutuallyExclusive("background", "wait-healthy")
+}
+
+func (w *startWait) healthyFlag(c *cobra.Command) {
+	c.Flags().BoolVar(&w.healthy, "wait-healthy", false, "also wait until the health check passes; fail if the instance becomes unhealthy or stops")
 }
 
 func (w *startWait) firstWait() *uint32 {
@@ -167,6 +181,28 @@ func (w *startWait) report(detail string) {
 	}
 }
 
+// await returns no record if the wait itself failed.
+func (w *startWait) await(ctx context.Context, c *client.Client, in *skerryv1.Instance) (*skerryv1.Instance, error) {
+	err := instanceio.Started(in)
+	if !w.background {
+		in, err = instanceio.Await(ctx, c.Instances, in, w.report)
+	}
+	switch {
+	case in == nil:
+		return nil, err
+	case !w.healthy && instanceio.MainRan(ctx, c.Executions, in):
+		w.report("the main process has already ended with exit code " + instanceio.ExitText(in) + "; see: skerry instance logs " + in.Id)
+	case err != nil:
+		return in, client.CheckInstance(ctx, c.Executions, in)
+	case w.healthy && in.Health == nil:
+		w.report("the instance has no health check to wait for; --health-cmd of instance start sets one")
+	case w.healthy:
+		w.report("waiting for the health check")
+		return c.WaitHealthy(ctx, in.Id)
+	}
+	return in, nil
+}
+
 // finish waits for the instances and updates them in place. It prints the IDs of those
 // that have not failed, or the response.
 func (w *startWait) finish(ctx context.Context, c *client.Client, all []*skerryv1.Instance, response func() any) error {
@@ -174,10 +210,7 @@ func (w *startWait) finish(ctx context.Context, c *client.Client, all []*skerryv
 	var failures []error
 	starting := 0
 	for i, in := range all {
-		now, err := in, instanceio.Started(in)
-		if !w.background {
-			now, err = instanceio.Await(ctx, c.Instances, in, w.report)
-		}
+		now, err := w.await(ctx, c, in)
 		switch {
 		case now != nil:
 			all[i] = now

@@ -2,12 +2,14 @@ package cli
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -33,7 +35,14 @@ func (a *app) fail(err error) {
 	if p != nil {
 		text += " (" + p.Reason + ")"
 	}
+	var output string
+	if errors.As(err, new(*client.InstanceError)) {
+		text, output, _ = strings.Cut(text, "\n")
+	}
 	_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(text))
+	for line := range strings.Lines(output) {
+		_, _ = fmt.Fprintf(a.stderr, "  %s\n", display.OneLine(strings.TrimRight(line, "\r\n")))
+	}
 }
 
 // print prints v with --json, and otherwise calls text.

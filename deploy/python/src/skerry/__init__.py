@@ -12,7 +12,7 @@ from ._async.instance import AsyncInstance
 from ._sync.client import Client
 from ._sync.instance import Instance
 from .errors import OUTCOME_UNKNOWN, UNAVAILABLE, SkerryError
-from .messages import ArtifactSelector, RunOptions, TransferMapping, WorkspaceSelector
+from .messages import ArtifactSelector, HealthCheck, MainProcess, RunOptions, TransferMapping, WorkspaceSelector
 from .result import ExecResult
 
 __all__ = [
@@ -23,7 +23,9 @@ __all__ = [
     "AsyncInstance",
     "Client",
     "ExecResult",
+    "HealthCheck",
     "Instance",
+    "MainProcess",
     "RunOptions",
     "SkerryError",
     "TransferMapping",

@@ -13,6 +13,7 @@ from types import TracebackType
 from typing import Any, TypeVar
 
 from .. import messages as m
+from .._services import service_fields
 from ..context import OMITTED, resolve
 from ..errors import SkerryError
 from ..patience import PAUSE_S, Patience
@@ -74,19 +75,35 @@ class Client(Calls):
         runner_selector: Sequence[str] = (),
         npu: int = 0,
         idempotency_key: str = "",
+        group: str = "",
+        aliases: Sequence[str] = (),
+        main: bool | Sequence[str] | m.MainProcess = False,
+        health_check: str | m.HealthCheck | None = None,
+        wait_healthy: bool = False,
         **spec: Any,
     ) -> Instance:
         """Starts an instance and waits until it runs, also for a pool's pilot. One that fails is deleted.
 
         timeout: seconds until it stops, unless it is renewed. None uses the runner's default.
         npu: choose a runner with this many devices. Commands lease them.
-        spec: other fields of messages.InstanceSpec, such as user, workdir, memory and workspace.
+        group, aliases: the members of a group reach each other by their aliases.
+        main: True runs the image's ENTRYPOINT and CMD as the main process. A list replaces CMD.
+        health_check: a string is a shell command, which runs every 2 seconds and may fail 30 times.
+        wait_healthy: also wait until the health check passes.
+        spec: other fields of messages.InstanceSpec, such as user, workdir, memory, workspace, hostname, hosts, join and scratch.
         """
+        spec |= service_fields(group, aliases, main, health_check)
         fields = m.InstanceSpec(**{"image": image, "timeout_s": seconds(timeout), "network": network, "env": env or {}, "labels": labels or {}, **spec})
         while True:
             try:
                 started = self.instances.start_instance(
-                    spec=fields, runner=runner, runner_selector=runner_selector, npu=npu, idempotency_key=idempotency_key, wait_ms=_START_MS
+                    spec=fields,
+                    runner=runner,
+                    runner_selector=runner_selector,
+                    npu=npu,
+                    idempotency_key=idempotency_key,
+                    wait_ms=_START_MS,
+                    wait_healthy=wait_healthy,
                 )
                 break
             except SkerryError as e:
@@ -94,24 +111,39 @@ class Client(Calls):
                     raise
                 time.sleep(_START_MS / 1000)
         instance = Instance(self, self._link, started.instance)
-        all_ready([instance])
+        all_ready([instance], healthy=wait_healthy)
         return instance
 
     def instance(self, instance_id: str) -> Instance:
         """Returns an existing instance, in any state."""
         return Instance(self, self._link, (self.instances.get_instance(instance_id=instance_id)).instance)
 
-    def list_instances(self, labels: Mapping[str, str] | None = None, *, state: str = "") -> list[Instance]:
+    def list_instances(self, labels: Mapping[str, str] | None = None, *, state: str = "", group: str = "") -> list[Instance]:
         """Returns all instances with these labels, newest first. An unreachable runner causes a RuntimeWarning."""
         found: list[Instance] = []
         token = ""
         while True:
-            page = self.instances.list_instances(labels=labels, state=state, limit=1000, page_token=token)
+            page = self.instances.list_instances(labels=labels, state=state, group=group, limit=1000, page_token=token)
             found += [Instance(self, self._link, record) for record in page.instances]
             if page.unreachable_runners:
                 warnings.warn(f"partial list; unreachable runners: {', '.join(page.unreachable_runners)}", RuntimeWarning, stacklevel=2)
             if not (token := page.next_page_token):
                 return found
+
+    def delete_group(self, group: str) -> None:
+        """Deletes all members of a group, and so its scratch volumes. Raises if an unreachable runner may have more."""
+        if not group:
+            raise ValueError("group must not be empty")
+        token = ""
+        while True:
+            page = self.instances.list_instances(group=group, limit=1000, page_token=token)
+            for record in page.instances:
+                Instance(self, self._link, record).delete()
+            if page.unreachable_runners:
+                text = f"members may be left on unreachable runners: {', '.join(page.unreachable_runners)}"
+                raise SkerryError(text, reason="RUNNER_UNREACHABLE", code="unavailable", remedy="repeat the call when they are up", retryable=True)
+            if not (token := page.next_page_token):
+                return
 
     def load_image(self, archive: str | os.PathLike[str], name: str = "", *, runner: str = "") -> m.Image:
         """Uploads an OCI or Docker archive, which may be compressed. name defaults to the one in the archive."""

@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import time
 import contextlib
 import io
 import math
@@ -11,13 +12,16 @@ import secrets
 import shlex
 import tempfile
 from collections.abc import Iterator, Mapping, Sequence
+from time import monotonic
 from types import TracebackType
 from typing import IO, TYPE_CHECKING, Any
 
 from .. import _archive
 from .. import messages as m
 from .._collector import Collector
+from .._services import ENDED, failure, health_is_known
 from ..errors import SkerryError
+from ..patience import PAUSE_S, Patience
 from ..result import ExecResult, complete, exit_code
 from .link import Link
 
@@ -27,6 +31,8 @@ if TYPE_CHECKING:
 _CHUNK = 512 << 10
 _MAX_COMMAND = 20_000
 _MAX_OUTPUT = 256 << 20  # after that, exec takes only the tail, so that endless output cannot exhaust the memory
+_LAST_OUTPUT = 2048
+_LONGEST_WAIT_S = 30
 _FIRST_WAIT_MS = 250  # until then, an interrupted exec does not know what to cancel
 
 
@@ -186,10 +192,73 @@ class Instance:
         return self.record
 
     def ready(self) -> None:
-        """Waits while the instance is starting, and raises if it has stopped or failed."""
+        """Waits while the instance is starting. Raises if it has stopped or failed, unless its main process has run."""
         self.record = self._client.wait(self.record)
-        if self.record.state in ("stopped", "failed"):
-            raise SkerryError(f"instance {self.id} {self.record.state}: {self.record.detail}", reason="INSTANCE_NOT_RUNNING", code="failed_precondition")
+        if self.record.state in ENDED and not self._main_ran():
+            raise self._failure()
+
+    def _main_ran(self) -> bool:
+        if self.record.state != "stopped" or self.record.exit_code is None or not self.record.main_execution:
+            return False
+        return (self._client.executions.get_execution(execution_id=self.record.main_execution)).execution.verdict.kind != "start_failed"
+
+    def _failure(self) -> SkerryError:
+        output = self.record.health.output if self.record.state == "running" else ""
+        if self.record.state in ENDED and self.record.main_execution:
+            with contextlib.suppress(SkerryError):
+                page = self._client.executions.read_execution_logs(execution_id=self.record.main_execution, tail_bytes=_LAST_OUTPUT)
+                output = b"".join(record.data for record in page.records).decode(errors="replace")
+        return failure(self.record, output)
+
+    def wait_healthy(self, timeout: float | None = None) -> None:
+        """Waits until the instance runs and has passed its health check, if it has one.
+
+        If it becomes unhealthy or stops, SkerryError has the last output of the check or the main process.
+        After timeout it raises TimeoutError.
+        """
+        self._wait(timeout, healthy=True)
+        if self.record.state != "running" or self.record.health.state == "unhealthy":
+            raise self._failure()
+
+    def wait(self, timeout: float | None = None) -> int:
+        """Waits until the instance stops, and returns its main process's exit code. Raises SkerryError if there is none, or TimeoutError."""
+        self._wait(timeout, healthy=False)
+        if self.record.state == "failed" or self.record.exit_code is None:
+            raise self._failure()
+        return self.record.exit_code
+
+    def _wait(self, timeout: float | None, *, healthy: bool) -> None:
+        patience, deadline = Patience(), math.inf if timeout is None else monotonic() + timeout
+        while True:
+            wait_ms = math.ceil(1000 * max(0, min(deadline - monotonic(), _LONGEST_WAIT_S)))
+            try:
+                response = self._client.instances.get_instance(instance_id=self.id, wait_ms=wait_ms, wait_healthy=healthy, wait_stopped=not healthy)
+            except SkerryError as e:
+                if not patience.bears(e):
+                    raise
+                time.sleep(PAUSE_S)
+            else:
+                patience.answered()
+                self.record = response.instance
+                if self.record.state in ENDED or (healthy and health_is_known(self.record)):
+                    return
+            if monotonic() >= deadline:
+                raise TimeoutError(f"instance {self.id} is not {'healthy' if healthy else 'stopped'} after {timeout} s")
+
+    def logs(self, *, stream: str = "") -> str:
+        """Returns what the latest main process has printed so far, and marks any gap. To stream it, pass record.main_execution to the client's follow."""
+        execution = (self.refresh()).main_execution
+        if not execution:
+            raise SkerryError(f"instance {self.id} has not run a main process", code="not_found", remedy="start one with main=True")
+        end = (self._client.executions.read_execution_logs(execution_id=execution, tail_bytes=0)).next_cursor
+        output, cursor = bytearray(), 0
+        while cursor < end:
+            page = self._client.executions.read_execution_logs(execution_id=execution, cursor=cursor, stream=stream)
+            if page.dropped_bytes:
+                output += f"\n[{page.dropped_bytes} bytes are no longer kept]\n".encode()
+            output += b"".join(record.data for record in page.records)
+            cursor = end if page.end else page.next_cursor
+        return output.decode(errors="replace")
 
     def renew(self, timeout: float) -> None:
         """Makes the instance stop this long from now."""
@@ -222,9 +291,14 @@ class Instance:
         all_ready(forks)
         return forks
 
-    def stop(self, reason: str = "") -> None:
-        """Ends all processes and keeps the files."""
-        self.record = (self._client.instances.stop_instance(instance_id=self.id, reason=reason)).instance
+    def stop(self, reason: str = "", *, signal: str = "", timeout: float | None = None) -> None:
+        """Ends all processes and keeps the files. A main process first gets signal, and timeout to exit; both default to its own."""
+        timeout_s = None if timeout is None else seconds(timeout)
+        self.record = (self._client.instances.stop_instance(instance_id=self.id, reason=reason, signal=signal, timeout_s=timeout_s)).instance
+
+    def send_signal(self, signal: str) -> None:
+        """Sends a signal, such as "SIGHUP", to the main process."""
+        self.record = (self._client.instances.stop_instance(instance_id=self.id, signal=signal, only_signal=True)).instance
 
     def delete(self) -> None:
         """Stops the instance and removes its files, unless it is gone already."""
@@ -235,11 +309,13 @@ class Instance:
                 raise
 
 
-def all_ready(instances: Sequence[Instance]) -> None:
+def all_ready(instances: Sequence[Instance], *, healthy: bool = False) -> None:
     """Waits for new instances. After a failure or an interruption it deletes them, because the caller never gets them."""
     try:
         for instance in instances:
             instance.ready()
+            if healthy:
+                instance.wait_healthy()
     except BaseException:
         for instance in instances:
             with contextlib.suppress(SkerryError):
