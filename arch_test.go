@@ -59,7 +59,7 @@ func area(path string) string {
 	}
 	switch rest {
 	case "internal/resources", "internal/options", "internal/outcome", "internal/rootmode", "internal/wspath", "internal/cleanup", "internal/toolpolicy", "internal/usagecsv",
-		"internal/textform", "internal/linesearch", "internal/pathglob", "internal/instancegrep", "internal/buildrecord", "internal/imagefeed", "internal/imagesim": // they work on API fields, so the rules of proto apply
+		"internal/textform", "internal/linesearch", "internal/pathglob", "internal/instancegrep", "internal/buildrecord", "internal/instancerecord", "internal/imagefeed", "internal/imagesim": // they work on API fields, so the rules of proto apply
 		return "proto"
 	}
 	if strings.HasPrefix(rest, "internal/adapter/") {

@@ -25,6 +25,8 @@ const (
 	HostRestarted Cause = "host_restarted"
 	// InstanceStopped is a command that the end of its instance cut off.
 	InstanceStopped Cause = "instance_stopped"
+	// MainEnded is an instance that stopped because its main process ended.
+	MainEnded Cause = "main_ended"
 	// HeadLost is a rank that was stopped because no coordinator could reach rank 0.
 	HeadLost Cause = "head_lost"
 )

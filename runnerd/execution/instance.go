@@ -15,8 +15,8 @@ import (
 type Instances interface {
 	// StopEach asks those that match to stop, and counts them.
 	StopEach(match func(agent, workspace string) bool, reason string) int
-	// Uses reports whether one of them mounts a revision.
-	Uses(revision string) bool
+	// Uses reports whether one of them mounts a revision, or needs the log of an execution.
+	Uses(id string) bool
 	// BeforeCommit gives the files that an instance wrote to its workspace's owner.
 	BeforeCommit(ctx context.Context, id string) error
 }

@@ -47,7 +47,7 @@ func (r *Retention) retain() {
 		if err != nil || r.queries.Live(name) {
 			continue
 		}
-		if kept < r.keepMost && id.Time().After(oldest) {
+		if kept < r.keepMost && id.Time().After(oldest) || r.queries.instances.Uses(name) {
 			kept++
 			continue
 		}

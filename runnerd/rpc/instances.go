@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -57,7 +58,7 @@ func (s instanceCalls) GetInstance(ctx context.Context, req *connect.Request[ske
 		if req.Msg.Usage {
 			usage = x.Usage(ctx)
 		}
-		_, err := x.Await(ctx, d)
+		_, err := instances.Wait{Limit: d, Healthy: req.Msg.WaitHealthy, Stopped: req.Msg.WaitStopped}.For(ctx, x)
 		return err
 	})
 	if host := capacity(s.submitter.engine, s.submitter.current().MaxResources); usage != nil {
@@ -89,7 +90,7 @@ func (s instanceCalls) ListInstances(_ context.Context, req *connect.Request[ske
 	for _, x := range found {
 		in := x.Status()
 		if out.Instances = append(out.Instances, in); q.Everybody {
-			in.Spec.Env = nil
+			instancerecord.Redact(in)
 		}
 	}
 	return connect.NewResponse(out), nil
@@ -179,7 +180,12 @@ func (s instanceCalls) StopInstance(ctx context.Context, req *connect.Request[sk
 	if len(req.Msg.Reason) > maxReason {
 		return nil, problem.Limit("reason", "1000 bytes", "use a shorter reason")
 	}
-	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error { return x.Stop(ctx, req.Msg.Reason) })
+	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error {
+		if err := s.checkStop(req.Msg, x.Status().Spec); err != nil {
+			return err
+		}
+		return x.Stop(ctx, req.Msg)
+	})
 	return answer(&skerryv1.StopInstanceResponse{Instance: in}, err)
 }
 

@@ -41,7 +41,7 @@ func (s instanceCalls) StartInstance(ctx context.Context, req *connect.Request[s
 	if err != nil {
 		return nil, renameField(err, "spec.")
 	}
-	in, err := x.Await(ctx, d)
+	in, err := instances.Wait{Limit: d, Healthy: req.Msg.WaitHealthy}.For(ctx, x)
 	return answer(&skerryv1.StartInstanceResponse{Instance: in}, err)
 }
 
@@ -61,6 +61,9 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 	if why := h.Get(skerryv1.HeaderOnlyKnown); why != "" {
 		return nil, problem.Draining(sub.name, why)
 	}
+	if req.WaitHealthy && spec.Main == nil && spec.HealthCheck == nil {
+		spec.HealthCheck = &skerryv1.HealthCheck{} // selects the image's
+	}
 	if spec.Image != "" {
 		if err := sub.images.Check(agent, spec.Image, "spec.image"); err != nil {
 			return nil, err
@@ -78,6 +81,9 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 func (s instanceCalls) request(ctx context.Context, h http.Header, status *skerryv1.Instance, mounts bool) (r instances.Request, err error) {
 	r.Status = status
 	if r.DiskLimit, err = s.checkSpec(status.Spec); err != nil {
+		return r, err
+	}
+	if r.Main, err = s.mainProcess(status.Spec); err != nil {
 		return r, err
 	}
 	if r.Launch, err = s.submitter.instanceLaunch(ctx, h, status.Spec); err != nil || !mounts {
@@ -142,6 +148,9 @@ func (s instanceCalls) checkSpec(spec *skerryv1.InstanceSpec) (disk int64, err e
 	}
 	if spec.Image == "" && spec.User != "" && spec.User != sandbox.UserName && spec.User != spec.SudoUser {
 		return 0, problem.Invalid("spec.user", "set an image", "an instance without an image has only the user %s", sandbox.UserName)
+	}
+	if err := checkHealthTest(spec.HealthCheck.GetTest()); err != nil {
+		return 0, err
 	}
 	if spec.Disk == "" {
 		return 0, nil

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -64,7 +65,7 @@ func (l Lister) List(ctx context.Context, req *skerryv1.ListInstancesRequest) (*
 	cutPage(l.Store.Read(), out, int(ask.GetLimit()), more)
 	for _, i := range out.Instances {
 		if req.GetEverybody() && i.GetSpec() != nil {
-			i.Spec.Env = nil
+			instancerecord.Redact(i)
 		}
 	}
 	return out, nil

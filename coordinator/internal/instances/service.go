@@ -25,7 +25,7 @@ type Service struct {
 
 // StartInstance implements InstanceServiceHandler.
 func (s *Service) StartInstance(ctx context.Context, req *connect.Request[skerryv1.StartInstanceRequest]) (*connect.Response[skerryv1.StartInstanceResponse], error) {
-	instance, err := s.Starter.Start(ctx, req.Msg)
+	instance, err := s.startAndAwaitHealth(ctx, req.Msg)
 	if err != nil {
 		return nil, err
 	}

@@ -158,6 +158,9 @@ func (s *Starter) admit(ctx context.Context, to routing.Target, start func(limit
 }
 
 func (s *Starter) send(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
+	if req.GetWaitHealthy() {
+		req.WaitMs = proto.Uint32(0) // see startAndAwaitHealth
+	}
 	key := req.GetIdempotencyKey()
 	res, err := routing.Forward(ctx, to, req, to.Link.Instances.StartInstance, routing.ByKey(key))
 	if err == nil {

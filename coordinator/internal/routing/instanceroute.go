@@ -11,6 +11,7 @@ import (
 	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -155,7 +156,7 @@ func ownerOnly(method string) bool {
 func hideVariables(ctx context.Context, res any) {
 	if res, ok := res.(interface{ GetInstance() *skerryv1.Instance }); ok {
 		if i := res.GetInstance(); i.GetAgent() != auth.Caller(ctx).Subject && i.GetSpec() != nil {
-			i.Spec.Env = nil
+			instancerecord.Redact(i)
 		}
 	}
 }

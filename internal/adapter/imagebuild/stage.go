@@ -88,6 +88,9 @@ func (s *Stage) Commit(ctx context.Context, names []string) (*skerryv1.Image, er
 	if kept := image.GetConfig(); err == nil && (len(kept.GetShell()) < len(s.Config.Shell) || len(kept.GetOnBuild()) < len(s.Config.OnBuild)) {
 		s.builder.Report("warning: the image lacks its SHELL and ONBUILD instructions; upgrade the runner to store them")
 	}
+	if kept := image.GetConfig(); err == nil && (kept.GetStopSignal() != s.Config.StopSignal || !proto.Equal(kept.GetHealthCheck(), s.Config.HealthCheck)) {
+		s.builder.Report("warning: the image lacks its STOPSIGNAL and HEALTHCHECK instructions; upgrade the runner to store them")
+	}
 	for i := 0; err == nil && i < len(names); i++ {
 		image, err = s.builder.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: names[i]})
 	}

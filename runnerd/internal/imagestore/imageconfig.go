@@ -16,11 +16,12 @@ type configDocument struct {
 	Config imageConfig `json:"config"`
 }
 
-// imageConfig adds the fields that Docker has for builds.
+// imageConfig adds the fields that only Docker has.
 type imageConfig struct {
 	ocispec.ImageConfig
-	Shell   stringList `json:",omitempty"`
-	OnBuild stringList `json:",omitempty"`
+	Shell       stringList    `json:",omitempty"`
+	OnBuild     stringList    `json:",omitempty"`
+	Healthcheck *healthConfig `json:",omitempty"`
 }
 
 type stringList []string
@@ -39,7 +40,8 @@ func (l *stringList) UnmarshalJSON(data []byte) error {
 }
 
 func configOf(c imageConfig) *skerryv1.ImageConfig {
-	return &skerryv1.ImageConfig{Env: c.Env, User: c.User, Workdir: c.WorkingDir, Entrypoint: c.Entrypoint, Cmd: c.Cmd, Labels: c.Labels, Shell: c.Shell, OnBuild: c.OnBuild}
+	return &skerryv1.ImageConfig{Env: c.Env, User: c.User, Workdir: c.WorkingDir, Entrypoint: c.Entrypoint, Cmd: c.Cmd, Labels: c.Labels, Shell: c.Shell, OnBuild: c.OnBuild,
+		StopSignal: c.StopSignal, HealthCheck: c.Healthcheck.message()}
 }
 
 // setConfig replaces the fields that the API has, unless from is nil.
@@ -47,13 +49,14 @@ func setConfig(c *imageConfig, from *skerryv1.ImageConfig) {
 	if from != nil {
 		c.Env, c.User, c.WorkingDir, c.Entrypoint, c.Cmd, c.Labels = from.Env, from.User, from.Workdir, from.Entrypoint, from.Cmd, from.Labels
 		c.Shell, c.OnBuild = from.Shell, from.OnBuild
+		c.StopSignal, c.Healthcheck = from.StopSignal, healthConfigOf(from.HealthCheck)
 	}
 }
 
 func checkConfig(c *skerryv1.ImageConfig) error {
 	const perItem = 16
-	size := 0
-	for _, text := range slices.Concat(c.GetEnv(), c.GetEntrypoint(), c.GetCmd(), c.GetShell(), c.GetOnBuild(), []string{c.GetUser(), c.GetWorkdir()}) {
+	size := len(c.GetStopSignal())
+	for _, text := range slices.Concat(c.GetEnv(), c.GetEntrypoint(), c.GetCmd(), c.GetShell(), c.GetOnBuild(), c.GetHealthCheck().GetTest(), []string{c.GetUser(), c.GetWorkdir()}) {
 		if size += len(text) + perItem; strings.ContainsRune(text, 0) {
 			return invalid("its configuration contains a NUL character")
 		}

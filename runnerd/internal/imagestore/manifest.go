@@ -111,8 +111,10 @@ func resolve(raw []byte, fetch fetcher) (c contents, err error) {
 	if len(c.config.RootFS.DiffIDs) != len(c.manifest.Layers) {
 		return c, invalid("its manifest and its configuration list different layers")
 	}
-	// Only admit checks the fields for builds, so that every stored image opens.
-	return c, checkConfig(configOf(imageConfig{ImageConfig: c.config.Config.ImageConfig}))
+	// Only admit checks the fields that earlier versions ignored, so that every stored image opens.
+	checked := imageConfig{ImageConfig: c.config.Config.ImageConfig}
+	checked.StopSignal = ""
+	return c, checkConfig(configOf(checked))
 }
 
 func choose(manifests []ocispec.Descriptor) (ocispec.Descriptor, error) {

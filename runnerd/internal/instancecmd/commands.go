@@ -45,9 +45,20 @@ func WithDevices(all *live.Set) map[string]bool {
 	return instances
 }
 
+// KillSecondSandboxes ends their grace time.
+func KillSecondSandboxes(ctx context.Context, all *live.Set, instance, reason string) {
+	stop := stopped(reason)
+	stop.Kill = true
+	live.StopEach(ctx, secondSandboxes(all, instance), stop)
+}
+
+func stopped(reason string) supervised.Stop {
+	return supervised.Stop{Reason: "the instance stopped: " + reason, Cause: exitcause.InstanceStopped}
+}
+
 // End cancels the commands of an instance that has stopped, and waits until no sandbox has its root.
 func End(ctx context.Context, all *live.Set, instance, reason string) error {
-	live.StopEach(ctx, Of(all, instance), supervised.Stop{Reason: "the instance stopped: " + reason, Cause: exitcause.InstanceStopped})
+	live.StopEach(ctx, Of(all, instance), stopped(reason))
 	for _, x := range secondSandboxes(all, instance) {
 		if _, err := x.Process.Handle().Wait(ctx); err != nil && ctx.Err() != nil {
 			return err

@@ -17,6 +17,7 @@ type served struct{ launch *live.Launch }
 func (s served) Spawn(ctx context.Context, dir string, spec supervisor.Spec) (*supervisor.Handle, error) {
 	l, in := s.launch, s.launch.Instance
 	spec.Command = &supervisor.Command{Args: l.Argv, Shell: in.Shell, Cwd: l.Cwd, User: in.User, KillRest: l.KillOnExit, ReportPID: true}
+	spec.Main, spec.Command.ConfirmExec = in.Main, in.Main != nil
 	for _, name := range slices.Sorted(maps.Keys(l.Env)) {
 		spec.Command.Env = append(spec.Command.Env, name+"="+l.Env[name])
 	}

@@ -24,6 +24,11 @@
 // stops a runaway process must not wait behind it. The kernel shares the CPUs between the
 // families' cgroups instead.
 //
+// A main process is an execution that is submitted once the sandbox serves commands. Its id is
+// recorded before the sandbox exists, so the journal tells a later daemon whether to submit it.
+// The supervisor sends its stop signal, stops the instance after it, and puts its exit code into
+// the instance's verdict. None of that needs the daemon, or depends on when it was submitted.
+//
 // Before a commit, the workspace's user gets back the files that the instance's users made.
 // The change tracker names the directories to visit.
 package instances

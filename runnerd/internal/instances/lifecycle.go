@@ -55,11 +55,6 @@ func (x *Instance) awaitEnd(ctx context.Context, r *run) error {
 	}
 }
 
-// Stop returns when no process of the instance is left.
-func (x *Instance) Stop(ctx context.Context, reason string) error {
-	return x.awaitEnd(ctx, x.requestStop(supervised.Stop{Cause: causeRequested, Reason: cmp.Or(reason, "it was stopped on request")}))
-}
-
 // Renew sets the deadline to d from now.
 func (x *Instance) Renew(ctx context.Context, d time.Duration) error {
 	h, _, err := x.active()
@@ -108,6 +103,7 @@ func (x *Instance) Pause(ctx context.Context) error {
 		return err
 	}
 	defer unlock()
+	defer health{x}.sync()
 	h, _, err := x.active()
 	if err == nil {
 		err = x.freeze(ctx, h)
@@ -118,12 +114,13 @@ func (x *Instance) Pause(ctx context.Context) error {
 	return x.setState(ctx, skerryv1.InstancePaused)
 }
 
-// freeze refuses while a second sandbox could change the files.
+// freeze refuses while a second sandbox could change the files. The caller syncs the health checks after it.
 func (x *Instance) freeze(ctx context.Context, h supervisor.Instance) error {
 	if id := instancecmd.DeviceCommand(x.m.cfg.Executions, x.id); id != "" {
 		return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceBusy, "wait for its end, or cancel it",
 			"execution %s holds devices in the instance, and cannot be paused", id).Retry()
 	}
+	x.update(health{x}.suspend)
 	return x.explain(h.Pause(context.WithoutCancel(ctx)))
 }
 
@@ -165,6 +162,7 @@ func (x *Instance) Resume(ctx context.Context, timeout time.Duration, admit func
 	}
 	if err == nil {
 		err = x.setState(ctx, skerryv1.InstanceRunning)
+		health{x}.sync()
 	}
 	if err != nil || timeout == 0 {
 		return err
@@ -207,6 +205,7 @@ func (x *Instance) snapshot(ctx context.Context, name string, config *skerryv1.I
 	case status.State == skerryv1.InstanceStopped:
 		err = x.reopen(ctx)
 	case err == nil && !paused:
+		defer health{x}.sync()
 		if err = x.freeze(ctx, h); err == nil {
 			defer func() { _ = h.Resume(context.WithoutCancel(ctx)) }() // it may have ended
 		}

@@ -20,6 +20,7 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/healthcheck"
 	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/runnerd/internal/live"
@@ -48,6 +49,8 @@ type Config struct {
 	Records   journal.Instances
 	Images    *imagestore.Store
 	Launcher  *launch.Launcher
+	// Submit accepts the execution of a main process.
+	Submit func(context.Context, *workspace.Workspace, *skerryv1.Execution, live.Launch, proto.Message) (id string, err error)
 	// ChangedDirs is that of the store, whose cache keys are the workspaces' ids.
 	ChangedDirs func(workspace string) (dirs map[string]map[string]uint64, known bool)
 	// Space returns the limits of the disk and the store.
@@ -83,6 +86,9 @@ type record struct {
 	// Status is the encoded skerryv1.Instance.
 	Status []byte      `json:"status"`
 	Launch live.Launch `json:"launch"`
+	Main   Main        `json:"main,omitzero"`
+	// Check is nil without a health check.
+	Check *healthcheck.Check `json:"check,omitempty"`
 	// Request is the hash of the request that the idempotency key belongs to.
 	Request []byte `json:"request,omitempty"`
 	Epoch   uint64 `json:"epoch,omitempty"`

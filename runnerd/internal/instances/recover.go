@@ -73,7 +73,8 @@ func (x *Instance) recover(ctx context.Context) func() {
 	found, err := r.process.Attach(ctx, x.dir("run"))
 	r.counted.inherited = true
 	x.run = r
-	if state == skerryv1.InstanceStarting && (!x.Created || found.State == supervisor.StateNeverStarted) && !x.Deleting {
+	ranMain := mainProcess{x}.recover(ctx) // a reboot may have lost the supervisor's files
+	if state == skerryv1.InstanceStarting && (!x.Created || found.State == supervisor.StateNeverStarted) && !x.Deleting && !ranMain {
 		return func() {
 			x.update(func() {
 				if !r.stopping() {
@@ -91,12 +92,7 @@ func (x *Instance) recover(ctx context.Context) func() {
 	return func() {
 		// The earlier daemon may have died in a snapshot, or between a pause and its record.
 		if h.AwaitStart(m.ctx) == nil && (state == skerryv1.InstancePaused || h.Resume(m.ctx) == nil) {
-			x.update(func() {
-				if state == skerryv1.InstanceStarting {
-					x.status.State = skerryv1.InstanceRunning
-				}
-			})
-			r.markStarted()
+			r.serve()
 		}
 		r.watch()
 	}

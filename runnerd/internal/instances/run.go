@@ -30,6 +30,9 @@ type run struct {
 	// started is closed when the instance runs or has ended, and done when it has ended.
 	started, done chan struct{}
 	markStarted   func()
+	// checked is closed by the first change of its health.
+	checked     chan struct{}
+	markChecked func()
 	// Only the run's goroutine uses these. first says that the instance has never run.
 	ticket  *workspace.Ticket
 	first   bool
@@ -39,12 +42,15 @@ type run struct {
 	// init is the host's pid of the sandbox's init, or 0. activity is its last Processes.Activity.
 	init     int
 	activity time.Duration
+	// stopChecks is set while health checks run.
+	stopChecks context.CancelFunc
 }
 
 func newRun(x *Instance) *run {
-	r := &run{instance: x, started: make(chan struct{}), done: make(chan struct{})}
+	r := &run{instance: x, started: make(chan struct{}), done: make(chan struct{}), checked: make(chan struct{})}
 	r.process = supervised.New(supervised.Config{Sandbox: ownSandbox{x}, Serves: true, Log: x.m.cfg.Log.With("instance", x.id)})
 	r.markStarted = sync.OnceFunc(func() { close(r.started) })
+	r.markChecked = sync.OnceFunc(func() { close(r.checked) })
 	return r
 }
 
@@ -63,6 +69,8 @@ func (x *Instance) begin(timeout time.Duration) {
 	x.run, x.Launch.Timeout = r, timeout
 	s := x.status
 	s.State, s.Detail, s.Started, s.Stopped, s.Expires = skerryv1.InstanceStarting, "", nil, nil, nil
+	s.Health = nil
+	mainProcess{x}.reset()
 	x.m.spawn(func() {
 		began := time.Now()
 		if err := r.boot(); err != nil {
@@ -70,12 +78,26 @@ func (x *Instance) begin(timeout time.Duration) {
 			return
 		}
 		if r.handle().AwaitStart(x.m.ctx) == nil {
-			x.update(func() { x.status.State, x.status.Detail = skerryv1.InstanceRunning, "" })
 			x.m.metrics.starts.Observe(time.Since(began).Seconds())
-			r.markStarted()
+			r.serve()
 		}
 		r.watch()
 	})
+}
+
+// serve starts or continues the main process and the health checks of a sandbox that accepts commands.
+func (r *run) serve() {
+	x := r.instance
+	if !(mainProcess{x}).start(r) {
+		return
+	}
+	x.update(func() {
+		if x.status.State == skerryv1.InstanceStarting {
+			x.status.State, x.status.Detail = skerryv1.InstanceRunning, ""
+		}
+	})
+	health{x}.sync()
+	r.markStarted()
 }
 
 // boot prepares the instance's files and starts its supervisor.
@@ -98,6 +120,8 @@ func (r *run) boot() error {
 	x.update(func() {
 		now := time.Now()
 		x.status.Detail, x.status.Started, x.status.Expires = "", timestamppb.New(now), timestamppb.New(now.Add(x.Launch.Timeout))
+		mainProcess{x}.reserve()
+		health{x}.begin()
 	})
 	return r.process.Start(ctx, x.dir("run"), func(ctx context.Context, dir string, spec supervisor.Spec) (*supervisor.Handle, error) {
 		r.first = first
@@ -185,11 +209,15 @@ func (r *run) watch() {
 func (r *run) end(exit supervisor.Exit, lost bool) {
 	x, m := r.instance, r.instance.m
 	cause, detail := r.causeOf(exit)
+	if cause == causeExited {
+		instancecmd.KillSecondSandboxes(m.ctx, m.cfg.Executions, x.id, detail)
+	}
 	if m.ctx.Err() != nil || instancecmd.End(m.ctx, m.cfg.Executions, x.id, detail) != nil {
 		return
 	}
 	r.process.Release()
 	m.usage.countEnd(x.agent, r, exit)
+	code, oomKilled := mainProcess{x}.result(exit)
 	r.leaveWorkspace()
 	r.process.Forget(x.dir("run"))
 	ephemeral := false
@@ -197,6 +225,8 @@ func (r *run) end(exit supervisor.Exit, lost bool) {
 		s, now := x.status, time.Now()
 		expired := cause == causeTimeout && s.State != skerryv1.InstancePaused && s.Spec.OnTimeout == skerryv1.OnTimeoutDelete
 		s.State, s.Detail, s.Stopped, s.Expires = skerryv1.InstanceStopped, detail, timestamppb.New(now), nil
+		s.ExitCode, s.OomKilled = code, oomKilled
+		health{x}.end()
 		if lost || !x.Created || r.first && exit.Kind == supervisor.KindStartFailed {
 			s.State = skerryv1.InstanceFailed
 		}
@@ -205,6 +235,9 @@ func (r *run) end(exit supervisor.Exit, lost bool) {
 		}
 		// The caller must be able to read why a start failed.
 		x.run, ephemeral = nil, (expired || s.Spec.Ephemeral && exit.Kind != supervisor.KindStartFailed) && !x.Deleting
+		if ephemeral && cause == causeExited {
+			ephemeral, s.Expires = false, timestamppb.New(now.Add(keepExited))
+		}
 		x.Deleting = x.Deleting || expired
 	})
 	if err := x.save(m.ctx); err != nil { // the next daemon finds the supervisor's verdict
@@ -225,6 +258,8 @@ func (r *run) causeOf(exit supervisor.Exit) (cause, detail string) {
 	switch {
 	case exit.Kind == supervisor.KindTimedOut:
 		return causeTimeout, timeoutPassed
+	case exit.Cause == exitcause.MainEnded:
+		return causeExited, exit.CancelReason
 	case requested:
 		return string(stop.Cause), stop.Reason
 	case exit.Kind == supervisor.KindCancelled: // by an earlier daemon
@@ -270,6 +305,7 @@ const (
 	causeRequested = "requested"
 	causeDisk      = "disk"
 	causeTimeout   = "timeout"
+	causeExited    = "exited"
 )
 
 // requestStop returns the run that is to end, or nil if the instance is stopped.

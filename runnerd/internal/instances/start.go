@@ -33,6 +33,7 @@ type Request struct {
 	Launch    live.Launch
 	Workspace *workspace.Workspace
 	DiskLimit int64
+	Main      Main
 }
 
 // Known returns the instance that an earlier request with this key started, or nil.
@@ -86,7 +87,7 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (record, error) {
 	}
 	l.Instance = &live.Instance{ID: status.Id, Dir: filepath.Join(m.cfg.Dir, status.Id, "run"), Sandbox: &live.InstanceSandbox{UID: uid, SudoUser: status.Spec.SudoUser, Limits: l.Resources}}
 	l.Resources = live.Resources{Family: l.Resources.Family}
-	r := record{Launch: l, Request: req.Hash, DiskLimit: req.DiskLimit}
+	r := record{Launch: l, Main: req.Main, Request: req.Hash, DiskLimit: req.DiskLimit}
 	if w := req.Workspace; w != nil {
 		status.Workspace, r.Epoch = w.ID, w.Epoch()
 	}
@@ -163,6 +164,9 @@ func (x *Instance) create(ctx context.Context) error {
 		return err
 	}
 	config := image.Image.GetConfig()
+	if err := mergeImage(x, status.Spec, config); err != nil {
+		return err
+	}
 	box.Root, box.ImageEnv = layer.Root{Host: host, Dir: x.dir("layer"), Lower: image.Lower}, config.GetEnv()
 	in.Sandbox, in.User, l.Instance = &box, cmp.Or(status.Spec.User, config.GetUser()), &in
 	if status.Spec.Workspace && host.IDs.Ranged() { // no other user can enter it

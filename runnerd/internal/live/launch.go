@@ -141,6 +141,8 @@ type Instance struct {
 	HostSystem bool `json:"host_system,omitempty"`
 	// OneID is set for a command if the root mode is "single". Only hints use it.
 	OneID bool `json:"one_id,omitempty"`
+	// Main is set for the instance's main process.
+	Main *supervisor.MainStop `json:"main,omitempty"`
 	// Sandbox is set for the instance itself, and for a command with devices, which needs a second one.
 	Sandbox *InstanceSandbox `json:"sandbox,omitempty"`
 }

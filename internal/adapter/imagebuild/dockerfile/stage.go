@@ -13,6 +13,9 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 
 	"skerry.internal/internal/adapter/imagebuild"
+	"skerry.internal/internal/instancerecord"
+	"skerry.internal/internal/linuxsignal"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // stage applies the instructions of one stage.
@@ -26,7 +29,7 @@ type stage struct {
 	hasCmd bool
 }
 
-// apply ignores EXPOSE, VOLUME, HEALTHCHECK, STOPSIGNAL and MAINTAINER.
+// apply ignores EXPOSE, VOLUME and MAINTAINER.
 func (s *stage) apply(ctx context.Context, command instructions.Command) (err error) {
 	if err := s.expand(command); err != nil {
 		return err
@@ -43,6 +46,11 @@ func (s *stage) apply(ctx context.Context, command instructions.Command) (err er
 		return s.copy(ctx, &instructions.CopyCommand{SourcesAndDest: c.SourcesAndDest, Chown: c.Chown, Chmod: c.Chmod, ExcludePatterns: c.ExcludePatterns}, c.Unpack == nil || *c.Unpack)
 	case *instructions.ArgCommand:
 		s.env, err = s.build.declare(c, s.env)
+	case *instructions.StopSignalCommand:
+		if linuxsignal.Number(c.Signal) == 0 {
+			return fmt.Errorf("%.64q is not a signal; %s", c.Signal, linuxsignal.Remedy)
+		}
+		s.Config.StopSignal = c.Signal
 	default:
 		s.configure(command)
 	}
@@ -87,6 +95,10 @@ func (s *stage) configure(command instructions.Command) {
 		s.Config.Shell = c.Shell
 	case *instructions.OnbuildCommand:
 		s.Config.OnBuild = append(s.Config.OnBuild, c.Expression)
+	case *instructions.HealthCheckCommand:
+		h, ms := c.Health, instancerecord.Milliseconds
+		s.Config.HealthCheck = &skerryv1.HealthCheck{Test: h.Test, IntervalMs: ms(h.Interval), TimeoutMs: ms(h.Timeout),
+			StartPeriodMs: ms(h.StartPeriod), StartIntervalMs: ms(h.StartInterval), Retries: uint32(h.Retries)}
 	case *instructions.CmdCommand:
 		s.Config.Cmd, s.hasCmd = s.argv(c.ShellDependantCmdLine), true
 	case *instructions.EntrypointCommand:

@@ -156,6 +156,16 @@ func (p *leaderPlan) setInput(in leaderInput) {
 	}
 }
 
+// executes waits for the child's exec and reports whether it worked. It leaves the report to awaitExec.
+func (p *leaderPlan) executes() bool {
+	fds := []unix.PollFd{{Fd: int32(p.reports), Events: unix.POLLIN}}
+	for {
+		if _, err := unix.Poll(fds, -1); err != unix.EINTR {
+			return fds[0].Revents&unix.POLLIN == 0
+		}
+	}
+}
+
 // awaitExec reads the child's report; the end of the pipe without one means
 // that exec succeeded and closed it.
 func (p *leaderPlan) awaitExec(program string) error {

@@ -17,6 +17,7 @@ import (
 type session struct {
 	control  int
 	socket   *os.File
+	freezer  *freezer
 	leader   int
 	mark     uint64
 	terminal bool
@@ -27,7 +28,7 @@ type session struct {
 
 func (in *instance) runSession(control int) {
 	_ = unix.SetNonblock(control, true) // the descriptor is valid
-	s := &session{control: control, socket: os.NewFile(uintptr(control), "session")}
+	s := &session{control: control, socket: os.NewFile(uintptr(control), "session"), freezer: &in.freezer}
 	defer s.socket.Close()
 	m, err := s.receive()
 	var c wire.Command
@@ -94,7 +95,7 @@ func (s *session) run(in *instance, c wire.Command, m meeting) error {
 		return err
 	}
 	s.mark, s.terminal = plan.mark, input.terminal
-	if c.ReportPID {
+	if c.ReportPID && (!c.ConfirmExec || plan.executes()) {
 		_ = wire.Send(s.control, binary.LittleEndian.AppendUint32([]byte{wire.MsgPID}, uint32(s.leader))) // the caller may have left
 	}
 	end, stopped := s.await(ended, c.KillRest)
@@ -130,7 +131,8 @@ func (s *session) await(ended <-chan ending, killRest bool) (end ending, stopped
 			}
 			return end, stopped
 		case order := <-orders:
-			if s.obey(order); order != wire.MsgHangUp {
+			s.obey(order)
+			if order == wire.MsgTerm || order == wire.MsgTermMain || order == wire.MsgKill {
 				stopped = orders
 			}
 		}
@@ -148,8 +150,8 @@ func (s *session) awaitRest(orders <-chan byte) {
 	}
 }
 
-// maxOrders is more than a caller sends: one each of hang-up, terminate and kill.
-const maxOrders = 8
+// maxOrders is more than a caller sends: one each of hang-up, terminate and kill, and a burst of signals.
+const maxOrders = 256
 
 // readOrders takes the end of the socket for an order to kill.
 func (s *session) readOrders() <-chan byte {
@@ -200,6 +202,12 @@ func (s *session) obey(order byte) {
 		signalEach(s.processes(), unix.SIGHUP, unix.SIGCONT)
 	case wire.MsgKill:
 		killEach(s.processes)
+	case wire.MsgResume:
+		_ = s.freezer.act(wire.ActionResume) // it knows that action
+	default:
+		if order > wire.MsgSignal && s.leader != 0 {
+			signalEach([]int{s.leader}, unix.Signal(order-wire.MsgSignal))
+		}
 	}
 }
 

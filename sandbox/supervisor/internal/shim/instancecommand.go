@@ -29,6 +29,14 @@ type instanceCommand struct {
 	notified bool
 }
 
+// mode needs the spec.
+func (c *instanceCommand) mode() mode {
+	if c.p.spec.Main != nil {
+		return &mainCommand{c}
+	}
+	return c
+}
+
 func (c *instanceCommand) start() error {
 	p := c.p
 	p.spec.Forward, p.spec.Limits = c.forward, c.limits

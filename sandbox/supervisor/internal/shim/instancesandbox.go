@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/exitcause"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -20,6 +21,8 @@ type instanceSandbox struct {
 	commands sync.WaitGroup
 	// drained becomes readable when the graceful commands of a stopping instance have ended; or it is -1.
 	drained int
+	// afterMain is set once the loop has seen the end of the main process.
+	afterMain bool
 }
 
 // instance is what an instance shares with the goroutines of its commands.
@@ -27,9 +30,13 @@ type instance struct {
 	// stopped says why the instance ends, once it does.
 	stopped  atomic.Pointer[string]
 	graceful graceful
+	main     mainSlot
 }
 
 func (s *instanceSandbox) start() error {
+	if err := s.shared.main.open(); err != nil {
+		return err
+	}
 	err := s.hostSandbox.start()
 	if s.p.server != nil {
 		s.p.server.patience = unix.Timeval{Sec: 10} // its requests leave no file
@@ -121,7 +128,7 @@ func (s *instanceSandbox) startCommand(conn, file int) error {
 	p.identity, p.leader, p.child.control = s.p.identity, s.p.leader, session
 	c := &instanceCommand{p: p, in: &s.shared, cgroups: s.cgroups, forward: s.p.spec.Forward, limits: s.p.spec.Limits, stopping: -1}
 	s.commands.Go(func() {
-		if err := p.supervise(func() mode { return c }); err != nil {
+		if err := p.supervise(c.mode); err != nil {
 			_ = wire.Send(conn, encode(wire.ConnectReply{Refusal: err.Error()}))
 		}
 		unix.Close(conn)
@@ -151,23 +158,60 @@ func (in *instance) hold(conn int) {
 	}
 }
 
-// terminate lets the commands with their own grace time end first.
+// terminate stops the main process, then the commands with their own grace time, and then the rest.
 func (s *instanceSandbox) terminate() {
 	s.shared.stopped.Store(new(s.p.out.reason))
 	_ = s.cgroups.Thaw() // frozen processes can still be killed
 	s.p.deadline = time.Time{}
+	wake(s.shared.main.stop)
+	if s.shared.main.holder.Load() == nil {
+		s.stopGraceful()
+	}
+}
+
+func (s *instanceSandbox) stopGraceful() {
 	s.drained = s.shared.graceful.stop()
 	if s.drained < 0 {
+		s.stopRest()
+	}
+}
+
+func (s *instanceSandbox) stopRest() {
+	switch {
+	case !s.p.killAt.IsZero() || s.p.killed:
+	case s.afterMain:
+		s.p.kill()
+	default:
 		s.p.terminate()
 	}
 }
 
-func (s *instanceSandbox) descriptors() (end, event int) { return s.reaper.event, s.drained }
+func (s *instanceSandbox) descriptors() (end, event int) {
+	if s.drained >= 0 || s.afterMain {
+		return s.reaper.event, s.drained
+	}
+	return s.reaper.event, s.shared.main.ended
+}
 
 func (s *instanceSandbox) onEvent() {
+	if s.drained < 0 {
+		s.mainEnded(s.shared.main.end.Load())
+		return
+	}
 	s.drained = -1
-	if s.p.killAt.IsZero() && !s.p.killed {
-		s.p.terminate()
+	s.stopRest()
+}
+
+// mainEnded leaves the other commands their own grace time only if the main process was stopped.
+func (s *instanceSandbox) mainEnded(end *mainEnd) {
+	s.afterMain = true
+	if s.p.out.cause == "" {
+		s.p.out.cause, s.p.out.reason, s.p.out.stopCause = wire.KindCancelled, end.reason, exitcause.MainEnded
+		s.terminate()
+	}
+	s.stopGraceful()
+	if !end.stopped {
+		s.stopRest()
 	}
 }
 
@@ -179,5 +223,8 @@ func (s *instanceSandbox) finish() error {
 	usage := s.remove()
 	exit := s.p.out.verdict()
 	exit.Usage = usage
+	if end := s.shared.main.end.Load(); end != nil {
+		exit.Main = &end.MainExit
+	}
 	return s.p.record(exit)
 }

@@ -12,6 +12,7 @@ import (
 //	secondSandbox      the same, on an instance's root, and it stops before that instance
 //	connectingSandbox  containerd builds it, and its init connects to the shim
 //	instanceCommand    an instance's init starts the command
+//	mainCommand        the same, and the instance stops with it
 type mode interface {
 	lifecycle
 	events

@@ -48,6 +48,8 @@ type Exit struct {
 	Cause exitcause.Cause `json:"cause,omitempty"`
 	// CancelReason is the part of Detail that the cancellation gave.
 	CancelReason string `json:"cancelReason,omitempty"`
+	// Main is set for an instance that had a main process.
+	Main *MainExit `json:"main,omitempty"`
 }
 
 // LogStats count payload bytes; Dropped ones were produced but are not kept.

@@ -69,6 +69,8 @@ type Command struct {
 	KillRest bool `json:"killRest,omitempty"`
 	// ReportPID asks for MsgPID.
 	ReportPID bool `json:"reportPid,omitempty"`
+	// ConfirmExec sends that only if the program could be executed.
+	ConfirmExec bool `json:"confirmExec,omitempty"`
 	// Action, if set, is done instead of a program.
 	Action string `json:"action,omitempty"`
 }

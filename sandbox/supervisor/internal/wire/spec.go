@@ -61,6 +61,8 @@ type Spec struct {
 	// MainFirst sends SIGTERM to the command's main processes, and to the others after those have ended.
 	// Its instance stops only after it. An older shim signals all.
 	MainFirst bool `json:"mainFirst,omitempty"`
+	// Main, with LaunchInstance, makes the command the main process, with which its instance stops.
+	Main *MainStop `json:"main,omitempty"`
 	// Drain is how long processes left behind by the command may go on.
 	Drain   time.Duration `json:"drainNanos,omitempty"`
 	Log     LogLimits     `json:"log"`

@@ -1,0 +1,89 @@
+package rpc
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"skerry.internal/internal/linuxsignal"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/healthcheck"
+	"skerry.internal/runnerd/internal/instances"
+)
+
+// mainProcess checks a spec's main process, as far as that needs no image.
+func (s instanceCalls) mainProcess(spec *skerryv1.InstanceSpec) (main instances.Main, err error) {
+	own := spec.Main
+	if own == nil {
+		return main, nil
+	}
+	if err := cmp.Or(checkInstanceArgs("spec.main.entrypoint", own.Entrypoint), checkInstanceArgs("spec.main.cmd", own.Cmd),
+		checkSignal("spec.main.stopSignal", own.StopSignal), s.checkStopTimeout("spec.main.stopTimeoutS", own.GetStopTimeoutS())); err != nil {
+		return main, err
+	}
+	if spec.Image == "" || len(own.Entrypoint) > 0 {
+		if _, err := instances.MainCommand(own, nil); err != nil {
+			return main, err
+		}
+	}
+	var l execution.Launch
+	if err := setInteractive(&l, own.Interactive); err != nil {
+		return main, renameField(err, "spec.main.")
+	}
+	for name := range spec.Env {
+		delete(l.Env, name)
+	}
+	return instances.Main{Input: l.Input, Env: l.Env}, nil
+}
+
+func checkInstanceArgs(field string, args []string) error {
+	return checkArgs(field, args, maxArgs, maxInstanceArg, 2*maxInstanceArg)
+}
+
+func checkSignal(field, name string) error {
+	if name != "" && linuxsignal.Number(name) == 0 {
+		return problem.Invalid(field, linuxsignal.Remedy, "%.64q is not a signal", name)
+	}
+	return nil
+}
+
+func (s instanceCalls) checkStopTimeout(field string, seconds uint32) error {
+	limit := max(s.submitter.current().MaxGrace, instances.DefaultStopTimeout)
+	if time.Duration(seconds)*time.Second > limit {
+		return problem.Limit(field, fmt.Sprintf("%d seconds", limit/time.Second), "use a shorter time, or ask an admin to raise max_grace")
+	}
+	return nil
+}
+
+func checkHealthTest(test []string) error {
+	const field, remedy = "spec.healthCheck.test", `use ["CMD", PROGRAM, ARGS...], ["CMD-SHELL", TEXT] or ["NONE"]`
+	switch {
+	case len(test) == 0, test[0] == healthcheck.None:
+	case test[0] != healthcheck.Exec && test[0] != healthcheck.Shell:
+		return problem.Invalid(field, remedy, "%.64q is not a type of check", test[0])
+	case len(test) == 1 || test[1] == "":
+		return problem.Invalid(field, remedy, "has no command")
+	}
+	return checkInstanceArgs(field, test)
+}
+
+// checkStop checks the fields of a stop that concern the main process.
+func (s instanceCalls) checkStop(req *skerryv1.StopInstanceRequest, spec *skerryv1.InstanceSpec) error {
+	var field string
+	switch {
+	case req.OnlySignal && req.TimeoutS != nil:
+		return problem.Invalid("timeoutS", "set only one of them", "is set together with onlySignal")
+	case req.OnlySignal:
+		field = "onlySignal"
+	case req.Signal != "":
+		field = "signal"
+	case req.TimeoutS != nil:
+		field = "timeoutS"
+	}
+	if field != "" && spec.Main == nil {
+		return problem.Invalid(field, "leave it out to stop all of its processes", "the instance has no main process")
+	}
+	return cmp.Or(checkSignal("signal", req.Signal), s.checkStopTimeout("timeoutS", req.GetTimeoutS()))
+}
