@@ -155,6 +155,9 @@ func commandOf(req proto.Message) (c *skerryv1.Command) {
 		c = &skerryv1.Command{Shell: req.GetCommand(), ScriptPath: req.GetScriptPath(), Arguments: req.GetArguments()}
 	case *skerryv1.RunCommandRequest:
 		c = &skerryv1.Command{Argv: append([]string{req.GetProgram()}, req.GetArgs()...)}
+	case *skerryv1.StartInstanceRequest: // a check's first word shows where it begins
+		spec := req.GetSpec()
+		c = &skerryv1.Command{Argv: slices.Concat(spec.GetMain().GetEntrypoint(), spec.GetMain().GetCmd(), spec.GetHealthCheck().GetTest())}
 	}
 	if proto.Size(c) > maxRawCommand {
 		return &skerryv1.Command{Shell: "[too long]"}
