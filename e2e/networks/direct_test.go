@@ -20,7 +20,7 @@ type site struct {
 }
 
 func newSite(t *testing.T) site {
-	address, dir := devtest.Page(t), t.TempDir()
+	address, dir := devtest.ServePage(t, "127.0.0.1:0"), t.TempDir()
 	_, port, _ := net.SplitHostPort(address)
 	hosts := devtest.WriteFile(t, filepath.Join(dir, "hosts"), "127.0.0.1 localhost site.example\n")
 	allow := fmt.Sprintf("allow: [%q, %q]", address, "site.example:"+port)
@@ -35,7 +35,7 @@ func newSite(t *testing.T) site {
 
 func wantHint(t *testing.T, c *devtest.Client, o *skerryv1.RunOptions, command, want string) {
 	t.Helper()
-	if e := c.Wait(t, c.Start(t, command, o).Id); !strings.Contains(e.Hint, want) {
+	if e := c.Wait(t, c.Start(t, command, o).Id); !strings.Contains(e.Verdict.GetHint(), want) {
 		t.Errorf("%s: want the hint %q in %v", command, want, e)
 	}
 }
