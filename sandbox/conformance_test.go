@@ -32,6 +32,7 @@ func TestConformance(t *testing.T) {
 		t.Run("tmpfs", func(t *testing.T) { conformTmpfs(t, w) })
 		t.Run("ptrace", func(t *testing.T) { conformPtrace(t, w) })
 		t.Run("sys", func(t *testing.T) { conformSys(t, w) })
+		t.Run("router", func(t *testing.T) { conformRouter(t, w) })
 		t.Run("time-out", func(t *testing.T) { conformTimeout(t, w) })
 		t.Run("cancel", func(t *testing.T) { conformCancel(t, w) })
 		t.Run("attach", func(t *testing.T) { conformAttach(t, w) })
