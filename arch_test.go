@@ -217,7 +217,7 @@ var supervisorParts = map[string][]string{
 	"execdir":     {"wire", "proc", "exitcause"},
 	"execlog":     {"wire", "execdir"},
 	"shim":        {"wire", "proc", "execdir", "execlog", "exitcause", "diskquota", "layer", "userns"},
-	"sandboxinit": {"wire", "proc", "exitcause", "passwd", "sudo", "userns"},
+	"sandboxinit": {"wire", "proc", "exitcause", "layer", "passwd", "sudo", "userns"},
 }
 
 func TestSupervisorProcessesStayApart(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"skerry.internal/internal/sandboxnet"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/sandbox"
@@ -52,7 +53,8 @@ func (d *Daemon) openLauncher() error {
 	d.launcher = launch.New(launch.Config{DataDir: d.cfg.DataDir, Shim: d.shim, ToolProgram: d.toolProgram, ExecutionDir: d.cfg.executionDir,
 		Settings: func() launch.Settings { return d.settings.Load().launch }, Prefixes: func() *environments.Prefixes { return d.prefixes },
 		BuildLimits: sandbox.Limits{CPUs: build.CPUs, MemoryBytes: int64(build.Memory)}, Accounts: d.accounts,
-		Host: d.host, CPUs: cpus, Images: d.images, ImageStore: d.imageStore, Gateway: d.gateway, Devices: d.devices, Log: d.deps.Logger})
+		Peers: func(instance string) []sandboxnet.Peer { return d.instances.Peers(instance) },
+		Host:  d.host, CPUs: cpus, Images: d.images, ImageStore: d.imageStore, Gateway: d.gateway, Devices: d.devices, Log: d.deps.Logger})
 	return nil
 }
 

@@ -20,8 +20,10 @@ import (
 
 // Root is an unpacked image that replaces the host's system. It needs bubblewrap.
 type Root struct {
-	// Layer, if set, makes it writable, with a root user. With Policy.Join, it is that sandbox's.
+	// Layer, if set, makes it writable, with a root user. With Policy.Join and without Policy.Serve, it is that sandbox's.
 	Layer *layer.Root
+	// Scratch volumes need a Layer. An empty one gets the image's files when the layer is first used.
+	Scratch []supervisor.Scratch
 	// Dir is the image otherwise. It is read-only, so it needs the MountPoints already.
 	Dir string
 	// Env has the image's variables, as NAME=VALUE.
@@ -148,7 +150,7 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 	if !ok {
 		return supervisor.Spec{}, &PolicyError{Field: "Root", Problem: "needs the bubblewrap backend"}
 	}
-	var image bubblewrap.Image
+	image := bubblewrap.Image{Scratch: p.Root.Scratch}
 	if p.writableRoot() {
 		image.Root, image.Entry.Capabilities = &supervisor.Root{Layer: *p.Root.Layer, IDs: p.rootIDs()}, rootCapabilities
 		image.Entry.SetID, image.Sysctls = p.Root.Layer.IDs.Ranged(), p.rootSysctls()

@@ -36,6 +36,9 @@ func (r *Runner) instanceReport() *skerryv1.InstanceReport {
 	agents := map[string]*skerryv1.AgentInstances{}
 	for _, i := range r.instances {
 		a := cmp.Or(agents[i.GetAgent()], &skerryv1.AgentInstances{Agent: i.GetAgent()})
+		if group := i.GetSpec().GetGroup(); group != "" {
+			a.Groups = append(a.Groups, group)
+		}
 		if agents[i.GetAgent()] = a; i.GetState() == skerryv1.InstanceStopped {
 			report.Summary.Stopped++
 			continue
@@ -104,6 +107,9 @@ func (s instances) ListInstances(_ context.Context, req *connect.Request[skerryv
 	for _, id := range slices.Backward(slices.Sorted(maps.Keys(s.instances))) {
 		i := s.instances[id]
 		if !ask.GetEverybody() && i.GetAgent() != req.Header().Get(skerryv1.HeaderAgent) || !slices.Contains([]string{"", i.GetIdempotencyKey()}, ask.GetIdempotencyKey()) {
+			continue
+		}
+		if ask.GetGroup() != "" && ask.GetGroup() != i.GetSpec().GetGroup() {
 			continue
 		}
 		switch out.Total++; {

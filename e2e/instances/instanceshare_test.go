@@ -112,7 +112,7 @@ func TestI10AFamilysInstancesShareOneCPUWeight(t *testing.T) {
 }
 
 // newOrdinaryDev starts skerry dev as a user that nothing else has, with a subuid range or without.
-func newOrdinaryDev(t *testing.T, uid int, ranged bool) *devtest.Dev {
+func newOrdinaryDev(t *testing.T, uid int, ranged bool, args ...string) *devtest.Dev {
 	t.Helper()
 	if os.Getuid() != 0 {
 		t.Skip("only root can start the daemon as another user")
@@ -121,13 +121,13 @@ func newOrdinaryDev(t *testing.T, uid int, ranged bool) *devtest.Dev {
 	if err != nil {
 		t.Fatal(err)
 	}
-	script := `cp "${1%/*}"/skerry "${1%/*}"/skerry-dev "${1%/*}"/runnerd-shim "$0"; chown UID "$0"; shift;`
+	script := `cp --remove-destination "${1%/*}"/skerry "${1%/*}"/skerry-dev "${1%/*}"/runnerd-shim "$0"; chown UID "$0"; shift;`
 	if ranged {
 		script += `echo UID:1173741824:65536 >"$0/ids"; mount --bind "$0/ids" /etc/subuid; mount --bind "$0/ids" /etc/subgid
 			echo ordinary:x:UID:UID::/:/bin/sh | cat /etc/passwd - >"$0/passwd"; mount --bind "$0/passwd" /etc/passwd;`
 	}
 	script = strings.ReplaceAll(script+`exec setpriv --reuid UID --regid UID --clear-groups "$0/skerry" "$@"`, "UID", strconv.Itoa(uid))
-	d := &devtest.Dev{T: t, Dir: dir, Wrapper: []string{"unshare", "--mount", "sh", "-ec", script, dir}}
+	d := &devtest.Dev{T: t, Dir: dir, Wrapper: []string{"unshare", "--mount", "sh", "-ec", script, dir}, Args: args}
 	t.Cleanup(func() { d.Kill(); d.RemoveData(dir) })
 	d.Start()
 	return d

@@ -102,7 +102,7 @@ func instanceMatches(in *skerryv1.Instance, q *skerryv1.ListInstancesRequest) bo
 			return false
 		}
 	}
-	return (q.State == "" || in.State == q.State) && (q.IdempotencyKey == "" || in.IdempotencyKey == q.IdempotencyKey)
+	return (q.State == "" || in.State == q.State) && (q.Group == "" || in.Spec.Group == q.Group) && (q.IdempotencyKey == "" || in.IdempotencyKey == q.IdempotencyKey)
 }
 
 // renewal returns 0 for 0.

@@ -21,6 +21,7 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/groupspec"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/sandbox"
 )
@@ -80,6 +81,12 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 // request checks all of a spec but its image. mounts says that the instance gets the call's workspace.
 func (s instanceCalls) request(ctx context.Context, h http.Header, status *skerryv1.Instance, mounts bool) (r instances.Request, err error) {
 	r.Status = status
+	if err := s.applyJoin(h, status.Spec); err != nil {
+		return r, err
+	}
+	if r.Group, err = groupspec.Parse(status.Spec); err != nil {
+		return r, err
+	}
 	if r.DiskLimit, err = s.checkSpec(status.Spec); err != nil {
 		return r, err
 	}

@@ -24,6 +24,8 @@ type Image struct {
 	// Files and Sysctls are those of supervisor.Layout. They need Root.
 	Files   []supervisor.LayoutFile
 	Sysctls map[string]string
+	// Scratch has host directories, and needs Root too.
+	Scratch []supervisor.Scratch
 }
 
 // ImageCommand is Command for a document whose root is an image.
@@ -48,6 +50,10 @@ func (t *translation) entry(filter []byte) ([]string, error) {
 		} else if !carried {
 			e.Mounts = append(e.Mounts, supervisor.EntryMount{Path: m.Destination})
 		}
+	}
+	for i, v := range t.image.Scratch {
+		v.Dir = scratchDir(i)
+		e.Scratch = append(e.Scratch, v)
 	}
 	data, err := json.Marshal(e)
 	return []string{"enter", t.addFile(supervisor.FileArg{Name: "entry", Data: data})}, err

@@ -61,6 +61,7 @@ func (t *translation) isolate() ([]string, error) {
 			return nil, err
 		}
 	}
+	s.addScratch()
 	s.addMasks()
 	data, err := json.Marshal(s.layout)
 	layout := t.addFile(supervisor.FileArg{Name: "layout", Data: data})
@@ -105,6 +106,15 @@ func (s *isolation) addMount(m specs.Mount) error {
 	}
 	return nil
 }
+
+// addScratch mounts the volumes beside the image, where the first process finds them.
+func (s *isolation) addScratch() {
+	for i, v := range s.image.Scratch {
+		s.addBind(s.inherit(v.Dir), scratchDir(i), unix.MS_NOSUID|unix.MS_NODEV)
+	}
+}
+
+func scratchDir(i int) string { return "/.skerry-scratch/" + strconv.Itoa(i) }
 
 func splitOptions(options []string) (flags uintptr, data string) {
 	var rest []string

@@ -31,6 +31,7 @@ type (
 	Parts         = wire.Parts
 	Process       = wire.Process
 	Quota         = wire.Quota
+	Scratch       = wire.Scratch
 	Secret        = wire.Secret
 	Tmpfs         = wire.Tmpfs
 	WindowSize    = wire.WindowSize

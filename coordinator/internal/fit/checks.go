@@ -65,6 +65,12 @@ var (
 	runsInstances = Check{Unhealthy,
 		func(h *Host, _ *Work) bool { return h.Instances.GetSummary().GetProblem() != "" },
 		func(h *Host, _ *Work) string { return h.Instances.GetSummary().GetProblem() }}
+	knowsOptions = Check{TooOld,
+		func(h *Host, w *Work) bool { return h.APILevel < w.Needs.APILevel },
+		text("it is too old for an option of the request")}
+	runsGroups = Check{Network,
+		func(h *Host, w *Work) bool { return w.Grouped && h.Instances.GetProxyOnly() != "" },
+		func(h *Host, _ *Work) string { return "it cannot run groups: " + h.Instances.GetProxyOnly() }}
 	knowsGangs = Check{TooOld,
 		func(h *Host, _ *Work) bool { return h.Gangs == nil },
 		text("it is too old for gangs")}

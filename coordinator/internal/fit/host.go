@@ -46,6 +46,8 @@ type Work struct {
 	// Network is the policy. Granted says that it need not be public.
 	Network string
 	Granted bool
+	// Grouped marks an instance in a group.
+	Grouped bool
 	// Image is nil if the work has none, or a registry may have it for other architectures.
 	// Copies maps each runner that has it to the architecture of its copy.
 	Image  *skerryv1.Image

@@ -12,6 +12,12 @@
 // Starts under a quota of instances are serialized until the runner has the record. The leader
 // asks runners for exact counts only when its own upper limit reaches the quota.
 //
+// A group is where its members are, so a start asks the runners: first those that reported the
+// group, and for a new group all that the agent uses. Its other starts wait until a runner has the
+// first member's record. An unreachable runner keeps the groups that it last reported. A new leader
+// lacks that report, and so waits for a runner that had instances of the agent, as it does for a key.
+// Members do not move, because the runners cannot hand over several instances atomically.
+//
 // A stopped instance moves as a hidden snapshot below a new, empty layer. The new runner
 // checks its spec like a start's. One command then records that runner, while the instance's
 // calls are held. A sweep deletes the copy that an interrupted move leaves, but only if the

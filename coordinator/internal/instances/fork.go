@@ -69,6 +69,9 @@ func (s *Service) forkTemplate(ctx context.Context, req *skerryv1.ForkInstanceRe
 			return nil, nil, problem.Invalid("runner", "omit it", "the instance mounts the workspace, so its forks stay on runner %q", start.Runner)
 		}
 	}
+	if start.Spec.GetGroup() != "" { // a fork must not get the connections that are meant for its source
+		start.Spec.Aliases, start.Spec.Hostname = nil, ""
+	}
 	labels := map[string]string{}
 	maps.Copy(labels, start.Spec.GetLabels())
 	maps.Copy(labels, req.GetLabels())
@@ -139,13 +142,19 @@ func partlyForked(req *skerryv1.ForkInstanceRequest, started []*skerryv1.Instanc
 	if len(started) > maxNamed {
 		names = append(names, "...")
 	}
+	e := copyOf(cause)
+	e.Message = fmt.Sprintf("started %d of %d forks (%s), but not the others: %s", len(started), req.GetCount(), strings.Join(names, ", "), e.Message)
+	e.Remedy = strings.TrimSuffix("use or delete those forks; "+e.Remedy, "; ")
+	e.Retryable = e.Retryable && req.GetIdempotencyKey() != ""
+	return e
+}
+
+// copyOf returns an error of the coordinator or of a runner in a form that can be changed.
+func copyOf(cause error) *problem.Error {
 	e := *rpcerr.From(cause)
 	if wire := (*connect.Error)(nil); connect.IsWireError(cause) && errors.As(cause, &wire) {
 		p := problem.Of(cause)
 		e = problem.Error{Code: wire.Code(), Reason: p.GetReason(), Message: wire.Message(), Limit: p.GetLimit(), Retryable: p.GetRetryable()}
 	}
-	e.Message = fmt.Sprintf("started %d of %d forks (%s), but not the others: %s", len(started), req.GetCount(), strings.Join(names, ", "), e.Message)
-	e.Remedy = strings.TrimSuffix("use or delete those forks; "+e.Remedy, "; ")
-	e.Retryable = e.Retryable && req.GetIdempotencyKey() != ""
 	return &e
 }

@@ -48,11 +48,7 @@ func (l Lister) List(ctx context.Context, req *skerryv1.ListInstancesRequest) (*
 	ask.Limit, ask.Runner = cmp.Or(req.GetLimit(), defaultPage), ""
 	ask.Agent, ask.Everybody = "", req.GetEverybody() && req.GetAgent() == ""
 	pages, missing, err := routing.FanOut(ctx, asked, !single, func(ctx context.Context, at *raftlogv1.Workspace) (*connect.Response[skerryv1.ListInstancesResponse], error) {
-		to, err := l.Router.Reach(at.GetAgent(), at.GetRunner(), "runner")
-		if err != nil {
-			return nil, err
-		}
-		return routing.Forward(ctx, to, ask, to.Link.Instances.ListInstances, routing.Reads)
+		return l.page(ctx, at, ask)
 	})
 	if err != nil {
 		return nil, err
@@ -69,6 +65,18 @@ func (l Lister) List(ctx context.Context, req *skerryv1.ListInstancesRequest) (*
 		}
 	}
 	return out, nil
+}
+
+// page asks one runner. One that is too old for groups has no members.
+func (l Lister) page(ctx context.Context, at *raftlogv1.Workspace, req *skerryv1.ListInstancesRequest) (*connect.Response[skerryv1.ListInstancesResponse], error) {
+	if link := l.Links.Get(at.GetRunner()); req.GetGroup() != "" && link != nil && !link.KnowsGroups() {
+		return connect.NewResponse(&skerryv1.ListInstancesResponse{}), nil
+	}
+	to, err := l.Router.Reach(at.GetAgent(), at.GetRunner(), "runner")
+	if err != nil {
+		return nil, err
+	}
+	return routing.Forward(ctx, to, req, to.Link.Instances.ListInstances, routing.Reads)
 }
 
 // cutPage keeps the newest instances. A move's surplus copies are left out last, because they

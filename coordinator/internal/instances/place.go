@@ -12,6 +12,9 @@ import (
 // the image, such as a base layer, is worth less than all of it.
 const slackWithLayers, slackWithImage = 4, 32
 
+// groupHeadroom is the number of further members for which the runner of a new group should have capacity.
+const groupHeadroom = 8
+
 // host is what placement knows of a runner.
 type host struct {
 	fit.Host
@@ -82,8 +85,10 @@ func (d *decision) add(h *host, w *fit.Work) {
 }
 
 // full includes a runner that has only its reserve left, which it may refuse.
-func (h host) full() bool {
-	return h.live+h.Instances.GetSummary().GetReserve() >= h.Instances.GetSummary().GetMax()
+func (h host) full() bool { return h.fullAfter(0) }
+
+func (h host) fullAfter(starts uint32) bool {
+	return h.live+starts+h.Instances.GetSummary().GetReserve() >= h.Instances.GetSummary().GetMax()
 }
 
 // markCrowded leaves out pilots, which are filled.
@@ -106,9 +111,12 @@ func markCrowded(hosts []host) {
 // matches reports whether a known copy of the image has h's architecture.
 func (n need) matches(h host) bool { return h.RunsAny(n.image.Holders) }
 
+// canGrow is false for a runner that a group could soon fill.
+func (n need) canGrow(h host) bool { return !n.Grouped || !h.fullAfter(groupHeadroom) }
+
 // prefer puts a permanent runner before a pilot, unless that would need a copy of the image.
 func (n need) prefer(a, b host) int {
-	return cmp.Or(trueFirst(!a.tooOld, !b.tooOld), trueFirst(!a.full(), !b.full()),
+	return cmp.Or(trueFirst(!a.tooOld, !b.tooOld), trueFirst(!a.full(), !b.full()), trueFirst(n.canGrow(a), n.canGrow(b)),
 		trueFirst(n.image.Pullable || a.holds, n.image.Pullable || b.holds),
 		trueFirst(!a.Pooled, !b.Pooled), trueFirst(!a.crowded, !b.crowded), trueFirst(a.holds, b.holds), cmp.Compare(a.lacks, b.lacks),
 		spread(a, b), cmp.Compare(b.memoryFree, a.memoryFree), cmp.Compare(a.Name, b.Name))

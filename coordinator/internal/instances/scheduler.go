@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/options"
 	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -55,6 +56,7 @@ type search struct {
 	pooled   *skerryv1.Held
 	poolOnly bool
 	until    time.Time
+	affinity affinity
 	// previewed says that the registry was asked for the image's layers, and refused that it has none for the runner.
 	previewed, refused bool
 }
@@ -74,6 +76,11 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 		Request: fit.Request{Scope: caller.Runners, Selector: selector, NPU: req.GetNpu(),
 			Needs: fit.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: spec.GetVolumes()}},
 		Network: spec.GetNetwork(), Granted: caller.GrantsNetwork(spec.GetNetwork())}}}
+	q.Grouped = spec.GetGroup() != ""
+	q.Needs.APILevel, _ = routing.SpecLevel(spec)
+	for options.Unsupported(req, q.Needs.APILevel) != nil {
+		q.Needs.APILevel++
+	}
 	pool := view.Runner(q.named) == nil && view.Pool(q.named) != nil
 	if q.poolOnly = pool || view.Runner(q.named).GetStorageOnly() && caller.Allows(q.named); q.named != "" && !q.poolOnly {
 		return q, nil

@@ -44,6 +44,7 @@ type Starter struct {
 	keys task.KeyLock
 	// doubts has the runner of each key whose start may still be on its way.
 	doubts cache[string]
+	groups groups
 }
 
 // waitUntil returns the end of a call's wait.
@@ -83,6 +84,21 @@ func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest)
 	if why := routing.WhyOnlyKnown(ctx); why != "" {
 		return nil, problem.Draining(req.GetRunner(), why)
 	}
+	return s.startWithAffinity(ctx, req, q)
+}
+
+func (s *Starter) startWithAffinity(ctx context.Context, req *skerryv1.StartInstanceRequest, q *search) (_ *skerryv1.Instance, err error) {
+	if q.affinity, err = s.affinityOf(ctx, req.GetSpec()); err != nil {
+		return nil, err
+	}
+	defer q.affinity.release()
+	view, caller := s.Store.Read(), auth.Caller(ctx)
+	if err := q.affinity.check(view, caller, req.GetRunner()); err != nil {
+		return nil, err
+	}
+	if runner := q.affinity.runner; runner != "" && req.GetSpec().GetWorkspace() && view.Pilot(runner) == nil && len(view.WorkspacesOfAgent(caller.Subject)) == 0 {
+		req.Runner = runner // the agent's first workspace can be anywhere
+	}
 	return s.startNew(ctx, req, q)
 }
 
@@ -97,7 +113,12 @@ func (s *Starter) startNew(ctx context.Context, req *skerryv1.StartInstanceReque
 		if mounted, err = s.Launcher.MountTarget(ctx, req, q.Request); err != nil {
 			return nil, err
 		}
+		if err := q.affinity.checkMounts(mounted.Link.Name); err != nil {
+			return nil, err
+		}
 		q.named, q.mounts, q.pooled, q.poolOnly = mounted.Link.Name, true, nil, false
+	case q.affinity.runner != "":
+		q.named, q.pooled, q.poolOnly = q.affinity.runner, nil, false
 	case view.Runner(doubted) != nil:
 		q.named, q.pooled, q.poolOnly = doubted, nil, false
 	case q.named != "":
@@ -116,7 +137,7 @@ func (s *Starter) startNew(ctx context.Context, req *skerryv1.StartInstanceReque
 		instance, err = s.startOn(ctx, to, req, q)
 		return err
 	})
-	return instance, err
+	return instance, q.affinity.explain(err)
 }
 
 // startOn starts an instance on one runner.
@@ -125,14 +146,18 @@ func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.
 		return nil, err
 	}
 	err = s.admit(ctx, to, func(limited bool) error {
-		if req.WaitMs = millisecondsUntil(q.until); limited {
+		if req.WaitMs = millisecondsUntil(q.until); limited || q.affinity.founds {
 			req.WaitMs = proto.Uint32(0) // other starts wait for this call
 		}
 		instance, err = s.send(ctx, to, req)
 		return err
 	})
-	if err != nil || instance.GetState() != skerryv1.InstanceStarting {
-		return instance, err
+	if err != nil {
+		return nil, err
+	}
+	q.affinity.release()
+	if instance.GetState() != skerryv1.InstanceStarting {
+		return instance, nil
 	}
 	return await(ctx, to, instance, q.until), nil
 }
@@ -163,10 +188,11 @@ func (s *Starter) send(ctx context.Context, to routing.Target, req *skerryv1.Sta
 	}
 	key := req.GetIdempotencyKey()
 	res, err := routing.Forward(ctx, to, req, to.Link.Instances.StartInstance, routing.ByKey(key))
+	s.groups.note(agentKey{auth.Caller(ctx).Subject, req.GetSpec().GetGroup()}, to.Link.Name, err)
 	if err == nil {
 		return res.Msg.GetInstance(), nil
 	}
-	if key != "" && len(key) <= maxKey && !connect.IsWireError(err) {
+	if key != "" && len(key) <= maxKey && inDoubt(err) {
 		s.doubts.put(agentKey{auth.Caller(ctx).Subject, key}, to.Link.Name, doubtLife)
 	}
 	return nil, err

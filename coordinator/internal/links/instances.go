@@ -16,12 +16,17 @@ const (
 	buildLevel = 5
 	// treeLevel is the one from which it stores layers as trees.
 	treeLevel = 5
+	// groupLevel is the one from which it has groups of instances.
+	groupLevel = 5
 	// reportLag is how long a runner's report may take to include a new instance.
 	reportLag = 3 * time.Second
 )
 
 // KnowsInstances reports whether the runner's version has instances.
 func (l *Link) KnowsInstances() bool { return l.APILevel >= instanceLevel }
+
+// KnowsGroups reports whether the runner's version has groups of instances.
+func (l *Link) KnowsGroups() bool { return l.APILevel >= groupLevel }
 
 // KnowsBuilds reports whether the runner serves BuildService.
 func (l *Link) KnowsBuilds() bool { return l.APILevel >= buildLevel }
@@ -53,7 +58,7 @@ type start struct {
 // Take stores a runner's report.
 func (c *Census) Take(report *skerryv1.InstanceReport) {
 	if s := report.GetSummary(); s != nil {
-		for _, text := range []*string{&s.Problem, &s.Architecture, &s.RootMode, &s.Layer} {
+		for _, text := range []*string{&s.Problem, &s.Architecture, &s.RootMode, &s.Layer, &report.ProxyOnly} {
 			*text = input.Clip(*text, input.MaxDetail)
 		}
 	}
@@ -103,6 +108,13 @@ func (c *Census) HasGuest(agent string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.guests[agent]
+}
+
+// HasGroup reports whether the last report lists an agent's group.
+func (c *Census) HasGroup(agent, group string) bool {
+	return slices.ContainsFunc(c.Report().GetAgents(), func(a *skerryv1.AgentInstances) bool {
+		return a.GetAgent() == agent && slices.Contains(a.GetGroups(), group)
+	})
 }
 
 // BeginStart counts an instance until the report includes it. refused says that the

@@ -105,6 +105,9 @@ func (m *Migrator) moveInstance(ctx context.Context, from *raftlogv1.Runner, i *
 	view := m.Mover.Store.Read()
 	ws := cmp.Or(view.Workspace(i.GetWorkspace()), view.WorkspaceWith(i.GetSpec().GetEnvironmentId()))
 	switch {
+	case i.GetSpec().GetGroup() != "" || i.GetSpec().GetJoin() != "":
+		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "keep its files with skerry instance snapshot --name, and delete it",
+			"it is in a group or joins another instance, and such instances do not move")
 	case !view.MovesInstances():
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "upgrade all coordinators", "a coordinator is too old for moving instances")
 	case ws == nil && i.GetSpec().GetEnvironmentId() != "":

@@ -47,6 +47,9 @@ func (t Target) prepare(ctx context.Context, h http.Header, req any) error {
 	if t.onlyKnown != "" { // the runner only looks up a key, which ignores defaults
 		return nil
 	}
+	if err := checkSpecLevel(t.Link, req); err != nil {
+		return err
+	}
 	options, prefix := optionsOf(req)
 	if run, ok := options.(*skerryv1.RunOptions); ok && run.GetInstance() != "" {
 		return nil // defaults and skills do not apply in an instance

@@ -101,13 +101,13 @@ func (d diskUse) mayBeOverLimit() bool {
 	if time.Since(last.at) > recountAfter {
 		limit = size{}
 	}
-	return written.Bytes-last.written.Bytes > max(limit.Bytes-last.Bytes, overrunBytes) ||
-		written.Entries-last.written.Entries > max(limit.Entries-last.Entries, overrunEntries)
+	return written.Bytes-last.written.Bytes > max(limit.Bytes-last.limited().Bytes, overrunBytes) ||
+		written.Entries-last.written.Entries > max(limit.Entries-last.limited().Entries, overrunEntries)
 }
 
 // excess describes the limit that the layer has passed, or returns "". It needs the Manager's lock.
 func (d diskUse) excess() string {
-	switch limit, now := d.limit(), d.instance.disk; {
+	switch limit, now := d.limit(), d.instance.disk.limited(); {
 	case now.Bytes > max(limit.Bytes, d.instance.Allowed.Bytes):
 		return fmt.Sprintf("its files took %s, over its disk limit of %s", resources.Size(now.Bytes), resources.Size(limit.Bytes))
 	case now.Entries > max(limit.Entries, d.instance.Allowed.Entries):
@@ -124,7 +124,7 @@ func (d diskUse) stopForSize() {
 		return
 	}
 	d.measure(x.m.ctx)
-	x.update(func() { x.Allowed = x.disk.withOverrun() })
+	x.update(func() { x.Allowed = x.disk.limited().withOverrun() })
 	_ = x.save(x.m.ctx) // without it, a restart only stops the instance sooner
 }
 
@@ -133,8 +133,9 @@ func (s size) withOverrun() size { return size{s.Bytes + overrunBytes, s.Entries
 // limitGrowth updates Allowed after a measurement. It needs the Manager's lock.
 func (d diskUse) limitGrowth() {
 	x := d.instance
-	switch limit, most := d.limit(), x.disk.withOverrun(); {
-	case x.disk.Bytes <= limit.Bytes && x.disk.Entries <= limit.Entries:
+	now := x.disk.limited()
+	switch limit, most := d.limit(), now.withOverrun(); {
+	case now.Bytes <= limit.Bytes && now.Entries <= limit.Entries:
 		x.Allowed = size{}
 	case x.run == nil:
 		x.Allowed = most

@@ -13,6 +13,14 @@
 // agent's host user, as 65536, where the instance mounts its files. Its ids above that are not
 // part of a layer's identity, so their number can change.
 //
+// A group has no record of its own: its members' records name its directory, which is beside
+// theirs. The directory is named after the first member, so that its removal cannot disturb a new
+// group with the same name. A scratch volume is measured with each member that mounts it. It counts
+// against the limit of each that can write to it, and once for the agent.
+//
+// An instance that joins another stops with it, because that one's supervisor and init serve the
+// network, and its next start has a new namespace.
+//
 // File calls run runnerd-shim files as a command of the instance. The daemon treats its output
 // as hostile.
 //

@@ -25,9 +25,13 @@ type size struct {
 	Entries int64 `json:"entries"`
 }
 
+func (s size) plus(other size) size { return size{s.Bytes + other.Bytes, s.Entries + other.Entries} }
+
 // measurement is a layer's size at one time.
 type measurement struct {
 	size
+	// scratch is the size of the scratch volumes that the instance can write to.
+	scratch size
 	// at is when the walk began, and took is its duration.
 	at   time.Time
 	took time.Duration
@@ -39,6 +43,9 @@ type measurement struct {
 	idle time.Duration
 }
 
+// limited is what counts against the instance's limit.
+func (m measurement) limited() size { return m.plus(m.scratch) }
+
 // Layers knows the sizes of the instances' writable layers. Only an instance's processes can
 // change its layer, so it walks a layer only if they have run.
 type Layers struct {
@@ -47,7 +54,7 @@ type Layers struct {
 	written size
 }
 
-// Layer is the disk space of one instance.
+// Layer is the disk space of one instance, or of one scratch volume.
 type Layer struct {
 	Instance, Agent string
 	// Workspace is the one that it mounts, or "".
@@ -64,17 +71,23 @@ func (m *Manager) Layers() *Layers { return m.layers }
 
 // List returns all layers as they were last measured.
 func (l *Layers) List() (all []Layer) {
-	l.m.where(func(x *Instance) bool {
+	l.m.mu.Lock()
+	defer l.m.mu.Unlock()
+	for _, x := range l.m.byID {
 		all = append(all, Layer{Instance: x.id, Agent: x.agent, Workspace: x.status.Workspace, Measured: x.disk.at.Add(x.disk.idle),
 			Bytes: x.disk.Bytes + x.Copied.Bytes, Entries: x.disk.Entries + x.Copied.Entries, Live: x.run != nil && !x.run.stopping()})
-		return false
-	})
+	}
+	for _, g := range l.m.groups {
+		for name := range g.volumes {
+			all = append(all, g.layer(name))
+		}
+	}
 	return all
 }
 
-// Kill stops an instance for its disk use, without a grace time.
+// Kill stops an instance, or the writers of a scratch volume, for their disk use, without a grace time.
 func (l *Layers) Kill(instance, reason string) {
-	for _, x := range l.m.where(func(x *Instance) bool { return x.id == instance }) {
+	for _, x := range l.m.where(func(x *Instance) bool { return x.id == instance || membership{x}.writes(instance) }) {
 		x.requestStop(supervised.Stop{Cause: causeDisk, Reason: reason, Kill: true})
 	}
 }
@@ -160,6 +173,10 @@ func (d diskUse) measure(ctx context.Context) {
 	var err error
 	now.Bytes, now.Entries, err = root.Usage(ctx)
 	now.Bytes += unlinkedBytes(root, init)
+	if len(x.Volumes) > 0 && root.Method == layer.Overlay { // they are on another file system than its root
+		now.Bytes += unlinkedBytes(x.group.volume(""), init)
+	}
+	now.scratch = membership{x}.measureScratch(ctx)
 	now.took = time.Since(now.at)
 	changed := false
 	x.update(func() {

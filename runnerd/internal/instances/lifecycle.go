@@ -83,6 +83,8 @@ func (x *Instance) Filter(ctx context.Context, filter *live.NetworkFilter, asked
 	x.update(func() {
 		if x.status.State == skerryv1.InstanceStarting {
 			err = x.notRunning()
+		} else if target := x.status.Spec.Join; target != "" {
+			err = problem.Invalid("networkFilter", "change the filter of "+target, "the instance has the network of the instance that it joins")
 		} else if x.Launch.Network == skerryv1.NetworkNone {
 			err = problem.Invalid("networkFilter", "start the instance with a network policy, and a filter without hosts", "the instance has no network to filter")
 		} else {
@@ -172,7 +174,7 @@ func (x *Instance) Resume(ctx context.Context, timeout time.Duration, admit func
 
 // restart works on a full disk as long as the host allows, so that the agent can delete files.
 func (x *Instance) restart(ctx context.Context, timeout time.Duration, admit func() error) (err error) {
-	if err := cmp.Or(admit(), x.m.cfg.Executions.Refusal()); err != nil {
+	if err := cmp.Or(admit(), x.m.cfg.Executions.Refusal(), membership{x}.checkResume()); err != nil {
 		return err
 	}
 	x.exported = ""
@@ -280,6 +282,9 @@ func (x *Instance) remove() error {
 		}
 	}
 	if err := os.RemoveAll(x.dir("")); err != nil {
+		return err
+	}
+	if err := (membership{x}).leave(m.ctx); err != nil {
 		return err
 	}
 	m.cfg.Images.Release(x.id)

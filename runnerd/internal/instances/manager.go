@@ -75,6 +75,8 @@ type Manager struct {
 	mu    sync.Mutex
 	byID  map[string]*Instance
 	byKey map[agentKey]*Instance
+	// groups has them by id.
+	groups map[string]*group
 	// rootMode and layer are those of the last Report.
 	rootMode, layer string
 }
@@ -92,6 +94,9 @@ type record struct {
 	// Request is the hash of the request that the idempotency key belongs to.
 	Request []byte `json:"request,omitempty"`
 	Epoch   uint64 `json:"epoch,omitempty"`
+	// Group is the id of its group, or "". Volumes names the volume of each scratch mount. Neither changes.
+	Group   string   `json:"group,omitempty"`
+	Volumes []string `json:"volumes,omitempty"`
 	// Created is set once the layer exists.
 	Created bool `json:"created,omitempty"`
 	// Base is the hidden image with the files that the instance brought from another runner.
@@ -113,6 +118,8 @@ type Instance struct {
 	// These never change.
 	m         *Manager
 	id, agent string
+	group     *group   // or nil
+	names     []string // in its group
 	// busy is held during a change of state that a caller requested. saving orders the journal's writes.
 	busy     chan struct{}
 	saving   sync.Mutex
@@ -135,7 +142,7 @@ type Instance struct {
 
 // New returns a Manager, on which the caller calls Recover, Watch and Close.
 func New(cfg Config) *Manager {
-	m := &Manager{cfg: cfg, byID: map[string]*Instance{}, byKey: map[agentKey]*Instance{}}
+	m := &Manager{cfg: cfg, byID: map[string]*Instance{}, byKey: map[agentKey]*Instance{}, groups: map[string]*group{}}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.layers = &Layers{m: m}
 	m.metrics = newMetrics(cfg.Metrics, m)
@@ -161,6 +168,7 @@ func (m *Manager) spawn(f func()) {
 func (m *Manager) add(r record, status *skerryv1.Instance) *Instance {
 	x := &Instance{m: m, id: status.Id, agent: status.Agent, record: r, status: status, busy: make(chan struct{}, 1)}
 	x.disk.Bytes = int64(status.DiskBytes)
+	membership{x}.enter()
 	if m.byID[x.id] = x; status.IdempotencyKey != "" && !r.Deleting {
 		m.byKey[agentKey{x.agent, status.IdempotencyKey}] = x
 	}

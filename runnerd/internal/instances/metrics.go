@@ -32,7 +32,7 @@ func newMetrics(reg prometheus.Registerer, m *Manager) metrics {
 			Buckets: prometheus.ExponentialBuckets(0.005, 3, 11)}),
 		stops: f.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_instance_stops_total", Help: "Instances that stopped, by cause."}, []string{"cause"}),
 	}
-	for _, cause := range []string{causeRequested, causeTimeout, causeExited, "memory", causeDisk, "start_failed", "reboot", "lost"} {
+	for _, cause := range []string{causeRequested, causeTimeout, causeExited, causeJoined, "memory", causeDisk, "start_failed", "reboot", "lost"} {
 		out.stops.WithLabelValues(cause)
 	}
 	return out

@@ -48,6 +48,9 @@ func (m *Manager) Export(ctx context.Context, agent, id string) (*skerryv1.Porta
 
 // CheckImport returns an error if another runner's instance would not work here.
 func (m *Manager) CheckImport(ctx context.Context, status *skerryv1.Instance) error {
+	if status.Spec.Group != "" || status.Spec.Join != "" {
+		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "take a snapshot, and delete it", "the instance shares a network with others, and cannot move")
+	}
 	limits, err := m.cfg.Space(ctx)
 	if err != nil {
 		return err

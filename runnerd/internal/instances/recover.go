@@ -26,7 +26,7 @@ func (m *Manager) Recover(ctx context.Context, workspaces map[string]*workspace.
 	if err := errors.Join(err, os.MkdirAll(m.cfg.Dir, 0o700)); err != nil {
 		return nil, fmt.Errorf("recover instances: %w", err)
 	}
-	var next []func()
+	var all []*Instance
 	for _, body := range bodies {
 		r, status := record{}, &skerryv1.Instance{}
 		if err := errors.Join(json.Unmarshal(body, &r), proto.Unmarshal(r.Status, status)); err != nil {
@@ -39,6 +39,10 @@ func (m *Manager) Recover(ctx context.Context, workspaces map[string]*workspace.
 			x.workspace = w
 		}
 		x.saved = true
+		all = append(all, x)
+	}
+	next := []func(){m.measureVolumes}
+	for _, x := range all { // from here on, DNS queries arrive and need all members
 		next = append(next, x.recover(ctx))
 	}
 	orphans := m.orphans()
@@ -138,11 +142,13 @@ func (r *run) endedMeanwhile(attach error) func() {
 	return func() { r.end(exit, lost) }
 }
 
-// orphans are the directories of instances that a crash kept from being recorded.
+// orphans are the directories of instances and groups that a crash kept from being recorded.
 func (m *Manager) orphans() (dirs []string) {
 	entries, _ := os.ReadDir(m.cfg.Dir) // the first start reports a failure
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	for _, e := range entries {
-		if m.Owner(e.Name()) == "" {
+		if m.byID[e.Name()] == nil && m.groups[e.Name()] == nil {
 			dirs = append(dirs, filepath.Join(m.cfg.Dir, e.Name()))
 		}
 	}

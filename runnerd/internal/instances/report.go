@@ -39,7 +39,20 @@ func (m *Manager) Report() *skerryv1.InstanceReport {
 			m.rootMode, m.layer = x.status.RootMode, x.status.Layer
 		}
 	}
+	for _, g := range m.groups {
+		g.addTo(agents[g.agent])
+	}
 	summary.RootMode, summary.Layer = m.rootMode, m.layer
 	return &skerryv1.InstanceReport{Summary: summary, MovesInstances: true, ProxyOnly: m.cfg.Launcher.ProxyOnly(),
 		Agents: slices.SortedFunc(maps.Values(agents), func(a, b *skerryv1.AgentInstances) int { return cmp.Compare(a.Agent, b.Agent) })}
+}
+
+// addTo keeps the names sorted, so that equal reports compare equal. It needs the Manager's lock.
+func (g *group) addTo(a *skerryv1.AgentInstances) {
+	for _, v := range g.volumes {
+		a.DiskBytes += uint64(v.Bytes)
+	}
+	if i, listed := slices.BinarySearch(a.Groups, g.name); !listed && g.exists() {
+		a.Groups = slices.Insert(a.Groups, i, g.name)
+	}
 }

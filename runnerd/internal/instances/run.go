@@ -212,6 +212,7 @@ func (r *run) end(exit supervisor.Exit, lost bool) {
 	if cause == causeExited {
 		instancecmd.KillSecondSandboxes(m.ctx, m.cfg.Executions, x.id, detail)
 	}
+	r.stopJoined(detail)
 	if m.ctx.Err() != nil || instancecmd.End(m.ctx, m.cfg.Executions, x.id, detail) != nil {
 		return
 	}

@@ -18,10 +18,12 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/groupspec"
 	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/supervisor"
 )
 
 // Request is a validated request for an instance.
@@ -34,6 +36,7 @@ type Request struct {
 	Workspace *workspace.Workspace
 	DiskLimit int64
 	Main      Main
+	Group     groupspec.Parsed
 }
 
 // Known returns the instance that an earlier request with this key started, or nil.
@@ -56,6 +59,9 @@ func (m *Manager) known(agent, key string, hash []byte) (*Instance, error) {
 // Start begins to start an instance. Await makes it durable.
 func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 	status := req.Status
+	if err := m.checkGroups(status.Spec); err != nil {
+		return nil, err
+	}
 	if err := m.cfg.Admit(ctx, req.Workspace, status.Agent); err != nil {
 		return nil, err
 	}
@@ -70,6 +76,9 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 		return x, err
 	}
 	if err := m.checkCapacity(r.Launch.Resources.Family); err != nil {
+		return nil, err
+	}
+	if err := m.assignAddress(&r, status); err != nil {
 		return nil, err
 	}
 	x := m.add(r, status)
@@ -88,6 +97,12 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (record, error) {
 	l.Instance = &live.Instance{ID: status.Id, Dir: filepath.Join(m.cfg.Dir, status.Id, "run"), Sandbox: &live.InstanceSandbox{UID: uid, SudoUser: status.Spec.SudoUser, Limits: l.Resources}}
 	l.Resources = live.Resources{Family: l.Resources.Family}
 	r := record{Launch: l, Main: req.Main, Request: req.Hash, DiskLimit: req.DiskLimit}
+	box := l.Instance.Sandbox
+	box.Hostname, box.Hosts = status.Spec.Hostname, req.Group.Hosts
+	for _, s := range req.Group.Scratch {
+		r.Volumes = append(r.Volumes, s.Volume)
+		box.Scratch = append(box.Scratch, supervisor.Scratch{Path: s.Path, ReadOnly: s.ReadOnly})
+	}
 	if w := req.Workspace; w != nil {
 		status.Workspace, r.Epoch = w.ID, w.Epoch()
 	}
@@ -159,6 +174,9 @@ func (x *Instance) create(ctx context.Context) error {
 		}
 	}
 	in.HostSystem = image.Image == nil || image.Image.HostSystem
+	if err := (membership{x}).createDirs(ctx, in.HostSystem); err != nil {
+		return err
+	}
 	host, err := x.layerHost(ctx, l, in.HostSystem)
 	if err != nil {
 		return err

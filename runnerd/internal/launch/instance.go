@@ -20,13 +20,14 @@ func instanceHook() hook {
 		}
 		in, box := r.Instance, r.Instance.Sandbox
 		p.Cwd, p.User, p.Shell, p.SudoUser = r.Cwd, in.User, in.Shell, box.SudoUser
-		if p.Serve = r.serves(); !p.Serve {
+		p.Serve, p.Join = r.serves(), box.Join
+		if !p.Serve {
 			p.Join = in.Dir
 		}
 		if in.HostSystem {
 			p.Home, p.Tmp = filepath.Join(box.Root.Path(), sandbox.HomeDir), filepath.Join(box.Root.Path(), "tmp")
 		} else {
-			p.Root = &sandbox.Root{Layer: &box.Root, Env: box.ImageEnv}
+			p.Root = &sandbox.Root{Layer: &box.Root, Env: box.ImageEnv, Scratch: box.Scratch}
 		}
 		p.Limits.CPUs = cmp.Or(r.Resources.CPUs, box.Limits.CPUs, p.Limits.CPUs)
 		p.Limits.MemoryBytes = cmp.Or(r.Resources.Memory, box.Limits.Memory, p.Limits.MemoryBytes)

@@ -161,4 +161,7 @@ type InstanceSandbox struct {
 	Hosts    []string `json:"hosts,omitempty"`
 	// Member is the zero value unless the instance is in a group.
 	Member sandboxnet.Member `json:"member,omitzero"`
+	// Join is the supervisor's directory of the instance whose network this one shares, or "".
+	Join    string               `json:"join,omitempty"`
+	Scratch []supervisor.Scratch `json:"scratch,omitempty"`
 }

@@ -71,6 +71,9 @@ func changeRoot(e *wire.Entry, own string) error {
 	if err := errors.Join(unix.Chdir("/"), unix.Mount(e.Image, e.Image, "", unix.MS_BIND, ""), unix.Chroot(e.Image)); err != nil {
 		return fmt.Errorf("enter the image: %w", err)
 	}
+	if err := mountScratch(e, own); err != nil {
+		return err
+	}
 	adjustFiles(e)
 	for _, m := range e.Mounts {
 		if err := mountInto(m); err != nil {

@@ -13,6 +13,8 @@ import (
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
+var errNoNsenter = errors.New("join: a runner that is not root needs nsenter; ask the operator to install util-linux")
+
 // checkJoined fails unless pid is in the network namespace of the execution in dir.
 func checkJoined(pid int, dir string) error {
 	ns, err := execdir.OpenNamespace(dir, "net")
@@ -33,7 +35,7 @@ func checkJoined(pid int, dir string) error {
 // joinNetwork returns the host command, arranged to start in the network namespace
 // of spec.Join. The calling thread must be locked and start that command.
 func joinNetwork(table *fdTable, spec *wire.Spec) ([]string, error) {
-	if spec.Join == "" {
+	if spec.Join == "" || table.values["{path:netns}"] != "" { // see launchThroughFamily
 		return spec.Argv, nil
 	}
 	ns, err := execdir.OpenNamespace(spec.Join, "net")
@@ -48,10 +50,11 @@ func joinNetwork(table *fdTable, spec *wire.Spec) ([]string, error) {
 	// process with several threads cannot do.
 	table.add("netns", ns)
 	if spec.Nsenter == "" {
-		return nil, errors.New("join: a runner that is not root needs nsenter; ask the operator to install util-linux")
+		return nil, errNoNsenter
 	}
 	if spec.Root != nil {
-		return joinRoot(table, spec)
+		enter, err := enterRoot(table, spec, "--net="+table.values["{path:netns}"])
+		return append(enter, spec.Argv...), err
 	}
 	owner, err := unix.IoctlRetInt(int(ns.Fd()), unix.NS_GET_USERNS)
 	if err != nil {

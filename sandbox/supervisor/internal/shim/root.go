@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"slices"
 	"strconv"
 	"syscall"
 
@@ -32,6 +31,9 @@ type rootLaunch struct {
 
 // prepareRoot runs on the thread that starts the host command, before any path is opened.
 func prepareRoot(t *fdTable, spec *wire.Spec) (rootLaunch, error) {
+	if joinsThroughFamily(spec) {
+		return launchThroughFamily(t, spec)
+	}
 	if spec.UserNamespace != "" {
 		// The path is the daemon's descriptor. If the daemon has just died, the command starts without it.
 		if parent, err := os.Open(spec.UserNamespace); err == nil {
@@ -43,7 +45,7 @@ func prepareRoot(t *fdTable, spec *wire.Spec) (rootLaunch, error) {
 		return rootLaunch{}, nil
 	case os.Geteuid() == 0:
 		return rootLaunch{ids: &spec.Root.IDs}, mountAsRoot(spec)
-	case spec.Join != "":
+	case sharesRoot(spec):
 		return rootLaunch{}, nil // see joinNetwork
 	}
 	l := rootLaunch{ids: &spec.Root.IDs}
@@ -82,7 +84,7 @@ func mountAsRoot(spec *wire.Spec) error {
 	if err := unix.Setgroups(groups); err != nil {
 		return os.NewSyscallError("setgroups", err)
 	}
-	if spec.Join != "" {
+	if sharesRoot(spec) {
 		return copyMounts(spec.Join)
 	}
 	if _, err := enterStage(""); err != nil {
@@ -116,9 +118,9 @@ func copyMounts(dir string) error {
 	return unix.Unmount(instance.StageDir, unix.MNT_DETACH)
 }
 
-// joinRoot returns what an ordinary user needs to start the host command beside an instance's.
-func joinRoot(t *fdTable, spec *wire.Spec) ([]string, error) {
-	argv := []string{spec.Nsenter, "--preserve-credentials", "--net=" + t.values["{path:netns}"]}
+// enterRoot returns what an ordinary user needs to start the host command beside an instance's.
+func enterRoot(t *fdTable, spec *wire.Spec, options ...string) ([]string, error) {
+	argv := append([]string{spec.Nsenter, "--preserve-credentials"}, options...)
 	for _, ns := range [][2]string{{"user", "--user="}, {"mnt", "--mount="}} {
 		f, err := execdir.OpenHostNamespace(spec.Join, ns[0])
 		if err != nil {
@@ -127,7 +129,7 @@ func joinRoot(t *fdTable, spec *wire.Spec) ([]string, error) {
 		t.add(ns[0]+"ns", f)
 		argv = append(argv, ns[1]+t.values["{path:"+ns[0]+"ns}"])
 	}
-	return slices.Concat(argv, []string{"--"}, spec.Argv), nil
+	return append(argv, "--"), nil
 }
 
 func (l rootLaunch) apply(attr *syscall.SysProcAttr) {

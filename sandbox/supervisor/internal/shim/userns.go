@@ -15,19 +15,24 @@ import (
 // launchBelow starts the host command in the user namespace parent, which it takes over. A
 // writable root gets a namespace with its own ids below that.
 func launchBelow(t *fdTable, spec *wire.Spec, parent *os.File) (rootLaunch, error) {
-	enter := func(namespace *os.File) rootLaunch {
-		t.add("userns", namespace)
-		return rootLaunch{prefix: []string{spec.Nsenter, "--preserve-credentials", "--user=" + t.values["{path:userns}"], "--"}}
-	}
 	if spec.Root == nil {
-		return enter(parent), nil
+		return launchIn(t, spec, parent), nil
 	}
 	defer parent.Close()
+	return mountBelow(t, spec, parent)
+}
+
+func launchIn(t *fdTable, spec *wire.Spec, namespace *os.File) rootLaunch {
+	t.add("userns", namespace)
+	return rootLaunch{prefix: []string{spec.Nsenter, "--preserve-credentials", "--user=" + t.values["{path:userns}"], "--"}}
+}
+
+func mountBelow(t *fdTable, spec *wire.Spec, parent *os.File) (rootLaunch, error) {
 	own, err := namespaceBelow(parent, spec.Root.IDs)
 	if err != nil {
 		return rootLaunch{}, fmt.Errorf("make a user namespace: %w", err)
 	}
-	return enter(own).withMount(t, spec)
+	return launchIn(t, spec, own).withMount(t, spec)
 }
 
 // namespaceBelow makes a user namespace with ids of its parent, which the caller's user owns.

@@ -87,7 +87,7 @@ const (
 )
 
 // Root is a writable root that the shim mounts before it starts the host command, which
-// then is root of a user namespace with IDs. With Spec.Join, that instance has mounted it.
+// then is root of a user namespace with IDs. With Spec.Join and without Spec.Serve, that instance has mounted it.
 type Root struct {
 	Layer layer.Root `json:"layer"`
 	IDs   userns.IDs `json:"ids"`
@@ -98,6 +98,8 @@ type Entry struct {
 	// Image is where the image is mounted, and Mounts are made in it, in order.
 	Image  string       `json:"image"`
 	Mounts []EntryMount `json:"mounts"`
+	// Scratch volumes are mounted before those.
+	Scratch []Scratch `json:"scratch,omitempty"`
 	// Dirs and Files are created in the image. A file without content is removed.
 	Dirs  []string          `json:"dirs,omitempty"`
 	Files map[string]string `json:"files,omitempty"`

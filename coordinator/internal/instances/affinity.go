@@ -1,0 +1,84 @@
+package instances
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// affinity ties a start to the runner of its group, or of the instance that it joins.
+type affinity struct {
+	// runner is "" if any will do.
+	runner string
+	// founds says that the start makes a new group, whose other starts wait until release.
+	founds  bool
+	release func()
+	// what is on that runner, and other is the way to another one. Both are for errors.
+	what, other string
+}
+
+// affinityOf returns an affinity that the caller releases.
+func (s *Starter) affinityOf(ctx context.Context, spec *skerryv1.InstanceSpec) (affinity, error) {
+	switch name := spec.GetGroup(); {
+	case spec.GetJoin() != "":
+		to, err := s.Router.Route(ctx, "spec.join", spec.GetJoin())
+		if err != nil {
+			return affinity{}, err
+		}
+		return affinity{runner: to.Link.Name, release: func() {}, what: "the instance to join", other: "join another instance"}, nil
+	case len(name) > maxGroupName:
+		return affinity{}, problem.Limit("spec.group", fmt.Sprintf("%d bytes", maxGroupName), "use a shorter name")
+	case name != "":
+		runner, release, err := s.groups.claim(ctx, s.Lister, agentKey{auth.Caller(ctx).Subject, name})
+		return affinity{runner: runner, founds: runner == "", release: release, what: fmt.Sprintf("group %.64q", name), other: "start all members in a new group"}, err
+	}
+	return affinity{release: func() {}}, nil
+}
+
+// check returns an error if the token, or the runner or pool that a request names, excludes the runner.
+func (a affinity) check(view state.Reader, caller auth.Identity, named string) error {
+	pilot := view.Pilot(a.runner)
+	switch {
+	case a.runner == "":
+		return nil
+	case !caller.Allows(a.runner):
+		return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "use another token, or "+a.other, "%s is on a runner that the token does not allow", a.what)
+	case named == "", named == a.runner, pilot != nil && (named == pilot.GetPool() || view.Runner(named).GetStorageOnly()):
+		return nil
+	}
+	return problem.Invalid("runner", "omit it, or "+a.other, "%s is on runner %q", a.what, a.runner)
+}
+
+// checkMounts takes the runner of the workspace or the environment.
+func (a affinity) checkMounts(runner string) error {
+	if a.runner == "" || a.runner == runner {
+		return nil
+	}
+	return problem.New(connect.CodeFailedPrecondition, problem.NoRunner, a.other+", and start the instance with the mount first",
+		"%s is on runner %q, but the workspace or environment to mount is on runner %q", a.what, a.runner, runner)
+}
+
+// explain says why no other runner was tried.
+func (a affinity) explain(err error) error {
+	if a.runner == "" || err == nil {
+		return err
+	}
+	e := copyOf(err)
+	switch {
+	case e.Reason == problem.RunnerUnreachable, e.Reason == problem.LimitExceeded && e.Retryable:
+		e.Remedy = "retry later, or " + a.other
+	case e.Reason == problem.RunnerDraining, e.Reason == problem.RunnerCordoned, e.Reason == problem.NoRunner:
+		e.Remedy = a.other
+	default:
+		return err
+	}
+	e.Message = fmt.Sprintf("%s is on runner %q: %s", a.what, a.runner, strings.TrimSuffix(e.Message, "; "+problem.Of(err).GetRemedy()))
+	return e
+}

@@ -1,0 +1,23 @@
+package rpc
+
+import (
+	"net/http"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/groupspec"
+)
+
+// applyJoin completes a spec from the instance that it joins, if it names one.
+func (s instanceCalls) applyJoin(h http.Header, spec *skerryv1.InstanceSpec) error {
+	if spec.Join == "" {
+		return nil
+	}
+	target, err := s.submitter.instance(h, spec.Join)
+	if err != nil {
+		return inField("spec.join", err)
+	}
+	if err := s.submitter.checkInstanceNetwork(h, target); err != nil {
+		return inField("spec.join", err)
+	}
+	return groupspec.Join(spec, target.Status().Spec)
+}

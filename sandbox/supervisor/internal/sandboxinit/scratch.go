@@ -1,0 +1,196 @@
+package sandboxinit
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/layer"
+	"skerry.internal/sandbox/supervisor/internal/wire"
+)
+
+// scratch is a volume during changeRoot, when relative paths name the old root.
+type scratch struct {
+	wire.Scratch
+	// number counts from 1. Errors have it because the daemon hides their paths.
+	number int
+	// reserved are the mounts that follow.
+	reserved []wire.EntryMount
+}
+
+// mountScratch runs before the other mounts, so that it can neither cover them nor copy from them.
+// own is a directory of the image that one of them will hide.
+func mountScratch(e *wire.Entry, own string) error {
+	if len(e.Scratch) == 0 {
+		return nil
+	}
+	var volumes []scratch
+	for i, s := range e.Scratch {
+		volumes = append(volumes, scratch{s, i + 1, e.Mounts})
+	}
+	slices.SortFunc(volumes, func(a, b scratch) int { return strings.Compare(a.Path, b.Path) }) // parents first
+	if err := fillOnce(volumes, own); err != nil {
+		return err
+	}
+	for _, s := range volumes {
+		if err := s.mount(); err != nil {
+			return fmt.Errorf("mount scratch volume %d: %w", s.number, err)
+		}
+	}
+	return nil
+}
+
+// fillOnce leaves a mark in the instance's layer, so that a later start brings no deleted file back.
+func fillOnce(volumes []scratch, own string) error {
+	if err := makeMountPoint(own, true); err != nil {
+		return err
+	}
+	mark := own + "/scratch-filled"
+	if _, err := os.Lstat(mark); err == nil {
+		return nil
+	}
+	for _, s := range volumes {
+		if err := s.fill(); err != nil {
+			return fmt.Errorf("fill scratch volume %d: %w", s.number, err)
+		}
+	}
+	return os.Mkdir(mark, 0o700)
+}
+
+// file names an entry of the volume's directory. Commands see only "data".
+func (s scratch) file(name string) string { return "." + s.Dir + "/" + name }
+
+func descriptorPath(f *os.File) string { return fmt.Sprint("./proc/self/fd/", f.Fd()) }
+
+// openTarget checks the directory that it has opened, because a running instance can change its links.
+func (s scratch) openTarget() (*os.File, error) {
+	target, err := os.OpenFile(s.Path, unix.O_PATH|unix.O_DIRECTORY, 0)
+	if err != nil {
+		return nil, err
+	}
+	resolved, err := os.Readlink(descriptorPath(target))
+	covers := func(m wire.EntryMount) bool { return strings.HasPrefix(resolved+"/", m.Path+"/") }
+	if resolved == "/" || resolved == "/etc" || slices.ContainsFunc(s.reserved, covers) {
+		err = errors.New("its path leads to a directory that the sandbox needs; use another path")
+	}
+	if err != nil {
+		target.Close()
+		return nil, err
+	}
+	return target, nil
+}
+
+// fill gives an empty volume what the image has at its path. The copy is made beside the volume, so
+// that one that was interrupted is never taken for its content.
+func (s scratch) fill() error {
+	lock, err := os.OpenFile(s.file("lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
+		return os.NewSyscallError("flock", err)
+	}
+	umask := unix.Umask(0)
+	defer unix.Umask(umask)
+	if err := os.MkdirAll(s.file("data"), 0o777); err != nil {
+		return err
+	}
+	if err := s.publish(); err != nil || !isEmpty(s.file("data")) {
+		return err
+	}
+	if err := s.copyImage(); err != nil {
+		return err
+	}
+	return s.publish()
+}
+
+func isEmpty(name string) bool {
+	dir, err := os.Open(name)
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	_, err = dir.Readdirnames(1)
+	return errors.Is(err, io.EOF)
+}
+
+func (s scratch) copyImage() error {
+	if err := os.RemoveAll(s.file("partial")); err != nil {
+		return err
+	}
+	source, err := s.openTarget()
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	defer source.Close()
+	if err := layer.CopyDir(descriptorPath(source), s.file("partial")); err != nil {
+		return errors.Join(err, os.RemoveAll(s.file("partial")))
+	}
+	return os.Rename(s.file("partial"), s.file("copy"))
+}
+
+// publish moves a complete copy, if there is one, into the directory that others may have mounted.
+func (s scratch) publish() error {
+	entries, err := os.ReadDir(s.file("copy"))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, e := range entries {
+		to := s.file("data/" + e.Name())
+		if _, err := os.Lstat(to); err == nil { // a running member has made it
+			continue
+		}
+		if err := os.Rename(s.file("copy/"+e.Name()), to); err != nil {
+			return err
+		}
+	}
+	var st unix.Stat_t
+	if err := unix.Stat(s.file("copy"), &st); err != nil {
+		return err
+	}
+	if err := unix.Chown(s.file("data"), int(st.Uid), int(st.Gid)); err != nil {
+		return err
+	}
+	if err := unix.Chmod(s.file("data"), st.Mode&0o7777); err != nil {
+		return err
+	}
+	return os.RemoveAll(s.file("copy"))
+}
+
+func (s scratch) mount() error {
+	if s.ReadOnly { // the bind inherits it
+		if err := remountReadOnly(s.file("")); err != nil {
+			return err
+		}
+	}
+	if err := os.MkdirAll(s.Path, 0o755); err != nil {
+		return err
+	}
+	target, err := s.openTarget()
+	if err != nil {
+		return err
+	}
+	defer target.Close()
+	return unix.Mount(s.file("data"), descriptorPath(target), "", unix.MS_BIND, "")
+}
+
+func remountReadOnly(point string) error {
+	var fs unix.Statfs_t
+	if err := unix.Statfs(point, &fs); err != nil {
+		return err
+	}
+	locked := uintptr(fs.Flags) & unix.MS_NOEXEC
+	return unix.Mount("", point, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|locked, "")
+}
