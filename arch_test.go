@@ -212,12 +212,12 @@ const supervisor = module + "sandbox/supervisor"
 // supervisorParts lists what each package in sandbox/supervisor/internal may import of
 // ours. The shim and init are separate processes, and init is inside the sandbox.
 var supervisorParts = map[string][]string{
-	"wire":        {"exitcause", "layer", "userns"},
+	"wire":        {"exitcause", "layer", "sandboxnet", "userns"},
 	"proc":        {"wire"},
 	"execdir":     {"wire", "proc", "exitcause"},
 	"execlog":     {"wire", "execdir"},
-	"shim":        {"wire", "proc", "execdir", "execlog", "exitcause", "diskquota", "layer", "userns"},
-	"sandboxinit": {"wire", "proc", "exitcause", "layer", "passwd", "sudo", "userns"},
+	"shim":        {"wire", "proc", "execdir", "execlog", "exitcause", "diskquota", "layer", "sandboxnet", "userns"},
+	"sandboxinit": {"wire", "proc", "exitcause", "layer", "passwd", "sandboxnet", "sudo", "userns"},
 }
 
 func TestSupervisorProcessesStayApart(t *testing.T) {

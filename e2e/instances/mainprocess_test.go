@@ -125,7 +125,7 @@ func mainEnds(m devtest.Machines) {
 	}
 	fork := m.Adopt(devtest.Succeed(t, m.API().ForkInstance, &skerryv1.ForkInstanceRequest{InstanceId: x.ID}).Instances[0].Id)
 	awaitMainLog(fork, run+run+run).Halt()
-	wantExit(fork, 138, "on request", run+run+run)
+	wantExit(fork, 0, "on request", run+run+run)
 
 	spec = scriptSpec("echo kept >result")
 	spec.Workspace = true
@@ -142,6 +142,9 @@ func mainStops(m devtest.Machines) {
 			devtest.Succeed(t, m.API().PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: x.ID})
 			x.Halt()
 		},
+		"for a reason": func() {
+			devtest.Succeed(t, m.API().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: x.ID, Reason: "for a reason"})
+		},
 		"its timeout passed": func() {
 			devtest.Succeed(t, m.API().UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: x.ID, TimeoutS: 1})
 		},
@@ -150,7 +153,11 @@ func mainStops(m devtest.Machines) {
 		x.Resume()
 		awaitMainLog(x, "up\n")
 		stop()
-		in := wantExit(x, 138, detail, "up\nsaved\n")
+		code := int32(138)
+		if detail == "on request" { // as under Docker
+			code = 0
+		}
+		in := wantExit(x, code, detail, "up\nsaved\n")
 		devtest.WantState(t, m.Client().Wait(t, in.MainExecution), "cancelled", "cancelled")
 	}
 }

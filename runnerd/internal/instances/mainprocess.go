@@ -104,7 +104,7 @@ func (p mainProcess) submit(ctx context.Context, status *skerryv1.Instance) erro
 	in.Sandbox, in.Main, in.OneID = nil, &main.Stop, status.RootMode == rootmode.Single
 	// Cleanup, because the instance was admitted, and must resume on a full disk for its files to be deleted.
 	l := live.Launch{Argv: main.Argv, Env: main.Env, Input: main.Input, Instance: &in, Concurrent: true, Cleanup: true,
-		Network: own.Network, Networks: own.Networks, Resources: own.Resources}
+		Network: own.Network, Direct: own.Direct, Networks: own.Networks, Resources: own.Resources}
 	record := &skerryv1.Execution{Id: main.Execution, Agent: x.agent, Runner: status.Runner,
 		Interactive: l.Input != nil, Terminal: l.Input != nil && l.Input.Terminal != nil,
 		Command: &skerryv1.Command{Argv: l.Argv, Instance: x.id, User: in.User, Concurrent: true, Network: l.Network}}

@@ -16,10 +16,8 @@ func (x *Instance) Stop(ctx context.Context, req *skerryv1.StopInstanceRequest) 
 	if req.OnlySignal {
 		return mainProcess{x}.signal(ctx, req)
 	}
-	if req.Signal != "" || req.TimeoutS != nil {
-		if err := (mainProcess{x}).stopWith(ctx, req); err != nil && !errors.Is(err, supervisor.ErrNotRunning) {
-			return err
-		}
+	if err := (mainProcess{x}).stopWith(ctx, req); err != nil && !errors.Is(err, supervisor.ErrNotRunning) {
+		return err
 	}
 	return x.awaitEnd(ctx, x.requestStop(supervised.Stop{Cause: causeRequested, Reason: cmp.Or(req.Reason, "it was stopped on request")}))
 }
@@ -38,6 +36,7 @@ func (p mainProcess) stopWith(ctx context.Context, req *skerryv1.StopInstanceReq
 	if err != nil {
 		return err
 	}
+	stop.Planned = req.Reason == "" // a drain or a cancellation gives one
 	return h.StopWith(ctx, stop)
 }
 

@@ -96,8 +96,13 @@ func (c *mainCommand) serve(conn int, request []byte, file int) (reply []byte, h
 }
 
 func (c *mainCommand) stopWith(stop wire.MainStop) {
+	before := *c.p.spec.Main
 	c.p.spec.Main = &stop
-	if c.p.out.cause != "" {
+	if c.p.out.cause == "" {
+		return
+	}
+	stop.Planned = before.Planned
+	if stop != before {
 		c.terminate()
 	}
 }
@@ -109,7 +114,7 @@ func (c *mainCommand) finish() error {
 	if slot.holder.Load() != c {
 		return err
 	}
-	code := mainCode(out, c.p.spec.Main.Signal)
+	code := mainCode(out, *c.p.spec.Main)
 	slot.end.Store(&mainEnd{wire.MainExit{Code: code, OOMKilled: out.oomKills > 0}, "its main process " + mainFate(out), out.cause != ""})
 	// Without any of these, init has died, and the instance finds out why.
 	if out.end != nil || out.cause != "" || out.failure != nil || out.broken != "" {
@@ -118,7 +123,7 @@ func (c *mainCommand) finish() error {
 	return err
 }
 
-func mainCode(out outcome, stopSignal syscall.Signal) int {
+func mainCode(out outcome, stop wire.MainStop) int {
 	const signaled = 128
 	switch {
 	case out.failure != nil:
@@ -129,8 +134,8 @@ func mainCode(out outcome, stopSignal syscall.Signal) int {
 		return signaled + int(syscall.SIGKILL)
 	case out.end.Status.Signaled():
 		return signaled + int(out.end.Status.Signal())
-	case out.cause != "" && out.end.Status.ExitStatus() == 0:
-		return signaled + int(stopSignal)
+	case out.cause != "" && !stop.Planned && out.end.Status.ExitStatus() == 0:
+		return signaled + int(stop.Signal)
 	}
 	return out.end.Status.ExitStatus()
 }

@@ -10,11 +10,13 @@ type MainStop struct {
 	Signal syscall.Signal `json:"signal,omitempty"`
 	// Timeout is the time from Signal to SIGKILL.
 	Timeout time.Duration `json:"timeoutNanos,omitempty"`
+	// Planned marks the owner's ordinary stop, which cuts no work off.
+	Planned bool `json:"planned,omitempty"`
 }
 
 // MainExit is how an instance's main process ended.
 type MainExit struct {
-	// Code is as a shell reports it, but never 0 for a process that was stopped.
+	// Code is as a shell reports it, but never 0 for a process whose stop was not planned.
 	Code      int  `json:"code"`
 	OOMKilled bool `json:"oomKilled,omitempty"`
 }
