@@ -127,6 +127,9 @@ func (p Policy) proxyEnvironment() map[string]string {
 	if p.writableRoot() { // tasks also reach their own servers by these
 		direct += ",0.0.0.0,127.0.1.1," + p.withDefaults().Hostname
 	}
+	if p.Link.Member.Number != 0 { // no list could have the members that start later
+		direct = "*"
+	}
 	return map[string]string{
 		"http_proxy": proxy, "HTTP_PROXY": proxy, "https_proxy": proxy, "HTTPS_PROXY": proxy,
 		"all_proxy": proxy, "ALL_PROXY": proxy, "no_proxy": direct, "NO_PROXY": direct,

@@ -125,7 +125,7 @@ func mainEnds(m devtest.Machines) {
 	}
 	fork := m.Adopt(devtest.Succeed(t, m.API().ForkInstance, &skerryv1.ForkInstanceRequest{InstanceId: x.ID}).Instances[0].Id)
 	awaitMainLog(fork, run+run+run).Halt()
-	wantExit(fork, 0, "on request", run+run+run)
+	wantExit(fork, 138, "on request", run+run+run)
 
 	spec = scriptSpec("echo kept >result")
 	spec.Workspace = true

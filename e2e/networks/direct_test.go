@@ -70,6 +70,8 @@ func TestNamesAndDirectConnections(t *testing.T) {
 
 			curl := "curl -sS --noproxy '*'" + url
 			m.Start(&skerryv1.InstanceSpec{Network: "web"}).Prints(curl, "the page\n")
+			// curl reports a refused connection (7) and an unknown name (6) as it does without a policy.
+			m.Start(&skerryv1.InstanceSpec{Network: "web", Group: "g", Aliases: []string{"db"}}).Prints("curl -s db:81; echo $?; curl -s bd; echo $?; curl -s"+url, "7\n6\nthe page\n")
 			m.Start(&skerryv1.InstanceSpec{}).Prints("getent ahostsv4 localhost | cut -d' ' -f1 | sort -u", "127.0.0.1\n")
 			wantHint(t, m.Client(), &skerryv1.RunOptions{Network: "web"}, curl, "only its HTTP proxy")
 			for range 2 { // the second may get a prepared sandbox

@@ -97,7 +97,7 @@ func parseHosts(spec *skerryv1.InstanceSpec) (lines []string, _ error) {
 
 // NeedsImage refuses a field to an instance that has the host's system.
 func NeedsImage(field string) error {
-	return problem.Invalid(field, "set an image with its own system", "cannot be used without an image, because the instance's root is read-only")
+	return problem.Invalid(field, "start the instance from an image", "cannot be used without an image, because the instance's root is read-only")
 }
 
 // Join completes spec with what it takes from the spec of the instance that it joins.

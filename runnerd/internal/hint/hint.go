@@ -64,13 +64,15 @@ func (r Run) cannotResolve() bool {
 		"could not translate host name", "bad address '", "Name does not resolve", "NXDOMAIN", "ENETUNREACH")
 }
 
-// lostOutside reports whether a connection to a name outside the sandbox was refused or reset.
+// lostOutside reports whether a connection that may have left the sandbox was refused or reset.
 func (r Run) lostOutside() bool {
-	return r.says("198.19.", "ssh: connect to host") && !r.says("to host localhost", "to host 127.") && r.says("refused", "reset", "REFUSED", "RESET", "Connect call failed")
+	local := callsLocal(r.Command) || r.says("localhost", "127.0.0.1", "172.27.83.")
+	return !local && r.says("Connection refused", "Connection reset", "ECONNREFUSED", "ECONNRESET", "Connect call failed", "Couldn't connect to server")
 }
 
 func (r Run) portHint() string {
-	return "the server is down, or network policy " + r.Network + " does not allow that port; a protocol other than HTTP or TLS needs a rule with its port"
+	return "the server is down, or it is outside and network policy " + r.Network + " does not allow that port or its private address; " +
+		"a protocol other than HTTP or TLS needs a rule with its port"
 }
 
 // Of returns the hint for a run, or "".

@@ -18,7 +18,8 @@ func routerHook(c Config) hook {
 		if !r.Direct {
 			return nil
 		}
-		_, err := c.Gateway.OpenFor(r.id, &egress.Policy{Name: skerryv1.NetworkNone}, r.gatewayGroup()) // one that is open stays
+		nothing := &egress.Policy{Name: skerryv1.NetworkNone, Narrows: &egress.Policy{}} // otherwise it counts as removed
+		_, err := c.Gateway.OpenFor(r.id, nothing, r.gatewayGroup()) // one that is open stays
 		return err
 	}
 	return hook{
