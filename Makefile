@@ -130,9 +130,9 @@ test-tools: setup build-tests ## Run the tests with Slurm, a browser, SDKs and p
 	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' $(filter-out ./runnerd/,$(TOOL_PACKAGES))
 	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' ./runnerd
 
-.PHONY: test-long test-fresh test-newest test-old-kernel test-harness test-podman test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
-test-long: ## Run test-fresh, test-load, test-newest, test-harness, test-podman, test-slurm, test-slurm-vm, test-stack, test-model, test-vm, test-old-kernel and test-packages
-	@$(MAKE) --no-print-directory -j1 test-fresh test-load test-newest test-harness test-podman test-slurm test-slurm-vm test-stack test-model test-vm test-old-kernel test-packages
+.PHONY: test-long test-fresh test-newest test-old-kernel test-harness test-services test-podman test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
+test-long: ## Run test-fresh, test-load, test-newest, test-harness, test-services, test-podman, test-slurm, test-slurm-vm, test-stack, test-model, test-vm, test-old-kernel and test-packages
+	@$(MAKE) --no-print-directory -j1 test-fresh test-load test-newest test-harness test-services test-podman test-slurm test-slurm-vm test-stack test-model test-vm test-old-kernel test-packages
 
 test-fresh: ## Run make demo and make test on a minimal Debian system with empty Go caches (as root)
 	@deploy/scripts/setup.sh fresh
@@ -153,6 +153,10 @@ test-harness: TEST_PARALLEL = 1
 test-harness: build-tests ## Run the published Harbor and Inspect (as root; installs them)
 	@deploy/scripts/setup.sh harness
 	@$(RUN_TESTS) -tags harness -run '^TestHarness' ./e2e/clients ./e2e/slurm
+
+test-services: build-tests ## Run real network clients, PostgreSQL and Redis in instances (as root; builds a Debian image)
+	@deploy/scripts/setup.sh services
+	@$(RUN_TESTS) -tags services -run '^TestServices$$' ./e2e/slurm
 
 test-podman: build-tests ## Compare instances and image builds with Podman's (as root; installs it)
 	@deploy/scripts/setup.sh podman
@@ -226,6 +230,12 @@ soak: build ## For SOAK (default 5m) each: collect garbage beside four writers, 
 bench: build ## Measure the budgets, side by side with their peers
 	@deploy/scripts/setup.sh bench
 	@SKERRY_BIN=$(CURDIR)/bin e2e/bench/run.sh
+	@$(MAKE) --no-print-directory bench-network
+
+.PHONY: bench-network
+bench-network: build ## Measure the network of instances beside rootless Podman's (as root)
+	@deploy/scripts/setup.sh bench
+	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/instances -run '^TestMeasureNetwork$$' $(ARGS)
 
 # The programs keep their symbols, for profiles.
 .PHONY: bench-images

@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -64,7 +65,7 @@ func CheckInstance(ctx context.Context, logs skerryv1connect.ExecutionServiceCli
 		return &InstanceError{Instance: in, Output: lastOutput(ctx, logs, in.MainExecution)}
 	case in.State == skerryv1.InstancePaused:
 		return &InstanceError{Instance: in}
-	case in.State == skerryv1.InstanceRunning && in.Health.GetState() == "unhealthy":
+	case in.State == skerryv1.InstanceRunning && in.Health.GetState() == instancerecord.Unhealthy:
 		return &InstanceError{Instance: in, Output: in.Health.Output}
 	}
 	return nil
@@ -91,7 +92,7 @@ func lastOutput(ctx context.Context, logs skerryv1connect.ExecutionServiceClient
 // Only ctx limits the wait. After a [Temporary] failure it retries for up to a minute.
 func (c *Client) WaitHealthy(ctx context.Context, id string) (*skerryv1.Instance, error) {
 	in, err := c.waitInstance(ctx, &skerryv1.GetInstanceRequest{InstanceId: id, WaitHealthy: true}, func(in *skerryv1.Instance) bool {
-		return in.State != skerryv1.InstanceStarting && (in.State != skerryv1.InstanceRunning || in.Health.GetState() != "starting")
+		return in.State != skerryv1.InstanceStarting && !instancerecord.AwaitsHealth(in)
 	})
 	if err != nil {
 		return nil, err

@@ -169,7 +169,7 @@ type Store struct {
 	ChangeTracking string `yaml:"change_tracking"`
 }
 
-// REAPI is the remote cache for build tools; see docs/interop.md.
+// REAPI is the remote cache for build tools; see docs/backup.md.
 type REAPI struct {
 	// Address of the Remote Execution API build cache. Empty disables it. Without TLS it must be a loopback address.
 	Listen string `yaml:"listen"`

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | tools | long | newest | harness | podman | bench | images | lint | fresh | vmtest | vmtest-arm64]   (default: tools)
+# Usage: setup.sh [demo | test | tools | long | newest | harness | services | podman | bench | images | lint | fresh | vmtest | vmtest-arm64]   (default: tools)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
@@ -68,6 +68,12 @@ for_podman() {
 	command -v podman >/dev/null || need+=(podman)
 }
 
+for_bench() {
+	for_podman
+	command -v slirp4netns >/dev/null || need+=(slirp4netns)
+	command -v redis-server >/dev/null || programs+=(redis-server)
+}
+
 for_lint() {
 	command -v git >/dev/null || need+=(git)
 	command -v shellcheck >/dev/null || need+=(shellcheck)
@@ -95,13 +101,14 @@ for_vmtest_arm64() {
 case $goal in
 demo) for_demo ;;
 test) for_test ;;
-tools | race | long | newest | harness) for_tools ;;
-podman | bench | images) for_podman ;;
+tools | race | long | newest | harness | services) for_tools ;;
+podman | images) for_podman ;;
+bench) for_bench ;;
 lint) for_lint ;;
 fresh) for_fresh ;;
 vmtest) for_vmtest ;;
 vmtest-arm64) for_vmtest_arm64 ;;
-*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | podman | bench | images | lint | fresh | vmtest | vmtest-arm64]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | services | podman | bench | images | lint | fresh | vmtest | vmtest-arm64]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
@@ -232,6 +239,23 @@ fi
 [ "$goal" != long ] || conda_tool ray bin/ray python=3.12 ray-core=2.54.0
 [ "$goal" != bench ] || conda_tool apptainer bin/apptainer apptainer
 [ "$goal" != images ] || conda_tool python3.12 bin/pip python=3.12 pip
+
+# A Debian root file system with servers, and with clients that ignore the proxy variables.
+services() {
+	local to=$tools/services
+	local names=maven,default-jdk-headless,nodejs,python3-aiohttp,python3-psycopg2,python3-redis,git,openssh-client,openssh-server,postgresql,redis-server,gosu
+	[ ! -e $to/rootfs.tar ] || return 0
+	need_root a Debian root file system
+	echo "setup: building a Debian root file system in $to"
+	"${sudo[@]}" mkdir -p $to
+	local options=(--dpkgopt=force-unsafe-io) unused
+	for unused in '/usr/share/doc/*' '/usr/share/locale/*' '*.jmod' '*/libLLVM*' '*/libz3*' '*/bitcode/*'; do
+		options+=("--dpkgopt=path-exclude=$unused")
+	done
+	"${sudo[@]}" mmdebstrap --quiet --variant=essential --include=$names "${options[@]}" bookworm $to/new.tar
+	"${sudo[@]}" mv $to/new.tar $to/rootfs.tar
+}
+[ "$goal" != services ] || services
 
 # Harbor and Inspect, at locked versions. They need a newer Python than Debian 12 has.
 harnesses() {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/internal/units"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -229,7 +230,7 @@ func instanceText(in *skerryv1.Instance) string {
 	}
 	if in.GetState() == skerryv1.InstanceStarting {
 		text += "; wait for it with instance_list"
-	} else if instanceio.Health(in) == "starting" {
+	} else if instancerecord.AwaitsHealth(in) {
 		text += "; it is not ready yet: wait with instance_list and until healthy"
 	}
 	return text + "\n"
