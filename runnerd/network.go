@@ -55,8 +55,8 @@ type NetworkPolicy struct {
 	Host bool `yaml:"host"`
 	// With host: the interface that ranks use to reach each other. Empty means that of the default route, or else the first with an address.
 	Interface string `yaml:"interface"`
-	// Give commands in workspaces DNS and connections without the proxy, as instances always have. Each command then starts a few milliseconds later.
-	DirectCommands bool `yaml:"direct_commands"`
+	// Give commands in workspaces only the proxy, without DNS and direct connections. That saves CPU time at each start. Instances are not affected.
+	ProxyOnlyCommands bool `yaml:"proxy_only_commands"`
 }
 
 // UpstreamProxy leads all requests that policies allow through another proxy.
@@ -131,7 +131,7 @@ func (p NetworkPolicy) validateHost(field string) error {
 		set  bool
 	}{
 		{"allow", len(p.Allow) > 0}, {"headers", len(p.Headers) > 0}, {"max_connections", p.MaxConnections != 0}, {"max_bytes_down", p.MaxBytesDown != 0},
-		{"max_bytes_up", p.MaxBytesUp != 0}, {"idle_timeout", p.IdleTimeout != 0}, {"max_duration", p.MaxDuration != 0}, {"direct_commands", p.DirectCommands},
+		{"max_bytes_up", p.MaxBytesUp != 0}, {"idle_timeout", p.IdleTimeout != 0}, {"max_duration", p.MaxDuration != 0}, {"proxy_only_commands", p.ProxyOnlyCommands},
 	} {
 		if key.set {
 			return &config.FieldError{Field: field + "." + key.name, Problem: "cannot be enforced with host: true, which bypasses the gateway", Remedy: "remove one of the two"}
@@ -149,7 +149,7 @@ func (n Network) host() []string {
 }
 
 func (n Network) direct() []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(n.Policies)), func(name string) bool { return !n.Policies[name].DirectCommands })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(n.Policies)), func(name string) bool { return n.Policies[name].ProxyOnlyCommands })
 }
 
 func (u UpstreamProxy) validate() error {

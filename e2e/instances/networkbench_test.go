@@ -19,6 +19,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/sandbox/supervisor/internal/proc"
 )
 
 var networkPercent = flag.Int("percent", 100, "size of the network measurements")
@@ -28,8 +29,8 @@ func scaled(n int) int { return max(1, n**networkPercent/100) }
 const networkPolicies = `limits: {memory: 2GiB}
 network:
   policies:
-    direct: {allow: ["files.test:PORT", "127.0.0.1:PORT", mirror.test], direct_commands: true}
-    proxy: {allow: ["files.test:PORT", "127.0.0.1:PORT", mirror.test], direct_commands: false}
+    direct: {allow: ["files.test:PORT", "127.0.0.1:PORT", mirror.test]}
+    proxy: {allow: ["files.test:PORT", "127.0.0.1:PORT", mirror.test], proxy_only_commands: true}
 `
 
 // networkBench compares the network of instances with rootless Podman's.
@@ -190,9 +191,9 @@ func (b networkBench) commandCost() {
 	}
 	proxy, direct := callers("proxy"), callers("direct")
 	ms := medians(scaled(61), proxy[0], direct[0])
-	b.T.Logf("%s: true in a workspace: %.2f ms with the proxy; direct_commands adds %.2f ms (budget 2)", b.user, ms[0], ms[1]-ms[0])
+	b.T.Logf("%s: true in a workspace: %.2f ms with the proxy; a router adds %.2f ms (budget 2)", b.user, ms[0], ms[1]-ms[0])
 	without, with := perSecond(proxy), perSecond(direct)
-	b.T.Logf("%s: commands per second, 8 callers: %.0f with the proxy, %.0f with direct_commands; %.2f x (no budget)", b.user, without, with, with/without)
+	b.T.Logf("%s: commands per second, 8 callers: %.0f with the proxy, %.0f with a router; %.2f x (no budget)", b.user, without, with, with/without)
 }
 
 // memory measures the growth from each batch of instances. The kernel's figures are the whole host's.

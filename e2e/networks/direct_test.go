@@ -24,7 +24,7 @@ func newSite(t *testing.T) site {
 	_, port, _ := net.SplitHostPort(address)
 	hosts := devtest.WriteFile(t, filepath.Join(dir, "hosts"), "127.0.0.1 localhost site.example\n")
 	allow := fmt.Sprintf("allow: [%q, %q]", address, "site.example:"+port)
-	config := devtest.WriteFile(t, filepath.Join(dir, "runnerd.yaml"), "network: {policies: {web: {"+allow+"}, direct: {"+allow+", direct_commands: true}}}\n")
+	config := devtest.WriteFile(t, filepath.Join(dir, "runnerd.yaml"), "network: {policies: {web: {"+allow+", proxy_only_commands: true}, direct: {"+allow+"}}}\n")
 	for _, name := range []string{filepath.Dir(dir), dir, hosts, config} { // for an ordinary user
 		if err := os.Chmod(name, 0o755); err != nil {
 			t.Fatal(err)
@@ -72,6 +72,7 @@ func TestNamesAndDirectConnections(t *testing.T) {
 			m.Start(&skerryv1.InstanceSpec{Network: "web"}).Prints(curl, "the page\n")
 			// curl reports a refused connection (7) and an unknown name (6) as it does without a policy.
 			m.Start(&skerryv1.InstanceSpec{Network: "web", Group: "g", Aliases: []string{"db"}}).Prints("curl -s db:81; echo $?; curl -s bd; echo $?; curl -s"+url, "7\n6\nthe page\n")
+			m.Start(&skerryv1.InstanceSpec{Hostname: "own"}).Prints("cat /etc/hostname; hostname -i", "own\n127.0.1.1\n")
 			m.Start(&skerryv1.InstanceSpec{}).Prints("getent ahostsv4 localhost | cut -d' ' -f1 | sort -u", "127.0.0.1\n")
 			wantHint(t, m.Client(), &skerryv1.RunOptions{Network: "web"}, curl, "only its HTTP proxy")
 			for range 2 { // the second may get a prepared sandbox
@@ -92,7 +93,7 @@ func reachesItself(x devtest.Machine, s site) {
 
 func TestDirectCommandsWithEachBackend(t *testing.T) {
 	t.Parallel()
-	devtest.WithEachBackend(t, "network: {policies: {direct: {allow: [site.example], direct_commands: true}}}\n", func(t *testing.T, d *devtest.Dev) {
+	devtest.WithEachBackend(t, "network: {policies: {direct: {allow: [site.example]}}}\n", func(t *testing.T, d *devtest.Dev) {
 		d.Admin().Prints(t, &skerryv1.RunOptions{Network: "direct"}, "getent hosts site.example | cut -d. -f1,2; getent hosts other.example || echo denied", "198.19\ndenied\n")
 	})
 }

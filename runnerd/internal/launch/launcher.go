@@ -67,6 +67,7 @@ func (l *Launcher) Held(id string) []*skerryv1.DeviceUse {
 }
 
 func (l *Launcher) request(id string, w *workspace.Workspace, launch execution.Launch) *request {
+	launch.Direct = l.direct(launch)
 	r := &request{Launch: launch, id: id, settings: l.cfg.Settings(), dir: l.cfg.ExecutionDir(id), workspace: w}
 	if w != nil {
 		uid, gid := w.Owner()

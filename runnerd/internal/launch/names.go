@@ -38,6 +38,13 @@ func (r *request) generatedFiles() (files []generatedFile) {
 	add(r.Rank != nil, "/etc/hostname", func(r *request) ([]byte, error) { return []byte(rankName(r.Rank.Index) + "\n"), nil })
 	add(r.HostNetwork, "/etc/resolv.conf", func(*request) ([]byte, error) { return readIfExists("/etc/resolv.conf") })
 	add(r.Rank != nil && r.Rank.Table != "", rankTablePath, func(r *request) ([]byte, error) { return rankTable(r.Rank) })
+	if in := r.Instance; in != nil && in.HostSystem && in.Sandbox.Hostname != "" { // an image's own files are changed instead
+		add(true, "/etc/hostname", func(*request) ([]byte, error) { return []byte(in.Sandbox.Hostname + "\n"), nil })
+		add(in.Sandbox.Member.Number == 0, "/etc/hosts", func(r *request) ([]byte, error) {
+			text, err := hostsFile(r)
+			return fmt.Appendln(text, "127.0.1.1", in.Sandbox.Hostname), err
+		})
+	}
 	return files
 }
 

@@ -19,7 +19,7 @@ func routerHook(c Config) hook {
 			return nil
 		}
 		nothing := &egress.Policy{Name: skerryv1.NetworkNone, Narrows: &egress.Policy{}} // otherwise it counts as removed
-		_, err := c.Gateway.OpenFor(r.id, nothing, r.gatewayGroup()) // one that is open stays
+		_, err := c.Gateway.OpenFor(r.id, nothing, r.gatewayGroup())                     // one that is open stays
 		return err
 	}
 	return hook{
@@ -38,9 +38,15 @@ func routerHook(c Config) hook {
 	}
 }
 
+// direct reports whether a sandbox has a router. Build steps and jobs name hosts, and have no policy that chooses.
+func (l *Launcher) direct(launch execution.Launch) bool {
+	namesHosts := launch.Build != nil && len(launch.Build.Hosts) > 0 || launch.Job != nil && len(launch.Job.Hosts) > 0
+	return !launch.HostNetwork && (launch.Direct || namesHosts && l.ProxyOnly() == "")
+}
+
 // serveRouter connects a supervisor's router to the gateway.
 func (l *Launcher) serveRouter(id string, launch execution.Launch, h *supervisor.Handle) {
-	if !launch.Direct || launch.Instance != nil && launch.Instance.ID != id {
+	if !l.direct(launch) || launch.Instance != nil && launch.Instance.ID != id {
 		return
 	}
 	l.cfg.Gateway.ServeRouter(id, h.RouterSockets, func() []sandboxnet.Peer {

@@ -22,7 +22,7 @@ func groupFlags(c *cobra.Command, s *skerryv1.InstanceSpec) {
 	flags.StringVar(&s.Hostname, "hostname", "", "host name (default: skerry, or in a group one made from the ID)")
 	flags.StringArrayVar(&s.Hosts, "add-host", nil, "entry for /etc/hosts, as NAME=ADDRESS (repeatable)")
 	flags.Var(nonEmpty{&s.Join}, "join", "share the loopback interface, address and network policy of this running instance")
-	flags.StringArrayVar(&s.Scratch, "scratch", nil, "scratch volume of the group to mount, as PATH, NAME:PATH or NAME:PATH:ro (repeatable)")
+	flags.StringArrayVar(&s.Scratch, "scratch", nil, "scratch volume of the group to mount, as PATH, NAME:PATH or NAME:PATH:ro; needs --image (repeatable)")
 }
 
 // mainFlags adds the flags of a main process, and sets it when the arguments are checked.
