@@ -178,8 +178,11 @@ type ImageConfig struct {
 	Shell   []string `protobuf:"bytes,7,rep,name=shell,proto3" json:"shell,omitempty"`
 	OnBuild []string `protobuf:"bytes,8,rep,name=on_build,json=onBuild,proto3" json:"on_build,omitempty"`
 	// STOPSIGNAL and HEALTHCHECK. A runner before API level 5 drops these too.
-	StopSignal    string       `protobuf:"bytes,9,opt,name=stop_signal,json=stopSignal,proto3" json:"stop_signal,omitempty"`
-	HealthCheck   *HealthCheck `protobuf:"bytes,10,opt,name=health_check,json=healthCheck,proto3" json:"health_check,omitempty"`
+	StopSignal  string       `protobuf:"bytes,9,opt,name=stop_signal,json=stopSignal,proto3" json:"stop_signal,omitempty"`
+	HealthCheck *HealthCheck `protobuf:"bytes,10,opt,name=health_check,json=healthCheck,proto3" json:"health_check,omitempty"`
+	// EXPOSE, as PORT/PROTOCOL, and VOLUME. They are kept for clients, and dropped likewise.
+	ExposedPorts  []string `protobuf:"bytes,11,rep,name=exposed_ports,json=exposedPorts,proto3" json:"exposed_ports,omitempty"`
+	Volumes       []string `protobuf:"bytes,12,rep,name=volumes,proto3" json:"volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -280,6 +283,20 @@ func (x *ImageConfig) GetStopSignal() string {
 func (x *ImageConfig) GetHealthCheck() *HealthCheck {
 	if x != nil {
 		return x.HealthCheck
+	}
+	return nil
+}
+
+func (x *ImageConfig) GetExposedPorts() []string {
+	if x != nil {
+		return x.ExposedPorts
+	}
+	return nil
+}
+
+func (x *ImageConfig) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
 	}
 	return nil
 }
@@ -990,7 +1007,7 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x127\n" +
 	"\tlast_used\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\blastUsed\x12\x1f\n" +
 	"\vhost_system\x18\f \x01(\bR\n" +
-	"hostSystem\"\x9b\x03\n" +
+	"hostSystem\"\xe6\x03\n" +
 	"\vImageConfig\x12\x10\n" +
 	"\x03env\x18\x01 \x03(\tR\x03env\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +
@@ -1005,7 +1022,9 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	"\vstop_signal\x18\t \x01(\tB\x04\xea\x84\x1c\x00R\n" +
 	"stopSignal\x12?\n" +
 	"\fhealth_check\x18\n" +
-	" \x01(\v2\x16.skerry.v1.HealthCheckB\x04\xea\x84\x1c\x00R\vhealthCheck\x1a9\n" +
+	" \x01(\v2\x16.skerry.v1.HealthCheckB\x04\xea\x84\x1c\x00R\vhealthCheck\x12)\n" +
+	"\rexposed_ports\x18\v \x03(\tB\x04\xea\x84\x1c\x00R\fexposedPorts\x12\x1e\n" +
+	"\avolumes\x18\f \x03(\tB\x04\xea\x84\x1c\x00R\avolumes\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf3\x01\n" +

@@ -70,14 +70,17 @@ type InstanceSpec struct {
 	// Entries for /etc/hosts, as NAME=ADDRESS. They need an image.
 	Hosts []string `protobuf:"bytes,22,rep,name=hosts,proto3" json:"hosts,omitempty"`
 	// ID of a running instance whose loopback interface, address and network policy this one shares.
+	// It stops with that one.
 	Join string `protobuf:"bytes,23,opt,name=join,proto3" json:"join,omitempty"`
-	// Scratch volumes of the group to mount, as PATH, NAME:PATH or NAME:PATH:ro. They are
-	// deleted with its last member.
+	// Scratch volumes of the group to mount, as PATH, NAME:PATH or NAME:PATH:ro. They need an
+	// image, and are deleted with its last member.
 	Scratch []string `protobuf:"bytes,24,rep,name=scratch,proto3" json:"scratch,omitempty"`
 	// Run a main process at each start. The instance stops when it ends.
 	Main *MainProcess `protobuf:"bytes,25,opt,name=main,proto3" json:"main,omitempty"`
 	// Its fields replace those of the image's check. Unset: the image's check runs only with main.
-	HealthCheck   *HealthCheck `protobuf:"bytes,26,opt,name=health_check,json=healthCheck,proto3" json:"health_check,omitempty"`
+	HealthCheck *HealthCheck `protobuf:"bytes,26,opt,name=health_check,json=healthCheck,proto3" json:"health_check,omitempty"`
+	// Further directories to mount. They need an image.
+	Mounts        []*InstanceMount `protobuf:"bytes,27,rep,name=mounts,proto3" json:"mounts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -294,6 +297,93 @@ func (x *InstanceSpec) GetHealthCheck() *HealthCheck {
 	return nil
 }
 
+func (x *InstanceSpec) GetMounts() []*InstanceMount {
+	if x != nil {
+		return x.Mounts
+	}
+	return nil
+}
+
+// InstanceMount mounts either a named volume, or a directory or file in one of the runner's volumes.
+type InstanceMount struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Where the instance sees it.
+	Path     string `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	ReadOnly bool   `protobuf:"varint,2,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
+	// One of the agent's named volumes. The first mount creates it, and later ones run on its runner.
+	NamedVolume string `protobuf:"bytes,3,opt,name=named_volume,json=namedVolume,proto3" json:"named_volume,omitempty"`
+	// A volume of the runner, and a relative path in it.
+	Volume        string `protobuf:"bytes,4,opt,name=volume,proto3" json:"volume,omitempty"`
+	Subpath       string `protobuf:"bytes,5,opt,name=subpath,proto3" json:"subpath,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstanceMount) Reset() {
+	*x = InstanceMount{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstanceMount) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstanceMount) ProtoMessage() {}
+
+func (x *InstanceMount) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstanceMount.ProtoReflect.Descriptor instead.
+func (*InstanceMount) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *InstanceMount) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *InstanceMount) GetReadOnly() bool {
+	if x != nil {
+		return x.ReadOnly
+	}
+	return false
+}
+
+func (x *InstanceMount) GetNamedVolume() string {
+	if x != nil {
+		return x.NamedVolume
+	}
+	return ""
+}
+
+func (x *InstanceMount) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *InstanceMount) GetSubpath() string {
+	if x != nil {
+		return x.Subpath
+	}
+	return ""
+}
+
 // MainProcess is what an instance runs. Without any field, it is the image's ENTRYPOINT and CMD.
 type MainProcess struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -306,14 +396,18 @@ type MainProcess struct {
 	// Seconds from that signal to SIGKILL, at most the runner's max_grace. Unset: 10.
 	StopTimeoutS *uint32 `protobuf:"varint,4,opt,name=stop_timeout_s,json=stopTimeoutS,proto3,oneof" json:"stop_timeout_s,omitempty"`
 	// Set: its standard input is written by WriteInput.
-	Interactive   *Interactive `protobuf:"bytes,5,opt,name=interactive,proto3" json:"interactive,omitempty"`
+	Interactive *Interactive `protobuf:"bytes,5,opt,name=interactive,proto3" json:"interactive,omitempty"`
+	// Chips that it holds, as a command does. The instance is starting while it waits for them.
+	Npu uint32 `protobuf:"varint,6,opt,name=npu,proto3" json:"npu,omitempty"`
+	// As in RunOptions.
+	WaitForReader bool `protobuf:"varint,7,opt,name=wait_for_reader,json=waitForReader,proto3" json:"wait_for_reader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MainProcess) Reset() {
 	*x = MainProcess{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[1]
+	mi := &file_skerry_v1_instance_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -325,7 +419,7 @@ func (x *MainProcess) String() string {
 func (*MainProcess) ProtoMessage() {}
 
 func (x *MainProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[1]
+	mi := &file_skerry_v1_instance_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -338,7 +432,7 @@ func (x *MainProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MainProcess.ProtoReflect.Descriptor instead.
 func (*MainProcess) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{1}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *MainProcess) GetEntrypoint() []string {
@@ -376,6 +470,20 @@ func (x *MainProcess) GetInteractive() *Interactive {
 	return nil
 }
 
+func (x *MainProcess) GetNpu() uint32 {
+	if x != nil {
+		return x.Npu
+	}
+	return 0
+}
+
+func (x *MainProcess) GetWaitForReader() bool {
+	if x != nil {
+		return x.WaitForReader
+	}
+	return false
+}
+
 // InstanceHealth is the result of an instance's health checks since its last start.
 type InstanceHealth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -393,7 +501,7 @@ type InstanceHealth struct {
 
 func (x *InstanceHealth) Reset() {
 	*x = InstanceHealth{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[2]
+	mi := &file_skerry_v1_instance_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -405,7 +513,7 @@ func (x *InstanceHealth) String() string {
 func (*InstanceHealth) ProtoMessage() {}
 
 func (x *InstanceHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[2]
+	mi := &file_skerry_v1_instance_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -418,7 +526,7 @@ func (x *InstanceHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceHealth.ProtoReflect.Descriptor instead.
 func (*InstanceHealth) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{2}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *InstanceHealth) GetState() string {
@@ -507,7 +615,7 @@ type Instance struct {
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[3]
+	mi := &file_skerry_v1_instance_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -519,7 +627,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[3]
+	mi := &file_skerry_v1_instance_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -532,7 +640,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{3}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Instance) GetId() string {
@@ -726,14 +834,16 @@ type StartInstanceRequest struct {
 	// Choose a runner that has at least this many devices. The instance holds none.
 	Npu uint32 `protobuf:"varint,7,opt,name=npu,proto3" json:"npu,omitempty"`
 	// Also wait, within wait_ms, while its health is "starting".
-	WaitHealthy   bool `protobuf:"varint,8,opt,name=wait_healthy,json=waitHealthy,proto3" json:"wait_healthy,omitempty"`
+	WaitHealthy bool `protobuf:"varint,8,opt,name=wait_healthy,json=waitHealthy,proto3" json:"wait_healthy,omitempty"`
+	// Run without the main process and the health check until ResumeInstance, so that files can be copied first.
+	HoldMain      bool `protobuf:"varint,9,opt,name=hold_main,json=holdMain,proto3" json:"hold_main,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *StartInstanceRequest) Reset() {
 	*x = StartInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[4]
+	mi := &file_skerry_v1_instance_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -745,7 +855,7 @@ func (x *StartInstanceRequest) String() string {
 func (*StartInstanceRequest) ProtoMessage() {}
 
 func (x *StartInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[4]
+	mi := &file_skerry_v1_instance_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -758,7 +868,7 @@ func (x *StartInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartInstanceRequest.ProtoReflect.Descriptor instead.
 func (*StartInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{4}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *StartInstanceRequest) GetSpec() *InstanceSpec {
@@ -817,6 +927,13 @@ func (x *StartInstanceRequest) GetWaitHealthy() bool {
 	return false
 }
 
+func (x *StartInstanceRequest) GetHoldMain() bool {
+	if x != nil {
+		return x.HoldMain
+	}
+	return false
+}
+
 type StartInstanceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Instance      *Instance              `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
@@ -826,7 +943,7 @@ type StartInstanceResponse struct {
 
 func (x *StartInstanceResponse) Reset() {
 	*x = StartInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[5]
+	mi := &file_skerry_v1_instance_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -838,7 +955,7 @@ func (x *StartInstanceResponse) String() string {
 func (*StartInstanceResponse) ProtoMessage() {}
 
 func (x *StartInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[5]
+	mi := &file_skerry_v1_instance_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -851,7 +968,7 @@ func (x *StartInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartInstanceResponse.ProtoReflect.Descriptor instead.
 func (*StartInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{5}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StartInstanceResponse) GetInstance() *Instance {
@@ -886,7 +1003,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[6]
+	mi := &file_skerry_v1_instance_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -898,7 +1015,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[6]
+	mi := &file_skerry_v1_instance_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -911,7 +1028,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListInstancesRequest) GetLabels() map[string]string {
@@ -991,7 +1108,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[7]
+	mi := &file_skerry_v1_instance_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1003,7 +1120,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[7]
+	mi := &file_skerry_v1_instance_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1016,7 +1133,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -1064,7 +1181,7 @@ type GetInstanceRequest struct {
 
 func (x *GetInstanceRequest) Reset() {
 	*x = GetInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[8]
+	mi := &file_skerry_v1_instance_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1193,7 @@ func (x *GetInstanceRequest) String() string {
 func (*GetInstanceRequest) ProtoMessage() {}
 
 func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[8]
+	mi := &file_skerry_v1_instance_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1206,7 @@ func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceRequest.ProtoReflect.Descriptor instead.
 func (*GetInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetInstanceRequest) GetInstanceId() string {
@@ -1138,7 +1255,7 @@ type GetInstanceResponse struct {
 
 func (x *GetInstanceResponse) Reset() {
 	*x = GetInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[9]
+	mi := &file_skerry_v1_instance_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1267,7 @@ func (x *GetInstanceResponse) String() string {
 func (*GetInstanceResponse) ProtoMessage() {}
 
 func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[9]
+	mi := &file_skerry_v1_instance_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1280,7 @@ func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceResponse.ProtoReflect.Descriptor instead.
 func (*GetInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetInstanceResponse) GetInstance() *Instance {
@@ -1194,7 +1311,7 @@ type InstanceUsage struct {
 
 func (x *InstanceUsage) Reset() {
 	*x = InstanceUsage{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[10]
+	mi := &file_skerry_v1_instance_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1323,7 @@ func (x *InstanceUsage) String() string {
 func (*InstanceUsage) ProtoMessage() {}
 
 func (x *InstanceUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[10]
+	mi := &file_skerry_v1_instance_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1336,7 @@ func (x *InstanceUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUsage.ProtoReflect.Descriptor instead.
 func (*InstanceUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *InstanceUsage) GetCpus() float64 {
@@ -1274,7 +1391,7 @@ type UpdateInstanceRequest struct {
 
 func (x *UpdateInstanceRequest) Reset() {
 	*x = UpdateInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[11]
+	mi := &file_skerry_v1_instance_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1286,7 +1403,7 @@ func (x *UpdateInstanceRequest) String() string {
 func (*UpdateInstanceRequest) ProtoMessage() {}
 
 func (x *UpdateInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[11]
+	mi := &file_skerry_v1_instance_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1299,7 +1416,7 @@ func (x *UpdateInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateInstanceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UpdateInstanceRequest) GetInstanceId() string {
@@ -1346,7 +1463,7 @@ type UpdateInstanceResponse struct {
 
 func (x *UpdateInstanceResponse) Reset() {
 	*x = UpdateInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[12]
+	mi := &file_skerry_v1_instance_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1358,7 +1475,7 @@ func (x *UpdateInstanceResponse) String() string {
 func (*UpdateInstanceResponse) ProtoMessage() {}
 
 func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[12]
+	mi := &file_skerry_v1_instance_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1371,7 +1488,7 @@ func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateInstanceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UpdateInstanceResponse) GetInstance() *Instance {
@@ -1392,7 +1509,7 @@ type PauseInstanceRequest struct {
 
 func (x *PauseInstanceRequest) Reset() {
 	*x = PauseInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[13]
+	mi := &file_skerry_v1_instance_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1521,7 @@ func (x *PauseInstanceRequest) String() string {
 func (*PauseInstanceRequest) ProtoMessage() {}
 
 func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[13]
+	mi := &file_skerry_v1_instance_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1534,7 @@ func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceRequest.ProtoReflect.Descriptor instead.
 func (*PauseInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PauseInstanceRequest) GetInstanceId() string {
@@ -1443,7 +1560,7 @@ type PauseInstanceResponse struct {
 
 func (x *PauseInstanceResponse) Reset() {
 	*x = PauseInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[14]
+	mi := &file_skerry_v1_instance_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1455,7 +1572,7 @@ func (x *PauseInstanceResponse) String() string {
 func (*PauseInstanceResponse) ProtoMessage() {}
 
 func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[14]
+	mi := &file_skerry_v1_instance_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1468,7 +1585,7 @@ func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceResponse.ProtoReflect.Descriptor instead.
 func (*PauseInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PauseInstanceResponse) GetInstance() *Instance {
@@ -1483,14 +1600,18 @@ type ResumeInstanceRequest struct {
 	InstanceId string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
 	// Stop this many seconds from now. 0: a paused instance keeps its timeout, and a stopped
 	// one gets that of its spec.
-	TimeoutS      uint32 `protobuf:"varint,2,opt,name=timeout_s,json=timeoutS,proto3" json:"timeout_s,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	TimeoutS uint32 `protobuf:"varint,2,opt,name=timeout_s,json=timeoutS,proto3" json:"timeout_s,omitempty"`
+	// For a stopped instance, as in StartInstanceRequest.
+	HoldMain bool `protobuf:"varint,3,opt,name=hold_main,json=holdMain,proto3" json:"hold_main,omitempty"`
+	// A repetition of the latest key only returns the record, so that a main process does not run twice.
+	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ResumeInstanceRequest) Reset() {
 	*x = ResumeInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[15]
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1502,7 +1623,7 @@ func (x *ResumeInstanceRequest) String() string {
 func (*ResumeInstanceRequest) ProtoMessage() {}
 
 func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[15]
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1515,7 +1636,7 @@ func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ResumeInstanceRequest) GetInstanceId() string {
@@ -1532,6 +1653,20 @@ func (x *ResumeInstanceRequest) GetTimeoutS() uint32 {
 	return 0
 }
 
+func (x *ResumeInstanceRequest) GetHoldMain() bool {
+	if x != nil {
+		return x.HoldMain
+	}
+	return false
+}
+
+func (x *ResumeInstanceRequest) GetIdempotencyKey() string {
+	if x != nil {
+		return x.IdempotencyKey
+	}
+	return ""
+}
+
 type ResumeInstanceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Instance      *Instance              `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
@@ -1541,7 +1676,7 @@ type ResumeInstanceResponse struct {
 
 func (x *ResumeInstanceResponse) Reset() {
 	*x = ResumeInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1553,7 +1688,7 @@ func (x *ResumeInstanceResponse) String() string {
 func (*ResumeInstanceResponse) ProtoMessage() {}
 
 func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1566,7 +1701,7 @@ func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ResumeInstanceResponse) GetInstance() *Instance {
@@ -1579,7 +1714,8 @@ func (x *ResumeInstanceResponse) GetInstance() *Instance {
 type StopInstanceRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	InstanceId string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
-	// Becomes the instance's detail. At most 1000 bytes.
+	// Becomes the instance's detail. At most 1000 bytes. With a reason, a main process counts as cut
+	// off, and its exit code is never 0.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Replace the main process's stop_signal and stop_timeout_s.
 	Signal   string  `protobuf:"bytes,3,opt,name=signal,proto3" json:"signal,omitempty"`
@@ -1592,7 +1728,7 @@ type StopInstanceRequest struct {
 
 func (x *StopInstanceRequest) Reset() {
 	*x = StopInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1604,7 +1740,7 @@ func (x *StopInstanceRequest) String() string {
 func (*StopInstanceRequest) ProtoMessage() {}
 
 func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1617,7 +1753,7 @@ func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceRequest.ProtoReflect.Descriptor instead.
 func (*StopInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *StopInstanceRequest) GetInstanceId() string {
@@ -1664,7 +1800,7 @@ type StopInstanceResponse struct {
 
 func (x *StopInstanceResponse) Reset() {
 	*x = StopInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1676,7 +1812,7 @@ func (x *StopInstanceResponse) String() string {
 func (*StopInstanceResponse) ProtoMessage() {}
 
 func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1689,7 +1825,7 @@ func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceResponse.ProtoReflect.Descriptor instead.
 func (*StopInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StopInstanceResponse) GetInstance() *Instance {
@@ -1708,7 +1844,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1720,7 +1856,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1733,7 +1869,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteInstanceRequest) GetInstanceId() string {
@@ -1751,7 +1887,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1763,7 +1899,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1776,7 +1912,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
 }
 
 type SnapshotInstanceRequest struct {
@@ -1793,7 +1929,7 @@ type SnapshotInstanceRequest struct {
 
 func (x *SnapshotInstanceRequest) Reset() {
 	*x = SnapshotInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1805,7 +1941,7 @@ func (x *SnapshotInstanceRequest) String() string {
 func (*SnapshotInstanceRequest) ProtoMessage() {}
 
 func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1818,7 +1954,7 @@ func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SnapshotInstanceRequest) GetInstanceId() string {
@@ -1851,7 +1987,7 @@ type SnapshotInstanceResponse struct {
 
 func (x *SnapshotInstanceResponse) Reset() {
 	*x = SnapshotInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1863,7 +1999,7 @@ func (x *SnapshotInstanceResponse) String() string {
 func (*SnapshotInstanceResponse) ProtoMessage() {}
 
 func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1876,7 +2012,7 @@ func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceResponse.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SnapshotInstanceResponse) GetImage() *Image {
@@ -1908,7 +2044,7 @@ type ForkInstanceRequest struct {
 
 func (x *ForkInstanceRequest) Reset() {
 	*x = ForkInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1920,7 +2056,7 @@ func (x *ForkInstanceRequest) String() string {
 func (*ForkInstanceRequest) ProtoMessage() {}
 
 func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1933,7 +2069,7 @@ func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ForkInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ForkInstanceRequest) GetInstanceId() string {
@@ -2003,7 +2139,7 @@ type ForkInstanceResponse struct {
 
 func (x *ForkInstanceResponse) Reset() {
 	*x = ForkInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2015,7 +2151,7 @@ func (x *ForkInstanceResponse) String() string {
 func (*ForkInstanceResponse) ProtoMessage() {}
 
 func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2028,7 +2164,7 @@ func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ForkInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ForkInstanceResponse) GetInstances() []*Instance {
@@ -2072,7 +2208,7 @@ type InstanceFile struct {
 
 func (x *InstanceFile) Reset() {
 	*x = InstanceFile{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2084,7 +2220,7 @@ func (x *InstanceFile) String() string {
 func (*InstanceFile) ProtoMessage() {}
 
 func (x *InstanceFile) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2097,7 +2233,7 @@ func (x *InstanceFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFile.ProtoReflect.Descriptor instead.
 func (*InstanceFile) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *InstanceFile) GetName() string {
@@ -2206,7 +2342,7 @@ type ListInstanceFilesRequest struct {
 
 func (x *ListInstanceFilesRequest) Reset() {
 	*x = ListInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2354,7 @@ func (x *ListInstanceFilesRequest) String() string {
 func (*ListInstanceFilesRequest) ProtoMessage() {}
 
 func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2231,7 +2367,7 @@ func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListInstanceFilesRequest) GetInstanceId() string {
@@ -2304,7 +2440,7 @@ type ListInstanceFilesResponse struct {
 
 func (x *ListInstanceFilesResponse) Reset() {
 	*x = ListInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2316,7 +2452,7 @@ func (x *ListInstanceFilesResponse) String() string {
 func (*ListInstanceFilesResponse) ProtoMessage() {}
 
 func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2329,7 +2465,7 @@ func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListInstanceFilesResponse) GetFile() *InstanceFile {
@@ -2372,7 +2508,7 @@ type DownloadInstanceFileRequest struct {
 
 func (x *DownloadInstanceFileRequest) Reset() {
 	*x = DownloadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2520,7 @@ func (x *DownloadInstanceFileRequest) String() string {
 func (*DownloadInstanceFileRequest) ProtoMessage() {}
 
 func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2533,7 @@ func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DownloadInstanceFileRequest) GetInstanceId() string {
@@ -2458,7 +2594,7 @@ type DownloadInstanceFileResponse struct {
 
 func (x *DownloadInstanceFileResponse) Reset() {
 	*x = DownloadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2470,7 +2606,7 @@ func (x *DownloadInstanceFileResponse) String() string {
 func (*DownloadInstanceFileResponse) ProtoMessage() {}
 
 func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2483,7 +2619,7 @@ func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DownloadInstanceFileResponse) GetData() []byte {
@@ -2515,7 +2651,7 @@ type WriteInstanceFileRequest struct {
 
 func (x *WriteInstanceFileRequest) Reset() {
 	*x = WriteInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2663,7 @@ func (x *WriteInstanceFileRequest) String() string {
 func (*WriteInstanceFileRequest) ProtoMessage() {}
 
 func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2676,7 @@ func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WriteInstanceFileRequest) GetInstanceId() string {
@@ -2611,7 +2747,7 @@ type WriteInstanceFileResponse struct {
 
 func (x *WriteInstanceFileResponse) Reset() {
 	*x = WriteInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +2759,7 @@ func (x *WriteInstanceFileResponse) String() string {
 func (*WriteInstanceFileResponse) ProtoMessage() {}
 
 func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2772,7 @@ func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WriteInstanceFileResponse) GetSize() uint64 {
@@ -2665,7 +2801,7 @@ type UploadInstanceFileRequest struct {
 
 func (x *UploadInstanceFileRequest) Reset() {
 	*x = UploadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2677,7 +2813,7 @@ func (x *UploadInstanceFileRequest) String() string {
 func (*UploadInstanceFileRequest) ProtoMessage() {}
 
 func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2690,7 +2826,7 @@ func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *UploadInstanceFileRequest) GetHeader() *WriteInstanceFileRequest {
@@ -2719,7 +2855,7 @@ type UploadInstanceFileResponse struct {
 
 func (x *UploadInstanceFileResponse) Reset() {
 	*x = UploadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2731,7 +2867,7 @@ func (x *UploadInstanceFileResponse) String() string {
 func (*UploadInstanceFileResponse) ProtoMessage() {}
 
 func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2744,7 +2880,7 @@ func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UploadInstanceFileResponse) GetSize() uint64 {
@@ -2778,7 +2914,7 @@ type ChangeInstanceFileRequest struct {
 
 func (x *ChangeInstanceFileRequest) Reset() {
 	*x = ChangeInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2790,7 +2926,7 @@ func (x *ChangeInstanceFileRequest) String() string {
 func (*ChangeInstanceFileRequest) ProtoMessage() {}
 
 func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2803,7 +2939,7 @@ func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ChangeInstanceFileRequest) GetInstanceId() string {
@@ -2858,7 +2994,7 @@ type ChangeInstanceFileResponse struct {
 
 func (x *ChangeInstanceFileResponse) Reset() {
 	*x = ChangeInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2870,7 +3006,7 @@ func (x *ChangeInstanceFileResponse) String() string {
 func (*ChangeInstanceFileResponse) ProtoMessage() {}
 
 func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2883,7 +3019,7 @@ func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ChangeInstanceFileResponse) GetFile() *InstanceFile {
@@ -2916,7 +3052,7 @@ type WatchInstanceFilesRequest struct {
 
 func (x *WatchInstanceFilesRequest) Reset() {
 	*x = WatchInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2928,7 +3064,7 @@ func (x *WatchInstanceFilesRequest) String() string {
 func (*WatchInstanceFilesRequest) ProtoMessage() {}
 
 func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2941,7 +3077,7 @@ func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WatchInstanceFilesRequest) GetInstanceId() string {
@@ -3017,7 +3153,7 @@ type WatchInstanceFilesResponse struct {
 
 func (x *WatchInstanceFilesResponse) Reset() {
 	*x = WatchInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[37]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3029,7 +3165,7 @@ func (x *WatchInstanceFilesResponse) String() string {
 func (*WatchInstanceFilesResponse) ProtoMessage() {}
 
 func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[37]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3042,7 +3178,7 @@ func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WatchInstanceFilesResponse) GetWatchId() string {
@@ -3074,7 +3210,7 @@ type InstanceFileEvent struct {
 
 func (x *InstanceFileEvent) Reset() {
 	*x = InstanceFileEvent{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[38]
+	mi := &file_skerry_v1_instance_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3222,7 @@ func (x *InstanceFileEvent) String() string {
 func (*InstanceFileEvent) ProtoMessage() {}
 
 func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[38]
+	mi := &file_skerry_v1_instance_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3235,7 @@ func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFileEvent.ProtoReflect.Descriptor instead.
 func (*InstanceFileEvent) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *InstanceFileEvent) GetName() string {
@@ -3127,7 +3263,7 @@ var File_skerry_v1_instance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xf0\a\n" +
+	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xaa\b\n" +
 	"\fInstanceSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.skerry.v1.InstanceSpec.LabelsEntryR\x06labels\x12\x1b\n" +
@@ -3156,13 +3292,20 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x04join\x18\x17 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x04join\x12 \n" +
 	"\ascratch\x18\x18 \x03(\tB\x06\xea\x84\x1c\x02\b\x05R\ascratch\x122\n" +
 	"\x04main\x18\x19 \x01(\v2\x16.skerry.v1.MainProcessB\x06\xea\x84\x1c\x02\b\x05R\x04main\x12A\n" +
-	"\fhealth_check\x18\x1a \x01(\v2\x16.skerry.v1.HealthCheckB\x06\xea\x84\x1c\x02\b\x05R\vhealthCheck\x1a9\n" +
+	"\fhealth_check\x18\x1a \x01(\v2\x16.skerry.v1.HealthCheckB\x06\xea\x84\x1c\x02\b\x05R\vhealthCheck\x128\n" +
+	"\x06mounts\x18\x1b \x03(\v2\x18.skerry.v1.InstanceMountB\x06\xea\x84\x1c\x02\b\x05R\x06mounts\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x80\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbd\x01\n" +
+	"\rInstanceMount\x12\x1a\n" +
+	"\x04path\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x04path\x12#\n" +
+	"\tread_only\x18\x02 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\breadOnly\x12)\n" +
+	"\fnamed_volume\x18\x03 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\vnamedVolume\x12\x1e\n" +
+	"\x06volume\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x06volume\x12 \n" +
+	"\asubpath\x18\x05 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\asubpath\"\xca\x02\n" +
 	"\vMainProcess\x12&\n" +
 	"\n" +
 	"entrypoint\x18\x01 \x03(\tB\x06\xea\x84\x1c\x02\b\x05R\n" +
@@ -3171,7 +3314,9 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\vstop_signal\x18\x03 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\n" +
 	"stopSignal\x121\n" +
 	"\x0estop_timeout_s\x18\x04 \x01(\rB\x06\xea\x84\x1c\x02\b\x05H\x00R\fstopTimeoutS\x88\x01\x01\x12@\n" +
-	"\vinteractive\x18\x05 \x01(\v2\x16.skerry.v1.InteractiveB\x06\xea\x84\x1c\x02\b\x05R\vinteractiveB\x11\n" +
+	"\vinteractive\x18\x05 \x01(\v2\x16.skerry.v1.InteractiveB\x06\xea\x84\x1c\x02\b\x05R\vinteractive\x12\x18\n" +
+	"\x03npu\x18\x06 \x01(\rB\x06\xea\x84\x1c\x02\b\x05R\x03npu\x12.\n" +
+	"\x0fwait_for_reader\x18\a \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\rwaitForReaderB\x11\n" +
 	"\x0f_stop_timeout_s\"\xad\x01\n" +
 	"\x0eInstanceHealth\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x1a\n" +
@@ -3210,7 +3355,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"oom_killed\x18\x18 \x01(\bR\toomKilled\x121\n" +
 	"\x06health\x18\x19 \x01(\v2\x19.skerry.v1.InstanceHealthR\x06healthB\f\n" +
 	"\n" +
-	"_exit_code\"\xb1\x02\n" +
+	"_exit_code\"\xd6\x02\n" +
 	"\x14StartInstanceRequest\x12+\n" +
 	"\x04spec\x18\x01 \x01(\v2\x17.skerry.v1.InstanceSpecR\x04spec\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12'\n" +
@@ -3219,7 +3364,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\tfirst_use\x18\x05 \x01(\bR\bfirstUse\x12\x1c\n" +
 	"\await_ms\x18\x06 \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12\x10\n" +
 	"\x03npu\x18\a \x01(\rR\x03npu\x12)\n" +
-	"\fwait_healthy\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\vwaitHealthyB\n" +
+	"\fwait_healthy\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\vwaitHealthy\x12#\n" +
+	"\thold_main\x18\t \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\bholdMainB\n" +
 	"\n" +
 	"\b_wait_ms\"H\n" +
 	"\x15StartInstanceResponse\x12/\n" +
@@ -3276,11 +3422,13 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"instanceId\x12\x12\n" +
 	"\x04hold\x18\x02 \x01(\bR\x04hold\"H\n" +
 	"\x15PauseInstanceResponse\x12/\n" +
-	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"U\n" +
+	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xab\x01\n" +
 	"\x15ResumeInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x1b\n" +
-	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\"I\n" +
+	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12#\n" +
+	"\thold_main\x18\x03 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\bholdMain\x12/\n" +
+	"\x0fidempotency_key\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x0eidempotencyKey\"I\n" +
 	"\x16ResumeInstanceResponse\x12/\n" +
 	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xcf\x01\n" +
 	"\x13StopInstanceRequest\x12\x1f\n" +
@@ -3453,137 +3601,139 @@ func file_skerry_v1_instance_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_instance_proto_rawDescData
 }
 
-var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_skerry_v1_instance_proto_goTypes = []any{
 	(*InstanceSpec)(nil),                 // 0: skerry.v1.InstanceSpec
-	(*MainProcess)(nil),                  // 1: skerry.v1.MainProcess
-	(*InstanceHealth)(nil),               // 2: skerry.v1.InstanceHealth
-	(*Instance)(nil),                     // 3: skerry.v1.Instance
-	(*StartInstanceRequest)(nil),         // 4: skerry.v1.StartInstanceRequest
-	(*StartInstanceResponse)(nil),        // 5: skerry.v1.StartInstanceResponse
-	(*ListInstancesRequest)(nil),         // 6: skerry.v1.ListInstancesRequest
-	(*ListInstancesResponse)(nil),        // 7: skerry.v1.ListInstancesResponse
-	(*GetInstanceRequest)(nil),           // 8: skerry.v1.GetInstanceRequest
-	(*GetInstanceResponse)(nil),          // 9: skerry.v1.GetInstanceResponse
-	(*InstanceUsage)(nil),                // 10: skerry.v1.InstanceUsage
-	(*UpdateInstanceRequest)(nil),        // 11: skerry.v1.UpdateInstanceRequest
-	(*UpdateInstanceResponse)(nil),       // 12: skerry.v1.UpdateInstanceResponse
-	(*PauseInstanceRequest)(nil),         // 13: skerry.v1.PauseInstanceRequest
-	(*PauseInstanceResponse)(nil),        // 14: skerry.v1.PauseInstanceResponse
-	(*ResumeInstanceRequest)(nil),        // 15: skerry.v1.ResumeInstanceRequest
-	(*ResumeInstanceResponse)(nil),       // 16: skerry.v1.ResumeInstanceResponse
-	(*StopInstanceRequest)(nil),          // 17: skerry.v1.StopInstanceRequest
-	(*StopInstanceResponse)(nil),         // 18: skerry.v1.StopInstanceResponse
-	(*DeleteInstanceRequest)(nil),        // 19: skerry.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 20: skerry.v1.DeleteInstanceResponse
-	(*SnapshotInstanceRequest)(nil),      // 21: skerry.v1.SnapshotInstanceRequest
-	(*SnapshotInstanceResponse)(nil),     // 22: skerry.v1.SnapshotInstanceResponse
-	(*ForkInstanceRequest)(nil),          // 23: skerry.v1.ForkInstanceRequest
-	(*ForkInstanceResponse)(nil),         // 24: skerry.v1.ForkInstanceResponse
-	(*InstanceFile)(nil),                 // 25: skerry.v1.InstanceFile
-	(*ListInstanceFilesRequest)(nil),     // 26: skerry.v1.ListInstanceFilesRequest
-	(*ListInstanceFilesResponse)(nil),    // 27: skerry.v1.ListInstanceFilesResponse
-	(*DownloadInstanceFileRequest)(nil),  // 28: skerry.v1.DownloadInstanceFileRequest
-	(*DownloadInstanceFileResponse)(nil), // 29: skerry.v1.DownloadInstanceFileResponse
-	(*WriteInstanceFileRequest)(nil),     // 30: skerry.v1.WriteInstanceFileRequest
-	(*WriteInstanceFileResponse)(nil),    // 31: skerry.v1.WriteInstanceFileResponse
-	(*UploadInstanceFileRequest)(nil),    // 32: skerry.v1.UploadInstanceFileRequest
-	(*UploadInstanceFileResponse)(nil),   // 33: skerry.v1.UploadInstanceFileResponse
-	(*ChangeInstanceFileRequest)(nil),    // 34: skerry.v1.ChangeInstanceFileRequest
-	(*ChangeInstanceFileResponse)(nil),   // 35: skerry.v1.ChangeInstanceFileResponse
-	(*WatchInstanceFilesRequest)(nil),    // 36: skerry.v1.WatchInstanceFilesRequest
-	(*WatchInstanceFilesResponse)(nil),   // 37: skerry.v1.WatchInstanceFilesResponse
-	(*InstanceFileEvent)(nil),            // 38: skerry.v1.InstanceFileEvent
-	nil,                                  // 39: skerry.v1.InstanceSpec.LabelsEntry
-	nil,                                  // 40: skerry.v1.InstanceSpec.EnvEntry
-	nil,                                  // 41: skerry.v1.ListInstancesRequest.LabelsEntry
-	nil,                                  // 42: skerry.v1.ForkInstanceRequest.LabelsEntry
-	nil,                                  // 43: skerry.v1.InstanceFile.AttributesEntry
-	nil,                                  // 44: skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	(*NetworkFilter)(nil),                // 45: skerry.v1.NetworkFilter
-	(*HealthCheck)(nil),                  // 46: skerry.v1.HealthCheck
-	(*Interactive)(nil),                  // 47: skerry.v1.Interactive
-	(*timestamppb.Timestamp)(nil),        // 48: google.protobuf.Timestamp
-	(*ImageConfig)(nil),                  // 49: skerry.v1.ImageConfig
-	(*Image)(nil),                        // 50: skerry.v1.Image
+	(*InstanceMount)(nil),                // 1: skerry.v1.InstanceMount
+	(*MainProcess)(nil),                  // 2: skerry.v1.MainProcess
+	(*InstanceHealth)(nil),               // 3: skerry.v1.InstanceHealth
+	(*Instance)(nil),                     // 4: skerry.v1.Instance
+	(*StartInstanceRequest)(nil),         // 5: skerry.v1.StartInstanceRequest
+	(*StartInstanceResponse)(nil),        // 6: skerry.v1.StartInstanceResponse
+	(*ListInstancesRequest)(nil),         // 7: skerry.v1.ListInstancesRequest
+	(*ListInstancesResponse)(nil),        // 8: skerry.v1.ListInstancesResponse
+	(*GetInstanceRequest)(nil),           // 9: skerry.v1.GetInstanceRequest
+	(*GetInstanceResponse)(nil),          // 10: skerry.v1.GetInstanceResponse
+	(*InstanceUsage)(nil),                // 11: skerry.v1.InstanceUsage
+	(*UpdateInstanceRequest)(nil),        // 12: skerry.v1.UpdateInstanceRequest
+	(*UpdateInstanceResponse)(nil),       // 13: skerry.v1.UpdateInstanceResponse
+	(*PauseInstanceRequest)(nil),         // 14: skerry.v1.PauseInstanceRequest
+	(*PauseInstanceResponse)(nil),        // 15: skerry.v1.PauseInstanceResponse
+	(*ResumeInstanceRequest)(nil),        // 16: skerry.v1.ResumeInstanceRequest
+	(*ResumeInstanceResponse)(nil),       // 17: skerry.v1.ResumeInstanceResponse
+	(*StopInstanceRequest)(nil),          // 18: skerry.v1.StopInstanceRequest
+	(*StopInstanceResponse)(nil),         // 19: skerry.v1.StopInstanceResponse
+	(*DeleteInstanceRequest)(nil),        // 20: skerry.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 21: skerry.v1.DeleteInstanceResponse
+	(*SnapshotInstanceRequest)(nil),      // 22: skerry.v1.SnapshotInstanceRequest
+	(*SnapshotInstanceResponse)(nil),     // 23: skerry.v1.SnapshotInstanceResponse
+	(*ForkInstanceRequest)(nil),          // 24: skerry.v1.ForkInstanceRequest
+	(*ForkInstanceResponse)(nil),         // 25: skerry.v1.ForkInstanceResponse
+	(*InstanceFile)(nil),                 // 26: skerry.v1.InstanceFile
+	(*ListInstanceFilesRequest)(nil),     // 27: skerry.v1.ListInstanceFilesRequest
+	(*ListInstanceFilesResponse)(nil),    // 28: skerry.v1.ListInstanceFilesResponse
+	(*DownloadInstanceFileRequest)(nil),  // 29: skerry.v1.DownloadInstanceFileRequest
+	(*DownloadInstanceFileResponse)(nil), // 30: skerry.v1.DownloadInstanceFileResponse
+	(*WriteInstanceFileRequest)(nil),     // 31: skerry.v1.WriteInstanceFileRequest
+	(*WriteInstanceFileResponse)(nil),    // 32: skerry.v1.WriteInstanceFileResponse
+	(*UploadInstanceFileRequest)(nil),    // 33: skerry.v1.UploadInstanceFileRequest
+	(*UploadInstanceFileResponse)(nil),   // 34: skerry.v1.UploadInstanceFileResponse
+	(*ChangeInstanceFileRequest)(nil),    // 35: skerry.v1.ChangeInstanceFileRequest
+	(*ChangeInstanceFileResponse)(nil),   // 36: skerry.v1.ChangeInstanceFileResponse
+	(*WatchInstanceFilesRequest)(nil),    // 37: skerry.v1.WatchInstanceFilesRequest
+	(*WatchInstanceFilesResponse)(nil),   // 38: skerry.v1.WatchInstanceFilesResponse
+	(*InstanceFileEvent)(nil),            // 39: skerry.v1.InstanceFileEvent
+	nil,                                  // 40: skerry.v1.InstanceSpec.LabelsEntry
+	nil,                                  // 41: skerry.v1.InstanceSpec.EnvEntry
+	nil,                                  // 42: skerry.v1.ListInstancesRequest.LabelsEntry
+	nil,                                  // 43: skerry.v1.ForkInstanceRequest.LabelsEntry
+	nil,                                  // 44: skerry.v1.InstanceFile.AttributesEntry
+	nil,                                  // 45: skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	(*NetworkFilter)(nil),                // 46: skerry.v1.NetworkFilter
+	(*HealthCheck)(nil),                  // 47: skerry.v1.HealthCheck
+	(*Interactive)(nil),                  // 48: skerry.v1.Interactive
+	(*timestamppb.Timestamp)(nil),        // 49: google.protobuf.Timestamp
+	(*ImageConfig)(nil),                  // 50: skerry.v1.ImageConfig
+	(*Image)(nil),                        // 51: skerry.v1.Image
 }
 var file_skerry_v1_instance_proto_depIdxs = []int32{
-	39, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
-	45, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
-	40, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
-	1,  // 3: skerry.v1.InstanceSpec.main:type_name -> skerry.v1.MainProcess
-	46, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
-	47, // 5: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
-	48, // 6: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
-	0,  // 7: skerry.v1.Instance.spec:type_name -> skerry.v1.InstanceSpec
-	48, // 8: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
-	48, // 9: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
-	48, // 10: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
-	48, // 11: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
-	2,  // 12: skerry.v1.Instance.health:type_name -> skerry.v1.InstanceHealth
-	0,  // 13: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
-	3,  // 14: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
-	41, // 15: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
-	3,  // 16: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
-	3,  // 17: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
-	10, // 18: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
-	45, // 19: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
-	3,  // 20: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
-	3,  // 21: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
-	3,  // 22: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
-	3,  // 23: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
-	49, // 24: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
-	50, // 25: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
-	42, // 26: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
-	3,  // 27: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
-	50, // 28: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
-	48, // 29: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
-	43, // 30: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
-	25, // 31: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
-	25, // 32: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
-	25, // 33: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
-	44, // 34: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	30, // 35: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
-	25, // 36: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
-	38, // 37: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
-	25, // 38: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
-	4,  // 39: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
-	6,  // 40: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
-	8,  // 41: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
-	11, // 42: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
-	13, // 43: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
-	15, // 44: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
-	17, // 45: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
-	19, // 46: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
-	21, // 47: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
-	23, // 48: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
-	26, // 49: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
-	28, // 50: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
-	30, // 51: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
-	32, // 52: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
-	34, // 53: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
-	36, // 54: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
-	5,  // 55: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
-	7,  // 56: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
-	9,  // 57: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
-	12, // 58: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
-	14, // 59: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
-	16, // 60: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
-	18, // 61: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
-	20, // 62: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
-	22, // 63: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
-	24, // 64: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
-	27, // 65: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
-	29, // 66: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
-	31, // 67: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
-	33, // 68: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
-	35, // 69: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
-	37, // 70: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
-	55, // [55:71] is the sub-list for method output_type
-	39, // [39:55] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	40, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
+	46, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
+	41, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
+	2,  // 3: skerry.v1.InstanceSpec.main:type_name -> skerry.v1.MainProcess
+	47, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
+	1,  // 5: skerry.v1.InstanceSpec.mounts:type_name -> skerry.v1.InstanceMount
+	48, // 6: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
+	49, // 7: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
+	0,  // 8: skerry.v1.Instance.spec:type_name -> skerry.v1.InstanceSpec
+	49, // 9: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	49, // 10: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
+	49, // 11: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
+	49, // 12: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
+	3,  // 13: skerry.v1.Instance.health:type_name -> skerry.v1.InstanceHealth
+	0,  // 14: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
+	4,  // 15: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
+	42, // 16: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
+	4,  // 17: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
+	4,  // 18: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
+	11, // 19: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
+	46, // 20: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
+	4,  // 21: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
+	4,  // 22: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
+	4,  // 23: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
+	4,  // 24: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
+	50, // 25: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
+	51, // 26: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
+	43, // 27: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
+	4,  // 28: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
+	51, // 29: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
+	49, // 30: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
+	44, // 31: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
+	26, // 32: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
+	26, // 33: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
+	26, // 34: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
+	45, // 35: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	31, // 36: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
+	26, // 37: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
+	39, // 38: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
+	26, // 39: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
+	5,  // 40: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
+	7,  // 41: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
+	9,  // 42: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
+	12, // 43: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
+	14, // 44: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
+	16, // 45: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
+	18, // 46: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
+	20, // 47: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
+	22, // 48: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
+	24, // 49: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
+	27, // 50: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
+	29, // 51: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
+	31, // 52: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
+	33, // 53: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
+	35, // 54: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
+	37, // 55: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
+	6,  // 56: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
+	8,  // 57: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
+	10, // 58: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
+	13, // 59: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
+	15, // 60: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
+	17, // 61: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
+	19, // 62: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
+	21, // 63: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
+	23, // 64: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
+	25, // 65: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
+	28, // 66: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
+	30, // 67: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
+	32, // 68: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
+	34, // 69: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
+	36, // 70: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
+	38, // 71: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
+	56, // [56:72] is the sub-list for method output_type
+	40, // [40:56] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instance_proto_init() }
@@ -3594,19 +3744,19 @@ func file_skerry_v1_instance_proto_init() {
 	file_skerry_v1_execution_proto_init()
 	file_skerry_v1_image_proto_init()
 	file_skerry_v1_rule_proto_init()
-	file_skerry_v1_instance_proto_msgTypes[1].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[3].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[2].OneofWrappers = []any{}
 	file_skerry_v1_instance_proto_msgTypes[4].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[8].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[17].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[23].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[5].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[9].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[18].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_instance_proto_rawDesc), len(file_skerry_v1_instance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   45,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -1298,6 +1298,7 @@ type AgentInstances struct {
 	Stopped uint32 `protobuf:"varint,5,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// The groups that have a member here, in any state.
 	Groups        []string `protobuf:"bytes,6,rep,name=groups,proto3" json:"groups,omitempty"`
+	NamedVolumes  []string `protobuf:"bytes,7,rep,name=named_volumes,json=namedVolumes,proto3" json:"named_volumes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1370,6 +1371,13 @@ func (x *AgentInstances) GetStopped() uint32 {
 func (x *AgentInstances) GetGroups() []string {
 	if x != nil {
 		return x.Groups
+	}
+	return nil
+}
+
+func (x *AgentInstances) GetNamedVolumes() []string {
+	if x != nil {
+		return x.NamedVolumes
 	}
 	return nil
 }
@@ -3147,7 +3155,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x0fpublic_networks\x18\x04 \x03(\tR\x0epublicNetworks\x12'\n" +
 	"\x0fmoves_instances\x18\x05 \x01(\bR\x0emovesInstances\x12\x1d\n" +
 	"\n" +
-	"proxy_only\x18\x06 \x01(\tR\tproxyOnly\"\xab\x01\n" +
+	"proxy_only\x18\x06 \x01(\tR\tproxyOnly\"\xd0\x01\n" +
 	"\x0eAgentInstances\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
 	"\x04live\x18\x02 \x01(\rR\x04live\x12\x1d\n" +
@@ -3157,7 +3165,8 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"workspaces\x18\x04 \x03(\tR\n" +
 	"workspaces\x12\x18\n" +
 	"\astopped\x18\x05 \x01(\rR\astopped\x12\x16\n" +
-	"\x06groups\x18\x06 \x03(\tR\x06groups\"k\n" +
+	"\x06groups\x18\x06 \x03(\tR\x06groups\x12#\n" +
+	"\rnamed_volumes\x18\a \x03(\tR\fnamedVolumes\"k\n" +
 	"\vRunnerEvent\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x18\n" +

@@ -128,8 +128,10 @@ type Volume struct {
 	// Projects that may mount it; "*" means every agent. Only admins see this field.
 	Projects []string `protobuf:"bytes,3,rep,name=projects,proto3" json:"projects,omitempty"`
 	// Set by the coordinator.
-	Runner        string `protobuf:"bytes,4,opt,name=runner,proto3" json:"runner,omitempty"`
-	Description   string `protobuf:"bytes,5,opt,name=description,proto3" json:"description,omitempty"`
+	Runner      string `protobuf:"bytes,4,opt,name=runner,proto3" json:"runner,omitempty"`
+	Description string `protobuf:"bytes,5,opt,name=description,proto3" json:"description,omitempty"`
+	// Its directory on the runner.
+	Path          string `protobuf:"bytes,6,opt,name=path,proto3" json:"path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -199,6 +201,13 @@ func (x *Volume) GetDescription() string {
 	return ""
 }
 
+func (x *Volume) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
 var File_skerry_v1_volume_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_volume_proto_rawDesc = "" +
@@ -208,13 +217,14 @@ const file_skerry_v1_volume_proto_rawDesc = "" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\"s\n" +
 	"\x13ListVolumesResponse\x12+\n" +
 	"\avolumes\x18\x01 \x03(\v2\x11.skerry.v1.VolumeR\avolumes\x12/\n" +
-	"\x13unreachable_runners\x18\x02 \x03(\tR\x12unreachableRunners\"\x8e\x01\n" +
+	"\x13unreachable_runners\x18\x02 \x03(\tR\x12unreachableRunners\"\xa2\x01\n" +
 	"\x06Volume\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bwritable\x18\x02 \x01(\bR\bwritable\x12\x1a\n" +
 	"\bprojects\x18\x03 \x03(\tR\bprojects\x12\x16\n" +
 	"\x06runner\x18\x04 \x01(\tR\x06runner\x12 \n" +
-	"\vdescription\x18\x05 \x01(\tR\vdescription2i\n" +
+	"\vdescription\x18\x05 \x01(\tR\vdescription\x12\x12\n" +
+	"\x04path\x18\x06 \x01(\tR\x04path2i\n" +
 	"\rVolumeService\x12X\n" +
 	"\vListVolumes\x12\x1d.skerry.v1.ListVolumesRequest\x1a\x1e.skerry.v1.ListVolumesResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"

@@ -1958,6 +1958,11 @@ class ImageConfig(Message):
 
     health_check: HealthCheck = unset(HealthCheck)
 
+    exposed_ports: Sequence[str] = ()
+    """EXPOSE, as PORT/PROTOCOL, and VOLUME. They are kept for clients, and dropped likewise."""
+
+    volumes: Sequence[str] = ()
+
 
 class Image(Message):
     """Image is a stored root file system with its configuration."""
@@ -2206,6 +2211,29 @@ class MainProcess(Message):
     interactive: Interactive = unset(Interactive)
     """Set: its standard input is written by WriteInput."""
 
+    npu: int = 0
+    """Chips that it holds, as a command does. The instance is starting while it waits for them."""
+
+    wait_for_reader: bool = False
+    """As in RunOptions."""
+
+
+class InstanceMount(Message):
+    """InstanceMount mounts either a named volume, or a directory or file in one of the runner's volumes."""
+
+    path: str = ""
+    """Where the instance sees it."""
+
+    read_only: bool = False
+
+    named_volume: str = ""
+    """One of the agent's named volumes. The first mount creates it, and later ones run on its runner."""
+
+    volume: str = ""
+    """A volume of the runner, and a relative path in it."""
+
+    subpath: str = ""
+
 
 class InstanceSpec(Message):
     """InstanceSpec is what an instance is made of."""
@@ -2277,17 +2305,21 @@ class InstanceSpec(Message):
     """Entries for /etc/hosts, as NAME=ADDRESS. They need an image."""
 
     join: str = ""
-    """ID of a running instance whose loopback interface, address and network policy this one shares."""
+    """ID of a running instance whose loopback interface, address and network policy this one shares.
+    It stops with that one."""
 
     scratch: Sequence[str] = ()
-    """Scratch volumes of the group to mount, as PATH, NAME:PATH or NAME:PATH:ro. They are
-    deleted with its last member."""
+    """Scratch volumes of the group to mount, as PATH, NAME:PATH or NAME:PATH:ro. They need an
+    image, and are deleted with its last member."""
 
     main: MainProcess = unset(MainProcess)
     """Run a main process at each start. The instance stops when it ends."""
 
     health_check: HealthCheck = unset(HealthCheck)
     """Its fields replace those of the image's check. Unset: the image's check runs only with main."""
+
+    mounts: Sequence[InstanceMount] = ()
+    """Further directories to mount. They need an image."""
 
 
 class InstanceHealth(Message):
@@ -2690,6 +2722,33 @@ class GetJobResultResponse(Message):
     missing: Sequence[str] = ()
     """Lines of the job's own list of results that name no file of its workspace; at
     most 100."""
+
+
+class NamedVolume(Message):
+    """NamedVolume."""
+
+    name: str = ""
+
+    runner: str = ""
+
+    size_bytes: int = 0
+    """Its size when it was last measured."""
+
+    instances: Sequence[str] = ()
+    """The instances that mount it."""
+
+
+class ListNamedVolumesResponse(Message):
+    """ListNamedVolumesResponse."""
+
+    volumes: Sequence[NamedVolume] = ()
+
+    unreachable_runners: Sequence[str] = ()
+    """Runners whose volumes are missing."""
+
+
+class DeleteNamedVolumeResponse(Message):
+    """DeleteNamedVolumeResponse."""
 
 
 class SaveOutputResponse(Message):
@@ -3700,6 +3759,9 @@ class Volume(Message):
     """Set by the coordinator."""
 
     description: str = ""
+
+    path: str = ""
+    """Its directory on the runner."""
 
 
 class ListVolumesResponse(Message):

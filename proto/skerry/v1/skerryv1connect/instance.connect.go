@@ -98,6 +98,7 @@ type InstanceServiceClient interface {
 	// PauseInstance suspends all processes. They keep their memory, and the timeout still runs.
 	PauseInstance(context.Context, *connect.Request[v1.PauseInstanceRequest]) (*connect.Response[v1.PauseInstanceResponse], error)
 	// ResumeInstance continues a paused instance, or starts a stopped one with its files.
+	// It also starts a main process that was held back.
 	ResumeInstance(context.Context, *connect.Request[v1.ResumeInstanceRequest]) (*connect.Response[v1.ResumeInstanceResponse], error)
 	// StopInstance ends all processes and keeps the files.
 	StopInstance(context.Context, *connect.Request[v1.StopInstanceRequest]) (*connect.Response[v1.StopInstanceResponse], error)
@@ -261,6 +262,7 @@ type InstanceServiceHandler interface {
 	// PauseInstance suspends all processes. They keep their memory, and the timeout still runs.
 	PauseInstance(context.Context, *connect.Request[v1.PauseInstanceRequest]) (*connect.Response[v1.PauseInstanceResponse], error)
 	// ResumeInstance continues a paused instance, or starts a stopped one with its files.
+	// It also starts a main process that was held back.
 	ResumeInstance(context.Context, *connect.Request[v1.ResumeInstanceRequest]) (*connect.Response[v1.ResumeInstanceResponse], error)
 	// StopInstance ends all processes and keeps the files.
 	StopInstance(context.Context, *connect.Request[v1.StopInstanceRequest]) (*connect.Response[v1.StopInstanceResponse], error)

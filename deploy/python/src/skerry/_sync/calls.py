@@ -1798,6 +1798,7 @@ class InstanceService:
         wait_ms: int | None = None,
         npu: int = 0,
         wait_healthy: bool = False,
+        hold_main: bool = False,
     ) -> m.StartInstanceResponse:
         """StartInstance creates an instance and waits up to wait_ms for it to run.
 
@@ -1808,6 +1809,7 @@ class InstanceService:
         wait_ms: 0..30000. Unset: 30000.
         npu: Choose a runner that has at least this many devices. The instance holds none.
         wait_healthy: Also wait, within wait_ms, while its health is "starting".
+        hold_main: Run without the main process and the health check until ResumeInstance, so that files can be copied first.
         """
         return self._link.start(
             "skerry.v1.InstanceService/StartInstance",
@@ -1820,6 +1822,7 @@ class InstanceService:
                 "waitMs": wait_ms,
                 "npu": npu or None,
                 "waitHealthy": wait_healthy or None,
+                "holdMain": hold_main or None,
             },
             m.StartInstanceResponse,
         )
@@ -1944,17 +1947,24 @@ class InstanceService:
         *,
         instance_id: str = "",
         timeout_s: int = 0,
+        hold_main: bool = False,
+        idempotency_key: str = "",
     ) -> m.ResumeInstanceResponse:
         """ResumeInstance continues a paused instance, or starts a stopped one with its files.
+        It also starts a main process that was held back.
 
         timeout_s: Stop this many seconds from now. 0: a paused instance keeps its timeout, and a stopped
             one gets that of its spec.
+        hold_main: For a stopped instance, as in StartInstanceRequest.
+        idempotency_key: A repetition of the latest key only returns the record, so that a main process does not run twice.
         """
-        return self._link.call(
+        return self._link.start(
             "skerry.v1.InstanceService/ResumeInstance",
             {
                 "instanceId": instance_id or None,
                 "timeoutS": timeout_s or None,
+                "holdMain": hold_main or None,
+                "idempotencyKey": idempotency_key or None,
             },
             m.ResumeInstanceResponse,
         )
@@ -1970,7 +1980,8 @@ class InstanceService:
     ) -> m.StopInstanceResponse:
         """StopInstance ends all processes and keeps the files.
 
-        reason: Becomes the instance's detail. At most 1000 bytes.
+        reason: Becomes the instance's detail. At most 1000 bytes. With a reason, a main process counts as cut
+            off, and its exit code is never 0.
         signal: Replace the main process's stop_signal and stop_timeout_s.
         only_signal: Only send the signal to the main process, and return. The instance stops if that ends.
         """
@@ -2279,6 +2290,45 @@ class NPUService:
                 "jobId": job_id or None,
             },
             m.GetJobResultResponse,
+        )
+
+
+class NamedVolumeService:
+    """NamedVolumeService manages an agent's named volumes: directories on a runner that its
+    instances share, and that last until they are deleted. InstanceMount creates one."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+
+    def list_named_volumes(
+        self,
+        *,
+        name: str = "",
+    ) -> m.ListNamedVolumesResponse:
+        """ListNamedVolumes lists the agent's named volumes on all runners, by name.
+
+        name: Only the volume with this name.
+        """
+        return self._link.call(
+            "skerry.v1.NamedVolumeService/ListNamedVolumes",
+            {
+                "name": name or None,
+            },
+            m.ListNamedVolumesResponse,
+        )
+
+    def delete_named_volume(
+        self,
+        *,
+        name: str = "",
+    ) -> m.DeleteNamedVolumeResponse:
+        """DeleteNamedVolume removes a volume's files. It is refused while an instance, in any state, mounts it."""
+        return self._link.call(
+            "skerry.v1.NamedVolumeService/DeleteNamedVolume",
+            {
+                "name": name or None,
+            },
+            m.DeleteNamedVolumeResponse,
         )
 
 
@@ -3448,6 +3498,7 @@ class Calls:
         self.instance_search = InstanceSearchService(link)
         self.instances = InstanceService(link)
         self.npu = NPUService(link)
+        self.namedvolumes = NamedVolumeService(link)
         self.outputs = OutputService(link)
         self.progress = ProgressService(link)
         self.runners = RunnerService(link)

@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -27,7 +28,7 @@ func (s service) download(w http.ResponseWriter, r *http.Request) error {
 	if err := checkText(name, user); err != nil {
 		return err
 	}
-	content, err := protocol.Retry(r.Context(), func(bool) (io.ReadCloser, error) {
+	content, err := instanceio.Retry(r.Context(), func(bool) (io.ReadCloser, error) {
 		return s.files(r.Context(), user).Open(r.Context(), protocol.Path(name), false)
 	})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -22,14 +23,14 @@ func newPatient(api *client.Client) patient { return patient{api.InstanceFiles, 
 
 // ListInstanceFiles implements InstanceFileServiceClient.
 func (p patient) ListInstanceFiles(ctx context.Context, req *connect.Request[skerryv1.ListInstanceFilesRequest]) (*connect.Response[skerryv1.ListInstanceFilesResponse], error) {
-	return protocol.Retry(ctx, func(bool) (*connect.Response[skerryv1.ListInstanceFilesResponse], error) {
+	return instanceio.Retry(ctx, func(bool) (*connect.Response[skerryv1.ListInstanceFilesResponse], error) {
 		return p.InstanceFileServiceClient.ListInstanceFiles(ctx, req)
 	})
 }
 
 // WriteInstanceFile may write twice, which replaces the file with the same content.
 func (p patient) WriteInstanceFile(ctx context.Context, req *connect.Request[skerryv1.WriteInstanceFileRequest]) (*connect.Response[skerryv1.WriteInstanceFileResponse], error) {
-	return protocol.Retry(ctx, func(bool) (*connect.Response[skerryv1.WriteInstanceFileResponse], error) {
+	return instanceio.Retry(ctx, func(bool) (*connect.Response[skerryv1.WriteInstanceFileResponse], error) {
 		return p.InstanceFileServiceClient.WriteInstanceFile(ctx, req)
 	})
 }
@@ -55,5 +56,5 @@ func (p patient) WatchInstanceFiles(ctx context.Context, req *connect.Request[sk
 // awaitRunner leaves any failure to the call that follows it.
 func (p patient) awaitRunner(ctx context.Context) {
 	req := connect.NewRequest(&skerryv1.GetInstanceRequest{InstanceId: protocol.SandboxOf(ctx).Instance})
-	_, _ = protocol.Retry(ctx, func(bool) (any, error) { return p.instances.GetInstance(ctx, req) })
+	_, _ = instanceio.Retry(ctx, func(bool) (any, error) { return p.instances.GetInstance(ctx, req) })
 }

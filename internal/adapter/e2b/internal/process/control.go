@@ -2,7 +2,6 @@ package process
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"net/http"
 	"slices"
@@ -11,18 +10,17 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-const inputChunk = 256 << 10
 
 var errNoInput = invalid("the process has no standard input; start it with stdin set to true")
 
 // executions lists the sandbox's commands that have not ended, or the one with a pid.
 func (s service) executions(ctx context.Context, pid uint32) (all []*skerryv1.Execution, err error) {
 	for req := (&skerryv1.ListExecutionsRequest{Instance: protocol.SandboxOf(ctx).Instance, Pid: pid, Limit: 200}); ; {
-		res, err := protocol.Retry(ctx, func(bool) (*connect.Response[skerryv1.ListExecutionsResponse], error) {
+		res, err := instanceio.Retry(ctx, func(bool) (*connect.Response[skerryv1.ListExecutionsResponse], error) {
 			return s.api.Executions.ListExecutions(ctx, connect.NewRequest(req))
 		})
 		if err != nil {
@@ -75,7 +73,7 @@ func (s service) cancel(ctx context.Context, id string, kill bool) error {
 	if kill {
 		wait = 10_000
 	}
-	_, err := protocol.Retry(ctx, func(bool) (any, error) {
+	_, err := instanceio.Retry(ctx, func(bool) (any, error) {
 		return s.api.Executions.CancelExecution(ctx, connect.NewRequest(&skerryv1.CancelExecutionRequest{ExecutionId: id, Kill: kill, WaitMs: &wait}))
 	})
 	return err
@@ -95,7 +93,7 @@ func (s service) signal(ctx context.Context, _ string, req *request) (*empty, er
 func (s service) resize(ctx context.Context, _ string, req *request) (*empty, error) {
 	e, err := s.find(ctx, req.Process, false)
 	if err == nil && req.PTY != nil {
-		_, err = protocol.Retry(ctx, func(bool) (any, error) {
+		_, err = instanceio.Retry(ctx, func(bool) (any, error) {
 			return s.api.Executions.ResizeTerminal(ctx, connect.NewRequest(&skerryv1.ResizeTerminalRequest{ExecutionId: e.Id, Rows: req.PTY.Size.Rows, Cols: req.PTY.Size.Cols}))
 		})
 	}
@@ -104,9 +102,8 @@ func (s service) resize(ctx context.Context, _ string, req *request) (*empty, er
 
 // writer appends to a process's input. A repeated call writes nothing twice.
 type writer struct {
-	service
-	which   selector
-	request *skerryv1.WriteInputRequest
+	which selector
+	input instanceio.Input
 }
 
 func (s service) openInput(ctx context.Context, which selector) (*writer, error) {
@@ -117,33 +114,18 @@ func (s service) openInput(ctx context.Context, which selector) (*writer, error)
 	if !e.Interactive {
 		return nil, errNoInput
 	}
-	return &writer{s, which, &skerryv1.WriteInputRequest{ExecutionId: e.Id, Offset: e.InputAccepted, Writer: rand.Text()}}, nil
+	return &writer{which, instanceio.NewInput(s.api.Executions, e.Id, e.InputAccepted)}, nil
 }
 
 func (w *writer) write(ctx context.Context, data []byte, last bool) error {
-	for q := w.request; ; {
-		q.Data, q.Close = data[:min(len(data), inputChunk)], last
-		res, err := protocol.Retry(ctx, func(bool) (*connect.Response[skerryv1.WriteInputResponse], error) {
-			return w.api.Executions.WriteInput(ctx, connect.NewRequest(q))
-		})
-		switch p := problem.Of(err); {
-		case p.GetReason() == problem.InputConflict:
-			if q.Offset, err = strconv.ParseUint(p.Expected, 10, 64); err == nil {
-				continue
-			}
-		case p.GetReason() == problem.NotRunning:
-			err = missing(w.which)
-		}
-		if err != nil {
-			return err
-		}
-		if q.Offset, data = res.Msg.Accepted, data[res.Msg.Written:]; len(data) == 0 {
-			return nil
-		}
-		if res.Msg.Closed {
-			return invalid("the process's standard input is closed; start another process")
-		}
+	err := w.input.Write(ctx, data, last)
+	switch {
+	case problem.Of(err).GetReason() == problem.NotRunning:
+		return missing(w.which)
+	case errors.Is(err, instanceio.ErrInputClosed):
+		return invalid("%v; start another process", err)
 	}
+	return err
 }
 
 func (s service) sendInput(ctx context.Context, _ string, req *request) (*empty, error) {

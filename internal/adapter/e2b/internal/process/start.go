@@ -18,6 +18,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -96,7 +97,7 @@ func (s service) start(ctx context.Context, user string, req *startRequest, send
 	if err != nil {
 		return err
 	}
-	res, err := protocol.Retry(ctx, func(first bool) (*connect.Response[skerryv1.RunCommandResponse], error) {
+	res, err := instanceio.Retry(ctx, func(first bool) (*connect.Response[skerryv1.RunCommandResponse], error) {
 		o.FirstUse = first
 		return s.api.Executions.RunCommand(context.WithoutCancel(ctx), connect.NewRequest(&skerryv1.RunCommandRequest{Program: req.Process.Cmd, Args: req.Process.Args, Options: o}))
 	})
@@ -117,7 +118,7 @@ func (s service) start(ctx context.Context, user string, req *startRequest, send
 
 func (s service) awaitPID(ctx context.Context, e *skerryv1.Execution) (*skerryv1.Execution, error) {
 	for wait := uint32(2); e.Pid == 0 && !skerryv1.Terminal(e.State); wait = min(2*wait, 250) {
-		res, err := protocol.Retry(ctx, func(bool) (*connect.Response[skerryv1.GetExecutionResponse], error) {
+		res, err := instanceio.Retry(ctx, func(bool) (*connect.Response[skerryv1.GetExecutionResponse], error) {
 			return s.api.Executions.GetExecution(ctx, connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: e.Id, WaitMs: &wait}))
 		})
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -97,7 +98,7 @@ func (s service) connect(ctx context.Context, _ string, req *request, send func(
 	if err != nil {
 		return err
 	}
-	tail, err := protocol.Retry(ctx, func(bool) (*connect.Response[skerryv1.ReadExecutionLogsResponse], error) {
+	tail, err := instanceio.Retry(ctx, func(bool) (*connect.Response[skerryv1.ReadExecutionLogsResponse], error) {
 		return s.api.Executions.ReadExecutionLogs(ctx, connect.NewRequest(&skerryv1.ReadExecutionLogsRequest{ExecutionId: e.Id, TailBytes: new(uint32(0))}))
 	})
 	if err != nil {

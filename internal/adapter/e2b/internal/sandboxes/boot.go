@@ -32,7 +32,7 @@ func (s *Service) start(r *http.Request, req *skerryv1.StartInstanceRequest) (*s
 	ctx := context.WithoutCancel(r.Context())
 	req.IdempotencyKey, req.FirstUse = key(r)
 	req.WaitMs = new(uint32(1000))
-	res, err := protocol.Retry(r.Context(), func(bool) (*connect.Response[skerryv1.StartInstanceResponse], error) {
+	res, err := instanceio.Retry(r.Context(), func(bool) (*connect.Response[skerryv1.StartInstanceResponse], error) {
 		res, err := s.api.Instances.StartInstance(ctx, connect.NewRequest(req))
 		req.FirstUse = req.FirstUse && problem.Of(err).GetReason() == problem.WaitingForPilot // no runner has seen it
 		return res, err

@@ -27,7 +27,7 @@ func (s *Service) kill(w http.ResponseWriter, r *http.Request) error {
 	if err := checkID(id); err != nil {
 		return err
 	}
-	_, err := protocol.Retry(r.Context(), func(first bool) (any, error) {
+	_, err := instanceio.Retry(r.Context(), func(first bool) (any, error) {
 		_, err := s.api.Instances.DeleteInstance(r.Context(), connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id}))
 		if !first && protocol.Gone(err) { // the earlier attempt did it
 			err = nil
@@ -150,7 +150,7 @@ func (s *Service) fork(w http.ResponseWriter, r *http.Request, in *skerryv1.Inst
 		return err
 	}
 	key, fresh := key(r)
-	res, err := protocol.Retry(ctx, func(first bool) (*connect.Response[skerryv1.ForkInstanceResponse], error) {
+	res, err := instanceio.Retry(ctx, func(first bool) (*connect.Response[skerryv1.ForkInstanceResponse], error) {
 		return s.api.Instances.ForkInstance(context.WithoutCancel(ctx), connect.NewRequest(&skerryv1.ForkInstanceRequest{InstanceId: in.Id, Count: req.Count, TimeoutS: seconds(req.Timeout),
 			Labels: map[string]string{access.LabelOwner: s.tokens.Owner(ctx)}, IdempotencyKey: key, FirstUse: fresh && first}))
 	})

@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/internal/adapter/e2b/internal/access"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -90,7 +91,7 @@ func (s *Service) list(w http.ResponseWriter, r *http.Request) error {
 	if r.URL.Path == "/sandboxes" { // the first version has no pages
 		q.states, q.limit = []string{running}, math.MaxInt
 	}
-	all, err := protocol.Retry(r.Context(), func(bool) ([]*skerryv1.Instance, error) {
+	all, err := instanceio.Retry(r.Context(), func(bool) ([]*skerryv1.Instance, error) {
 		return access.List(r.Context(), s.api, &skerryv1.ListInstancesRequest{Labels: q.labels})
 	})
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/access"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/units"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -72,7 +73,7 @@ func checkID(instance string) error {
 
 // call makes an idempotent call, and waits for a daemon that is away.
 func call[Q, R any](ctx context.Context, method func(context.Context, *connect.Request[Q]) (*connect.Response[R], error), req *Q) (*R, error) {
-	res, err := protocol.Retry(ctx, func(bool) (*connect.Response[R], error) { return method(ctx, connect.NewRequest(req)) })
+	res, err := instanceio.Retry(ctx, func(bool) (*connect.Response[R], error) { return method(ctx, connect.NewRequest(req)) })
 	if err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/panics"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -68,7 +69,7 @@ func (j *job) build(ctx context.Context, own settings) (*skerryv1.Image, error) 
 	b.Shared, b.NoCache, b.Pull = j.server.stepsOf(j.agent), j.recipe.Force, j.recipe.Force
 	j.step = "base"
 	j.record.Info("FROM " + j.recipe.FromImage + j.recipe.FromTemplate)
-	s, err := protocol.Retry(ctx, func(bool) (stage, error) { return j.base(ctx, b, &own) })
+	s, err := instanceio.Retry(ctx, func(bool) (stage, error) { return j.base(ctx, b, &own) })
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +100,7 @@ func (j *job) commit(ctx context.Context, s stage, own settings) (*skerryv1.Imag
 		return nil, j.failure(title, err)
 	}
 	setLabel(s.Config, settingsLabel, own)
-	return protocol.Retry(ctx, func(bool) (*skerryv1.Image, error) {
+	return instanceio.Retry(ctx, func(bool) (*skerryv1.Image, error) {
 		image, err := s.Cache(ctx, j.name.image(own.Build))
 		if err != nil {
 			return nil, err

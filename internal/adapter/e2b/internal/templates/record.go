@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/buildrecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -122,7 +123,7 @@ func noRecord(err error) bool {
 
 // call repeats a request while a daemon is unreachable.
 func call[Req, Res any](ctx context.Context, method func(context.Context, *connect.Request[Req]) (*connect.Response[Res], error), req *Req) (*Res, error) {
-	res, err := protocol.Retry(ctx, func(bool) (*connect.Response[Res], error) { return method(ctx, connect.NewRequest(req)) })
+	res, err := instanceio.Retry(ctx, func(bool) (*connect.Response[Res], error) { return method(ctx, connect.NewRequest(req)) })
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -87,14 +88,14 @@ func (s store) images() skerryv1connect.ImageServiceClient {
 
 // retry repeats an action while a daemon is unreachable.
 func retry(ctx context.Context, action func() error) error {
-	_, err := protocol.Retry(ctx, func(bool) (struct{}, error) { return struct{}{}, action() })
+	_, err := instanceio.Retry(ctx, func(bool) (struct{}, error) { return struct{}{}, action() })
 	return err
 }
 
 // find returns the caller's own image of that name, or nil. A name that is expected to
 // exist, such as a build's, is not reported as missing while a runner is unreachable.
 func (s store) find(ctx context.Context, text string, expected bool) (*skerryv1.Image, error) {
-	return protocol.Retry(ctx, func(bool) (*skerryv1.Image, error) {
+	return instanceio.Retry(ctx, func(bool) (*skerryv1.Image, error) {
 		res, err := s.images().ListImages(ctx, connect.NewRequest(&skerryv1.ListImagesRequest{Image: text}))
 		switch {
 		case err != nil:
@@ -125,7 +126,7 @@ func noTag(n name, tag string) error {
 
 // list returns the caller's images that have a name with the prefix, newest first.
 func (s store) list(ctx context.Context, prefix string) ([]*skerryv1.Image, error) {
-	res, err := protocol.Retry(ctx, func(bool) (*connect.Response[skerryv1.ListImagesResponse], error) {
+	res, err := instanceio.Retry(ctx, func(bool) (*connect.Response[skerryv1.ListImagesResponse], error) {
 		return s.images().ListImages(ctx, connect.NewRequest(&skerryv1.ListImagesRequest{NamePrefix: prefix, Limit: 1000}))
 	})
 	if err != nil {

@@ -1,4 +1,4 @@
-package protocol
+package instanceio
 
 import (
 	"context"
@@ -9,8 +9,8 @@ import (
 	"skerry.internal/proto/problem"
 )
 
-// retryFor covers an election or the restart of a daemon, within the SDKs' request timeout.
-const retryFor = 45 * time.Second
+// repeatFor covers an election or the restart of a daemon, within the SDKs' request timeout.
+const repeatFor = 45 * time.Second
 
 // Retry repeats an idempotent call while a daemon is away. first is true for the first attempt.
 func Retry[R any](ctx context.Context, call func(first bool) (R, error)) (R, error) {
@@ -18,7 +18,7 @@ func Retry[R any](ctx context.Context, call func(first bool) (R, error)) (R, err
 		res, err := call(first)
 		reason := problem.Of(err).GetReason()
 		away := (client.Temporary(err) || reason == problem.OutcomeUnknown) && reason != problem.QuotaExceeded && reason != problem.LimitExceeded && reason != problem.WorkspaceBusy
-		if err == nil || !away || time.Since(began) > retryFor || !pause.For(ctx, 200*time.Millisecond) {
+		if err == nil || !away || time.Since(began) > repeatFor || !pause.For(ctx, 200*time.Millisecond) {
 			return res, err
 		}
 	}

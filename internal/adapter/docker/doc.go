@@ -1,0 +1,19 @@
+// Package docker serves the part of Docker's Engine API that harnesses use, so that the real docker,
+// Compose and SDKs run on a cluster. It is a client of the API, with its user's token.
+//
+// # Design
+//
+// A container is an instance with a main process, an exec is an execution, and a network is a group.
+// A container gets its instance when it first needs one, because clients still change its networks
+// after they create it.
+//
+// What only Docker has is kept in files beside the listener: names, labels, networks without a
+// container, published ports, and what bind mounts have copied. The last two belong to that host
+// anyway, and clients that poll docker ps then cost the cluster nothing. Instances carry the ids of
+// their listener and container as labels, so one whose start was not recorded is found again.
+//
+// The listener renews its instances' timeouts. If it is killed and never returns, they end by themselves.
+//
+// Every start and exec has an idempotency key, and is repeated while a daemon is away. Execs are not
+// stored, so a restarted listener cannot run one again.
+package docker
