@@ -197,6 +197,7 @@ conda_tool() { # directory, what it has when it is there, packages
 }
 conda_tool python3.6 bin/pip python=3.6 pip=21.3
 conda_tool micromamba bin/micromamba 'micromamba>=2'
+conda_tool docker bin/docker-compose docker-cli=29.5.2 docker-compose=5.5.1
 # PyPI's wheels of PyTorch depend on gigabytes of CUDA libraries.
 conda_tool torch bin/torchrun python=3.12 'pytorch=2.13.0=cpu_generic*'
 
@@ -257,13 +258,13 @@ services() {
 }
 [ "$goal" != services ] || services
 
-# Harbor and Inspect, at locked versions. They need a newer Python than Debian 12 has.
+# Harbor, Inspect, SWE-bench, mini-swe-agent and SWE-ReX, at locked versions. They need a newer Python than Debian 12 has.
 harnesses() {
 	local lock=e2e/internal/harnesstest/requirements.txt to=$tools/harness
 	! cmp -s $lock $to/requirements.txt || return 0
 	conda_tool python3.12 bin/pip python=3.12 pip
-	need_root Harbor and Inspect
-	echo "setup: installing Harbor and Inspect in $to"
+	need_root the harnesses
+	echo "setup: installing the harnesses in $to"
 	"${sudo[@]}" $tools/python3.12/bin/python -m venv --clear $to
 	"${sudo[@]}" $to/bin/pip install --quiet --no-input --disable-pip-version-check --require-hashes -r $lock
 	"${sudo[@]}" cp $lock $to
@@ -305,7 +306,7 @@ venv() {
 		"${sudo[@]}" /usr/bin/python3 -m pip --python "$to/bin/python" install --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes -r "$lock" &&
 		"${sudo[@]}" cp "$lock" "$to"
 }
-if ! clients || ! venv mcp1 || ! venv e2b; then
+if ! clients || ! venv mcp1 || ! venv e2b || ! venv docker-sdk; then
 	echo "setup: the clients could not be installed; their tests are left out" >&2
 	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
 fi

@@ -1,0 +1,189 @@
+// Package dockertest runs skerry docker, and Docker's own clients against it.
+package dockertest
+
+import (
+	"context"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/suitetest"
+)
+
+// These are made by deploy/scripts/setup.sh.
+const (
+	Programs = "/opt/skerry-tools/docker/bin"
+	Python   = "/opt/skerry-tools/docker-sdk/bin/python"
+)
+
+// Listener is a skerry docker, and a user at a shell.
+type Listener struct {
+	T *testing.T
+	// Dir is the working directory of scripts.
+	Dir string
+	// Env has all variables of the clients, including those that the listener printed.
+	Env []string
+	Log devtest.Output
+
+	own, args []string
+	cmd       *exec.Cmd
+}
+
+// Site is a listener with its own skerry dev and registry.
+type Site struct {
+	*Listener
+	Machines devtest.Machines
+	Registry imagetest.Registry
+}
+
+// New starts a site. Scripts have the registry's imagetest.Bash in $IMAGE.
+func New(t *testing.T, runnerConfig string, devArgs []string, args ...string) Site {
+	t.Helper()
+	r := imagetest.StartRegistry(t, false)
+	m := devtest.NewMachines(t, r.Config()+"\n"+runnerConfig, append([]string{"--listen", suitetest.FreeAddress(t)}, devArgs...)...)
+	env := []string{"SKERRY_ENDPOINT=" + m.D.Ready.Endpoint, "SKERRY_TOKEN=" + m.Token, "IMAGE=" + r.Push(t, "box:1", imagetest.Bash(t))}
+	return Site{Listen(t, env, args...), m, r}
+}
+
+// Home returns a home directory in which docker finds Compose. Its path is short enough for a socket.
+func Home(t *testing.T) string {
+	t.Helper()
+	devtest.RequireOffline(t)
+	for _, needed := range []string{Programs + "/docker-compose", Python} {
+		_, err := os.Stat(needed)
+		suitetest.Require(t, "Docker's clients, which make setup installs", err)
+	}
+	home, err := os.MkdirTemp("", "home")
+	must(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(home) })
+	must(t, os.MkdirAll(home+"/.docker/cli-plugins", 0o755))
+	must(t, os.Symlink(Programs+"/docker-compose", home+"/.docker/cli-plugins/docker-compose"))
+	return home
+}
+
+// Listen starts a listener for the cluster that env names. It ends with the test.
+func Listen(t *testing.T, env []string, args ...string) *Listener {
+	t.Helper()
+	home := Home(t)
+	l := &Listener{T: t, Dir: t.TempDir(), args: append([]string{"docker", "--json", "--name", "test"}, args...)}
+	l.own = append([]string{"HOME=" + home, "SKERRY_CONTEXT=" + home + "/context.json", "PATH=" + Programs + ":" + devtest.BinDir + ":/usr/bin:/bin", "PYTHONDONTWRITEBYTECODE=1"}, env...)
+	t.Cleanup(func() {
+		if l.cmd != nil {
+			_, _, _ = l.run("sh", "-c", "docker ps -aq | xargs -r docker rm -f") // the test may have ended the cluster
+			l.Kill()
+		}
+		if t.Failed() {
+			t.Logf("skerry docker said:\n%s", l.Log.String())
+		}
+	})
+	l.Start()
+	return l
+}
+
+// Start starts the listener again after Kill or Stop.
+func (l *Listener) Start() {
+	l.T.Helper()
+	cmd := exec.Command(filepath.Join(devtest.BinDir, "skerry"), l.args...)
+	cmd.Env, cmd.Stderr = l.own, &l.Log
+	out, err := cmd.StdoutPipe()
+	must(l.T, err)
+	must(l.T, cmd.Start())
+	l.cmd = cmd
+	var printed map[string]string
+	if err := json.NewDecoder(out).Decode(&printed); err != nil || printed["DOCKER_HOST"] == "" {
+		l.Kill()
+		l.T.Fatalf("skerry docker printed %v: %v", printed, err)
+	}
+	l.Env = slices.Clone(l.own)
+	for name, value := range printed {
+		l.Env = append(l.Env, name+"="+value)
+	}
+}
+
+// Kill ends the listener as a crash would.
+func (l *Listener) Kill() { _ = l.end(syscall.SIGKILL) }
+
+// Stop ends it with SIGTERM.
+func (l *Listener) Stop() {
+	l.T.Helper()
+	must(l.T, l.end(syscall.SIGTERM))
+}
+
+func (l *Listener) end(signal syscall.Signal) error {
+	cmd := l.cmd
+	l.cmd = nil
+	_ = cmd.Process.Signal(signal) // Wait reports an earlier exit
+	return cmd.Wait()
+}
+
+// Command prepares a client, which ends with its children when ctx does.
+func (l *Listener) Command(ctx context.Context, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "env", args...)
+	cmd.Dir, cmd.Env, cmd.WaitDelay = l.Dir, l.Env, time.Minute
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	return cmd
+}
+
+// run gives up shortly before the test's deadline, so that a script that hangs shows its output.
+func (l *Listener) run(args ...string) (stdout, stderr string, err error) {
+	limit := time.Hour
+	if deadline, ok := l.T.Deadline(); ok {
+		limit = time.Until(deadline) * 4 / 5
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	var said strings.Builder
+	cmd := l.Command(ctx, args...)
+	cmd.Stderr = &said
+	out, err := cmd.Output()
+	return string(out), said.String(), err
+}
+
+// Run runs a program that must succeed, and returns its trimmed standard output.
+func (l *Listener) Run(args ...string) string {
+	l.T.Helper()
+	stdout, stderr, err := l.run(args...)
+	if err != nil {
+		l.T.Fatalf("%s: %v\n%s%s", args[0], err, stdout, stderr)
+	}
+	return strings.TrimSpace(stdout)
+}
+
+const prelude = `umask 022; trap 'echo "line $LINENO failed: $BASH_COMMAND" >&2' ERR; ` +
+	`fails() { local out; if out=$("$@" 2>&1); then return 1; else echo "$? $out"; fi; }; `
+
+// Shell is Run for a bash script. In it, "fails COMMAND" prints the exit code and the output of a command that must fail.
+func (l *Listener) Shell(script string) string {
+	l.T.Helper()
+	return l.Run("bash", "-euo", "pipefail", "-c", prelude+script)
+}
+
+// Expect runs a script whose output must have the parts, in order.
+func (l *Listener) Expect(script string, parts ...string) {
+	l.T.Helper()
+	devtest.WantInOrder(l.T, script, l.Shell(script)+"\n", parts...)
+}
+
+// Python is Run for a file of the test's package, with Docker's SDK.
+func (l *Listener) Python(file string, args ...string) string {
+	l.T.Helper()
+	file, err := filepath.Abs(file)
+	must(l.T, err)
+	return l.Run(append([]string{Python, file}, args...)...)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
