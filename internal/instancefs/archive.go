@@ -18,11 +18,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Records of tar entries, which image builds use.
+// Records of tar entries, which image builds and the Docker listener use.
 const (
 	// paxExact applies an entry's owner and mode to a directory that exists too, and its group
 	// below a set-gid directory too.
 	paxExact = "SKERRY.exact"
+	// paxMismatch says what to do with a directory in the place of another kind of entry, or the
+	// reverse: "replace" or "refuse". A link to a directory then counts as no directory.
+	paxMismatch = "SKERRY.mismatch"
 	// inodePrefix starts the comment of a file with several links. Each of them is packed with
 	// its content, for the readers that make no hard links.
 	inodePrefix = "inode "
@@ -113,6 +116,9 @@ func (r Request) unpack(in io.Reader) error {
 		if h.Name, err = below(r.Path, h.Name); err != nil {
 			return err
 		}
+		if err := r.resolveMismatch(h); err != nil {
+			return err
+		}
 		if h.Typeflag == tar.TypeDir && keepsDirectory(h) {
 			continue
 		}
@@ -129,6 +135,22 @@ func (r Request) unpack(in io.Reader) error {
 		err = errors.Join(err, unix.Chmod(h.Name, uint32(h.Mode&0o7777)), os.Chtimes(h.Name, time.Time{}, h.ModTime))
 	}
 	return err
+}
+
+func (r Request) resolveMismatch(h *tar.Header) error {
+	action := h.PAXRecords[paxMismatch]
+	if action == "" || h.Name == filepath.Clean(r.Path) {
+		return nil
+	}
+	switch info, _ := os.Lstat(h.Name); {
+	case info == nil || info.IsDir() == (h.Typeflag == tar.TypeDir):
+		return nil
+	case action == "replace":
+		return os.RemoveAll(h.Name)
+	case info.IsDir():
+		return fmt.Errorf("cannot overwrite directory %q with non-directory %q", h.Name, r.Path)
+	}
+	return fmt.Errorf("cannot overwrite non-directory %q with directory %q", h.Name, r.Path)
 }
 
 // keepsDirectory reports whether an entry's directory exists and stays as it is.

@@ -55,6 +55,11 @@ func (c *Context) decompress(name string, read func(io.Reader) error) error {
 		return err
 	}
 	defer func() { _ = f.Close() }()
+	return Decompress(f, read)
+}
+
+// Decompress passes a stream to read, without any compression that Docker knows.
+func Decompress(f io.Reader, read func(io.Reader) error) error {
 	r := bufio.NewReader(f)
 	switch magic, _ := r.Peek(4); {
 	case bytes.HasPrefix(magic, []byte("\x1f\x8b")):
