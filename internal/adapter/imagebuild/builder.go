@@ -24,6 +24,9 @@ import (
 // Scratch is the image without files.
 const Scratch = "scratch"
 
+// Cached is reported for a step that did not have to run.
+const Cached = "cached"
+
 const defaultPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 // API is the part of *client.Client that a build uses.
@@ -84,7 +87,7 @@ func (b *Builder) base(ctx context.Context, name string) (*skerryv1.Image, error
 	if err != nil || image != nil && (!b.Pull || image.Agent != "" || name == image.Id) {
 		return image, err
 	}
-	_, runner, err := b.target(ctx)
+	_, runner, err := b.Target(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +119,7 @@ func (b *Builder) Architecture(ctx context.Context) (string, error) {
 	if b.architecture != "" {
 		return b.architecture, nil
 	}
-	architecture, _, err := b.target(ctx)
+	architecture, _, err := b.Target(ctx)
 	if err == nil && architecture == "" {
 		err = errors.New("the architecture is unknown, because no runner is up")
 	}
@@ -124,9 +127,9 @@ func (b *Builder) Architecture(ctx context.Context) (string, error) {
 	return architecture, err
 }
 
-// target returns Runner's architecture, and its name unless it is a pool, which stores no images
+// Target returns Runner's architecture, and its name unless it is a pool, which stores no images
 // itself. A pool without pilots is taken to have the architecture of the runners that pull for it.
-func (b *Builder) target(ctx context.Context) (architecture, runner string, _ error) {
+func (b *Builder) Target(ctx context.Context) (architecture, runner string, _ error) {
 	res, err := skerryv1connect.NewRunnerServiceClient(b.API.Connection()).ListRunners(ctx, connect.NewRequest(&skerryv1.ListRunnersRequest{}))
 	if err != nil {
 		return "", "", err
@@ -168,7 +171,7 @@ func (b *Builder) scratch(ctx context.Context) (*skerryv1.Image, error) {
 	if err := cmp.Or(err, w.Close()); err != nil {
 		return nil, err
 	}
-	_, runner, err := b.target(ctx)
+	_, runner, err := b.Target(ctx)
 	if err != nil {
 		return nil, err
 	}

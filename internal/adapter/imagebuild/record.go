@@ -66,6 +66,36 @@ func (r *Record) Create(ctx context.Context, names []string, runner string) erro
 	return nil
 }
 
+// Track calls Create, Keep and Finish for a build whose user has the output and the result without
+// a record. It therefore only warns about errors, whose text message returns.
+func (r *Record) Track(ctx context.Context, b *Builder, names []string, message func(error) string) (finish func(*skerryv1.Image, error)) {
+	if err := r.Create(ctx, names, b.Runner); err != nil {
+		return func(_ *skerryv1.Image, failure error) {
+			if failure == nil { // a failure often has the same cause
+				b.Report("warning: the build has no record: " + message(err))
+			}
+		}
+	}
+	b.Report("build " + r.ID)
+	stop := r.Keep(ctx, func(error) {}) // Finish tries again
+	return func(image *skerryv1.Image, failure error) {
+		stop()
+		result := &skerryv1.BuildResult{ImageId: image.GetId()}
+		if failure != nil {
+			result = &skerryv1.BuildResult{Error: message(failure)}
+		}
+		limited := ctx
+		if ctx.Err() != nil || client.Temporary(failure) {
+			var cancel context.CancelFunc
+			limited, cancel = context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
+			defer cancel()
+		}
+		if err := r.Finish(limited, result); err != nil {
+			b.Report("warning: the build's record lacks its result: " + message(err))
+		}
+	}
+}
+
 // Claim starts a queued build, and adds labels to it. It can be repeated. If another
 // builder was first, the error has the code AlreadyExists.
 func (r *Record) Claim(ctx context.Context, id string, labels map[string]string) error {

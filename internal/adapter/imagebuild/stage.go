@@ -153,7 +153,7 @@ func (s *Stage) apply(ctx context.Context, t step) (err error) {
 		image, err = b.Find(ctx, name)
 	}
 	if image != nil && t.inputs != nil {
-		b.Report("cached")
+		b.Report(Cached)
 	} else if image == nil && err == nil {
 		if image, err = s.execute(ctx, t); err == nil {
 			image, err = b.tag(ctx, &skerryv1.TagImageRequest{Image: image.Id, Name: name, Cache: true})

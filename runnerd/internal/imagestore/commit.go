@@ -60,6 +60,10 @@ func checkNewConfig(c *skerryv1.ImageConfig) error {
 	if err := checkConfig(c); err != nil {
 		return problem.Invalid("config", "shorten or correct it", "is not valid for an image: %v", err)
 	}
+	// They have their own limit, because Docker lists each port of a range.
+	if len(strings.Join(slices.Concat(c.GetExposedPorts(), c.GetVolumes()), " ")) > 1<<20 {
+		return problem.Limit("config", "1 MiB of exposed ports and volumes", "list fewer")
+	}
 	if i := slices.IndexFunc(c.GetEnv(), func(pair string) bool { return strings.Index(pair, "=") < 1 }); i >= 0 {
 		return problem.Invalid("config.env", "write NAME=VALUE", "%.100q is not a variable", c.GetEnv()[i])
 	}

@@ -2,6 +2,7 @@ package imagestore
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 
@@ -41,7 +42,8 @@ func (l *stringList) UnmarshalJSON(data []byte) error {
 
 func configOf(c imageConfig) *skerryv1.ImageConfig {
 	return &skerryv1.ImageConfig{Env: c.Env, User: c.User, Workdir: c.WorkingDir, Entrypoint: c.Entrypoint, Cmd: c.Cmd, Labels: c.Labels, Shell: c.Shell, OnBuild: c.OnBuild,
-		StopSignal: c.StopSignal, HealthCheck: c.Healthcheck.message()}
+		StopSignal: c.StopSignal, HealthCheck: c.Healthcheck.message(),
+		ExposedPorts: slices.Sorted(maps.Keys(c.ExposedPorts)), Volumes: slices.Sorted(maps.Keys(c.Volumes))}
 }
 
 // setConfig replaces the fields that the API has, unless from is nil.
@@ -50,7 +52,16 @@ func setConfig(c *imageConfig, from *skerryv1.ImageConfig) {
 		c.Env, c.User, c.WorkingDir, c.Entrypoint, c.Cmd, c.Labels = from.Env, from.User, from.Workdir, from.Entrypoint, from.Cmd, from.Labels
 		c.Shell, c.OnBuild = from.Shell, from.OnBuild
 		c.StopSignal, c.Healthcheck = from.StopSignal, healthConfigOf(from.HealthCheck)
+		c.ExposedPorts, c.Volumes = setOf(from.ExposedPorts), setOf(from.Volumes)
 	}
+}
+
+func setOf(list []string) map[string]struct{} {
+	set := map[string]struct{}{}
+	for _, item := range list {
+		set[item] = struct{}{}
+	}
+	return set
 }
 
 func checkConfig(c *skerryv1.ImageConfig) error {

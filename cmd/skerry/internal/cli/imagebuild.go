@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -127,7 +126,7 @@ func (b *imageBuilder) run(ctx context.Context, dir string) error {
 		return err
 	}
 	defer func() { _ = o.Context.Close() }()
-	finish := b.startRecord(ctx)
+	finish := b.record.Track(ctx, &b.builder, b.names, display.Message)
 	image, err := b.build(ctx, file, o)
 	finish(image, err)
 	if err != nil {
@@ -143,35 +142,6 @@ func (b *imageBuilder) build(ctx context.Context, file *dockerfile.File, o docke
 		return nil, cmp.Or(interrupted(ctx), err)
 	}
 	return stage.Commit(ctx, b.names)
-}
-
-// startRecord only warns about errors, because the user has the output and the result without a record.
-func (b *imageBuilder) startRecord(ctx context.Context) (finish func(*skerryv1.Image, error)) {
-	if err := b.record.Create(ctx, b.names, b.builder.Runner); err != nil {
-		return func(_ *skerryv1.Image, failure error) {
-			if failure == nil { // a failure often has the same cause
-				b.report("warning: the build has no record: " + display.Message(err))
-			}
-		}
-	}
-	b.report("build " + b.record.ID)
-	stop := b.record.Keep(ctx, func(error) {}) // Finish tries again
-	return func(image *skerryv1.Image, failure error) {
-		stop()
-		result := &skerryv1.BuildResult{ImageId: image.GetId()}
-		if failure != nil {
-			result = &skerryv1.BuildResult{Error: display.Message(failure)}
-		}
-		limited := ctx
-		if ctx.Err() != nil || client.Temporary(failure) {
-			var cancel context.CancelFunc
-			limited, cancel = context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
-			defer cancel()
-		}
-		if err := b.record.Finish(limited, result); err != nil {
-			b.report("warning: the build's record lacks its result: " + display.Message(err))
-		}
-	}
 }
 
 func interrupted(ctx context.Context) error {

@@ -21,6 +21,10 @@ type Options struct {
 	Args map[string]string
 	// Target names the stage to build. Empty is the last one.
 	Target string
+	// Platform applies to each FROM without --platform.
+	Platform string
+	// Step, unless it is nil, gets each instruction in place of the builder's Report.
+	Step func(text string)
 }
 
 // build is one run of File.Build.
@@ -111,7 +115,7 @@ func (b *build) earlier(ctx context.Context, index int, name string) (*stage, er
 func (b *build) begin(ctx context.Context, index int) (*stage, error) {
 	def, expand := &b.stages[index], b.expander(b.globals, false)
 	name, err1 := expand(def.BaseName)
-	platform, err2 := expand(def.Platform)
+	platform, err2 := expand(cmp.Or(def.Platform, b.Platform))
 	if err := cmp.Or(err1, err2); err != nil || name == "" {
 		return nil, cmp.Or(err, errors.New("the image's name is empty; declare its ARG before the first FROM"))
 	}
@@ -128,8 +132,7 @@ func (b *build) begin(ctx context.Context, index int) (*stage, error) {
 			return nil, err1
 		}
 	}
-	platform = strings.NewReplacer("x86_64", "amd64", "aarch64", "arm64").Replace(platform)
-	if platform != "" && !strings.HasPrefix(strings.TrimPrefix(platform, "linux/")+"/", s.Architecture()+"/") {
+	if !IsPlatform(platform, s.Architecture()) {
 		return nil, fmt.Errorf("the image is for linux/%s, not %s; build on a runner of that architecture", s.Architecture(), platform)
 	}
 	if err := b.predefine(ctx); err != nil {
@@ -137,4 +140,10 @@ func (b *build) begin(ctx context.Context, index int) (*stage, error) {
 	}
 	s.env = imagebuild.WithVariables(s.env, s.Config.Env)
 	return s, s.runTriggers(ctx, located(def.Location))
+}
+
+// IsPlatform reports whether a platform, such as linux/x86_64, is empty or has the architecture.
+func IsPlatform(platform, architecture string) bool {
+	platform = strings.NewReplacer("x86_64", "amd64", "x86-64", "amd64", "aarch64", "arm64").Replace(strings.ToLower(platform))
+	return platform == "" || platform == "linux" || strings.HasPrefix(strings.TrimPrefix(platform, "linux/")+"/", architecture+"/")
 }

@@ -23,31 +23,38 @@ import (
 type Context struct {
 	root    *os.Root
 	ignored *patternmatcher.PatternMatcher
+	// modes is set for an unpacked archive, whose files on disk are private.
+	modes map[string]int64
 }
 
 // OpenContext applies DOCKERFILE.dockerignore, or else the directory's .dockerignore.
 // The caller closes the result.
 func OpenContext(dir, dockerfile string) (*Context, error) {
-	const remedy = "use fewer patterns, with wildcards"
 	name := dockerfile + ".dockerignore"
-	text, err := readText(name, remedy)
+	text, err := readText(name, fewerPatterns)
 	if errors.Is(err, fs.ErrNotExist) {
 		name = filepath.Join(dir, ".dockerignore")
-		text, err = readText(name, remedy)
+		text, err = readText(name, fewerPatterns)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	c := &Context{}
-	patterns, err := ignorefile.ReadAll(bytes.NewReader(bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))))
-	if err == nil {
-		c.ignored, err = patternmatcher.New(patterns)
-	}
-	if err != nil {
+	if c.ignored, err = parseIgnored(text); err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	c.root, err = os.OpenRoot(dir)
 	return c, err
+}
+
+const fewerPatterns = "use fewer patterns, with wildcards"
+
+func parseIgnored(text []byte) (*patternmatcher.PatternMatcher, error) {
+	patterns, err := ignorefile.ReadAll(bytes.NewReader(bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))))
+	if err != nil {
+		return nil, err
+	}
+	return patternmatcher.New(patterns)
 }
 
 // Close releases the directory.
@@ -191,6 +198,9 @@ func (c *Context) visit(e entry, name string, visit imagebuild.Visitor) (err err
 	h := &tar.Header{Typeflag: tar.TypeDir, Name: name, Mode: imagebuild.TarMode(e.info.Mode()), ModTime: e.info.ModTime()}
 	if runtime.GOOS == "windows" { // it has no such modes
 		h.Mode = 0o755
+	}
+	if mode, ok := c.modes[e.name]; ok {
+		h.Mode = mode
 	}
 	switch e.info.Mode().Type() {
 	case fs.ModeDir:

@@ -100,6 +100,14 @@ func Parse(name string, text []byte) (*File, error) {
 	return f, nil
 }
 
+// Len returns the number of instructions in all stages.
+func (f *File) Len() (n int) {
+	for _, s := range f.stages {
+		n += 1 + len(s.Commands)
+	}
+	return n
+}
+
 func lineError(file string, at []parser.Range, err error) error {
 	if len(at) == 0 || at[0].Start.Line == 0 {
 		return fmt.Errorf("%s: %w", file, err)

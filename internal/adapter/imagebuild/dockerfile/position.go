@@ -31,5 +31,10 @@ func (b *build) at(p position, err error) error {
 }
 
 func (b *build) announce(p position, source string) {
-	b.builder.Report(fmt.Sprintf("%s:%d: %.200s", b.name, p.Location()[0].Start.Line, strings.Join(strings.Fields(source), " ")))
+	text := fmt.Sprintf("%.200s", strings.Join(strings.Fields(source), " "))
+	if b.Step != nil {
+		b.Step(text)
+		return
+	}
+	b.builder.Report(fmt.Sprintf("%s:%d: %s", b.name, p.Location()[0].Start.Line, text))
 }

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,7 +30,7 @@ type stage struct {
 	hasCmd bool
 }
 
-// apply ignores EXPOSE, VOLUME and MAINTAINER.
+// apply ignores MAINTAINER.
 func (s *stage) apply(ctx context.Context, command instructions.Command) (err error) {
 	if err := s.expand(command); err != nil {
 		return err
@@ -46,6 +47,13 @@ func (s *stage) apply(ctx context.Context, command instructions.Command) (err er
 		return s.copy(ctx, &instructions.CopyCommand{SourcesAndDest: c.SourcesAndDest, Chown: c.Chown, Chmod: c.Chmod, ExcludePatterns: c.ExcludePatterns}, c.Unpack == nil || *c.Unpack)
 	case *instructions.ArgCommand:
 		s.env, err = s.build.declare(c, s.env)
+	case *instructions.ExposeCommand:
+		return s.expose(c.Ports)
+	case *instructions.VolumeCommand:
+		if slices.Contains(c.Volumes, "") {
+			return errors.New("a volume's path is empty; set its variable, or remove it")
+		}
+		s.Config.Volumes = union(s.Config.Volumes, c.Volumes...)
 	case *instructions.StopSignalCommand:
 		if linuxsignal.Number(c.Signal) == 0 {
 			return fmt.Errorf("%.64q is not a signal; %s", c.Signal, linuxsignal.Remedy)

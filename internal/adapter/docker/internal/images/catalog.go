@@ -1,0 +1,206 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/moby/moby/api/types/events"
+	"golang.org/x/sync/errgroup"
+
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	// pageSize is the limit of ListImages.
+	pageSize       = 1000
+	nameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-/:@[]"
+)
+
+// catalog finds images. Those that it returns have familiar names.
+type catalog struct {
+	cluster *protocol.Cluster
+	inUse   func(imageID string) (containerID string)
+	// hidden has the removed names of registries' images, or the ID of one without a name.
+	hidden sync.Map
+	// recent has the whole IDs of this listener's results by their short form, which the SDK looks up.
+	recent sync.Map
+}
+
+func (c *catalog) event(action events.Action, id, name string) {
+	c.recent.Store(shortID(id), id)
+	c.cluster.Events.Add(events.ImageEventType, action, id, map[string]string{"name": name})
+}
+
+func (c *catalog) isHidden(name string) bool {
+	_, hidden := c.hidden.Load(name)
+	return hidden
+}
+
+func (c *catalog) page(ctx context.Context, name, prefix string) (found []*skerryv1.Image, truncated bool, _ error) {
+	res, err := protocol.Call(ctx, c.cluster.API.Images.ListImages, &skerryv1.ListImagesRequest{Image: name, NamePrefix: prefix, Limit: pageSize})
+	if err != nil {
+		return nil, false, err
+	}
+	for _, runner := range res.UnreachableRunners {
+		c.cluster.Warn("images that only the runner " + runner + " has are missing while it is unreachable")
+	}
+	for _, m := range res.Images {
+		named := len(m.Names) > 0
+		for i, text := range m.Names {
+			m.Names[i], _ = familiar(text) // the runner has parsed it
+		}
+		if m.Agent == "" {
+			m.Names = slices.DeleteFunc(m.Names, c.isHidden)
+		}
+		if !m.HostSystem && (len(m.Names) > 0 || !named && !c.isHidden(m.Id)) {
+			found = append(found, m)
+		}
+	}
+	return found, res.Truncated, nil
+}
+
+// all returns at least the images with a name that has one of the prefixes, newest first.
+func (c *catalog) all(ctx context.Context, prefixes ...string) ([]*skerryv1.Image, error) {
+	found, truncated, err := c.page(ctx, "", "")
+	if err != nil || !truncated {
+		return joined(found), err
+	}
+	c.cluster.Warn("with this many images, lists and prunes leave out older ones that have no name; remove those with skerry image prune")
+	for len(prefixes) > 0 {
+		pages, longer := make([][]*skerryv1.Image, len(prefixes)), make([][]string, len(prefixes))
+		group, ctx := errgroup.WithContext(ctx)
+		group.SetLimit(8)
+		for i, prefix := range prefixes {
+			group.Go(func() (err error) {
+				pages[i], longer[i], err = c.below(ctx, prefix)
+				return err
+			})
+		}
+		if err := group.Wait(); err != nil {
+			return nil, err
+		}
+		found, prefixes = append(found, slices.Concat(pages...)...), slices.Concat(longer...)
+	}
+	return joined(found), nil
+}
+
+// below returns images whose name has a prefix, and the longer prefixes that find the rest.
+func (c *catalog) below(ctx context.Context, prefix string) (_ []*skerryv1.Image, longer []string, _ error) {
+	found, truncated, err := c.page(ctx, "", prefix)
+	if err != nil || !truncated || isStep(prefix) {
+		return found, nil, err
+	}
+	for _, next := range nameCharacters {
+		longer = append(longer, prefix+string(next))
+	}
+	found = nil
+	if name, _ := familiar(prefix); name != "" {
+		found, _, err = c.page(ctx, name, "")
+	}
+	return found, longer, err
+}
+
+// joined makes one image of an agent's and a registry's with the same ID. A name that both have is the agent's.
+func joined(images []*skerryv1.Image) (out []*skerryv1.Image) {
+	slices.SortStableFunc(images, func(a, b *skerryv1.Image) int { return cmp.Compare(b.Agent, a.Agent) })
+	byID, taken := map[string]*skerryv1.Image{}, map[[2]string]bool{}
+	for _, m := range images {
+		names := m.Names
+		if byID[m.Id] == nil {
+			m.Names = nil
+			byID[m.Id] = m
+			out = append(out, m)
+		}
+		first := byID[m.Id]
+		first.Agent = m.Agent
+		for _, name := range names {
+			if key := [2]string{name, m.Architecture}; !taken[key] {
+				taken[key] = true
+				first.Names = append(first.Names, name)
+			}
+		}
+	}
+	slices.SortStableFunc(out, func(a, b *skerryv1.Image) int { return b.Created.AsTime().Compare(a.Created.AsTime()) })
+	return out
+}
+
+func (c *catalog) find(ctx context.Context, text string) (*skerryv1.Image, error) {
+	digits, isID := strings.CutPrefix(text, idPrefix)
+	isHex := len(digits) >= 4 && strings.Trim(digits, "0123456789abcdef") == ""
+	isID = isID || isHex && len(digits) == 64
+	if !isID {
+		name, err := familiar(text)
+		if err != nil {
+			return nil, err
+		}
+		if m, err := c.named(ctx, name); m != nil || err != nil {
+			return m, err
+		}
+		text = name
+	}
+	if isHex {
+		if m, err := c.withID(ctx, digits); m != nil || err != nil {
+			return m, err
+		}
+	}
+	return nil, protocol.Errorf(http.StatusNotFound, "No such image: %.512s", text)
+}
+
+// named returns nil if no image has a familiar name.
+func (c *catalog) named(ctx context.Context, name string) (*skerryv1.Image, error) {
+	found, _, err := c.page(ctx, name, "")
+	if _, id, _ := strings.Cut(name, "@"); err == nil && len(found) == 0 && strings.HasPrefix(id, idPrefix) {
+		found, _, err = c.page(ctx, id, "")
+	}
+	found = slices.DeleteFunc(found, func(m *skerryv1.Image) bool { return m.Agent == "" && c.isHidden(name) })
+	if len(found) == 0 {
+		return nil, err
+	}
+	var architecture string
+	if len(found) > 1 { // a reference names one image per architecture
+		architecture, _, err = target(ctx, c.cluster)
+	}
+	return found[max(0, slices.IndexFunc(found, func(m *skerryv1.Image) bool { return m.Architecture == architecture }))], err
+}
+
+// withID returns nil if no ID starts with the digits.
+func (c *catalog) withID(ctx context.Context, digits string) (_ *skerryv1.Image, err error) {
+	recent, _ := c.recent.Load(digits)
+	id, _ := recent.(string)
+	id = cmp.Or(id, idPrefix+digits)
+	var found []*skerryv1.Image
+	if len(id) == len(idPrefix)+64 {
+		found, _, err = c.page(ctx, id, "")
+	} else {
+		found, err = c.all(ctx, "")
+	}
+	found = joined(slices.DeleteFunc(found, func(m *skerryv1.Image) bool { return !strings.HasPrefix(m.Id, id) }))
+	switch len(found) {
+	case 0:
+		return nil, err
+	case 1:
+		return found[0], nil
+	}
+	return nil, protocol.Errorf(http.StatusBadRequest, "several images' IDs start with %s; give more digits", digits)
+}
+
+// whole is find with the names of both the agent's and the registry's image. A lookup returns only
+// one of them, so the other must be among the newest images.
+func (c *catalog) whole(ctx context.Context, text string) (*skerryv1.Image, error) {
+	m, err := c.find(ctx, text)
+	if err != nil || m.Parent != "" {
+		return m, err
+	}
+	id := ""
+	if m.Agent == "" { // an ID finds the agent's
+		id = m.Id
+	}
+	others, _, err := c.page(ctx, id, "")
+	others = slices.DeleteFunc(others, func(other *skerryv1.Image) bool { return other.Id != m.Id })
+	return joined(append(others, m))[0], err
+}

@@ -1,0 +1,9 @@
+// Package images serves Docker's routes for images and builds.
+//
+// # Design
+//
+// Docker's images are those that the listener's agent sees: its own, and those from registries. All
+// agents share the latter, so removing one only hides it from this listener until it is pulled again.
+//
+// ListImages has no pages. A list that it cuts off is completed by asking for ever longer prefixes of names.
+package images
