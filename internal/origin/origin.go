@@ -19,6 +19,7 @@ const (
 	MCP     = "mcp"
 	Console = "console"
 	E2B     = "e2b"
+	Docker  = "docker"
 )
 
 // Steps of a console session. Each is the action of the audit record of its GetOwnToken call.
@@ -56,7 +57,7 @@ func (o Origin) Write(h http.Header) {
 // Read returns the origin in a header. It ignores unknown values.
 func Read(h http.Header) Origin {
 	switch via, tool, _ := strings.Cut(h.Get(Header), " "); via {
-	case CLI, Console, E2B:
+	case CLI, Console, E2B, Docker:
 		if via == Console && (tool == SignIn || tool == SignOut) {
 			return Origin{Via: via, Step: tool}
 		}

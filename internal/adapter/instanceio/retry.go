@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"skerry.internal/client"
 	"skerry.internal/internal/pause"
 	"skerry.internal/proto/problem"
@@ -18,7 +20,7 @@ func Retry[R any](ctx context.Context, call func(first bool) (R, error)) (R, err
 		res, err := call(first)
 		reason := problem.Of(err).GetReason()
 		away := (client.Temporary(err) || reason == problem.OutcomeUnknown) && reason != problem.QuotaExceeded && reason != problem.LimitExceeded && reason != problem.WorkspaceBusy
-		if err == nil || !away || time.Since(began) > repeatFor || !pause.For(ctx, 200*time.Millisecond) {
+		if err == nil || !away || connect.CodeOf(err) == connect.CodeUnimplemented || time.Since(began) > repeatFor || !pause.For(ctx, 200*time.Millisecond) {
 			return res, err
 		}
 	}

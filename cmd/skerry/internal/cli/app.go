@@ -122,7 +122,7 @@ func (a *app) command() *cobra.Command {
 	root.AddCommand(shCommand(a), runCommand(a), execCommand(a), topCommand(a), portForwardCommand(a), fileCommand(a), workspaceCommand(a), transferCommand(a), artifactCommand(a),
 		runnerCommand(a), tokenCommand(a), approvalCommand(a), agentCommand(a), volumeCommand(a), envCommand(a), npuCommand(a), timerCommand(a), inboxCommand(a), clusterCommand(a), devCommand(a), outputCommand(a), mcpCommand(a), doctorCommand(a), versionCommand(a))
 	root.AddCommand(instanceCommand(a), imageCommand(a))
-	root.AddCommand(slurmCommand(a), skillCommand(a), scienceDiscoveryCommand(a), e2bCommand(a))
+	root.AddCommand(slurmCommand(a), skillCommand(a), scienceDiscoveryCommand(a), e2bCommand(a), dockerCommand(a))
 	root.AddCommand(daemonCommand(a), debugCommand(a), deletionCommand(a))
 	root.AddCommand(auditCommand(a), usageCommand(a), quotaCommand(a))
 	completeFrom(a, root)

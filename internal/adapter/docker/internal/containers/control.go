@@ -1,0 +1,159 @@
+package containers
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"path"
+	"strconv"
+
+	"connectrpc.com/connect"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/linuxsignal"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// changed responds with 304 if the container was in that state already.
+func changed(w http.ResponseWriter, did bool, err error) error {
+	if did {
+		return protocol.Done(w, http.StatusNoContent, err)
+	}
+	return protocol.Done(w, http.StatusNotModified, err)
+}
+
+func start(b *box, w http.ResponseWriter, _ *http.Request) error {
+	if r := b.get(); r.Status == container.StatePaused {
+		return r.notRunning()
+	}
+	started, err := lifecycle{b}.start(container.StateCreated, container.StateExited)
+	return changed(w, started, err)
+}
+
+// stopAsAsked continues if the client leaves, as Docker does.
+func stopAsAsked(b *box, r *http.Request) (bool, error) {
+	req := &skerryv1.StopInstanceRequest{Signal: r.URL.Query().Get("signal")}
+	if text := r.URL.Query().Get("t"); text != "" {
+		seconds, err := strconv.Atoi(text)
+		if err != nil {
+			return false, invalid("t: %.64q is not a number of seconds", text)
+		}
+		req.TimeoutS = stopTimeout(&seconds)
+	}
+	stopped, err := lifecycle{b}.stop(b.t.ctx, req)
+	if stopped && err == nil {
+		b.event(events.ActionStop)
+	}
+	return stopped, err
+}
+
+func stop(b *box, w http.ResponseWriter, r *http.Request) error {
+	stopped, err := stopAsAsked(b, r)
+	if failure := b.get().Error; stopped && err == nil && failure != "" {
+		err = errors.New(failure)
+	}
+	return changed(w, stopped, err)
+}
+
+func restart(b *box, w http.ResponseWriter, r *http.Request) error {
+	b.update(func(r *record) { r.restarting = true })
+	_, err := stopAsAsked(b, r)
+	b.busy.Lock() // the end of the run has seen the mark by then
+	b.update(func(r *record) { r.restarting = false })
+	b.busy.Unlock()
+	if err != nil {
+		return err
+	}
+	if _, err := (lifecycle{b}).start(container.StateCreated, container.StateExited); err != nil {
+		return err
+	}
+	b.event(events.ActionRestart)
+	return changed(w, true, nil)
+}
+
+func kill(b *box, w http.ResponseWriter, r *http.Request) (err error) {
+	const sigkill = 9
+	name, now := cmp.Or(r.URL.Query().Get("signal"), "SIGKILL"), b.get()
+	switch number := linuxsignal.Number(name); {
+	case number == 0:
+		return invalid("invalid signal: %.64s", name)
+	case number == sigkill || !now.live(): // Ctrl-C also ends a docker run that waits for its start
+		var stopped bool
+		if stopped, err = (lifecycle{b}).kill(b.t.ctx); !stopped && err == nil {
+			return now.notRunning()
+		}
+	default: // a repetition would send it twice
+		b.event(events.ActionKill, "signal", strconv.Itoa(number))
+		_, err = b.t.cfg.API.Instances.StopInstance(r.Context(), connect.NewRequest(&skerryv1.StopInstanceRequest{InstanceId: now.Instance, Signal: name, OnlySignal: true}))
+	}
+	return changed(w, true, err)
+}
+
+func remove(b *box, w http.ResponseWriter, r *http.Request) error {
+	if protocol.Bool(r, "link") {
+		return protocol.Unsupported("links", "remove the container instead")
+	}
+	return changed(w, true, lifecycle{b}.remove(b.t.ctx, protocol.Bool(r, "force")))
+}
+
+// setPaused serves pause and unpause.
+func setPaused(b *box, w http.ResponseWriter, r *http.Request) (err error) {
+	b.busy.Lock()
+	defer b.busy.Unlock()
+	now, api, action, state := b.get(), b.t.cfg.API.Instances, events.Action(path.Base(r.URL.Path)), container.StateRunning
+	switch {
+	case action == events.ActionPause && now.Status != container.StateRunning:
+		return now.notRunning()
+	case action == events.ActionPause:
+		state = container.StatePaused
+		_, err = protocol.Call(b.t.ctx, api.PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: now.Instance})
+	case now.Status != container.StatePaused || now.Ending:
+		return protocol.Errorf(http.StatusConflict, "Container %s is not paused", b.id)
+	default: // the hold keeps one that has just stopped from running again
+		_, err = protocol.Call(b.t.ctx, api.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: now.Instance, HoldMain: true})
+	}
+	if err == nil {
+		b.note(func(r *record) { r.Status = state })
+		b.event(action)
+	}
+	return changed(w, true, err)
+}
+
+func rename(b *box, w http.ResponseWriter, r *http.Request) error {
+	before := b.get()
+	if err := b.t.claim(b, r.URL.Query().Get("name")); err != nil {
+		return err
+	}
+	if before.Address.IsValid() {
+		b.t.cfg.Warn("A container that is renamed after its first start keeps its old name on its network")
+	}
+	b.event(events.ActionRename, "oldName", "/"+before.Name)
+	return changed(w, true, b.save())
+}
+
+// wait sends its headers first, because docker run starts the container only then.
+func wait(b *box, w http.ResponseWriter, r *http.Request) error {
+	before := b.get()
+	condition := container.WaitCondition(cmp.Or(r.URL.Query().Get("condition"), string(container.WaitConditionNotRunning)))
+	done, known := map[container.WaitCondition]func(*record) bool{
+		container.WaitConditionNotRunning: func(r *record) bool { return !r.live() && r.Status != container.StateRestarting },
+		container.WaitConditionNextExit:   func(r *record) bool { return r.ends > before.ends },
+		container.WaitConditionRemoved:    func(r *record) bool { return r.removed },
+	}[condition]
+	if !known {
+		return invalid("invalid condition: %.64q; use not-running, next-exit or removed", condition)
+	}
+	send := protocol.Lines(w)
+	end, err := b.await(r.Context(), done)
+	if err != nil {
+		panic(http.ErrAbortHandler)
+	}
+	response := container.WaitResponse{StatusCode: int64(end.ExitCode)}
+	if end.Error != "" && !end.Started.IsZero() { // the start has reported its own failure
+		response.Error = &container.WaitExitError{Message: end.Error}
+	}
+	_ = send(response) // the client has gone
+	return nil
+}

@@ -1,0 +1,118 @@
+package containers
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"path"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/network"
+
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// subnetBits is the length of a group's prefix.
+const subnetBits = 24
+
+func (d *draft) addNetworks(endpoints map[string]*network.EndpointSettings) error {
+	h := &d.HostConfig
+	d.Networks = map[string]*network.EndpointSettings{}
+	switch {
+	case h.NetworkMode.IsContainer():
+		target, err := d.t.find(h.NetworkMode.ConnectedContainer())
+		if err == nil {
+			h.NetworkMode, d.Config.Hostname = container.NetworkMode("container:"+target.id), target.get().Config.Hostname
+		}
+		return err
+	case d.Config.NetworkDisabled:
+		return nil
+	case h.NetworkMode == "" || h.NetworkMode.IsDefault():
+		h.NetworkMode = network.NetworkBridge
+	}
+	if len(endpoints) == 0 || h.NetworkMode.IsNone() {
+		endpoints = map[string]*network.EndpointSettings{string(h.NetworkMode): nil}
+	}
+	for name, endpoint := range endpoints {
+		if err := d.connect(name, endpoint); err != nil {
+			return err
+		}
+	}
+	_, _, err := d.t.placeOf(&d.record)
+	return err
+}
+
+func (d *draft) connect(name string, endpoint *network.EndpointSettings) error {
+	found, err := d.t.cfg.Networks.Find(name)
+	if err != nil {
+		return err
+	}
+	endpoint = cmp.Or(endpoint, &network.EndpointSettings{})
+	if c := endpoint.IPAMConfig; c != nil && (c.IPv4Address.IsValid() || c.IPv6Address.IsValid()) {
+		return protocol.Unsupported("a fixed IP address", "reach the container by its name or an alias")
+	}
+	if len(endpoint.Links)+len(endpoint.DriverOpts)+len(endpoint.MacAddress) > 0 {
+		d.warn("Skerry does not apply an endpoint's links, driver options or MAC address")
+	}
+	d.Networks[found.Name] = &network.EndpointSettings{NetworkID: found.ID, Aliases: endpoint.Aliases}
+	return nil
+}
+
+// placeOf returns the group and the network policy that a container's networks give it.
+func (t *Table) placeOf(r *record) (group, policy string, _ error) {
+	policy = skerryv1.NetworkNone
+	for name := range r.Networks {
+		found, err := t.cfg.Networks.Find(name)
+		if err != nil {
+			return "", "", err
+		}
+		own := t.cfg.Networks.Group(found)
+		if own != "" && group != "" && own != group {
+			return "", "", protocol.Unsupported("a container on several networks, except those of one Compose project", "put the containers on one network")
+		}
+		group = cmp.Or(group, own)
+		if !found.Internal {
+			policy = t.cfg.Network
+		}
+	}
+	return group, policy, nil
+}
+
+// changeNetworks serves connect and disconnect.
+func (t *Table) changeNetworks(w http.ResponseWriter, r *http.Request) error {
+	var q network.ConnectRequest
+	if err := protocol.Decode(r, &q); err != nil {
+		return err
+	}
+	found, err := t.cfg.Networks.Find(r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	b, err := t.find(q.Container)
+	if err != nil {
+		return err
+	}
+	b.busy.Lock()
+	defer b.busy.Unlock()
+	d := &draft{t: t, record: *b.get()}
+	if d.Requested || d.HostConfig.NetworkMode.IsContainer() {
+		return protocol.Unsupported("a change of networks after a container's first start or copy, or for one that shares another's", "create the container with --network")
+	}
+	d.Networks = maps.Clone(d.Networks)
+	delete(d.Networks, found.Name)
+	action := events.Action(path.Base(r.URL.Path))
+	if action == events.ActionConnect {
+		if err := d.connect(found.Name, q.EndpointConfig); err != nil {
+			return err
+		}
+	}
+	if _, _, err := t.placeOf(&d.record); err != nil {
+		return err
+	}
+	t.cfg.Warn(d.warnings...)
+	b.update(func(r *record) { r.Networks = d.Networks })
+	t.cfg.Events.Add(events.NetworkEventType, action, found.ID, map[string]string{"name": found.Name, "container": b.id})
+	return protocol.Done(w, http.StatusOK, b.save())
+}

@@ -1,0 +1,224 @@
+package containers
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"maps"
+	"math"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+
+	"skerry.internal/internal/adapter/docker/internal/files"
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/docker/internal/streams"
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/pause"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// keepExecs is how long an exec can be inspected after its end, as in Docker.
+const keepExecs = 5 * time.Minute
+
+// exec is one command in a container.
+type exec struct {
+	b      *box
+	id     string
+	config container.ExecCreateRequest
+
+	started atomic.Bool
+	// execution is set when submitted is closed, and result when done is.
+	submitted, done chan struct{}
+	execution       string
+	pid, code       int
+}
+
+func createExec(b *box, w http.ResponseWriter, r *http.Request) error {
+	e := &exec{b: b, id: protocol.NewID(), submitted: make(chan struct{}), done: make(chan struct{})}
+	if err := protocol.Decode(r, &e.config); err != nil {
+		return err
+	}
+	switch now := b.get(); {
+	case len(e.config.Cmd) == 0:
+		return invalid("No exec command specified")
+	case e.config.Privileged:
+		return protocol.Unsupported("--privileged", "use --user root")
+	case now.Status != container.StateRunning || now.Ending:
+		return now.notRunning()
+	}
+	b.t.mu.Lock()
+	b.t.execs[e.id] = e
+	b.t.mu.Unlock()
+	e.event(events.ActionExecCreate)
+	return protocol.JSON(w, http.StatusCreated, container.ExecCreateResponse{ID: e.id})
+}
+
+func (t *Table) withExec(handle func(*exec, http.ResponseWriter, *http.Request) error) protocol.Handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		t.mu.Lock()
+		e := t.execs[r.PathValue("id")]
+		t.mu.Unlock()
+		if e == nil {
+			return protocol.Errorf(http.StatusNotFound, "No such exec instance: %.64s", r.PathValue("id"))
+		}
+		return handle(e, w, r)
+	}
+}
+
+func (t *Table) dropExecs(match func(*exec) bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.execs, func(_ string, e *exec) bool { return match(e) })
+}
+
+func (e *exec) event(action events.Action) {
+	e.b.event(events.Action(fmt.Sprintf("%s: %.1000s", action, strings.Join(e.config.Cmd, " "))), "execID", e.id)
+}
+
+// start reports a refusal before it takes the connection, so that no client takes it for the command's output.
+func (e *exec) start(w http.ResponseWriter, r *http.Request) error {
+	var q container.ExecStartRequest
+	if err := protocol.Decode(r, &q); err != nil {
+		return err
+	}
+	if e.started.Swap(true) {
+		return protocol.Errorf(http.StatusConflict, "exec command %s has already run", e.id)
+	}
+	before := e.b.get()
+	if err := e.submit(before, q); err != nil {
+		e.end(codeCannotRun)
+		return err
+	}
+	out := &streams.Output{To: io.Discard, Raw: q.Tty, Stdout: e.config.AttachStdout, Stderr: e.config.AttachStderr}
+	if q.Detach {
+		go func() { e.end(e.finish(before, nil, out)) }()
+		return protocol.Done(w, http.StatusOK, nil)
+	}
+	conn, err := streams.Hijack(w, r, q.Tty)
+	if err != nil {
+		e.end(codeLost)
+		return err
+	}
+	defer conn.Close()
+	out.To = lenient{conn}
+	e.end(e.finish(before, conn, out))
+	return nil
+}
+
+// lenient discards the output of an exec whose client has left. Its command continues.
+type lenient struct{ to io.Writer }
+
+func (l lenient) Write(data []byte) (int, error) {
+	_, _ = l.to.Write(data)
+	return len(data), nil
+}
+
+func (e *exec) submit(r *record, q container.ExecStartRequest) error {
+	defer close(e.submitted)
+	ctx, c := e.b.t.ctx, e.config
+	if r.Status != container.StateRunning || r.Ending {
+		return r.notRunning()
+	}
+	if err := (instance{e.b}).copyBinds(ctx, (*files.Binds).Push); err != nil {
+		return err
+	}
+	env := variables(c.Env)
+	o := &skerryv1.RunOptions{Instance: r.Instance, User: c.User, Cwd: c.WorkingDir, Env: env, TimeoutS: math.MaxUint32, IdempotencyKey: "docker:" + e.id,
+		WaitMs: new(uint32(0)), WaitForReader: !q.Detach, Interactive: interactive(c.Tty, c.AttachStdin && !q.Detach, cmp.Or(q.ConsoleSize, c.ConsoleSize), merged(r.Env, env))}
+	if r.Chips > 0 && keepsAlive(r.argv()) {
+		o.Npu = r.Chips
+	}
+	res, err := instanceio.Retry(ctx, func(first bool) (*connect.Response[skerryv1.RunCommandResponse], error) {
+		o.FirstUse = first
+		return e.b.t.cfg.API.Executions.RunCommand(ctx, connect.NewRequest(&skerryv1.RunCommandRequest{Program: c.Cmd[0], Args: c.Cmd[1:], Options: o}))
+	})
+	if err == nil {
+		e.execution = res.Msg.Execution.Id
+		e.event(events.ActionExecStart)
+	}
+	return err
+}
+
+// finish returns the exit code, once the output is sent and the bind mounts are copied back. conn is nil if it is detached.
+func (e *exec) finish(before *record, conn *streams.Conn, out *streams.Output) int {
+	ctx := e.b.t.ctx
+	ended, err := conn.Serve(ctx, e.b.t.cfg.API, e.execution, out, conn != nil && e.config.AttachStdin, !e.config.Tty)
+	code := codeLost
+	if err == nil {
+		e.pid = int(ended.Pid)
+		code, err = report(ended.Verdict, out)
+	}
+	if err == nil {
+		err = e.copyBack(before)
+	}
+	if conn != nil {
+		err = cmp.Or(err, out.Incomplete())
+	}
+	if err != nil {
+		e.b.warn("exec failed", err)
+		out.Fail(err)
+		return cmp.Or(code, codeLost)
+	}
+	return code
+}
+
+// copyBack leaves the work to the container's end, if that has come, and waits out a pause.
+func (e *exec) copyBack(before *record) error {
+	for ctx := e.b.t.ctx; ; {
+		err := instance{e.b}.copyBinds(ctx, (*files.Binds).Pull)
+		if now := e.b.get(); err != nil && now.ends > before.ends && now.Error == "" {
+			return nil
+		} else if now.ends > before.ends || problem.Of(err).GetReason() != problem.InstanceNotRunning || !pause.For(ctx, retryPause/10) {
+			return err
+		}
+	}
+}
+
+func (e *exec) end(code int) {
+	e.code = code
+	close(e.done)
+	e.b.event(events.ActionExecDie, "execID", e.id, "exitCode", strconv.Itoa(code))
+	time.AfterFunc(keepExecs, func() {
+		e.b.t.mu.Lock()
+		defer e.b.t.mu.Unlock()
+		delete(e.b.t.execs, e.id)
+	})
+}
+
+func (e *exec) inspect(w http.ResponseWriter, r *http.Request) error {
+	c := e.config
+	state := container.ExecInspectResponse{ID: e.id, ContainerID: e.b.id, OpenStdin: c.AttachStdin, OpenStdout: c.AttachStdout, OpenStderr: c.AttachStderr,
+		ProcessConfig: &container.ExecProcessConfig{Tty: c.Tty, Entrypoint: c.Cmd[0], Arguments: c.Cmd[1:], Privileged: new(false), User: c.User}}
+	select {
+	case <-e.done:
+		state.ExitCode, state.Pid = &e.code, e.pid
+	default:
+		state.Running = e.started.Load()
+	}
+	if state.Running {
+		<-e.submitted
+		res, err := protocol.Call(r.Context(), e.b.t.cfg.API.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: e.execution})
+		if err != nil {
+			return err
+		}
+		state.Pid = int(res.Execution.Pid)
+	}
+	return protocol.JSON(w, http.StatusOK, state)
+}
+
+func (e *exec) resize(w http.ResponseWriter, r *http.Request) error {
+	select {
+	case <-e.submitted:
+		return resizeTerminal(e.b.t.cfg.API, e.execution, w, r)
+	case <-time.After(10 * time.Second):
+		return protocol.Errorf(http.StatusConflict, "exec %s has not started", e.id)
+	}
+}

@@ -1,0 +1,74 @@
+package containers
+
+import (
+	"net/http"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+
+	"skerry.internal/internal/adapter/docker/internal/files"
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/proto/problem"
+)
+
+// archive serves docker cp, in any state but paused.
+func archive(b *box, w http.ResponseWriter, r *http.Request) error {
+	i, upload := instance{b}, r.Method == http.MethodPut
+	serve := func() error {
+		if err := i.copyBinds(r.Context(), (*files.Binds).Push); err != nil {
+			return err
+		}
+		if err := files.ServeArchive(w, r, i.files()); err != nil || !upload {
+			return err
+		}
+		if err := i.copyBinds(r.Context(), (*files.Binds).Pull); err != nil && !hasEnded(err) {
+			b.warn("bind mounts not copied back", err)
+			panic(http.ErrAbortHandler)
+		}
+		return nil
+	}
+	switch now := b.get(); {
+	case now.Status == container.StatePaused:
+		return now.notRunning()
+	case now.live():
+		if !now.Ending {
+			if err := serve(); upload || problem.Of(err).GetReason() != problem.InstanceNotRunning {
+				return err
+			}
+		}
+		if _, err := b.awaitEnd(r.Context(), now); err != nil {
+			return err
+		}
+	}
+	b.busy.Lock()
+	defer b.busy.Unlock()
+	switch now := b.get(); {
+	case now.removed:
+		return missing(b.id)
+	case now.live():
+		return serve()
+	}
+	return i.whileHeld(serve)
+}
+
+func commit(b *box, w http.ResponseWriter, r *http.Request) error {
+	b.busy.Lock()
+	defer b.busy.Unlock()
+	switch now := b.get(); {
+	case now.removed:
+		return missing(b.id)
+	case now.Instance == "":
+		if err := (instance{b}).whileHeld(func() error { return nil }); err != nil {
+			return err
+		}
+	case len(now.Binds) > 0:
+		b.t.cfg.Warn("A commit includes the files of bind mounts, because those are copies")
+	}
+	now := b.get()
+	id, err := b.t.cfg.Images.Commit(r, now.Instance, &now.Config)
+	if err != nil {
+		return err
+	}
+	b.event(events.ActionCommit, "imageID", id)
+	return protocol.JSON(w, http.StatusCreated, container.CommitResponse{ID: id})
+}

@@ -1,0 +1,77 @@
+package containers
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/docker/go-units"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+)
+
+func inspect(b *box, w http.ResponseWriter, _ *http.Request) error {
+	r := b.get()
+	argv, restarting := r.argv(), r.Status == container.StateRestarting
+	return protocol.JSON(w, http.StatusOK, container.InspectResponse{ID: r.ID, Name: "/" + r.Name, Created: stamp(r.Created), Path: argv[0], Args: argv[1:],
+		Image: r.ImageID, RestartCount: r.Restarts, Driver: "skerry", Platform: "linux", Config: &r.Config, HostConfig: &r.HostConfig, Mounts: r.Mounts,
+		NetworkSettings: &container.NetworkSettings{SandboxID: r.Instance, Ports: merged(r.Ports, nil), Networks: endpoints(r)},
+		State: &container.State{Status: r.Status, Running: r.live() || restarting, Paused: r.Status == container.StatePaused, Restarting: restarting,
+			OOMKilled: r.OOMKilled, ExitCode: r.ExitCode, Error: r.Error, StartedAt: stamp(r.Started), FinishedAt: stamp(r.Finished), Health: r.Health}})
+}
+
+func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
+
+func endpoints(r *record) map[string]*network.EndpointSettings {
+	all := map[string]*network.EndpointSettings{}
+	for name, endpoint := range r.Networks {
+		e := endpoint.Copy()
+		if r.live() && r.Address.IsValid() && name != network.NetworkBridge {
+			e.EndpointID, e.IPAddress, e.IPPrefixLen, e.DNSNames = r.ID, r.Address, subnetBits, r.dnsNames()
+		}
+		all[name] = e
+	}
+	return all
+}
+
+func summary(r *record) container.Summary {
+	s := container.Summary{ID: r.ID, Names: []string{"/" + r.Name}, Image: r.Config.Image, ImageID: r.ImageID, Command: strings.Join(r.argv(), " "),
+		Created: r.Created.Unix(), Labels: r.Config.Labels, State: r.Status, Status: statusText(r), Mounts: r.Mounts, Ports: []container.PortSummary{},
+		NetworkSettings: &container.NetworkSettingsSummary{Networks: endpoints(r)}, Health: &container.HealthSummary{Status: container.NoHealthcheck}}
+	s.HostConfig.NetworkMode = string(r.HostConfig.NetworkMode)
+	if r.Health != nil {
+		s.Health = &container.HealthSummary{Status: r.Health.Status, FailingStreak: r.Health.FailingStreak}
+	}
+	for port, bindings := range r.Ports {
+		if len(bindings) == 0 {
+			bindings = []network.PortBinding{{}}
+		}
+		for _, binding := range bindings {
+			public, _ := hostPorts(binding) // openPorts has written it
+			s.Ports = append(s.Ports, container.PortSummary{IP: binding.HostIP, PrivatePort: port.Num(), PublicPort: public.Start(), Type: string(port.Proto())})
+		}
+	}
+	return s
+}
+
+func statusText(r *record) string {
+	up, ago := "Up "+units.HumanDuration(time.Since(r.Started)), fmt.Sprintf(" (%d) %s ago", r.ExitCode, units.HumanDuration(time.Since(r.Finished)))
+	switch {
+	case r.Status == container.StateCreated:
+		return "Created"
+	case r.Status == container.StateExited:
+		return "Exited" + ago
+	case r.Status == container.StateRestarting:
+		return "Restarting" + ago
+	case r.Status == container.StatePaused:
+		return up + " (Paused)"
+	case r.Health == nil:
+		return up
+	case r.Health.Status == container.Starting:
+		return up + " (health: starting)"
+	}
+	return up + " (" + string(r.Health.Status) + ")"
+}

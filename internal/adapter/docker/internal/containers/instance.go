@@ -1,0 +1,184 @@
+package containers
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/adapter/docker/internal/files"
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/pause"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+const (
+	retryPause = time.Second
+	// longWaitMS is the API's longest wait.
+	longWaitMS uint32 = 30_000
+)
+
+// instance makes the calls for a container's instance. Those that create, start or delete it need box.busy.
+type instance struct{ b *box }
+
+func (i instance) api() skerryv1connect.InstanceServiceClient { return i.b.t.cfg.API.Instances }
+
+func (i instance) key() string { return "docker:" + i.b.id }
+
+// id returns "" if there is none. It also finds one whose creation was not recorded.
+func (i instance) id(ctx context.Context) (string, error) {
+	if r := i.b.get(); r.Instance != "" || !r.Requested {
+		return r.Instance, nil
+	}
+	list, err := protocol.Call(ctx, i.api().ListInstances, &skerryv1.ListInstancesRequest{IdempotencyKey: i.key()})
+	if err != nil || len(list.Instances) == 0 {
+		return "", err
+	}
+	i.b.note(func(r *record) { r.Instance = list.Instances[0].Id })
+	return list.Instances[0].Id, nil
+}
+
+// boot creates or resumes the instance, and returns it when it is no longer starting.
+func (i instance) boot(ctx context.Context, holdMain bool) (in *skerryv1.Instance, err error) {
+	id, err := i.id(ctx)
+	if err != nil {
+		return nil, err
+	}
+	call := i.resume(id, holdMain)
+	if id == "" {
+		if call, err = i.create(holdMain); err != nil {
+			return nil, err
+		}
+	}
+	for {
+		in, err = instanceio.Retry(ctx, func(first bool) (*skerryv1.Instance, error) { return call(ctx, first) })
+		p := problem.Of(err)
+		if p.GetReason() != problem.LimitExceeded || !p.GetRetryable() || !pause.For(ctx, retryPause) {
+			break
+		}
+		i.b.t.cfg.Warn("containers are waiting for capacity: " + protocol.Message(err))
+	}
+	if err != nil {
+		return nil, err
+	}
+	i.b.update(func(r *record) { r.Instance = in.Id })
+	return i.settle(ctx, in)
+}
+
+type bootCall func(ctx context.Context, first bool) (*skerryv1.Instance, error)
+
+func (i instance) resume(id string, holdMain bool) bootCall {
+	req := &skerryv1.ResumeInstanceRequest{InstanceId: id, HoldMain: holdMain, IdempotencyKey: protocol.NewID(), TimeoutS: uint32(i.b.t.cfg.Lease.Seconds())}
+	return func(ctx context.Context, _ bool) (*skerryv1.Instance, error) {
+		res, err := i.api().ResumeInstance(ctx, connect.NewRequest(req))
+		if err != nil {
+			return nil, err
+		}
+		return res.Msg.Instance, nil
+	}
+}
+
+func (i instance) create(holdMain bool) (bootCall, error) {
+	r, cfg := i.b.get(), i.b.t.cfg
+	spec, err := i.b.t.spec(r)
+	if err != nil {
+		return nil, err
+	}
+	req := &skerryv1.StartInstanceRequest{Spec: spec, Runner: cfg.Runner, IdempotencyKey: i.key(), FirstUse: !r.Requested, Npu: r.Chips, HoldMain: holdMain}
+	i.b.update(func(r *record) { r.Requested = true })
+	return func(ctx context.Context, first bool) (*skerryv1.Instance, error) {
+		req.FirstUse = req.FirstUse && first
+		return instanceio.Create(ctx, i.api(), req, func(why string) { cfg.Warn(why) })
+	}, i.b.save()
+}
+
+// settle waits while the instance is starting.
+func (i instance) settle(ctx context.Context, in *skerryv1.Instance) (*skerryv1.Instance, error) {
+	for in.State == skerryv1.InstanceStarting {
+		res, err := protocol.Call(ctx, i.api().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: in.Id, WaitMs: new(longWaitMS)})
+		if err != nil {
+			return nil, err
+		}
+		in = res.Instance
+	}
+	return in, nil
+}
+
+// hold runs the instance without its main process.
+func (i instance) hold(ctx context.Context) error {
+	in, err := i.boot(ctx, true)
+	if err != nil {
+		return err
+	}
+	return instanceio.Started(in)
+}
+
+// halt stops an instance that is not a running container. One that never ran is deleted, so that a later start tries again.
+func (i instance) halt() {
+	ctx := i.b.t.ctx
+	id, err := i.id(ctx)
+	if id != "" {
+		var res *skerryv1.StopInstanceResponse
+		res, err = protocol.Call(ctx, i.api().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: id, TimeoutS: new(uint32(0))})
+		if res.GetInstance().GetState() == skerryv1.InstanceFailed && len(i.b.get().Runs) == 0 {
+			err = i.reset(ctx)
+		}
+	}
+	if err != nil && !isGone(err) {
+		i.b.warn("instance not stopped; its timeout will do that", err)
+	}
+}
+
+// whileHeld serves file calls for a container that does not run.
+func (i instance) whileHeld(use func() error) error {
+	defer i.halt()
+	if err := i.hold(i.b.t.ctx); err != nil {
+		return err
+	}
+	return use()
+}
+
+func (i instance) delete(ctx context.Context) error {
+	id, err := i.id(ctx)
+	if id != "" {
+		_, err = protocol.Call(ctx, i.api().DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: id})
+	}
+	if err != nil && !isGone(err) {
+		return err
+	}
+	i.b.note(func(r *record) { r.Instance = "" })
+	return os.RemoveAll(i.b.bindsFile())
+}
+
+// reset makes the next start copy all bind mounts into a new instance.
+func (i instance) reset(ctx context.Context) error {
+	if err := i.delete(ctx); err != nil {
+		return err
+	}
+	return i.b.openBinds()
+}
+
+func isGone(err error) bool {
+	return connect.CodeOf(err) == connect.CodeNotFound || connect.CodeOf(err) == connect.CodeDataLoss
+}
+
+func hasEnded(err error) bool {
+	return isGone(err) || problem.Of(err).GetReason() == problem.InstanceNotRunning
+}
+
+func (i instance) files() instanceio.Files {
+	r := i.b.get()
+	return instanceio.Files{API: i.b.t.cfg.API.InstanceFiles, Instance: r.Instance, User: r.Config.User}
+}
+
+// copyBinds takes (*files.Binds).Push or Pull.
+func (i instance) copyBinds(ctx context.Context, direction func(*files.Binds, context.Context, instanceio.Files) error) error {
+	i.b.copying.Lock()
+	defer i.b.copying.Unlock()
+	_, err := instanceio.Retry(ctx, func(bool) (any, error) { return nil, direction(i.b.binds, ctx, i.files()) })
+	return err
+}

@@ -1,0 +1,310 @@
+package containers
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/network"
+
+	"skerry.internal/internal/adapter/docker/internal/files"
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/linuxsignal"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Docker's exit codes for a container that did not start, and for one whose end nobody saw.
+const codeNotStarted, codeLost = 128, 255
+
+// lifecycle changes a container's state.
+type lifecycle struct{ b *box }
+
+// start does nothing unless the container is in one of the states. It continues if its client leaves.
+func (l lifecycle) start(from ...container.ContainerState) (started bool, err error) {
+	b := l.b
+	b.busy.Lock()
+	defer b.busy.Unlock()
+	r := b.get()
+	if r.removed {
+		return false, missing(b.id)
+	}
+	if !slices.Contains(from, r.Status) {
+		return false, nil
+	}
+	ctx, cancel := context.WithCancel(b.t.ctx)
+	defer cancel()
+	b.update(func(r *record) { b.abort, r.Stopping = cancel, false })
+	in, err := l.launch(ctx, r)
+	if err == nil && instanceio.Started(in) != nil {
+		err = l.checkMainRan(in)
+	}
+	if err != nil {
+		l.failed(in, err)
+		return false, err
+	}
+	l.began(in)
+	return true, nil
+}
+
+func (l lifecycle) launch(ctx context.Context, r *record) (*skerryv1.Instance, error) {
+	i := instance{l.b}
+	if err := l.openPorts(wantedPorts(r)); err != nil {
+		return nil, err
+	}
+	if dirs := r.plainDirs(); len(r.Binds)+len(dirs) > 0 {
+		if err := i.hold(ctx); err != nil {
+			return nil, err
+		}
+		if err := i.copyBinds(ctx, (*files.Binds).Push); err != nil {
+			return nil, err
+		}
+		if err := makeDirs(ctx, i.files(), dirs); err != nil {
+			return nil, err
+		}
+	}
+	return i.boot(ctx, false)
+}
+
+func (l lifecycle) openPorts(wanted network.PortMap) (err error) {
+	var bound network.PortMap
+	l.b.ports, bound, err = openPorts(wanted)
+	l.b.update(func(r *record) { r.Ports = bound })
+	return err
+}
+
+// checkMainRan tells a main process that has already ended from one that did not start.
+func (l lifecycle) checkMainRan(in *skerryv1.Instance) error {
+	if in.MainExecution == "" {
+		return instanceio.Started(in)
+	}
+	if code := in.GetExitCode(); code < 126 || code > codeNotStarted {
+		return nil
+	}
+	res, err := protocol.Call(l.b.t.ctx, l.b.t.cfg.API.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: in.MainExecution})
+	if v := res.GetExecution().GetVerdict(); v.GetKind() == skerryv1.VerdictStartFailed {
+		return invalid("%s", startFailure(v))
+	}
+	return err
+}
+
+func (l lifecycle) failed(in *skerryv1.Instance, cause error) {
+	b := l.b
+	b.ports.close()
+	if b.t.ctx.Err() != nil {
+		return // the next listener finds out
+	}
+	instance{b}.halt()
+	b.note(func(r *record) {
+		r.ExitCode, r.Error, r.Ports = int(cmp.Or(in.GetExitCode(), codeNotStarted)), protocol.Message(cause), nil
+		if in.GetMainExecution() != "" {
+			r.Runs = append(r.Runs, in.MainExecution)
+		}
+		if r.Status == container.StateRestarting {
+			r.Status = container.StateExited
+		}
+		r.ends++
+	})
+	l.autoRemove()
+}
+
+func (l lifecycle) began(in *skerryv1.Instance) {
+	l.b.note(func(r *record) {
+		r.Runs, r.Status, r.Started = append(r.Runs, in.MainExecution), container.StateRunning, in.Started.AsTime()
+		r.ExitCode, r.OOMKilled, r.Error, r.Health = 0, false, "", healthOf(in.Health)
+		r.Address, _ = netip.ParseAddr(in.Address) // only a member has one
+	})
+	l.b.event(events.ActionStart)
+	l.follow(in)
+}
+
+func (l lifecycle) follow(in *skerryv1.Instance) {
+	l.b.ports.serve(l.b.t.ctx, l.b.t.cfg.Cluster, in.Id)
+	go watcher{l.b}.run(in)
+}
+
+// recover continues what an earlier listener was doing.
+func (l lifecycle) recover() {
+	b, r := l.b, l.b.get()
+	switch {
+	case r.Ending:
+		go l.finish()
+	case r.live():
+		if err := l.openPorts(r.Ports); err != nil {
+			b.warn("ports not published again", err)
+		}
+		l.follow(&skerryv1.Instance{Id: r.Instance})
+	case r.Requested:
+		b.busy.Lock()
+		go func() {
+			defer b.busy.Unlock()
+			if err := l.recoverStart(r); err != nil && !isGone(err) {
+				b.warn("container not checked", err)
+			}
+		}()
+	}
+}
+
+// recoverStart adopts a run that was not recorded, so that it is not started again.
+func (l lifecycle) recoverStart(r *record) error {
+	i, ctx := instance{l.b}, l.b.t.ctx
+	id, err := i.id(ctx)
+	if id == "" {
+		return err
+	}
+	in, err := i.settle(ctx, &skerryv1.Instance{Id: id, State: skerryv1.InstanceStarting})
+	if err != nil {
+		return err
+	}
+	if in.MainExecution != "" && !slices.Contains(r.Runs, in.MainExecution) {
+		err = l.openPorts(wantedPorts(r))
+		l.began(in)
+		return err
+	}
+	i.halt()
+	if len(r.Runs) > 0 {
+		l.afterEnd()
+	}
+	return nil
+}
+
+// finish copies the bind mounts back, and only then lets clients see that the container has ended.
+func (l lifecycle) finish() {
+	b, i := l.b, instance{l.b}
+	b.busy.Lock()
+	defer b.busy.Unlock()
+	b.ports.close()
+	if r := b.get(); !r.removed && slices.ContainsFunc(r.Binds, func(bind files.Bind) bool { return !bind.ReadOnly }) {
+		err := i.whileHeld(func() error { return i.copyBinds(b.t.ctx, (*files.Binds).Pull) })
+		if b.t.ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			b.warn("bind mounts not copied back", err)
+			b.update(func(r *record) {
+				r.ExitCode, r.Error = cmp.Or(r.ExitCode, codeLost), cmp.Or(r.Error, "bind mounts were not copied back: "+protocol.Message(err))
+			})
+		}
+	}
+	if b.get().OOMKilled {
+		b.event(events.ActionOOM)
+	}
+	b.event(events.ActionDie, "exitCode", strconv.Itoa(b.get().ExitCode))
+	b.note(func(r *record) {
+		r.Ending, r.Status, r.Ports = false, container.StateExited, nil
+		if r.shouldRestart() {
+			r.Status = container.StateRestarting
+			r.Restarts++
+		}
+		r.ends++
+	})
+	l.afterEnd()
+}
+
+func (r *record) shouldRestart() bool {
+	p := r.HostConfig.RestartPolicy
+	if r.Stopping || r.Error != "" || p.IsNone() {
+		return false
+	}
+	return !p.IsOnFailure() || r.ExitCode != 0 && (p.MaximumRetryCount == 0 || r.Restarts < p.MaximumRetryCount)
+}
+
+// afterEnd applies the restart policy, whose delay doubles as Docker's does.
+func (l lifecycle) afterEnd() {
+	r := l.b.get()
+	if r.Status != container.StateRestarting {
+		l.autoRemove()
+		return
+	}
+	delay := 100 * time.Millisecond
+	if r.Finished.Sub(r.Started) < 10*time.Second {
+		delay <<= min(r.Restarts-1, 9)
+	}
+	time.AfterFunc(delay, func() {
+		if _, err := l.start(container.StateRestarting); err != nil && !l.b.get().removed {
+			l.b.warn("container not restarted", err)
+		}
+	})
+}
+
+// autoRemove cannot leave the container, or docker run would wait for ever.
+func (l lifecycle) autoRemove() {
+	if r := l.b.get(); !r.HostConfig.AutoRemove || r.restarting {
+		return
+	}
+	if err := (instance{l.b}).delete(l.b.t.ctx); err != nil {
+		l.b.warn("instance not deleted; its runner will do that later", err)
+	}
+	if l.b.t.ctx.Err() == nil {
+		l.forget()
+	}
+}
+
+// stop returns when the container has ended. It also ends a start or a restart in flight.
+func (l lifecycle) stop(ctx context.Context, req *skerryv1.StopInstanceRequest) (stopped bool, err error) {
+	b := l.b
+	b.update(func(*record) { b.abort() })
+	b.busy.Lock()
+	r := b.get()
+	b.note(func(r *record) {
+		r.Stopping = true
+		if r.Status == container.StateRestarting {
+			r.Status = container.StateExited
+		}
+	})
+	b.busy.Unlock()
+	if !r.live() {
+		return r.Status == container.StateRestarting, nil
+	}
+	if !r.Ending {
+		req.InstanceId = r.Instance
+		b.event(events.ActionKill, "signal", strconv.Itoa(linuxsignal.Number(cmp.Or(req.Signal, r.Config.StopSignal, "TERM"))))
+		if _, err := protocol.Call(ctx, b.t.cfg.API.Instances.StopInstance, req); err != nil && !hasEnded(err) {
+			return false, err
+		}
+	}
+	_, err = b.awaitEnd(ctx, r)
+	return true, err
+}
+
+func (l lifecycle) kill(ctx context.Context) (bool, error) {
+	return l.stop(ctx, &skerryv1.StopInstanceRequest{Signal: "SIGKILL", TimeoutS: new(uint32(0))})
+}
+
+func (l lifecycle) remove(ctx context.Context, force bool) error {
+	b := l.b
+	if force {
+		if _, err := l.kill(ctx); err != nil {
+			return err
+		}
+	}
+	b.busy.Lock()
+	defer b.busy.Unlock()
+	switch r := b.get(); {
+	case r.removed:
+		return nil
+	case r.live() || r.Status == container.StateRestarting:
+		return protocol.Errorf(http.StatusConflict, "cannot remove container %q: container is %s: stop the container before removing or force remove", r.Name, r.Status)
+	}
+	if err := (instance{b}).delete(ctx); err != nil {
+		return err
+	}
+	l.forget()
+	return nil
+}
+
+func (l lifecycle) forget() {
+	b := l.b
+	b.event(events.ActionDestroy)
+	b.note(func(r *record) {
+		r.removed = true
+		delete(b.t.byID, b.id)
+	})
+	time.AfterFunc(keepExecs, func() { b.t.dropExecs(func(e *exec) bool { return e.b == b }) })
+}

@@ -1,0 +1,194 @@
+package containers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"connectrpc.com/connect"
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/mount"
+	"github.com/moby/moby/api/types/volume"
+
+	"skerry.internal/internal/adapter/docker/internal/files"
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// addMounts decides for each mount whether it is copied, or mounted on the runner.
+func (d *draft) addMounts(ctx context.Context) error {
+	all, err := d.requestedMounts()
+	if err != nil {
+		return err
+	}
+	d.Mounts = []container.MountPoint{}
+	shared := sync.OnceValues(func() (*skerryv1.ListVolumesResponse, error) {
+		return protocol.Call(ctx, d.t.cfg.API.Volumes.ListVolumes, &skerryv1.ListVolumesRequest{})
+	})
+	for _, m := range all {
+		m.Target = path.Clean(m.Target)
+		point := container.MountPoint{Type: m.Type, Destination: m.Target, RW: !m.ReadOnly, Mode: string(m.Consistency)}
+		switch {
+		case !path.IsAbs(m.Target) || m.Target == "/":
+			err = invalid("invalid mount path %.200q: it must be absolute, and not /", m.Target)
+		case d.mounts(m.Target):
+			err = invalid("Duplicate mount point: %s", m.Target)
+		case m.Type == mount.TypeBind:
+			point.Source = m.Source
+			err = d.addBind(m, shared)
+		case m.Type == mount.TypeVolume && m.Source != "":
+			point.Name, point.Driver = m.Source, "local"
+			err = d.addVolume(m)
+		case m.Type == mount.TypeVolume || m.Type == mount.TypeTmpfs:
+			d.warn("A tmpfs or an anonymous volume is an ordinary directory of the container, which keeps the image's files")
+		default:
+			err = protocol.Unsupported(fmt.Sprintf("mounts of the type %.64q", m.Type), "use bind or volume")
+		}
+		if err != nil {
+			return err
+		}
+		d.Mounts = append(d.Mounts, point)
+	}
+	return nil
+}
+
+// requestedMounts has the options of a short form in Consistency.
+func (d *draft) requestedMounts() ([]mount.Mount, error) {
+	all := slices.Clone(d.HostConfig.Mounts)
+	for _, text := range d.HostConfig.Binds {
+		all = append(all, parseBind(text))
+	}
+	for target := range d.HostConfig.Tmpfs {
+		all = append(all, mount.Mount{Type: mount.TypeTmpfs, Target: target})
+	}
+	for _, text := range d.HostConfig.VolumesFrom {
+		name, mode, _ := strings.Cut(text, ":")
+		other, err := d.t.find(name)
+		if err != nil {
+			return nil, err
+		}
+		r := other.get()
+		for target := range r.Config.Volumes {
+			if !r.mounts(path.Clean(target)) {
+				d.warn("--volumes-from does not share the anonymous volume %.200s; give it a name", target)
+			}
+		}
+		for _, m := range r.Mounts {
+			all = append(all, mount.Mount{Type: m.Type, Source: m.Name + m.Source, Target: m.Destination, ReadOnly: !m.RW || mode == "ro"})
+		}
+	}
+	return all, nil
+}
+
+// parseBind reads [SOURCE:]TARGET[:OPTIONS].
+func parseBind(text string) mount.Mount {
+	source, rest, hasSource := strings.Cut(text, ":")
+	if !hasSource {
+		return mount.Mount{Type: mount.TypeVolume, Target: text}
+	}
+	target, mode, _ := strings.Cut(rest, ":")
+	options := strings.Split(mode, ",")
+	m := mount.Mount{Type: mount.TypeVolume, Source: source, Target: target, ReadOnly: slices.Contains(options, "ro"), Consistency: mount.Consistency(mode),
+		BindOptions: &mount.BindOptions{CreateMountpoint: true}, VolumeOptions: &mount.VolumeOptions{NoCopy: slices.Contains(options, "nocopy")}}
+	if path.IsAbs(source) {
+		m.Type = mount.TypeBind
+	}
+	return m
+}
+
+func (d *draft) addVolume(m mount.Mount) error {
+	options := cmp.Or(m.VolumeOptions, &mount.VolumeOptions{})
+	driver := cmp.Or(options.DriverConfig, &mount.Driver{Name: d.HostConfig.VolumeDriver})
+	if options.Subpath != "" {
+		return protocol.Unsupported("a volume's subpath", "mount the whole volume")
+	}
+	if options.NoCopy {
+		d.warn("Skerry does not apply nocopy: an empty volume gets the image's files")
+	}
+	d.Mounted = append(d.Mounted, &skerryv1.InstanceMount{Path: m.Target, ReadOnly: m.ReadOnly, NamedVolume: m.Source})
+	_, err := d.t.cfg.Volumes.Ensure(volume.CreateRequest{Name: m.Source, Labels: options.Labels, Driver: driver.Name, DriverOpts: driver.Options})
+	return err
+}
+
+func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesResponse, error)) error {
+	info, statErr := os.Stat(m.Source)
+	top, _, _ := strings.Cut(strings.TrimPrefix(path.Clean(m.Source), "/"), "/")
+	switch {
+	case !path.IsAbs(m.Source):
+		return invalid("invalid mount path %.200q: it must be absolute", m.Source)
+	case path.Base(m.Source) == "docker.sock" || statErr == nil && info.Mode()&os.ModeSocket != 0:
+		return protocol.Unsupported("a mount of the Docker socket or another socket ("+m.Source+")", "start the other containers from the client")
+	case top == "" || top == "proc" || top == "sys" || top == "dev" && !strings.HasPrefix(path.Clean(m.Source), "/dev/shm/"):
+		return protocol.Unsupported("a mount of the host's "+m.Source, "bind an ordinary directory, or use --shm-size or --gpus")
+	}
+	list, err := shared()
+	if err != nil {
+		return err
+	}
+	if errors.Is(statErr, os.ErrNotExist) && m.BindOptions != nil && m.BindOptions.CreateMountpoint {
+		statErr = os.MkdirAll(m.Source, 0o755)
+	}
+	if mounted := inVolume(list.Volumes, m); mounted != nil { // this host need not have it
+		if mounted.ReadOnly && !m.ReadOnly {
+			d.warn("The volume %s is read-only, and so is a bind mount from it", mounted.Volume)
+		}
+		d.Mounted = append(d.Mounted, mounted)
+		return nil
+	}
+	if statErr != nil {
+		return invalid("bind source path does not exist or cannot be read: %v", statErr)
+	}
+	d.Binds = append(d.Binds, files.Bind{Source: filepath.Clean(m.Source), Target: m.Target, ReadOnly: m.ReadOnly})
+	return nil
+}
+
+// inVolume returns nil unless a bind's source is in a volume. It prefers a writable one.
+func inVolume(shared []*skerryv1.Volume, m mount.Mount) (found *skerryv1.InstanceMount) {
+	source := resolved(m.Source)
+	for _, v := range shared {
+		rest, err := filepath.Rel(resolved(v.Path), source)
+		if v.Path != "" && err == nil && filepath.IsLocal(rest) && (found == nil || v.Writable) {
+			found = &skerryv1.InstanceMount{Path: m.Target, ReadOnly: m.ReadOnly || !v.Writable, Volume: v.Name, Subpath: filepath.ToSlash(rest)}
+		}
+	}
+	return found
+}
+
+func resolved(name string) string {
+	target, _ := filepath.EvalSymlinks(name) // "" if this host lacks it
+	return cmp.Or(target, name)
+}
+
+// plainDirs returns the anonymous volumes and tmpfs mounts.
+func (r *record) plainDirs() (dirs []string) {
+	for dir := range r.Config.Volumes {
+		if dir = path.Join("/", dir); !r.mounts(dir) {
+			dirs = append(dirs, dir)
+		}
+	}
+	for _, m := range r.Mounts {
+		if m.Name+m.Source == "" {
+			dirs = append(dirs, m.Destination)
+		}
+	}
+	return dirs
+}
+
+// makeDirs gives those that are missing to the container's user.
+func makeDirs(ctx context.Context, f instanceio.Files, dirs []string) error {
+	for _, dir := range dirs {
+		_, err := protocol.Call(ctx, f.API.ChangeInstanceFile, &skerryv1.ChangeInstanceFileRequest{InstanceId: f.Instance, Path: dir, Action: "mkdir", AsRoot: true})
+		if err != nil && connect.CodeOf(err) != connect.CodeAlreadyExists {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,110 @@
+package containers
+
+import (
+	"cmp"
+	"math"
+	"net/netip"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/moby/moby/api/types/network"
+
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+)
+
+// applied are the fields of HostConfig that take effect, or that are checked by themselves. Any other
+// that is set gets a warning, also one that a later version of the API adds.
+var applied = strings.Fields(`Binds Mounts ContainerIDFile LogConfig NetworkMode PortBindings PublishAllPorts RestartPolicy AutoRemove ConsoleSize
+	Annotations CapAdd ExtraHosts CgroupnsMode IpcMode ShmSize Init Isolation VolumeDriver VolumesFrom Tmpfs
+	Resources Memory MemorySwap MemorySwappiness NanoCPUs CPUPeriod CPUQuota DeviceRequests`)
+
+// granted are the capabilities of an instance's root.
+var granted = strings.Fields("CHOWN DAC_OVERRIDE FOWNER FSETID KILL SETGID SETUID SETPCAP SETFCAP NET_BIND_SERVICE SYS_CHROOT NET_RAW MKNOD AUDIT_WRITE")
+
+// checkOptions refuses what would need the host, and warns of what has no effect.
+func (d *draft) checkOptions() error {
+	h := &d.HostConfig
+	const separate = "leave it out, because containers share no namespace with the host, and only a network with each other"
+	for _, option := range []struct {
+		set          bool
+		name, remedy string
+	}{
+		{h.Privileged, "--privileged", "leave it out; root in a container has Docker's default capabilities"},
+		{h.NetworkMode == network.NetworkHost, "--network host", "publish ports with -p, and reach other hosts through the listener's --network policy"},
+		{h.PidMode != "", "--pid " + string(h.PidMode), separate},
+		{h.IpcMode.IsHost() || h.IpcMode.IsContainer(), "--ipc " + string(h.IpcMode), "use --shm-size for more shared memory"},
+		{h.UTSMode.IsHost(), "--uts host", separate},
+		{h.UsernsMode.IsHost(), "--userns host", separate},
+		{h.CgroupnsMode.IsHost(), "--cgroupns host", separate},
+		{len(h.Devices) > 0, "--device with a path", "use --gpus N, or a CDI name such as ascend.example/npu=0"},
+		{len(h.Links) > 0, "--link", "put the containers on a network from docker network create"},
+	} {
+		if option.set {
+			return protocol.Unsupported(option.name, option.remedy)
+		}
+	}
+	if h.AutoRemove && !h.RestartPolicy.IsNone() {
+		return invalid("AutoRemove conflicts with a restart policy; leave one out")
+	}
+	for _, name := range h.CapAdd {
+		if !slices.Contains(granted, strings.TrimPrefix(strings.ToUpper(name), "CAP_")) {
+			d.warn("Skerry never grants the capability %.64s; the container runs without it", name)
+		}
+	}
+	for _, name := range d.unapplied() {
+		d.warn("Skerry does not apply the option %s", name)
+	}
+	h.LogConfig.Type = cmp.Or(h.LogConfig.Type, "json-file") // the Python SDK reads the logs of no other
+	d.countChips()
+	return cmp.Or(d.checkHosts(), d.checkPorts())
+}
+
+func (d *draft) unapplied() (names []string) {
+	h := d.HostConfig
+	for _, field := range reflect.VisibleFields(reflect.TypeOf(h)) {
+		value := reflect.Indirect(reflect.ValueOf(h).FieldByIndex(field.Index))
+		empty := !value.IsValid() || value.IsZero() || (value.Kind() == reflect.Slice || value.Kind() == reflect.Map) && value.Len() == 0
+		if !empty && !slices.Contains(applied, field.Name) {
+			names = append(names, field.Name)
+		}
+	}
+	for name, set := range map[string]bool{
+		"Domainname": d.Config.Domainname != "", "LogConfig": len(h.LogConfig.Config) > 0 || !slices.Contains([]string{"", "json-file", "local"}, h.LogConfig.Type),
+		"MemorySwap": h.MemorySwap != 0 && h.MemorySwap != h.Memory, "MemorySwappiness": h.MemorySwappiness != nil && *h.MemorySwappiness > 0,
+	} {
+		if set {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// countChips takes each device's name for one chip, because the runner chooses which.
+func (d *draft) countChips() {
+	for _, request := range d.HostConfig.DeviceRequests {
+		if request.Count < 0 || slices.ContainsFunc(request.DeviceIDs, func(id string) bool { return strings.HasSuffix(id, "=all") }) {
+			d.warn("A request for all chips gets one; ask for a number, such as --gpus 8")
+		}
+		d.Chips += uint32(min(max(request.Count, len(request.DeviceIDs), 1), math.MaxUint16))
+	}
+}
+
+func (d *draft) checkHosts() error {
+	for _, entry := range d.HostConfig.ExtraHosts {
+		switch name, address := splitHost(entry); {
+		case strings.HasSuffix(entry, "host-gateway"):
+			d.warn("A container cannot reach the client's host, so %.64s does not resolve", name)
+		case !address.IsValid():
+			return invalid("ExtraHosts: %.200q has no IP address; use NAME:ADDRESS", entry)
+		}
+	}
+	return nil
+}
+
+func splitHost(entry string) (name string, address netip.Addr) {
+	name, text, _ := strings.Cut(strings.Replace(entry, "=", ":", 1), ":")
+	address, _ = netip.ParseAddr(strings.Trim(text, "[]")) // the caller checks it
+	return name, address
+}

@@ -1,0 +1,104 @@
+package containers
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"path"
+	"slices"
+
+	"github.com/moby/moby/api/types/container"
+
+	"skerry.internal/internal/instancerecord"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// spec describes a container's instance.
+func (t *Table) spec(r *record) (*skerryv1.InstanceSpec, error) {
+	c, h := r.Config, r.HostConfig
+	s := &skerryv1.InstanceSpec{Image: r.ImageID, Labels: merged(t.cfg.Labels, map[string]string{"docker.id": r.ID, "docker.name": r.Name}),
+		TimeoutS: uint32(t.cfg.Lease.Seconds()), OnTimeout: t.cfg.OnTimeout, Env: r.Env, User: c.User, Workdir: path.Join("/", c.WorkingDir),
+		Cpus: float64(h.NanoCPUs) / 1e9, Memory: size(h.Memory), Shm: size(h.ShmSize), Mounts: r.Mounted, HealthCheck: healthCheck(c.Healthcheck),
+		Main: &skerryv1.MainProcess{Entrypoint: r.argv(), StopSignal: c.StopSignal, StopTimeoutS: stopTimeout(c.StopTimeout),
+			Interactive: interactive(c.Tty, c.OpenStdin, &h.ConsoleSize, r.Env), WaitForReader: r.attached > 0}}
+	if h.CPUQuota > 0 {
+		s.Cpus = float64(h.CPUQuota) / float64(cmp.Or(h.CPUPeriod, 100_000))
+	}
+	if !keepsAlive(r.argv()) {
+		s.Main.Npu = r.Chips
+	}
+	for _, entry := range h.ExtraHosts {
+		if name, address := splitHost(entry); address.IsValid() {
+			s.Hosts = append(s.Hosts, name+"="+address.String())
+		}
+	}
+	return s, t.addNetwork(s, r)
+}
+
+func (t *Table) addNetwork(s *skerryv1.InstanceSpec, r *record) (err error) {
+	if mode := r.HostConfig.NetworkMode; mode.IsContainer() {
+		b, err := t.find(mode.ConnectedContainer())
+		if err != nil {
+			return err
+		}
+		target := b.get()
+		if !target.live() {
+			return fmt.Errorf("cannot join its network: %w", target.notRunning())
+		}
+		s.Join = target.Instance
+		return nil
+	}
+	s.Hostname = r.Config.Hostname
+	s.Group, s.Network, err = t.placeOf(r)
+	if s.Group != "" {
+		s.Aliases = r.dnsNames()
+	}
+	return err
+}
+
+func (r *record) dnsNames() []string {
+	names := []string{r.Name, r.ID[:shortID]}
+	for _, endpoint := range r.Networks {
+		names = append(names, endpoint.Aliases...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+func size(bytes int64) string {
+	if bytes <= 0 {
+		return ""
+	}
+	return fmt.Sprint((bytes+1023)/1024, "K")
+}
+
+// stopTimeout takes a negative one, which has no limit, for the runner's longest.
+func stopTimeout(seconds *int) *uint32 {
+	if seconds == nil {
+		return nil
+	}
+	return new(uint32(min(uint64(*seconds), math.MaxInt32)))
+}
+
+func healthCheck(c *container.HealthConfig) *skerryv1.HealthCheck {
+	if c == nil {
+		return nil
+	}
+	ms := instancerecord.Milliseconds
+	return &skerryv1.HealthCheck{Test: c.Test, IntervalMs: ms(c.Interval), TimeoutMs: ms(c.Timeout), StartPeriodMs: ms(c.StartPeriod),
+		StartIntervalMs: ms(c.StartInterval), Retries: uint32(max(c.Retries, 0))}
+}
+
+// maxWindow is the API's limit for rows and columns.
+const maxWindow = 1000
+
+func interactive(terminal, stdin bool, window *[2]uint, env map[string]string) *skerryv1.Interactive {
+	window = cmp.Or(window, &[2]uint{})
+	switch {
+	case terminal:
+		return &skerryv1.Interactive{Terminal: &skerryv1.TerminalOptions{Rows: uint32(min(window[0], maxWindow)), Cols: uint32(min(window[1], maxWindow)), Term: env["TERM"]}}
+	case stdin:
+		return &skerryv1.Interactive{Stdin: true}
+	}
+	return nil
+}

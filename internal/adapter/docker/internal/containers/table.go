@@ -1,0 +1,190 @@
+// Package containers serves Docker's containers and execs.
+package containers
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/api/types/network"
+
+	"skerry.internal/internal/adapter/docker/internal/images"
+	"skerry.internal/internal/adapter/docker/internal/networks"
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/docker/internal/records"
+	"skerry.internal/internal/adapter/docker/internal/volumes"
+	"skerry.internal/internal/lazyre"
+)
+
+// Config has what containers use.
+type Config struct {
+	*protocol.Cluster
+	Dir string
+	// Lease is the timeout that is renewed, and OnTimeout is what it does.
+	Lease     time.Duration
+	OnTimeout string
+	Images    *images.Images
+	Networks  *networks.Networks
+	Volumes   *volumes.Volumes
+}
+
+// Table has a listener's containers. It is safe for concurrent use after Open.
+type Table struct {
+	cfg Config
+	ctx context.Context //nolint:containedctx // the listener's lifetime, which starts and execs have too
+
+	mu    sync.Mutex
+	byID  map[string]*box
+	execs map[string]*exec
+}
+
+// Open reads an earlier listener's containers, and follows all containers until ctx ends.
+func (t *Table) Open(ctx context.Context, cfg Config) error {
+	t.cfg, t.ctx, t.byID, t.execs = cfg, ctx, map[string]*box{}, map[string]*exec{}
+	all, err := t.records().All()
+	if err != nil {
+		return err
+	}
+	for _, r := range all {
+		if t.byID[r.ID], err = newBox(t, r); err != nil {
+			return err
+		}
+	}
+	for _, b := range t.where(everyRecord) {
+		lifecycle{b}.recover()
+	}
+	return nil
+}
+
+func (t *Table) records() records.Dir[record] { return records.Dir[record](t.cfg.Dir) }
+
+// Routes returns those of containers and execs.
+func (t *Table) Routes() protocol.Routes {
+	routes := protocol.Routes{"POST /containers/create": t.create, "GET /containers/json": t.list, "POST /containers/prune": t.prune,
+		"POST /networks/{id}/connect": t.changeNetworks, "POST /networks/{id}/disconnect": t.changeNetworks,
+		"POST /exec/{id}/start": t.withExec((*exec).start), "POST /exec/{id}/resize": t.withExec((*exec).resize), "GET /exec/{id}/json": t.withExec((*exec).inspect)}
+	for pattern, handle := range map[string]func(*box, http.ResponseWriter, *http.Request) error{
+		"GET @/json": inspect, "GET @/logs": logs, "GET @/stats": stats, "GET @/archive": archive, "PUT @/archive": archive, "DELETE @": remove,
+		"POST @/start": start, "POST @/stop": stop, "POST @/restart": restart, "POST @/kill": kill, "POST @/wait": wait, "POST @/rename": rename,
+		"POST @/pause": setPaused, "POST @/unpause": setPaused, "POST @/attach": attach, "POST @/resize": resize, "POST @/exec": createExec, "POST /commit": commit,
+	} {
+		routes[strings.Replace(pattern, "@", "/containers/{id}", 1)] = func(w http.ResponseWriter, r *http.Request) error {
+			b, err := t.find(cmp.Or(r.PathValue("id"), r.URL.Query().Get("container")))
+			if err != nil {
+				return err
+			}
+			return handle(b, w, r)
+		}
+	}
+	return routes
+}
+
+func everyRecord(*record) bool { return true }
+
+// where returns containers, newest first. match runs under the lock.
+func (t *Table) where(match func(*record) bool) (found []*box) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, b := range t.byID {
+		if match(&b.record) {
+			found = append(found, b)
+		}
+	}
+	slices.SortFunc(found, func(a, b *box) int { return b.record.Created.Compare(a.record.Created) })
+	return found
+}
+
+// find takes a name, an id or the start of one.
+func (t *Table) find(name string) (*box, error) {
+	found := t.where(func(r *record) bool { return r.Name == strings.TrimPrefix(name, "/") })
+	if len(found) == 0 && name != "" {
+		found = t.where(func(r *record) bool { return strings.HasPrefix(r.ID, name) })
+	}
+	switch len(found) {
+	case 0:
+		return nil, missing(name)
+	case 1:
+		return found[0], nil
+	}
+	return nil, protocol.Errorf(http.StatusBadRequest, "multiple IDs found with provided prefix: %s", name)
+}
+
+func missing(name string) error {
+	return protocol.Errorf(http.StatusNotFound, "No such container: %.200s", name)
+}
+
+var namePattern = lazyre.New(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,252}$`)
+
+// claim gives a container a name, and adds it to the table.
+func (t *Table) claim(b *box, name string) error {
+	name = strings.TrimPrefix(name, "/")
+	if !namePattern.MatchString(name) {
+		return protocol.Errorf(http.StatusBadRequest, "Invalid container name (%.200s); use 2 to 253 letters, digits, '_', '.' and '-'", name)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, other := range t.byID {
+		if other.record.Name == name {
+			return protocol.Errorf(http.StatusConflict, "Conflict. The container name %q is already in use by container %q. Remove or rename that container first.", "/"+name, other.id)
+		}
+	}
+	if b.record.removed {
+		return missing(b.id)
+	}
+	b.record.Name, t.byID[b.id] = name, b
+	return nil
+}
+
+// Count returns the number of containers in each state.
+func (t *Table) Count() map[container.ContainerState]int {
+	counts := map[container.ContainerState]int{}
+	for _, b := range t.where(everyRecord) {
+		counts[b.get().Status]++
+	}
+	return counts
+}
+
+// ImageUser returns the id of a container with that image, or "".
+func (t *Table) ImageUser(image string) string {
+	if found := t.where(func(r *record) bool { return r.ImageID == image }); len(found) > 0 {
+		return found[0].id
+	}
+	return ""
+}
+
+// VolumeUsers returns the ids of the containers that mount a volume.
+func (t *Table) VolumeUsers(name string) (ids []string) {
+	for _, b := range t.where(func(r *record) bool { return r.mounts(name) }) {
+		ids = append(ids, b.id)
+	}
+	return ids
+}
+
+// Members returns the running containers of a network.
+func (t *Table) Members(id string) map[string]network.EndpointResource {
+	members := map[string]network.EndpointResource{}
+	for _, b := range t.where(func(r *record) bool { return r.live() && r.onNetwork(id) }) {
+		r := b.get()
+		members[r.ID] = network.EndpointResource{Name: r.Name, EndpointID: r.ID, IPv4Address: netip.PrefixFrom(r.Address, subnetBits)}
+	}
+	return members
+}
+
+// RemoveAll kills and removes all containers. Bind mounts are copied back first.
+func (t *Table) RemoveAll(ctx context.Context) error {
+	all := t.where(everyRecord)
+	errs := make([]error, len(all))
+	var removals sync.WaitGroup
+	for i, b := range all {
+		removals.Go(func() { errs[i] = lifecycle{b}.remove(ctx, true) })
+	}
+	removals.Wait()
+	return errors.Join(errs...)
+}

@@ -1,0 +1,11 @@
+//go:build !linux
+
+package streams
+
+import (
+	"net"
+	"time"
+)
+
+// awaitRead gives the peer about as much time as Docker's start of a process does.
+func awaitRead(net.Conn) { time.Sleep(50 * time.Millisecond) }

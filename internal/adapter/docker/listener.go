@@ -1,0 +1,119 @@
+package docker
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/client"
+	"skerry.internal/internal/adapter/docker/internal/containers"
+	"skerry.internal/internal/adapter/docker/internal/images"
+	"skerry.internal/internal/adapter/docker/internal/networks"
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/docker/internal/volumes"
+	"skerry.internal/internal/origin"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Config of a Listener.
+type Config struct {
+	Client client.Config
+	// Runner is a runner or pool, and Network is a policy. Both may be empty.
+	Runner, Network string
+	// Dir has the state of the user's listeners, and Name selects one. Without a name, the state is
+	// temporary, and no later listener continues it.
+	Dir, Name string
+	// Lease is how long containers outlive the listener.
+	Lease   time.Duration
+	Version string
+	Log     *slog.Logger
+}
+
+// Listener serves Docker's API on a Unix socket.
+type Listener struct {
+	// Variables lead Docker's clients to it.
+	Variables map[string]string
+
+	api    *client.Client
+	state  *state
+	table  containers.Table
+	server http.Server
+	stop   context.CancelFunc
+}
+
+// Listen serves until Close, even if ctx ends.
+func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
+	l := &Listener{}
+	ctx = origin.With(ctx, origin.Origin{Via: origin.Docker})
+	if l.api, err = client.New(cfg.Client); err != nil {
+		return nil, err
+	}
+	own, err := l.api.Tokens.GetOwnToken(ctx, connect.NewRequest(&skerryv1.GetOwnTokenRequest{}))
+	if err != nil {
+		return nil, err
+	}
+	if l.state, err = openState(cfg, own.Msg.GetToken().GetSubject()); err != nil {
+		return nil, err
+	}
+	l.state.sweepOthers(ctx, l.api, cfg.Log)
+	ctx, l.stop = context.WithCancel(context.WithoutCancel(ctx))
+	if err := l.serve(ctx, cfg); err != nil {
+		l.Close()
+		return nil, err
+	}
+	return l, nil
+}
+
+func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
+	cluster := &protocol.Cluster{API: l.api, Runner: cfg.Runner, Network: cfg.Network, Labels: l.state.labels(), Events: &protocol.Events{}, Log: cfg.Log}
+	parts := containers.Config{Cluster: cluster, Dir: filepath.Join(l.state.dir, "containers"), Lease: cfg.Lease,
+		Images: images.New(cluster, l.table.ImageUser), Volumes: volumes.New(cluster, l.state.volumeDir(), l.table.VolumeUsers)}
+	if cfg.Name == "" {
+		parts.OnTimeout = skerryv1.OnTimeoutDelete
+	}
+	if parts.Networks, err = networks.Open(cluster, filepath.Join(l.state.dir, "networks"), l.table.Members); err != nil {
+		return err
+	}
+	if err := l.table.Open(ctx, parts); err != nil {
+		return err
+	}
+	socket, err := l.state.listen()
+	if err != nil {
+		return err
+	}
+	l.Variables = map[string]string{"DOCKER_HOST": "unix://" + socket.Addr().String()}
+	for _, name := range []string{"DOCKER_CONTEXT", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH"} { // they are for another daemon
+		if os.Getenv(name) != "" {
+			l.Variables[name] = ""
+		}
+	}
+	l.server.Handler = newHandler(engine{cluster, &l.table, cfg.Version}.routes(), l.table.Routes(), parts.Images.Routes(), parts.Networks.Routes(), parts.Volumes.Routes())
+	l.server.BaseContext = func(net.Listener) context.Context { return ctx }
+	go func() { _ = l.server.Serve(socket) }() // it retries until Close
+	return nil
+}
+
+// CleanUp stops serving, and removes the listener's containers and networks. Images and named volumes stay.
+func (l *Listener) CleanUp(ctx context.Context) error {
+	ctx = origin.With(ctx, origin.Origin{Via: origin.Docker})
+	_ = l.server.Close()
+	err := l.table.RemoveAll(ctx)
+	l.stop()
+	if err != nil {
+		return err
+	}
+	return l.state.erase(ctx, l.api)
+}
+
+// Close leaves the containers running until their lease ends.
+func (l *Listener) Close() {
+	_ = l.server.Close()
+	l.stop()
+	l.state.close()
+}

@@ -1,0 +1,157 @@
+package docker
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+
+	"connectrpc.com/connect"
+	"github.com/gofrs/flock"
+
+	"skerry.internal/client"
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/docker/internal/records"
+	"skerry.internal/internal/lazyre"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	// listenerLabel marks a listener's instances.
+	listenerLabel = "docker.listener"
+	// temporaryPrefix starts the directories of listeners without a name.
+	temporaryPrefix = "+"
+	identityKey     = "listener"
+)
+
+var namePattern = lazyre.New(`^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,63}$`)
+
+// identity is the record of a listener.
+type identity struct {
+	// Format is the version of the directory's layout.
+	Format             int
+	ID, Host, Endpoint string
+}
+
+// state is one listener's directory, which it holds locked.
+type state struct {
+	identity
+	dir  string
+	lock *flock.Flock
+}
+
+// openState keeps each agent's listeners apart, because none could manage another's instances.
+func openState(cfg Config, agent string) (*state, error) {
+	if cfg.Name != "" && !namePattern.MatchString(cfg.Name) {
+		return nil, fmt.Errorf("--name: %.64q is not a name; use up to 64 letters, digits, '_', '.' and '-'", cfg.Name)
+	}
+	host, _ := os.Hostname() // it only has to be the same each time
+	fresh := identity{Format: 1, ID: protocol.NewID()[:20], Host: host, Endpoint: cfg.Client.Endpoint}
+	dir, err := filepath.Abs(filepath.Join(cfg.Dir, fmt.Sprintf("%.6x", sha256.Sum256([]byte(agent))), "listeners", cmp.Or(cfg.Name, temporaryPrefix+fresh.ID)))
+	if err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	s := &state{dir: dir}
+	if err := s.acquire(); err != nil {
+		return nil, err
+	}
+	s.identity, err = records.Dir[identity](dir).Get(identityKey)
+	if errors.Is(err, os.ErrNotExist) {
+		s.identity, err = fresh, records.Dir[identity](dir).Put(identityKey, fresh)
+	}
+	if err == nil && s.Format > fresh.Format {
+		err = fmt.Errorf("%s belongs to a newer skerry; use that, or another --name", dir)
+	}
+	if err != nil {
+		s.close()
+	}
+	return s, err
+}
+
+func (s *state) acquire() error {
+	s.lock = flock.New(filepath.Join(s.dir, "lock"))
+	switch locked, err := s.lock.TryLock(); {
+	case err != nil:
+		return fmt.Errorf("lock %s: %w; use a --context file on a file system that has locks", s.dir, err)
+	case !locked:
+		return fmt.Errorf("the listener %q is already running; use its DOCKER_HOST, or start another with --name", filepath.Base(s.dir))
+	}
+	return nil
+}
+
+func (s *state) close() { _ = s.lock.Unlock() }
+
+func (s *state) labels() map[string]string { return map[string]string{listenerLabel: s.ID} }
+
+func (s *state) volumeDir() string { return filepath.Join(s.dir, "..", "..", "volumes") }
+
+// socketPath is short and on this host, which the state's directory need not be.
+func (s *state) socketPath() string {
+	const longestBase = 50
+	base := os.TempDir()
+	if len(base) > longestBase {
+		base = "/tmp"
+	}
+	return filepath.Join(base, "skerry-"+s.ID, "docker.sock")
+}
+
+// listen makes the socket's directory itself, so that no other user can have prepared it.
+func (s *state) listen() (net.Listener, error) {
+	name := s.socketPath()
+	err := os.RemoveAll(filepath.Dir(name))
+	if err == nil {
+		err = os.Mkdir(filepath.Dir(name), 0o700)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("make the socket's directory: %w; set TMPDIR to a directory of your own", err)
+	}
+	socket, err := net.Listen("unix", name)
+	if err != nil {
+		return nil, err
+	}
+	return socket, os.Chmod(name, 0o600)
+}
+
+// erase deletes all of the listener's instances, also those of builds, and then its files.
+func (s *state) erase(ctx context.Context, api *client.Client) error {
+	for more := true; more; {
+		page, err := protocol.Call(ctx, api.Instances.ListInstances, &skerryv1.ListInstancesRequest{Labels: s.labels()})
+		if err != nil {
+			return err
+		}
+		for _, in := range page.Instances {
+			_, err := protocol.Call(ctx, api.Instances.DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: in.Id})
+			if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
+				return err
+			}
+		}
+		more = page.NextPageToken != ""
+	}
+	s.close() // NFS and Windows keep a file that is open
+	return errors.Join(os.RemoveAll(filepath.Dir(s.socketPath())), os.RemoveAll(s.dir))
+}
+
+// sweepOthers erases the temporary listeners that were killed. Locks are trusted only on their own host.
+func (s *state) sweepOthers(ctx context.Context, api *client.Client, log *slog.Logger) {
+	host, _ := os.Hostname()
+	entries, _ := os.ReadDir(filepath.Dir(s.dir)) // their leases also end them
+	for _, entry := range entries {
+		other := &state{dir: filepath.Join(filepath.Dir(s.dir), entry.Name())}
+		other.identity, _ = records.Dir[identity](other.dir).Get(identityKey) // one that is starting has none
+		if entry.Name() != temporaryPrefix+other.ID || other.ID == s.ID || other.Host != host || other.Endpoint != s.Endpoint || other.acquire() != nil {
+			continue
+		}
+		if err := other.erase(ctx, api); err != nil {
+			log.Warn("containers of an earlier listener not removed", "err", protocol.Message(err))
+		}
+		other.close()
+	}
+}
