@@ -215,7 +215,6 @@ func TestMainProcessAndHealthRefusals(t *testing.T) {
 	} {
 		devtest.Refuse(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: spec}, problem.InvalidArgument, text)
 	}
-	devtest.Refuse(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Main: &process{StopTimeoutS: new(uint32(601))}}}, problem.LimitExceeded, "max_grace")
 	devtest.Refuse(t, m.API().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: m.Start(nil).ID, OnlySignal: true}, problem.InvalidArgument, "has no main process")
 
 	empty := &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Image: m.Load("box", imagetest.Busybox(t)), Main: &process{}}}

@@ -2,7 +2,6 @@ package rpc
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 
 	"skerry.internal/internal/linuxsignal"
@@ -20,9 +19,10 @@ func (s instanceCalls) mainProcess(spec *skerryv1.InstanceSpec) (main instances.
 		return main, nil
 	}
 	if err := cmp.Or(checkInstanceArgs("spec.main.entrypoint", own.Entrypoint), checkInstanceArgs("spec.main.cmd", own.Cmd),
-		checkSignal("spec.main.stopSignal", own.StopSignal), s.checkStopTimeout("spec.main.stopTimeoutS", own.GetStopTimeoutS())); err != nil {
+		checkSignal("spec.main.stopSignal", own.StopSignal)); err != nil {
 		return main, err
 	}
+	s.limitStopTimeout(own.StopTimeoutS)
 	if spec.Image == "" || len(own.Entrypoint) > 0 {
 		if _, err := instances.MainCommand(own, nil); err != nil {
 			return main, err
@@ -39,7 +39,7 @@ func (s instanceCalls) mainProcess(spec *skerryv1.InstanceSpec) (main instances.
 }
 
 func checkInstanceArgs(field string, args []string) error {
-	return checkArgs(field, args, maxArgs, maxInstanceArg, 2*maxInstanceArg)
+	return checkArgs(field, args, maxInstanceArgs, maxInstanceArg, 2*maxInstanceArg)
 }
 
 func checkSignal(field, name string) error {
@@ -49,12 +49,12 @@ func checkSignal(field, name string) error {
 	return nil
 }
 
-func (s instanceCalls) checkStopTimeout(field string, seconds uint32) error {
-	limit := max(s.submitter.current().MaxGrace, instances.DefaultStopTimeout)
-	if time.Duration(seconds)*time.Second > limit {
-		return problem.Limit(field, fmt.Sprintf("%d seconds", limit/time.Second), "use a shorter time, or ask an admin to raise max_grace")
+// limitStopTimeout lowers a timeout, which may be nil, to the longest that the runner allows.
+func (s instanceCalls) limitStopTimeout(seconds *uint32) {
+	if seconds != nil {
+		limit := max(s.submitter.current().MaxGrace, instances.DefaultStopTimeout)
+		*seconds = uint32(min(time.Duration(*seconds), limit/time.Second))
 	}
-	return nil
 }
 
 func checkHealthTest(test []string) error {
@@ -85,5 +85,5 @@ func (s instanceCalls) checkStop(req *skerryv1.StopInstanceRequest, spec *skerry
 	if field != "" && spec.Main == nil {
 		return problem.Invalid(field, "leave it out to stop all of its processes", "the instance has no main process")
 	}
-	return cmp.Or(checkSignal("signal", req.Signal), s.checkStopTimeout("timeoutS", req.GetTimeoutS()))
+	return checkSignal("signal", req.Signal)
 }

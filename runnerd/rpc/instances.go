@@ -157,16 +157,17 @@ func (s instanceCalls) PauseInstance(ctx context.Context, req *connect.Request[s
 // ResumeInstance implements InstanceService.
 func (s instanceCalls) ResumeInstance(ctx context.Context, req *connect.Request[skerryv1.ResumeInstanceRequest]) (*connect.Response[skerryv1.ResumeInstanceResponse], error) {
 	timeout, err := s.renewal(req.Msg.TimeoutS)
-	if err != nil {
+	if err := cmp.Or(err, checkKey("idempotencyKey", req.Msg.IdempotencyKey)); err != nil {
 		return nil, err
 	}
 	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error {
-		err := x.Resume(ctx, timeout, func() error {
+		admit := func() error {
 			if why := req.Header().Get(skerryv1.HeaderOnlyKnown); why != "" {
 				return problem.Draining(s.submitter.name, why)
 			}
 			return s.submitter.checkInstanceNetwork(req.Header(), x)
-		})
+		}
+		err := instances.Resume{Timeout: timeout, HoldMain: req.Msg.HoldMain, Key: req.Msg.IdempotencyKey, Admit: admit}.Apply(ctx, x)
 		if err == nil {
 			_, err = x.Await(ctx, MaxWait)
 		}
@@ -184,6 +185,7 @@ func (s instanceCalls) StopInstance(ctx context.Context, req *connect.Request[sk
 		if err := s.checkStop(req.Msg, x.Status().Spec); err != nil {
 			return err
 		}
+		s.limitStopTimeout(req.Msg.TimeoutS)
 		return x.Stop(ctx, req.Msg)
 	})
 	return answer(&skerryv1.StopInstanceResponse{Instance: in}, err)

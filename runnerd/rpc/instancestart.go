@@ -74,7 +74,7 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 	if err != nil {
 		return nil, err
 	}
-	r.Hash = hash[:]
+	r.Hash, r.Main.Held = hash[:], req.HoldMain
 	return sub.instances.Start(ctx, r)
 }
 
@@ -121,10 +121,11 @@ func renameField(err error, prefix string) error {
 
 // instanceLaunch checks what a spec has in common with a command's options, and completes the spec.
 func (s *submitter) instanceLaunch(ctx context.Context, h http.Header, spec *skerryv1.InstanceSpec) (execution.Launch, error) {
-	l, err := s.launch(h, nil, &skerryv1.RunOptions{Network: spec.Network, NetworkFilter: spec.NetworkFilter, Env: spec.Env, TimeoutS: spec.TimeoutS}, &skerryv1.Command{})
-	if err != nil {
+	l, err := s.launch(h, nil, &skerryv1.RunOptions{Network: spec.Network, NetworkFilter: spec.NetworkFilter, TimeoutS: spec.TimeoutS}, &skerryv1.Command{})
+	if err := cmp.Or(err, instanceEnv.check(spec.Env)); err != nil {
 		return l, err
 	}
+	l.Env = spec.Env
 	if l.HostNetwork {
 		return l, unsupported("spec.network", "policy "+l.Network+" gives the host's network, which an instance cannot have", "use a policy with an allowlist, or run a command with image")
 	}

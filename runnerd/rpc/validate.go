@@ -36,15 +36,14 @@ const (
 	maxReason       = 1000
 	// maxInstanceArg is Linux's limit, because harnesses pass whole scripts.
 	maxInstanceArg = 128<<10 - 1
+	// maxInstanceArgs allows for a list of tests or files.
+	maxInstanceArgs = 16384
 	// MaxWait bounds how long an answer is held back.
 	MaxWait     = 30 * time.Second
 	defaultWait = 10 * time.Second
 )
 
-var (
-	keyPattern = lazyre.New(`^[A-Za-z0-9._:-]{1,128}$`)
-	envPattern = lazyre.New(`^[A-Za-z_][A-Za-z0-9_]{0,127}$`)
-)
+var keyPattern = lazyre.New(`^[A-Za-z0-9._:-]{1,128}$`)
 
 func checkKey(field, key string) error {
 	if key != "" && !keyPattern.MatchString(key) {
@@ -114,11 +113,11 @@ func (s *submitter) commandLaunch(h http.Header, req *skerryv1.RunCommandRequest
 	if err := noNUL("program", req.Program); err != nil {
 		return execution.Launch{}, nil, err
 	}
-	each, total := maxArg, maxArgsTotal
+	most, each, total := maxArgs, maxArg, maxArgsTotal
 	if req.Options.GetInstance() != "" {
-		each, total = maxInstanceArg, 2*maxInstanceArg
+		most, each, total = maxInstanceArgs, maxInstanceArg, 2*maxInstanceArg
 	}
-	if err := checkArgs("args", req.Args, maxArgs, each, total); err != nil {
+	if err := checkArgs("args", req.Args, most, each, total); err != nil {
 		return execution.Launch{}, nil, err
 	}
 	if err := checkInstanceOptions(req.Options, ""); err != nil {
@@ -180,7 +179,7 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	if len(l.Stdin) > maxStdin {
 		return l, problem.Limit("options.stdin", fmt.Sprintf("%d bytes", maxStdin), "upload a file and read it")
 	}
-	if err := checkEnv(l.Env); err != nil {
+	if err := envRulesOf(o).check(l.Env); err != nil {
 		return l, err
 	}
 	if err := setInteractive(&l, o.GetInteractive()); err != nil {
@@ -212,26 +211,6 @@ func (s *submitter) image(agent, name string) (string, error) {
 		return "", unsupported("options.image", "this runner has no images", "use another runner")
 	}
 	return s.resolveImage(name)
-}
-
-func checkEnv(env map[string]string) error {
-	if len(env) > maxEnvVars {
-		return problem.Limit("options.env", fmt.Sprintf("%d variables", maxEnvVars), "write a file instead")
-	}
-	sum := 0
-	for name, value := range env {
-		if !envPattern.MatchString(name) {
-			return problem.Invalid("options.env", "use letters, digits and _, not starting with a digit", "%.64q is not a variable name", name)
-		}
-		if err := noNUL("options.env."+name, value); err != nil {
-			return err
-		}
-		sum += len(name) + len(value)
-	}
-	if sum > maxEnvBytes {
-		return problem.Limit("options.env", fmt.Sprintf("%d bytes together", maxEnvBytes), "write a file instead")
-	}
-	return nil
 }
 
 // checkTier treats the host's network as weaker than every tier that does not name it.

@@ -70,6 +70,11 @@ func (s *Service) ResumeInstance(ctx context.Context, req *connect.Request[skerr
 		}
 	}
 	err = s.Starter.admit(ctx, to, resume)
+	if err != nil && !connect.IsWireError(err) && req.Msg.GetIdempotencyKey() != "" { // a repetition needs no admission
+		if known, refusal := routing.Forward(routing.OnlyKnown(ctx, "repeating a resume"), to, req.Msg, to.Link.Instances.ResumeInstance, routing.Repeatable); refusal == nil {
+			return known, nil
+		}
+	}
 	return res, err
 }
 

@@ -94,10 +94,10 @@ func (m *Manager) StopEach(match func(agent, workspace string) bool, reason stri
 	return len(found)
 }
 
-// Uses reports whether an instance mounts a revision, or has an execution as its latest main process.
+// Uses reports whether an instance mounts a revision, or has an execution as its latest or previous main process.
 func (m *Manager) Uses(id string) bool {
 	return len(m.where(func(x *Instance) bool {
-		return x.Launch.Environment == id && x.status.State != skerryv1.InstanceFailed || x.status.MainExecution == id
+		return x.Launch.Environment == id && x.status.State != skerryv1.InstanceFailed || x.status.MainExecution == id || x.Main.Previous == id
 	})) > 0
 }
 

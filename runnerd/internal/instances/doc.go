@@ -36,6 +36,7 @@
 // recorded before the sandbox exists, so the journal tells a later daemon whether to submit it.
 // The supervisor sends its stop signal, stops the instance after it, and puts its exit code into
 // the instance's verdict. None of that needs the daemon, or depends on when it was submitted.
+// A held one gets its id from the resume that releases it, in the same write as that call's key.
 //
 // Before a commit, the workspace's user gets back the files that the instance's users made.
 // The change tracker names the directories to visit.

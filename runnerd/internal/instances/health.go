@@ -1,6 +1,7 @@
 package instances
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -17,7 +18,7 @@ type health struct{ x *Instance }
 
 // begin and end mark a run's limits. They need the Manager's lock.
 func (h health) begin() {
-	if h.x.Check != nil {
+	if h.x.Check != nil && !h.x.Main.Held {
 		h.x.status.Health = &skerryv1.InstanceHealth{State: instancerecord.HealthStarting}
 	}
 }
@@ -42,7 +43,7 @@ func (h health) sync() {
 	x := h.x
 	x.update(func() {
 		r, check := x.run, x.Check
-		if check == nil || x.status.State != skerryv1.InstanceRunning {
+		if check == nil || x.Main.Held || x.status.State != skerryv1.InstanceRunning {
 			h.suspend()
 		} else if r.stopChecks == nil {
 			ctx, cancel := r.process.UntilStopped(x.m.ctx)
@@ -54,7 +55,8 @@ func (h health) sync() {
 
 func (h health) monitor(ctx context.Context, r *run, check *healthcheck.Check) {
 	x := h.x
-	started := x.Status().Started.AsTime()
+	var started time.Time
+	x.update(func() { started = cmp.Or(x.Main.Released, x.status.Started.AsTime()) })
 	for pause.For(ctx, check.Delay(x.Status().Health, time.Since(started))) {
 		age := time.Since(started)
 		result, err := check.Run(ctx, r.handle())

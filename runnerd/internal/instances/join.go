@@ -1,7 +1,9 @@
 package instances
 
 import (
+	"errors"
 	"slices"
+	"strings"
 	"sync"
 
 	"connectrpc.com/connect"
@@ -50,6 +52,12 @@ func (s membership) checkResume() (err error) {
 		return x.m.checkGroups(status.Spec)
 	}
 	x.update(func() { _, err = x.m.joinTarget(status) })
+	if e, ok := errors.AsType[*problem.Error](err); ok { // a resume has no spec
+		e.Field, e.Message = "", "instance "+x.id+" shares the network of another, and "+e.Message
+		if strings.HasPrefix(e.Remedy, "resume") {
+			e.Remedy = "resume " + status.Spec.Join + " first"
+		}
+	}
 	return err
 }
 

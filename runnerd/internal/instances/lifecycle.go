@@ -135,60 +135,6 @@ func (x *Instance) setState(ctx context.Context, state string) error {
 	return x.save(ctx)
 }
 
-// Resume continues a paused instance, or begins to start a stopped one if admit allows that.
-// A timeout of 0 is the current or the original one.
-func (x *Instance) Resume(ctx context.Context, timeout time.Duration, admit func() error) error {
-	unlock, err := x.lock(ctx)
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	var ending *run
-	x.update(func() {
-		if x.run != nil && x.run.stopping() {
-			ending = x.run
-		}
-	})
-	if err := x.awaitEnd(ctx, ending); err != nil {
-		return err
-	}
-	switch x.Status().State {
-	case skerryv1.InstanceStopped:
-		return x.restart(ctx, timeout, admit)
-	case skerryv1.InstanceStarting:
-		return nil
-	}
-	h, _, err := x.active()
-	if err == nil {
-		err = x.explain(h.Resume(context.WithoutCancel(ctx)))
-	}
-	if err == nil {
-		err = x.setState(ctx, skerryv1.InstanceRunning)
-		health{x}.sync()
-	}
-	if err != nil || timeout == 0 {
-		return err
-	}
-	return x.Renew(ctx, timeout)
-}
-
-// restart works on a full disk as long as the host allows, so that the agent can delete files.
-func (x *Instance) restart(ctx context.Context, timeout time.Duration, admit func() error) (err error) {
-	if err := cmp.Or(admit(), x.m.cfg.Executions.Refusal(), membership{x}.checkResume()); err != nil {
-		return err
-	}
-	x.exported = ""
-	x.m.cfg.Images.Release(x.id + exportSuffix)
-	x.update(func() {
-		if x.Deleting {
-			err = missing()
-		} else if err = x.m.checkCapacity(x.Launch.Resources.Family); err == nil {
-			x.begin(cmp.Or(timeout, time.Duration(x.status.Spec.TimeoutS)*time.Second))
-		}
-	})
-	return cmp.Or(err, ctx.Err())
-}
-
 // Snapshot stores the instance's files as an image. config may be nil.
 func (x *Instance) Snapshot(ctx context.Context, name string, config *skerryv1.ImageConfig) (*skerryv1.Image, error) {
 	unlock, err := x.lock(ctx)

@@ -1,6 +1,7 @@
 package instances
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -31,12 +32,13 @@ type mainProcess struct{ x *Instance }
 // reset forgets the previous run. It needs the Manager's lock.
 func (p mainProcess) reset() {
 	s := p.x.status
+	p.x.Main.Previous, p.x.Main.Released = cmp.Or(s.MainExecution, p.x.Main.Previous), time.Time{}
 	p.x.Main.Execution, s.MainExecution, s.ExitCode, s.OomKilled = "", "", nil, false
 }
 
 // reserve chooses the execution's id, which must be durable before start. It needs the Manager's lock.
 func (p mainProcess) reserve() {
-	if x := p.x; x.status.Spec.Main != nil {
+	if x := p.x; x.status.Spec.Main != nil && !x.Main.Held {
 		x.Main.Execution = x.m.cfg.IDs.Next(ids.Execution)
 	}
 }
@@ -64,17 +66,19 @@ func (p mainProcess) execution() *live.Execution {
 // It returns false if the instance or the daemon is about to stop.
 func (p mainProcess) start(r *run) bool {
 	x, status := p.x, p.x.Status()
-	if status.Spec.Main == nil {
+	held := false
+	x.update(func() { held = x.Main.Held })
+	if status.Spec.Main == nil || held {
 		return true
 	}
-	ctx, cancel := r.process.UntilStopped(x.m.ctx)
+	ctx, cancel := r.process.UntilStopped(r.alive)
 	defer cancel()
 	if status.MainExecution == "" && !r.stopping() {
 		err := p.submit(ctx, status)
 		if refusal, ok := errors.AsType[*problem.Error](err); ok && refusal.Reason == problem.ShuttingDown {
 			return false // the next daemon submits it
 		}
-		if err != nil {
+		if err != nil && ctx.Err() == nil {
 			p.giveUp(r.startProblem(err))
 			return false
 		}
@@ -104,7 +108,7 @@ func (p mainProcess) submit(ctx context.Context, status *skerryv1.Instance) erro
 	in.Sandbox, in.Main, in.OneID = nil, &main.Stop, status.RootMode == rootmode.Single
 	// Cleanup, because the instance was admitted, and must resume on a full disk for its files to be deleted.
 	l := live.Launch{Argv: main.Argv, Env: main.Env, Input: main.Input, Instance: &in, Concurrent: true, Cleanup: true,
-		Network: own.Network, Direct: own.Direct, Networks: own.Networks, Resources: own.Resources}
+		Network: own.Network, Direct: own.Direct, Networks: own.Networks, Resources: own.Resources, WaitForReader: status.Spec.Main.WaitForReader}
 	record := &skerryv1.Execution{Id: main.Execution, Agent: x.agent, Runner: status.Runner,
 		Interactive: l.Input != nil, Terminal: l.Input != nil && l.Input.Terminal != nil,
 		Command: &skerryv1.Command{Argv: l.Argv, Instance: x.id, User: in.User, Concurrent: true, Network: l.Network}}

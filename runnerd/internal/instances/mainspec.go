@@ -21,11 +21,16 @@ type Main struct {
 	// A Request has these. Env adds to the instance's variables.
 	Input *supervisor.Input `json:"input,omitempty"`
 	Env   map[string]string `json:"env,omitempty"`
+	// Held keeps it and the health check from starting. Released is when a resume last ended that.
+	Held     bool      `json:"held,omitempty"`
+	Released time.Time `json:"released,omitzero"`
 	// These are set once the image is known.
 	Argv []string            `json:"argv,omitempty"`
 	Stop supervisor.MainStop `json:"stop,omitzero"`
 	// Execution is the id that it has, or will have, in the latest run.
 	Execution string `json:"execution,omitempty"`
+	// Previous is the last execution of an earlier run. Its log is kept too.
+	Previous string `json:"previous,omitempty"`
 }
 
 // MainCommand merges ENTRYPOINT and CMD as Docker does. image may be nil.

@@ -94,6 +94,8 @@ type record struct {
 	// Request is the hash of the request that the idempotency key belongs to.
 	Request []byte `json:"request,omitempty"`
 	Epoch   uint64 `json:"epoch,omitempty"`
+	// ResumeKey is the latest idempotency key of a resume.
+	ResumeKey string `json:"resume_key,omitempty"`
 	// Group is the id of its group, or "". Volumes names the volume of each scratch mount. Neither changes.
 	Group   string   `json:"group,omitempty"`
 	Volumes []string `json:"volumes,omitempty"`

@@ -96,7 +96,7 @@ func (x *Instance) recover(ctx context.Context) func() {
 	return func() {
 		// The earlier daemon may have died in a snapshot, or between a pause and its record.
 		if h.AwaitStart(m.ctx) == nil && (state == skerryv1.InstancePaused || h.Resume(m.ctx) == nil) {
-			r.serve()
+			m.wg.Go(r.serve)
 		}
 		r.watch()
 	}
@@ -110,7 +110,8 @@ func (r *run) handOver() {
 		r.end(supervisor.Exit{}, false)
 		return
 	}
-	r.markStarted()
+	r.endAlive()
+	x.update(r.markStarted)
 	close(r.done)
 }
 

@@ -27,9 +27,12 @@ import (
 type run struct {
 	instance *Instance
 	process  *supervised.Process
-	// started is closed when the instance runs or has ended, and done when it has ended.
-	started, done chan struct{}
-	markStarted   func()
+	// done is closed when the instance has ended.
+	done chan struct{}
+	// alive ends with the sandbox. serving is held while the main process is being started.
+	alive    context.Context //nolint:containedctx // lifetime of serve
+	endAlive context.CancelFunc
+	serving  sync.Mutex
 	// checked is closed by the first change of its health.
 	checked     chan struct{}
 	markChecked func()
@@ -39,6 +42,8 @@ type run struct {
 	counted measured
 
 	// The Manager's lock guards these.
+	// started is closed when the instance runs or has ended. The release of a held main process replaces it.
+	started chan struct{}
 	// init is the host's pid of the sandbox's init, or 0. activity is its last Processes.Activity.
 	init     int
 	activity time.Duration
@@ -49,9 +54,25 @@ type run struct {
 func newRun(x *Instance) *run {
 	r := &run{instance: x, started: make(chan struct{}), done: make(chan struct{}), checked: make(chan struct{})}
 	r.process = supervised.New(supervised.Config{Sandbox: ownSandbox{x}, Serves: true, Log: x.m.cfg.Log.With("instance", x.id)})
-	r.markStarted = sync.OnceFunc(func() { close(r.started) })
+	r.alive, r.endAlive = context.WithCancel(x.m.ctx)
 	r.markChecked = sync.OnceFunc(func() { close(r.checked) })
 	return r
+}
+
+// markStarted needs the Manager's lock.
+func (r *run) markStarted() {
+	select {
+	case <-r.started:
+	default:
+		close(r.started)
+	}
+}
+
+// stopServing returns when nothing can submit the main process any more.
+func (r *run) stopServing() {
+	r.endAlive()
+	r.serving.Lock()
+	defer r.serving.Unlock()
 }
 
 // handle has no Handle until there is a supervisor.
@@ -79,7 +100,7 @@ func (x *Instance) begin(timeout time.Duration) {
 		}
 		if r.handle().AwaitStart(x.m.ctx) == nil {
 			x.m.metrics.starts.Observe(time.Since(began).Seconds())
-			r.serve()
+			x.m.wg.Go(r.serve)
 		}
 		r.watch()
 	})
@@ -88,7 +109,9 @@ func (x *Instance) begin(timeout time.Duration) {
 // serve starts or continues the main process and the health checks of a sandbox that accepts commands.
 func (r *run) serve() {
 	x := r.instance
-	if !(mainProcess{x}).start(r) {
+	r.serving.Lock()
+	defer r.serving.Unlock()
+	if r.alive.Err() != nil || !(mainProcess{x}).start(r) {
 		return
 	}
 	x.update(func() {
@@ -97,7 +120,7 @@ func (r *run) serve() {
 		}
 	})
 	health{x}.sync()
-	r.markStarted()
+	x.update(r.markStarted)
 }
 
 // boot prepares the instance's files and starts its supervisor.
@@ -208,6 +231,7 @@ func (r *run) watch() {
 // end releases what a run held. A closing Manager leaves that to the next one.
 func (r *run) end(exit supervisor.Exit, lost bool) {
 	x, m := r.instance, r.instance.m
+	r.stopServing()
 	cause, detail := r.causeOf(exit)
 	if cause == causeExited {
 		instancecmd.KillSecondSandboxes(m.ctx, m.cfg.Executions, x.id, detail)
@@ -246,7 +270,7 @@ func (r *run) end(exit supervisor.Exit, lost bool) {
 	}
 	m.metrics.stops.WithLabelValues(cause).Inc()
 	m.cfg.Log.Info("instance stopped", "instance", x.id, "agent", x.agent, "cause", cause, "detail", detail)
-	r.markStarted()
+	x.update(r.markStarted)
 	close(r.done)
 	if ephemeral {
 		x.discard()

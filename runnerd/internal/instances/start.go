@@ -139,12 +139,17 @@ func (l Limits) admit(live, own int) error {
 
 // Await waits up to d while the instance is starting. The record that it returns is durable.
 func (x *Instance) Await(ctx context.Context, d time.Duration) (*skerryv1.Instance, error) {
-	var r *run
-	if x.update(func() { r = x.run }); r != nil && d > 0 {
+	var started chan struct{}
+	x.update(func() {
+		if x.run != nil {
+			started = x.run.started
+		}
+	})
+	if started != nil && d > 0 {
 		timer := time.NewTimer(d)
 		defer timer.Stop()
 		select {
-		case <-r.started:
+		case <-started:
 		case <-timer.C:
 		case <-ctx.Done():
 		case <-x.m.ctx.Done():

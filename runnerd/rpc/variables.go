@@ -1,0 +1,49 @@
+package rpc
+
+import (
+	"fmt"
+
+	"skerry.internal/internal/lazyre"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// envRules limit the variables of a request.
+type envRules struct {
+	count, bytes int
+	isName       func(string) bool
+	remedy       string
+}
+
+var (
+	commandEnv = envRules{maxEnvVars, maxEnvBytes, lazyre.New(`^[A-Za-z_][A-Za-z0-9_]{0,127}$`).MatchString, "use letters, digits and _, not starting with a digit"}
+	// Images take settings such as discovery.type from their variables.
+	instanceEnv = envRules{4096, maxInstanceArg - len("="), lazyre.New(`^[^=\x00-\x20\x7f]{1,256}$`).MatchString, "use 1 to 256 characters, without = and white space"}
+)
+
+func envRulesOf(o *skerryv1.RunOptions) envRules {
+	if o.GetInstance() != "" {
+		return instanceEnv
+	}
+	return commandEnv
+}
+
+func (r envRules) check(env map[string]string) error {
+	if len(env) > r.count {
+		return problem.Limit("options.env", fmt.Sprintf("%d variables", r.count), "write a file instead")
+	}
+	sum := 0
+	for name, value := range env {
+		if !r.isName(name) {
+			return problem.Invalid("options.env", r.remedy, "%.64q is not a variable name", name)
+		}
+		if err := noNUL("options.env."+name, value); err != nil {
+			return err
+		}
+		sum += len(name) + len(value)
+	}
+	if sum > r.bytes {
+		return problem.Limit("options.env", fmt.Sprintf("%d bytes together", r.bytes), "write a file instead")
+	}
+	return nil
+}
