@@ -33,6 +33,7 @@ type Client struct {
 	InstanceFiles skerryv1connect.InstanceFileServiceClient
 	Instances     skerryv1connect.InstanceServiceClient
 	Joins         skerryv1connect.JoinServiceClient
+	NamedVolumes  skerryv1connect.NamedVolumeServiceClient
 	NPU           skerryv1connect.NPUServiceClient
 	Outputs       skerryv1connect.OutputServiceClient
 	Runners       skerryv1connect.RunnerServiceClient
@@ -81,6 +82,7 @@ func New(cfg Config) (*Client, error) {
 		InstanceFiles: skerryv1connect.NewInstanceFileServiceClient(doer, endpoints[0], retry, connect.WithAcceptCompression("gzip", nil, nil)),
 		Instances:     skerryv1connect.NewInstanceServiceClient(doer, endpoints[0], retry),
 		Joins:         skerryv1connect.NewJoinServiceClient(doer, endpoints[0], retry),
+		NamedVolumes:  skerryv1connect.NewNamedVolumeServiceClient(doer, endpoints[0], retry),
 		NPU:           skerryv1connect.NewNPUServiceClient(doer, endpoints[0], retry),
 		Outputs:       skerryv1connect.NewOutputServiceClient(doer, endpoints[0], retry),
 		Runners:       skerryv1connect.NewRunnerServiceClient(doer, endpoints[0], retry),

@@ -178,6 +178,8 @@ var matrix = map[string]cell{
 	"JoinService/RevokeJoinToken":              forbidden,
 	"JoinService/RotateAuthority":              forbidden,
 	"MemberService/GetMemberStats":             forbidden,
+	"NamedVolumeService/DeleteNamedVolume":     {body: `{"name":"v"}`, want: problem.NotFound},
+	"NamedVolumeService/ListNamedVolumes":      {body: `{}`},
 	"NPUService/CancelJob":                     {body: `{"jobId":"$JOB"}`, want: problem.NotFound},
 	"NPUService/DrainDevice":                   {body: `{"runner":"$RUNNER","deviceId":"fake0","drained":true}`, want: problem.PermissionDenied},
 	"NPUService/GetDeviceUsage":                {body: `{}`, named: `{"runner":"$RUNNER"}`},

@@ -56,7 +56,7 @@ func instanceConfig(d *Daemon) instances.Config {
 	workspaces := d.workspaceConfig()
 	return instances.Config{Dir: filepath.Join(d.cfg.DataDir, "instances"), Shim: d.shim, Records: journal.Instances{Journal: d.journal},
 		Images: d.imageStore, Launcher: d.launcher, Runtime: d.engine.Runtime, ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits,
-		Submit: d.engine.Submit, Log: d.deps.Logger, Metrics: d.deps.Metrics,
+		VolumeDir: filepath.Join(d.cfg.DataDir, "named-volumes"), Submit: d.engine.Submit, Log: d.deps.Logger, Metrics: d.deps.Metrics,
 		Limits: func() instances.Limits {
 			s := d.settings.Load()
 			return instances.Limits{Max: s.Instances.Max, Reserve: s.Instances.reserve(), Bytes: int64(s.Instances.Disk), Entries: int64(s.Limits.WorkspaceEntries),

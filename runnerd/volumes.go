@@ -109,12 +109,12 @@ func reachedThrough(path, dir string) bool {
 	return within(filepath.Dir(resolved(path)), dir)
 }
 
-// volumeList returns the volumes without their host paths, sorted by name.
+// volumeList returns the volumes, sorted by name.
 func (c Config) volumeList() []*skerryv1.Volume {
 	var list []*skerryv1.Volume
 	for _, name := range slices.Sorted(maps.Keys(c.Volumes)) {
 		v := c.Volumes[name]
-		list = append(list, &skerryv1.Volume{Name: name, Writable: v.Writable, Projects: v.Projects, Description: v.Description})
+		list = append(list, &skerryv1.Volume{Name: name, Path: filepath.Clean(v.Path), Writable: v.Writable, Projects: v.Projects, Description: v.Description})
 	}
 	return list
 }

@@ -48,14 +48,19 @@ func (p Policy) rootUserFiles() []string {
 
 func (p Policy) writableRoot() bool { return p.Root != nil && p.Root.Layer != nil }
 
+// hasVolumes includes parts of the host's volumes.
+func (p Policy) hasVolumes() bool {
+	return len(p.Volumes) > 0 || p.Root != nil && slices.ContainsFunc(p.Root.Scratch, func(s supervisor.Scratch) bool { return s.Subpath != "" })
+}
+
 // sharesHostFiles reports whether the sandbox gets something that only the agent's host user may open.
 func (p Policy) sharesHostFiles() bool {
-	return p.Workspace != "" || p.EnvPrefix != "" || len(p.Volumes) > 0 || len(p.Devices) > 0
+	return p.Workspace != "" || p.EnvPrefix != "" || p.hasVolumes() || len(p.Devices) > 0
 }
 
 // needsHostGroups reports whether a user of the sandbox may need them for its mounts or devices.
 func (p Policy) needsHostGroups() bool {
-	return os.Getuid() == 0 && p.sharesHostFiles() || len(p.Volumes) > 0 || len(p.Devices) > 0
+	return os.Getuid() == 0 && p.sharesHostFiles() || p.hasVolumes() || len(p.Devices) > 0
 }
 
 // rootSpec is Policy.Spec with the image as the root.

@@ -48,6 +48,9 @@ func (r *Runner) instanceReport() *skerryv1.InstanceReport {
 			a.Workspaces = append(a.Workspaces, i.GetWorkspace())
 		}
 	}
+	for name, a := range agents {
+		a.NamedVolumes = namedVolumes{Runner: r}.of(name)
+	}
 	report.Agents = slices.Collect(maps.Values(agents))
 	return report
 }

@@ -103,6 +103,7 @@ func (r *Runner) Handler(ctx context.Context) http.Handler {
 	mux.Handle(rpc.NewInstanceFileServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewInstanceSearchServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewImageServiceHandler(instances{Runner: r}))
+	mux.Handle(rpc.NewNamedVolumeServiceHandler(namedVolumes{Runner: r}))
 	mux.Handle(rpc.NewBuildServiceHandler(builds{r}))
 	mux.Handle(rpc.NewImageControlServiceHandler(instances{Runner: r}))
 	if r.Transfers == nil {

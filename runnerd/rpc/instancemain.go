@@ -2,6 +2,8 @@ package rpc
 
 import (
 	"cmp"
+	"context"
+	"net/http"
 	"time"
 
 	"skerry.internal/internal/linuxsignal"
@@ -13,7 +15,7 @@ import (
 )
 
 // mainProcess checks a spec's main process, as far as that needs no image.
-func (s instanceCalls) mainProcess(spec *skerryv1.InstanceSpec) (main instances.Main, err error) {
+func (s instanceCalls) mainProcess(ctx context.Context, h http.Header, spec *skerryv1.InstanceSpec) (main instances.Main, err error) {
 	own := spec.Main
 	if own == nil {
 		return main, nil
@@ -32,10 +34,13 @@ func (s instanceCalls) mainProcess(spec *skerryv1.InstanceSpec) (main instances.
 	if err := setInteractive(&l, own.Interactive); err != nil {
 		return main, renameField(err, "spec.main.")
 	}
+	if err := s.submitter.useDevices(ctx, h, &skerryv1.RunOptions{Npu: own.Npu}, &l); err != nil {
+		return main, renameField(err, "spec.main.")
+	}
 	for name := range spec.Env {
 		delete(l.Env, name)
 	}
-	return instances.Main{Input: l.Input, Env: l.Env}, nil
+	return instances.Main{Input: l.Input, Env: l.Env, Devices: l.Devices}, nil
 }
 
 func checkInstanceArgs(field string, args []string) error {

@@ -161,13 +161,11 @@ func (s instanceCalls) ResumeInstance(ctx context.Context, req *connect.Request[
 		return nil, err
 	}
 	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error {
-		admit := func() error {
-			if why := req.Header().Get(skerryv1.HeaderOnlyKnown); why != "" {
-				return problem.Draining(s.submitter.name, why)
-			}
-			return s.submitter.checkInstanceNetwork(req.Header(), x)
+		q := instances.Resume{Timeout: timeout, HoldMain: req.Msg.HoldMain, Key: req.Msg.IdempotencyKey, NotAllowed: s.submitter.checkInstanceNetwork(req.Header(), x)}
+		if why := req.Header().Get(skerryv1.HeaderOnlyKnown); why != "" {
+			q.NotKnown = problem.Draining(s.submitter.name, why)
 		}
-		err := instances.Resume{Timeout: timeout, HoldMain: req.Msg.HoldMain, Key: req.Msg.IdempotencyKey, Admit: admit}.Apply(ctx, x)
+		err := q.Apply(ctx, x)
 		if err == nil {
 			_, err = x.Await(ctx, MaxWait)
 		}

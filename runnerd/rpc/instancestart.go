@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/internal/lazyre"
 	"skerry.internal/internal/resources"
 	"skerry.internal/internal/units"
@@ -90,7 +91,7 @@ func (s instanceCalls) request(ctx context.Context, h http.Header, status *skerr
 	if r.DiskLimit, err = s.checkSpec(status.Spec); err != nil {
 		return r, err
 	}
-	if r.Main, err = s.mainProcess(status.Spec); err != nil {
+	if r.Main, err = s.mainProcess(ctx, h, status.Spec); err != nil {
 		return r, err
 	}
 	if r.Launch, err = s.submitter.instanceLaunch(ctx, h, status.Spec); err != nil || !mounts {
@@ -99,7 +100,7 @@ func (s instanceCalls) request(ctx context.Context, h http.Header, status *skerr
 	if r.Workspace, err = workspaceOf(ctx, s.workspaces, h); err != nil {
 		return r, err
 	}
-	err = s.submitter.applyOwner(ctx, submission{workspace: r.Workspace, prefix: "spec.", launch: &r.Launch, command: &skerryv1.Command{Volumes: status.Spec.Volumes}})
+	err = s.submitter.applyOwner(ctx, submission{workspace: r.Workspace, prefix: "spec.", launch: &r.Launch, command: &skerryv1.Command{Volumes: instancerecord.Volumes(status.Spec)}})
 	return r, err
 }
 
@@ -137,6 +138,9 @@ func (s *submitter) instanceLaunch(ctx context.Context, h http.Header, spec *ske
 	l.Resources = execution.Resources{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Family: h.Get(skerryv1.HeaderFamily)}
 	l.Attachments = execution.Attachments{Project: h.Get(skerryv1.HeaderProject), Volumes: slices.Compact(slices.Sorted(slices.Values(spec.Volumes)))}
 	if err := cmp.Or(r.Check("spec.", capacity(s.engine, s.current().MaxResources)), s.checkVolumes("spec.volumes", l.Attachments)); err != nil {
+		return l, err
+	}
+	if err := s.checkVolumes("spec.mounts", execution.Attachments{Project: l.Attachments.Project, Volumes: instancerecord.Volumes(spec)}); err != nil {
 		return l, err
 	}
 	_, err = s.useEnvironment(ctx, h, spec.EnvironmentId, &l)

@@ -110,7 +110,11 @@ func (s *isolation) addMount(m specs.Mount) error {
 // addScratch mounts the volumes beside the image, where the first process finds them.
 func (s *isolation) addScratch() {
 	for i, v := range s.image.Scratch {
-		s.addBind(s.inherit(v.Dir), scratchDir(i), unix.MS_NOSUID|unix.MS_NODEV)
+		flags := uintptr(unix.MS_NOSUID | unix.MS_NODEV)
+		if v.ReadOnly && v.Subpath != "" { // the others are filled first
+			flags |= unix.MS_RDONLY
+		}
+		s.addBind(s.inherit(v.Dir), scratchDir(i), flags)
 	}
 }
 

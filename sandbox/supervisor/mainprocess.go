@@ -16,6 +16,9 @@ type MainStop = wire.MainStop
 // CodeNotStarted is the exit code of a main process that did not start, unless 126 or 127 applies.
 const CodeNotStarted = wire.CodeNotStarted
 
+// CodeLost is that of one whose end nobody saw.
+const CodeLost = wire.CodeLost
+
 // MainProcess is the handle of an execution whose spec has Main set.
 type MainProcess struct{ *Handle }
 

@@ -9,23 +9,67 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// affinity ties a start to the runner of its group, or of the instance that it joins.
+// affinity ties a start to the runner of its group, of its named volumes, or of the instance that it joins.
 type affinity struct {
 	// runner is "" if any will do.
 	runner string
-	// founds says that the start makes a new group, whose other starts wait until release.
+	// founds says that the start makes a new group or volume, whose other starts wait until release.
 	founds  bool
 	release func()
 	// what is on that runner, and other is the way to another one. Both are for errors.
 	what, other string
 }
 
-// affinityOf returns an affinity that the caller releases.
+// affinityOf returns an affinity that the caller releases. Every start claims its group first, and then
+// its volumes by name, so that no two wait for each other.
 func (s *Starter) affinityOf(ctx context.Context, spec *skerryv1.InstanceSpec) (affinity, error) {
+	a, err := s.networkAffinity(ctx, spec)
+	if err != nil {
+		return a, err
+	}
+	for _, name := range instancerecord.NamedVolumes(spec) {
+		if a, err = s.withVolume(ctx, a, name); err != nil {
+			a.release()
+			return a, err
+		}
+	}
+	return a, nil
+}
+
+// withVolume returns an affinity that the caller releases, even with an error.
+func (s *Starter) withVolume(ctx context.Context, a affinity, name string) (affinity, error) {
+	if len(name) > maxAnchorName {
+		return a, problem.Limit("spec.mounts", fmt.Sprintf("%d bytes in a volume's name", maxAnchorName), "use a shorter name")
+	}
+	runner, release, err := s.volumes.claim(ctx, s.Lister, volumeKind{}, agentKey{auth.Caller(ctx).Subject, name})
+	if err != nil {
+		return a, err
+	}
+	earlier, what := a.release, volumeKind{}.content(name)
+	a.release = func() {
+		release()
+		earlier()
+	}
+	switch {
+	case runner == "":
+		a.founds = true
+	case a.runner == "", a.runner == runner:
+		a.runner, a.what, a.other = runner, what, "use a new volume"
+	default:
+		e := problem.New(connect.CodeFailedPrecondition, problem.NoRunner, fmt.Sprintf("%s on runner %q, or mount another volume", a.other, runner),
+			"%s is on runner %q, but %s is on runner %q", what, runner, a.what, a.runner)
+		e.Field = "spec.mounts"
+		return a, e
+	}
+	return a, nil
+}
+
+func (s *Starter) networkAffinity(ctx context.Context, spec *skerryv1.InstanceSpec) (affinity, error) {
 	switch name := spec.GetGroup(); {
 	case spec.GetJoin() != "":
 		to, err := s.Router.Route(ctx, "spec.join", spec.GetJoin())
@@ -33,10 +77,10 @@ func (s *Starter) affinityOf(ctx context.Context, spec *skerryv1.InstanceSpec) (
 			return affinity{}, err
 		}
 		return affinity{runner: to.Link.Name, release: func() {}, what: "the instance to join", other: "join another instance"}, nil
-	case len(name) > maxGroupName:
-		return affinity{}, problem.Limit("spec.group", fmt.Sprintf("%d bytes", maxGroupName), "use a shorter name")
+	case len(name) > maxAnchorName:
+		return affinity{}, problem.Limit("spec.group", fmt.Sprintf("%d bytes", maxAnchorName), "use a shorter name")
 	case name != "":
-		runner, release, err := s.groups.claim(ctx, s.Lister, agentKey{auth.Caller(ctx).Subject, name})
+		runner, release, err := s.groups.claim(ctx, s.Lister, groupKind{}, agentKey{auth.Caller(ctx).Subject, name})
 		return affinity{runner: runner, founds: runner == "", release: release, what: fmt.Sprintf("group %.64q", name), other: "start all members in a new group"}, err
 	}
 	return affinity{release: func() {}}, nil

@@ -18,11 +18,14 @@
 // lacks that report, and so waits for a runner that had instances of the agent, as it does for a key.
 // Members do not move, because the runners cannot hand over several instances atomically.
 //
+// A named volume is found in the same way; both are anchors. It holds data, so an unreachable runner
+// that may have it is never given up.
+//
 // A stopped instance moves as a hidden snapshot below a new, empty layer. The new runner
 // checks its spec like a start's. One command then records that runner, while the instance's
 // calls are held. A sweep deletes the copy that an interrupted move leaves, but only if the
 // recorded runner has the instance.
 //
-// The command that marks a runner as down lists the instances and named images that only it
-// has, so that a later leader can name a loss.
+// The command that marks a runner as down lists the instances, named volumes and named images that
+// only it has, so that a later leader can name a loss.
 package instances

@@ -24,7 +24,7 @@ const (
 	entryLost = "instances_lost"
 )
 
-// Holdings finds the instances and named images that would be lost with a runner.
+// Holdings finds the instances, named volumes and named images that would be lost with a runner.
 type Holdings struct {
 	Store  statestore.Store
 	Links  links.Directory
@@ -47,7 +47,11 @@ func (h Holdings) Ask(ctx context.Context, runner string) *raftlogv1.Holdings {
 	if err != nil {
 		return h.Last(runner)
 	}
-	t := tally{}
+	report, err := l.CountInstances(ctx)
+	if err != nil {
+		report = l.Census.Report()
+	}
+	t := volumeTally(report)
 	for _, i := range instances {
 		held := t.of(i.GetAgent())
 		held.Instances++
@@ -66,7 +70,7 @@ func (h Holdings) Last(runner string) *raftlogv1.Holdings {
 	case !h.Index.Names.Knows(runner) && (census == nil || record.GetHoldings() != nil || len(census.Report().GetAgents()) > 0):
 		return record.GetHoldings()
 	}
-	t := tally{}
+	t := volumeTally(census.Report())
 	for _, a := range census.Report().GetAgents() {
 		if n := a.GetLive() + a.GetStopped(); n > 0 {
 			t.of(a.GetAgent()).Instances = n
@@ -82,6 +86,18 @@ func (h Holdings) onlyOn(runner string) []*skerryv1.ImageName {
 
 // tally collects holdings by agent.
 type tally map[string]*raftlogv1.Holding
+
+func volumeTally(report *skerryv1.InstanceReport) tally {
+	t := tally{}
+	for _, a := range report.GetAgents() {
+		for _, name := range a.GetNamedVolumes() {
+			held := t.of(a.GetAgent())
+			held.Volumes++
+			held.VolumeNames = withExample(held.VolumeNames, name)
+		}
+	}
+	return t
+}
 
 func (t tally) of(agent string) *raftlogv1.Holding {
 	t[agent] = cmp.Or(t[agent], &raftlogv1.Holding{Agent: input.Clip(agent, input.MaxLabelText)})
@@ -101,8 +117,10 @@ func withExample(examples []string, text string) []string {
 	if len(examples) == maxExamples {
 		return examples
 	}
-	return append(examples, input.Clip(text, input.MaxLabelText))
+	return append(examples, example(text))
 }
+
+func example(text string) string { return input.Clip(text, input.MaxLabelText) }
 
 // Describe returns one line for each agent.
 func (Holdings) Describe(held *raftlogv1.Holdings) (lines []string) {
@@ -113,7 +131,8 @@ func (Holdings) Describe(held *raftlogv1.Holdings) (lines []string) {
 }
 
 func describe(a *raftlogv1.Holding) string {
-	parts := []string{counted(a.GetInstances(), "instance", a.GetInstanceIds()), counted(a.GetImages(), "named image", a.GetImageNames())}
+	parts := []string{counted(a.GetInstances(), "instance", a.GetInstanceIds()), counted(a.GetImages(), "named image", a.GetImageNames()),
+		counted(a.GetVolumes(), "named volume", a.GetVolumeNames())}
 	return strings.Join(slices.DeleteFunc(parts, func(part string) bool { return part == "" }), " and ")
 }
 

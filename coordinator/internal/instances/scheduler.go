@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/internal/options"
 	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
@@ -72,9 +73,10 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 	if err != nil {
 		return nil, err
 	}
+	npu, volumes := max(req.GetNpu(), spec.GetMain().GetNpu()), instancerecord.Volumes(spec)
 	q := &search{image: spec.GetImage(), named: req.GetRunner(), until: until, need: need{Work: fit.Work{
-		Request: fit.Request{Scope: caller.Runners, Selector: selector, NPU: req.GetNpu(),
-			Needs: fit.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: spec.GetVolumes()}},
+		Request: fit.Request{Scope: caller.Runners, Selector: selector, NPU: npu,
+			Needs: fit.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: volumes}},
 		Network: spec.GetNetwork(), Granted: caller.GrantsNetwork(spec.GetNetwork())}}}
 	q.Grouped = spec.GetGroup() != ""
 	q.Needs.APILevel, _ = routing.SpecLevel(spec)
@@ -86,8 +88,8 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 		return q, nil
 	}
 	if q.named = ""; q.poolOnly || len(view.Pools()) > 0 {
-		q.pooled = &skerryv1.Held{Selector: slices.Clone(req.GetRunnerSelector()), Npus: req.GetNpu(), Cpus: r.CPUs,
-			Memory: uint64(cmp.Or(r.Memory, r.Shm)), Volumes: spec.GetVolumes(), TimeoutS: spec.GetTimeoutS()}
+		q.pooled = &skerryv1.Held{Selector: slices.Clone(req.GetRunnerSelector()), Npus: npu, Cpus: r.CPUs,
+			Memory: uint64(cmp.Or(r.Memory, r.Shm)), Volumes: volumes, TimeoutS: spec.GetTimeoutS()}
 	}
 	if pool {
 		q.pooled.Selector = append(q.pooled.Selector, skerryv1.LabelPool+"="+req.GetRunner())

@@ -48,6 +48,24 @@ func (s *Service) ResumeInstance(ctx context.Context, req *connect.Request[skerr
 	if err != nil {
 		return nil, err
 	}
+	if req.Msg.GetIdempotencyKey() != "" && !to.Link.KnowsGroups() { // it would take a lookup of the key for a resume
+		return nil, routing.TooOld(to.Link, "idempotencyKey", "this option")
+	}
+	res, err = s.resume(ctx, to, instance, req)
+	if err != nil && !connect.IsWireError(err) && req.Msg.GetIdempotencyKey() != "" { // a repetition needs no admission
+		if known, refusal := routing.Forward(routing.OnlyKnown(ctx, "repeating a resume"), to, req.Msg, to.Link.Instances.ResumeInstance, routing.Repeatable); refusal == nil {
+			return known, nil
+		}
+	}
+	return res, err
+}
+
+func (s *Service) resume(ctx context.Context, to routing.Target, instance *skerryv1.Instance, req *connect.Request[skerryv1.ResumeInstanceRequest]) (res *connect.Response[skerryv1.ResumeInstanceResponse], err error) {
+	if !req.Msg.GetHoldMain() {
+		if err := s.Starter.admitDevices(ctx, instance.GetSpec()); err != nil {
+			return nil, err
+		}
+	}
 	resume := func(bool) error {
 		res, err = routing.Forward(ctx, to, req.Msg, to.Link.Instances.ResumeInstance, routing.Repeatable)
 		return err
@@ -70,11 +88,6 @@ func (s *Service) ResumeInstance(ctx context.Context, req *connect.Request[skerr
 		}
 	}
 	err = s.Starter.admit(ctx, to, resume)
-	if err != nil && !connect.IsWireError(err) && req.Msg.GetIdempotencyKey() != "" { // a repetition needs no admission
-		if known, refusal := routing.Forward(routing.OnlyKnown(ctx, "repeating a resume"), to, req.Msg, to.Link.Instances.ResumeInstance, routing.Repeatable); refusal == nil {
-			return known, nil
-		}
-	}
 	return res, err
 }
 

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -30,6 +31,8 @@ type quotas interface {
 	// AdmitInstance returns an error if the caller is at a limit of instances. If it has a
 	// limit, release is not nil, and its other starts wait for it.
 	AdmitInstance(ctx context.Context) (release func(), err error)
+	// AdmitDevices returns an error if the caller has used up its device hours.
+	AdmitDevices(ctx context.Context) error
 }
 
 // Starter starts instances. It writes nothing to the replicated state.
@@ -43,8 +46,8 @@ type Starter struct {
 
 	keys task.KeyLock
 	// doubts has the runner of each key whose start may still be on its way.
-	doubts cache[string]
-	groups groups
+	doubts          cache[string]
+	groups, volumes anchors
 }
 
 // waitUntil returns the end of a call's wait.
@@ -64,7 +67,7 @@ func millisecondsUntil(t time.Time) *uint32 {
 func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
 	req.Spec = cmp.Or(req.Spec, &skerryv1.InstanceSpec{})
 	until, err := waitUntil(req.WaitMs)
-	if err = cmp.Or(err, routing.NotPurged(s.Store.Read(), auth.Caller(ctx).Subject)); err != nil {
+	if err = cmp.Or(err, instancerecord.CheckMountCount(req.Spec), routing.NotPurged(s.Store.Read(), auth.Caller(ctx).Subject)); err != nil {
 		return nil, err
 	}
 	q, err := s.Scheduler.newSearch(ctx, req, until)
@@ -84,7 +87,21 @@ func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest)
 	if why := routing.WhyOnlyKnown(ctx); why != "" {
 		return nil, problem.Draining(req.GetRunner(), why)
 	}
+	if err := s.admitDevices(ctx, req.GetSpec()); err != nil {
+		return nil, err
+	}
 	return s.startWithAffinity(ctx, req, q)
+}
+
+// admitDevices applies the rules for a command with devices to a main process that has some.
+func (s *Starter) admitDevices(ctx context.Context, spec *skerryv1.InstanceSpec) error {
+	switch {
+	case spec.GetMain().GetNpu() == 0:
+		return nil
+	case !auth.Caller(ctx).May(skerryv1.PermissionNPU):
+		return auth.NoPermission(skerryv1.PermissionNPU)
+	}
+	return s.Quotas.AdmitDevices(ctx)
 }
 
 func (s *Starter) startWithAffinity(ctx context.Context, req *skerryv1.StartInstanceRequest, q *search) (_ *skerryv1.Instance, err error) {
@@ -189,6 +206,9 @@ func (s *Starter) send(ctx context.Context, to routing.Target, req *skerryv1.Sta
 	key := req.GetIdempotencyKey()
 	res, err := routing.Forward(ctx, to, req, to.Link.Instances.StartInstance, routing.ByKey(key))
 	s.groups.note(agentKey{auth.Caller(ctx).Subject, req.GetSpec().GetGroup()}, to.Link.Name, err)
+	for _, name := range instancerecord.NamedVolumes(req.GetSpec()) {
+		s.volumes.note(agentKey{auth.Caller(ctx).Subject, name}, to.Link.Name, err)
+	}
 	if err == nil {
 		return res.Msg.GetInstance(), nil
 	}

@@ -25,7 +25,7 @@ const (
 // KnowsInstances reports whether the runner's version has instances.
 func (l *Link) KnowsInstances() bool { return l.APILevel >= instanceLevel }
 
-// KnowsGroups reports whether the runner's version has groups of instances.
+// KnowsGroups reports whether the runner's version has groups of instances and named volumes.
 func (l *Link) KnowsGroups() bool { return l.APILevel >= groupLevel }
 
 // KnowsBuilds reports whether the runner serves BuildService.
@@ -114,6 +114,13 @@ func (c *Census) HasGuest(agent string) bool {
 func (c *Census) HasGroup(agent, group string) bool {
 	return slices.ContainsFunc(c.Report().GetAgents(), func(a *skerryv1.AgentInstances) bool {
 		return a.GetAgent() == agent && slices.Contains(a.GetGroups(), group)
+	})
+}
+
+// HasNamedVolume reports whether the last report lists an agent's named volume.
+func (c *Census) HasNamedVolume(agent, name string) bool {
+	return slices.ContainsFunc(c.Report().GetAgents(), func(a *skerryv1.AgentInstances) bool {
+		return a.GetAgent() == agent && slices.Contains(a.GetNamedVolumes(), name)
 	})
 }
 

@@ -68,6 +68,7 @@ type Link struct {
 
 	Instances     rpc.InstanceServiceClient
 	InstanceFiles rpc.InstanceFileServiceClient
+	NamedVolumes  rpc.NamedVolumeServiceClient
 	Images        rpc.ImageServiceClient
 	Builds        rpc.BuildServiceClient
 	ImageCopies   rpc.ImageControlServiceClient
@@ -169,6 +170,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		Instances:     rpc.NewInstanceServiceClient(conn, link.BaseURL, opts...),
 		InstanceFiles: rpc.NewInstanceFileServiceClient(conn, link.BaseURL, opts...),
 		Images:        rpc.NewImageServiceClient(conn, link.BaseURL, opts...),
+		NamedVolumes:  rpc.NewNamedVolumeServiceClient(conn, link.BaseURL, opts...),
 		Builds:        rpc.NewBuildServiceClient(conn, link.BaseURL, opts...),
 		ImageCopies:   rpc.NewImageControlServiceClient(conn, link.BaseURL, opts...),
 		InstanceMoves: rpc.NewInstanceControlServiceClient(conn, link.BaseURL, opts...),

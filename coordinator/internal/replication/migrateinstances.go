@@ -10,6 +10,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -41,7 +42,7 @@ func (m *Migrator) advanceInstances(ctx context.Context, out *raftlogv1.Migratio
 		return
 	}
 	out.InstancesLeft, out.ImagesLeft = uint32(len(instances)), uint32(len(names))
-	var moves []pendingMove
+	moves := m.namedVolumes(ctx, r.GetName())
 	for _, n := range names {
 		moves = append(moves, pendingMove{"image " + n.GetName() + " of " + n.GetAgent(), func() error { return m.copyImage(ctx, r, n) }})
 	}
@@ -58,6 +59,24 @@ func (m *Migrator) advanceInstances(ctx context.Context, out *raftlogv1.Migratio
 		out.Ended = out.GetEnded() && past
 		report(out, i.GetId(), problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "it moves when it has stopped (skerry instance stop)", "it is %s", i.GetState()))
 	}
+}
+
+// namedVolumes returns moves that fail until the volumes are deleted.
+func (m *Migrator) namedVolumes(ctx context.Context, runner string) (moves []pendingMove) {
+	known := m.Mover.Links.Census(runner).Report()
+	if l := m.Mover.Links.Get(runner); l != nil {
+		current, _ := l.CountInstances(ctx) // the last report stands in
+		known = cmp.Or(current, known)
+	}
+	stays := func() error {
+		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "uncordon the runner, so that the agent can copy its files and delete it", "named volumes do not move")
+	}
+	for _, a := range known.GetAgents() {
+		for _, name := range a.GetNamedVolumes() {
+			moves = append(moves, pendingMove{"named volume " + name + " of " + a.GetAgent(), stays})
+		}
+	}
+	return moves
 }
 
 func (m *Migrator) instancesLeft(ctx context.Context, runner string) ([]*skerryv1.Instance, []*skerryv1.ImageName, error) {
@@ -108,6 +127,9 @@ func (m *Migrator) moveInstance(ctx context.Context, from *raftlogv1.Runner, i *
 	case i.GetSpec().GetGroup() != "" || i.GetSpec().GetJoin() != "":
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "keep its files with skerry instance snapshot --name, and delete it",
 			"it is in a group or joins another instance, and such instances do not move")
+	case len(instancerecord.NamedVolumes(i.GetSpec())) > 0:
+		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "keep its files with skerry instance snapshot --name, and delete it",
+			"it mounts a named volume, and those do not move")
 	case !view.MovesInstances():
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "upgrade all coordinators", "a coordinator is too old for moving instances")
 	case ws == nil && i.GetSpec().GetEnvironmentId() != "":

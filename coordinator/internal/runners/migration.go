@@ -64,7 +64,7 @@ func migrationDetail(m *raftlogv1.Migration) string {
 		return fmt.Sprintf("%d workspaces, %d artifact versions, %d instances and %d named images could not move; ",
 			m.GetWorkspacesLeft(), m.GetArtifactsLeft(), m.GetInstancesLeft(), m.GetImagesLeft())
 	case m.GetWorkspacesLeft()+m.GetArtifactsLeft() == 0 && len(m.GetObstacles()) > 0:
-		return "instances and named images may remain; "
+		return "named volumes, instances and named images may remain; "
 	case m.GetWorkspacesLeft()+m.GetArtifactsLeft() == 0:
 		return "all workspaces, artifacts, instances and named images are on other runners; "
 	}

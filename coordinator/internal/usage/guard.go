@@ -83,12 +83,25 @@ func (g *Guard) WrapStreamingClient(next connect.StreamingClientFunc) connect.St
 
 // Check returns an error if a quota of the caller forbids a call.
 func (g *Guard) Check(ctx context.Context, procedure string, req any) *problem.Error {
-	agent, needs := auth.Caller(ctx).Agent, limitsOf(procedure, req)
+	needs := limitsOf(procedure, req)
 	if run, ok := req.(runRequest); ok && run.GetOptions().GetInstance() != "" && cleanup.Request(req) {
 		needs = []string{cpuHours, memoryHours} // the instance decides what rm is
 	} else if cleanup.Request(req) {
 		return nil
 	}
+	return g.checkLimits(ctx, needs)
+}
+
+// AdmitDevices returns an error if the caller has used up its device hours.
+func (g *Guard) AdmitDevices(ctx context.Context) error {
+	if refusal := g.checkLimits(ctx, []string{deviceHours}); refusal != nil {
+		return refusal
+	}
+	return nil
+}
+
+func (g *Guard) checkLimits(ctx context.Context, needs []string) *problem.Error {
+	agent := auth.Caller(ctx).Agent
 	if agent == nil || len(needs) == 0 {
 		return nil
 	}
@@ -183,6 +196,9 @@ func limitsOf(procedure string, req any) []string {
 // mayBeRepeat reports whether the runner can look up the request's idempotency key
 // without starting anything.
 func mayBeRepeat(procedure string, req any) bool {
+	if resume, ok := req.(*skerryv1.ResumeInstanceRequest); ok {
+		return resume.GetIdempotencyKey() != ""
+	}
 	if run, ok := req.(runRequest); ok {
 		return run.GetOptions().GetIdempotencyKey() != "" && !run.GetOptions().GetFirstUse()
 	}

@@ -25,11 +25,12 @@ var namePattern = lazyre.New(`^[a-zA-Z0-9_.-]+$`)
 // Parsed has the fields whose form changes.
 type Parsed struct {
 	// Hosts are lines of /etc/hosts.
-	Hosts   []string
+	Hosts []string
+	// Scratch has the scratch volumes, followed by spec.mounts.
 	Scratch []Scratch
 }
 
-// Parse checks the group, aliases, hostname, hosts and scratch.
+// Parse checks the group, aliases, hostname, hosts, scratch and mounts.
 func Parse(spec *skerryv1.InstanceSpec) (p Parsed, err error) {
 	if err := checkNames(spec); err != nil {
 		return p, err
@@ -37,7 +38,10 @@ func Parse(spec *skerryv1.InstanceSpec) (p Parsed, err error) {
 	if p.Hosts, err = parseHosts(spec); err != nil {
 		return p, err
 	}
-	p.Scratch, err = parseScratch(spec)
+	if p.Scratch, err = parseScratch(spec); err != nil {
+		return p, err
+	}
+	p.Scratch, err = appendMounts(p.Scratch, spec)
 	return p, err
 }
 

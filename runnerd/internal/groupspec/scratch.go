@@ -16,12 +16,15 @@ const (
 	maxScratch, maxPath = 32, 1024
 )
 
-// Scratch is one mount of a scratch volume.
+// Scratch is one mount of a volume.
 type Scratch struct {
-	// Volume is a file name that identifies the volume in its group.
+	// Volume is a file name that identifies the volume among those of its kind.
 	Volume   string
 	Path     string
 	ReadOnly bool
+	Kind     Kind
+	// Field names an entry of spec.mounts. Subpath is set for a Part.
+	Field, Subpath string
 }
 
 func parseScratch(spec *skerryv1.InstanceSpec) (mounts []Scratch, _ error) {
@@ -40,13 +43,8 @@ func parseScratch(spec *skerryv1.InstanceSpec) (mounts []Scratch, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		if dir := reserved(spec, s.Path); dir != "" {
-			return nil, problem.Invalid(scratchField, "use another path, such as /shared", "%.200q conflicts with the instance's %s", s.Path, dir)
-		}
-		for _, other := range mounts {
-			if s.excludes(other) || other.excludes(s) {
-				return nil, problem.Invalid(scratchField, "use different paths, and none inside a read-only volume", "%.200q overlaps %.200q", s.Path, other.Path)
-			}
+		if err := s.checkPath(scratchField, spec, mounts); err != nil {
+			return nil, err
 		}
 		mounts = append(mounts, s)
 	}
@@ -73,8 +71,21 @@ func parseMount(text string) (Scratch, error) {
 	return s, nil
 }
 
+func (s Scratch) checkPath(field string, spec *skerryv1.InstanceSpec, earlier []Scratch) error {
+	if dir := reserved(spec, s.Path); dir != "" {
+		return problem.Invalid(field, "use another path, such as /shared", "%.200q conflicts with the instance's %s", s.Path, dir)
+	}
+	for _, other := range earlier {
+		if s.excludes(other) || other.excludes(s) {
+			return problem.Invalid(field, "use different paths, and none inside a read-only volume", "%.200q overlaps %.200q", s.Path, other.Path)
+		}
+	}
+	return nil
+}
+
+// excludes allows a mount in a read-only volume that may have the mount point already.
 func (s Scratch) excludes(other Scratch) bool {
-	return s.Path == other.Path || s.ReadOnly && within(other.Path, s.Path)
+	return s.Path == other.Path || s.ReadOnly && s.Kind == OfGroup && within(other.Path, s.Path)
 }
 
 // reserved returns the directory that prevents a mount at name, or "". The sandbox checks again

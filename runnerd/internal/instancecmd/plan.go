@@ -27,7 +27,7 @@ func Plan(x *live.Execution, p live.Plan, queue *live.Queue, files live.Workspac
 		p.Files = noFiles{}
 	}
 	if x.Launch.Instance.Sandbox != nil {
-		p.Starter, p.Hint = secondSandbox{p.Starter}, hints{x}.of
+		p.Starter, p.Hint = secondSandbox{p.Starter, x.Launch.Instance.Main}, hints{x}.of
 		p.PID = pidLimit + crc32.ChecksumIEEE([]byte(x.ID))>>2
 		return p
 	}

@@ -37,6 +37,16 @@ func (served) StartFailed(exit supervisor.Exit) supervisor.Exit {
 func (served) Recorded(context.Context) {}
 
 // secondSandbox does not blame the host for a failed start, which the instance's own files can cause.
-type secondSandbox struct{ live.Starter }
+type secondSandbox struct {
+	live.Starter
+	main *supervisor.MainStop // or nil
+}
+
+func (s secondSandbox) Spawn(ctx context.Context, dir string, spec supervisor.Spec) (*supervisor.Handle, error) {
+	if s.main != nil {
+		spec.Main, spec.Command.ReportPID = s.main, true
+	}
+	return s.Starter.Spawn(ctx, dir, spec)
+}
 
 func (secondSandbox) StartFailed(exit supervisor.Exit) supervisor.Exit { return exit }

@@ -50,9 +50,15 @@ func (x *Instance) Command(ctx context.Context, l *live.Launch, user string, she
 	in := *own.Instance
 	in.User, in.Shell = realUser(&in, cmp.Or(user, in.User)), shell
 	l.Instance, l.Concurrent, l.Network, l.Direct = &in, true, own.Network, own.Direct
+	chooseSandbox(l, own)
+	return x.workspace, nil
+}
+
+// chooseSandbox leaves a command to the instance's init, or gives one with devices the instance's settings.
+func chooseSandbox(l *live.Launch, own live.Launch) {
 	if l.Devices == nil {
-		in.Sandbox = nil
-		return x.workspace, nil
+		l.Instance.Sandbox = nil
+		return
 	}
 	env := map[string]string{}
 	maps.Copy(env, own.Env)
@@ -61,7 +67,6 @@ func (x *Instance) Command(ctx context.Context, l *live.Launch, user string, she
 	if !path.IsAbs(l.Cwd) && !instancefs.InHome(l.Cwd) {
 		l.Cwd = path.Join(own.Cwd, l.Cwd)
 	}
-	return x.workspace, nil
 }
 
 // realUser lets the sudo user's name stand for the only user of an instance without an image.

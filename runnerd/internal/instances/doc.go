@@ -18,6 +18,9 @@
 // group with the same name. A scratch volume is measured with each member that mounts it. It counts
 // against the limit of each that can write to it, and once for the agent.
 //
+// A named volume is the same kind of directory, which is also its only record. It is outside Dir,
+// where an older daemon would remove it as an orphan.
+//
 // An instance that joins another stops with it, because that one's supervisor and init serve the
 // network, and its next start has a new namespace.
 //
@@ -37,6 +40,7 @@
 // The supervisor sends its stop signal, stops the instance after it, and puts its exit code into
 // the instance's verdict. None of that needs the daemon, or depends on when it was submitted.
 // A held one gets its id from the resume that releases it, in the same write as that call's key.
+// One with devices runs in a second sandbox, whose supervisor reports its end to the instance's.
 //
 // Before a commit, the workspace's user gets back the files that the instance's users made.
 // The change tracker names the directories to visit.

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/internal/sandboxnet"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/groupspec"
 )
 
 const defaultHostname = "skerry"
@@ -26,11 +27,20 @@ type group struct {
 
 	// The Manager's lock guards these. members includes those that are being deleted.
 	members []*Instance
-	// volumes has the scratch volumes that were measured, by name.
-	volumes map[string]measurement
+	// volumes has the scratch volumes, by name.
+	volumes map[string]*volume
 }
 
 func (g *group) dir(name string) string { return filepath.Join(g.m.cfg.Dir, g.id, name) }
+
+// volume adds a scratch volume that is unknown. Its parent has the name that removeOrphans expects.
+// It needs the Manager's lock.
+func (g *group) volume(name string) *volume {
+	if g.volumes[name] == nil {
+		g.volumes[name] = &volume{m: g.m, id: g.id + "/" + name, agent: g.agent, name: name, dir: filepath.Join(g.dir("layer"), name), users: map[*Instance]bool{}}
+	}
+	return g.volumes[name]
+}
 
 // exists is false once the deletion of its last member has begun. It needs the Manager's lock.
 func (g *group) exists() bool {
@@ -125,16 +135,31 @@ func (s membership) enter() {
 	if x.Group == "" {
 		return
 	}
-	g := cmp.Or(m.groups[x.Group], &group{m: m, id: x.Group, agent: x.agent, name: spec.Group, volumes: map[string]measurement{}})
+	g := cmp.Or(m.groups[x.Group], &group{m: m, id: x.Group, agent: x.agent, name: spec.Group, volumes: map[string]*volume{}})
 	m.groups[g.id], x.group = g, g
 	g.members = append(g.members, x)
 	box.Member.Dir = g.dir("net")
-	for i := range box.Scratch {
-		box.Scratch[i].Dir = g.volume(x.Volumes[i]).Path()
-	}
 	for _, name := range append([]string{box.Hostname}, spec.Aliases...) {
 		x.names = append(x.names, strings.ToLower(strings.TrimSuffix(name, ".")))
 	}
+}
+
+// createDirs makes what a new instance needs of the directories that it shares.
+func (s membership) createDirs(ctx context.Context, hostSystem bool) error {
+	x := s.instance
+	switch spec := x.Status().Spec; {
+	case !hostSystem:
+	case len(spec.Scratch) > 0: // the image is the snapshot of an instance without one
+		return groupspec.NeedsImage("spec.scratch")
+	case len(spec.Mounts) > 0:
+		return groupspec.NeedsImage("spec.mounts")
+	case len(spec.Hosts) > 0:
+		return groupspec.NeedsImage("spec.hosts")
+	}
+	if err := (mounts{x}).create(ctx); err != nil || x.group == nil {
+		return err
+	}
+	return os.MkdirAll(x.group.dir("net"), 0o700)
 }
 
 // leave removes a stopped instance from its group, and the group's files with its last member.
@@ -150,10 +175,9 @@ func (s membership) leave(ctx context.Context) error {
 		last = len(g.members) == 0
 	})
 	if !last {
-		s.measureScratch(ctx) // no other member may mount them
 		return nil
 	}
-	if err := g.removeVolumes(ctx); err != nil {
+	if err := x.m.removeVolumes(ctx, g.dir("layer")); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(g.dir("")); err != nil {

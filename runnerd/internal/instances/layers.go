@@ -30,7 +30,7 @@ func (s size) plus(other size) size { return size{s.Bytes + other.Bytes, s.Entri
 // measurement is a layer's size at one time.
 type measurement struct {
 	size
-	// scratch is the size of the scratch volumes that the instance can write to.
+	// scratch is the size of the volumes that the instance can write to.
 	scratch size
 	// at is when the walk began, and took is its duration.
 	at   time.Time
@@ -54,7 +54,7 @@ type Layers struct {
 	written size
 }
 
-// Layer is the disk space of one instance, or of one scratch volume.
+// Layer is the disk space of one instance, or of one volume.
 type Layer struct {
 	Instance, Agent string
 	// Workspace is the one that it mounts, or "".
@@ -77,17 +77,15 @@ func (l *Layers) List() (all []Layer) {
 		all = append(all, Layer{Instance: x.id, Agent: x.agent, Workspace: x.status.Workspace, Measured: x.disk.at.Add(x.disk.idle),
 			Bytes: x.disk.Bytes + x.Copied.Bytes, Entries: x.disk.Entries + x.Copied.Entries, Live: x.run != nil && !x.run.stopping()})
 	}
-	for _, g := range l.m.groups {
-		for name := range g.volumes {
-			all = append(all, g.layer(name))
-		}
+	for _, v := range l.m.allVolumes() {
+		all = append(all, v.layer())
 	}
 	return all
 }
 
-// Kill stops an instance, or the writers of a scratch volume, for their disk use, without a grace time.
+// Kill stops an instance, or the writers of a volume, for their disk use, without a grace time.
 func (l *Layers) Kill(instance, reason string) {
-	for _, x := range l.m.where(func(x *Instance) bool { return x.id == instance || membership{x}.writes(instance) }) {
+	for _, x := range l.m.where(func(x *Instance) bool { return x.id == instance || mounts{x}.writes(instance) }) {
 		x.requestStop(supervised.Stop{Cause: causeDisk, Reason: reason, Kill: true})
 	}
 }
@@ -173,10 +171,10 @@ func (d diskUse) measure(ctx context.Context) {
 	var err error
 	now.Bytes, now.Entries, err = root.Usage(ctx)
 	now.Bytes += unlinkedBytes(root, init)
-	if len(x.Volumes) > 0 && root.Method == layer.Overlay { // they are on another file system than its root
-		now.Bytes += unlinkedBytes(x.group.volume(""), init)
+	if len(x.volumes) > 0 && root.Method == layer.Overlay { // they are on another file system than its root
+		now.Bytes += unlinkedBytes(volumeRoot(x.volumes[0].dir), init)
 	}
-	now.scratch = membership{x}.measureScratch(ctx)
+	now.scratch = mounts{x}.measure(ctx)
 	now.took = time.Since(now.at)
 	changed := false
 	x.update(func() {

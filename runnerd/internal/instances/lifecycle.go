@@ -58,6 +58,11 @@ func (x *Instance) awaitEnd(ctx context.Context, r *run) error {
 // Renew sets the deadline to d from now.
 func (x *Instance) Renew(ctx context.Context, d time.Duration) error {
 	h, _, err := x.active()
+	x.update(func() {
+		if x.status.State == skerryv1.InstanceStarting && x.status.MainExecution != "" && !x.run.stopping() && x.run.handle().Handle != nil { // it may wait for devices
+			h, err = x.run.handle(), nil
+		}
+	})
 	if err == nil {
 		err = x.explain(h.Renew(ctx, d+x.margin()))
 	}
@@ -230,6 +235,7 @@ func (x *Instance) remove() error {
 	if err := os.RemoveAll(x.dir("")); err != nil {
 		return err
 	}
+	mounts{x}.measure(m.ctx) // no other instance may mount them
 	if err := (membership{x}).leave(m.ctx); err != nil {
 		return err
 	}
@@ -240,6 +246,9 @@ func (x *Instance) remove() error {
 	if err := m.cfg.Records.Delete(m.ctx, x.id); err != nil {
 		return err
 	}
-	x.update(func() { delete(m.byID, x.id) })
+	x.update(func() {
+		delete(m.byID, x.id)
+		mounts{x}.detach()
+	})
 	return nil
 }

@@ -17,8 +17,6 @@ import (
 )
 
 const (
-	// codeLost is Docker's exit code for a process whose end nobody saw.
-	codeLost = 255
 	// recordWait limits a stop's wait for the main execution's final record, which a full disk delays.
 	recordWait = 5 * time.Second
 	// keepExited is how long an ephemeral instance stays after its main process has ended. A caller
@@ -83,14 +81,27 @@ func (p mainProcess) start(r *run) bool {
 			return false
 		}
 	}
+	withDevices := status.Spec.Main.Npu > 0
+	if withDevices && status.State == skerryv1.InstanceStarting {
+		x.update(func() { x.status.Detail = "waiting for devices" })
+	}
 	if e := p.execution(); e != nil && awaitExec(ctx, e) {
 		return true
 	}
 	// The supervisor stops the instance only after a process that reached it.
-	if final := p.final(ctx); ctx.Err() == nil && final.GetPid() == 0 {
+	if final := p.final(ctx); ctx.Err() == nil && !reached(final, withDevices) {
 		p.giveUp(final.GetVerdict().GetDetail())
 	}
 	return false
+}
+
+// reached is false in doubt. A command with devices has a pid before it starts.
+func reached(final *skerryv1.Execution, withDevices bool) bool {
+	if !withDevices {
+		return final.GetPid() != 0
+	}
+	kind := final.GetVerdict().GetKind()
+	return kind == skerryv1.VerdictExited || kind == skerryv1.VerdictSignaled || kind == skerryv1.VerdictOOMKilled
 }
 
 func (p mainProcess) giveUp(why string) {
@@ -105,10 +116,12 @@ func (p mainProcess) submit(ctx context.Context, status *skerryv1.Instance) erro
 	var main Main
 	x.update(func() { own, main = x.Launch, x.Main })
 	in := *own.Instance
-	in.Sandbox, in.Main, in.OneID = nil, &main.Stop, status.RootMode == rootmode.Single
+	in.Main, in.OneID = &main.Stop, status.RootMode == rootmode.Single
 	// Cleanup, because the instance was admitted, and must resume on a full disk for its files to be deleted.
 	l := live.Launch{Argv: main.Argv, Env: main.Env, Input: main.Input, Instance: &in, Concurrent: true, Cleanup: true,
-		Network: own.Network, Direct: own.Direct, Networks: own.Networks, Resources: own.Resources, WaitForReader: status.Spec.Main.WaitForReader}
+		Network: own.Network, Direct: own.Direct, Networks: own.Networks, Resources: own.Resources, WaitForReader: status.Spec.Main.WaitForReader,
+		Devices: main.Devices, KillOnExit: main.Devices != nil}
+	chooseSandbox(&l, own)
 	record := &skerryv1.Execution{Id: main.Execution, Agent: x.agent, Runner: status.Runner,
 		Interactive: l.Input != nil, Terminal: l.Input != nil && l.Input.Terminal != nil,
 		Command: &skerryv1.Command{Argv: l.Argv, Instance: x.id, User: in.User, Concurrent: true, Network: l.Network}}
@@ -155,7 +168,7 @@ func (p mainProcess) result(exit supervisor.Exit) (code *int32, oomKilled bool) 
 	case exit.Main != nil:
 		return new(int32(exit.Main.Code)), oomKilled || exit.Main.OOMKilled
 	case status.MainExecution != "" && (exit.Kind == supervisor.KindLost || exit.Kind == ""):
-		return new(int32(codeLost)), oomKilled
+		return new(int32(supervisor.CodeLost)), oomKilled
 	}
 	return new(int32(supervisor.CodeNotStarted)), false
 }

@@ -10,6 +10,7 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/healthcheck"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -19,8 +20,9 @@ const DefaultStopTimeout = 10 * time.Second
 // Main is an instance's main process. The zero value is none.
 type Main struct {
 	// A Request has these. Env adds to the instance's variables.
-	Input *supervisor.Input `json:"input,omitempty"`
-	Env   map[string]string `json:"env,omitempty"`
+	Input   *supervisor.Input `json:"input,omitempty"`
+	Env     map[string]string `json:"env,omitempty"`
+	Devices *live.Devices     `json:"devices,omitempty"`
 	// Held keeps it and the health check from starting. Released is when a resume last ended that.
 	Held     bool      `json:"held,omitempty"`
 	Released time.Time `json:"released,omitzero"`

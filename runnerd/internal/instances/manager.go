@@ -45,6 +45,8 @@ type Limits struct {
 type Config struct {
 	live.Runtime
 	Dir, Shim string
+	// VolumeDir has the named volumes, as AGENT/NAME.
+	VolumeDir string
 	Limits    func() Limits
 	Records   journal.Instances
 	Images    *imagestore.Store
@@ -77,6 +79,7 @@ type Manager struct {
 	byKey map[agentKey]*Instance
 	// groups has them by id.
 	groups map[string]*group
+	named  map[agentKey]*volume
 	// rootMode and layer are those of the last Report.
 	rootMode, layer string
 }
@@ -99,6 +102,8 @@ type record struct {
 	// Group is the id of its group, or "". Volumes names the volume of each scratch mount. Neither changes.
 	Group   string   `json:"group,omitempty"`
 	Volumes []string `json:"volumes,omitempty"`
+	// Named has the named volume of each further mount in InstanceSandbox.Scratch. It does not change either.
+	Named []string `json:"named,omitempty"`
 	// Created is set once the layer exists.
 	Created bool `json:"created,omitempty"`
 	// Base is the hidden image with the files that the instance brought from another runner.
@@ -120,8 +125,9 @@ type Instance struct {
 	// These never change.
 	m         *Manager
 	id, agent string
-	group     *group   // or nil
-	names     []string // in its group
+	group     *group    // or nil
+	names     []string  // in its group
+	volumes   []*volume // each once
 	// busy is held during a change of state that a caller requested. saving orders the journal's writes.
 	busy     chan struct{}
 	saving   sync.Mutex
@@ -144,7 +150,7 @@ type Instance struct {
 
 // New returns a Manager, on which the caller calls Recover, Watch and Close.
 func New(cfg Config) *Manager {
-	m := &Manager{cfg: cfg, byID: map[string]*Instance{}, byKey: map[agentKey]*Instance{}, groups: map[string]*group{}}
+	m := &Manager{cfg: cfg, byID: map[string]*Instance{}, byKey: map[agentKey]*Instance{}, groups: map[string]*group{}, named: map[agentKey]*volume{}}
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	m.layers = &Layers{m: m}
 	m.metrics = newMetrics(cfg.Metrics, m)
@@ -171,6 +177,7 @@ func (m *Manager) add(r record, status *skerryv1.Instance) *Instance {
 	x := &Instance{m: m, id: status.Id, agent: status.Agent, record: r, status: status, busy: make(chan struct{}, 1)}
 	x.disk.Bytes = int64(status.DiskBytes)
 	membership{x}.enter()
+	mounts{x}.attach()
 	if m.byID[x.id] = x; status.IdempotencyKey != "" && !r.Deleting {
 		m.byKey[agentKey{x.agent, status.IdempotencyKey}] = x
 	}
@@ -224,12 +231,15 @@ func (m *Manager) Live(id string) bool {
 	return m.byID[id] != nil && m.byID[id].run != nil
 }
 
-// Erase deletes all instances of an agent.
+// Erase deletes all instances and named volumes of an agent.
 func (m *Manager) Erase(ctx context.Context, agent string) (err error) {
 	for _, x := range m.where(func(x *Instance) bool { return x.agent == agent }) {
 		err = errors.Join(err, x.Delete(ctx))
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return NamedVolumes{m}.erase(ctx, agent)
 }
 
 // ID returns the instance's id.

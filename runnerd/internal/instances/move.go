@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/internal/resources"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -50,6 +51,9 @@ func (m *Manager) Export(ctx context.Context, agent, id string) (*skerryv1.Porta
 func (m *Manager) CheckImport(ctx context.Context, status *skerryv1.Instance) error {
 	if status.Spec.Group != "" || status.Spec.Join != "" {
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "take a snapshot, and delete it", "the instance shares a network with others, and cannot move")
+	}
+	if len(instancerecord.NamedVolumes(status.Spec)) > 0 {
+		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "take a snapshot, and delete it", "the instance mounts a named volume, and cannot move")
 	}
 	limits, err := m.cfg.Space(ctx)
 	if err != nil {

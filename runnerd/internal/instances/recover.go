@@ -26,6 +26,10 @@ func (m *Manager) Recover(ctx context.Context, workspaces map[string]*workspace.
 	if err := errors.Join(err, os.MkdirAll(m.cfg.Dir, 0o700)); err != nil {
 		return nil, fmt.Errorf("recover instances: %w", err)
 	}
+	finishDeletions, err := NamedVolumes{m}.recover()
+	if err != nil {
+		return nil, fmt.Errorf("recover named volumes: %w", err)
+	}
 	var all []*Instance
 	for _, body := range bodies {
 		r, status := record{}, &skerryv1.Instance{}
@@ -41,7 +45,7 @@ func (m *Manager) Recover(ctx context.Context, workspaces map[string]*workspace.
 		x.saved = true
 		all = append(all, x)
 	}
-	next := []func(){m.measureVolumes}
+	next := []func(){m.measureVolumes, finishDeletions}
 	for _, x := range all { // from here on, DNS queries arrive and need all members
 		next = append(next, x.recover(ctx))
 	}

@@ -42,6 +42,15 @@ func (m *Manager) Report() *skerryv1.InstanceReport {
 	for _, g := range m.groups {
 		g.addTo(agents[g.agent])
 	}
+	for _, v := range m.named {
+		a := cmp.Or(agents[v.agent], &skerryv1.AgentInstances{Agent: v.agent})
+		agents[v.agent] = a
+		a.DiskBytes += uint64(v.last.Bytes)
+		a.NamedVolumes = append(a.NamedVolumes, v.name)
+	}
+	for _, a := range agents {
+		slices.Sort(a.NamedVolumes)
+	}
 	summary.RootMode, summary.Layer = m.rootMode, m.layer
 	return &skerryv1.InstanceReport{Summary: summary, MovesInstances: true, ProxyOnly: m.cfg.Launcher.ProxyOnly(),
 		Agents: slices.SortedFunc(maps.Values(agents), func(a, b *skerryv1.AgentInstances) int { return cmp.Compare(a.Agent, b.Agent) })}
@@ -50,7 +59,7 @@ func (m *Manager) Report() *skerryv1.InstanceReport {
 // addTo keeps the names sorted, so that equal reports compare equal. It needs the Manager's lock.
 func (g *group) addTo(a *skerryv1.AgentInstances) {
 	for _, v := range g.volumes {
-		a.DiskBytes += uint64(v.Bytes)
+		a.DiskBytes += uint64(v.last.Bytes)
 	}
 	if i, listed := slices.BinarySearch(a.Groups, g.name); !listed && g.exists() {
 		a.Groups = slices.Insert(a.Groups, i, g.name)

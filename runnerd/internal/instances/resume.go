@@ -15,8 +15,8 @@ type Resume struct {
 	HoldMain bool
 	// Key, if it is the instance's latest, makes the request do nothing.
 	Key string
-	// Admit returns an error if a stopped instance may not start.
-	Admit func() error
+	// NotKnown, if set, refuses all but such a repetition. NotAllowed refuses to start the instance or its main process.
+	NotKnown, NotAllowed error
 }
 
 // Apply may return while the instance is starting.
@@ -34,8 +34,13 @@ func (q Resume) Apply(ctx context.Context, x *Instance) error {
 			ending = x.run
 		}
 	})
-	if repeated {
+	switch {
+	case repeated:
 		return nil
+	case q.NotKnown != nil:
+		return q.NotKnown
+	case release && q.NotAllowed != nil:
+		return q.NotAllowed
 	}
 	if err := x.awaitEnd(ctx, ending); err != nil {
 		return err
@@ -121,7 +126,7 @@ func (q Resume) release(ctx context.Context, x *Instance) error {
 
 // restart works on a full disk as long as the host allows, so that the agent can delete files.
 func (q Resume) restart(ctx context.Context, x *Instance) (err error) {
-	if err := cmp.Or(q.Admit(), x.m.cfg.Executions.Refusal(), membership{x}.checkResume()); err != nil {
+	if err := cmp.Or(q.NotAllowed, x.m.cfg.Executions.Refusal(), membership{x}.checkResume()); err != nil {
 		return err
 	}
 	x.exported = ""

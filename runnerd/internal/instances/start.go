@@ -23,7 +23,6 @@ import (
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
-	"skerry.internal/sandbox/supervisor"
 )
 
 // Request is a validated request for an instance.
@@ -75,7 +74,7 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 	if x, err := m.known(status.Agent, status.IdempotencyKey, req.Hash); x != nil || err != nil {
 		return x, err
 	}
-	if err := m.checkCapacity(r.Launch.Resources.Family); err != nil {
+	if err := cmp.Or(m.checkCapacity(r.Launch.Resources.Family), NamedVolumes{m}.checkCount(status)); err != nil {
 		return nil, err
 	}
 	if err := m.assignAddress(&r, status); err != nil {
@@ -100,8 +99,7 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (record, error) {
 	box := l.Instance.Sandbox
 	box.Hostname, box.Hosts = status.Spec.Hostname, req.Group.Hosts
 	for _, s := range req.Group.Scratch {
-		r.Volumes = append(r.Volumes, s.Volume)
-		box.Scratch = append(box.Scratch, supervisor.Scratch{Path: s.Path, ReadOnly: s.ReadOnly})
+		addMount(&r, s)
 	}
 	if w := req.Workspace; w != nil {
 		status.Workspace, r.Epoch = w.ID, w.Epoch()

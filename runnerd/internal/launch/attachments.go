@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"skerry.internal/internal/resources"
 	"skerry.internal/internal/skillpack"
@@ -31,20 +32,39 @@ func (v Volume) Source() (string, error) {
 // volumeHook checks access again, because the configuration may have changed while
 // the execution was queued.
 func volumeHook(accounts Accounts, log *slog.Logger) hook {
-	return hook{apply: func(r *request, p *sandbox.Policy) error {
+	open := func(r *request, name string) (sandbox.Volume, error) {
 		project := r.Attachments.Project
-		for _, name := range r.Attachments.Volumes {
-			if owner := accounts[project].owner(r.agent); owner.uid >= 0 && owner != r.owner {
-				return refuse("the project's host user changed while the command was queued; repeat the call")
-			}
-			v, err := r.settings.volume(name, project, log)
-			if err != nil {
-				return err
-			}
-			p.Volumes = append(p.Volumes, v)
+		if owner := accounts[project].owner(r.agent); owner.uid >= 0 && owner != r.owner {
+			return sandbox.Volume{}, refuse("the project's host user changed while the command was queued; repeat the call")
 		}
-		return nil
-	}}
+		return r.settings.volume(name, project, log)
+	}
+	return hook{
+		apply: func(r *request, p *sandbox.Policy) error {
+			for _, name := range r.Attachments.Volumes {
+				v, err := open(r, name)
+				if err != nil {
+					return err
+				}
+				p.Volumes = append(p.Volumes, v)
+			}
+			return nil
+		},
+		complete: func(_ context.Context, r *request, p *sandbox.Policy) error {
+			if r.Instance == nil {
+				return nil
+			}
+			for _, part := range r.Instance.Sandbox.Parts {
+				v, err := open(r, part.Volume)
+				if err != nil {
+					return err
+				}
+				part.Mount.Dir, part.Mount.ReadOnly = v.Source, part.Mount.ReadOnly || !v.Writable
+				p.Root.Scratch = append(slices.Clip(p.Root.Scratch), part.Mount)
+			}
+			return nil
+		},
+	}
 }
 
 func (s Settings) volume(name, project string, log *slog.Logger) (sandbox.Volume, error) {

@@ -164,4 +164,12 @@ type InstanceSandbox struct {
 	// Join is the supervisor's directory of the instance whose network this one shares, or "".
 	Join    string               `json:"join,omitempty"`
 	Scratch []supervisor.Scratch `json:"scratch,omitempty"`
+	Parts   []VolumePart         `json:"parts,omitempty"`
+}
+
+// VolumePart mounts a file or directory of one of the runner's volumes.
+type VolumePart struct {
+	Volume string `json:"volume"`
+	// Mount gets its Dir at each start.
+	Mount supervisor.Scratch `json:"mount"`
 }

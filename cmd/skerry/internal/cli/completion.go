@@ -45,7 +45,7 @@ var argumentSources = map[string][]source{
 	"instance snapshot": {instanceIDs}, "instance fork": {instanceIDs}, "instance stop": {instanceIDs}, "instance delete": {instanceIDs}, "instance ls": {instanceIDs},
 	"instance logs": {instanceIDs}, "instance wait": {instanceIDs}, "instance signal": {instanceIDs},
 	"image list": {imageNames}, "image tag": {imageNames}, "image delete": {imageNames}, "image builds logs": {buildIDs}, "image builds delete": {buildIDs},
-	"timer cancel":  {timerIDs},
+	"timer cancel": {timerIDs}, "volume delete": {nothing},
 	"agent archive": {agentNames}, "agent defaults": {agentNames}, "agent fork": {nothing},
 }
 

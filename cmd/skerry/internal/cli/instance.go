@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -119,14 +120,31 @@ func instanceShow(a *app) *cobra.Command {
 		Use: "show ID", Short: "Show one instance", Example: "  skerry instance show in_01...", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Instances.GetInstance, &skerryv1.GetInstanceRequest{InstanceId: args[0]}, func(res *skerryv1.GetInstanceResponse) error {
-				return a.table(instanceRows(res.Instance))
+				return a.table(instanceRows(res.Instance, mainCommandText(cmd.Context(), c, res.Instance)))
 			})
 		}),
 	}
 }
 
+// mainCommandText prefers the execution's command, which includes the image's part.
+func mainCommandText(ctx context.Context, c *client.Client, in *skerryv1.Instance) string {
+	argv := slices.Concat(in.GetSpec().GetMain().GetEntrypoint(), in.GetSpec().GetMain().GetCmd())
+	if in.MainExecution != "" {
+		res, err := c.Executions.GetExecution(ctx, connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: in.MainExecution}))
+		if err == nil && len(res.Msg.Execution.GetCommand().GetArgv()) > 0 {
+			argv = res.Msg.Execution.Command.Argv
+		}
+	}
+	for i, arg := range argv {
+		if arg == "" || strings.ContainsAny(arg, " \t\n\"'") {
+			argv[i] = strconv.Quote(arg)
+		}
+	}
+	return display.OneLine(strings.Join(argv, " "))
+}
+
 // instanceRows leaves out empty values, and the values of variables, which may be secret.
-func instanceRows(in *skerryv1.Instance) [][]string {
+func instanceRows(in *skerryv1.Instance, command string) [][]string {
 	s, cpus := in.GetSpec(), ""
 	if s.GetCpus() > 0 {
 		cpus = fmt.Sprint(s.GetCpus())
@@ -136,8 +154,8 @@ func instanceRows(in *skerryv1.Instance) [][]string {
 		{"image", s.GetImage()}, {"image id", in.ImageId}, {"root mode", in.RootMode}, {"layer", in.Layer}, {"user", in.User}, {"workdir", in.Workdir},
 		{"labels", pairsText(s.GetLabels())}, {"variables", strings.Join(slices.Sorted(maps.Keys(s.GetEnv())), ",")}, {"network", networkText(s)},
 		{"proxy only", in.ProxyOnly}, {"group", s.GetGroup()}, {"aliases", strings.Join(s.GetAliases(), ",")}, {"host name", in.Hostname}, {"address", in.Address},
-		{"hosts", strings.Join(s.GetHosts(), ",")}, {"joined", s.GetJoin()}, {"scratch", strings.Join(s.GetScratch(), ",")},
-		{"main process", in.MainExecution}, {"exit code", instanceio.ExitText(in)}, {"health", instanceio.Health(in)}, {"last check", lastCheckText(in.Health)},
+		{"hosts", strings.Join(s.GetHosts(), ",")}, {"joined", s.GetJoin()}, {"scratch", strings.Join(s.GetScratch(), ",")}, {"mounts", mountFlag{s}.String()},
+		{"command", command}, {"main process", in.MainExecution}, {"exit code", instanceio.ExitText(in)}, {"health", instanceio.Health(in)}, {"last check", lastCheckText(in.Health)},
 		{"workspace", in.Workspace}, {"environment", s.GetEnvironmentId()}, {"volumes", strings.Join(s.GetVolumes(), ",")},
 		{"cpus", cpus}, {"memory", s.GetMemory()}, {"shm", s.GetShm()}, {"disk limit", s.GetDisk()}, {"disk used", display.Size(in.DiskBytes)},
 		{"created", display.Stamp(in.Created)}, {"started", display.Stamp(in.Started)}, {"stopped", display.Stamp(in.Stopped)}, {instanceio.ExpiryLabel(in), display.Stamp(in.Expires)},

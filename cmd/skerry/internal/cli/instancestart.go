@@ -72,6 +72,7 @@ func specFlags(c *cobra.Command, s *skerryv1.InstanceSpec) {
 	flags.StringVar(&s.Disk, "disk", "", "limit of its changed files, such as 20G (default: the runner's)")
 	flags.BoolVar(&s.Workspace, "workspace", false, "mount the agent's workspace at /workspace")
 	flags.StringSliceVar(&s.Volumes, "volume", nil, "volume to mount at /data/NAME (repeatable)")
+	flags.Var(mountFlag{s}, "mount", "named volume to mount, as NAME:PATH[:ro], or a part of a volume, as /data/VOLUME[/SUBPATH]:PATH[:ro]; needs --image (repeatable)")
 	flags.BoolVar(&s.Ephemeral, "ephemeral", false, "delete the instance when it stops")
 }
 
@@ -112,27 +113,6 @@ func instanceFork(a *app) *cobra.Command {
 	pairsFlag(c, &req.Labels, "label", "label to add to the instance's")
 	secondsFlag(c, &req.TimeoutS, "stop after this time unless they are renewed (default: the instance's timeout)")
 	c.Flags().StringVar(&req.IdempotencyKey, "idempotency-key", "", "fork at most once for this key")
-	return c
-}
-
-func instanceResume(a *app) *cobra.Command {
-	req, w := &skerryv1.ResumeInstanceRequest{}, &startWait{app: a}
-	c := &cobra.Command{
-		Use: "resume ID", Short: "Continue a paused instance, or start a stopped one with its files", Example: "  skerry instance resume in_01... --timeout 1h", Args: cobra.ExactArgs(1),
-		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			req.InstanceId = args[0]
-			res, err := c.Instances.ResumeInstance(cmd.Context(), connect.NewRequest(req))
-			if err != nil {
-				return err
-			}
-			if res.Msg.Instance, err = w.await(cmd.Context(), c, res.Msg.Instance); err != nil {
-				return err
-			}
-			return a.print(res.Msg, func() error { return a.printExpiry(res.Msg.Instance) })
-		}),
-	}
-	w.healthyFlag(c)
-	secondsFlag(c, &req.TimeoutS, "stop after this time (default: unchanged if paused, else the instance's timeout)")
 	return c
 }
 
@@ -221,7 +201,8 @@ func (w *startWait) finish(ctx context.Context, c *client.Client, all []*skerryv
 		}
 		if err != nil {
 			failures = append(failures, err)
-		} else {
+		}
+		if err == nil || all[i].State != skerryv1.InstanceFailed && (w.healthy || in.Spec.GetMain() != nil) { // it is kept for inspection
 			ids += in.Id + "\n"
 		}
 	}

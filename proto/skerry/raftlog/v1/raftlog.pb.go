@@ -8618,8 +8618,11 @@ type Holding struct {
 	Instances uint32                 `protobuf:"varint,2,opt,name=instances,proto3" json:"instances,omitempty"`
 	Images    uint32                 `protobuf:"varint,3,opt,name=images,proto3" json:"images,omitempty"`
 	// A few of each, if they are known.
-	InstanceIds   []string `protobuf:"bytes,4,rep,name=instance_ids,json=instanceIds,proto3" json:"instance_ids,omitempty"`
-	ImageNames    []string `protobuf:"bytes,5,rep,name=image_names,json=imageNames,proto3" json:"image_names,omitempty"`
+	InstanceIds []string `protobuf:"bytes,4,rep,name=instance_ids,json=instanceIds,proto3" json:"instance_ids,omitempty"`
+	ImageNames  []string `protobuf:"bytes,5,rep,name=image_names,json=imageNames,proto3" json:"image_names,omitempty"`
+	// Named volumes, and a few of their names.
+	Volumes       uint32   `protobuf:"varint,6,opt,name=volumes,proto3" json:"volumes,omitempty"`
+	VolumeNames   []string `protobuf:"bytes,7,rep,name=volume_names,json=volumeNames,proto3" json:"volume_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8685,6 +8688,20 @@ func (x *Holding) GetInstanceIds() []string {
 func (x *Holding) GetImageNames() []string {
 	if x != nil {
 		return x.ImageNames
+	}
+	return nil
+}
+
+func (x *Holding) GetVolumes() uint32 {
+	if x != nil {
+		return x.Volumes
+	}
+	return 0
+}
+
+func (x *Holding) GetVolumeNames() []string {
+	if x != nil {
+		return x.VolumeNames
 	}
 	return nil
 }
@@ -9395,14 +9412,16 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\rR\x06runner\">\n" +
 	"\bHoldings\x122\n" +
-	"\x06agents\x18\x01 \x03(\v2\x1a.skerry.raftlog.v1.HoldingR\x06agents\"\x99\x01\n" +
+	"\x06agents\x18\x01 \x03(\v2\x1a.skerry.raftlog.v1.HoldingR\x06agents\"\xd6\x01\n" +
 	"\aHolding\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\tinstances\x18\x02 \x01(\rR\tinstances\x12\x16\n" +
 	"\x06images\x18\x03 \x01(\rR\x06images\x12!\n" +
 	"\finstance_ids\x18\x04 \x03(\tR\vinstanceIds\x12\x1f\n" +
 	"\vimage_names\x18\x05 \x03(\tR\n" +
-	"imageNamesB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
+	"imageNames\x12\x18\n" +
+	"\avolumes\x18\x06 \x01(\rR\avolumes\x12!\n" +
+	"\fvolume_names\x18\a \x03(\tR\vvolumeNamesB3Z1skerry.internal/proto/skerry/raftlog/v1;raftlogv1b\x06proto3"
 
 var (
 	file_skerry_raftlog_v1_raftlog_proto_rawDescOnce sync.Once

@@ -121,6 +121,10 @@ func makeMountPoint(name string, dir bool) error {
 	if dir {
 		return os.MkdirAll(name, 0o755)
 	}
+	return createFile(name)
+}
+
+func createFile(name string) error {
 	return errors.Join(os.MkdirAll(path.Dir(name), 0o755), unix.Mknod(name, unix.S_IFREG|0o644, 0))
 }
 

@@ -125,6 +125,9 @@ func (m *meeting) start() (int, error) {
 	if err == nil {
 		input.leaderHasIt()
 	}
+	if err == nil && m.command != nil && m.command.ReportPID {
+		err = wire.Send(m.control, binary.LittleEndian.AppendUint32([]byte{wire.MsgPID}, uint32(leader)))
+	}
 	return leader, err
 }
 
@@ -196,6 +199,8 @@ func (c *command) obey() {
 		case buf[0] == wire.MsgTermMain:
 			c.inGrace.Store(true)
 			go mainFirst{leader: c.leader, members: others, terminal: c.terminal}.run()
+		case buf[0] > wire.MsgSignal:
+			signalEach([]int{c.leader}, unix.Signal(buf[0]-wire.MsgSignal))
 		default:
 			obeyMessage(c.control, buf[:n])
 		}

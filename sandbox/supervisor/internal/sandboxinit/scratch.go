@@ -1,6 +1,7 @@
 package sandboxinit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -17,8 +18,6 @@ import (
 // scratch is a volume during changeRoot, when relative paths name the old root.
 type scratch struct {
 	wire.Scratch
-	// number counts from 1. Errors have it because the daemon hides their paths.
-	number int
 	// reserved are the mounts that follow.
 	reserved []wire.EntryMount
 }
@@ -31,7 +30,8 @@ func mountScratch(e *wire.Entry, own string) error {
 	}
 	var volumes []scratch
 	for i, s := range e.Scratch {
-		volumes = append(volumes, scratch{s, i + 1, e.Mounts})
+		s.Label = cmp.Or(s.Label, fmt.Sprint("scratch volume ", i+1)) // the daemon hides the paths in errors
+		volumes = append(volumes, scratch{s, e.Mounts})
 	}
 	slices.SortFunc(volumes, func(a, b scratch) int { return strings.Compare(a.Path, b.Path) }) // parents first
 	if err := fillOnce(volumes, own); err != nil {
@@ -39,7 +39,7 @@ func mountScratch(e *wire.Entry, own string) error {
 	}
 	for _, s := range volumes {
 		if err := s.mount(); err != nil {
-			return fmt.Errorf("mount scratch volume %d: %w", s.number, err)
+			return fmt.Errorf("mount %s: %w", s.Label, err)
 		}
 	}
 	return nil
@@ -55,8 +55,11 @@ func fillOnce(volumes []scratch, own string) error {
 		return nil
 	}
 	for _, s := range volumes {
+		if s.Subpath != "" {
+			continue
+		}
 		if err := s.fill(); err != nil {
-			return fmt.Errorf("fill scratch volume %d: %w", s.number, err)
+			return fmt.Errorf("fill %s: %w", s.Label, err)
 		}
 	}
 	return os.Mkdir(mark, 0o700)
@@ -67,9 +70,9 @@ func (s scratch) file(name string) string { return "." + s.Dir + "/" + name }
 
 func descriptorPath(f *os.File) string { return fmt.Sprint("./proc/self/fd/", f.Fd()) }
 
-// openTarget checks the directory that it has opened, because a running instance can change its links.
-func (s scratch) openTarget() (*os.File, error) {
-	target, err := os.OpenFile(s.Path, unix.O_PATH|unix.O_DIRECTORY, 0)
+// openTarget checks what it has opened, because a running instance can change its links.
+func (s scratch) openTarget(flags int) (*os.File, error) {
+	target, err := os.OpenFile(s.Path, unix.O_PATH|flags, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +127,7 @@ func (s scratch) copyImage() error {
 	if err := os.RemoveAll(s.file("partial")); err != nil {
 		return err
 	}
-	source, err := s.openTarget()
+	source, err := s.openTarget(unix.O_DIRECTORY)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
@@ -170,20 +173,37 @@ func (s scratch) publish() error {
 }
 
 func (s scratch) mount() error {
+	if s.Subpath != "" {
+		return s.mountPart()
+	}
 	if s.ReadOnly { // the bind inherits it
 		if err := remountReadOnly(s.file("")); err != nil {
 			return err
 		}
 	}
-	if err := os.MkdirAll(s.Path, 0o755); err != nil {
+	return s.bind(s.file("data"), true)
+}
+
+// bind follows the image's links, and creates a mount point that is missing.
+func (s scratch) bind(source string, dir bool) error {
+	info, err := os.Stat(s.Path)
+	switch {
+	case err != nil && dir:
+		err = os.MkdirAll(s.Path, 0o755)
+	case err != nil:
+		err = createFile(s.Path)
+	case info.IsDir() != dir:
+		err = errors.New("only one of its source and its path is a directory; use another path")
+	}
+	if err != nil {
 		return err
 	}
-	target, err := s.openTarget()
+	target, err := s.openTarget(0)
 	if err != nil {
 		return err
 	}
 	defer target.Close()
-	return unix.Mount(s.file("data"), descriptorPath(target), "", unix.MS_BIND, "")
+	return unix.Mount(source, descriptorPath(target), "", unix.MS_BIND|unix.MS_REC, "")
 }
 
 func remountReadOnly(point string) error {

@@ -32,7 +32,7 @@ type instanceCommand struct {
 // mode needs the spec.
 func (c *instanceCommand) mode() mode {
 	if c.p.spec.Main != nil {
-		return &mainCommand{c}
+		return &mainCommand{instanceCommand: c}
 	}
 	return c
 }

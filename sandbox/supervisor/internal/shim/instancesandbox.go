@@ -23,6 +23,8 @@ type instanceSandbox struct {
 	drained int
 	// afterMain is set once the loop has seen the end of the main process.
 	afterMain bool
+	// mainConn leads to the shim of a main process in a second sandbox; or it is -1.
+	mainConn int
 }
 
 // instance is what an instance shares with the goroutines of its commands.
@@ -53,6 +55,8 @@ func (s *instanceSandbox) serve(conn int, request []byte, file int) (reply []byt
 	case wire.AskWait: // conn stays open
 	case wire.AskHold:
 		go s.shared.hold(conn)
+	case wire.AskHoldMain:
+		err = s.holdMain(conn)
 	case wire.AskSession:
 		err = s.sendSession(conn)
 	case wire.AskRun:
@@ -138,6 +142,19 @@ func (s *instanceSandbox) startCommand(conn, file int) error {
 	return nil
 }
 
+// holdMain takes over conn unless it fails.
+func (s *instanceSandbox) holdMain(conn int) error {
+	if !s.serving() {
+		return errNotRunning
+	}
+	if !s.shared.main.taken.CompareAndSwap(false, true) {
+		return errSecondMain
+	}
+	s.mainConn = conn
+	s.commands.Go(func() { s.shared.followMain(conn) })
+	return nil
+}
+
 // hold serves wire.AskHold.
 func (in *instance) hold(conn int) {
 	defer unix.Close(conn)
@@ -146,6 +163,11 @@ func (in *instance) hold(conn int) {
 		return
 	}
 	defer in.graceful.remove(event)
+	in.relayStop(conn, event)
+}
+
+// relayStop notifies a second sandbox when event becomes readable. It returns when conn does.
+func (in *instance) relayStop(conn, event int) {
 	fds := []unix.PollFd{{Fd: int32(conn), Events: unix.POLLIN}, {Fd: int32(event), Events: unix.POLLIN}}
 	for fds[0].Revents == 0 {
 		if _, err := unix.Poll(fds, -1); err != nil && err != unix.EINTR {
@@ -164,7 +186,7 @@ func (s *instanceSandbox) terminate() {
 	_ = s.cgroups.Thaw() // frozen processes can still be killed
 	s.p.deadline = time.Time{}
 	wake(s.shared.main.stop)
-	if s.shared.main.holder.Load() == nil {
+	if !s.shared.main.taken.Load() {
 		s.stopGraceful()
 	}
 }
@@ -203,14 +225,14 @@ func (s *instanceSandbox) onEvent() {
 }
 
 // mainEnded leaves the other commands their own grace time only if the main process was stopped.
-func (s *instanceSandbox) mainEnded(end *mainEnd) {
+func (s *instanceSandbox) mainEnded(end *wire.MainEnd) {
 	s.afterMain = true
 	if s.p.out.cause == "" {
-		s.p.out.cause, s.p.out.reason, s.p.out.stopCause = wire.KindCancelled, end.reason, exitcause.MainEnded
+		s.p.out.cause, s.p.out.reason, s.p.out.stopCause = wire.KindCancelled, end.Reason, exitcause.MainEnded
 		s.terminate()
 	}
 	s.stopGraceful()
-	if !end.stopped {
+	if !end.Stopped {
 		s.stopRest()
 	}
 }
@@ -218,6 +240,9 @@ func (s *instanceSandbox) mainEnded(end *mainEnd) {
 // finish follows the verdicts of the commands, which also report the kills for memory.
 func (s *instanceSandbox) finish() error {
 	s.p.server.close()
+	if s.mainConn >= 0 {
+		_ = unix.Shutdown(s.mainConn, unix.SHUT_WR) // it may have ended
+	}
 	s.commands.Wait()
 	s.explainSetup()
 	usage := s.remove()

@@ -1,13 +1,10 @@
 package shim
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -18,17 +15,11 @@ import (
 type mainSlot struct {
 	// stop and ended are eventfds. The instance writes the first, and the main process the second.
 	stop, ended int
-	holder      atomic.Pointer[mainCommand]
-	end         atomic.Pointer[mainEnd]
+	taken       atomic.Bool
+	end         atomic.Pointer[wire.MainEnd]
 }
 
-type mainEnd struct {
-	wire.MainExit
-	// reason is why the instance stops, unless it is already stopping.
-	reason string
-	// stopped is false if the process ended by itself.
-	stopped bool
-}
+var errSecondMain = errors.New("the instance already has a main process")
 
 func (s *mainSlot) open() (err error) {
 	if s.stop, err = unix.Eventfd(0, unix.EFD_CLOEXEC); err != nil {
@@ -39,11 +30,15 @@ func (s *mainSlot) open() (err error) {
 }
 
 // mainCommand is the mode of an instance's main process.
-type mainCommand struct{ *instanceCommand }
+type mainCommand struct {
+	*instanceCommand
+	hasSlot bool
+}
 
 func (c *mainCommand) start() error {
-	if !c.in.main.holder.CompareAndSwap(nil, c) {
-		return errors.New("the instance already has a main process")
+	c.hasSlot = c.in.main.taken.CompareAndSwap(false, true)
+	if !c.hasSlot {
+		return errSecondMain
 	}
 	return c.instanceCommand.start()
 }
@@ -64,63 +59,37 @@ func (c *mainCommand) onEvent() {
 
 // terminate ends a pause, because the process may need the others to shut down.
 func (c *mainCommand) terminate() {
-	p := c.p
-	// After a failure of any of these, the kill still follows.
+	// After a failure of these, the kill still follows.
 	_ = c.cgroups.Thaw()
-	_ = wire.Send(p.child.control, []byte{wire.MsgResume})
-	_ = c.signal(p.spec.Main.Signal)
-	p.killAt = earliest(p.killAt, time.Now().Add(p.spec.Main.Timeout))
-}
-
-func (c *mainCommand) signal(signal syscall.Signal) error {
-	return wire.Send(c.p.child.control, []byte{wire.MsgSignal + byte(signal)})
+	_ = wire.Send(c.p.child.control, []byte{wire.MsgResume})
+	mainSignals{c.p}.terminate()
 }
 
 func (c *mainCommand) serve(conn int, request []byte, file int) (reply []byte, handled bool) {
-	onlySignal := bytes.HasPrefix(request, []byte(wire.AskSignal))
-	if !onlySignal && !bytes.HasPrefix(request, []byte(wire.AskStopWith)) {
-		return c.instanceCommand.serve(conn, request, file)
+	if reply, handled := (mainSignals{c.p}).serve(request); handled {
+		return reply, true
 	}
-	_, body, _ := bytes.Cut(request, []byte(" "))
-	var stop wire.MainStop
-	var response wire.ConnectReply
-	switch {
-	case json.Unmarshal(body, &stop) != nil:
-		response.Refusal = wire.RefusedMalformed
-	case !onlySignal:
-		c.stopWith(stop)
-	case c.signal(stop.Signal) != nil:
-		response.Refusal = wire.RefusedNotRunning
-	}
-	return encode(response), true
-}
-
-func (c *mainCommand) stopWith(stop wire.MainStop) {
-	before := *c.p.spec.Main
-	c.p.spec.Main = &stop
-	if c.p.out.cause == "" {
-		return
-	}
-	stop.Planned = before.Planned
-	if stop != before {
-		c.terminate()
-	}
+	return c.instanceCommand.serve(conn, request, file)
 }
 
 // finish stops the instance, once the log has all output.
 func (c *mainCommand) finish() error {
 	err := c.instanceCommand.finish()
 	slot, out := &c.in.main, c.p.out
-	if slot.holder.Load() != c {
+	if !c.hasSlot {
 		return err
 	}
-	code := mainCode(out, *c.p.spec.Main)
-	slot.end.Store(&mainEnd{wire.MainExit{Code: code, OOMKilled: out.oomKills > 0}, "its main process " + mainFate(out), out.cause != ""})
+	slot.end.Store(mainEndOf(c.p))
 	// Without any of these, init has died, and the instance finds out why.
 	if out.end != nil || out.cause != "" || out.failure != nil || out.broken != "" {
 		wake(slot.ended)
 	}
 	return err
+}
+
+func mainEndOf(p *process) *wire.MainEnd {
+	exit := wire.MainExit{Code: mainCode(p.out, *p.spec.Main), OOMKilled: p.out.oomKills > 0}
+	return &wire.MainEnd{MainExit: exit, Reason: "its main process " + mainFate(p.out), Stopped: p.out.cause != ""}
 }
 
 func mainCode(out outcome, stop wire.MainStop) int {

@@ -10,6 +10,7 @@ import (
 //	preparedSandbox    the same, before its command is known
 //	instanceSandbox    the same, and it serves commands until it is stopped
 //	secondSandbox      the same, on an instance's root, and it stops before that instance
+//	mainSandbox        the same, and the instance stops with it
 //	connectingSandbox  containerd builds it, and its init connects to the shim
 //	instanceCommand    an instance's init starts the command
 //	mainCommand        the same, and the instance stops with it
@@ -64,7 +65,9 @@ func modeOf(p *process, dir string) mode {
 	case spec.Prepared:
 		return &preparedSandbox{hostSandbox: host}
 	case spec.Serve:
-		return &instanceSandbox{hostSandbox: host, drained: -1}
+		return &instanceSandbox{hostSandbox: host, drained: -1, mainConn: -1}
+	case spec.Main != nil:
+		return &mainSandbox{secondSandbox: secondSandbox{hostSandbox: host, hold: -1}}
 	case spec.Join != "" && spec.Command != nil:
 		return &secondSandbox{hostSandbox: host, hold: -1}
 	}

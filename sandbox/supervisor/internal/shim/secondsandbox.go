@@ -20,11 +20,11 @@ type secondSandbox struct {
 }
 
 func (s *secondSandbox) start() error {
-	s.holdInstance()
+	s.holdInstance(wire.AskHold)
 	return s.hostSandbox.start()
 }
 
-func (s *secondSandbox) holdInstance() {
+func (s *secondSandbox) holdInstance(request string) {
 	dir, err := unix.Open(s.p.spec.Join, unix.O_PATH|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return
@@ -32,7 +32,7 @@ func (s *secondSandbox) holdInstance() {
 	defer unix.Close(dir)
 	conn, err := wire.Dial(fmt.Sprintf("/proc/self/fd/%d/%s", dir, execdir.SockFile), unix.SOCK_SEQPACKET)
 	if err == nil {
-		_ = wire.Send(conn, []byte(wire.AskHold)) // the connection then ends
+		_ = wire.Send(conn, []byte(request)) // the connection then ends
 		s.hold = conn
 	}
 }

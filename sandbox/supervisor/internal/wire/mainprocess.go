@@ -21,6 +21,22 @@ type MainExit struct {
 	OOMKilled bool `json:"oomKilled,omitempty"`
 }
 
+// AskHoldMain is AskHold for a main process in a second sandbox, whose shim later sends a MainEnd
+// in JSON. The instance shuts its side of the connection down when it has been killed.
+const AskHoldMain = "hold-main"
+
+// MainEnd is what an instance learns of the end of its main process.
+type MainEnd struct {
+	MainExit
+	// Reason is why the instance stops, unless it is already stopping.
+	Reason string `json:"reason"`
+	// Stopped is false if the process ended by itself.
+	Stopped bool `json:"stopped,omitempty"`
+}
+
+// CodeLost is Docker's exit code for a process whose end nobody saw.
+const CodeLost = 255
+
 // CodeNotStarted is Docker's exit code for a failed start that is neither 126 nor 127.
 const CodeNotStarted = 128
 

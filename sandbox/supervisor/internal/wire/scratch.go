@@ -8,4 +8,9 @@ type Scratch struct {
 	// Path is in the image, whose links are followed.
 	Path     string `json:"path"`
 	ReadOnly bool   `json:"readOnly,omitempty"`
+	// Subpath, if set, makes Dir an ordinary directory, of which this file or directory is mounted.
+	// It is untrusted, and "." for all of Dir. Nothing is copied there.
+	Subpath string `json:"subpath,omitempty"`
+	// Label, if set, names the mount in errors.
+	Label string `json:"label,omitempty"`
 }

@@ -25,7 +25,7 @@ esac
 unset _e2b_pair
 `
 
-// maxVariables is the API's limit for an instance, and for a command.
+// maxVariables is an older runner's limit for an instance, and for a command. Only the caller may pass it.
 const maxVariables = 100
 
 // WithVariable sets one of E2B's own variables in env, which may be nil. The caller's variables take precedence.
@@ -33,7 +33,7 @@ func WithVariable(env map[string]string, name, value string) map[string]string {
 	if env == nil {
 		env = map[string]string{}
 	}
-	if _, set := env[name]; !set && len(env) < maxVariables {
+	if _, set := env[name]; !set && len(env) != maxVariables {
 		env[name] = value
 	}
 	return env

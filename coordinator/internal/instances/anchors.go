@@ -9,16 +9,16 @@ import (
 	"skerry.internal/coordinator/internal/task"
 )
 
-// maxGroupName limits what is looked up and cached. Runners refuse a longer name.
-const maxGroupName = 253
+// maxAnchorName limits what is looked up and cached. Runners refuse a longer name.
+const maxAnchorName = 253
 
-// groups sends the concurrent starts of a group to one runner. The zero value is ready.
-type groups struct {
+// anchors sends the concurrent starts that share an anchor to one runner. It serves one kind. The zero value is ready.
+type anchors struct {
 	finding task.KeyLock
 	sent    cache[sentMember]
 
 	mu sync.Mutex
-	// pins keeps a group on its runner while starts are in flight, even if its last member is deleted.
+	// pins keeps an anchor on its runner while starts are in flight, even if it is deleted.
 	pins map[agentKey]pin
 }
 
@@ -27,9 +27,9 @@ type pin struct {
 	starts int
 }
 
-// claim returns a group's runner. For a new group it returns "", and other starts wait until
+// claim returns an anchor's runner. For a new one it returns "", and other starts wait until
 // release, which may be called more than once.
-func (g *groups) claim(ctx context.Context, l Lister, key agentKey) (runner string, release func(), err error) {
+func (g *anchors) claim(ctx context.Context, l Lister, kind anchorKind, key agentKey) (runner string, release func(), err error) {
 	unlock, err := g.finding.Lock(ctx, key.agent+" "+key.name)
 	if err != nil {
 		return "", nil, err
@@ -37,7 +37,7 @@ func (g *groups) claim(ctx context.Context, l Lister, key agentKey) (runner stri
 	runner = g.pinned(key)
 	if runner == "" {
 		last, _ := g.sent.get(key)
-		runner, err = groupFinder{l, key, last}.find(ctx)
+		runner, err = anchorFinder{l, kind, key, last}.find(ctx)
 	}
 	if runner == "" && err == nil {
 		return "", sync.OnceFunc(unlock), nil
@@ -50,13 +50,13 @@ func (g *groups) claim(ctx context.Context, l Lister, key agentKey) (runner stri
 	return runner, sync.OnceFunc(func() { g.count(key, runner, -1) }), nil
 }
 
-func (g *groups) pinned(key agentKey) string {
+func (g *anchors) pinned(key agentKey) string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.pins[key].runner
 }
 
-func (g *groups) count(key agentKey, runner string, change int) {
+func (g *anchors) count(key agentKey, runner string, change int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.pins == nil {
@@ -69,8 +69,8 @@ func (g *groups) count(key agentKey, runner string, change int) {
 }
 
 // note remembers a start that the runner has not refused. err is the call's.
-func (g *groups) note(key agentKey, runner string, err error) {
-	if key.name != "" && len(key.name) <= maxGroupName && (err == nil || inDoubt(err)) {
+func (g *anchors) note(key agentKey, runner string, err error) {
+	if key.name != "" && len(key.name) <= maxAnchorName && (err == nil || inDoubt(err)) {
 		g.sent.put(key, sentMember{runner, err != nil}, doubtLife)
 	}
 }

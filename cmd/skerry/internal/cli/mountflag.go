@@ -1,0 +1,49 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"path"
+	"strings"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// volumePrefix starts the source of a mount that is in a runner's volume.
+const volumePrefix = "/data/"
+
+// mountFlag is a repeatable flag of an instance's mounts.
+type mountFlag struct{ spec *skerryv1.InstanceSpec }
+
+// Type implements pflag.Value.
+func (mountFlag) Type() string { return "stringArray" }
+
+// String implements pflag.Value.
+func (f mountFlag) String() string {
+	var all []string
+	for _, m := range f.spec.GetMounts() {
+		text := cmp.Or(m.NamedVolume, path.Join(volumePrefix, m.Volume, m.Subpath)) + ":" + m.Path
+		if m.ReadOnly {
+			text += ":ro"
+		}
+		all = append(all, text)
+	}
+	return strings.Join(all, ",")
+}
+
+// Set implements pflag.Value.
+func (f mountFlag) Set(text string) error {
+	text, readOnly := strings.CutSuffix(text, ":ro")
+	source, target, _ := strings.Cut(strings.TrimSuffix(text, ":rw"), ":")
+	m := &skerryv1.InstanceMount{Path: target, ReadOnly: readOnly}
+	if rest, ok := strings.CutPrefix(source, volumePrefix); ok {
+		m.Volume, m.Subpath, _ = strings.Cut(rest, "/")
+	} else if !strings.Contains(source, "/") {
+		m.NamedVolume = source
+	}
+	if m.Volume+m.NamedVolume == "" || !path.IsAbs(target) || strings.Contains(target, ":") {
+		return errors.New("must be NAME:PATH[:ro] or /data/VOLUME[/SUBPATH]:PATH[:ro], with an absolute PATH; for local files, use skerry instance cp")
+	}
+	f.spec.Mounts = append(f.spec.Mounts, m)
+	return nil
+}

@@ -1,0 +1,46 @@
+package instancerecord
+
+import (
+	"fmt"
+	"slices"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const maxMounts = 64
+
+// CheckMountCount limits what the coordinator looks up, and what a sandbox mounts.
+func CheckMountCount(spec *skerryv1.InstanceSpec) error {
+	if len(spec.GetMounts()) > maxMounts {
+		return problem.Limit("spec.mounts", fmt.Sprintf("%d mounts", maxMounts), "use fewer")
+	}
+	return nil
+}
+
+// Volumes returns the sorted names of the runner's volumes that a spec mounts, whole or in part.
+func Volumes(spec *skerryv1.InstanceSpec) []string {
+	return withMounted(slices.Clone(spec.GetVolumes()), spec, (*skerryv1.InstanceMount).GetVolume)
+}
+
+// NamedVolumes returns the sorted names of those that a spec mounts.
+func NamedVolumes(spec *skerryv1.InstanceSpec) []string {
+	return withMounted(nil, spec, (*skerryv1.InstanceMount).GetNamedVolume)
+}
+
+func withMounted(names []string, spec *skerryv1.InstanceSpec, nameOf func(*skerryv1.InstanceMount) string) []string {
+	for _, m := range spec.GetMounts() {
+		if name := nameOf(m); name != "" {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// NoNamedVolume is the error for a name that the agent does not have.
+func NoNamedVolume(name string) error {
+	e := problem.Missing("name", "no named volume %.64q", name)
+	e.Remedy = "check the name; a named volume exists from its first mount"
+	return e
+}
