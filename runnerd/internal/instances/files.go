@@ -57,6 +57,9 @@ func (x *Instance) Files(ctx context.Context, call FileCall) (path string, err e
 	ended := make(chan error, 1)
 	go func() {
 		status, err := h.Run(session, call.command(), int(theirs.Fd()), int(theirs.Fd()), int(report.Fd()))
+		if exitcause.Of(err) == exitcause.InstanceStopped || status.Signaled() && isStopping(session, h) {
+			err = supervisor.ErrNotRunning
+		}
 		closeFiles(theirs, report)
 		_ = failures.SetReadDeadline(time.Now().Add(abortGrace)) // a pipe supports it
 		r := instancefs.Report{Failure: instancefs.Failure{Message: "the process that accessed the file was killed in the instance"}}
@@ -111,6 +114,12 @@ func (call FileCall) command() supervisor.Command {
 		}
 	}
 	return c
+}
+
+// isStopping asks the supervisor, which stops an instance by itself after its main process.
+func isStopping(ctx context.Context, h supervisor.Instance) bool {
+	status, err := h.Status(ctx)
+	return err == nil && (status.Stopping != "" || status.State != supervisor.StateRunning)
 }
 
 func runProblem(x *Instance, err error) error {

@@ -31,7 +31,7 @@ func Message(err error) string {
 		text += "; " + lostRemedy
 	}
 	if problem.Of(err) == nil && strings.HasPrefix(strings.TrimPrefix(text, "HTTP status "), "413 ") {
-		text = "a proxy refused the size of the request; raise its limit, such as nginx's client_max_body_size (docs/proxy.md)"
+		text = "a proxy refused the size of the request; raise its limit, such as nginx's client_max_body_size (docs/certificates.md#reverse-proxies)"
 	}
 	return strings.Replace(err.Error(), wireError.Error(), text, 1)
 }
