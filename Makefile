@@ -230,7 +230,12 @@ soak: build ## For SOAK (default 5m) each: collect garbage beside four writers, 
 bench: build ## Measure the budgets, side by side with their peers
 	@deploy/scripts/setup.sh bench
 	@SKERRY_BIN=$(CURDIR)/bin e2e/bench/run.sh
-	@$(MAKE) --no-print-directory bench-network
+	@$(MAKE) --no-print-directory -j1 bench-network bench-docker
+
+.PHONY: bench-docker
+bench-docker: setup build ## Measure Docker's clients with Skerry and with Podman's service (as root)
+	@deploy/scripts/setup.sh bench
+	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/instances -run '^TestMeasureDocker$$'
 
 .PHONY: bench-network
 bench-network: build ## Measure the network of instances beside rootless Podman's (as root)

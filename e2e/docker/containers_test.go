@@ -31,7 +31,7 @@ func TestDockerClientsRunContainers(t *testing.T) {
 		docker cp -q big two:/; docker stop two; docker wait two; docker logs --tail 2 two
 		docker cp -q two:/big back; cmp big back; docker commit two saved:1; docker run --rm saved:1 wc -c /big
 		docker start two; docker kill two; docker inspect -f '{{.State.Status}} {{.State.ExitCode}}' two; docker rm two
-		docker events --since 1 --until 0s --filter container=two --filter event=die --filter event=destroy --format '{{.Action}}'`,
+		docker events --since 1 --until $(date +%s.%N) --filter container=two --filter event=die --filter event=destroy --format '{{.Action}}'`,
 		"already in use", "container is running", "137 ", "127 ", "is paused", "two running\n", "iB / ", "two\n0\n3\nbye\n", "3000000 /big", "exited 137\n", "die\ndie\ndestroy\n")
 	s.Expect(`docker run -d --name again --restart on-failure:2 $IMAGE sh -c 'echo try; exit 4' >/dev/null; docker wait again; docker logs again; docker rm again`, "4\ntry\ntry\ntry\nagain")
 	s.Machines.D.RequireCgroups()
