@@ -11,10 +11,9 @@ import (
 	"skerry.internal/sandbox/sandboxtest"
 )
 
-// The pool starts empty, and only the storage runner may pull images.
-func TestHarnessHarborOnAPilot(t *testing.T) {
-	sandboxtest.Require(t, errMissing)
-	images, s := harnesstest.NewSite(t), newSite(t, "")
+// harnessPool starts empty, and only its storage runner may pull images.
+func harnessPool(t *testing.T, images harnesstest.Site) *site {
+	s := newSite(t, "")
 	s.killStore()
 	s.write(s.home+"/images.yaml", images.Registry)
 	s.run("cat images.yaml >>store.yaml")
@@ -22,7 +21,13 @@ func TestHarnessHarborOnAPilot(t *testing.T) {
 	s.write(s.home+"/pilot.yaml", images.Policy)
 	s.configure(`cpus: 4, memory: 6G, time_limit: 240, idle_timeout: 1h`)
 	s.provision()
+	return s
+}
 
+func TestHarnessHarborOnAPilot(t *testing.T) {
+	sandboxtest.Require(t, errMissing)
+	images := harnesstest.NewSite(t)
+	s := harnessPool(t, images)
 	address := suitetest.FreeAddress(t)
 	s.write(s.home+"/e2b.yaml", fmt.Sprintf("listen: %s\nnetwork: %s\nrunner: work\n", address, harnesstest.Network))
 	s.start("e2b", s.command("exec skerry e2b --config e2b.yaml"))

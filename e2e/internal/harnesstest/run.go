@@ -5,10 +5,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 )
+
+var settings = []string{"HARBOR_TELEMETRY=off", "HF_HUB_OFFLINE=1", "LITELLM_LOCAL_MODEL_COST_MAP=True", "PYTHONDONTWRITEBYTECODE=1", "TYPER_STANDARD_TRACEBACK=1"}
 
 // E2B returns the variables that point the SDKs at a listener.
 func E2B(url, key string) []string {
@@ -21,7 +24,7 @@ func Run(t *testing.T, dir string, env []string, program string, args ...string)
 	var stderr strings.Builder
 	cmd := exec.CommandContext(t.Context(), Programs+program, args...)
 	cmd.Dir, cmd.Stderr = dir, &stderr
-	cmd.Env = append([]string{"PATH=/usr/bin:/bin", "HOME=" + t.TempDir(), "HARBOR_TELEMETRY=off", "LITELLM_LOCAL_MODEL_COST_MAP=True", "PYTHONDONTWRITEBYTECODE=1", "TYPER_STANDARD_TRACEBACK=1"}, env...)
+	cmd.Env = slices.Concat([]string{"PATH=/usr/bin:/bin", "HOME=" + t.TempDir()}, settings, env)
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("%s %q: %v\n%s%s", program, args, err, out, &stderr)
@@ -34,6 +37,11 @@ func Harbor(t *testing.T, env []string, path string, rewards map[string]float64,
 	t.Helper()
 	dir := t.TempDir()
 	out := Run(t, dir, env, "harbor", append([]string{"run", "--agent", "oracle", "--path", path, "--n-attempts", strconv.Itoa(attempts), "--n-concurrent", "16", "--yes"}, args...)...)
+	checkTrials(t, dir, out, rewards, attempts)
+}
+
+func checkTrials(t *testing.T, dir, out string, rewards map[string]float64, attempts int) {
+	t.Helper()
 	results, _ := filepath.Glob(dir + "/jobs/*/*/result.json")
 	if len(results) != len(rewards)*attempts {
 		t.Fatalf("got %d trials, want %d:\n%s", len(results), len(rewards)*attempts, out)

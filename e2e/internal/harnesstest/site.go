@@ -1,4 +1,4 @@
-// Package harnesstest runs the published Harbor and Inspect on tasks that need only loopback.
+// Package harnesstest runs published harnesses on tasks that need only loopback.
 package harnesstest
 
 import (
@@ -38,7 +38,8 @@ type Site struct {
 	Registry, Policy string
 
 	// images replaces public names.
-	images *strings.Replacer
+	images   *strings.Replacer
+	registry imagetest.Registry
 }
 
 // NewSite refuses to run where the harnesses could reach their clouds.
@@ -57,7 +58,7 @@ func NewSite(t *testing.T) Site {
 	r := imagetest.StartRegistry(t, false)
 	debian := imagetest.Debian(t).With(t, imagetest.Text("etc/apt/sources.list", 0o644, fmt.Sprintf("deb [trusted=yes] http://%s ./\n", socket.Addr())),
 		imagetest.Text("etc/dpkg/dpkg.cfg.d/fast", 0o644, "force-unsafe-io\n"))
-	return Site{Registry: r.Config() + "\n", Policy: fmt.Sprintf("network: {policies: {%s: {allow: [%q]}}}\n", Network, socket.Addr()),
+	return Site{registry: r, Registry: r.Config() + "\n", Policy: fmt.Sprintf("network: {policies: {%s: {allow: [%q]}}}\n", Network, socket.Addr()),
 		images: strings.NewReplacer("debian:12", r.Push(t, "debian:12", debian), "python:3.12-slim", r.Push(t, "python:3", python(t)))}
 }
 

@@ -27,12 +27,12 @@ def product_file() -> Scorer:
 
 
 @task
-def product() -> Task:
+def product(provider: str = "e2b") -> Task:
     cases = {"1": "7", "2": "14", "6": "42", "3": "20"}
     return Task(
         dataset=[Sample("Write number times factor to product.", target=target, files={"/task/number": number}) for number, target in cases.items()],
         solver=[use_tools(bash(timeout=60)), generate()],
         scorer=product_file(),
-        sandbox=("e2b", "Dockerfile"),
+        sandbox=(provider, "Dockerfile"),
         model=get_model("mockllm/model", custom_outputs=reply),
     )

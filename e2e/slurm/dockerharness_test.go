@@ -1,0 +1,44 @@
+//go:build harness
+
+package slurm
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+
+	"skerry.internal/e2e/internal/harnesstest"
+	"skerry.internal/internal/suitetest"
+	"skerry.internal/sandbox/sandboxtest"
+)
+
+// The cases without Slurm are here too, because they need this package's private users and mounts.
+func TestHarnessesWithDocker(t *testing.T) {
+	sandboxtest.Require(t, errMissing)
+	images := harnesstest.NewSite(t)
+	harnesses := images.Docker(t)
+	withDev := func(h *host, shell func(string) *exec.Cmd) {
+		data := h.output(shell("mktemp -d /var/tmp/skerry-harness-XXXXXX"))
+		h.t.Cleanup(func() { h.until("the removal of "+data, func() bool { return os.RemoveAll(data) == nil }) })
+		h.write(h.dir+"/runnerd.yaml", images.Registry+images.Policy)
+		h.start("dev", shell(fmt.Sprintf("exec skerry dev --data %s --listen %s --runner-config %s/runnerd.yaml --ready-file ready", data, suitetest.FreeAddress(h.t), h.dir)))
+		h.until("skerry dev", func() bool { return shell("test -e ready").Run() == nil })
+		harnesses.Run(h.t, shell, "", "range")
+	}
+	t.Run("root", func(t *testing.T) {
+		h := newHost(t)
+		withDev(h, func(line string) *exec.Cmd { return h.rootCommand("export HOME=$PWD; " + line) })
+	})
+	t.Run("user", func(t *testing.T) {
+		h := newHost(t)
+		h.write(h.dir+"/range", fmt.Sprintf("%d:1173741824:65536\n", h.uid))
+		for _, file := range []string{"/etc/subuid", "/etc/subgid"} {
+			h.root("mount --bind range " + file)
+			t.Cleanup(func() { h.check(syscall.Unmount(file, syscall.MNT_DETACH)) })
+		}
+		withDev(h, h.command)
+	})
+	t.Run("pilot", func(t *testing.T) { harnesses.Run(t, harnessPool(t, images).command, "--runner work", "single") })
+}
