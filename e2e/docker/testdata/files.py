@@ -54,8 +54,12 @@ class Files(unittest.TestCase):
             stream, stat = box.get_archive(path)
             with tarfile.open(fileobj=io.BytesIO(b"".join(stream))) as archive:
                 self.assertEqual((" ".join(f"{m.name}={m.linkname}".rstrip("=") for m in archive), stat["linkTarget"]), (names, target))
-        with self.assertRaises(OSError):  # the file is shorter than its size
-            b"".join(box.get_archive("/sys/devices/system/cpu/online")[0])
+        for path in ("d", "d/a"):
+            inside(box, "truncate -s 2G d/a")
+            stream, _ = box.get_archive(path)
+            inside(box, ": >d/a")
+            with self.assertRaises(OSError):
+                b"".join(stream)
 
     def test_upload(self) -> None:
         box = self.start(user="app")
@@ -114,6 +118,14 @@ class Files(unittest.TestCase):
         self.assertEqual((code != 0, b"16 GiB" in output, os.path.exists("d/huge")), (True, True, False))
         inside(box, "rm -r /d")
         self.assertEqual([here("cat d/link/x"), inside(box, "cat d/link/x")], ["new"] * 2)
+
+    def test_exec_that_outlives_the_container(self) -> None:
+        box = self.start("./d:/d")
+        stream = box.exec_run(["sh", "-c", "echo last >/d/x; echo; sleep 1000"], stream=True).output
+        next(stream)
+        box.kill()
+        self.assertNotIn(b"bind mount", b"".join(stream))
+        self.assertEqual(here("cat d/x"), "last")
 
     def test_restart_and_end(self) -> None:
         for target in ("/tmp", "/run"):

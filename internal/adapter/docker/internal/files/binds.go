@@ -164,10 +164,10 @@ func (b *bind) run(ctx context.Context, f instanceio.Files, step func(transfer, 
 	}
 	if err == nil {
 		defer func() { _ = client.root.Close() }()
-		_, err = instanceio.Retry(ctx, func(bool) (any, error) { return nil, step(transfer{b, client, f}, ctx) })
+		err = step(transfer{b, client, f}, ctx)
 	}
-	if err != nil { // without its status, because clients take a 404 for a missing container
-		return fmt.Errorf("bind mount %s at %s: %s", b.Source, b.Target, protocol.Message(err))
+	if err != nil {
+		return fmt.Errorf("bind mount %s at %s: %w", b.Source, b.Target, err)
 	}
 	return nil
 }
