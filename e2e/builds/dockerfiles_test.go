@@ -168,7 +168,7 @@ func TestImageBuildRefusesWhatItCannotDo(t *testing.T) {
 	t.Parallel()
 	devtest.NewImageUser(t).Expect(`refused() { printf 'FROM busybox:1 AS a\n%b\n' "$1" > Dockerfile; fails skerry image build .; }
 		touch f; ln -s loop loop; tar c f | xz --x86 --lzma2=preset=0 > code.txz
-		refused 'ONBUILD RUN --mount=target=/x ls\nFROM a'; refused 'COPY --parents a/b /'; refused 'COPY --chmod=17777 f /'
+		refused 'ONBUILD RUN --mount=type=ssh ls\nFROM a'; refused 'COPY --parents a/b /'; refused 'COPY --chmod=17777 f /'
 		refused 'COPY loop /'; refused 'ADD code.txz /'; refused 'COPY --chown=4000000000 f /'`,
 		"Dockerfile:3: the base image's ONBUILD", "RUN --mount is not supported", "a/b: no such file", `"17777" is not a mode`,
 		"too many levels", "cannot read this xz file", "the id 4000000000 is outside")

@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/adapter/docker/buildx"
 	"skerry.internal/internal/adapter/docker/internal/containers"
 	"skerry.internal/internal/adapter/docker/internal/images"
 	"skerry.internal/internal/adapter/docker/internal/networks"
@@ -87,7 +88,11 @@ func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 	if err != nil {
 		return err
 	}
-	l.Variables = map[string]string{"DOCKER_HOST": "unix://" + socket.Addr().String()}
+	if l.Variables, err = buildx.Setup(l.state.dir); err != nil {
+		cluster.Warn("docker buildx and build secrets are unavailable: " + err.Error())
+		l.Variables = map[string]string{"DOCKER_BUILDKIT": "0"}
+	}
+	l.Variables["DOCKER_HOST"] = "unix://" + socket.Addr().String()
 	for _, name := range []string{"DOCKER_CONTEXT", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH"} { // they are for another daemon
 		if os.Getenv(name) != "" {
 			l.Variables[name] = ""

@@ -52,10 +52,14 @@ type Builder struct {
 	Pull bool
 	// Lease is how long a step's instance outlives this process. 0 leaves it until the step's timeout.
 	Lease time.Duration
+	// Labels are added to the steps' instances.
+	Labels map[string]string
 	// Shared lets concurrent builds of one agent run an equal step once. It may be nil.
 	Shared *Steps
 
 	architecture string
+	// cleared are the cache mounts that NoCache has emptied.
+	cleared []string
 }
 
 func (b *Builder) images() skerryv1connect.ImageServiceClient {

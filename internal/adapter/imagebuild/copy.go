@@ -47,20 +47,34 @@ type Target struct {
 
 // Copy copies sources into the stage. Their modification times do not affect the cache.
 func (s *Stage) Copy(ctx context.Context, sources []Source, to Target) error {
-	before, after := sha256.New(), sha256.New()
-	for _, source := range hashed(sources, before) {
-		if err := source.Walk(func(*tar.Header, io.Reader) error { return ctx.Err() }); err != nil {
-			return err
-		}
+	before, err := digestOf(ctx, sources)
+	if err != nil {
+		return err
 	}
 	to = s.resolve(to)
-	return s.apply(ctx, step{inputs: []any{"copy", before.Sum(nil), to}, change: func(ctx context.Context, m machine) error {
-		err := m.copy(ctx, hashed(sources, after), to)
-		if err == nil && !slices.Equal(before.Sum(nil), after.Sum(nil)) {
-			err = errors.New("the files changed while they were copied; build again")
-		}
-		return err
+	return s.apply(ctx, step{inputs: []any{"copy", before, to}, change: func(ctx context.Context, m machine) error {
+		return unchanged(sources, before, func(sources []Source) error { return m.copy(ctx, sources, to) })
 	}})
+}
+
+func digestOf(ctx context.Context, sources []Source) ([]byte, error) {
+	sum := sha256.New()
+	for _, source := range hashed(sources, sum) {
+		if err := source.Walk(func(*tar.Header, io.Reader) error { return ctx.Err() }); err != nil {
+			return nil, err
+		}
+	}
+	return sum.Sum(nil), nil
+}
+
+// unchanged fails unless the sources still have their digest when use walks them.
+func unchanged(sources []Source, digest []byte, use func([]Source) error) error {
+	sum := sha256.New()
+	err := use(hashed(sources, sum))
+	if err == nil && !slices.Equal(digest, sum.Sum(nil)) {
+		err = errors.New("the files changed while they were copied; build again")
+	}
+	return err
 }
 
 // Unpack unpacks an uncompressed tar archive into a directory, for root. It reads the archive

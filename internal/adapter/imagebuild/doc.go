@@ -5,4 +5,10 @@
 // parses one and reads a local context. A step's cache name includes its parent's image ID, so
 // a step that runs again invalidates all later ones. It also includes cacheVersion, which is
 // raised when equal inputs get another result.
+//
+// A mounted directory is a volume, which snapshots leave out: a named volume for a cache, and otherwise a
+// scratch volume. Such a step has a group of three instances. The first finds the mount points and fixes
+// the runner, whose name is part of a cache's, so that no cache ties a build to a runner. The second fills
+// the volumes, also the read-only ones. The third runs the command. A runner mounts no single file, so one
+// is copied in and removed before the snapshot. A secret stays in /dev/shm, behind a symlink.
 package imagebuild

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"sync"
 	"time"
 
@@ -26,6 +27,7 @@ type machine struct {
 	// network is the policy that applies.
 	network string
 	report  func(string)
+	runner  string
 }
 
 func (b *Builder) instances() skerryv1connect.InstanceServiceClient {
@@ -44,6 +46,7 @@ func (b *Builder) inMachine(ctx context.Context, spec *skerryv1.InstanceSpec, us
 	}
 	spec.TimeoutS, spec.User, spec.Workdir = cmp.Or(uint32(b.Lease.Seconds()), b.TimeoutS), "0", "/"
 	spec.Ephemeral, spec.Labels = true, map[string]string{"build": "step"}
+	maps.Copy(spec.Labels, b.Labels)
 	in, err := instanceio.Create(ctx, b.instances(), &skerryv1.StartInstanceRequest{Runner: b.Runner, WaitMs: new(uint32(0)), Spec: spec}, report)
 	if err != nil {
 		return err
@@ -60,7 +63,7 @@ func (b *Builder) inMachine(ctx context.Context, spec *skerryv1.InstanceSpec, us
 	if _, err := instanceio.Await(ctx, b.instances(), in, report); err != nil {
 		return err
 	}
-	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}, cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone), b.Report})
+	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}, cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone), b.Report, in.Runner})
 }
 
 // renew extends an instance's lease until stop is called. If that keeps failing, the instance

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -32,6 +33,10 @@ type Command struct {
 	User, Dir string
 	// Offline withholds the network.
 	Offline bool
+	Mounts  []Mount
+	// SecretEnv has variables whose values are stored nowhere. The cache depends on SecretIDs instead.
+	SecretEnv map[string]string
+	SecretIDs []string
 }
 
 // ShellCommand returns the command that passes text to a shell, such as sh -c.
@@ -49,6 +54,13 @@ func (s *Stage) Run(ctx context.Context, c Command) error {
 	}
 	options := &skerryv1.RunOptions{User: cmp.Or(c.User, s.Config.User), Cwd: cmp.Or(c.Dir, s.absolute(".")), TimeoutS: s.builder.TimeoutS, WaitMs: new(uint32(0))}
 	t := step{inputs: []any{"run", c.Argv, c.Script, c.Offline, options.User, options.Cwd}, env: WithVariables(nil, slices.Concat(s.Config.Env, c.Env))}
+	if len(c.Mounts)+len(c.SecretIDs) > 0 {
+		if err := s.flush(ctx); err != nil { // a mount can cover the working directory
+			return err
+		}
+		t.inputs = []any{t.inputs, c.Mounts, c.SecretIDs, slices.Sorted(maps.Keys(c.SecretEnv))}
+		t.mounts, options.Env = c.Mounts, c.SecretEnv
+	}
 	if c.Offline {
 		t.network = skerryv1.NetworkNone
 	}

@@ -133,6 +133,7 @@ type step struct {
 	// env is set for a command, which also gets the network.
 	env     []string
 	network string
+	mounts  []Mount
 	change  func(context.Context, machine) error
 }
 
@@ -166,7 +167,7 @@ func (s *Stage) apply(ctx context.Context, t step) (err error) {
 }
 
 // execute runs a step and returns its snapshot.
-func (s *Stage) execute(ctx context.Context, t step) (snapshot *skerryv1.Image, err error) {
+func (s *Stage) execute(ctx context.Context, t step) (_ *skerryv1.Image, err error) {
 	b, from := s.builder, s.image
 	if t.env != nil && !slices.Equal(t.env, from.GetConfig().GetEnv()) { // a command's own variables have limits that an image's lack
 		req := &skerryv1.TagImageRequest{Image: from.Id, Name: cacheName(from.Id, t.env), Config: &skerryv1.ImageConfig{Env: t.env}, Cache: true}
@@ -177,11 +178,21 @@ func (s *Stage) execute(ctx context.Context, t step) (snapshot *skerryv1.Image, 
 	if t.env == nil {
 		t.network = skerryv1.NetworkNone
 	}
-	err = b.inMachine(ctx, &skerryv1.InstanceSpec{Image: from.Id, Network: cmp.Or(t.network, b.Network), SudoUser: s.SudoUser}, func(m machine) error {
+	spec := &skerryv1.InstanceSpec{Image: from.Id, Network: cmp.Or(t.network, b.Network), SudoUser: s.SudoUser}
+	if len(t.mounts) > 0 {
+		return s.snapshotWithMounts(ctx, spec, t)
+	}
+	return s.snapshot(ctx, spec, t.change)
+}
+
+// snapshot changes a new instance, and stores its files.
+func (s *Stage) snapshot(ctx context.Context, spec *skerryv1.InstanceSpec, change func(context.Context, machine) error) (snapshot *skerryv1.Image, err error) {
+	b := s.builder
+	err = b.inMachine(ctx, spec, func(m machine) error {
 		if err := m.makeDirectories(ctx, s.missing); err != nil {
 			return err
 		}
-		if err := t.change(ctx, m); err != nil {
+		if err := change(ctx, m); err != nil {
 			return err
 		}
 		res, err := b.instances().SnapshotInstance(ctx, connect.NewRequest(&skerryv1.SnapshotInstanceRequest{InstanceId: m.Instance, Config: s.Config}))

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/adapter/docker/buildx"
 	"skerry.internal/internal/cliflag"
 	"skerry.internal/internal/origin"
 	"skerry.internal/internal/traceparent"
@@ -57,6 +58,9 @@ func (p Program) Main() {
 		time.AfterFunc(100*time.Millisecond, func() { debug.SetGCPercent(usual) })
 	}
 	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	if buildx.IsPlugin(os.Args[0]) {
+		os.Exit(buildx.Main(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+	}
 	os.Exit(p.Run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 

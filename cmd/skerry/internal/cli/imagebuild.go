@@ -28,6 +28,7 @@ type imageBuilder struct {
 	record       *imagebuild.Record
 	file, target string
 	names, args  []string
+	secrets      []string
 	// midLine is set while a command's output lacks its last newline.
 	midLine bool
 }
@@ -51,6 +52,7 @@ func imageBuild(a *app) *cobra.Command {
 	flags.StringVarP(&b.file, "file", "f", "", "the Dockerfile (default: Dockerfile or Containerfile in CONTEXT)")
 	flags.StringArrayVarP(&b.names, "tag", "t", nil, "name of the image, as NAME or NAME:TAG (repeatable)")
 	flags.StringArrayVar(&b.args, "build-arg", nil, "value of an ARG, as NAME=VALUE, or NAME to take it from the environment (repeatable)")
+	flags.StringArrayVar(&b.secrets, "secret", nil, "secret for RUN --mount=type=secret, as id=ID,src=FILE or id=ID,env=VARIABLE (repeatable)")
 	flags.StringVar(&b.target, "target", "", "stage to build (default: the last)")
 	flags.StringVar(&b.builder.Network, "network", "", "network policy of RUN instructions (default: the runner's network.default)")
 	flags.StringVar(&b.builder.Runner, "runner", "", "runner or pool to build on (default: one is chosen)")
@@ -114,13 +116,9 @@ func (b *imageBuilder) run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	o := dockerfile.Options{Target: b.target, Args: map[string]string{}}
-	for _, arg := range b.args {
-		if name, value, ok := strings.Cut(arg, "="); ok {
-			o.Args[name] = value
-		} else if value, ok := os.LookupEnv(name); ok {
-			o.Args[name] = value
-		}
+	o := dockerfile.Options{Target: b.target, Args: dockerfile.ReadArgs(b.args)}
+	if o.Secrets, err = dockerfile.ReadSecrets(b.secrets); err != nil {
+		return err
 	}
 	if o.Context, err = dockerfile.OpenContext(dir, b.file); err != nil {
 		return err

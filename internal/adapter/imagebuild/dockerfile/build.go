@@ -19,6 +19,8 @@ type Options struct {
 	Context *Context
 	// Args replace the defaults of ARG instructions.
 	Args map[string]string
+	// Secrets has the values of secret mounts by id.
+	Secrets map[string][]byte
 	// Target names the stage to build. Empty is the last one.
 	Target string
 	// Platform applies to each FROM without --platform.
@@ -78,8 +80,8 @@ func (b *build) stage(ctx context.Context, index int) (*stage, error) {
 	}
 	def := &b.stages[index]
 	for _, c := range def.Commands {
-		if c, ok := c.(*instructions.CopyCommand); ok && c.From != "" {
-			if _, err := b.earlier(ctx, index, c.From); err != nil {
+		for _, name := range sourcesOf(c) {
+			if _, err := b.earlier(ctx, index, name); err != nil {
 				return nil, b.at(c, err)
 			}
 		}

@@ -12,18 +12,18 @@ import (
 
 func TestParseRefusesByLine(t *testing.T) {
 	for text, want := range map[string]string{
-		"":                                      "no instructions",
-		"ARG A":                                 "no FROM",
-		"RUN true":                              "D:1: only ARG",
-		"FROM a\n\nRUNN true":                   "D:3: unknown instruction",
-		"FROM a\nONBUILD FROM b":                "D:2: FROM isn't allowed",
-		"FROM a\nRUN \\\n --mount=target=/x ls": "D:2: RUN --mount",
-		"FROM a\nRUN --network=host ls":         "D:2: RUN --network=host",
-		"FROM a\nADD --checksum=c a b":          "D:2: ADD --checksum",
-		"FROM a\nADD https://a.example/b /":     "D:2: ADD of a URL",
-		"FROM a\nRUN <<END\nls":                 "D:2: unterminated heredoc; end it",
-		"# a\rFROM a\rRUNN true":                "D:3: unknown instruction",
-		"# caf\xe9\nFROM a\nENV A=caf\xe9":      "D:3: the line is not UTF-8",
+		"":                                     "no instructions",
+		"ARG A":                                "no FROM",
+		"RUN true":                             "D:1: only ARG",
+		"FROM a\n\nRUNN true":                  "D:3: unknown instruction",
+		"FROM a\nONBUILD FROM b":               "D:2: FROM isn't allowed",
+		"FROM a\nRUN \\\n --mount=type=ssh ls": "D:2: RUN --mount",
+		"FROM a\nRUN --network=host ls":        "D:2: RUN --network=host",
+		"FROM a\nADD --checksum=c a b":         "D:2: ADD --checksum",
+		"FROM a\nADD https://a.example/b /":    "D:2: ADD of a URL",
+		"FROM a\nRUN <<END\nls":                "D:2: unterminated heredoc; end it",
+		"# a\rFROM a\rRUNN true":               "D:3: unknown instruction",
+		"# caf\xe9\nFROM a\nENV A=caf\xe9":     "D:3: the line is not UTF-8",
 	} {
 		if _, err := Parse("D", []byte(text)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want %q", text, err, want)

@@ -52,7 +52,14 @@ func readText(path, remedy string) ([]byte, error) {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }()
-	data, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
+	return readLimited(f, path, remedy)
+}
+
+// ReadText reads the text of a Dockerfile for Parse.
+func ReadText(r io.Reader) ([]byte, error) { return readLimited(r, "Dockerfile", shorten) }
+
+func readLimited(r io.Reader, path, remedy string) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(r, maxBytes+1))
 	if err != nil {
 		return nil, err
 	}
@@ -139,7 +146,7 @@ func (f *File) add(node *parser.Node) error {
 // supportedFlags has the flags of the instructions that accept others in BuildKit.
 // --link only changes how layers are cached.
 var supportedFlags = map[string][]string{
-	"RUN":  {"--network"},
+	"RUN":  {"--network", "--mount"},
 	"COPY": {"--from", "--chown", "--chmod", "--link", "--exclude", "--parents"},
 	"ADD":  {"--chown", "--chmod", "--link", "--exclude", "--unpack"},
 }
@@ -147,7 +154,10 @@ var supportedFlags = map[string][]string{
 func unsupported(node *parser.Node, command instructions.Command) error {
 	name := strings.ToUpper(node.Value)
 	for _, flag := range node.Flags {
-		flag, _, _ = strings.Cut(flag, "=")
+		flag, value, _ := strings.Cut(flag, "=")
+		if flag == "--mount" && slices.Contains(strings.Split(value, ","), "type=ssh") {
+			return errSSH
+		}
 		if known, ok := supportedFlags[name]; ok && !slices.Contains(known, flag) {
 			return fmt.Errorf("%s %s is not supported; remove it, or build the image elsewhere and load it", name, flag)
 		}

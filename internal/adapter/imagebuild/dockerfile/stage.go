@@ -37,7 +37,7 @@ func (s *stage) apply(ctx context.Context, command instructions.Command) (err er
 	}
 	switch c := command.(type) {
 	case *instructions.RunCommand:
-		return s.Run(ctx, s.command(c))
+		return s.run(ctx, c)
 	case *instructions.CopyCommand:
 		return s.copy(ctx, c, false)
 	case *instructions.AddCommand:
@@ -66,9 +66,11 @@ func (s *stage) apply(ctx context.Context, command instructions.Command) (err er
 }
 
 func (s *stage) expand(command instructions.Command) error {
-	switch command.(type) {
-	case *instructions.ArgCommand, *instructions.RunCommand: // declare and the shell do it
+	switch c := command.(type) {
+	case *instructions.ArgCommand: // declare does it
 		return nil
+	case *instructions.RunCommand: // only its mounts, because the shell does the rest
+		return c.Expand(s.build.expander(s.env, false))
 	}
 	if c, ok := command.(instructions.SupportsSingleWordExpansion); ok {
 		if err := c.Expand(s.build.expander(s.env, false)); err != nil {
@@ -186,13 +188,21 @@ func (s *stage) copyFrom(ctx context.Context, c *instructions.CopyCommand, to im
 	if strings.Contains(c.From, "$") {
 		return fmt.Errorf("--from cannot have variables; add a stage with FROM %s and name that", c.From)
 	}
-	from, err := s.build.earlier(ctx, s.index, c.From)
-	if from == nil && err == nil {
-		from = &stage{}
-		from.Stage, err = s.build.builder.From(ctx, c.From)
-	}
+	from, err := s.other(ctx, c.From)
 	if err != nil {
 		return err
 	}
-	return s.CopyFrom(ctx, from.Stage, c.SourcePaths, to)
+	return s.CopyFrom(ctx, from, c.SourcePaths, to)
+}
+
+// other returns an earlier stage, or else an image.
+func (s *stage) other(ctx context.Context, name string) (*imagebuild.Stage, error) {
+	from, err := s.build.earlier(ctx, s.index, name)
+	if err != nil {
+		return nil, err
+	}
+	if from == nil {
+		return s.build.builder.From(ctx, name)
+	}
+	return from.Stage, nil
 }

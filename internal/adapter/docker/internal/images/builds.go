@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -73,6 +74,37 @@ func (s builds) classic(w http.ResponseWriter, r *http.Request) error {
 	return j.serve(r.Context(), &stream{w: w})
 }
 
+// LocalBuildPath is Skerry's own route. It has the query and the response of POST /build.
+const LocalBuildPath = "/skerry/build"
+
+// LocalBuild is its body. Its paths are absolute, and on the listener's host.
+type LocalBuild struct {
+	Context, Dockerfile string
+	// Text is that of the Dockerfile, which need not exist.
+	Text    []byte
+	Secrets map[string][]byte
+}
+
+func (s builds) local(w http.ResponseWriter, r *http.Request) error {
+	var body LocalBuild
+	if err := protocol.Decode(r, &body); err != nil {
+		return err
+	}
+	j, err := s.newJob(r)
+	if err != nil {
+		return err
+	}
+	j.options.Secrets = body.Secrets
+	j.file, err = dockerfile.Parse(filepath.Base(body.Dockerfile), body.Text)
+	if err == nil {
+		j.options.Context, err = dockerfile.OpenContext(body.Context, body.Dockerfile)
+	}
+	if err != nil {
+		return protocol.Errorf(http.StatusBadRequest, "%v", err)
+	}
+	return j.serve(r.Context(), &stream{w: w})
+}
+
 func checkBuild(r *http.Request) error {
 	switch query := r.URL.Query(); {
 	case query.Get("version") == string(build.BuilderBuildKit):
@@ -92,7 +124,8 @@ func (s builds) newJob(r *http.Request) (*job, error) {
 	query, c := r.URL.Query(), s.catalog.cluster
 	j := &job{catalog: s.catalog, quiet: protocol.Bool(r, "q"),
 		options: dockerfile.Options{Target: query.Get("target"), Platform: query.Get("platform"), Args: map[string]string{}},
-		builder: imagebuild.Builder{API: c.API, Runner: c.Runner, Network: c.Network, Lease: stepLease, Shared: s.steps, NoCache: protocol.Bool(r, "nocache"), Pull: protocol.Bool(r, "pull")}}
+		builder: imagebuild.Builder{API: c.API, Runner: c.Runner, Network: c.Network, Labels: c.Labels, Lease: stepLease, Shared: s.steps,
+			NoCache: protocol.Bool(r, "nocache"), Pull: protocol.Bool(r, "pull")}}
 	if query.Get("networkmode") == "none" {
 		j.builder.Network = skerryv1.NetworkNone
 	}

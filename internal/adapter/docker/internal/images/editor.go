@@ -12,9 +12,11 @@ import (
 	"github.com/moby/moby/api/types/image"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // editor adds and removes names.
@@ -139,7 +141,7 @@ func (s editor) prune(w http.ResponseWriter, r *http.Request) error {
 	return protocol.JSON(w, http.StatusOK, report)
 }
 
-// pruneSteps removes the cached steps of builds.
+// pruneSteps removes the cached steps of builds, and without filters their cache mounts.
 func (s editor) pruneSteps(w http.ResponseWriter, r *http.Request) error {
 	filters, err := protocol.ParseFilters(r, "until", "label", "label!")
 	if err != nil {
@@ -166,5 +168,26 @@ func (s editor) pruneSteps(w http.ResponseWriter, r *http.Request) error {
 		report.CachesDeleted = append(report.CachesDeleted, m.Id)
 		report.SpaceReclaimed += m.OwnBytes
 	}
+	if len(filters) == 0 {
+		if err := s.pruneMounts(r.Context(), &report); err != nil {
+			return err
+		}
+	}
 	return protocol.JSON(w, http.StatusOK, report)
+}
+
+func (s editor) pruneMounts(ctx context.Context, report *build.CachePruneReport) error {
+	api := skerryv1connect.NewNamedVolumeServiceClient(s.catalog.cluster.API.Connection())
+	res, err := protocol.Call(ctx, api.ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{})
+	for _, v := range res.GetVolumes() {
+		if !strings.HasPrefix(v.Name, imagebuild.CacheVolumePrefix) || len(v.Instances) > 0 {
+			continue
+		}
+		if _, err := protocol.Call(ctx, api.DeleteNamedVolume, &skerryv1.DeleteNamedVolumeRequest{Name: v.Name}); err != nil {
+			return err
+		}
+		report.CachesDeleted = append(report.CachesDeleted, v.Name)
+		report.SpaceReclaimed += v.SizeBytes
+	}
+	return err
 }

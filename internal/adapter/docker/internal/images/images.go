@@ -42,6 +42,7 @@ func (s *Images) Routes() protocol.Routes {
 		"POST /images/{name...}":      byAction(protocol.Routes{"tag": change.tag, "push": refuse("docker push", "use the image by its name, which works on every runner")}),
 		"DELETE /images/{name...}":    change.remove,
 		"POST /build":                 build.classic,
+		"POST " + LocalBuildPath:      build.local,
 		"POST /build/prune":           change.pruneSteps,
 	}
 }
