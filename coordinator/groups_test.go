@@ -133,7 +133,7 @@ func TestNewSpecFieldsAvoidRunnersThatLackThem(t *testing.T) {
 	ann := k.instancesAs(k.token("agent", "ann"))
 	plain := ann.start(&startRequest{Spec: &skerryv1.InstanceSpec{Memory: "1G", TimeoutS: 60}})
 	specs := map[string]*skerryv1.InstanceSpec{"group": {Group: "0"}, "aliases": {Aliases: []string{"a"}}, "hostname": {Hostname: "0"}, "hosts": {Hosts: []string{"a=::1"}},
-		"join": {Join: plain.GetId()}, "scratch": {Scratch: []string{"/a"}}, "main": {Main: &skerryv1.MainProcess{}}, "healthCheck": {HealthCheck: &skerryv1.HealthCheck{}}}
+		"mounts": withVolumes("", "", "v").GetSpec(), "join": {Join: plain.GetId()}, "scratch": {Scratch: []string{"/a"}}, "main": {Main: &skerryv1.MainProcess{}}, "healthCheck": {HealthCheck: &skerryv1.HealthCheck{}}}
 	for field, spec := range specs {
 		_, err := ann.try(&startRequest{Spec: spec, IdempotencyKey: field})
 		wantProblem(t, err, problem.Unsupported, "spec."+field+`: runner "old" is too old`)

@@ -191,7 +191,7 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 		return supervisor.Spec{}, err
 	}
 	spec.Command, spec.Serve = command, p.Serve
-	spec.ID, spec.SealMounts = id, true
+	spec.ID, spec.SealMounts = id, !p.hasReadOnlyScratch()
 	triggerAutomounts(p.ReadOnly)
 	spec.Forward, spec.Link, spec.Secrets = p.forward(), p.link(), p.secrets()
 	spec.CPUs = p.CPUSet

@@ -53,6 +53,12 @@ func (p Policy) hasVolumes() bool {
 	return len(p.Volumes) > 0 || p.Root != nil && slices.ContainsFunc(p.Root.Scratch, func(s supervisor.Scratch) bool { return s.Subpath != "" })
 }
 
+// hasReadOnlyScratch reports whether a writable volume may be mounted inside a read-only one, which
+// Spec.SealMounts would undo. The host command of a writable root has sealed the host's mounts already.
+func (p Policy) hasReadOnlyScratch() bool {
+	return p.writableRoot() && len(p.Root.Scratch) > 1 && slices.ContainsFunc(p.Root.Scratch, func(s supervisor.Scratch) bool { return s.ReadOnly })
+}
+
 // sharesHostFiles reports whether the sandbox gets something that only the agent's host user may open.
 func (p Policy) sharesHostFiles() bool {
 	return p.Workspace != "" || p.EnvPrefix != "" || p.hasVolumes() || len(p.Devices) > 0

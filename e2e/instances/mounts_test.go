@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -31,7 +32,7 @@ func volumeSite(t *testing.T) string {
   sets: {path: %[1]s/lab, projects: ["*"]}
   closed: {path: %[1]s/beside, projects: [other]}
 `, dir))
-	fill := exec.CommandContext(t.Context(), "sh", "-ec", `mkdir -p lab/src/deps lab/out beside; echo code >lab/src/main; echo conf >lab/conf
+	fill := exec.CommandContext(t.Context(), "sh", "-ec", `mkdir -p lab/src/deps lab/src/early lab/src/late lab/out beside; echo code >lab/src/main; echo conf >lab/conf
 		ln -s ../src lab/src/latest; ln -s ../beside lab/up; ln -s "$PWD/beside" lab/host; ln -s /srv lab/image; ln -s .. lab/parent
 		chmod -R a+rX .; chmod -R a+w lab`)
 	fill.Dir = dir
@@ -60,14 +61,27 @@ func TestMountsAndDevicesWithEachKindOfDaemon(t *testing.T) {
 	}
 }
 
+// addSubmount mounts a writable file system. Without root, dir stays an ordinary directory.
+func addSubmount(t *testing.T, dir string) {
+	if os.Getuid() != 0 {
+		return
+	}
+	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64k,mode=777"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = syscall.Unmount(dir, syscall.MNT_DETACH) })
+}
+
 func checkVolumeParts(m devtest.Machines, site string) {
 	t := m.T
+	addSubmount(t, filepath.Join(site, "lab/src/early"))
 	x := m.Start(mounting(&mount{Volume: "lab", Subpath: "src/latest", Path: "/app", ReadOnly: true}, &mount{NamedVolume: "deps", Path: "/app/deps"},
 		&mount{Volume: "lab", Subpath: "out/", Path: "/db"}, &mount{Volume: "lab", Subpath: "conf", Path: "/etc/new/app.conf"},
 		&mount{Volume: "lab", Subpath: "conf", Path: "/etc/hosts", ReadOnly: true}, &mount{Volume: "sets", Path: "/all"}))
+	addSubmount(t, filepath.Join(site, "lab/src/late"))
 	x.Prints("ls /db/; echo result >/db/r; echo more >>/etc/new/app.conf; : >/app/deps/d", "")
-	const read = "cat /app/main /all/out/r /etc/hosts; ls /all/src/deps; touch /app/x /all/x /etc/hosts 2>&1 | grep -c Read-only; test ! -e /data -a ! -e /app/../conf"
-	const seen = "code\nresult\nconf\nmore\n3\n"
+	const read = "cat /app/main /all/out/r /etc/hosts; ls /all/src/deps; touch /app/x /app/early/x /app/late/x /all/x /etc/hosts 2>&1 | grep -c Read-only; test ! -e /data -a ! -e /app/../conf"
+	const seen = "code\nresult\nconf\nmore\n5\n"
 	x.Prints(read, seen)
 	m.Client().Prints(t, &skerryv1.RunOptions{Instance: x.ID, Npu: 1}, read, seen)
 	if data, err := os.ReadFile(filepath.Join(site, "lab/out/r")); string(data) != "result\n" {

@@ -82,7 +82,7 @@ func (s *Service) checkHoldings(ctx context.Context, name string, force bool) (*
 		return held, nil
 	case held == nil:
 		return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, "start or upgrade it and "+removalRemedy,
-			"runner %q may have the only copy of instances or named images; it is down or too old, and this leader has no list of them", name)
+			"runner %q may have the only copy of instances or named images or volumes; it is down or too old, and this leader has no list of them", name)
 	case len(lines) > most:
 		lines = append(lines[:most], "...")
 	}

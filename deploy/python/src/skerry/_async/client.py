@@ -89,7 +89,7 @@ class AsyncClient(AsyncCalls):
         main: True runs the image's ENTRYPOINT and CMD as the main process. A list replaces CMD.
         health_check: a string is a shell command, which runs every 2 seconds and may fail 30 times.
         wait_healthy: also wait until the health check passes.
-        spec: other fields of messages.InstanceSpec, such as user, workdir, memory, workspace, hostname, hosts, join and scratch.
+        spec: other fields of messages.InstanceSpec, such as user, workdir, memory, workspace, hostname, hosts, join, scratch and mounts.
         """
         spec |= service_fields(group, aliases, main, health_check)
         fields = m.InstanceSpec(**{"image": image, "timeout_s": seconds(timeout), "network": network, "env": env or {}, "labels": labels or {}, **spec})
