@@ -23,9 +23,9 @@ func TestI2InstanceTransitions(t *testing.T) {
 	const running, paused, stopped = skerryv1.InstanceRunning, skerryv1.InstancePaused, skerryv1.InstanceStopped
 	h := newInstanceHost(t)
 	request := map[string]func() error{
-		running: func() error { return h.instance().Resume(t.Context(), 0, func() error { return nil }) },
+		running: func() error { return instances.Resume{}.Apply(t.Context(), h.instance()) },
 		paused:  func() error { return h.instance().Pause(t.Context()) },
-		stopped: func() error { return h.instance().Stop(t.Context(), "enough") },
+		stopped: func() error { return h.instance().Stop(t.Context(), &skerryv1.StopInstanceRequest{Reason: "enough"}) },
 	}
 	state, server, marks := running, "", ""
 	for _, restart := range []bool{false, true} {
@@ -111,7 +111,7 @@ func TestI2InstanceEndsWhileTheDaemonIsDown(t *testing.T) {
 		if e := h.ended(server, nil); e.State != skerryv1.StateCancelled && e.State != skerryv1.StateUnknown {
 			t.Errorf("%s: the server ended as %v", want, e.Verdict)
 		}
-		h.must(h.instance().Resume(t.Context(), 0, func() error { return nil }))
+		h.must(instances.Resume{}.Apply(t.Context(), h.instance()))
 		h.awaitState(skerryv1.InstanceRunning)
 	}
 }

@@ -98,6 +98,8 @@ func TestANamedVolumeEndsWithItsPilot(t *testing.T) {
 	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	pilot := s.Pilot("cpu", "")
 	ada := leaveVolume(t, s.Dev, "ada", "cpu")
+	refuseSpec(ada, mounting(&mount{Volume: "sets", Path: "/m"}), problem.NoRunner, "its pilots lack a volume")
+	refuseSpec(ada, chipSpec("true"), problem.NoRunner, "no pool can serve")
 	s.Retire(pilot)
 	awaitLossNotice(ada)
 }

@@ -18,7 +18,7 @@ func TestParseAcceptsComposeNames(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.Equal(p.Hosts, []string{"127.0.0.9\ta.test", "::1\tb"}) || p.Scratch[2].Volume == p.Scratch[3].Volume ||
-		!slices.Equal(p.Scratch[:2], []Scratch{{"v", "/data", false}, {"v", "/workspace", true}}) {
+		!slices.Equal(p.Scratch[:2], []Scratch{{Volume: "v", Path: "/data"}, {Volume: "v", Path: "/workspace", ReadOnly: true}}) {
 		t.Errorf("%+v", p)
 	}
 }
@@ -28,9 +28,9 @@ func TestParseRefuses(t *testing.T) {
 	for text, want := range map[string]string{
 		`group:"a/b"`:            "spec.group",
 		`aliases:"db"`:           "set a group",
-		`hosts:"a=::1"`:          "set an image",
+		`hosts:"a=::1"`:          "from an image",
 		`image:"i" scratch:"/a"`: "set a group",
-		`group:"g" scratch:"/a"`: "set an image",
+		`group:"g" scratch:"/a"`: "from an image",
 		`hostname:"` + strings.Repeat("a", 65) + `"`:     "1 to 64",
 		member + `aliases:""`:                            "spec.aliases",
 		member + `aliases:"127.0.0.2"`:                   "is an address",
