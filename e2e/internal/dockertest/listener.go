@@ -2,6 +2,7 @@
 package dockertest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"os"
@@ -74,7 +75,7 @@ func Listen(t *testing.T, env []string, args ...string) *Listener {
 	t.Helper()
 	home := Home(t)
 	l := &Listener{T: t, Dir: t.TempDir(), args: append([]string{"docker", "--json", "--name", "test"}, args...)}
-	l.own = append([]string{"HOME=" + home, "SKERRY_CONTEXT=" + home + "/context.json", "PATH=" + Programs + ":" + devtest.BinDir + ":/usr/bin:/bin", "PYTHONDONTWRITEBYTECODE=1"}, env...)
+	l.own = append([]string{"HOME=" + home, "SKERRY_CONTEXT=" + home + "/context.json", "PATH=" + Programs + ":" + binDir() + ":/usr/bin:/bin", "PYTHONDONTWRITEBYTECODE=1"}, env...)
 	t.Cleanup(func() {
 		if l.cmd != nil {
 			_, _, _ = l.run("sh", "-c", "docker ps -aq | xargs -r docker rm -f") // the test may have ended the cluster
@@ -91,7 +92,7 @@ func Listen(t *testing.T, env []string, args ...string) *Listener {
 // Start starts the listener again after Kill or Stop.
 func (l *Listener) Start() {
 	l.T.Helper()
-	cmd := exec.Command(filepath.Join(devtest.BinDir, "skerry"), l.args...)
+	cmd := exec.Command(filepath.Join(binDir(), "skerry"), l.args...)
 	cmd.Env, cmd.Stderr = l.own, &l.Log
 	out, err := cmd.StdoutPipe()
 	must(l.T, err)
@@ -186,4 +187,10 @@ func must(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// binDir also serves the packages that do not use devtest.Main.
+func binDir() string {
+	dir, _ := filepath.Abs(cmp.Or(devtest.BinDir, os.Getenv("SKERRY_BIN"), "../../bin")) // the start reports a wrong one
+	return dir
 }
