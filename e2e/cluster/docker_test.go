@@ -13,10 +13,15 @@ import (
 	"skerry.internal/internal/suitetest"
 )
 
+func dockerOn(b *testbed) *dockertest.Listener {
+	l := dockertest.Listen(b.t, []string{"SKERRY_ENDPOINT=" + strings.Join(*b.live.Load(), ","), "SKERRY_CA_FILE=" + b.CAFile, "SKERRY_TOKEN=" + b.newAgent("harness")})
+	l.Run("docker", "load", "-i", imagetest.Busybox(b.t).ArchiveFile(b.t, "box:1"))
+	return l
+}
+
 func TestDockerClientsThroughKills(t *testing.T) {
 	b := up(t, "--runners", "2")
-	l := dockertest.Listen(t, []string{"SKERRY_ENDPOINT=" + strings.Join(*b.live.Load(), ","), "SKERRY_CA_FILE=" + b.CAFile, "SKERRY_TOKEN=" + b.newAgent("harness")})
-	l.Run("docker", "load", "-i", imagetest.Busybox(t).ArchiveFile(t, "box:1"))
+	l := dockerOn(b)
 	script, _ := filepath.Abs("testdata/docker_episodes.py")
 	harness := l.Command(t.Context(), dockertest.Python, script, strconv.Itoa(suitetest.Size(4, 16)))
 	done := make(chan error, 1)
@@ -49,4 +54,17 @@ func TestDockerClientsThroughKills(t *testing.T) {
 			return len(left) == 0
 		})
 	}
+}
+
+// A service without a volume starts first, and must not take the group to another runner.
+func TestDockerClientsFindTheirVolumes(t *testing.T) {
+	l := dockerOn(up(t, "--runners", "2"))
+	l.Expect(`echo 'services:
+  first: {image: "box:1", command: sleep 1000}
+  db: {image: "box:1", command: cat /v/f, volumes: ["v:/v"], depends_on: [first]}
+volumes: {v: {name: $ON, external: true}}' >compose.yaml
+		for ON in r1 r2; do
+			skerry docker --runner $ON -- docker run -v $ON:/v box:1 sh -c "echo from $ON >/v/f"
+			export ON; docker compose -p $ON up -d; docker logs -f $ON-db-1; docker compose -p $ON down
+		done`, "from r1\nfrom r2")
 }

@@ -50,7 +50,7 @@ func (i instance) boot(ctx context.Context, holdMain bool) (in *skerryv1.Instanc
 	}
 	call := i.resume(id, holdMain)
 	if id == "" {
-		if call, err = i.create(holdMain); err != nil {
+		if call, err = i.create(ctx, holdMain); err != nil {
 			return nil, err
 		}
 	}
@@ -82,13 +82,16 @@ func (i instance) resume(id string, holdMain bool) bootCall {
 	}
 }
 
-func (i instance) create(holdMain bool) (bootCall, error) {
+func (i instance) create(ctx context.Context, holdMain bool) (bootCall, error) {
 	r, cfg := i.b.get(), i.b.t.cfg
 	spec, err := i.b.t.spec(r)
 	if err != nil {
 		return nil, err
 	}
 	req := &skerryv1.StartInstanceRequest{Spec: spec, Runner: cfg.Runner, IdempotencyKey: i.key(), FirstUse: !r.Requested, Npu: r.Chips, HoldMain: holdMain}
+	if err := i.b.t.placeGroup(ctx, req); err != nil {
+		return nil, err
+	}
 	i.b.update(func(r *record) { r.Requested = true })
 	return func(ctx context.Context, first bool) (*skerryv1.Instance, error) {
 		req.FirstUse = req.FirstUse && first

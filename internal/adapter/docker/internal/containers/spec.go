@@ -2,6 +2,7 @@ package containers
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"path"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -52,6 +54,44 @@ func (t *Table) addNetwork(s *skerryv1.InstanceSpec, r *record) (err error) {
 	s.Group, s.Network, err = t.placeOf(r)
 	if s.Group != "" {
 		s.Aliases = r.dnsNames()
+	}
+	return err
+}
+
+// placeGroup sends a group's first member where the others can run too. Compose creates them all before it starts one.
+func (t *Table) placeGroup(ctx context.Context, req *skerryv1.StartInstanceRequest) error {
+	if req.Spec.Group == "" {
+		return nil
+	}
+	var members []*record
+	for _, b := range t.where(everyRecord) {
+		r := b.get()
+		if group, _, _ := t.placeOf(r); group != req.Spec.Group {
+			continue
+		}
+		if r.Instance != "" {
+			return nil
+		}
+		members = append(members, r)
+	}
+	for _, r := range members {
+		req.Npu = max(req.Npu, r.Chips)
+	}
+	if !slices.ContainsFunc(members, func(r *record) bool { return len(r.Mounted) > 0 }) {
+		return nil
+	}
+	list, err := protocol.Call(ctx, t.cfg.API.NamedVolumes.ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{})
+	for _, v := range list.GetVolumes() {
+		if !slices.ContainsFunc(members, func(r *record) bool { return r.mounts(v.Name) }) {
+			continue
+		}
+		found, err := protocol.Call(ctx, t.cfg.API.Runners.ListRunners, &skerryv1.ListRunnersRequest{Runner: v.Runner})
+		for _, runner := range found.GetRunners() {
+			if req.Runner == "" || req.Runner == runner.Pool { // otherwise the volume's container reports the conflict
+				req.Runner = runner.Name
+			}
+		}
+		return err
 	}
 	return err
 }

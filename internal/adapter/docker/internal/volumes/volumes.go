@@ -38,7 +38,7 @@ type Volumes struct {
 
 // New keeps its records in dir.
 func New(c *protocol.Cluster, dir string, users func(name string) []string) *Volumes {
-	return &Volumes{c, skerryv1connect.NewNamedVolumeServiceClient(c.API.Connection()), records.Dir[volume.Volume](dir), users}
+	return &Volumes{c, c.API.NamedVolumes, records.Dir[volume.Volume](dir), users}
 }
 
 // Routes returns those below /volumes.
