@@ -61,8 +61,8 @@ func TestDockerClientsFindTheirVolumes(t *testing.T) {
 	l := dockerOn(up(t, "--runners", "2"))
 	l.Expect(`echo 'services:
   first: {image: "box:1", command: sleep 1000}
-  db: {image: "box:1", command: cat /v/f, volumes: ["v:/v"], depends_on: [first]}
-volumes: {v: {name: $ON, external: true}}' >compose.yaml
+  db: {image: "box:1", command: cat /v/f, volumes: ["data:/v"], depends_on: [first]}
+volumes: {data: {name: $ON, external: true}}' >compose.yaml
 		for ON in r1 r2; do
 			skerry docker --runner $ON -- docker run -v $ON:/v box:1 sh -c "echo from $ON >/v/f"
 			export ON; docker compose -p $ON up -d; docker logs -f $ON-db-1; docker compose -p $ON down
