@@ -270,6 +270,8 @@ harnesses() {
 	"${sudo[@]}" cp $lock $to
 }
 [ "$goal" != harness ] || harnesses
+# conda-forge's builds of Compose 5 report the version "dev", which Inspect refuses.
+[ "$goal" != harness ] || conda_tool compose2 bin/docker-compose docker-compose=2.40.1
 
 # Ray and PyTorch as users get them today, so without a lock. conda-forge's builds are some releases behind.
 newest_engines() {

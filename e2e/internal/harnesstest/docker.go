@@ -62,19 +62,25 @@ func (d Docker) Run(t *testing.T, shell func(line string) *exec.Cmd, flags, root
 		return string(out)
 	}
 	run(t, "cp -R "+d.Dir+"/. .; skerry token create --agent bench --network "+Network+" >token")
+	const harbor = "harbor run --env docker --agent oracle --path harbor-tasks --n-concurrent 16 --yes"
 	for _, c := range []struct{ name, command string }{
-		{"SWE-bench", "python grade.py"},
+		{"SWE-bench", "python grade.py $(dirname $(<rex-image))"},
 		{"mini-swe-agent", "python agent.py docker $(<rex-image)"},
 		{"SWE-ReX", "python agent.py swerex_docker $(<rex-image)"},
-		{"Harbor", "harbor run --env docker --agent oracle --path harbor-tasks --n-concurrent 16 --yes"},
+		{"Harbor", harbor},
+		{"Compose5", harbor},
 		{"Inspect", "python evaluate.py"},
 		{"self-checks", "python selfchecks.py " + rootMode},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			const skerry = "SKERRY_TOKEN=$(<token) skerry "
-			out := run(t, skerry+"docker --network "+Network+" "+flags+" -- "+c.command)
-			t.Log(out)
-			if c.name == "Harbor" {
+			compose := "/opt/skerry-tools/compose2/bin"
+			if c.name == "Compose5" {
+				compose = dockertest.Programs
+			}
+			run(t, "rm -rf jobs; ln -sf "+compose+"/docker-compose .docker/cli-plugins/")
+			t.Log(run(t, skerry+"docker --network "+Network+" "+flags+" -- "+c.command))
+			if c.command == harbor {
 				checkTrials(t, shell("").Dir, "", d.rewards, 1)
 			}
 			if left := run(t, skerry+"instance list"); strings.Contains(left, "in_") {
