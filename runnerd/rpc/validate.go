@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -38,6 +39,9 @@ const (
 	maxInstanceArg = 128<<10 - 1
 	// maxInstanceArgs allows for a list of tests or files.
 	maxInstanceArgs = 16384
+	// maxInstanceArgsTotal is Linux's usual limit. A record keeps less, because lists return whole records.
+	maxInstanceArgsTotal = 2 << 20
+	maxRecordedArgs      = 256 << 10
 	// MaxWait bounds how long an answer is held back.
 	MaxWait     = 30 * time.Second
 	defaultWait = 10 * time.Second
@@ -115,7 +119,7 @@ func (s *submitter) commandLaunch(h http.Header, req *skerryv1.RunCommandRequest
 	}
 	most, each, total := maxArgs, maxArg, maxArgsTotal
 	if req.Options.GetInstance() != "" {
-		most, each, total = maxInstanceArgs, maxInstanceArg, 2*maxInstanceArg
+		most, each, total = maxInstanceArgs, maxInstanceArg, maxInstanceArgsTotal
 	}
 	if err := checkArgs("args", req.Args, most, each, total); err != nil {
 		return execution.Launch{}, nil, err
@@ -124,9 +128,20 @@ func (s *submitter) commandLaunch(h http.Header, req *skerryv1.RunCommandRequest
 		return execution.Launch{}, nil, err
 	}
 	argv := append([]string{req.Program}, req.Args...)
-	command := &skerryv1.Command{Argv: argv}
+	command := &skerryv1.Command{Argv: recordedArgv(argv)}
 	l, err := s.launch(h, argv, req.Options, command)
 	return l, command, err
+}
+
+// recordedArgv replaces the arguments beyond maxRecordedArgs with their number.
+func recordedArgv(argv []string) []string {
+	for i, size := 1, 0; i < len(argv); i++ {
+		size += len(argv[i])
+		if size > maxRecordedArgs {
+			return append(slices.Clone(argv[:i]), fmt.Sprintf("[%d more arguments]", len(argv)-i))
+		}
+	}
+	return argv
 }
 
 func checkArgs(field string, args []string, most, each, total int) error {

@@ -83,7 +83,7 @@ func (e *exec) event(action events.Action) {
 	e.b.event(events.Action(fmt.Sprintf("%s: %.1000s", action, strings.Join(e.config.Cmd, " "))), "execID", e.id)
 }
 
-// start reports a refusal before it takes the connection, so that no client takes it for the command's output.
+// start reports a refusal in the stream, as Docker does. Its CLI does not show why an upgrade failed.
 func (e *exec) start(w http.ResponseWriter, r *http.Request) error {
 	var q container.ExecStartRequest
 	if err := protocol.Decode(r, &q); err != nil {
@@ -93,9 +93,10 @@ func (e *exec) start(w http.ResponseWriter, r *http.Request) error {
 		return protocol.Errorf(http.StatusConflict, "exec command %s has already run", e.id)
 	}
 	before := e.b.get()
-	if err := e.submit(before, q); err != nil {
+	refusal := e.submit(before, q)
+	if refusal != nil && (q.Detach || before.Status != container.StateRunning) {
 		e.end(codeCannotRun)
-		return err
+		return refusal
 	}
 	out := &streams.Output{To: io.Discard, Raw: q.Tty, Stdout: e.config.AttachStdout, Stderr: e.config.AttachStderr}
 	if q.Detach {
@@ -109,6 +110,12 @@ func (e *exec) start(w http.ResponseWriter, r *http.Request) error {
 	}
 	defer conn.Close()
 	out.To = lenient{conn}
+	if refusal != nil {
+		e.b.warn("exec refused", refusal)
+		out.Fail(refusal)
+		e.end(codeCannotRun)
+		return nil
+	}
 	e.end(e.finish(before, conn, out))
 	return nil
 }
@@ -154,7 +161,7 @@ func (e *exec) finish(before *record, conn *streams.Conn, out *streams.Output) i
 	code := codeLost
 	if err == nil {
 		e.pid = int(ended.Pid)
-		code, err = report(ended.Verdict, out)
+		code, err = report(ended.Verdict, e.config.Cmd[0], out)
 	}
 	if err == nil {
 		err = e.copyBack(before)

@@ -3,6 +3,7 @@ package containers
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/moby/moby/api/pkg/stdcopy"
@@ -21,18 +22,33 @@ const (
 )
 
 // report returns an exec's exit code, and writes why it has none of its own.
-func report(v *skerryv1.Verdict, out *streams.Output) (int, error) {
+func report(v *skerryv1.Verdict, program string, out *streams.Output) (int, error) {
 	switch v.GetKind() {
 	case skerryv1.VerdictExited:
 		return int(v.GetExitCode()), nil
 	case skerryv1.VerdictSignaled:
 		return codeSignaled + linuxsignal.Number(v.Signal), nil
 	case skerryv1.VerdictStartFailed: // Docker writes this to standard output, where Inspect looks for it
-		return int(cmp.Or(v.GetExitCode(), codeCannotRun)), out.Send(stdcopy.Stdout, []byte(startFailure(v)+"\r\n"))
+		return int(cmp.Or(v.GetExitCode(), codeCannotRun)), out.Send(stdcopy.Stdout, []byte(execFailure(v, program)+"\r\n"))
 	case skerryv1.VerdictLost, "":
 		return codeLost, errors.New("the command's result was lost: " + v.GetDetail())
 	}
 	return int(cmp.Or(v.GetExitCode(), codeKilled)), out.Send(stdcopy.Stderr, []byte("skerry: "+strings.ReplaceAll(v.Kind, "_", " ")+": "+v.Detail+"\n"))
+}
+
+// execFailure has Docker's exact words, by which Inspect chooses its exception.
+func execFailure(v *skerryv1.Verdict, program string) string {
+	for kind, file := range map[string]string{"user": "passwd", "group": "group"} {
+		var name string
+		if _, err := fmt.Sscanf(v.Detail, "there is no "+kind+" %q", &name); err == nil {
+			return fmt.Sprintf("unable to find %s %s: no matching entries in %s file", kind, name, file)
+		}
+	}
+	cause := v.Detail
+	if v.GetExitCode() == codeNotFound {
+		cause = fmt.Sprintf("exec: %q: executable file not found in $PATH", program)
+	}
+	return "OCI runtime exec failed: exec failed: unable to start container process: " + cause
 }
 
 // startFailure has the words from which Docker's CLI derives its exit code.
