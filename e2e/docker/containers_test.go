@@ -99,6 +99,7 @@ func TestDockerClientsPythonSDK(t *testing.T) {
 	t.Parallel()
 	s := dockertest.New(t, "", nil)
 	s.Python("testdata/journey.py")
+	s.Python("testdata/details.py")
 	wantNoInstance(s)
 }
 

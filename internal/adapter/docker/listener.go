@@ -98,7 +98,7 @@ func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 			l.Variables[name] = ""
 		}
 	}
-	l.server.Handler = newHandler(engine{cluster, &l.table, cfg.Version}.routes(), l.table.Routes(), parts.Images.Routes(), parts.Networks.Routes(), parts.Volumes.Routes())
+	l.server.Handler = newHandler(engine{cluster, &l.table, parts.Images, cfg.Version}.routes(), l.table.Routes(), parts.Images.Routes(), parts.Networks.Routes(), parts.Volumes.Routes())
 	l.server.BaseContext = func(net.Listener) context.Context { return ctx }
 	go func() { _ = l.server.Serve(socket) }() // it retries until Close
 	return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/api/types/system"
 
 	"skerry.internal/internal/adapter/docker/internal/containers"
+	"skerry.internal/internal/adapter/docker/internal/images"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/lazyre"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -51,6 +52,7 @@ func newHandler(all ...protocol.Routes) http.Handler {
 type engine struct {
 	cluster *protocol.Cluster
 	table   *containers.Table
+	images  *images.Images
 	version string
 }
 
@@ -99,5 +101,8 @@ func (e engine) info(w http.ResponseWriter, r *http.Request) error {
 		ContainersRunning: counts[container.StateRunning] + counts[container.StateRestarting], ContainersPaused: counts[container.StatePaused],
 		ContainersStopped: counts[container.StateCreated] + counts[container.StateExited]}
 	info.Containers, info.Swarm.LocalNodeState = info.ContainersRunning+info.ContainersPaused+info.ContainersStopped, "inactive"
+	if info.Images, err = e.images.Count(r.Context()); err != nil {
+		return err
+	}
 	return protocol.JSON(w, http.StatusOK, info)
 }

@@ -21,8 +21,9 @@ func attach(b *box, w http.ResponseWriter, r *http.Request) error {
 	ctx, api, now := b.t.ctx, b.t.cfg.API, b.get()
 	follows, replays := protocol.Bool(r, "stream"), protocol.Bool(r, "logs")
 	out := &streams.Output{Raw: now.Config.Tty, Stdout: protocol.Bool(r, "stdout"), Stderr: protocol.Bool(r, "stderr")}
-	var err error
+	keys, err := streams.ParseKeys(r.URL.Query().Get("detachKeys"), now.Config.Tty)
 	switch {
+	case err != nil:
 	case now.Status == container.StatePaused:
 		err = now.notRunning()
 	case now.live() && !replays:
@@ -39,7 +40,7 @@ func attach(b *box, w http.ResponseWriter, r *http.Request) error {
 	}
 	defer conn.Close()
 	b.event(events.ActionAttach)
-	out.To = conn
+	out.To, conn.Keys = conn, keys
 	if replays {
 		err = replay(ctx, api, now, out)
 	}

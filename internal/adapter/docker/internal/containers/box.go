@@ -57,6 +57,8 @@ type record struct {
 
 	// ends counts exits and failed starts. attached counts the clients that wait for the next run's output.
 	ends, attached int
+	// previousCode is the exit code of the run before this one.
+	previousCode int
 	// restarting is set during docker restart, which does not remove the container.
 	restarting, removed bool
 }

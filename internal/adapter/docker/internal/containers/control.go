@@ -138,9 +138,11 @@ func wait(b *box, w http.ResponseWriter, r *http.Request) error {
 	before := b.get()
 	condition := container.WaitCondition(cmp.Or(r.URL.Query().Get("condition"), string(container.WaitConditionNotRunning)))
 	done, known := map[container.WaitCondition]func(*record) bool{
-		container.WaitConditionNotRunning: func(r *record) bool { return !r.live() && r.Status != container.StateRestarting },
-		container.WaitConditionNextExit:   func(r *record) bool { return r.ends > before.ends },
-		container.WaitConditionRemoved:    func(r *record) bool { return r.removed },
+		container.WaitConditionNotRunning: func(r *record) bool {
+			return r.ends > before.ends || !r.live() && r.Status != container.StateRestarting
+		},
+		container.WaitConditionNextExit: func(r *record) bool { return r.ends > before.ends },
+		container.WaitConditionRemoved:  func(r *record) bool { return r.removed },
 	}[condition]
 	if !known {
 		return invalid("invalid condition: %.64q; use not-running, next-exit or removed", condition)
@@ -149,6 +151,9 @@ func wait(b *box, w http.ResponseWriter, r *http.Request) error {
 	end, err := b.await(r.Context(), done)
 	if err != nil {
 		panic(http.ErrAbortHandler)
+	}
+	if end.live() { // it has already restarted
+		end.ExitCode = end.previousCode
 	}
 	response := container.WaitResponse{StatusCode: int64(end.ExitCode)}
 	if end.Error != "" && !end.Started.IsZero() { // the start has reported its own failure

@@ -22,7 +22,10 @@ import (
 )
 
 func (t *Table) create(w http.ResponseWriter, r *http.Request) error {
-	var q container.CreateRequest
+	var q struct {
+		container.CreateRequest
+		MacAddress string // of API versions before 1.52
+	}
 	if err := protocol.Decode(r, &q); err != nil {
 		return err
 	}
@@ -31,6 +34,9 @@ func (t *Table) create(w http.ResponseWriter, r *http.Request) error {
 	}
 	draft := &draft{t: t, record: record{ID: protocol.NewID(), Created: time.Now(), Status: container.StateCreated, Config: *q.Config,
 		HostConfig: *cmp.Or(q.HostConfig, &container.HostConfig{})}, warnings: []string{}}
+	if q.MacAddress != "" {
+		draft.warn("Skerry does not apply the option MacAddress")
+	}
 	if err := draft.complete(r, cmp.Or(q.NetworkingConfig, &network.NetworkingConfig{}).EndpointsConfig); err != nil {
 		return err
 	}
@@ -145,7 +151,7 @@ func variables(pairs []string) map[string]string {
 	return env
 }
 
-var idlePattern = lazyre.New(`(^|[ /])(sleep \S+|tail -[fF] /dev/null|(ba)?sh|cat)$`)
+var idlePattern = lazyre.New(`(^|[ /])(sleep \S+|tail -[fF] /dev/null)$|^(\S+ (-- |-l?c )?)?(\S*/)?((ba)?sh|cat)$`)
 
 // keepsAlive reports whether a main process only keeps its container running for execs.
 func keepsAlive(argv []string) bool {

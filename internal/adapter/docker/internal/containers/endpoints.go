@@ -56,7 +56,7 @@ func (d *draft) connect(name string, endpoint *network.EndpointSettings) error {
 	if len(endpoint.Links)+len(endpoint.DriverOpts)+len(endpoint.MacAddress) > 0 {
 		d.warn("Skerry does not apply an endpoint's links, driver options or MAC address")
 	}
-	d.Networks[found.Name] = &network.EndpointSettings{NetworkID: found.ID, Aliases: endpoint.Aliases}
+	d.Networks[found.Name] = &network.EndpointSettings{NetworkID: found.ID, Aliases: endpoint.Aliases, DriverOpts: endpoint.DriverOpts}
 	return nil
 }
 

@@ -33,6 +33,7 @@ type exec struct {
 	b      *box
 	id     string
 	config container.ExecCreateRequest
+	keys   streams.Keys
 
 	started atomic.Bool
 	// execution is set when submitted is closed, and result when done is.
@@ -46,7 +47,11 @@ func createExec(b *box, w http.ResponseWriter, r *http.Request) error {
 	if err := protocol.Decode(r, &e.config); err != nil {
 		return err
 	}
+	var err error
+	e.keys, err = streams.ParseKeys(e.config.DetachKeys, e.config.Tty)
 	switch now := b.get(); {
+	case err != nil:
+		return err
 	case len(e.config.Cmd) == 0:
 		return invalid("No exec command specified")
 	case e.config.Privileged:
@@ -109,7 +114,7 @@ func (e *exec) start(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	defer conn.Close()
-	out.To = lenient{conn}
+	out.To, conn.Keys = lenient{conn}, e.keys
 	if refusal != nil {
 		e.b.warn("exec refused", refusal)
 		out.Fail(refusal)

@@ -48,7 +48,12 @@ func archive(b *box, w http.ResponseWriter, r *http.Request) error {
 	case now.live():
 		return serve()
 	}
-	return i.whileHeld(serve)
+	return i.whileHeld(func() error {
+		if err := makeDirs(r.Context(), i.files(), b.get().plainDirs()); err != nil {
+			return err
+		}
+		return serve()
+	})
 }
 
 func commit(b *box, w http.ResponseWriter, r *http.Request) error {

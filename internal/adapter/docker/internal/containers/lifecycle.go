@@ -117,6 +117,7 @@ func (l lifecycle) failed(in *skerryv1.Instance, cause error) {
 func (l lifecycle) began(in *skerryv1.Instance) {
 	l.b.note(func(r *record) {
 		r.Runs, r.Status, r.Started = append(r.Runs, in.MainExecution), container.StateRunning, in.Started.AsTime()
+		r.previousCode = r.ExitCode
 		r.ExitCode, r.OOMKilled, r.Error, r.Health = 0, false, "", healthOf(in.Health)
 		r.Address, _ = netip.ParseAddr(in.Address) // only a member has one
 	})

@@ -42,7 +42,7 @@ func (d *draft) addMounts(ctx context.Context) error {
 		case d.mounts(m.Target):
 			err = invalid("Duplicate mount point: %s", m.Target)
 		case m.Type == mount.TypeBind:
-			point.Source = m.Source
+			point.Source, point.Propagation = m.Source, mount.PropagationRPrivate
 			err = d.addBind(m, shared)
 		case m.Type == mount.TypeVolume && m.Source != "":
 			point.Name, point.Driver = m.Source, "local"
@@ -64,7 +64,11 @@ func (d *draft) addMounts(ctx context.Context) error {
 func (d *draft) requestedMounts() ([]mount.Mount, error) {
 	all := slices.Clone(d.HostConfig.Mounts)
 	for _, text := range d.HostConfig.Binds {
-		all = append(all, parseBind(text))
+		m, err := parseBind(text)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, m)
 	}
 	for target := range d.HostConfig.Tmpfs {
 		all = append(all, mount.Mount{Type: mount.TypeTmpfs, Target: target})
@@ -89,10 +93,10 @@ func (d *draft) requestedMounts() ([]mount.Mount, error) {
 }
 
 // parseBind reads [SOURCE:]TARGET[:OPTIONS].
-func parseBind(text string) mount.Mount {
+func parseBind(text string) (mount.Mount, error) {
 	source, rest, hasSource := strings.Cut(text, ":")
 	if !hasSource {
-		return mount.Mount{Type: mount.TypeVolume, Target: text}
+		return mount.Mount{Type: mount.TypeVolume, Target: text}, nil
 	}
 	target, mode, _ := strings.Cut(rest, ":")
 	options := strings.Split(mode, ",")
@@ -101,7 +105,14 @@ func parseBind(text string) mount.Mount {
 	if path.IsAbs(source) {
 		m.Type = mount.TypeBind
 	}
-	return m
+	for _, option := range options {
+		if slices.Contains(mount.Propagations, mount.Propagation(option)) {
+			m.BindOptions.Propagation = mount.Propagation(option)
+		} else if !slices.Contains([]string{"", "ro", "rw", "z", "Z", "nocopy", "consistent", "cached", "delegated"}, option) {
+			return m, invalid("Binds: invalid mode: %.64s; use ro or rw", mode)
+		}
+	}
+	return m, nil
 }
 
 func (d *draft) addVolume(m mount.Mount) error {
@@ -128,6 +139,9 @@ func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesRespo
 		return protocol.Unsupported("a mount of the Docker socket or another socket ("+m.Source+")", "start the other containers from the client")
 	case top == "" || top == "proc" || top == "sys" || top == "dev" && !strings.HasPrefix(path.Clean(m.Source), "/dev/shm/"):
 		return protocol.Unsupported("a mount of the host's "+m.Source, "bind an ordinary directory, or use --shm-size or --gpus")
+	}
+	if o := m.BindOptions; o != nil && o.Propagation != "" && !strings.HasSuffix(string(o.Propagation), "private") {
+		d.warn("Skerry does not apply the bind propagation %.64s", o.Propagation)
 	}
 	list, err := shared()
 	if err != nil {

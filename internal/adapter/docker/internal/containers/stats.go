@@ -16,13 +16,17 @@ import (
 
 // stats has CPU and memory. The API gives a rate of CPU use, so the counters start with each request.
 func stats(b *box, w http.ResponseWriter, r *http.Request) error {
-	s := container.StatsResponse{ID: b.id, Name: "/" + b.get().Name, OSType: "linux"}
-	if err := sample(r.Context(), b, &s); err != nil {
+	var s struct {
+		container.StatsResponse
+		Networks struct{} `json:"networks"` // no interface is measured, but clients expect the key
+	}
+	s.ID, s.Name, s.OSType = b.id, "/"+b.get().Name, "linux"
+	if err := sample(r.Context(), b, &s.StatsResponse); err != nil {
 		return err
 	}
 	continues := !r.URL.Query().Has("stream") || protocol.Bool(r, "stream")
 	for send := protocol.Lines(w); send(s) == nil && continues && pause.For(r.Context(), time.Second) && !b.get().removed; {
-		if sample(r.Context(), b, &s) != nil {
+		if sample(r.Context(), b, &s.StatsResponse) != nil {
 			panic(http.ErrAbortHandler)
 		}
 	}

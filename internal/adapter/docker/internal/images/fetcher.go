@@ -180,10 +180,11 @@ func (s fetcher) load(w http.ResponseWriter, r *http.Request) error {
 	}
 	res, err := instanceio.Send(r.Context(), s.catalog.cluster.API.Images.UploadImage, &skerryv1.UploadImageRequest{Runner: runner}, r.Body,
 		func(data []byte) *skerryv1.UploadImageRequest { return &skerryv1.UploadImageRequest{Data: data} })
+	out := &stream{w: w, lines: protocol.Lines(w)} // the SDK expects a bad archive's error there
 	if err != nil {
-		return err
+		return out.fail(err)
 	}
-	out, m := &stream{w: w}, res.Image
+	m := res.Image
 	s.catalog.event(events.ActionLoad, m.Id, m.Id)
 	for _, name := range ownNames(m) {
 		name, _ = familiar(name) // the runner has parsed it

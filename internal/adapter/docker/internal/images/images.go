@@ -14,6 +14,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/imagebuild/dockerfile"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -68,6 +69,12 @@ func (s *Images) Find(ctx context.Context, name string) (*skerryv1.Image, error)
 	return s.catalog.find(ctx, name)
 }
 
+// Count returns the number of images, up to one page of them.
+func (s *Images) Count(ctx context.Context) (int, error) {
+	found, _, err := s.catalog.page(ctx, "", "")
+	return len(joined(found)), err
+}
+
 // Commit stores an instance's files as a request to POST /commit asks. config is the container's.
 func (s *Images) Commit(r *http.Request, instance string, config *container.Config) (imageID string, err error) {
 	query, cluster := r.URL.Query(), s.catalog.cluster
@@ -92,6 +99,12 @@ func (s *Images) Commit(r *http.Request, instance string, config *container.Conf
 		cluster.Warn("a container is always paused during a commit")
 	}
 	res, err := cluster.API.Instances.SnapshotInstance(r.Context(), connect.NewRequest(req))
+	if problem.Of(err).GetReason() == problem.InstanceNotRunning { // its main process has just ended
+		wait := &skerryv1.GetInstanceRequest{InstanceId: instance, WaitStopped: true, WaitMs: new(uint32(30_000))}
+		if _, err = protocol.Call(r.Context(), cluster.API.Instances.GetInstance, wait); err == nil {
+			res, err = cluster.API.Instances.SnapshotInstance(r.Context(), connect.NewRequest(req))
+		}
+	}
 	if err != nil {
 		return "", err
 	}

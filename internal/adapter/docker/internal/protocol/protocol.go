@@ -138,11 +138,12 @@ func Time(name, text string) (time.Time, error) {
 	if ago, err := time.ParseDuration(text); err == nil {
 		return time.Now().Add(-ago), nil
 	}
-	at, err := time.Parse(time.RFC3339Nano, text)
-	if err != nil {
-		return at, Errorf(http.StatusBadRequest, "%s: %.64q is not a time; use seconds since 1970", name, text)
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", "2006-01-02Z07:00", time.DateOnly} {
+		if at, err := time.ParseInLocation(layout, text, time.Local); err == nil {
+			return at, nil
+		}
 	}
-	return at, nil
+	return time.Time{}, Errorf(http.StatusBadRequest, "%s: %.64q is not a time; use seconds since 1970", name, text)
 }
 
 // NewID returns 64 hexadecimal digits. The first is a letter, so that the short form is a host name.

@@ -23,6 +23,9 @@ import (
 
 // Conn is the hijacked connection of an attach or an exec.
 type Conn struct {
+	// Keys, if set before Serve, close the connection when the client types them.
+	Keys Keys
+
 	conn     net.Conn
 	input    *bufio.Reader
 	headRead sync.Once
@@ -71,7 +74,8 @@ func (c *Conn) feed(ctx context.Context, to instanceio.Input, closes bool) error
 	buf := make([]byte, 64<<10)
 	for {
 		n, end := c.input.Read(buf)
-		err := to.Write(ctx, buf[:n], end != nil && closes)
+		data, detached := c.Keys.scan(buf[:n])
+		err := to.Write(ctx, data, end != nil && closes)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -80,6 +84,8 @@ func (c *Conn) feed(ctx context.Context, to instanceio.Input, closes bool) error
 			return nil
 		case err != nil:
 			return fmt.Errorf("write standard input: %w", err)
+		case detached:
+			return c.conn.Close()
 		case end != nil:
 			return nil //nolint:nilerr // any end of the client's input
 		}
