@@ -56,7 +56,8 @@ func TestReport(t *testing.T) {
 	}{
 		{&skerryv1.Verdict{Kind: skerryv1.VerdictExited, ExitCode: new(int32(3))}, 3, ""},
 		{&skerryv1.Verdict{Kind: skerryv1.VerdictSignaled, Signal: "SIGTERM"}, 143, ""},
-		{&skerryv1.Verdict{Kind: skerryv1.VerdictStartFailed, ExitCode: new(int32(127)), Detail: "x"}, 127, "unable to start container process: x (executable file not found)\r\n"},
+		{&skerryv1.Verdict{Kind: skerryv1.VerdictStartFailed, ExitCode: new(int32(127)), Detail: "x"}, 127,
+			"OCI runtime exec failed: exec failed: unable to start container process: exec: \"prog\": executable file not found in $PATH\r\n"},
 		{&skerryv1.Verdict{Kind: skerryv1.VerdictOOMKilled, ExitCode: new(int32(0)), Detail: "x"}, 137, "skerry: oom killed: x\n"},
 		{&skerryv1.Verdict{Kind: skerryv1.VerdictLost}, codeLost, ""},
 		{nil, codeLost, ""},
