@@ -2,12 +2,15 @@ package docker
 
 import (
 	"fmt"
+	"net"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
+	"skerry.internal/internal/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -111,4 +114,23 @@ func TestDockerClientsAsACommand(t *testing.T) {
 	// The next listener cleans up after one that was killed.
 	s.Expect(`fails skerry docker -- sh -c 'docker run -d $IMAGE sleep 1000; kill -9 $PPID'; skerry instance list; skerry docker -- true`, "137 ", "running")
 	wantNoInstance(s)
+}
+
+func TestDockerClientsAfterARestart(t *testing.T) {
+	t.Parallel()
+	s := dockertest.New(t, "", nil)
+	address := suitetest.FreeAddress(t)
+	s.Expect(`docker run -d --name web -p `+address+`:80 $IMAGE httpd -f -h /etc; docker run -d --name ends $IMAGE sleep 1000
+		docker tag $IMAGE own; fails docker run --network nope own true`, "network nope not found")
+	ends := s.Machines.Adopt(s.Shell(`docker inspect -f '{{.NetworkSettings.SandboxID}}' ends`))
+	s.Kill()
+	ends.Halt()
+	other, err := net.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Start()
+	other.Close()
+	s.Expect(until+`until_ok curl -f `+address+`/hostname; docker wait ends || true; docker inspect -f '{{.State.ExitCode}} {{.State.FinishedAt}}' ends`,
+		"143 "+ends.Get().Stopped.AsTime().Format(time.RFC3339Nano))
 }

@@ -58,7 +58,7 @@ func dockerCommand(a *app) *cobra.Command {
 	flags.StringVar(&cfg.Runner, "runner", "", "runner or pool for the containers (default: each is placed on any runner)")
 	flags.StringVar(&cfg.Network, "network", "", "network policy of containers and builds (default: the runner's)")
 	flags.StringVar(&cfg.Name, "name", "", "name of the listener, by which a later one finds its containers (default: none with a command, otherwise \"default\")")
-	flags.DurationVar(&cfg.Lease, "lease", 30*time.Minute, "how long containers can outlive the listener")
+	flags.DurationVar(&cfg.Lease, "lease", 30*time.Minute, "how long containers run on while the listener is down or cannot reach them")
 	return c
 }
 

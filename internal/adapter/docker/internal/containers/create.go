@@ -89,12 +89,20 @@ func (d *draft) complete(r *http.Request, endpoints map[string]*network.Endpoint
 		return err
 	}
 	if err := d.addNetworks(endpoints); err != nil {
-		return err
+		return notAboutImage(err)
 	}
 	if d.Chips > 0 && !keepsAlive(d.argv()) {
 		d.warn("The container's main process holds its chips, so docker exec gets none. With a main process such as sleep, each exec leases them instead.")
 	}
-	return d.addMounts(r.Context())
+	return notAboutImage(d.addMounts(r.Context()))
+}
+
+// notAboutImage replaces the status 404, at which clients would pull the image.
+func notAboutImage(err error) error {
+	if e, ok := errors.AsType[*protocol.Error](err); ok && e.Status == http.StatusNotFound {
+		return invalid("%v", err)
+	}
+	return err
 }
 
 // mergeImage completes the configuration by Docker's rules.

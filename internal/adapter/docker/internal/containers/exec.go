@@ -100,6 +100,7 @@ func (e *exec) start(w http.ResponseWriter, r *http.Request) error {
 	before := e.b.get()
 	refusal := e.submit(before, q)
 	if refusal != nil && (q.Detach || before.Status != container.StateRunning) {
+		e.b.warn("exec not started", err) // Docker's CLI shows only the status
 		e.end(codeCannotRun)
 		return refusal
 	}

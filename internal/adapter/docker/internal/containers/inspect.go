@@ -38,7 +38,7 @@ func endpoints(r *record) map[string]*network.EndpointSettings {
 }
 
 func summary(r *record) container.Summary {
-	s := container.Summary{ID: r.ID, Names: []string{"/" + r.Name}, Image: r.Config.Image, ImageID: r.ImageID, Command: strings.Join(r.argv(), " "),
+	s := container.Summary{ID: r.ID, Names: []string{"/" + r.Name}, Image: r.Config.Image, ImageID: r.ImageID, Command: commandText(r.argv()),
 		Created: r.Created.Unix(), Labels: r.Config.Labels, State: r.Status, Status: statusText(r), Mounts: r.Mounts, Ports: []container.PortSummary{},
 		NetworkSettings: &container.NetworkSettingsSummary{Networks: endpoints(r)}, Health: &container.HealthSummary{Status: container.NoHealthcheck}}
 	s.HostConfig.NetworkMode = string(r.HostConfig.NetworkMode)
@@ -55,6 +55,15 @@ func summary(r *record) container.Summary {
 		}
 	}
 	return s
+}
+
+func commandText(argv []string) string {
+	for i, arg := range argv {
+		if i > 0 && strings.Contains(arg, " ") {
+			argv[i] = "'" + arg + "'"
+		}
+	}
+	return strings.Join(argv, " ")
 }
 
 func statusText(r *record) string {

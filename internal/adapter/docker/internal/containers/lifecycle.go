@@ -3,6 +3,7 @@ package containers
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"net/netip"
 	"slices"
@@ -122,12 +123,8 @@ func (l lifecycle) began(in *skerryv1.Instance) {
 		r.Address, _ = netip.ParseAddr(in.Address) // only a member has one
 	})
 	l.b.event(events.ActionStart)
-	l.follow(in)
-}
-
-func (l lifecycle) follow(in *skerryv1.Instance) {
 	l.b.ports.serve(l.b.t.ctx, l.b.t.cfg.Cluster, in.Id)
-	go watcher{l.b}.run(in)
+	go watcher(l).run(in)
 }
 
 // recover continues what an earlier listener was doing.
@@ -137,10 +134,10 @@ func (l lifecycle) recover() {
 	case r.Ending:
 		go l.finish()
 	case r.live():
-		if err := l.openPorts(r.Ports); err != nil {
-			b.warn("ports not published again", err)
+		if err := l.reopenPorts(r); err != nil {
+			b.warn("ports are published again as soon as they are free", errors.Unwrap(err))
 		}
-		l.follow(&skerryv1.Instance{Id: r.Instance})
+		go watcher(l).run(&skerryv1.Instance{Id: r.Instance})
 	case r.Requested:
 		b.busy.Lock()
 		go func() {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"time"
 
 	"github.com/moby/moby/api/types/network"
 
@@ -108,4 +109,23 @@ func (p ports) close() {
 	for l := range p {
 		_ = l.Close()
 	}
+}
+
+// reopenPorts publishes the ports that an earlier listener had, and keeps trying during that run.
+func (l lifecycle) reopenPorts(during *record) error {
+	b := l.b
+	b.busy.Lock()
+	defer b.busy.Unlock()
+	if b.get().ends > during.ends {
+		return nil
+	}
+	open, _, err := openPorts(during.Ports)
+	if err != nil {
+		open.close()
+		time.AfterFunc(retryPause, func() { _ = l.reopenPorts(during) })
+		return err
+	}
+	b.ports = open
+	open.serve(b.t.ctx, b.t.cfg.Cluster, during.Instance)
+	return nil
 }

@@ -3,6 +3,7 @@ package containers
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -39,6 +40,9 @@ func (w watcher) run(in *skerryv1.Instance) {
 	}
 	b.note(func(r *record) {
 		r.Ending, r.Finished, r.ExitCode, r.OOMKilled = true, time.Now(), int(in.GetExitCode()), in.GetOomKilled()
+		if in.GetStopped() != nil {
+			r.Finished = in.Stopped.AsTime()
+		}
 		if err != nil {
 			r.ExitCode, r.Error = cmp.Or(r.ExitCode, codeLost), protocol.Message(err)
 		}
@@ -74,7 +78,7 @@ func (w watcher) awaitStop(in *skerryv1.Instance) (*skerryv1.Instance, error) {
 		case isGone(err), !client.Temporary(err) && problem.Of(err) != nil && connect.CodeOf(err) != connect.CodeInternal:
 			return nil, err
 		case time.Since(seen) > cfg.Lease || !pause.For(ctx, retryPause/4):
-			return nil, err
+			return nil, fmt.Errorf("its instance was unreachable for the whole --lease: %w", err)
 		}
 	}
 	return in, nil
@@ -110,6 +114,7 @@ func (w watcher) noteHealth(now *container.Health, running bool) {
 	before := cmp.Or(w.b.get().Health, &container.Health{})
 	w.b.update(func(r *record) { r.Health = now })
 	if running && now.Status != before.Status {
+		_ = w.b.save() // the next listener also asks for it
 		w.b.event(events.ActionHealthStatus + ": " + events.Action(now.Status))
 	}
 }
