@@ -89,6 +89,7 @@ func (e *exec) event(action events.Action) {
 }
 
 // start reports a refusal in the stream, as Docker does. Its CLI does not show why an upgrade failed.
+// The Python SDK does, and would take the stream for the command's output.
 func (e *exec) start(w http.ResponseWriter, r *http.Request) error {
 	var q container.ExecStartRequest
 	if err := protocol.Decode(r, &q); err != nil {
@@ -99,8 +100,7 @@ func (e *exec) start(w http.ResponseWriter, r *http.Request) error {
 	}
 	before := e.b.get()
 	refusal := e.submit(before, q)
-	if refusal != nil && (q.Detach || before.Status != container.StateRunning) {
-		e.b.warn("exec not started", err) // Docker's CLI shows only the status
+	if refusal != nil && (q.Detach || before.Status != container.StateRunning || strings.HasPrefix(r.UserAgent(), "docker-sdk-python")) {
 		e.end(codeCannotRun)
 		return refusal
 	}
