@@ -36,7 +36,8 @@ func TestDockerClientsRunContainers(t *testing.T) {
 		docker start two; docker kill two; docker inspect -f '{{.State.Status}} {{.State.ExitCode}}' two; docker rm two
 		docker events --since 1 --until $(date +%s.%N) --filter container=two --filter event=die --filter event=destroy --format '{{.Action}}'`,
 		"already in use", "container is running", "137 ", "127 ", "is paused", "two running\n", "iB / ", "two\n0\n3\nbye\n", "3000000 /big", "exited 137\n", "die\ndie\ndestroy\n")
-	s.Expect(`docker run -d --name again --restart on-failure:2 $IMAGE sh -c 'echo try; exit 4' >/dev/null; docker wait again; docker logs again; docker rm again`, "4\ntry\ntry\ntry\nagain")
+	s.Expect(until+`docker run -d --name again --restart on-failure:2 $IMAGE sh -c 'echo try; exit 4' >/dev/null
+		until_ok sh -c 'docker ps -qf name=again -f status=exited | grep .'; docker wait again; docker logs again; docker rm again`, "4\ntry\ntry\ntry\nagain")
 	s.Machines.D.RequireCgroups()
 	s.Expect(`fails docker run --name big -m 32m $IMAGE dd if=/dev/zero of=/dev/null bs=200M count=1; docker inspect -f '{{.State.OOMKilled}}' big`, "137 ", "true")
 }

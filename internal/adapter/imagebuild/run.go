@@ -124,7 +124,14 @@ func (b *Builder) run(ctx context.Context, req *skerryv1.RunCommandRequest, said
 	}
 	v := e.GetVerdict()
 	if v.GetKind() == skerryv1.VerdictExited {
-		return fmt.Errorf("the command exited with code %d (execution %s)", v.GetExitCode(), e.Id)
+		return &ExitError{e}
 	}
 	return fmt.Errorf("the command ended as %s (execution %s)", strings.TrimSuffix(v.GetKind()+": "+cmp.Or(v.GetDetail(), v.GetSignal()), ": "), e.GetId())
+}
+
+// ExitError reports a step's command that exited with a code other than 0.
+type ExitError struct{ Execution *skerryv1.Execution }
+
+func (e *ExitError) Error() string {
+	return fmt.Sprintf("the command exited with code %d (execution %s)", e.Execution.Verdict.GetExitCode(), e.Execution.Id)
 }

@@ -170,6 +170,10 @@ func (j *job) serve(ctx context.Context, out *stream) error {
 	finish := record.Track(ctx, &j.builder, j.names, protocol.Message)
 	m, err := j.build(ctx)
 	finish(m, err)
+	if exit, ok := errors.AsType[*imagebuild.ExitError](err); ok { // clients look for Docker's words
+		e := exit.Execution
+		err = fmt.Errorf("%w\nThe command '%.1000s' returned a non-zero code: %d", err, strings.Join(e.Command.GetArgv(), " "), e.Verdict.GetExitCode())
+	}
 	if err != nil {
 		if j.quiet { // Docker shows the output after all
 			for _, line := range record.Lines() {
