@@ -67,6 +67,7 @@ func (t tree) compare(records map[string]record, side func(record) stamp) (chang
 	moved := map[stamp]bool{} // a file may have been renamed over one with the same stamp
 	for name, r := range records {
 		was := side(r)
+		was.Recent = false
 		if was.Type == tar.TypeReg && t[name] != was {
 			moved[was] = true
 		}

@@ -1,0 +1,19 @@
+package files
+
+import (
+	"archive/tar"
+	"fmt"
+	"testing"
+)
+
+func TestRenameOverTheSameStamp(t *testing.T) {
+	old := stamp{Type: tar.TypeReg, Size: 1, Time: 1}
+	recent := old
+	recent.Recent = true
+	for _, from := range []stamp{old, recent} {
+		records := map[string]record{"from": {Client: from}, "to": {Client: old}}
+		if got := fmt.Sprint(tree{"to": old}.compare(records, func(r record) stamp { return r.Client })); got != "[to] [from]" {
+			t.Errorf("%+v: got %s", from, got)
+		}
+	}
+}
