@@ -39,7 +39,7 @@ type AuditRecord struct {
 	TokenId string `protobuf:"bytes,8,opt,name=token_id,json=tokenId,proto3" json:"token_id,omitempty"`
 	// The caller's IP address.
 	Address string `protobuf:"bytes,9,opt,name=address,proto3" json:"address,omitempty"`
-	// "api", "cli", "mcp", "console", "e2b", "worker" or "socket".
+	// "api", "cli", "mcp", "console", "e2b", "docker", "worker" or "socket".
 	Via string `protobuf:"bytes,10,opt,name=via,proto3" json:"via,omitempty"`
 	// The MCP tool that made the call.
 	Tool string `protobuf:"bytes,11,opt,name=tool,proto3" json:"tool,omitempty"`

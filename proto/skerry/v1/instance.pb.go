@@ -53,7 +53,7 @@ type InstanceSpec struct {
 	EnvironmentId string `protobuf:"bytes,14,opt,name=environment_id,json=environmentId,proto3" json:"environment_id,omitempty"`
 	// Volumes to mount at /data/NAME.
 	Volumes []string `protobuf:"bytes,15,rep,name=volumes,proto3" json:"volumes,omitempty"`
-	// Delete the instance when it stops.
+	// Delete the instance when it stops, or a minute after its main process has ended.
 	Ephemeral bool `protobuf:"varint,16,opt,name=ephemeral,proto3" json:"ephemeral,omitempty"`
 	// What the timeout does to a running instance: "stop" (the default), "delete", or "pause",
 	// which also renews it for the runner's max_timeout. A paused instance always stops.
@@ -79,7 +79,7 @@ type InstanceSpec struct {
 	Main *MainProcess `protobuf:"bytes,25,opt,name=main,proto3" json:"main,omitempty"`
 	// Its fields replace those of the image's check. Unset: the image's check runs only with main.
 	HealthCheck *HealthCheck `protobuf:"bytes,26,opt,name=health_check,json=healthCheck,proto3" json:"health_check,omitempty"`
-	// Further directories to mount. They need an image.
+	// Further directories or files to mount. They need an image.
 	Mounts        []*InstanceMount `protobuf:"bytes,27,rep,name=mounts,proto3" json:"mounts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -393,7 +393,7 @@ type MainProcess struct {
 	Cmd []string `protobuf:"bytes,2,rep,name=cmd,proto3" json:"cmd,omitempty"`
 	// What a stop sends first, such as "SIGINT". Empty: the image's STOPSIGNAL, or SIGTERM.
 	StopSignal string `protobuf:"bytes,3,opt,name=stop_signal,json=stopSignal,proto3" json:"stop_signal,omitempty"`
-	// Seconds from that signal to SIGKILL, at most the runner's max_grace. Unset: 10.
+	// Seconds from that signal to SIGKILL, lowered to the runner's max_grace. Unset: 10.
 	StopTimeoutS *uint32 `protobuf:"varint,4,opt,name=stop_timeout_s,json=stopTimeoutS,proto3,oneof" json:"stop_timeout_s,omitempty"`
 	// Set: its standard input is written by WriteInput.
 	Interactive *Interactive `protobuf:"bytes,5,opt,name=interactive,proto3" json:"interactive,omitempty"`

@@ -2206,7 +2206,7 @@ class MainProcess(Message):
     """What a stop sends first, such as "SIGINT". Empty: the image's STOPSIGNAL, or SIGTERM."""
 
     stop_timeout_s: int | None = None
-    """Seconds from that signal to SIGKILL, at most the runner's max_grace. Unset: 10."""
+    """Seconds from that signal to SIGKILL, lowered to the runner's max_grace. Unset: 10."""
 
     interactive: Interactive = unset(Interactive)
     """Set: its standard input is written by WriteInput."""
@@ -2282,7 +2282,7 @@ class InstanceSpec(Message):
     """Volumes to mount at /data/NAME."""
 
     ephemeral: bool = False
-    """Delete the instance when it stops."""
+    """Delete the instance when it stops, or a minute after its main process has ended."""
 
     on_timeout: str = ""
     """What the timeout does to a running instance: "stop" (the default), "delete", or "pause",
@@ -2319,7 +2319,7 @@ class InstanceSpec(Message):
     """Its fields replace those of the image's check. Unset: the image's check runs only with main."""
 
     mounts: Sequence[InstanceMount] = ()
-    """Further directories to mount. They need an image."""
+    """Further directories or files to mount. They need an image."""
 
 
 class InstanceHealth(Message):
