@@ -19,7 +19,6 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/sandbox/supervisor/internal/proc"
 )
 
 var networkPercent = flag.Int("percent", 100, "size of the network measurements")

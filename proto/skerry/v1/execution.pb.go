@@ -702,7 +702,7 @@ func (x *RunShellResponse) GetExecution() *Execution {
 type RunCommandRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Program string                 `protobuf:"bytes,1,opt,name=program,proto3" json:"program,omitempty"`
-	// At most 256, each at most 16 KiB, together at most 64 KiB. In an instance: 128 and 256 KiB.
+	// At most 256, each at most 16 KiB, together at most 64 KiB. In an instance: 16384, 128 KiB and 2 MiB.
 	Args          []string    `protobuf:"bytes,2,rep,name=args,proto3" json:"args,omitempty"`
 	Options       *RunOptions `protobuf:"bytes,3,opt,name=options,proto3" json:"options,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -809,7 +809,7 @@ class ExecutionService:
     ) -> m.RunCommandResponse:
         """RunCommand runs a program without a shell.
 
-        args: At most 256, each at most 16 KiB, together at most 64 KiB. In an instance: 128 and 256 KiB.
+        args: At most 256, each at most 16 KiB, together at most 64 KiB. In an instance: 16384, 128 KiB and 2 MiB.
         """
         return await self._link.start(
             "skerry.v1.ExecutionService/RunCommand",
