@@ -32,6 +32,6 @@ func statInside(dir, name string) (os.FileInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer root.Close()
+	defer func() { _ = root.Close() }()
 	return root.Stat(name)
 }

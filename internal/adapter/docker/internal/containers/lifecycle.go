@@ -55,7 +55,7 @@ func (l lifecycle) start(from ...container.ContainerState) (started bool, err er
 }
 
 func (l lifecycle) launch(ctx context.Context, r *record) (*skerryv1.Instance, error) {
-	i := instance{l.b}
+	i := instance(l)
 	if err := l.openPorts(wantedPorts(r)); err != nil {
 		return nil, err
 	}
@@ -151,7 +151,7 @@ func (l lifecycle) recover() {
 
 // recoverStart adopts a run that was not recorded, so that it is not started again.
 func (l lifecycle) recoverStart(r *record) error {
-	i, ctx := instance{l.b}, l.b.t.ctx
+	i, ctx := instance(l), l.b.t.ctx
 	id, err := i.id(ctx)
 	if id == "" {
 		return err
@@ -174,7 +174,7 @@ func (l lifecycle) recoverStart(r *record) error {
 
 // finish copies the bind mounts back, and only then lets clients see that the container has ended.
 func (l lifecycle) finish() {
-	b, i := l.b, instance{l.b}
+	b, i := l.b, instance(l)
 	b.busy.Lock()
 	defer b.busy.Unlock()
 	b.ports.close()
@@ -236,7 +236,7 @@ func (l lifecycle) autoRemove() {
 	if r := l.b.get(); !r.HostConfig.AutoRemove || r.restarting {
 		return
 	}
-	if err := (instance{l.b}).delete(l.b.t.ctx); err != nil {
+	if err := instance(l).delete(l.b.t.ctx); err != nil {
 		l.b.warn("instance not deleted; its runner will do that later", err)
 	}
 	if l.b.t.ctx.Err() == nil {

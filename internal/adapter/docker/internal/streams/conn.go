@@ -78,7 +78,7 @@ func (c *Conn) feed(ctx context.Context, to instanceio.Input, closes bool) error
 		err := to.Write(ctx, data, end != nil && closes)
 		switch {
 		case ctx.Err() != nil:
-			return nil
+			return nil //nolint:nilerr // the process has ended
 		case errors.Is(err, instanceio.ErrInputClosed), problem.Of(err).GetReason() == problem.NotRunning:
 			_, _ = c.input.WriteTo(io.Discard) // the client may write all before it reads
 			return nil
