@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 
 	"skerry.internal/internal/sandboxnet"
@@ -15,6 +16,15 @@ var resolvConf = "nameserver " + sandboxnet.Resolver.String() + "\noptions attem
 func (p Policy) link() *sandboxnet.Link {
 	if p.Join != "" || p.Network == NetworkHost || !p.Link.Routed && !p.Serve {
 		return nil
+	}
+	if !p.Serve { // only an instance's init uses loopback addresses, and more policies can share a prepared sandbox without them
+		var routed []netip.AddrPort
+		for _, listed := range p.Link.Listed {
+			if !listed.Addr().IsLoopback() {
+				routed = append(routed, listed)
+			}
+		}
+		p.Link.Listed = routed
 	}
 	return &p.Link
 }

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -48,12 +49,13 @@ func TestI7PreparedSandboxesGetTheirCommandsPolicy(t *testing.T) {
 	}
 	ca := private("ca.pem", string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})))
 	secret, address := private("secret", "one\n"), devtest.Page(t)
+	other := "other.example" + address[strings.LastIndex(address, ":"):] // a prepared sandbox has its ports already
 	policy := func(key, also string) string {
 		return fmt.Sprintf("{allow: [%q, %q], headers: [{host: %[1]q, tls: true, ca_file: %[3]q, name: Key, value_file: %[4]q}], secrets: [{env: TOKEN, value_file: %[5]q}, {file: token, value_file: %[5]q}]}",
 			server.Listener.Addr(), also, ca, private(key, key), secret)
 	}
 	configure := func(a string) string {
-		return private("runnerd.yaml", fmt.Sprintf("network: {policies: {a: %s, b: %s, plain: {allow: [%q]}}}", a, policy("key-b", "other.example"), address))
+		return private("runnerd.yaml", fmt.Sprintf("network: {policies: {a: %s, b: %s, plain: {allow: [%q]}}}", a, policy("key-b", other), address))
 	}
 	d := devtest.NewWith(t, []string{"--runner-config", configure(policy("key-a", address))})
 	c, launches := d.Admin(), map[string]int{}
@@ -70,9 +72,12 @@ func TestI7PreparedSandboxesGetTheirCommandsPolicy(t *testing.T) {
 	private("secret", "two\n")
 	run("a", "prepared", "two two key-a the page")
 	run("b", "prepared", "two two key-b")
-	configure(policy("key-c", "other.example"))
+	configure(policy("key-c", other))
 	d.Command(nil, "daemon", "reload", "--all")
 	run("a", "prepared", "two two key-c")
+	configure(policy("key-c", "other.example"))
+	d.Command(nil, "daemon", "reload", "--all")
+	run("a", "cold", "two two key-c")
 
 	if err := os.Remove(secret); err != nil {
 		t.Fatal(err)
