@@ -86,6 +86,11 @@ func instanceList(a *app) *cobra.Command {
 					rows = append(rows, []string{in.Id, stateText(in), in.Agent, in.Runner, imageText(in.GetSpec().GetImage()), expires, display.OrDash(clip(pairsText(in.GetSpec().GetLabels()))),
 						display.Size(in.DiskBytes), groupText(in.GetSpec())})
 				}
+				if !slices.ContainsFunc(res.Instances, func(in *skerryv1.Instance) bool { return in.GetSpec().GetGroup() != "" }) {
+					for i, row := range rows {
+						rows[i] = row[:len(row)-1]
+					}
+				}
 				return a.page(rows, res.NextPageToken)
 			})
 		}),
