@@ -12,6 +12,7 @@ import (
 	"skerry.internal/client/internal/failover"
 	"skerry.internal/internal/bearer"
 	"skerry.internal/internal/endpoint"
+	"skerry.internal/internal/errorbody"
 	"skerry.internal/internal/origin"
 	"skerry.internal/internal/textfile"
 	"skerry.internal/internal/traceparent"
@@ -63,7 +64,7 @@ func (t *transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.HasSuffix(r.URL.Path, skerryv1connect.ExecutionServicePortForwardProcedure) {
 		next = t.duplex
 	}
-	res, err := next.RoundTrip(r)
+	res, err := errorbody.Receive(next.RoundTrip(r))
 	if err == nil && res.StatusCode == http.StatusOK {
 		t.reached.Store(true)
 	}

@@ -37,8 +37,9 @@ func TestDockerClientsThroughKills(t *testing.T) {
 		return len(ended)
 	}
 	restart := func() { l.Kill(); l.Start() }
-	faults := []func(){restart, func() { b.run("kill", b.awaitLeader()) }, func() { b.run("kill", "r1"); b.run("start", "r1") }}
-	faults = append(faults, slices.Repeat([]func(){restart}, suitetest.Size(2, 40))...)
+	crash := func() { b.run("kill", "r1"); b.run("start", "r1") }
+	faults := []func(){restart, func() { b.run("kill", b.awaitLeader()) }}
+	faults = append(faults, slices.Repeat([]func(){crash, restart, restart}, suitetest.Size(1, 20))...)
 	for _, fault := range append(faults, func() { l.Shell("touch enough") }) {
 		before := episodes()
 		b.until("progress", func() bool { return len(done) > 0 || episodes() >= before+2 })

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"skerry.internal/internal/errorbody"
 )
 
 // ErrNoUpgrade is a request to Path that does not ask for this protocol.
@@ -86,7 +88,9 @@ func NewClientConn(ctx context.Context, conn net.Conn) (*ClientConn, error) {
 func (c *ClientConn) RoundTrip(req *http.Request) (*http.Response, error) { return c.h2.RoundTrip(req) }
 
 // Do implements connect.HTTPClient; it follows no redirect.
-func (c *ClientConn) Do(req *http.Request) (*http.Response, error) { return c.h2.RoundTrip(req) }
+func (c *ClientConn) Do(req *http.Request) (*http.Response, error) {
+	return errorbody.Receive(c.h2.RoundTrip(req))
+}
 
 // Done is closed when the link has ended.
 func (c *ClientConn) Done() <-chan struct{} { return c.conn.closed }
