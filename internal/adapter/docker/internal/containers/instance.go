@@ -54,9 +54,13 @@ func (i instance) boot(ctx context.Context, holdMain bool) (in *skerryv1.Instanc
 			return nil, err
 		}
 	}
-	for {
+	for lookups := 0; ; {
 		in, err = instanceio.Retry(ctx, func(first bool) (*skerryv1.Instance, error) { return call(ctx, first) })
 		p := problem.Of(err)
+		if p.GetField() == "spec.image" && lookups < maxLookups && i.imageReturns(ctx) {
+			lookups++
+			continue
+		}
 		if p.GetReason() != problem.LimitExceeded || !p.GetRetryable() || !pause.For(ctx, retryPause) {
 			break
 		}
@@ -67,6 +71,14 @@ func (i instance) boot(ctx context.Context, holdMain bool) (in *skerryv1.Instanc
 	}
 	i.b.update(func(r *record) { r.Instance = in.Id })
 	return i.settle(ctx, in)
+}
+
+const maxLookups = 5
+
+// imageReturns waits for an image that the cluster did not find because its runner was reconnecting.
+func (i instance) imageReturns(ctx context.Context) bool {
+	_, err := i.b.t.cfg.Images.Find(ctx, i.b.get().ImageID)
+	return err == nil && pause.For(ctx, retryPause/4)
 }
 
 type bootCall func(ctx context.Context, first bool) (*skerryv1.Instance, error)

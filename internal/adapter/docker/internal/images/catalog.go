@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/moby/moby/api/types/events"
 	"golang.org/x/sync/errgroup"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -28,7 +30,8 @@ type catalog struct {
 	// hidden has the removed names of registries' images, or the ID of one without a name.
 	hidden sync.Map
 	// recent has the whole IDs of this listener's results by their short form, which the SDK looks up.
-	recent sync.Map
+	recent  sync.Map
+	outages outages
 }
 
 func (c *catalog) event(action events.Action, id, name string) {
@@ -41,8 +44,24 @@ func (c *catalog) isHidden(name string) bool {
 	return hidden
 }
 
+// list reports an image as missing only when the runners that are reconnecting have had their time.
+func (c *catalog) list(ctx context.Context, req *skerryv1.ListImagesRequest) (*skerryv1.ListImagesResponse, error) {
+	for {
+		res, err := protocol.Call(ctx, c.cluster.API.Images.ListImages, req)
+		if err != nil {
+			return nil, err
+		}
+		if !c.outages.anyNew(res.UnreachableRunners) || req.Image == "" || len(res.Images) > 0 {
+			return res, nil
+		}
+		if !pause.For(ctx, 200*time.Millisecond) {
+			return nil, ctx.Err()
+		}
+	}
+}
+
 func (c *catalog) page(ctx context.Context, name, prefix string) (found []*skerryv1.Image, truncated bool, _ error) {
-	res, err := protocol.Call(ctx, c.cluster.API.Images.ListImages, &skerryv1.ListImagesRequest{Image: name, NamePrefix: prefix, Limit: pageSize})
+	res, err := c.list(ctx, &skerryv1.ListImagesRequest{Image: name, NamePrefix: prefix, Limit: pageSize})
 	if err != nil {
 		return nil, false, err
 	}
