@@ -38,6 +38,8 @@ type record struct {
 	// Requested is set before the first call that may create the Instance.
 	Requested bool
 	Instance  string
+	// StartKey is set while a call may start the main process. A later listener repeats that call.
+	StartKey string
 	// Runs are the executions of its main process.
 	Runs []string
 	// Ending says that the last of those has ended, and its bind mounts are still to be copied back.

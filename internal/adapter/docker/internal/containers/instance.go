@@ -2,6 +2,7 @@ package containers
 
 import (
 	"context"
+	"errors"
 	"os"
 	"time"
 
@@ -85,6 +86,9 @@ type bootCall func(ctx context.Context, first bool) (*skerryv1.Instance, error)
 
 func (i instance) resume(id string, holdMain bool) bootCall {
 	req := &skerryv1.ResumeInstanceRequest{InstanceId: id, HoldMain: holdMain, IdempotencyKey: protocol.NewID(), TimeoutS: uint32(i.b.t.cfg.Lease.Seconds())}
+	if !holdMain {
+		req.IdempotencyKey = i.b.get().StartKey
+	}
 	return func(ctx context.Context, _ bool) (*skerryv1.Instance, error) {
 		res, err := i.api().ResumeInstance(ctx, connect.NewRequest(req))
 		if err != nil {
@@ -130,6 +134,20 @@ func (i instance) hold(ctx context.Context) error {
 		return err
 	}
 	return instanceio.Started(in)
+}
+
+// holdFor repeats work that was ended by a stop, because the request for an earlier run's can arrive late.
+func (i instance) holdFor(ctx context.Context, work func() error) (err error) {
+	for range 3 {
+		if err = i.hold(ctx); err == nil {
+			err = work()
+		}
+		ended, ok := errors.AsType[*instanceio.NotStartedError](err)
+		if ok && ended.Instance.State == skerryv1.InstanceFailed || !ok && problem.Of(err).GetReason() != problem.InstanceNotRunning {
+			break
+		}
+	}
+	return err
 }
 
 // halt stops an instance that is not a running container. One that never ran is deleted, so that a later start tries again.

@@ -42,16 +42,21 @@ func (l lifecycle) start(from ...container.ContainerState) (started bool, err er
 	ctx, cancel := context.WithCancel(b.t.ctx)
 	defer cancel()
 	b.update(func(r *record) { b.abort, r.Stopping = cancel, false })
-	in, err := l.launch(ctx, r)
+	err = l.conclude(l.launch(ctx, r))
+	return err == nil, err
+}
+
+// conclude records the result of a start.
+func (l lifecycle) conclude(in *skerryv1.Instance, err error) error {
 	if err == nil && instanceio.Started(in) != nil {
 		err = l.checkMainRan(in)
 	}
 	if err != nil {
 		l.failed(in, err)
-		return false, err
+		return err
 	}
 	l.began(in)
-	return true, nil
+	return nil
 }
 
 func (l lifecycle) launch(ctx context.Context, r *record) (*skerryv1.Instance, error) {
@@ -60,15 +65,27 @@ func (l lifecycle) launch(ctx context.Context, r *record) (*skerryv1.Instance, e
 		return nil, err
 	}
 	if dirs := r.plainDirs(); len(r.Binds)+len(dirs) > 0 {
-		if err := i.hold(ctx); err != nil {
+		err := i.holdFor(ctx, func() error {
+			if err := i.copyBinds(ctx, (*files.Binds).Push); err != nil {
+				return err
+			}
+			return makeDirs(ctx, i.files(), dirs)
+		})
+		if err != nil {
 			return nil, err
 		}
-		if err := i.copyBinds(ctx, (*files.Binds).Push); err != nil {
+	} else if r.StartKey != "" && r.Instance == "" { // the earlier listener's call may yet have arrived
+		id, err := i.id(ctx)
+		if err != nil {
 			return nil, err
 		}
-		if err := makeDirs(ctx, i.files(), dirs); err != nil {
-			return nil, err
+		if id != "" {
+			return i.settle(ctx, &skerryv1.Instance{Id: id, State: skerryv1.InstanceStarting})
 		}
+	}
+	l.b.update(func(r *record) { r.StartKey = cmp.Or(r.StartKey, protocol.NewID()) })
+	if err := l.b.save(); err != nil {
+		return nil, err
 	}
 	return i.boot(ctx, false)
 }
@@ -103,6 +120,7 @@ func (l lifecycle) failed(in *skerryv1.Instance, cause error) {
 	}
 	instance{b}.halt()
 	b.note(func(r *record) {
+		r.StartKey = ""
 		r.ExitCode, r.Error, r.Ports = int(cmp.Or(in.GetExitCode(), codeNotStarted)), protocol.Message(cause), nil
 		if in.GetMainExecution() != "" {
 			r.Runs = append(r.Runs, in.MainExecution)
@@ -117,6 +135,7 @@ func (l lifecycle) failed(in *skerryv1.Instance, cause error) {
 
 func (l lifecycle) began(in *skerryv1.Instance) {
 	l.b.note(func(r *record) {
+		r.StartKey = ""
 		r.Runs, r.Status, r.Started = append(r.Runs, in.MainExecution), container.StateRunning, in.Started.AsTime()
 		r.previousCode = r.ExitCode
 		r.ExitCode, r.OOMKilled, r.Error, r.Health = 0, false, "", healthOf(in.Health)
@@ -165,6 +184,10 @@ func (l lifecycle) recoverStart(r *record) error {
 		l.began(in)
 		return err
 	}
+	if r.StartKey != "" {
+		portErr := l.openPorts(wantedPorts(r))
+		return errors.Join(portErr, l.conclude(i.boot(ctx, false)))
+	}
 	i.halt()
 	if len(r.Runs) > 0 {
 		l.afterEnd()
@@ -179,7 +202,8 @@ func (l lifecycle) finish() {
 	defer b.busy.Unlock()
 	b.ports.close()
 	if r := b.get(); !r.removed && slices.ContainsFunc(r.Binds, func(bind files.Bind) bool { return !bind.ReadOnly }) {
-		err := i.whileHeld(func() error { return i.copyBinds(b.t.ctx, (*files.Binds).Pull) })
+		err := i.holdFor(b.t.ctx, func() error { return i.copyBinds(b.t.ctx, (*files.Binds).Pull) })
+		i.halt()
 		if b.t.ctx.Err() != nil {
 			return
 		}
