@@ -216,7 +216,7 @@ func (b networkBench) memory() {
 
 // settledMemory returns MiB.
 func (b networkBench) settledMemory() (pss, slab, perCPU float64) {
-	time.Sleep(time.Duration(scaled(5000)) * time.Millisecond)
+	time.Sleep(time.Duration(scaled(5000)) * time.Millisecond) // lets memory use settle
 	pss, _ = b.footprint()
 	proc, err := procfs.NewDefaultFS()
 	if err != nil {

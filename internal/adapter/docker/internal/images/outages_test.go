@@ -14,7 +14,7 @@ func TestARunnerThatStaysDownIsWaitedForOnce(t *testing.T) {
 		var got []bool
 		for _, down := range []string{"a", "a", "a b", "", "a"} {
 			got = append(got, o.anyNew(strings.Fields(down)))
-			time.Sleep(reconnectTime)
+			time.Sleep(reconnectTime) // the fake clock of synctest
 		}
 		if want := []bool{true, false, true, false, true}; !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
