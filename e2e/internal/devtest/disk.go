@@ -2,6 +2,7 @@ package devtest
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"testing"
 
@@ -42,6 +43,18 @@ func FillDisk(t *testing.T, path string) {
 		_, err = f.Write(block)
 	}
 	if _ = f.Close(); !errors.Is(err, unix.ENOSPC) {
+		t.Fatal(err)
+	}
+}
+
+// ShrinkDisk leaves a tmpfs so many free bytes. A command cannot reliably do that, because the runner may stop it.
+func ShrinkDisk(t *testing.T, dir string, free uint64) {
+	t.Helper()
+	var fs unix.Statfs_t
+	if err := unix.Statfs(dir, &fs); err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Mount("", dir, "", unix.MS_REMOUNT, fmt.Sprint("size=", (fs.Blocks-fs.Bfree)*uint64(fs.Bsize)+free)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -155,26 +155,31 @@ func (c *Copies) FreeSpace(ctx context.Context, low func(context.Context) bool) 
 		if len(c.Workspaces.All()) == 0 || !low(ctx) {
 			continue
 		}
-		if err := c.dropPinnedDirectories(ctx); err != nil && ctx.Err() == nil {
-			c.Log.Error("directories of ranks not removed", "err", err)
+		for _, w := range c.Workspaces.All() {
+			if err := c.dropIfIdle(ctx, w); err != nil && ctx.Err() == nil {
+				c.Log.Error("directory of a rank not removed", "err", err)
+			}
 		}
 	}
 }
 
-// dropPinnedDirectories spares one whose rank has ended before Keep was called, since only it keeps the files.
-func (c *Copies) dropPinnedDirectories(ctx context.Context) error {
-	pins, err := c.Store.Pinned(ctx)
-	for _, w := range c.Workspaces.All() {
-		if !c.take(w.ID) {
-			continue
-		}
-		tree, prefix := w.Head().Tree, pinName(w.Agent, "")
-		if slices.ContainsFunc(pins, func(p cas.Pinned) bool { return p.Tree == tree && strings.HasPrefix(p.Name, prefix) }) {
-			err = errors.Join(err, c.Workspaces.Remove(ctx, w.ID))
-		}
-		c.release(w.ID)
+// dropIfIdle first pins the files of the directory's last rank, because Keep may not have been called yet.
+func (c *Copies) dropIfIdle(ctx context.Context, w *workspace.Workspace) error {
+	if !c.take(w.ID) {
+		return nil
 	}
-	return err
+	defer c.release(w.ID)
+	head := w.Head()
+	if rank, ran := strings.CutPrefix(head.Source, "execution:"); ran {
+		_, err := c.Store.PinnedTree(ctx, pinName(w.Agent, rank))
+		if errors.Is(err, cas.ErrNotFound) {
+			err = c.Store.Pin(ctx, pinName(w.Agent, rank), head.Tree)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return c.Workspaces.Remove(ctx, w.ID)
 }
 
 // Drop removes the idle directories, pins and environments that match, and directories that cannot be committed.
