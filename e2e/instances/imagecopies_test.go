@@ -37,6 +37,12 @@ func TestImagesAndForksTravelBetweenRunners(t *testing.T) {
 	if got, want := ann.Where(""), []string{"app on b", " on a,b", " on a,b"}; !slices.Equal(got, want) {
 		t.Errorf("the images are %q, want %q", got, want)
 	}
+	// Runner a still has the old name. Whoever removed it with this image would remove the new one's.
+	for _, req := range []*skerryv1.ListImagesRequest{{Image: first.Id}, {IdPrefix: first.Id[:19]}} {
+		if got := devtest.Succeed(t, ann.Images.ListImages, req).Images; len(got) != 1 || got[0].Id != first.Id || len(got[0].Names) > 0 {
+			t.Errorf("%v lists %v", req, got)
+		}
+	}
 	ann.Want(&skerryv1.RunOptions{Runner: "a", Image: "app"}, "cat /version", "2")
 	_, err = ann.Images.TagImage(t.Context(), connect.NewRequest(&skerryv1.TagImageRequest{Image: first.Id, Name: "app"}))
 	ann.Check(err)

@@ -71,7 +71,7 @@ func (u *imageUpload) Read(p []byte) (int, error) {
 func (s imageCalls) ListImages(_ context.Context, req *connect.Request[skerryv1.ListImagesRequest]) (*connect.Response[skerryv1.ListImagesResponse], error) {
 	stored, truncated, err := s.images.List(&skerryv1.ListStoredImagesRequest{
 		Agent: req.Header().Get(skerryv1.HeaderAgent), Everybody: req.Msg.GetEverybody(), Image: req.Msg.GetImage(), Limit: req.Msg.GetLimit(),
-		NamePrefix: req.Msg.GetNamePrefix()})
+		NamePrefix: req.Msg.GetNamePrefix(), IdPrefix: req.Msg.GetIdPrefix()})
 	out := &skerryv1.ListImagesResponse{Truncated: truncated}
 	for _, image := range stored {
 		out.Images = append(out.Images, s.here(image.GetImage()))

@@ -31,7 +31,7 @@ func (s Service) ListImages(ctx context.Context, req *connect.Request[skerryv1.L
 		return nil, err
 	}
 	ask := &skerryv1.ListStoredImagesRequest{Agent: caller.Subject, Everybody: m.GetEverybody(), Image: m.GetImage(), Limit: cmp.Or(m.GetLimit(), defaultPage),
-		NamePrefix: m.GetNamePrefix()}
+		NamePrefix: m.GetNamePrefix(), IdPrefix: m.GetIdPrefix()}
 	listings, missing, err := routing.FanOut(ctx, asked, m.GetRunner() == "", func(ctx context.Context, at *raftlogv1.Workspace) (listing, error) {
 		return s.Finder.list(ctx, at.GetRunner(), ask)
 	})
@@ -42,7 +42,10 @@ func (s Service) ListImages(ctx context.Context, req *connect.Request[skerryv1.L
 		holders := locationOf(m.GetImage(), listings).Holders
 		listings = slices.DeleteFunc(listings, func(l listing) bool { return !in(holders)(l.runner) })
 	}
-	images := merge(listings)
+	images := merge(listings, func(image *skerryv1.Image, name indexedName) bool {
+		return m.GetRunner() == "" && s.Finder.Index.hasMoved(image, name, caller.Allows)
+	})
+	images = slices.DeleteFunc(images, func(image *skerryv1.Image) bool { return !strings.HasPrefix(image.GetId(), m.GetIdPrefix()) })
 	out := &skerryv1.ListImagesResponse{Images: images[:min(len(images), int(ask.GetLimit()))], UnreachableRunners: missing,
 		Truncated: len(images) > int(ask.GetLimit()) || slices.ContainsFunc(listings, listing.GetTruncated)}
 	for _, image := range out.Images {
@@ -79,7 +82,8 @@ func runnersToList(view state.Reader, connected links.Directory, caller auth.Ide
 }
 
 // merge joins the copies of each image, newest first. A name stays with the image that got it last.
-func merge(listings []listing) (images []*skerryv1.Image) {
+// moved reports whether that is one outside the listings.
+func merge(listings []listing, moved func(*skerryv1.Image, indexedName) bool) (images []*skerryv1.Image) {
 	type imageKey struct{ agent, id string }
 	type nameKey struct{ agent, name, architecture string }
 	type claim struct {
@@ -111,8 +115,10 @@ func merge(listings []listing) (images []*skerryv1.Image) {
 			}
 		}
 	}
-	for _, c := range claims {
-		c.image.Names = append(c.image.Names, c.text)
+	for key, c := range claims {
+		if !moved(c.image, indexedName{key.name, c.given}) {
+			c.image.Names = append(c.image.Names, c.text)
+		}
 	}
 	for _, image := range images {
 		slices.Sort(image.Names)

@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 const (
@@ -64,6 +65,24 @@ func (x *Index) Locate(agent, ref string, older Responses, runners ...string) Lo
 	at := newest(name, seen)
 	at.older = older
 	return at
+}
+
+// hasMoved reports whether a runner that passes a test has since given an image's name to another.
+func (x *Index) hasMoved(from *skerryv1.Image, n indexedName, test func(runner string) bool) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for id, m := range x.catalog.meanings[ownedName{from.GetAgent(), n.name}] {
+		if id == from.GetId() {
+			continue
+		}
+		for inv, other := range m.copies {
+			replaces := from.GetAgent() != "" || other.image.architecture == from.GetArchitecture()
+			if replaces && other.given.After(n.given) && test(inv.link.Name) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // CheckReachable refuses an agent's name whose image is only on disconnected runners. The name

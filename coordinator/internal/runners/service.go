@@ -3,6 +3,7 @@ package runners
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -40,7 +41,7 @@ func (s *Service) ListRunners(ctx context.Context, req *connect.Request[skerryv1
 		if err := routing.CheckRunner(view, id, name, "runner"); err != nil {
 			return nil, err
 		}
-		out.Runners = []*skerryv1.Runner{s.apiRunner(view.Runner(name))}
+		out.Runners = []*skerryv1.Runner{s.listed(view.Runner(name), id)}
 		if id.Role == skerryv1.RoleAdmin {
 			out.Runners[0].Events = s.Events.Of(name)
 		}
@@ -48,10 +49,28 @@ func (s *Service) ListRunners(ctx context.Context, req *connect.Request[skerryv1
 	}
 	for _, r := range s.Store.Read().Runners() {
 		if auth.Caller(ctx).Allows(r.GetName()) {
-			out.Runners = append(out.Runners, s.apiRunner(r))
+			out.Runners = append(out.Runners, s.listed(r, auth.Caller(ctx)))
 		}
 	}
+	for _, pool := range s.Store.Read().Pools() {
+		out.Pools = append(out.Pools, pool.GetName())
+	}
 	return connect.NewResponse(out), nil
+}
+
+// listed is apiRunner with the network policies that the caller may name.
+func (s *Service) listed(r *raftlogv1.Runner, caller auth.Identity) *skerryv1.Runner {
+	out := s.apiRunner(r)
+	if out.Instances == nil {
+		return out
+	}
+	report := s.Links.Census(r.GetName()).Report()
+	for _, name := range report.GetNetworks() {
+		if caller.GrantsNetwork(name) || slices.Contains(report.GetPublicNetworks(), name) {
+			out.InstanceNetworks = append(out.InstanceNetworks, name)
+		}
+	}
+	return out
 }
 
 func (s *Service) apiRunner(r *raftlogv1.Runner) *skerryv1.Runner {

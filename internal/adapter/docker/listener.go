@@ -59,6 +59,13 @@ func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
 	if err != nil {
 		return nil, err
 	}
+	runners, err := protocol.Call(ctx, l.api.Runners.ListRunners, &skerryv1.ListRunnersRequest{})
+	if err != nil {
+		return nil, err
+	}
+	if err := checkTarget(runners, cfg.Runner, cfg.Network); err != nil {
+		return nil, err
+	}
 	if l.state, err = openState(cfg, own.Msg.GetToken().GetSubject()); err != nil {
 		return nil, err
 	}

@@ -633,7 +633,9 @@ type ListImagesRequest struct {
 	// 1..1000; 0: 200.
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Only images with a name that starts with this text, as the name was written.
-	NamePrefix    string `protobuf:"bytes,5,opt,name=name_prefix,json=namePrefix,proto3" json:"name_prefix,omitempty"`
+	NamePrefix string `protobuf:"bytes,5,opt,name=name_prefix,json=namePrefix,proto3" json:"name_prefix,omitempty"`
+	// Only images whose ID starts with this text. Use "sha256:0" to "sha256:f" to read a truncated list in parts.
+	IdPrefix      string `protobuf:"bytes,6,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -699,6 +701,13 @@ func (x *ListImagesRequest) GetLimit() uint32 {
 func (x *ListImagesRequest) GetNamePrefix() string {
 	if x != nil {
 		return x.NamePrefix
+	}
+	return ""
+}
+
+func (x *ListImagesRequest) GetIdPrefix() string {
+	if x != nil {
+		return x.IdPrefix
 	}
 	return ""
 }
@@ -1051,14 +1060,15 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\"=\n" +
 	"\x13UploadImageResponse\x12&\n" +
-	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\"\x96\x01\n" +
+	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\"\xb9\x01\n" +
 	"\x11ListImagesRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x1c\n" +
 	"\teverybody\x18\x03 \x01(\bR\teverybody\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1f\n" +
 	"\vname_prefix\x18\x05 \x01(\tR\n" +
-	"namePrefix\"\x8d\x01\n" +
+	"namePrefix\x12!\n" +
+	"\tid_prefix\x18\x06 \x01(\tB\x04\xea\x84\x1c\x00R\bidPrefix\"\x8d\x01\n" +
 	"\x12ListImagesResponse\x12(\n" +
 	"\x06images\x18\x01 \x03(\v2\x10.skerry.v1.ImageR\x06images\x12/\n" +
 	"\x13unreachable_runners\x18\x02 \x03(\tR\x12unreachableRunners\x12\x1c\n" +

@@ -801,8 +801,10 @@ func (x *ListRunnersRequest) GetRunner() string {
 }
 
 type ListRunnersResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Runners       []*Runner              `protobuf:"bytes,1,rep,name=runners,proto3" json:"runners,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Runners []*Runner              `protobuf:"bytes,1,rep,name=runners,proto3" json:"runners,omitempty"`
+	// The names of the pools, including those without a pilot. Empty if the request named a runner.
+	Pools         []string `protobuf:"bytes,2,rep,name=pools,proto3" json:"pools,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -840,6 +842,13 @@ func (*ListRunnersResponse) Descriptor() ([]byte, []int) {
 func (x *ListRunnersResponse) GetRunners() []*Runner {
 	if x != nil {
 		return x.Runners
+	}
+	return nil
+}
+
+func (x *ListRunnersResponse) GetPools() []string {
+	if x != nil {
+		return x.Pools
 	}
 	return nil
 }
@@ -885,9 +894,11 @@ type Runner struct {
 	// Up to 20, newest first, if the request named this runner. Coordinators keep them in memory.
 	Events []*RunnerEvent `protobuf:"bytes,32,rep,name=events,proto3" json:"events,omitempty"`
 	// Unset while the runner is down, and for one that is too old for instances.
-	Instances     *RunnerInstances `protobuf:"bytes,33,opt,name=instances,proto3" json:"instances,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Instances *RunnerInstances `protobuf:"bytes,33,opt,name=instances,proto3" json:"instances,omitempty"`
+	// The network policies that the caller's instances can have there, besides "none". Empty while instances is unset.
+	InstanceNetworks []string `protobuf:"bytes,34,rep,name=instance_networks,json=instanceNetworks,proto3" json:"instance_networks,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Runner) Reset() {
@@ -1084,6 +1095,13 @@ func (x *Runner) GetEvents() []*RunnerEvent {
 func (x *Runner) GetInstances() *RunnerInstances {
 	if x != nil {
 		return x.Instances
+	}
+	return nil
+}
+
+func (x *Runner) GetInstanceNetworks() []string {
+	if x != nil {
+		return x.InstanceNetworks
 	}
 	return nil
 }
@@ -3107,9 +3125,10 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x0flost_workspaces\x18\x02 \x03(\tR\x0elostWorkspaces\x12\x16\n" +
 	"\x06losses\x18\x03 \x03(\tR\x06losses\",\n" +
 	"\x12ListRunnersRequest\x12\x16\n" +
-	"\x06runner\x18\x01 \x01(\tR\x06runner\"B\n" +
+	"\x06runner\x18\x01 \x01(\tR\x06runner\"X\n" +
 	"\x13ListRunnersResponse\x12+\n" +
-	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\"\x91\a\n" +
+	"\arunners\x18\x01 \x03(\v2\x11.skerry.v1.RunnerR\arunners\x12\x14\n" +
+	"\x05pools\x18\x02 \x03(\tR\x05pools\"\xbe\a\n" +
 	"\x06Runner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x14\n" +
@@ -3135,7 +3154,8 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x04pool\x18\x1e \x01(\tR\x04pool\x12\x16\n" +
 	"\x06damage\x18\x1f \x01(\tR\x06damage\x12.\n" +
 	"\x06events\x18  \x03(\v2\x16.skerry.v1.RunnerEventR\x06events\x128\n" +
-	"\tinstances\x18! \x01(\v2\x1a.skerry.v1.RunnerInstancesR\tinstances\x1a9\n" +
+	"\tinstances\x18! \x01(\v2\x1a.skerry.v1.RunnerInstancesR\tinstances\x12+\n" +
+	"\x11instance_networks\x18\" \x03(\tR\x10instanceNetworks\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xdc\x01\n" +

@@ -103,7 +103,9 @@ type ListStoredImagesRequest struct {
 	Image string `protobuf:"bytes,3,opt,name=image,proto3" json:"image,omitempty"`
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	// See ListImagesRequest.
-	NamePrefix    string `protobuf:"bytes,5,opt,name=name_prefix,json=namePrefix,proto3" json:"name_prefix,omitempty"`
+	NamePrefix string `protobuf:"bytes,5,opt,name=name_prefix,json=namePrefix,proto3" json:"name_prefix,omitempty"`
+	// Runners before API level 5 ignore it.
+	IdPrefix      string `protobuf:"bytes,6,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -169,6 +171,13 @@ func (x *ListStoredImagesRequest) GetLimit() uint32 {
 func (x *ListStoredImagesRequest) GetNamePrefix() string {
 	if x != nil {
 		return x.NamePrefix
+	}
+	return ""
+}
+
+func (x *ListStoredImagesRequest) GetIdPrefix() string {
+	if x != nil {
+		return x.IdPrefix
 	}
 	return ""
 }
@@ -376,20 +385,21 @@ var File_skerry_v1_runnerimage_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerimage_proto_rawDesc = "" +
 	"\n" +
-	"\x1bskerry/v1/runnerimage.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15skerry/v1/image.proto\x1a\x1eskerry/v1/runnertransfer.proto\"\x9c\x01\n" +
+	"\x1bskerry/v1/runnerimage.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\x1a\x1eskerry/v1/runnertransfer.proto\"\x9c\x01\n" +
 	"\vStoredImage\x12&\n" +
 	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\x12\x12\n" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\x120\n" +
 	"\x05named\x18\x03 \x03(\v2\x1a.google.protobuf.TimestampR\x05named\x12\x1f\n" +
 	"\vlayer_trees\x18\x04 \x01(\bR\n" +
-	"layerTrees\"\x9a\x01\n" +
+	"layerTrees\"\xbd\x01\n" +
 	"\x17ListStoredImagesRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\teverybody\x18\x02 \x01(\bR\teverybody\x12\x14\n" +
 	"\x05image\x18\x03 \x01(\tR\x05image\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1f\n" +
 	"\vname_prefix\x18\x05 \x01(\tR\n" +
-	"namePrefix\"\xd2\x01\n" +
+	"namePrefix\x12!\n" +
+	"\tid_prefix\x18\x06 \x01(\tB\x04\xea\x84\x1c\x00R\bidPrefix\"\xd2\x01\n" +
 	"\x18ListStoredImagesResponse\x12.\n" +
 	"\x06images\x18\x01 \x03(\v2\x16.skerry.v1.StoredImageR\x06images\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12\x18\n" +
@@ -456,6 +466,7 @@ func file_skerry_v1_runnerimage_proto_init() {
 		return
 	}
 	file_skerry_v1_image_proto_init()
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_runnertransfer_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -31,7 +31,8 @@ func (s *Store) List(req *skerryv1.ListStoredImagesRequest) (images []*skerryv1.
 		found = s.catalog.all()
 	}
 	found = slices.DeleteFunc(found, func(img *image) bool {
-		return img == nil || img.Deleted || !req.GetEverybody() && img.Agent != "" && img.Agent != req.GetAgent() || !img.matches(only) || !img.hasPrefix(req.GetNamePrefix())
+		return img == nil || img.Deleted || !req.GetEverybody() && img.Agent != "" && img.Agent != req.GetAgent() || !img.matches(only) ||
+			!strings.HasPrefix(img.id, req.GetIdPrefix()) || !img.hasPrefix(req.GetNamePrefix())
 	})
 	slices.SortFunc(found, func(a, b *image) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.id, b.id)) })
 	const maxConfigs = 8 << 20 // the response must fit in a message

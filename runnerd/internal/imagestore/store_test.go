@@ -170,8 +170,10 @@ func TestNamesMoveAndSurviveARestart(t *testing.T) {
 	if got, want := f.names("ann"), []string{"configured", "app:latest+app:v2", ""}; !slices.Equal(got, want) || f.read("ann", "app", "file") != "2" {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if found, _, err := f.List(&skerryv1.ListStoredImagesRequest{Agent: "ann", NamePrefix: "conf"}); err != nil || len(found) != 1 || found[0].Image.Id != configured.Id {
-		t.Errorf("a prefix found %v, %v", found, err)
+	for _, req := range []*skerryv1.ListStoredImagesRequest{{Agent: "ann", NamePrefix: "conf"}, {Agent: "ann", IdPrefix: configured.Id[:19]}} {
+		if found, _, err := f.List(req); err != nil || len(found) != 1 || found[0].Image.Id != configured.Id {
+			t.Errorf("%v found %v, %v", req, found, err)
+		}
 	}
 	must(t, f.Delete(t.Context(), "ann", "app"))
 	must(t, f.Delete(t.Context(), "ann", configured.Id))

@@ -3084,11 +3084,17 @@ class Runner(Message):
     instances: RunnerInstances = unset(RunnerInstances)
     """Unset while the runner is down, and for one that is too old for instances."""
 
+    instance_networks: Sequence[str] = ()
+    """The network policies that the caller's instances can have there, besides "none". Empty while instances is unset."""
+
 
 class ListRunnersResponse(Message):
     """ListRunnersResponse."""
 
     runners: Sequence[Runner] = ()
+
+    pools: Sequence[str] = ()
+    """The names of the pools, including those without a pilot. Empty if the request named a runner."""
 
 
 class PlacementCandidate(Message):

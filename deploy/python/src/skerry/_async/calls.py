@@ -1430,6 +1430,7 @@ class ImageService:
         everybody: bool = False,
         limit: int = 0,
         name_prefix: str = "",
+        id_prefix: str = "",
     ) -> m.ListImagesResponse:
         """ListImages lists the images on all runners, newest first.
 
@@ -1438,6 +1439,7 @@ class ImageService:
         everybody: Those of all agents. For admins.
         limit: 1..1000; 0: 200.
         name_prefix: Only images with a name that starts with this text, as the name was written.
+        id_prefix: Only images whose ID starts with this text. Use "sha256:0" to "sha256:f" to read a truncated list in parts.
         """
         return await self._link.call(
             "skerry.v1.ImageService/ListImages",
@@ -1447,6 +1449,7 @@ class ImageService:
                 "everybody": everybody or None,
                 "limit": limit or None,
                 "namePrefix": name_prefix or None,
+                "idPrefix": id_prefix or None,
             },
             m.ListImagesResponse,
         )

@@ -160,6 +160,9 @@ func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesRespo
 	if statErr != nil {
 		return invalid("bind source path does not exist or cannot be read: %v", statErr)
 	}
+	if m.ReadOnly {
+		d.warn("A read-only bind mount is a copy that the container can change; its changes are not copied back")
+	}
 	d.Binds = append(d.Binds, files.Bind{Source: filepath.Clean(m.Source), Target: m.Target, ReadOnly: m.ReadOnly})
 	return nil
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/moby/moby/api/types/events"
-	"golang.org/x/sync/errgroup"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/pause"
@@ -19,8 +18,10 @@ import (
 
 const (
 	// pageSize is the limit of ListImages.
-	pageSize       = 1000
-	nameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-/:@[]"
+	pageSize = 1000
+	// maxSplits allows 256 pages. It ends the search on an older runner, whose list is truncated for any prefix.
+	maxSplits = 2
+	hexDigits = "0123456789abcdef"
 )
 
 // catalog finds images. Those that it returns have familiar names.
@@ -28,14 +29,11 @@ type catalog struct {
 	cluster *protocol.Cluster
 	inUse   func(imageID string) (containerID string)
 	// hidden has the removed names of registries' images, or the ID of one without a name.
-	hidden sync.Map
-	// recent has the whole IDs of this listener's results by their short form, which the SDK looks up.
-	recent  sync.Map
+	hidden  sync.Map
 	outages outages
 }
 
 func (c *catalog) event(action events.Action, id, name string) {
-	c.recent.Store(shortID(id), id)
 	c.cluster.Events.Add(events.ImageEventType, action, id, map[string]string{"name": name})
 }
 
@@ -46,12 +44,13 @@ func (c *catalog) isHidden(name string) bool {
 
 // list reports an image as missing only when the runners that are reconnecting have had their time.
 func (c *catalog) list(ctx context.Context, req *skerryv1.ListImagesRequest) (*skerryv1.ListImagesResponse, error) {
+	isLookup := req.Image != "" || len(req.IdPrefix) > len(idPrefix)+maxSplits
 	for {
 		res, err := protocol.Call(ctx, c.cluster.API.Images.ListImages, req)
 		if err != nil {
 			return nil, err
 		}
-		if !c.outages.anyNew(res.UnreachableRunners) || req.Image == "" || len(res.Images) > 0 {
+		if !c.outages.anyNew(res.UnreachableRunners) || !isLookup || len(res.Images) > 0 {
 			return res, nil
 		}
 		if !pause.For(ctx, 200*time.Millisecond) {
@@ -60,8 +59,9 @@ func (c *catalog) list(ctx context.Context, req *skerryv1.ListImagesRequest) (*s
 	}
 }
 
+// page filters by a name or whole ID, or by the start of an ID.
 func (c *catalog) page(ctx context.Context, name, prefix string) (found []*skerryv1.Image, truncated bool, _ error) {
-	res, err := c.list(ctx, &skerryv1.ListImagesRequest{Image: name, NamePrefix: prefix, Limit: pageSize})
+	res, err := c.list(ctx, &skerryv1.ListImagesRequest{Image: name, IdPrefix: prefix, Limit: pageSize})
 	if err != nil {
 		return nil, false, err
 	}
@@ -83,45 +83,31 @@ func (c *catalog) page(ctx context.Context, name, prefix string) (found []*skerr
 	return found, res.Truncated, nil
 }
 
-// all returns at least the images with a name that has one of the prefixes, newest first.
-func (c *catalog) all(ctx context.Context, prefixes ...string) ([]*skerryv1.Image, error) {
-	found, truncated, err := c.page(ctx, "", "")
-	if err != nil || !truncated {
-		return joined(found), err
-	}
-	c.cluster.Warn("with this many images, lists and prunes leave out older ones that have no name; remove those with skerry image prune")
-	for len(prefixes) > 0 {
-		pages, longer := make([][]*skerryv1.Image, len(prefixes)), make([][]string, len(prefixes))
-		group, ctx := errgroup.WithContext(ctx)
-		group.SetLimit(8)
-		for i, prefix := range prefixes {
-			group.Go(func() (err error) {
-				pages[i], longer[i], err = c.below(ctx, prefix)
-				return err
-			})
-		}
-		if err := group.Wait(); err != nil {
-			return nil, err
-		}
-		found, prefixes = append(found, slices.Concat(pages...)...), slices.Concat(longer...)
-	}
-	return joined(found), nil
+// all returns the images, newest first.
+func (c *catalog) all(ctx context.Context) ([]*skerryv1.Image, error) {
+	found, err := c.below(ctx, "")
+	return joined(found), err
 }
 
-// below returns images whose name has a prefix, and the longer prefixes that find the rest.
-func (c *catalog) below(ctx context.Context, prefix string) (_ []*skerryv1.Image, longer []string, _ error) {
-	found, truncated, err := c.page(ctx, "", prefix)
-	if err != nil || !truncated || isStep(prefix) {
-		return found, nil, err
+// below returns the images whose ID starts with the digits.
+func (c *catalog) below(ctx context.Context, digits string) ([]*skerryv1.Image, error) {
+	found, truncated, err := c.page(ctx, "", idPrefix+digits)
+	if err != nil || !truncated {
+		return found, err
 	}
-	for _, next := range nameCharacters {
-		longer = append(longer, prefix+string(next))
+	if len(digits) >= maxSplits {
+		c.cluster.Warn("lists omit older images; upgrade all runners, or remove images")
+		return found, nil
 	}
 	found = nil
-	if name, _ := familiar(prefix); name != "" {
-		found, _, err = c.page(ctx, name, "")
+	for _, next := range hexDigits {
+		part, err := c.below(ctx, digits+string(next))
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, part...)
 	}
-	return found, longer, err
+	return found, nil
 }
 
 // joined makes one image of an agent's and a registry's with the same ID. A name that both have is the agent's.
@@ -150,7 +136,7 @@ func joined(images []*skerryv1.Image) (out []*skerryv1.Image) {
 
 func (c *catalog) find(ctx context.Context, text string) (*skerryv1.Image, error) {
 	digits, isID := strings.CutPrefix(text, idPrefix)
-	isHex := len(digits) >= 4 && strings.Trim(digits, "0123456789abcdef") == ""
+	isHex := len(digits) >= 4 && strings.Trim(digits, hexDigits) == ""
 	isID = isID || isHex && len(digits) == 64
 	if !isID {
 		name, err := familiar(text)
@@ -189,16 +175,13 @@ func (c *catalog) named(ctx context.Context, name string) (*skerryv1.Image, erro
 
 // withID returns nil if no ID starts with the digits.
 func (c *catalog) withID(ctx context.Context, digits string) (_ *skerryv1.Image, err error) {
-	recent, _ := c.recent.Load(digits)
-	id, _ := recent.(string)
-	id = cmp.Or(id, idPrefix+digits)
 	var found []*skerryv1.Image
-	if len(id) == len(idPrefix)+64 {
-		found, _, err = c.page(ctx, id, "")
+	if len(digits) == 64 {
+		found, _, err = c.page(ctx, idPrefix+digits, "")
 	} else {
-		found, err = c.all(ctx, "")
+		found, err = c.below(ctx, digits)
 	}
-	found = joined(slices.DeleteFunc(found, func(m *skerryv1.Image) bool { return !strings.HasPrefix(m.Id, id) }))
+	found = joined(found)
 	switch len(found) {
 	case 0:
 		return nil, err
@@ -208,18 +191,12 @@ func (c *catalog) withID(ctx context.Context, digits string) (_ *skerryv1.Image,
 	return nil, protocol.Errorf(http.StatusBadRequest, "several images' IDs start with %s; give more digits", digits)
 }
 
-// whole is find with the names of both the agent's and the registry's image. A lookup returns only
-// one of them, so the other must be among the newest images.
+// whole is find with the names of both the agent's and the registry's image. A lookup returns only one of them.
 func (c *catalog) whole(ctx context.Context, text string) (*skerryv1.Image, error) {
 	m, err := c.find(ctx, text)
 	if err != nil || m.Parent != "" {
 		return m, err
 	}
-	id := ""
-	if m.Agent == "" { // an ID finds the agent's
-		id = m.Id
-	}
-	others, _, err := c.page(ctx, id, "")
-	others = slices.DeleteFunc(others, func(other *skerryv1.Image) bool { return other.Id != m.Id })
+	others, _, err := c.page(ctx, "", m.Id)
 	return joined(append(others, m))[0], err
 }

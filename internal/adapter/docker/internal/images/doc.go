@@ -5,5 +5,5 @@
 // Docker's images are those that the listener's agent sees: its own, and those from registries. All
 // agents share the latter, so removing one only hides it from this listener until it is pulled again.
 //
-// ListImages has no pages. A list that it cuts off is completed by asking for ever longer prefixes of names.
+// ListImages has no pages. A list that it cuts off is completed by asking for each next digit of the ID.
 package images

@@ -150,16 +150,13 @@ func (s editor) pruneSteps(w http.ResponseWriter, r *http.Request) error {
 	if name := firstSet(r, "keep-storage", "reserved-space", "max-used-space", "min-free-space"); name != "" {
 		return protocol.Unsupported("--"+name, "omit it; runners evict cached steps when space is low")
 	}
-	found, truncated, err := s.catalog.page(r.Context(), "", instanceio.CachePrefix)
+	found, err := s.catalog.all(r.Context())
 	if err != nil {
 		return err
 	}
-	if truncated {
-		return protocol.Unsupported("pruning this many cached steps here", "use skerry image prune")
-	}
 	var report build.CachePruneReport
 	for _, m := range found {
-		if len(ownNames(m)) > 0 || s.catalog.inUse(m.Id) != "" || !filters.Until(m.LastUsed.AsTime()) || !filters.Labels(m.Config.GetLabels()) {
+		if len(m.Names) == 0 || len(ownNames(m)) > 0 || s.catalog.inUse(m.Id) != "" || !filters.Until(m.LastUsed.AsTime()) || !filters.Labels(m.Config.GetLabels()) {
 			continue
 		}
 		if _, err := s.drop(r.Context(), m, m.Names); err != nil {

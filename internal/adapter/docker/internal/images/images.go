@@ -69,10 +69,10 @@ func (s *Images) Find(ctx context.Context, name string) (*skerryv1.Image, error)
 	return s.catalog.find(ctx, name)
 }
 
-// Count returns the number of images, up to one page of them.
+// Count returns the number of images.
 func (s *Images) Count(ctx context.Context) (int, error) {
-	found, _, err := s.catalog.page(ctx, "", "")
-	return len(joined(found)), err
+	found, err := s.catalog.all(ctx)
+	return len(found), err
 }
 
 // Commit stores an instance's files as a request to POST /commit asks. config is the container's.

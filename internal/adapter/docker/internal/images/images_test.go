@@ -36,7 +36,7 @@ func idOf(name string) string { return fmt.Sprintf("sha256:%x", sha256.Sum256([]
 func (s sharedImages) ListImages(_ context.Context, req *connect.Request[skerryv1.ListImagesRequest]) (*connect.Response[skerryv1.ListImagesResponse], error) {
 	var found []*skerryv1.Image
 	for _, name := range s.names {
-		if !strings.HasPrefix(name, req.Msg.NamePrefix) {
+		if !strings.HasPrefix(idOf(name), req.Msg.IdPrefix) {
 			continue
 		}
 		if short, _ := familiar(name); slices.Contains([]string{"", short, idOf(name)}, req.Msg.Image) {

@@ -28,13 +28,6 @@ func familiar(name string) (string, error) {
 	return reference.FamiliarString(named), nil
 }
 
-// spellings returns the ways in which the start of a familiar name can be written.
-func spellings(start string) []string {
-	named, _ := reference.ParseDockerRef("name") // it is valid
-	host := reference.Domain(named)
-	return []string{start, "library/" + start, host + "/" + start, host + "/library/" + start, "index." + host}
-}
-
 // repository removes the tag and the digest.
 func repository(name string) string {
 	name, _, _ = strings.Cut(name, "@")

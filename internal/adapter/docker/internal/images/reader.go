@@ -42,17 +42,12 @@ func (s reader) list(w http.ResponseWriter, r *http.Request) error {
 
 // matching also drops the names that do not match.
 func (s reader) matching(ctx context.Context, filters protocol.Filters) ([]*skerryv1.Image, error) {
-	var prefixes []string
 	for _, pattern := range filters["reference"] {
 		if _, err := path.Match(pattern, ""); err != nil {
 			return nil, protocol.Errorf(http.StatusBadRequest, "invalid filter 'reference=%.200s': %v", pattern, err)
 		}
-		prefixes = append(prefixes, spellings(pattern[:strings.IndexAny(pattern+"*", `*?[\:@`)])...)
 	}
-	if prefixes == nil {
-		prefixes = []string{""}
-	}
-	found, err := s.catalog.all(ctx, prefixes...)
+	found, err := s.catalog.all(ctx)
 	if err != nil {
 		return nil, err
 	}

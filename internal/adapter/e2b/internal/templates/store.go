@@ -133,7 +133,7 @@ func (s store) list(ctx context.Context, prefix string) ([]*skerryv1.Image, erro
 		return nil, err
 	}
 	images := res.Msg.Images
-	if res.Msg.Truncated { // the API has no pages, so divide the names by their next character
+	if res.Msg.Truncated { // older runners ignore IdPrefix, so divide the names by their next character
 		for _, next := range "abcdefghijklmnopqrstuvwxyz0123456789-_.:" {
 			part, err := s.list(ctx, prefix+string(next))
 			if err != nil {
