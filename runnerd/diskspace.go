@@ -4,6 +4,7 @@ import (
 	"context"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"skerry.internal/internal/ballast"
 	"skerry.internal/runnerd/internal/diskuse"
@@ -44,6 +45,12 @@ func (d *Daemon) watchDisk(results *outputs.Store) *diskuse.Service {
 	d.diskTasks.Go(func() { d.rankCopies.Run(ctx) })
 	low := func(ctx context.Context) bool { return lowOnSpace(ctx, d.keeper) }
 	d.diskTasks.Go(func() { d.rankCopies.FreeSpace(ctx, low) })
+	d.diskTasks.Go(func() {
+		d.instances.NamedVolumes().EvictCaches(ctx, func(idle time.Duration) bool {
+			after := d.settings.Load().images.EvictAfter
+			return after > 0 && idle > after || low(ctx)
+		})
+	})
 	collect := func(ctx context.Context) {
 		if err := reclaim(ctx, "", 0); err != nil && ctx.Err() == nil {
 			log.Error("collection failed", "err", err)

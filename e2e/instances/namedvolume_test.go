@@ -93,6 +93,54 @@ func TestANamedVolumeIsNotLostSilently(t *testing.T) {
 	awaitLossNotice(ada)
 }
 
+func buildWithCache(m devtest.Machines, flags ...string) {
+	dir := m.T.TempDir()
+	devtest.WriteFile(m.T, dir+"/Dockerfile", "FROM box\nRUN --mount=type=cache,target=/c touch /c/f\n")
+	out := m.D.Command([]string{"SKERRY_ENDPOINT=" + m.D.Ready.Endpoint, "SKERRY_TOKEN=" + m.Token}, append([]string{"image", "build", dir}, flags...)...)
+	devtest.WantInOrder(m.T, "the build", out, "\nsha256:")
+}
+
+func volumeNames(m devtest.Machines) (names string) {
+	for _, v := range devtest.Succeed(m.T, namedAPI(m).ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{}).Volumes {
+		names += v.Name + "@" + v.Runner + " "
+	}
+	return names
+}
+
+func TestABuildCacheDoesNotKeepItsRunner(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "", "one", "two")
+	ada := a.MachinesOf(t, "ada")
+	ada.Load("box", scratchImage(t))
+	buildWithCache(ada, "--runner", "one")
+	devtest.WantInOrder(t, "the volumes", volumeNames(ada), "build-cache-", "@one")
+	for _, args := range [][]string{{"runner", "drain", "one", "--migrate"}, {"runner", "remove", "one"}} {
+		if out, err := a.Operate(args...); err != nil {
+			t.Fatal(out, err)
+		}
+	}
+}
+
+func TestOnlyBuildCachesAreEvicted(t *testing.T) {
+	t.Parallel()
+	for _, cause := range []string{"space", "age"} {
+		d := devtest.NewDevOnTmpfs(t, "100g", "SKERRY_RUNNERD_STORE_MIN_FREE=1G")
+		ada := d.MachinesOf(t, "ada")
+		ada.Load("box", scratchImage(t))
+		remove(ada.Start(mounting(&mount{NamedVolume: "build-cache-mine", Path: "/db"})))
+		buildWithCache(ada)
+		devtest.WantInOrder(t, "the volumes", volumeNames(ada), "build-cache-", "build-cache-mine")
+		if cause == "space" {
+			devtest.ShrinkDisk(t, d.Dir, 1<<30)
+		} else {
+			d.Stop()
+			d.Extra = []string{"SKERRY_RUNNERD_IMAGES_EVICT_AFTER=1ms"}
+			d.Start()
+		}
+		d.Eventually("the cache is evicted for "+cause, func() bool { return volumeNames(ada) == "build-cache-mine@local " })
+	}
+}
+
 func TestANamedVolumeEndsWithItsPilot(t *testing.T) {
 	t.Parallel()
 	s := devtest.NewPoolSite(t, devtest.CPUPool())

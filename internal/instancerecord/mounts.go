@@ -3,6 +3,7 @@ package instancerecord
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -36,6 +37,20 @@ func withMounted(names []string, spec *skerryv1.InstanceSpec, nameOf func(*skerr
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// CacheVolumePrefix and 40 hexadecimal digits name the volume of a build's cache mount.
+const CacheVolumePrefix = "build-cache-"
+
+// IsCacheVolume reports whether a named volume holds only a build's cache, so that it can be dropped.
+func IsCacheVolume(name string) bool {
+	digits, ok := strings.CutPrefix(name, CacheVolumePrefix)
+	return ok && len(digits) == 40 && strings.Trim(digits, "0123456789abcdef") == ""
+}
+
+// LastingVolumes returns the names of an agent's volumes that are not caches.
+func LastingVolumes(a *skerryv1.AgentInstances) []string {
+	return slices.DeleteFunc(slices.Clone(a.GetNamedVolumes()), IsCacheVolume)
 }
 
 // NoNamedVolume is the error for a name that the agent does not have.

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/internal/instancerecord"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -90,7 +91,7 @@ type tally map[string]*raftlogv1.Holding
 func volumeTally(report *skerryv1.InstanceReport) tally {
 	t := tally{}
 	for _, a := range report.GetAgents() {
-		for _, name := range a.GetNamedVolumes() {
+		for _, name := range instancerecord.LastingVolumes(a) {
 			held := t.of(a.GetAgent())
 			held.Volumes++
 			held.VolumeNames = withExample(held.VolumeNames, name)

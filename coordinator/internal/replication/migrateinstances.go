@@ -72,7 +72,7 @@ func (m *Migrator) namedVolumes(ctx context.Context, runner string) (moves []pen
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "uncordon the runner, so that the agent can copy its files and delete it", "named volumes do not move")
 	}
 	for _, a := range known.GetAgents() {
-		for _, name := range a.GetNamedVolumes() {
+		for _, name := range instancerecord.LastingVolumes(a) {
 			moves = append(moves, pendingMove{"named volume " + name + " of " + a.GetAgent(), stays})
 		}
 	}

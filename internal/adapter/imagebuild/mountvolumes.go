@@ -13,13 +13,11 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/internal/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
-
-// CacheVolumePrefix starts the names of the named volumes that hold cache mounts.
-const CacheVolumePrefix = "build-cache-"
 
 var errCacheTaken = errors.New("another step has taken the cache")
 
@@ -78,7 +76,7 @@ func (p *mountPoint) chooseCache(ctx context.Context, b *Builder, runner string)
 		return nil
 	}
 	for i := 0; ; i++ {
-		p.volume = CacheVolumePrefix + strings.TrimPrefix(cacheName(p.Cache, p.Content.Key, runner, i), instanceio.CachePrefix)
+		p.volume = instancerecord.CacheVolumePrefix + strings.TrimPrefix(cacheName(p.Cache, p.Content.Key, runner, i), instanceio.CachePrefix)
 		if err := p.checkFree(ctx, b, ""); err == nil {
 			return b.clearCache(ctx, p.volume)
 		} else if !errors.Is(err, errCacheTaken) {

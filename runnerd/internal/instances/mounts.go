@@ -3,6 +3,7 @@ package instances
 import (
 	"context"
 	"slices"
+	"time"
 
 	"skerry.internal/runnerd/internal/groupspec"
 	"skerry.internal/runnerd/internal/live"
@@ -63,6 +64,7 @@ func (s mounts) create(ctx context.Context) error {
 func (s mounts) detach() {
 	for _, v := range s.x.volumes {
 		delete(v.users, s.x)
+		v.released = time.Now()
 		if key := (agentKey{v.agent, v.name}); v.m.named[key] == v && !v.stored && len(v.users) == 0 { // its only start failed
 			delete(v.m.named, key)
 		}

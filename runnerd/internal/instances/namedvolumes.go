@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -38,7 +39,7 @@ func (n NamedVolumes) volume(agent, name string) *volume {
 	key := agentKey{agent, name}
 	if n.m.named[key] == nil {
 		n.m.named[key] = &volume{m: n.m, id: "named/" + agent + "/" + name, agent: agent, name: name,
-			dir: filepath.Join(n.dir(agent), name), users: map[*Instance]bool{}}
+			dir: filepath.Join(n.dir(agent), name), users: map[*Instance]bool{}, released: time.Now()}
 	}
 	return n.m.named[key]
 }

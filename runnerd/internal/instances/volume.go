@@ -22,6 +22,8 @@ type volume struct {
 	last  measurement
 	// stored is set for a named volume that has a directory.
 	stored bool
+	// released is when its last user was deleted, or when the daemon found it.
+	released time.Time
 }
 
 // volumeRoot describes a volume as a root without an image, so that the layers' helper measures and removes it.

@@ -12,8 +12,8 @@ import (
 	"github.com/moby/moby/api/types/image"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
-	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -177,7 +177,7 @@ func (s editor) pruneMounts(ctx context.Context, report *build.CachePruneReport)
 	api := skerryv1connect.NewNamedVolumeServiceClient(s.catalog.cluster.API.Connection())
 	res, err := protocol.Call(ctx, api.ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{})
 	for _, v := range res.GetVolumes() {
-		if !strings.HasPrefix(v.Name, imagebuild.CacheVolumePrefix) || len(v.Instances) > 0 {
+		if !instancerecord.IsCacheVolume(v.Name) || len(v.Instances) > 0 {
 			continue
 		}
 		if _, err := protocol.Call(ctx, api.DeleteNamedVolume, &skerryv1.DeleteNamedVolumeRequest{Name: v.Name}); err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/records"
+	"skerry.internal/internal/instancerecord"
 	"skerry.internal/internal/lazyre"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -102,7 +103,7 @@ func (v *Volumes) matching(r *http.Request, filters ...string) (list volume.List
 			return list, f, err
 		}
 		for _, s := range stored.Volumes {
-			if !slices.ContainsFunc(all, func(one volume.Volume) bool { return one.Name == s.Name }) {
+			if !instancerecord.IsCacheVolume(s.Name) && !slices.ContainsFunc(all, func(one volume.Volume) bool { return one.Name == s.Name }) {
 				all = append(all, describe(s.Name))
 			}
 		}
