@@ -50,6 +50,7 @@ func TestDockerClientsAreRefusedOrWarned(t *testing.T) {
 		echo plain $(docker run --rm --init $IMAGE true 2>&1).; stat -c %a ${DOCKER_HOST#unix://}`,
 		"--privileged", "--network host", "--pid host", "--ipc host", "--uts host", "--userns host", "Docker socket", "SYS_ADMIN", "Ulimits", "00000000a80425fb", "plain .\n600")
 	s.Expect(`docker create -v $PWD:/w:ro $IMAGE true 2>&1
+		SKERRY_TOKEN=`+s.Machines.D.MachinesOf(t, "ann").Token+`
 		fails skerry docker --runner wrong -- true; fails skerry docker --network private -- true; skerry docker --runner local --network open -- echo ran`,
 		"read-only bind", "--runner: ", "one of: local\n", "--network: ", "one of: none, open\n", "ran")
 }
