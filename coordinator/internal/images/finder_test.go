@@ -41,7 +41,8 @@ func TestANameMeansTheImageThatGotItLast(t *testing.T) {
 
 func TestMergeJoinsCopiesAndMovesNames(t *testing.T) {
 	var got []string
-	for _, image := range merge([]listing{has("a", "old", "ann", "amd64", 1), has("b", "new", "ann", "amd64", 2), has("c", "new", "ann", "amd64", 2), has("d", "new", "bob", "amd64", 3)}) {
+	for _, image := range merge([]listing{has("a", "old", "ann", "amd64", 1), has("b", "new", "ann", "amd64", 2), has("c", "new", "ann", "amd64", 2), has("d", "new", "bob", "amd64", 3)},
+		func(*skerryv1.Image, indexedName) bool { return false }) {
 		got = append(got, fmt.Sprint(image.Agent, " ", image.Id, image.Names, image.Runners))
 	}
 	if want := []string{"ann old[] [a]", "ann new[base:latest] [b c]", "bob new[base:latest] [d]"}; !slices.Equal(got, want) {

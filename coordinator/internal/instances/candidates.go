@@ -114,6 +114,7 @@ func (s *Scheduler) hosts(ctx context.Context, q *search, names []string) []host
 		}
 		if l := s.Links.Get(r.Name); l != nil {
 			h.Instances, h.live, h.memoryFree = l.Census.Report(), l.Census.Live(), l.Inventory().Room.GetMemoryFree()
+			h.live += uint32(l.Census.AwaitingImage.Load()) // or all starts during a copy would choose its runner
 			h.lacks = s.Images.Index.Lacks(q.need.image, r.Name, h.Architecture())
 			h.tooOld = !l.ReadsLayerTrees() && q.need.image.NeedsLayerTrees(r.Name, h.Architecture())
 		}

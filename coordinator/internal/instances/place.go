@@ -114,10 +114,13 @@ func (n need) matches(h host) bool { return h.RunsAny(n.image.Holders) }
 // canGrow is false for a runner that a group could soon fill.
 func (n need) canGrow(h host) bool { return !n.Grouped || !h.fullAfter(groupHeadroom) }
 
+// avoidsCopy is false for a runner that lacks an agent's image, and for one so crowded that a copy is better.
+func (n need) avoidsCopy(h host) bool { return n.image.Pullable || h.holds && !h.crowded }
+
 // prefer puts a permanent runner before a pilot, unless that would need a copy of the image.
 func (n need) prefer(a, b host) int {
 	return cmp.Or(trueFirst(!a.tooOld, !b.tooOld), trueFirst(!a.full(), !b.full()), trueFirst(n.canGrow(a), n.canGrow(b)),
-		trueFirst(n.image.Pullable || a.holds, n.image.Pullable || b.holds),
+		trueFirst(n.avoidsCopy(a), n.avoidsCopy(b)),
 		trueFirst(!a.Pooled, !b.Pooled), trueFirst(!a.crowded, !b.crowded), trueFirst(a.holds, b.holds), cmp.Compare(a.lacks, b.lacks),
 		spread(a, b), cmp.Compare(b.memoryFree, a.memoryFree), cmp.Compare(a.Name, b.Name))
 }

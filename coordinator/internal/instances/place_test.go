@@ -22,12 +22,14 @@ func TestPlace(t *testing.T) {
 		able, unable string
 		why          string
 	}{
-		"by name":         {func(_, _ *host, _ *need) {}, "a b", "", ""},
-		"fewer instances": {func(a, _ *host, _ *need) { a.live, a.memoryFree = 1, 9 }, "b a", "", ""},
-		"more memory":     {func(_, b *host, _ *need) { b.memoryFree = 9 }, "b a", "", ""},
-		"has the image":   {func(_, b *host, n *need) { b.live, n.image = 5, on("b", "amd64", true) }, "b a", "", ""},
-		"full":            {func(_, b *host, n *need) { b.live, n.image = 10, on("b", "amd64", true) }, "a b", "", ""},
-		"copied image":    {func(_, _ *host, n *need) { n.image = on("b", "amd64", false) }, "b a", "", ""},
+		"by name":                       {func(_, _ *host, _ *need) {}, "a b", "", ""},
+		"fewer instances":               {func(a, _ *host, _ *need) { a.live, a.memoryFree = 1, 9 }, "b a", "", ""},
+		"more memory":                   {func(_, b *host, _ *need) { b.memoryFree = 9 }, "b a", "", ""},
+		"has the image":                 {func(_, b *host, n *need) { b.live, n.image = 5, on("b", "amd64", true) }, "b a", "", ""},
+		"full":                          {func(_, b *host, n *need) { b.live, n.image = 10, on("b", "amd64", true) }, "a b", "", ""},
+		"copied image":                  {func(_, _ *host, n *need) { n.image = on("b", "amd64", false) }, "b a", "", ""},
+		"busy with an agent's image":    {func(_, b *host, n *need) { b.live, b.Instances.Summary.Max, n.image = 31, 99, on("b", "amd64", false) }, "b a", "", ""},
+		"crowded with an agent's image": {func(_, b *host, n *need) { b.live, b.Instances.Summary.Max, n.image = 32, 99, on("b", "amd64", false) }, "a b", "", ""},
 		"architecture": {func(a, _ *host, n *need) {
 			a.Instances.Summary.Architecture, n.image = "arm64", on("c", "amd64", false)
 		}, "b", "", "it is arm64, and the image is for amd64"},

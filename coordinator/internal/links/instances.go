@@ -3,6 +3,7 @@ package links
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"skerry.internal/coordinator/internal/input"
@@ -40,6 +41,9 @@ func (l *Link) MovesInstances() bool { return l.Census.Report().GetMovesInstance
 // Census is what the leader knows of the instances on one runner. Nothing of it is in
 // the replicated state. The methods that only read accept a nil Census.
 type Census struct {
+	// AwaitingImage counts the starts that wait for a copy of their image, before BeginStart.
+	AwaitingImage atomic.Int32
+
 	mu     sync.Mutex
 	report *skerryv1.InstanceReport
 	// guests have, or had, instances there, and so may have executions without a workspace.
