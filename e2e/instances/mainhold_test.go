@@ -61,6 +61,17 @@ func TestI3HeldMainProcessRunsOncePerKey(t *testing.T) {
 	devtest.Succeed(t, rpc.NewRunnerServiceClient(m.HTTP()).DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "local"})
 	wantExit(resumeWithKey(job, "e", false), 7, "", "ran\nran\n")
 	devtest.Refuse(t, m.API().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: job.ID, IdempotencyKey: "f"}, problem.RunnerDraining, "")
+
+	// A resume for files passes the drain, so it must not lead to a process.
+	devtest.Succeed(t, m.API().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: job.ID, FilesOnly: true})
+	m.D.Kill()
+	m.D.Start()
+	devtest.Succeed(t, m.Files().ListInstanceFiles, &skerryv1.ListInstanceFilesRequest{InstanceId: wantHeld(job).ID, Path: "/runs"})
+	devtest.Refuse(t, m.Client().Executions.RunShell, &skerryv1.RunShellRequest{Command: "true", Options: job.Options()}, problem.InstanceNotRunning, "only for file calls")
+	devtest.Refuse(t, m.API().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: job.ID}, problem.InstanceNotRunning, "only for file calls")
+	job.Halt()
+	devtest.Succeed(t, rpc.NewRunnerServiceClient(m.HTTP()).UncordonRunner, &skerryv1.UncordonRunnerRequest{Runner: "local"})
+	wantHeld(resumeWithKey(job, "g", true)).Prints("cat /runs", "ran\nran\n")
 }
 
 func TestInstancesTakeDockersVariablesAndArguments(t *testing.T) {

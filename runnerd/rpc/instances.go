@@ -161,7 +161,8 @@ func (s instanceCalls) ResumeInstance(ctx context.Context, req *connect.Request[
 		return nil, err
 	}
 	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error {
-		q := instances.Resume{Timeout: timeout, HoldMain: req.Msg.HoldMain, Key: req.Msg.IdempotencyKey, NotAllowed: s.submitter.checkInstanceNetwork(req.Header(), x)}
+		q := instances.Resume{Timeout: timeout, HoldMain: req.Msg.HoldMain || req.Msg.FilesOnly, FilesOnly: req.Msg.FilesOnly, Key: req.Msg.IdempotencyKey,
+			NotAllowed: s.submitter.checkInstanceNetwork(req.Header(), x)}
 		if why := req.Header().Get(skerryv1.HeaderOnlyKnown); why != "" {
 			q.NotKnown = problem.Draining(s.submitter.name, why)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -61,7 +62,7 @@ func (s *Service) ResumeInstance(ctx context.Context, req *connect.Request[skerr
 }
 
 func (s *Service) resume(ctx context.Context, to routing.Target, instance *skerryv1.Instance, req *connect.Request[skerryv1.ResumeInstanceRequest]) (res *connect.Response[skerryv1.ResumeInstanceResponse], err error) {
-	if !req.Msg.GetHoldMain() {
+	if !req.Msg.GetHoldMain() && !req.Msg.GetFilesOnly() {
 		if err := s.Starter.admitDevices(ctx, instance.GetSpec()); err != nil {
 			return nil, err
 		}
@@ -87,8 +88,23 @@ func (s *Service) resume(ctx context.Context, to routing.Target, instance *skerr
 				"the workspace that the instance mounts has moved to runner %q", to.Link.Name)
 		}
 	}
-	err = s.Starter.admit(ctx, to, resume)
+	refuse := refuseStart
+	if req.Msg.GetFilesOnly() {
+		refuse = s.refuseFiles
+	}
+	err = s.Starter.admit(ctx, to, refuse, resume)
 	return res, err
+}
+
+// refuseFiles returns an error from a drain's deadline to its end, while it stops and moves the instances.
+func (s *Service) refuseFiles(view state.Reader, runner string) error {
+	r := view.Runner(runner)
+	if r.GetSchedule() == skerryv1.RunnerDraining && !s.Starter.Store.Now().Before(r.GetDrain().GetDeadline().AsTime()) {
+		e := problem.Draining(runner, r.GetSchedule())
+		e.Remedy = "repeat the call when the drain has ended"
+		return e
+	}
+	return nil
 }
 
 func (s *Service) get(ctx context.Context, id string) (routing.Target, *skerryv1.Instance, error) {

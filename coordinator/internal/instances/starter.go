@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -159,10 +160,13 @@ func (s *Starter) startNew(ctx context.Context, req *skerryv1.StartInstanceReque
 
 // startOn starts an instance on one runner.
 func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest, q *search) (instance *skerryv1.Instance, err error) {
-	if err := s.Scheduler.Images.Ensure(ctx, to, q.image); err != nil {
+	to.Link.Census.AwaitingImage.Add(1)
+	err = s.Scheduler.Images.Ensure(ctx, to, q.image)
+	to.Link.Census.AwaitingImage.Add(-1)
+	if err != nil {
 		return nil, err
 	}
-	err = s.admit(ctx, to, func(limited bool) error {
+	err = s.admit(ctx, to, refuseStart, func(limited bool) error {
 		if req.WaitMs = millisecondsUntil(q.until); limited || q.affinity.founds {
 			req.WaitMs = proto.Uint32(0) // other starts wait for this call
 		}
@@ -180,10 +184,10 @@ func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.
 }
 
 // admit calls start if the runner and the caller's quotas allow one more live instance.
-func (s *Starter) admit(ctx context.Context, to routing.Target, start func(limited bool) error) error {
+func (s *Starter) admit(ctx context.Context, to routing.Target, refuse func(view state.Reader, runner string) error, start func(limited bool) error) error {
 	to.Link.Starting.Add(1) // first, so that a drain either waits for the call or refuses it
 	defer to.Link.Starting.Add(-1)
-	if err := refuseStart(s.Store.Read(), to.Link.Name); err != nil {
+	if err := refuse(s.Store.Read(), to.Link.Name); err != nil {
 		return err
 	}
 	release, err := s.Quotas.AdmitInstance(ctx)

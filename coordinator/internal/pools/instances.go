@@ -114,5 +114,6 @@ func (c *lifecycle) awaitsInstances(ctx context.Context, pilot string, hasCutoff
 			return err
 		})
 	}
-	return hasInstances(l)
+	const reopenTime = 2 * time.Second // for a client that reads the files of one that has stopped
+	return hasInstances(l) || hasCutoff && l != nil && l.Census.EndedSince(time.Now().Add(-reopenTime))
 }

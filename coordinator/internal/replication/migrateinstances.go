@@ -43,9 +43,6 @@ func (m *Migrator) advanceInstances(ctx context.Context, out *raftlogv1.Migratio
 	}
 	out.InstancesLeft, out.ImagesLeft = uint32(len(instances)), uint32(len(names))
 	moves := m.namedVolumes(ctx, r.GetName())
-	for _, n := range names {
-		moves = append(moves, pendingMove{"image " + n.GetName() + " of " + n.GetAgent(), func() error { return m.copyImage(ctx, r, n) }})
-	}
 	var live []*skerryv1.Instance
 	for _, i := range instances {
 		if i.GetState() != skerryv1.InstanceStopped {
@@ -54,10 +51,14 @@ func (m *Migrator) advanceInstances(ctx context.Context, out *raftlogv1.Migratio
 		}
 		moves = append(moves, pendingMove{i.GetId(), func() error { return m.moveInstance(ctx, r, i) }})
 	}
+	for _, n := range names { // last, because they stay usable meanwhile
+		moves = append(moves, pendingMove{"image " + n.GetName() + " of " + n.GetAgent(), func() error { return m.copyImage(ctx, r, n) }})
+	}
 	m.jobOf(r).instances.tryAll(out, moves, past)
 	for _, i := range live {
 		out.Ended = out.GetEnded() && past
-		report(out, i.GetId(), problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "it moves when it has stopped (skerry instance stop)", "it is %s", i.GetState()))
+		busy := problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "it moves when it has stopped (skerry instance stop)", "it is %s", i.GetState())
+		report(out, i.GetId(), cmp.Or[error](checkMovable(i), busy))
 	}
 }
 
@@ -119,10 +120,8 @@ func (m *Migrator) copyImage(ctx context.Context, from *raftlogv1.Runner, n *ske
 	return m.offer(from, n.GetAgent(), fits, func(to string) error { return m.Images.CopyTo(ctx, n, from.GetName(), to) })
 }
 
-// moveInstance follows the workspace or the environment that an instance mounts.
-func (m *Migrator) moveInstance(ctx context.Context, from *raftlogv1.Runner, i *skerryv1.Instance) error {
-	view := m.Mover.Store.Read()
-	ws := cmp.Or(view.Workspace(i.GetWorkspace()), view.WorkspaceWith(i.GetSpec().GetEnvironmentId()))
+// checkMovable returns an error for an instance that stays even when it has stopped.
+func checkMovable(i *skerryv1.Instance) error {
 	switch {
 	case i.GetSpec().GetGroup() != "" || i.GetSpec().GetJoin() != "":
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "keep its files with skerry instance snapshot --name, and delete it",
@@ -130,6 +129,18 @@ func (m *Migrator) moveInstance(ctx context.Context, from *raftlogv1.Runner, i *
 	case len(instancerecord.NamedVolumes(i.GetSpec())) > 0:
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "keep its files with skerry instance snapshot --name, and delete it",
 			"it mounts a named volume, and those do not move")
+	}
+	return nil
+}
+
+// moveInstance follows the workspace or the environment that an instance mounts.
+func (m *Migrator) moveInstance(ctx context.Context, from *raftlogv1.Runner, i *skerryv1.Instance) error {
+	if err := checkMovable(i); err != nil {
+		return err
+	}
+	view := m.Mover.Store.Read()
+	ws := cmp.Or(view.Workspace(i.GetWorkspace()), view.WorkspaceWith(i.GetSpec().GetEnvironmentId()))
+	switch {
 	case !view.MovesInstances():
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "upgrade all coordinators", "a coordinator is too old for moving instances")
 	case ws == nil && i.GetSpec().GetEnvironmentId() != "":

@@ -25,6 +25,8 @@ const minAPIVersion, apiVersion, engineVersion = "1.44", "1.52", "29.0.0"
 
 var versionPrefix = lazyre.New(`^/v(\d+\.\d+)/`)
 
+var inspection = lazyre.New(`^/((containers|plugins)/.+/json|(networks|volumes)/.+)$`)
+
 // newHandler serves routes with or without a version in their path.
 func newHandler(all ...protocol.Routes) http.Handler {
 	mux := http.NewServeMux()
@@ -35,8 +37,9 @@ func newHandler(all ...protocol.Routes) http.Handler {
 	}
 	mux.Handle("/", protocol.Handler(func(_ http.ResponseWriter, r *http.Request) error {
 		status := http.StatusNotImplemented
-		if r.Method == http.MethodGet && strings.HasPrefix(r.URL.Path, "/containers/") && strings.HasSuffix(r.URL.Path, "/json") {
-			status = http.StatusNotFound // docker inspect tries an image's name as a container's first
+		// docker inspect tries a name as each kind of object.
+		if r.Method == http.MethodGet && inspection.MatchString(r.URL.Path) {
+			status = http.StatusNotFound
 		}
 		return protocol.Errorf(status, "Skerry does not support %s %.200s; docs/docker.md lists what it serves", r.Method, r.URL.Path)
 	}))

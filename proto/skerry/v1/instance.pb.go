@@ -1605,8 +1605,11 @@ type ResumeInstanceRequest struct {
 	HoldMain bool `protobuf:"varint,3,opt,name=hold_main,json=holdMain,proto3" json:"hold_main,omitempty"`
 	// A repetition of the latest key only returns the record, so that a main process does not run twice.
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Start a stopped instance only for file calls, which a drain allows. It runs no process until it is stopped
+	// and resumed again. An instance in another state does not change.
+	FilesOnly     bool `protobuf:"varint,5,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ResumeInstanceRequest) Reset() {
@@ -1665,6 +1668,13 @@ func (x *ResumeInstanceRequest) GetIdempotencyKey() string {
 		return x.IdempotencyKey
 	}
 	return ""
+}
+
+func (x *ResumeInstanceRequest) GetFilesOnly() bool {
+	if x != nil {
+		return x.FilesOnly
+	}
+	return false
 }
 
 type ResumeInstanceResponse struct {
@@ -3422,13 +3432,15 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"instanceId\x12\x12\n" +
 	"\x04hold\x18\x02 \x01(\bR\x04hold\"H\n" +
 	"\x15PauseInstanceResponse\x12/\n" +
-	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xab\x01\n" +
+	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xd2\x01\n" +
 	"\x15ResumeInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x1b\n" +
 	"\ttimeout_s\x18\x02 \x01(\rR\btimeoutS\x12#\n" +
 	"\thold_main\x18\x03 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\bholdMain\x12/\n" +
-	"\x0fidempotency_key\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x0eidempotencyKey\"I\n" +
+	"\x0fidempotency_key\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x0eidempotencyKey\x12%\n" +
+	"\n" +
+	"files_only\x18\x05 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\tfilesOnly\"I\n" +
 	"\x16ResumeInstanceResponse\x12/\n" +
 	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xcf\x01\n" +
 	"\x13StopInstanceRequest\x12\x1f\n" +

@@ -46,7 +46,11 @@ func (x *Instance) Command(ctx context.Context, l *live.Launch, user string, she
 		return nil, err
 	}
 	var own live.Launch
-	x.update(func() { own = x.Launch })
+	var err error
+	x.update(func() { own, err = x.Launch, checkNotFilesOnly(x) })
+	if err != nil {
+		return nil, err
+	}
 	in := *own.Instance
 	in.User, in.Shell = realUser(&in, cmp.Or(user, in.User)), shell
 	l.Instance, l.Concurrent, l.Network, l.Direct = &in, true, own.Network, own.Direct

@@ -26,6 +26,8 @@ type Main struct {
 	// Held keeps it and the health check from starting. Released is when a resume last ended that.
 	Held     bool      `json:"held,omitempty"`
 	Released time.Time `json:"released,omitzero"`
+	// FilesOnly says that the latest run stays held, and accepts no command.
+	FilesOnly bool `json:"files_only,omitempty"`
 	// These are set once the image is known.
 	Argv []string            `json:"argv,omitempty"`
 	Stop supervisor.MainStop `json:"stop,omitzero"`

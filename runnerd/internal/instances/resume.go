@@ -5,14 +5,18 @@ import (
 	"context"
 	"time"
 
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // Resume is a request to continue a paused instance, to start a stopped one, or to start a held main process.
 type Resume struct {
 	// Timeout is 0 for the current or the original one.
-	Timeout  time.Duration
-	HoldMain bool
+	Timeout time.Duration
+	// FilesOnly needs HoldMain.
+	HoldMain, FilesOnly bool
 	// Key, if it is the instance's latest, makes the request do nothing.
 	Key string
 	// NotKnown, if set, refuses all but such a repetition. NotAllowed refuses to start the instance or its main process.
@@ -28,7 +32,9 @@ func (q Resume) Apply(ctx context.Context, x *Instance) error {
 	defer unlock()
 	var ending *run
 	var repeated, release bool
+	var restricted error
 	x.update(func() {
+		restricted = checkNotFilesOnly(x)
 		repeated, release = q.Key != "" && q.Key == x.ResumeKey, x.Main.Held && !q.HoldMain
 		if x.run != nil && x.run.stopping() {
 			ending = x.run
@@ -39,6 +45,8 @@ func (q Resume) Apply(ctx context.Context, x *Instance) error {
 		return nil
 	case q.NotKnown != nil:
 		return q.NotKnown
+	case restricted != nil && !q.FilesOnly:
+		return restricted
 	case release && q.NotAllowed != nil:
 		return q.NotAllowed
 	}
@@ -53,10 +61,18 @@ func (q Resume) Apply(ctx context.Context, x *Instance) error {
 	switch state := x.Status().State; {
 	case state == skerryv1.InstanceStopped:
 		return q.restart(ctx, x)
-	case state == skerryv1.InstanceStarting && !release:
+	case state == skerryv1.InstanceStarting && !release, q.FilesOnly:
 		return q.saveKey(ctx, x)
 	}
 	return q.proceed(ctx, x, release)
+}
+
+// checkNotFilesOnly needs the Manager's lock.
+func checkNotFilesOnly(x *Instance) error {
+	if x.run == nil || !x.Main.FilesOnly {
+		return nil
+	}
+	return problem.New(connect.CodeFailedPrecondition, problem.InstanceNotRunning, "stop it, and then resume it", "instance %s runs only for file calls", x.id)
 }
 
 // proceed is for an instance that is running or paused.
@@ -135,7 +151,7 @@ func (q Resume) restart(ctx context.Context, x *Instance) (err error) {
 		if x.Deleting {
 			err = missing()
 		} else if err = x.m.checkCapacity(x.Launch.Resources.Family); err == nil {
-			x.Main.Held, x.ResumeKey = q.HoldMain, cmp.Or(q.Key, x.ResumeKey)
+			x.Main.Held, x.Main.FilesOnly, x.ResumeKey = q.HoldMain, q.FilesOnly, cmp.Or(q.Key, x.ResumeKey)
 			x.begin(cmp.Or(q.Timeout, time.Duration(x.status.Spec.TimeoutS)*time.Second))
 		}
 	})

@@ -64,12 +64,13 @@ func imageList(a *app) *cobra.Command {
 				if err := a.table(rows); err != nil || !res.Truncated {
 					return err
 				}
-				_, err := fmt.Fprintln(a.stderr, "older images were left out; name an image or a runner to see them")
+				_, err := fmt.Fprintln(a.stderr, "older images were left out; name an image, or list them in parts with --id-prefix sha256:0 to sha256:f")
 				return err
 			})
 		}),
 	}
 	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
+	c.Flags().StringVar(&req.IdPrefix, "id-prefix", "", "filter by the start of the ID, such as sha256:0")
 	c.Flags().BoolVar(&req.Everybody, "everybody", false, "list the images of all agents (admin only)")
 	c.Flags().Uint32Var(&req.Limit, "limit", 1000, "maximum number of results, including cached build steps")
 	c.Flags().BoolVar(&all, "all", false, "also show the cached steps of builds")

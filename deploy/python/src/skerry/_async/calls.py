@@ -1952,6 +1952,7 @@ class InstanceService:
         timeout_s: int = 0,
         hold_main: bool = False,
         idempotency_key: str = "",
+        files_only: bool = False,
     ) -> m.ResumeInstanceResponse:
         """ResumeInstance continues a paused instance, or starts a stopped one with its files.
         It also starts a main process that was held back.
@@ -1960,6 +1961,8 @@ class InstanceService:
             one gets that of its spec.
         hold_main: For a stopped instance, as in StartInstanceRequest.
         idempotency_key: A repetition of the latest key only returns the record, so that a main process does not run twice.
+        files_only: Start a stopped instance only for file calls, which a drain allows. It runs no process until it is stopped
+            and resumed again. An instance in another state does not change.
         """
         return await self._link.start(
             "skerry.v1.InstanceService/ResumeInstance",
@@ -1968,6 +1971,7 @@ class InstanceService:
                 "timeoutS": timeout_s or None,
                 "holdMain": hold_main or None,
                 "idempotencyKey": idempotency_key or None,
+                "filesOnly": files_only or None,
             },
             m.ResumeInstanceResponse,
         )

@@ -46,6 +46,8 @@ type record struct {
 	Ending bool
 	// Stopping says that a client has asked for that end.
 	Stopping bool
+	// Uncopied is the run's own outcome while that copy has failed and can be repeated.
+	Uncopied *outcome
 
 	Status            container.ContainerState
 	Started, Finished time.Time

@@ -50,6 +50,9 @@ func stopAsAsked(b *box, r *http.Request) (bool, error) {
 }
 
 func stop(b *box, w http.ResponseWriter, r *http.Request) error {
+	if err := repeatCopyBack(b); err != nil {
+		return err
+	}
 	stopped, err := stopAsAsked(b, r)
 	if failure := b.get().Error; stopped && err == nil && failure != "" {
 		err = errors.New(failure)
@@ -148,6 +151,7 @@ func wait(b *box, w http.ResponseWriter, r *http.Request) error {
 		return invalid("invalid condition: %.64q; use not-running, next-exit or removed", condition)
 	}
 	send := protocol.Lines(w)
+	_ = repeatCopyBack(b) // the record has the failure
 	end, err := b.await(r.Context(), done)
 	if err != nil {
 		panic(http.ErrAbortHandler)

@@ -43,15 +43,26 @@ func (i instance) id(ctx context.Context) (string, error) {
 	return list.Instances[0].Id, nil
 }
 
+// purpose says why an instance boots.
+type purpose int
+
+const (
+	// forMain runs the main process, and beforeMain holds it until a later boot.
+	forMain purpose = iota
+	beforeMain
+	// forFiles also works during a drain. A halt must follow.
+	forFiles
+)
+
 // boot creates or resumes the instance, and returns it when it is no longer starting.
-func (i instance) boot(ctx context.Context, holdMain bool) (in *skerryv1.Instance, err error) {
+func (i instance) boot(ctx context.Context, why purpose) (in *skerryv1.Instance, err error) {
 	id, err := i.id(ctx)
 	if err != nil {
 		return nil, err
 	}
-	call := i.resume(id, holdMain)
+	call := i.resume(id, why)
 	if id == "" {
-		if call, err = i.create(ctx, holdMain); err != nil {
+		if call, err = i.create(ctx, why != forMain); err != nil {
 			return nil, err
 		}
 	}
@@ -84,9 +95,10 @@ func (i instance) imageReturns(ctx context.Context) bool {
 
 type bootCall func(ctx context.Context, first bool) (*skerryv1.Instance, error)
 
-func (i instance) resume(id string, holdMain bool) bootCall {
-	req := &skerryv1.ResumeInstanceRequest{InstanceId: id, HoldMain: holdMain, IdempotencyKey: protocol.NewID(), TimeoutS: uint32(i.b.t.cfg.Lease.Seconds())}
-	if !holdMain {
+func (i instance) resume(id string, why purpose) bootCall {
+	req := &skerryv1.ResumeInstanceRequest{InstanceId: id, HoldMain: why == beforeMain, FilesOnly: why == forFiles,
+		IdempotencyKey: protocol.NewID(), TimeoutS: uint32(i.b.t.cfg.Lease.Seconds())}
+	if why == forMain {
 		req.IdempotencyKey = i.b.get().StartKey
 	}
 	return func(ctx context.Context, _ bool) (*skerryv1.Instance, error) {
@@ -128,8 +140,8 @@ func (i instance) settle(ctx context.Context, in *skerryv1.Instance) (*skerryv1.
 }
 
 // hold runs the instance without its main process.
-func (i instance) hold(ctx context.Context) error {
-	in, err := i.boot(ctx, true)
+func (i instance) hold(ctx context.Context, why purpose) error {
+	in, err := i.boot(ctx, why)
 	if err != nil {
 		return err
 	}
@@ -137,9 +149,9 @@ func (i instance) hold(ctx context.Context) error {
 }
 
 // holdFor repeats work that was ended by a stop, because the request for an earlier run's can arrive late.
-func (i instance) holdFor(ctx context.Context, work func() error) (err error) {
+func (i instance) holdFor(ctx context.Context, why purpose, work func() error) (err error) {
 	for range 3 {
-		if err = i.hold(ctx); err == nil {
+		if err = i.hold(ctx, why); err == nil {
 			err = work()
 		}
 		ended, ok := errors.AsType[*instanceio.NotStartedError](err)
@@ -169,7 +181,7 @@ func (i instance) halt() {
 // whileHeld serves file calls for a container that does not run.
 func (i instance) whileHeld(use func() error) error {
 	defer i.halt()
-	if err := i.hold(i.b.t.ctx); err != nil {
+	if err := i.hold(i.b.t.ctx, forFiles); err != nil {
 		return err
 	}
 	return use()

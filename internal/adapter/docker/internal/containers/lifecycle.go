@@ -65,7 +65,7 @@ func (l lifecycle) launch(ctx context.Context, r *record) (*skerryv1.Instance, e
 		return nil, err
 	}
 	if dirs := r.plainDirs(); len(r.Binds)+len(dirs) > 0 {
-		err := i.holdFor(ctx, func() error {
+		err := i.holdFor(ctx, beforeMain, func() error {
 			if err := i.copyBinds(ctx, (*files.Binds).Push); err != nil {
 				return err
 			}
@@ -87,7 +87,7 @@ func (l lifecycle) launch(ctx context.Context, r *record) (*skerryv1.Instance, e
 	if err := l.b.save(); err != nil {
 		return nil, err
 	}
-	return i.boot(ctx, false)
+	return i.boot(ctx, forMain)
 }
 
 func (l lifecycle) openPorts(wanted network.PortMap) (err error) {
@@ -137,7 +137,7 @@ func (l lifecycle) began(in *skerryv1.Instance) {
 	l.b.note(func(r *record) {
 		r.StartKey = ""
 		r.Runs, r.Status, r.Started = append(r.Runs, in.MainExecution), container.StateRunning, in.Started.AsTime()
-		r.previousCode = r.ExitCode
+		r.previousCode, r.Uncopied = r.ExitCode, nil
 		r.ExitCode, r.OOMKilled, r.Error, r.Health = 0, false, "", healthOf(in.Health)
 		r.Address, _ = netip.ParseAddr(in.Address) // only a member has one
 	})
@@ -186,7 +186,7 @@ func (l lifecycle) recoverStart(r *record) error {
 	}
 	if r.StartKey != "" {
 		portErr := l.openPorts(wantedPorts(r))
-		return errors.Join(portErr, l.conclude(i.boot(ctx, false)))
+		return errors.Join(portErr, l.conclude(i.boot(ctx, forMain)))
 	}
 	i.halt()
 	if len(r.Runs) > 0 {
@@ -197,21 +197,14 @@ func (l lifecycle) recoverStart(r *record) error {
 
 // finish copies the bind mounts back, and only then lets clients see that the container has ended.
 func (l lifecycle) finish() {
-	b, i := l.b, instance(l)
+	b := l.b
 	b.busy.Lock()
 	defer b.busy.Unlock()
 	b.ports.close()
 	if r := b.get(); !r.removed && slices.ContainsFunc(r.Binds, func(bind files.Bind) bool { return !bind.ReadOnly }) {
-		err := i.holdFor(b.t.ctx, func() error { return i.copyBinds(b.t.ctx, (*files.Binds).Pull) })
-		i.halt()
+		_ = copyBack(b) // the record has the failure
 		if b.t.ctx.Err() != nil {
 			return
-		}
-		if err != nil {
-			b.warn("bind mounts not copied back", err)
-			b.update(func(r *record) {
-				r.ExitCode, r.Error = cmp.Or(r.ExitCode, codeLost), cmp.Or(r.Error, "bind mounts were not copied back: "+protocol.Message(err))
-			})
 		}
 	}
 	if b.get().OOMKilled {
@@ -301,6 +294,9 @@ func (l lifecycle) kill(ctx context.Context) (bool, error) {
 
 func (l lifecycle) remove(ctx context.Context, force bool) error {
 	b := l.b
+	if err := repeatCopyBack(b); err != nil && !force {
+		return protocol.Errorf(http.StatusConflict, "%v; force the removal to discard them", err)
+	}
 	if force {
 		if _, err := l.kill(ctx); err != nil {
 			return err
