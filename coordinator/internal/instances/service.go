@@ -43,7 +43,7 @@ func (s *Service) ListInstances(ctx context.Context, req *connect.Request[skerry
 }
 
 // ResumeInstance implements InstanceServiceHandler. For drains and quotas, resuming a
-// stopped instance is a start.
+// stopped instance is a start, but a drain allows one for file calls.
 func (s *Service) ResumeInstance(ctx context.Context, req *connect.Request[skerryv1.ResumeInstanceRequest]) (res *connect.Response[skerryv1.ResumeInstanceResponse], err error) {
 	to, instance, err := s.get(ctx, req.Msg.GetInstanceId())
 	if err != nil {
