@@ -87,6 +87,7 @@ for_fresh() {
 
 for_vmtest() {
 	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
+	command -v busybox >/dev/null || need+=(busybox-static)
 	command -v qemu-system-x86_64 >/dev/null || need+=(qemu-system-x86)
 	PATH=$PATH:/usr/sbin command -v debugfs >/dev/null || need+=(e2fsprogs)
 }
