@@ -212,7 +212,7 @@ const supervisor = module + "sandbox/supervisor"
 // supervisorParts lists what each package in sandbox/supervisor/internal may import of
 // ours. The shim and init are separate processes, and init is inside the sandbox.
 var supervisorParts = map[string][]string{
-	"wire":        {"exitcause", "layer", "sandboxnet", "userns"},
+	"wire":        {"exitcause", "layer", "sandboxnet", "tmpfs", "userns"},
 	"proc":        {"wire"},
 	"execdir":     {"wire", "proc", "exitcause"},
 	"execlog":     {"wire", "execdir"},
@@ -253,7 +253,7 @@ func TestShimDependsOnNothingLarge(t *testing.T) {
 			first, _, _ := strings.Cut(dep, "/")
 			standard := !strings.Contains(first, ".")
 			small := strings.HasPrefix(dep, supervisor) || dep == "golang.org/x/sys/unix" ||
-				slices.Contains([]string{"sandbox/diskquota", "internal/exitcause", "internal/layer", "internal/userns", "internal/instancefs", "internal/passwd", "internal/sandboxnet", "internal/sudo"}, strings.TrimPrefix(dep, module))
+				slices.Contains([]string{"sandbox/diskquota", "internal/exitcause", "internal/layer", "internal/userns", "internal/instancefs", "internal/passwd", "internal/sandboxnet", "internal/sudo", "internal/tmpfs"}, strings.TrimPrefix(dep, module))
 			// archive/tar brings in os/user, which is small without cgo.
 			if !standard && !small || slices.Contains([]string{"net", "crypto/tls"}, dep) {
 				t.Errorf("runnerd-shim depends on %s", dep)

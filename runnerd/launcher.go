@@ -114,7 +114,7 @@ func (c Config) basePolicy() sandbox.Policy {
 
 func (c Config) launchSettings() (launch.Settings, error) {
 	s := launch.Settings{Base: c.basePolicy(), Grace: c.Grace.D(), Networks: map[string]launch.Network{}, Volumes: map[string]launch.Volume{},
-		Log: supervisor.LogLimits{HeadBytes: int64(c.Limits.LogHead), TailBytes: int64(c.Limits.LogTail)}}
+		MaxTmpfs: uint64(c.Resources.MaxShm), Log: supervisor.LogLimits{HeadBytes: int64(c.Limits.LogHead), TailBytes: int64(c.Limits.LogTail)}}
 	for name, v := range c.Volumes {
 		s.Volumes[name] = launch.Volume{Path: v.Path, Writable: v.Writable, Projects: v.Projects}
 	}

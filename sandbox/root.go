@@ -24,6 +24,8 @@ type Root struct {
 	Layer *layer.Root
 	// Scratch volumes need a Layer. An empty one gets the image's files when the layer is first used.
 	Scratch []supervisor.Scratch
+	// ReadOnly keeps the sandbox's commands from changing the Layer.
+	ReadOnly bool
 	// Dir is the image otherwise. It is read-only, so it needs the MountPoints already.
 	Dir string
 	// Env has the image's variables, as NAME=VALUE.
@@ -56,7 +58,7 @@ func (p Policy) hasVolumes() bool {
 // hasReadOnlyScratch reports whether a writable volume may be mounted inside a read-only one, which
 // Spec.SealMounts would undo. The host command of a writable root has sealed the host's mounts already.
 func (p Policy) hasReadOnlyScratch() bool {
-	return p.writableRoot() && len(p.Root.Scratch) > 1 && slices.ContainsFunc(p.Root.Scratch, func(s supervisor.Scratch) bool { return s.ReadOnly })
+	return p.writableRoot() && (p.Root.ReadOnly || len(p.Root.Scratch) > 1 && slices.ContainsFunc(p.Root.Scratch, func(s supervisor.Scratch) bool { return s.ReadOnly }))
 }
 
 // sharesHostFiles reports whether the sandbox gets something that only the agent's host user may open.
@@ -165,6 +167,7 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 	if p.writableRoot() {
 		image.Root, image.Entry.Capabilities = &supervisor.Root{Layer: *p.Root.Layer, IDs: p.rootIDs()}, rootCapabilities
 		image.Entry.SetID, image.Sysctls = p.Root.Layer.IDs.Ranged(), p.rootSysctls()
+		image.Entry.ReadOnly = p.Root.ReadOnly
 		var err error
 		if image.Files, err = p.sudoFiles(); err != nil {
 			return supervisor.Spec{}, err

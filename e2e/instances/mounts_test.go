@@ -56,6 +56,7 @@ func TestMountsAndDevicesWithEachKindOfDaemon(t *testing.T) {
 			ann.Load("box", scratchImage(t))
 			t.Run("parts", func(t *testing.T) { checkVolumeParts(d.Machines(t, ann.Token), site) })
 			t.Run("named", func(t *testing.T) { checkNamedVolumes(d.Machines(t, ann.Token)) })
+			t.Run("others", func(t *testing.T) { checkOtherMounts(d.Machines(t, ann.Token)) })
 			t.Run("devices", func(t *testing.T) { checkMainWithDevices(d.Machines(t, ann.Token)) })
 		})
 	}
@@ -99,7 +100,8 @@ func checkVolumeParts(m devtest.Machines, site string) {
 		devtest.WantTexts(t, failed.Get().Detail, why)
 	}
 	for bad, field := range map[*mount]string{
-		{Volume: "lab", Subpath: "a/../..", Path: "/m"}: ".subpath", {Volume: "lab", Subpath: "/src", Path: "/m"}: ".subpath", {NamedVolume: "v", Subpath: "a", Path: "/m"}: ".subpath",
+		{Volume: "lab", Subpath: "a/../..", Path: "/m"}: ".subpath", {Volume: "lab", Subpath: "/src", Path: "/m"}: ".subpath", {NamedVolume: "v", Subpath: "../a", Path: "/m"}: ".subpath",
+		{Tmpfs: true, Subpath: "a", Path: "/m"}: ".subpath", {Tmpfs: true, TmpfsOptions: "bind", Path: "/m"}: ".tmpfsOptions", {Tmpfs: true, NullDevice: true, Path: "/m"}: ":",
 		{Volume: "lab", Path: "m"}: ".path", {Volume: "lab", Path: "/proc/1"}: ".path", {Path: "/m"}: ":", {NamedVolume: "..", Path: "/m"}: ".namedVolume",
 	} {
 		refuseSpec(m, mounting(bad), problem.InvalidArgument, "spec.mounts[0]"+field)
@@ -109,6 +111,23 @@ func checkVolumeParts(m devtest.Machines, site string) {
 	if len(list) != 2 || list[0].Path != filepath.Join(site, "lab") {
 		t.Errorf("the volumes are %v", list)
 	}
+}
+
+func checkOtherMounts(m devtest.Machines) {
+	filler := m.Start(mounting(&mount{NamedVolume: "parts", Path: "/srv", NoCopy: true}))
+	filler.Prints("ls -A /srv; cd /srv; mkdir etc; echo mine >etc/skerry.sh; echo file >f; ln -s .. up", "")
+	spec := mounting(&mount{NamedVolume: "parts", Subpath: "etc", Path: "/etc/profile.d"}, &mount{NamedVolume: "parts", Subpath: "f", Path: "/db/f", ReadOnly: true},
+		&mount{Tmpfs: true, Path: "/srv/db"}, &mount{Tmpfs: true, TmpfsOptions: "size=8k", Path: "/small"}, &mount{NullDevice: true, Path: "/etc/hostname"})
+	spec.ReadOnlyRoot = true
+	x := m.Start(spec)
+	for range 2 {
+		x.Prints(`cat /etc/profile.d/skerry.sh /srv/db/f /etc/hostname; ls /small; stat -c %a /small; touch /x /db/f 2>&1 | grep -c Read-only
+			head -c 9000 /dev/zero 2>&1 >/small/full | grep -c "No space"; touch /etc/profile.d/new /dev/shm/new`, "mine\nfile\n1777\n2\n1\n")
+		x.Halt()
+		x.Resume()
+	}
+	in := devtest.Succeed(m.T, m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: mounting(&mount{NamedVolume: "parts", Subpath: "up", Path: "/m"})}).Instance
+	m.Adopt(in.Id).AwaitState(skerryv1.InstanceFailed, "escapes")
 }
 
 func TestMountsAndGroupResumeFromTheCLI(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/layer"
 	"skerry.internal/internal/passwd"
 )
 
@@ -41,12 +42,12 @@ func ReadConfig() (c Config) {
 var links = map[string]string{"sudo": "/usr/local/bin/sudo", "su": "/usr/local/bin/su", "gosu": "/usr/local/sbin/gosu"}
 
 // Link adds the links that the image needs, and removes those that a snapshot brought. It leaves
-// the image's own files alone, and ignores failures.
+// the image's own files and mounted directories alone, and ignores failures.
 func (c Config) Link() {
 	for name, link := range links {
 		wanted := name == "sudo" && c.User != "" || c.OneID && original(name) != ""
 		target, _ := os.Readlink(link)
-		if wanted && target == Program {
+		if wanted && target == Program || !wanted && target == "" || !layer.InRootMount(path.Dir(link)) {
 			continue
 		}
 		if strings.HasPrefix(target, ownDir) {

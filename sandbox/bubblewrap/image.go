@@ -52,7 +52,9 @@ func (t *translation) entry(filter []byte) ([]string, error) {
 		}
 	}
 	for i, v := range t.image.Scratch {
-		v.Dir = scratchDir(i)
+		if v.Dir != "" {
+			v.Dir = scratchDir(i)
+		}
 		e.Scratch = append(e.Scratch, v)
 	}
 	data, err := json.Marshal(e)

@@ -110,6 +110,9 @@ func (s *isolation) addMount(m specs.Mount) error {
 // addScratch mounts the volumes beside the image, where the first process finds them.
 func (s *isolation) addScratch() {
 	for i, v := range s.image.Scratch {
+		if v.Dir == "" {
+			continue
+		}
 		flags := uintptr(unix.MS_NOSUID | unix.MS_NODEV)
 		if v.ReadOnly && v.Subpath != "" { // the others are filled first
 			flags |= unix.MS_RDONLY

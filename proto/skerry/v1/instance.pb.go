@@ -80,7 +80,12 @@ type InstanceSpec struct {
 	// Its fields replace those of the image's check. Unset: the image's check runs only with main.
 	HealthCheck *HealthCheck `protobuf:"bytes,26,opt,name=health_check,json=healthCheck,proto3" json:"health_check,omitempty"`
 	// Further directories or files to mount. They need an image.
-	Mounts        []*InstanceMount `protobuf:"bytes,27,rep,name=mounts,proto3" json:"mounts,omitempty"`
+	Mounts []*InstanceMount `protobuf:"bytes,27,rep,name=mounts,proto3" json:"mounts,omitempty"`
+	// Mount the image read-only. Other mounts stay writable.
+	ReadOnlyRoot bool `protobuf:"varint,28,opt,name=read_only_root,json=readOnlyRoot,proto3" json:"read_only_root,omitempty"`
+	// Names the file with which a user of the runner's host allows the mounts that have a host_path.
+	// skerry docker writes that file.
+	BindGrant     string `protobuf:"bytes,29,opt,name=bind_grant,json=bindGrant,proto3" json:"bind_grant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -304,7 +309,21 @@ func (x *InstanceSpec) GetMounts() []*InstanceMount {
 	return nil
 }
 
-// InstanceMount mounts either a named volume, or a directory or file in one of the runner's volumes.
+func (x *InstanceSpec) GetReadOnlyRoot() bool {
+	if x != nil {
+		return x.ReadOnlyRoot
+	}
+	return false
+}
+
+func (x *InstanceSpec) GetBindGrant() string {
+	if x != nil {
+		return x.BindGrant
+	}
+	return ""
+}
+
+// InstanceMount has exactly one of named_volume, volume, host_path, tmpfs and null_device.
 type InstanceMount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Where the instance sees it.
@@ -312,9 +331,20 @@ type InstanceMount struct {
 	ReadOnly bool   `protobuf:"varint,2,opt,name=read_only,json=readOnly,proto3" json:"read_only,omitempty"`
 	// One of the agent's named volumes. The first mount creates it, and later ones run on its runner.
 	NamedVolume string `protobuf:"bytes,3,opt,name=named_volume,json=namedVolume,proto3" json:"named_volume,omitempty"`
-	// A volume of the runner, and a relative path in it.
-	Volume        string `protobuf:"bytes,4,opt,name=volume,proto3" json:"volume,omitempty"`
-	Subpath       string `protobuf:"bytes,5,opt,name=subpath,proto3" json:"subpath,omitempty"`
+	// A volume of the runner.
+	Volume string `protobuf:"bytes,4,opt,name=volume,proto3" json:"volume,omitempty"`
+	// A directory or file that exists in either kind of volume, as a relative path.
+	Subpath string `protobuf:"bytes,5,opt,name=subpath,proto3" json:"subpath,omitempty"`
+	// Do not give an empty named volume the image's files.
+	NoCopy bool `protobuf:"varint,6,opt,name=no_copy,json=noCopy,proto3" json:"no_copy,omitempty"`
+	// A directory or file of the runner's host, which the spec's bind_grant must allow.
+	HostPath string `protobuf:"bytes,7,opt,name=host_path,json=hostPath,proto3" json:"host_path,omitempty"`
+	// A directory in memory that is empty at each start.
+	Tmpfs bool `protobuf:"varint,8,opt,name=tmpfs,proto3" json:"tmpfs,omitempty"`
+	// Its options, as for docker run --tmpfs, such as "size=64m,mode=700,exec".
+	TmpfsOptions string `protobuf:"bytes,9,opt,name=tmpfs_options,json=tmpfsOptions,proto3" json:"tmpfs_options,omitempty"`
+	// Mount /dev/null, which hides a file.
+	NullDevice    bool `protobuf:"varint,10,opt,name=null_device,json=nullDevice,proto3" json:"null_device,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -382,6 +412,41 @@ func (x *InstanceMount) GetSubpath() string {
 		return x.Subpath
 	}
 	return ""
+}
+
+func (x *InstanceMount) GetNoCopy() bool {
+	if x != nil {
+		return x.NoCopy
+	}
+	return false
+}
+
+func (x *InstanceMount) GetHostPath() string {
+	if x != nil {
+		return x.HostPath
+	}
+	return ""
+}
+
+func (x *InstanceMount) GetTmpfs() bool {
+	if x != nil {
+		return x.Tmpfs
+	}
+	return false
+}
+
+func (x *InstanceMount) GetTmpfsOptions() string {
+	if x != nil {
+		return x.TmpfsOptions
+	}
+	return ""
+}
+
+func (x *InstanceMount) GetNullDevice() bool {
+	if x != nil {
+		return x.NullDevice
+	}
+	return false
 }
 
 // MainProcess is what an instance runs. Without any field, it is the image's ENTRYPOINT and CMD.
@@ -3273,7 +3338,7 @@ var File_skerry_v1_instance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xaa\b\n" +
+	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xff\b\n" +
 	"\fInstanceSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.skerry.v1.InstanceSpec.LabelsEntryR\x06labels\x12\x1b\n" +
@@ -3303,19 +3368,29 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\ascratch\x18\x18 \x03(\tB\x06\xea\x84\x1c\x02\b\x05R\ascratch\x122\n" +
 	"\x04main\x18\x19 \x01(\v2\x16.skerry.v1.MainProcessB\x06\xea\x84\x1c\x02\b\x05R\x04main\x12A\n" +
 	"\fhealth_check\x18\x1a \x01(\v2\x16.skerry.v1.HealthCheckB\x06\xea\x84\x1c\x02\b\x05R\vhealthCheck\x128\n" +
-	"\x06mounts\x18\x1b \x03(\v2\x18.skerry.v1.InstanceMountB\x06\xea\x84\x1c\x02\b\x05R\x06mounts\x1a9\n" +
+	"\x06mounts\x18\x1b \x03(\v2\x18.skerry.v1.InstanceMountB\x06\xea\x84\x1c\x02\b\x05R\x06mounts\x12,\n" +
+	"\x0eread_only_root\x18\x1c \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\freadOnlyRoot\x12%\n" +
+	"\n" +
+	"bind_grant\x18\x1d \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\tbindGrant\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbd\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf7\x02\n" +
 	"\rInstanceMount\x12\x1a\n" +
 	"\x04path\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x04path\x12#\n" +
 	"\tread_only\x18\x02 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\breadOnly\x12)\n" +
 	"\fnamed_volume\x18\x03 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\vnamedVolume\x12\x1e\n" +
 	"\x06volume\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x06volume\x12 \n" +
-	"\asubpath\x18\x05 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\asubpath\"\xca\x02\n" +
+	"\asubpath\x18\x05 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\asubpath\x12\x1f\n" +
+	"\ano_copy\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\x06noCopy\x12#\n" +
+	"\thost_path\x18\a \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\bhostPath\x12\x1c\n" +
+	"\x05tmpfs\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\x05tmpfs\x12+\n" +
+	"\rtmpfs_options\x18\t \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\ftmpfsOptions\x12'\n" +
+	"\vnull_device\x18\n" +
+	" \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\n" +
+	"nullDevice\"\xca\x02\n" +
 	"\vMainProcess\x12&\n" +
 	"\n" +
 	"entrypoint\x18\x01 \x03(\tB\x06\xea\x84\x1c\x02\b\x05R\n" +

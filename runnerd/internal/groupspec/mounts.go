@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"skerry.internal/internal/instancerecord"
+	"skerry.internal/internal/tmpfs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -14,11 +15,12 @@ import (
 // Kind says whose a mounted volume is.
 type Kind int
 
-// A mount has a group's scratch volume, an agent's named volume, or a part of a runner's volume.
+// A mount has a group's scratch volume, an agent's named volume, a part of a runner's volume, or no source on a disk.
 const (
 	OfGroup Kind = iota
 	Named
 	Part
+	Virtual
 )
 
 func appendMounts(mounts []Scratch, spec *skerryv1.InstanceSpec) ([]Scratch, error) {
@@ -46,19 +48,48 @@ func mountOf(field string, m *skerryv1.InstanceMount) (Scratch, error) {
 	switch {
 	case !path.IsAbs(m.Path) || !isPath(m.Path):
 		return s, problem.Invalid(field+".path", fmt.Sprintf("use an absolute path of at most %d bytes", maxPath), "%.200q is not a mount point", m.Path)
-	case (m.NamedVolume == "") == (m.Volume == ""):
-		return s, problem.Invalid(field, "set exactly one of them", "has both or neither of namedVolume and volume")
-	case m.NamedVolume != "" && m.Subpath != "":
-		return s, problem.Invalid(field+".subpath", "leave it out to mount all of it", "does not apply to a named volume")
-	case m.NamedVolume != "":
-		s.Kind, s.Volume = Named, m.NamedVolume
-		return s, checkName(field+".namedVolume", m.NamedVolume, maxName)
-	}
-	s.Kind, s.Volume, s.Subpath = Part, m.Volume, path.Clean(m.Subpath)
-	if !filepath.IsLocal(s.Subpath) || !isPath(m.Subpath) {
+	case countSources(m) != 1:
+		return s, problem.Invalid(field, "set exactly one of them", "has several or none of namedVolume, volume, hostPath, tmpfs and nullDevice")
+	case m.Subpath != "" && m.NamedVolume+m.Volume == "":
+		return s, problem.Invalid(field+".subpath", "leave it out", "applies only to a volume")
+	case !filepath.IsLocal(path.Clean(m.Subpath)) || !isPath(m.Subpath):
 		return s, problem.Invalid(field+".subpath", fmt.Sprintf("use a relative path of at most %d bytes, without ..", maxPath), "%.200q is not a path in the volume", m.Subpath)
+	case m.TmpfsOptions != "" && !m.Tmpfs:
+		return s, problem.Invalid(field+".tmpfsOptions", "leave it out", "applies only to a tmpfs")
 	}
-	return s, nil
+	err := s.setSource(m)
+	return s, err
+}
+
+func countSources(m *skerryv1.InstanceMount) (n int) {
+	for _, set := range []bool{m.NamedVolume != "", m.Volume != "", m.HostPath != "", m.Tmpfs, m.NullDevice} {
+		if set {
+			n++
+		}
+	}
+	return n
+}
+
+func (s *Scratch) setSource(m *skerryv1.InstanceMount) error {
+	switch {
+	case m.NamedVolume != "":
+		s.Kind, s.Volume, s.NoCopy = Named, m.NamedVolume, m.NoCopy
+		if m.Subpath != "" {
+			s.Subpath = path.Clean(m.Subpath)
+		}
+		return checkName(s.Field+".namedVolume", m.NamedVolume, maxName)
+	case m.Tmpfs:
+		options, err := tmpfs.Parse(m.TmpfsOptions)
+		if err != nil {
+			return problem.Invalid(s.Field+".tmpfsOptions", "use size, mode, uid, gid, nr_inodes, exec or ro, such as size=64m,mode=700", "%v", err)
+		}
+		s.Kind, s.Tmpfs, s.ReadOnly = Virtual, &options, s.ReadOnly || options.ReadOnly
+	case m.NullDevice:
+		s.Kind = Virtual
+	default:
+		s.Kind, s.Volume, s.Subpath = Part, m.Volume, path.Clean(m.Subpath)
+	}
+	return nil
 }
 
 func isPath(name string) bool { return len(name) <= maxPath && !strings.ContainsRune(name, 0) }

@@ -6,6 +6,7 @@ import (
 	"path"
 	"strings"
 
+	"skerry.internal/internal/tmpfs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox"
@@ -23,8 +24,11 @@ type Scratch struct {
 	Path     string
 	ReadOnly bool
 	Kind     Kind
-	// Field names an entry of spec.mounts. Subpath is set for a Part.
+	// Field names an entry of spec.mounts. Subpath is always set for a Part.
 	Field, Subpath string
+	NoCopy         bool
+	// Tmpfs is nil for the Virtual mount of /dev/null.
+	Tmpfs *tmpfs.Options
 }
 
 func parseScratch(spec *skerryv1.InstanceSpec) (mounts []Scratch, _ error) {

@@ -13,13 +13,18 @@ import (
 // addMount needs the scratch volumes before the named ones.
 func addMount(r *record, s groupspec.Scratch) {
 	box := r.Launch.Instance.Sandbox
-	mount := supervisor.Scratch{Path: s.Path, ReadOnly: s.ReadOnly, Subpath: s.Subpath, Label: s.Field}
+	mount := supervisor.Scratch{Path: s.Path, ReadOnly: s.ReadOnly, NoCopy: s.NoCopy, Label: s.Field}
 	switch s.Kind {
 	case groupspec.OfGroup:
 		r.Volumes, box.Scratch = append(r.Volumes, s.Volume), append(box.Scratch, mount)
 	case groupspec.Named:
+		mount.Only = s.Subpath
 		r.Named, box.Scratch = append(r.Named, s.Volume), append(box.Scratch, mount)
+	case groupspec.Virtual:
+		mount.Tmpfs, mount.Null = s.Tmpfs, s.Tmpfs == nil
+		box.Virtual = append(box.Virtual, mount)
 	case groupspec.Part:
+		mount.Subpath = s.Subpath
 		box.Parts = append(box.Parts, live.VolumePart{Volume: s.Volume, Mount: mount})
 	}
 }

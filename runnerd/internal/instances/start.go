@@ -97,7 +97,7 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (record, error) {
 	l.Resources = live.Resources{Family: l.Resources.Family}
 	r := record{Launch: l, Main: req.Main, Request: req.Hash, DiskLimit: req.DiskLimit}
 	box := l.Instance.Sandbox
-	box.Hostname, box.Hosts = status.Spec.Hostname, req.Group.Hosts
+	box.Hostname, box.Hosts, box.ReadOnlyRoot = status.Spec.Hostname, req.Group.Hosts, status.Spec.ReadOnlyRoot
 	for _, s := range req.Group.Scratch {
 		addMount(&r, s)
 	}

@@ -42,6 +42,8 @@ type Settings struct {
 	Base  sandbox.Policy
 	Grace time.Duration
 	Log   supervisor.LogLimits
+	// MaxTmpfs limits each tmpfs that an instance requests, in bytes, unless it is 0.
+	MaxTmpfs uint64
 	// Networks and Volumes are indexed by name.
 	Networks map[string]Network
 	Volumes  map[string]Volume

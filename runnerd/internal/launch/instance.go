@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/workspace"
@@ -27,13 +28,29 @@ func instanceHook() hook {
 		if in.HostSystem {
 			p.Home, p.Tmp = filepath.Join(box.Root.Path(), sandbox.HomeDir), filepath.Join(box.Root.Path(), "tmp")
 		} else {
-			p.Root = &sandbox.Root{Layer: &box.Root, Env: box.ImageEnv, Scratch: box.Scratch}
+			p.Root = &sandbox.Root{Layer: &box.Root, Env: box.ImageEnv, Scratch: box.Scratch, ReadOnly: box.ReadOnlyRoot}
 		}
 		p.Limits.CPUs = cmp.Or(r.Resources.CPUs, box.Limits.CPUs, p.Limits.CPUs)
 		p.Limits.MemoryBytes = cmp.Or(r.Resources.Memory, box.Limits.Memory, p.Limits.MemoryBytes)
 		p.ShmBytes = cmp.Or(r.Resources.Shm, box.Limits.Shm, p.ShmBytes)
+		addVirtualMounts(r, p)
 		return nil
 	}}
+}
+
+// addVirtualMounts limits a tmpfs by itself, because the host may have no memory cgroup.
+func addVirtualMounts(r *request, p *sandbox.Policy) {
+	for _, m := range r.Instance.Sandbox.Virtual {
+		if m.Tmpfs != nil {
+			m.Tmpfs = new(*m.Tmpfs)
+			m.Tmpfs.Limit(uint64(p.Limits.MemoryBytes))
+			m.Tmpfs.Limit(r.settings.MaxTmpfs)
+			if !p.Root.Layer.IDs.Ranged() {
+				m.Tmpfs.UID, m.Tmpfs.GID = 0, 0
+			}
+		}
+		p.Root.Scratch = append(slices.Clip(p.Root.Scratch), m)
+	}
 }
 
 // addBootID gives an instance a new boot_id at each start, by which programs tell that their pid and

@@ -165,6 +165,9 @@ type InstanceSandbox struct {
 	Join    string               `json:"join,omitempty"`
 	Scratch []supervisor.Scratch `json:"scratch,omitempty"`
 	Parts   []VolumePart         `json:"parts,omitempty"`
+	// Virtual are the mounts that have no source: a tmpfs or /dev/null.
+	Virtual      []supervisor.Scratch `json:"virtual,omitempty"`
+	ReadOnlyRoot bool                 `json:"read_only_root,omitempty"`
 }
 
 // VolumePart mounts a file or directory of one of the runner's volumes.

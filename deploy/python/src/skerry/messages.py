@@ -2219,7 +2219,7 @@ class MainProcess(Message):
 
 
 class InstanceMount(Message):
-    """InstanceMount mounts either a named volume, or a directory or file in one of the runner's volumes."""
+    """InstanceMount has exactly one of named_volume, volume, host_path, tmpfs and null_device."""
 
     path: str = ""
     """Where the instance sees it."""
@@ -2230,9 +2230,25 @@ class InstanceMount(Message):
     """One of the agent's named volumes. The first mount creates it, and later ones run on its runner."""
 
     volume: str = ""
-    """A volume of the runner, and a relative path in it."""
+    """A volume of the runner."""
 
     subpath: str = ""
+    """A directory or file that exists in either kind of volume, as a relative path."""
+
+    no_copy: bool = False
+    """Do not give an empty named volume the image's files."""
+
+    host_path: str = ""
+    """A directory or file of the runner's host, which the spec's bind_grant must allow."""
+
+    tmpfs: bool = False
+    """A directory in memory that is empty at each start."""
+
+    tmpfs_options: str = ""
+    """Its options, as for docker run --tmpfs, such as "size=64m,mode=700,exec"."""
+
+    null_device: bool = False
+    """Mount /dev/null, which hides a file."""
 
 
 class InstanceSpec(Message):
@@ -2320,6 +2336,13 @@ class InstanceSpec(Message):
 
     mounts: Sequence[InstanceMount] = ()
     """Further directories or files to mount. They need an image."""
+
+    read_only_root: bool = False
+    """Mount the image read-only. Other mounts stay writable."""
+
+    bind_grant: str = ""
+    """Names the file with which a user of the runner's host allows the mounts that have a host_path.
+    skerry docker writes that file."""
 
 
 class InstanceHealth(Message):

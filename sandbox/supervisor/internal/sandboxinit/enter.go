@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/layer"
 	"skerry.internal/internal/passwd"
 	"skerry.internal/internal/sudo"
 	"skerry.internal/sandbox/supervisor/internal/wire"
@@ -47,6 +48,11 @@ func Enter(args []string) error {
 	if e.SudoUser != nil {
 		sudo.ReadConfig().Link()
 	}
+	if e.ReadOnly {
+		if err := remountReadOnly("/"); err != nil {
+			return fmt.Errorf("make the image read-only: %w", err)
+		}
+	}
 	if err := keepCapabilities(e.Capabilities); err != nil {
 		return fmt.Errorf("drop capabilities: %w", err)
 	}
@@ -71,10 +77,11 @@ func changeRoot(e *wire.Entry, own string) error {
 	if err := errors.Join(unix.Chdir("/"), unix.Mount(e.Image, e.Image, "", unix.MS_BIND, ""), unix.Chroot(e.Image)); err != nil {
 		return fmt.Errorf("enter the image: %w", err)
 	}
+	adjustFiles(e) // before the mounts, whose files are their users'
 	if err := mountScratch(e, own); err != nil {
 		return err
 	}
-	adjustFiles(e)
+	addDirectories(e)
 	for _, m := range e.Mounts {
 		if err := mountInto(m); err != nil {
 			return fmt.Errorf("mount %s in the image: %w", m.Path, err)
@@ -114,6 +121,9 @@ func makeMountPoint(name string, dir bool) error {
 		if have.IsDir() == dir && have.Mode()&os.ModeSymlink == 0 {
 			return nil
 		}
+		if !layer.InRootMount(path.Dir(name)) {
+			return errors.New("a mounted directory has another kind of file there; mount that directory elsewhere")
+		}
 		if err := os.Remove(name); err != nil {
 			return err
 		}
@@ -128,14 +138,18 @@ func createFile(name string) error {
 	return errors.Join(os.MkdirAll(path.Dir(name), 0o755), unix.Mknod(name, unix.S_IFREG|0o644, 0))
 }
 
-// adjustFiles ignores failures: an instance must start with a full disk or an odd /etc.
-func adjustFiles(e *wire.Entry) {
+// addDirectories ignores failures, as adjustFiles does. A home or working directory can be in a mount.
+func addDirectories(e *wire.Entry) {
 	if e.SudoUser != nil {
 		addUser(*e.SudoUser)
 	}
 	for _, dir := range e.Dirs {
 		_ = os.MkdirAll(dir, 0o755)
 	}
+}
+
+// adjustFiles ignores failures: an instance must start with a full disk or an odd /etc.
+func adjustFiles(e *wire.Entry) {
 	// Docker adds these two. Scripts look for the second to tell that there is no systemd.
 	_ = os.Symlink("/proc/mounts", "/etc/mtab")
 	_ = unix.Mknod("/.dockerenv", unix.S_IFREG|0o755, 0)

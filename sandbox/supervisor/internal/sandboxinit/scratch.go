@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -33,7 +34,7 @@ func mountScratch(e *wire.Entry, own string) error {
 		s.Label = cmp.Or(s.Label, fmt.Sprint("scratch volume ", i+1)) // the daemon hides the paths in errors
 		volumes = append(volumes, scratch{s, e.Mounts})
 	}
-	slices.SortFunc(volumes, func(a, b scratch) int { return strings.Compare(a.Path, b.Path) }) // parents first
+	sortParentsFirst(volumes)
 	if err := fillOnce(volumes, own); err != nil {
 		return err
 	}
@@ -43,6 +44,29 @@ func mountScratch(e *wire.Entry, own string) error {
 		}
 	}
 	return nil
+}
+
+// followLinks resolves the part of a path that exists.
+func followLinks(name string) string {
+	if target, err := filepath.EvalSymlinks(name); err == nil || name == "/" {
+		return target
+	}
+	return filepath.Join(followLinks(filepath.Dir(name)), filepath.Base(name))
+}
+
+// sortParentsFirst orders mounts so that none hides another. The links in a path count, unless a mount will cover them.
+func sortParentsFirst(volumes []scratch) {
+	slices.SortFunc(volumes, func(a, b scratch) int { return strings.Compare(a.Path, b.Path) })
+	places := map[string]string{}
+	for i, s := range volumes {
+		places[s.Path] = followLinks(s.Path)
+		for _, parent := range volumes[:i] {
+			if rest, ok := strings.CutPrefix(s.Path, parent.Path+"/"); ok {
+				places[s.Path] = places[parent.Path] + "/" + rest
+			}
+		}
+	}
+	slices.SortStableFunc(volumes, func(a, b scratch) int { return strings.Compare(places[a.Path], places[b.Path]) })
 }
 
 // fillOnce leaves a mark in the instance's layer, so that a later start brings no deleted file back.
@@ -55,7 +79,7 @@ func fillOnce(volumes []scratch, own string) error {
 		return nil
 	}
 	for _, s := range volumes {
-		if s.Subpath != "" {
+		if s.Subpath != "" || s.Dir == "" {
 			continue
 		}
 		if err := s.fill(); err != nil {
@@ -104,7 +128,7 @@ func (s scratch) fill() error {
 	if err := os.MkdirAll(s.file("data"), 0o777); err != nil {
 		return err
 	}
-	if err := s.publish(); err != nil || !isEmpty(s.file("data")) {
+	if err := s.publish(); err != nil || s.NoCopy || s.Only != "" || !isEmpty(s.file("data")) {
 		return err
 	}
 	if err := s.copyImage(); err != nil {
@@ -173,19 +197,61 @@ func (s scratch) publish() error {
 }
 
 func (s scratch) mount() error {
-	if s.Subpath != "" {
-		return s.mountPart()
+	switch {
+	case s.Tmpfs != nil:
+		return s.mountTmpfs()
+	case s.Null:
+		return s.bind("./dev/null", false)
+	case s.Subpath != "":
+		return s.mountPart(s.file(""), s.Subpath)
 	}
 	if s.ReadOnly { // the bind inherits it
 		if err := remountReadOnly(s.file("")); err != nil {
 			return err
 		}
 	}
+	if s.Only != "" {
+		return s.mountPart(s.file("data/"), s.Only)
+	}
 	return s.bind(s.file("data"), true)
 }
 
-// bind follows the image's links, and creates a mount point that is missing.
+// mountTmpfs keeps the mode of a directory that exists, as runc does.
+func (s scratch) mountTmpfs() error {
+	options, flags := *s.Tmpfs, uintptr(unix.MS_NOSUID|unix.MS_NODEV)
+	var covered unix.Stat_t
+	if options.Mode == nil && unix.Stat(s.Path, &covered) == nil {
+		options.Mode = new(uint64(covered.Mode & 0o7777))
+	}
+	if !options.Exec {
+		flags |= unix.MS_NOEXEC
+	}
+	if s.ReadOnly {
+		flags |= unix.MS_RDONLY
+	}
+	_, missing := os.Stat(s.Path)
+	target, err := s.mountPoint(true)
+	if err != nil {
+		return err
+	}
+	defer target.Close()
+	if missing != nil && layer.InRootMount(s.Path) { // the next start takes this mode
+		_ = unix.Chmod(s.Path, 0o1777)
+	}
+	return unix.Mount("tmpfs", descriptorPath(target), "tmpfs", flags, options.Data())
+}
+
 func (s scratch) bind(source string, dir bool) error {
+	target, err := s.mountPoint(dir)
+	if err != nil {
+		return err
+	}
+	defer target.Close()
+	return unix.Mount(source, descriptorPath(target), "", unix.MS_BIND|unix.MS_REC, "")
+}
+
+// mountPoint follows the image's links, and creates a mount point that is missing.
+func (s scratch) mountPoint(dir bool) (*os.File, error) {
 	info, err := os.Stat(s.Path)
 	switch {
 	case err != nil && dir:
@@ -196,14 +262,9 @@ func (s scratch) bind(source string, dir bool) error {
 		err = errors.New("only one of its source and its path is a directory; use another path")
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	target, err := s.openTarget(0)
-	if err != nil {
-		return err
-	}
-	defer target.Close()
-	return unix.Mount(source, descriptorPath(target), "", unix.MS_BIND|unix.MS_REC, "")
+	return s.openTarget(0)
 }
 
 func remountReadOnly(point string) error {
@@ -211,6 +272,6 @@ func remountReadOnly(point string) error {
 	if err := unix.Statfs(point, &fs); err != nil {
 		return err
 	}
-	locked := uintptr(fs.Flags) & unix.MS_NOEXEC
-	return unix.Mount("", point, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV|locked, "")
+	locked := uintptr(fs.Flags) & (unix.MS_NOEXEC | unix.MS_NOSUID)
+	return unix.Mount("", point, "", unix.MS_REMOUNT|unix.MS_BIND|unix.MS_RDONLY|unix.MS_NODEV|locked, "")
 }

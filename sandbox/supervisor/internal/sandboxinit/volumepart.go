@@ -9,14 +9,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mountPart mounts a file or directory of a host's volume, whose mount has the right flags already.
+// mountPart mounts a file or directory of a volume, whose mount has the right flags already.
 // The host's root is gone by now. It checks what it has opened, because others can change the links.
-func (s scratch) mountPart() error {
-	source, openErr := os.OpenFile(s.file(s.Subpath), unix.O_PATH, 0)
+func (s scratch) mountPart(dir, name string) error {
+	source, openErr := os.OpenFile(dir+name, unix.O_PATH, 0)
 	if openErr == nil {
 		defer source.Close()
 	}
-	inside, err := statInside(s.file(""), s.Subpath)
+	inside, err := statInside(dir, name)
 	if err := cmp.Or(err, openErr); err != nil {
 		return fmt.Errorf("subpath: %w; use one that exists, and has no absolute link and none that leaves the volume", cmp.Or(errors.Unwrap(err), err))
 	}

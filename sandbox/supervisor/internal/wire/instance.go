@@ -113,6 +113,8 @@ type Entry struct {
 	// Capabilities is the mask of those that the sandbox keeps.
 	Capabilities uint64 `json:"capabilities,omitempty"`
 	Filter       []byte `json:"filter"`
+	// ReadOnly makes a writable image read-only after all that.
+	ReadOnly bool `json:"readOnly,omitempty"`
 	// SetID leaves no_new_privs unset, so that set-id programs and file capabilities work.
 	SetID bool `json:"setID,omitempty"`
 }

@@ -1,6 +1,8 @@
 package wire
 
-// Scratch is a volume that several sandboxes with writable roots share.
+import "skerry.internal/internal/tmpfs"
+
+// Scratch is a mount in a writable root. By default, it is a volume that several sandboxes share.
 type Scratch struct {
 	// Dir belongs to the sandboxes' root user, and is empty at first. The volume's files are in a
 	// subdirectory. In an Entry, Dir is where the host command has mounted it.
@@ -13,4 +15,11 @@ type Scratch struct {
 	Subpath string `json:"subpath,omitempty"`
 	// Label, if set, names the mount in errors.
 	Label string `json:"label,omitempty"`
+	// NoCopy leaves an empty volume empty. Only, if set, is the file or directory of the volume
+	// to mount. It is untrusted.
+	NoCopy bool   `json:"noCopy,omitempty"`
+	Only   string `json:"only,omitempty"`
+	// Tmpfs or Null, which is /dev/null, takes the place of Dir.
+	Tmpfs *tmpfs.Options `json:"tmpfs,omitempty"`
+	Null  bool           `json:"null,omitempty"`
 }
