@@ -209,7 +209,7 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 			spec.Credential.Groups = append(spec.Credential.Groups, uint32(g))
 		}
 	}
-	limits := cgroup.Limits{MemoryBytes: int64(spec.Limits.MemoryBytes), CPUs: spec.Limits.CPUs, SurviveOOM: p.Serve}
+	limits := cgroup.Limits{MemoryBytes: int64(spec.Limits.MemoryBytes), CPUs: spec.Limits.CPUs, CPUShares: p.CPUShares, SurviveOOM: p.Serve}
 	// Entering a group can take 10 ms: none for what a resource limit does too.
 	if !h.processesByRlimit || p.writableRoot() && p.Root.Layer.IDs.Ranged() { // the resource limit counts per user
 		limits.MaxProcs = int64(spec.Limits.MaxProcs)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/sandbox/supervisor"
 )
 
 // Places inside every sandbox.
@@ -139,6 +140,10 @@ type Policy struct {
 	// SudoUser may become root in a writable Root, which gets that user if it lacks it.
 	// Without a Root, Home is also mounted at /home/SudoUser.
 	SudoUser string
+	// Profile adjusts the commands of a writable Root.
+	Profile supervisor.Profile
+	// CPUShares is an instance's weight among those of its Family. 0 means 1024.
+	CPUShares uint32
 	// Cwd inside the sandbox; empty is WorkspaceDir. In an instance, "~" is the user's home.
 	Cwd string
 	// Env adds to, and overrides, the environment every sandbox has.

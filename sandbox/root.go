@@ -231,6 +231,10 @@ func (p Policy) takeCommand(doc *specs.Spec) *supervisor.Command {
 			return !given && slices.Contains([]string{"HOME", "USER", "LOGNAME", "SHELL", "TMPDIR"}, name)
 		})
 	}
+	c.Profile = p.Profile
+	if c.Profile.DropCapabilities != 0 { // a user's own namespace starts with all others too
+		c.Profile.DropCapabilities |= ^uint64(rootCapabilities)
+	}
 	doc.Process.Args, doc.Process.Env, doc.Process.Cwd = []string{"-"}, []string{"GOMAXPROCS=1"}, "/"
 	return c
 }

@@ -70,9 +70,9 @@ func (p Policy) process() *specs.Process {
 // threadVariables are what numerical libraries read the number of threads from.
 var threadVariables = []string{"OMP_NUM_THREADS", "OPENBLAS_NUM_THREADS", "MKL_NUM_THREADS", "NUMEXPR_MAX_THREADS"}
 
-// environment gives NAME=value pairs in order. The CPU limit is told to the
-// libraries that would otherwise start a thread for every visible core (F20).
-func (p Policy) environment() []string {
+// defaultEnvironment reports the CPU limit to the libraries that would otherwise start a thread
+// for every visible core (F20).
+func (p Policy) defaultEnvironment() map[string]string {
 	env := map[string]string{
 		"HOME": HomeDir, "USER": UserName, "LOGNAME": UserName, "SHELL": "/bin/bash",
 		"LANG": "C.UTF-8", "TMPDIR": "/tmp", "PATH": "/usr/local/bin:/usr/bin:/bin",
@@ -94,6 +94,15 @@ func (p Policy) environment() []string {
 	if n := p.Limits.MemoryBytes; n > 0 {
 		// The JVM ignores /sys/fs/cgroup unless it is a real cgroup mount.
 		env["JAVA_TOOL_OPTIONS"] = fmt.Sprintf("-XX:MaxRAM=%d", n)
+	}
+	return env
+}
+
+// environment gives NAME=value pairs in order.
+func (p Policy) environment() []string {
+	env := map[string]string{}
+	if !p.Profile.PlainEnv {
+		env = p.defaultEnvironment()
 	}
 	maps.Copy(env, p.proxyEnvironment())
 	maps.Copy(env, p.trustEnvironment())

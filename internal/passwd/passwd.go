@@ -66,6 +66,25 @@ func lookUpUser(spec, passwd, groups string) (Account, error) {
 	return a, nil
 }
 
+// AddGroups adds supplementary groups by name or number. It leaves out a number outside the
+// sandbox's range, because none of its files can have that group.
+func (a *Account) AddGroups(names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	groups := ReadText("/etc/group")
+	for _, name := range names {
+		entry, gid, found := FindEntry(groups, name)
+		if _, err := strconv.ParseUint(name, 10, 31); err != nil && !found && entry == nil {
+			return fmt.Errorf("there is no group %.64q in /etc/group; add the group by its number", name)
+		}
+		if found && gid != userns.Size && !slices.Contains(a.Groups, gid) {
+			a.Groups = append(a.Groups, gid)
+		}
+	}
+	return nil
+}
+
 // FindEntry returns the fields and the id of a name or number in /etc/passwd or /etc/group.
 func FindEntry(table, key string) (fields []string, id uint32, found bool) {
 	for line := range strings.Lines(table) {

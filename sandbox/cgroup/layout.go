@@ -145,6 +145,8 @@ type Limits struct {
 	MemoryBytes int64
 	MaxProcs    int64
 	CPUs        float64
+	// CPUShares is a weight in the unit of cgroup v1. Only SharedDirs applies it, so it takes nothing from other groups.
+	CPUShares uint32
 	// SurviveOOM: at the memory limit the kernel kills one process, and not all. Cgroup v1 always does so.
 	SurviveOOM bool
 }

@@ -23,10 +23,30 @@ func (l Layout) SharedDirs(group, id string, limits Limits) []supervisor.CgroupD
 	if dir := shared.V1[CPU]; dir != "" {
 		own.Path, own.V2 = filepath.Join(dir, id), false
 	}
-	if slices.ContainsFunc(dirs, func(d supervisor.CgroupDir) bool { return d.Path == own.Path }) {
-		return dirs
+	i := slices.IndexFunc(dirs, func(d supervisor.CgroupDir) bool { return d.Path == own.Path })
+	if i < 0 {
+		i = len(dirs)
+		dirs = append(dirs, own)
 	}
-	return append(dirs, own)
+	if limits.CPUShares > 0 {
+		dirs[i].Settings = append(dirs[i].Settings, weightSetting(int64(limits.CPUShares), own.V2))
+	}
+	return dirs
+}
+
+// The kernel's values for cpu.shares in version 1, and cpu.weight in version 2.
+const (
+	minShares, defaultShares, maxShares = 2, 1024, 262144
+	minWeight, defaultWeight, maxWeight = 1, 100, 10000
+)
+
+// weightSetting keeps the ratio to the default, within the kernel's range.
+func weightSetting(shares int64, v2 bool) supervisor.CgroupSetting {
+	if v2 {
+		weight := min(max(shares*defaultWeight/defaultShares, minWeight), maxWeight)
+		return supervisor.CgroupSetting{File: "cpu.weight", Value: strconv.FormatInt(weight, 10)}
+	}
+	return supervisor.CgroupSetting{File: "cpu.shares", Value: strconv.FormatInt(min(max(shares, minShares), maxShares), 10)}
 }
 
 // below returns the layout of a group's cgroup in the hierarchy that has the CPU controller.
@@ -36,8 +56,7 @@ func (l Layout) below(group string) (Layout, error) {
 		l.V1 = maps.Clone(l.V1)
 		l.V1[CPU] = filepath.Join(parent, group)
 		// In version 1, each thread outside has the default weight of a whole cgroup.
-		const weight, most = 1024, 262144
-		if err := os.WriteFile(filepath.Join(parent, "cpu.shares"), []byte(strconv.Itoa(min(weight*runtime.NumCPU(), most))), 0); err != nil {
+		if err := os.WriteFile(filepath.Join(parent, "cpu.shares"), []byte(strconv.Itoa(min(defaultShares*runtime.NumCPU(), maxShares))), 0); err != nil {
 			return l, err
 		}
 		return l, os.MkdirAll(l.V1[CPU], 0o755)

@@ -30,10 +30,12 @@ type (
 	LogLimits     = wire.LogLimits
 	Parts         = wire.Parts
 	Process       = wire.Process
+	Profile       = wire.Profile
 	Quota         = wire.Quota
 	Scratch       = wire.Scratch
 	Secret        = wire.Secret
 	Tmpfs         = wire.Tmpfs
+	Ulimit        = wire.Ulimit
 	WindowSize    = wire.WindowSize
 )
 

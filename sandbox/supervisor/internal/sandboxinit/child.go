@@ -59,8 +59,8 @@ func becomeLeader(p *leaderPlan) {
 			giveUp(p, stageLimits, errno)
 		}
 	}
-	if errno = becomeUser(p); errno != 0 {
-		giveUp(p, stageUser, errno)
+	if stage, errno := takeIdentity(p); errno != 0 {
+		giveUp(p, stage, errno)
 	}
 	if p.control != 0 {
 		_, _, errno = syscall.RawSyscall6(unix.SYS_SENDTO, p.control, uintptr(unsafe.Pointer(&p.message[0])), 1, unix.MSG_NOSIGNAL, 0, 0)
@@ -85,6 +85,9 @@ func becomeLeader(p *leaderPlan) {
 	}
 	if errno != 0 {
 		giveUp(p, stageChdir, errno)
+	}
+	if errno = p.withheld.dropEffective(); errno != 0 {
+		giveUp(p, stageCapabilities, errno)
 	}
 	giveUp(p, stageExec, execFirst(p))
 }
@@ -160,6 +163,21 @@ func takeStreams(p *leaderPlan) syscall.Errno {
 		}
 	}
 	return 0
+}
+
+// takeIdentity sets the user and the bounding set.
+//
+//go:norace
+//go:nosplit
+//go:nocheckptr
+func takeIdentity(p *leaderPlan) (stage uint32, errno syscall.Errno) {
+	if errno = p.withheld.dropBounding(); errno != 0 {
+		return stageCapabilities, errno
+	}
+	if errno = becomeUser(p); errno != 0 || p.alias == nil {
+		return stageUser, errno
+	}
+	return stageCapabilities, p.withheld.dropBounding() // entering a user namespace has filled it
 }
 
 // becomeUser also gives the user its input, which programs open again as /dev/stdin.

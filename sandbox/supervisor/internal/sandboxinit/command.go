@@ -23,6 +23,9 @@ func inherit(c, instance wire.Command) wire.Command {
 		c.Cwd = path.Join(instance.Cwd, c.Cwd)
 	}
 	c.User, c.Env, c.KeepGroups = cmp.Or(c.User, instance.User), slices.Concat(instance.Env, c.Env), instance.KeepGroups
+	if !c.NoProfile {
+		c.Profile = instance.Profile
+	}
 	return c
 }
 
@@ -31,6 +34,9 @@ func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leade
 	user, err := findUser(c.User)
 	if err != nil {
 		return nil, err
+	}
+	if err := user.AddGroups(c.Profile.Groups); err != nil {
+		return nil, refusal(exitcause.BadUser, err)
 	}
 	root := os.Getuid() == 0
 	if !root && int(user.UID) != os.Getuid() {
@@ -43,9 +49,7 @@ func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leade
 	if wire.InHome(c.Cwd) {
 		c.Cwd = path.Join(user.Home, c.Cwd[1:])
 	}
-	// Without SHELL, bash looks the user up again.
-	own := []string{"HOME=" + user.Home, "USER=" + user.Name, "LOGNAME=" + user.Name, "SHELL=" + cmp.Or(user.Shell, "/bin/sh")}
-	env, search := mergeEnv(own, c.Env, os.Environ(), []string{"PWD=" + c.Cwd})
+	env, search := commandEnv(c, user)
 	paths := wire.LookPath(c.Args[0], search)
 	if c.Shell {
 		paths = append(paths, "/bin/"+c.Args[0])
@@ -57,6 +61,7 @@ func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leade
 	if err != nil {
 		return nil, err
 	}
+	plan.addUlimits(c.Profile.Ulimits)
 	if alias != nil {
 		plan.alias, plan.aliasFD = alias, alias.Fd()
 	}
@@ -66,11 +71,23 @@ func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leade
 	}
 	if root { // the kernel drops the capabilities with the change to another user
 		plan.caps.needed, plan.user = false, &user
+		plan.withheld.mask = c.Profile.DropCapabilities
 		if c.KeepGroups {
 			user.Groups = withHostGroups(user.Groups)
 		}
 	}
 	return plan, nil
+}
+
+// commandEnv also returns PATH.
+func commandEnv(c wire.Command, user passwd.Account) (env []string, search string) {
+	own := []string{"HOME=" + user.Home}
+	if c.Profile.PlainEnv {
+		return mergeEnv(own, c.Env, os.Environ())
+	}
+	// Without SHELL, bash looks the user up again.
+	own = append(own, "USER="+user.Name, "LOGNAME="+user.Name, "SHELL="+cmp.Or(user.Shell, "/bin/sh"))
+	return mergeEnv(own, c.Env, os.Environ(), []string{"PWD=" + c.Cwd})
 }
 
 // withHostGroups adds init's groups. It returns nil, which keeps only those, if one of them is not

@@ -34,6 +34,7 @@ type leaderPlan struct {
 	streams  uintptr
 	terminal bool
 	caps     capabilityDrop
+	withheld withheld
 	limits   []rlimitArg
 	paths    []*byte
 	argv     **byte

@@ -63,6 +63,10 @@ type Command struct {
 	CheckUser bool `json:"checkUser,omitempty"`
 	// KeepGroups keeps the host's groups, which devices and mounts may need.
 	KeepGroups bool `json:"keepGroups,omitempty"`
+	// Profile is always the instance's in a session.
+	Profile Profile `json:"profile,omitzero"`
+	// NoProfile exempts a session from it. That is for the daemon's own programs.
+	NoProfile bool `json:"noProfile,omitempty"`
 	// SudoUser is ignored. Entry.SudoUser has that user.
 	SudoUser string `json:"sudoUser,omitempty"`
 	// KillRest ends the command's background processes with it.
