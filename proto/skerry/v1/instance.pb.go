@@ -85,7 +85,18 @@ type InstanceSpec struct {
 	ReadOnlyRoot bool `protobuf:"varint,28,opt,name=read_only_root,json=readOnlyRoot,proto3" json:"read_only_root,omitempty"`
 	// Names the file with which a user of the runner's host allows the mounts that have a host_path.
 	// skerry docker writes that file.
-	BindGrant     string `protobuf:"bytes,29,opt,name=bind_grant,json=bindGrant,proto3" json:"bind_grant,omitempty"`
+	BindGrant string `protobuf:"bytes,29,opt,name=bind_grant,json=bindGrant,proto3" json:"bind_grant,omitempty"`
+	// Capabilities that no command has or can gain, such as "CHOWN". This field and the next three
+	// need an image, and do not apply to file calls.
+	DropCapabilities []string `protobuf:"bytes,30,rep,name=drop_capabilities,json=dropCapabilities,proto3" json:"drop_capabilities,omitempty"`
+	// Resource limits of each process. A value above the runner's limit is lowered to that.
+	Ulimits []*Ulimit `protobuf:"bytes,31,rep,name=ulimits,proto3" json:"ulimits,omitempty"`
+	// Further supplementary groups of every command, by name or number. They need a range of ids.
+	ExtraGroups []string `protobuf:"bytes,32,rep,name=extra_groups,json=extraGroups,proto3" json:"extra_groups,omitempty"`
+	// Set only Docker's default variables (PATH, HOSTNAME and HOME), and those of the network policy.
+	PlainEnv bool `protobuf:"varint,33,opt,name=plain_env,json=plainEnv,proto3" json:"plain_env,omitempty"`
+	// CPU weight among the instances of the agent's family. 0 means 1024. It needs a CPU cgroup.
+	CpuShares     uint32 `protobuf:"varint,34,opt,name=cpu_shares,json=cpuShares,proto3" json:"cpu_shares,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -323,6 +334,104 @@ func (x *InstanceSpec) GetBindGrant() string {
 	return ""
 }
 
+func (x *InstanceSpec) GetDropCapabilities() []string {
+	if x != nil {
+		return x.DropCapabilities
+	}
+	return nil
+}
+
+func (x *InstanceSpec) GetUlimits() []*Ulimit {
+	if x != nil {
+		return x.Ulimits
+	}
+	return nil
+}
+
+func (x *InstanceSpec) GetExtraGroups() []string {
+	if x != nil {
+		return x.ExtraGroups
+	}
+	return nil
+}
+
+func (x *InstanceSpec) GetPlainEnv() bool {
+	if x != nil {
+		return x.PlainEnv
+	}
+	return false
+}
+
+func (x *InstanceSpec) GetCpuShares() uint32 {
+	if x != nil {
+		return x.CpuShares
+	}
+	return 0
+}
+
+// Ulimit is a resource limit, in the units of setrlimit(2).
+type Ulimit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Such as "nofile" for RLIMIT_NOFILE.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// A negative value means unlimited.
+	Soft          int64 `protobuf:"varint,2,opt,name=soft,proto3" json:"soft,omitempty"`
+	Hard          int64 `protobuf:"varint,3,opt,name=hard,proto3" json:"hard,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ulimit) Reset() {
+	*x = Ulimit{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ulimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ulimit) ProtoMessage() {}
+
+func (x *Ulimit) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ulimit.ProtoReflect.Descriptor instead.
+func (*Ulimit) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Ulimit) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Ulimit) GetSoft() int64 {
+	if x != nil {
+		return x.Soft
+	}
+	return 0
+}
+
+func (x *Ulimit) GetHard() int64 {
+	if x != nil {
+		return x.Hard
+	}
+	return 0
+}
+
 // InstanceMount has exactly one of named_volume, volume, host_path, tmpfs and null_device.
 type InstanceMount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -351,7 +460,7 @@ type InstanceMount struct {
 
 func (x *InstanceMount) Reset() {
 	*x = InstanceMount{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[1]
+	mi := &file_skerry_v1_instance_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -363,7 +472,7 @@ func (x *InstanceMount) String() string {
 func (*InstanceMount) ProtoMessage() {}
 
 func (x *InstanceMount) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[1]
+	mi := &file_skerry_v1_instance_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -376,7 +485,7 @@ func (x *InstanceMount) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceMount.ProtoReflect.Descriptor instead.
 func (*InstanceMount) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{1}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *InstanceMount) GetPath() string {
@@ -472,7 +581,7 @@ type MainProcess struct {
 
 func (x *MainProcess) Reset() {
 	*x = MainProcess{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[2]
+	mi := &file_skerry_v1_instance_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -484,7 +593,7 @@ func (x *MainProcess) String() string {
 func (*MainProcess) ProtoMessage() {}
 
 func (x *MainProcess) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[2]
+	mi := &file_skerry_v1_instance_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -497,7 +606,7 @@ func (x *MainProcess) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MainProcess.ProtoReflect.Descriptor instead.
 func (*MainProcess) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{2}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *MainProcess) GetEntrypoint() []string {
@@ -566,7 +675,7 @@ type InstanceHealth struct {
 
 func (x *InstanceHealth) Reset() {
 	*x = InstanceHealth{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[3]
+	mi := &file_skerry_v1_instance_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -578,7 +687,7 @@ func (x *InstanceHealth) String() string {
 func (*InstanceHealth) ProtoMessage() {}
 
 func (x *InstanceHealth) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[3]
+	mi := &file_skerry_v1_instance_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -591,7 +700,7 @@ func (x *InstanceHealth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceHealth.ProtoReflect.Descriptor instead.
 func (*InstanceHealth) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{3}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *InstanceHealth) GetState() string {
@@ -680,7 +789,7 @@ type Instance struct {
 
 func (x *Instance) Reset() {
 	*x = Instance{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[4]
+	mi := &file_skerry_v1_instance_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -692,7 +801,7 @@ func (x *Instance) String() string {
 func (*Instance) ProtoMessage() {}
 
 func (x *Instance) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[4]
+	mi := &file_skerry_v1_instance_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -705,7 +814,7 @@ func (x *Instance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Instance.ProtoReflect.Descriptor instead.
 func (*Instance) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{4}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Instance) GetId() string {
@@ -908,7 +1017,7 @@ type StartInstanceRequest struct {
 
 func (x *StartInstanceRequest) Reset() {
 	*x = StartInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[5]
+	mi := &file_skerry_v1_instance_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +1029,7 @@ func (x *StartInstanceRequest) String() string {
 func (*StartInstanceRequest) ProtoMessage() {}
 
 func (x *StartInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[5]
+	mi := &file_skerry_v1_instance_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,7 +1042,7 @@ func (x *StartInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartInstanceRequest.ProtoReflect.Descriptor instead.
 func (*StartInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{5}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StartInstanceRequest) GetSpec() *InstanceSpec {
@@ -1008,7 +1117,7 @@ type StartInstanceResponse struct {
 
 func (x *StartInstanceResponse) Reset() {
 	*x = StartInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[6]
+	mi := &file_skerry_v1_instance_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1020,7 +1129,7 @@ func (x *StartInstanceResponse) String() string {
 func (*StartInstanceResponse) ProtoMessage() {}
 
 func (x *StartInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[6]
+	mi := &file_skerry_v1_instance_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1033,7 +1142,7 @@ func (x *StartInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartInstanceResponse.ProtoReflect.Descriptor instead.
 func (*StartInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StartInstanceResponse) GetInstance() *Instance {
@@ -1068,7 +1177,7 @@ type ListInstancesRequest struct {
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[7]
+	mi := &file_skerry_v1_instance_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1080,7 +1189,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[7]
+	mi := &file_skerry_v1_instance_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1093,7 +1202,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListInstancesRequest) GetLabels() map[string]string {
@@ -1173,7 +1282,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[8]
+	mi := &file_skerry_v1_instance_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1185,7 +1294,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[8]
+	mi := &file_skerry_v1_instance_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1198,7 +1307,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -1246,7 +1355,7 @@ type GetInstanceRequest struct {
 
 func (x *GetInstanceRequest) Reset() {
 	*x = GetInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[9]
+	mi := &file_skerry_v1_instance_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1258,7 +1367,7 @@ func (x *GetInstanceRequest) String() string {
 func (*GetInstanceRequest) ProtoMessage() {}
 
 func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[9]
+	mi := &file_skerry_v1_instance_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1271,7 +1380,7 @@ func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceRequest.ProtoReflect.Descriptor instead.
 func (*GetInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *GetInstanceRequest) GetInstanceId() string {
@@ -1320,7 +1429,7 @@ type GetInstanceResponse struct {
 
 func (x *GetInstanceResponse) Reset() {
 	*x = GetInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[10]
+	mi := &file_skerry_v1_instance_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1332,7 +1441,7 @@ func (x *GetInstanceResponse) String() string {
 func (*GetInstanceResponse) ProtoMessage() {}
 
 func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[10]
+	mi := &file_skerry_v1_instance_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1345,7 +1454,7 @@ func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceResponse.ProtoReflect.Descriptor instead.
 func (*GetInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetInstanceResponse) GetInstance() *Instance {
@@ -1376,7 +1485,7 @@ type InstanceUsage struct {
 
 func (x *InstanceUsage) Reset() {
 	*x = InstanceUsage{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[11]
+	mi := &file_skerry_v1_instance_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1497,7 @@ func (x *InstanceUsage) String() string {
 func (*InstanceUsage) ProtoMessage() {}
 
 func (x *InstanceUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[11]
+	mi := &file_skerry_v1_instance_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1510,7 @@ func (x *InstanceUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUsage.ProtoReflect.Descriptor instead.
 func (*InstanceUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *InstanceUsage) GetCpus() float64 {
@@ -1456,7 +1565,7 @@ type UpdateInstanceRequest struct {
 
 func (x *UpdateInstanceRequest) Reset() {
 	*x = UpdateInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[12]
+	mi := &file_skerry_v1_instance_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1468,7 +1577,7 @@ func (x *UpdateInstanceRequest) String() string {
 func (*UpdateInstanceRequest) ProtoMessage() {}
 
 func (x *UpdateInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[12]
+	mi := &file_skerry_v1_instance_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1481,7 +1590,7 @@ func (x *UpdateInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateInstanceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UpdateInstanceRequest) GetInstanceId() string {
@@ -1528,7 +1637,7 @@ type UpdateInstanceResponse struct {
 
 func (x *UpdateInstanceResponse) Reset() {
 	*x = UpdateInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[13]
+	mi := &file_skerry_v1_instance_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1540,7 +1649,7 @@ func (x *UpdateInstanceResponse) String() string {
 func (*UpdateInstanceResponse) ProtoMessage() {}
 
 func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[13]
+	mi := &file_skerry_v1_instance_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1553,7 +1662,7 @@ func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateInstanceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UpdateInstanceResponse) GetInstance() *Instance {
@@ -1574,7 +1683,7 @@ type PauseInstanceRequest struct {
 
 func (x *PauseInstanceRequest) Reset() {
 	*x = PauseInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[14]
+	mi := &file_skerry_v1_instance_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1586,7 +1695,7 @@ func (x *PauseInstanceRequest) String() string {
 func (*PauseInstanceRequest) ProtoMessage() {}
 
 func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[14]
+	mi := &file_skerry_v1_instance_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1599,7 +1708,7 @@ func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceRequest.ProtoReflect.Descriptor instead.
 func (*PauseInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PauseInstanceRequest) GetInstanceId() string {
@@ -1625,7 +1734,7 @@ type PauseInstanceResponse struct {
 
 func (x *PauseInstanceResponse) Reset() {
 	*x = PauseInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[15]
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1637,7 +1746,7 @@ func (x *PauseInstanceResponse) String() string {
 func (*PauseInstanceResponse) ProtoMessage() {}
 
 func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[15]
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1650,7 +1759,7 @@ func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceResponse.ProtoReflect.Descriptor instead.
 func (*PauseInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PauseInstanceResponse) GetInstance() *Instance {
@@ -1679,7 +1788,7 @@ type ResumeInstanceRequest struct {
 
 func (x *ResumeInstanceRequest) Reset() {
 	*x = ResumeInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1691,7 +1800,7 @@ func (x *ResumeInstanceRequest) String() string {
 func (*ResumeInstanceRequest) ProtoMessage() {}
 
 func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1704,7 +1813,7 @@ func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ResumeInstanceRequest) GetInstanceId() string {
@@ -1751,7 +1860,7 @@ type ResumeInstanceResponse struct {
 
 func (x *ResumeInstanceResponse) Reset() {
 	*x = ResumeInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1763,7 +1872,7 @@ func (x *ResumeInstanceResponse) String() string {
 func (*ResumeInstanceResponse) ProtoMessage() {}
 
 func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1776,7 +1885,7 @@ func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ResumeInstanceResponse) GetInstance() *Instance {
@@ -1803,7 +1912,7 @@ type StopInstanceRequest struct {
 
 func (x *StopInstanceRequest) Reset() {
 	*x = StopInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1815,7 +1924,7 @@ func (x *StopInstanceRequest) String() string {
 func (*StopInstanceRequest) ProtoMessage() {}
 
 func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1828,7 +1937,7 @@ func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceRequest.ProtoReflect.Descriptor instead.
 func (*StopInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StopInstanceRequest) GetInstanceId() string {
@@ -1875,7 +1984,7 @@ type StopInstanceResponse struct {
 
 func (x *StopInstanceResponse) Reset() {
 	*x = StopInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +1996,7 @@ func (x *StopInstanceResponse) String() string {
 func (*StopInstanceResponse) ProtoMessage() {}
 
 func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +2009,7 @@ func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceResponse.ProtoReflect.Descriptor instead.
 func (*StopInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *StopInstanceResponse) GetInstance() *Instance {
@@ -1919,7 +2028,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +2040,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +2053,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeleteInstanceRequest) GetInstanceId() string {
@@ -1962,7 +2071,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +2083,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1987,7 +2096,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
 }
 
 type SnapshotInstanceRequest struct {
@@ -2004,7 +2113,7 @@ type SnapshotInstanceRequest struct {
 
 func (x *SnapshotInstanceRequest) Reset() {
 	*x = SnapshotInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2016,7 +2125,7 @@ func (x *SnapshotInstanceRequest) String() string {
 func (*SnapshotInstanceRequest) ProtoMessage() {}
 
 func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2029,7 +2138,7 @@ func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SnapshotInstanceRequest) GetInstanceId() string {
@@ -2062,7 +2171,7 @@ type SnapshotInstanceResponse struct {
 
 func (x *SnapshotInstanceResponse) Reset() {
 	*x = SnapshotInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2074,7 +2183,7 @@ func (x *SnapshotInstanceResponse) String() string {
 func (*SnapshotInstanceResponse) ProtoMessage() {}
 
 func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2087,7 +2196,7 @@ func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceResponse.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SnapshotInstanceResponse) GetImage() *Image {
@@ -2119,7 +2228,7 @@ type ForkInstanceRequest struct {
 
 func (x *ForkInstanceRequest) Reset() {
 	*x = ForkInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2131,7 +2240,7 @@ func (x *ForkInstanceRequest) String() string {
 func (*ForkInstanceRequest) ProtoMessage() {}
 
 func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2144,7 +2253,7 @@ func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ForkInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ForkInstanceRequest) GetInstanceId() string {
@@ -2214,7 +2323,7 @@ type ForkInstanceResponse struct {
 
 func (x *ForkInstanceResponse) Reset() {
 	*x = ForkInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2226,7 +2335,7 @@ func (x *ForkInstanceResponse) String() string {
 func (*ForkInstanceResponse) ProtoMessage() {}
 
 func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2239,7 +2348,7 @@ func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ForkInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ForkInstanceResponse) GetInstances() []*Instance {
@@ -2283,7 +2392,7 @@ type InstanceFile struct {
 
 func (x *InstanceFile) Reset() {
 	*x = InstanceFile{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2295,7 +2404,7 @@ func (x *InstanceFile) String() string {
 func (*InstanceFile) ProtoMessage() {}
 
 func (x *InstanceFile) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2308,7 +2417,7 @@ func (x *InstanceFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFile.ProtoReflect.Descriptor instead.
 func (*InstanceFile) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *InstanceFile) GetName() string {
@@ -2417,7 +2526,7 @@ type ListInstanceFilesRequest struct {
 
 func (x *ListInstanceFilesRequest) Reset() {
 	*x = ListInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2429,7 +2538,7 @@ func (x *ListInstanceFilesRequest) String() string {
 func (*ListInstanceFilesRequest) ProtoMessage() {}
 
 func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2442,7 +2551,7 @@ func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ListInstanceFilesRequest) GetInstanceId() string {
@@ -2515,7 +2624,7 @@ type ListInstanceFilesResponse struct {
 
 func (x *ListInstanceFilesResponse) Reset() {
 	*x = ListInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2636,7 @@ func (x *ListInstanceFilesResponse) String() string {
 func (*ListInstanceFilesResponse) ProtoMessage() {}
 
 func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2649,7 @@ func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListInstanceFilesResponse) GetFile() *InstanceFile {
@@ -2583,7 +2692,7 @@ type DownloadInstanceFileRequest struct {
 
 func (x *DownloadInstanceFileRequest) Reset() {
 	*x = DownloadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2595,7 +2704,7 @@ func (x *DownloadInstanceFileRequest) String() string {
 func (*DownloadInstanceFileRequest) ProtoMessage() {}
 
 func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2608,7 +2717,7 @@ func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DownloadInstanceFileRequest) GetInstanceId() string {
@@ -2669,7 +2778,7 @@ type DownloadInstanceFileResponse struct {
 
 func (x *DownloadInstanceFileResponse) Reset() {
 	*x = DownloadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2681,7 +2790,7 @@ func (x *DownloadInstanceFileResponse) String() string {
 func (*DownloadInstanceFileResponse) ProtoMessage() {}
 
 func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2694,7 +2803,7 @@ func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *DownloadInstanceFileResponse) GetData() []byte {
@@ -2726,7 +2835,7 @@ type WriteInstanceFileRequest struct {
 
 func (x *WriteInstanceFileRequest) Reset() {
 	*x = WriteInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +2847,7 @@ func (x *WriteInstanceFileRequest) String() string {
 func (*WriteInstanceFileRequest) ProtoMessage() {}
 
 func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2751,7 +2860,7 @@ func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *WriteInstanceFileRequest) GetInstanceId() string {
@@ -2822,7 +2931,7 @@ type WriteInstanceFileResponse struct {
 
 func (x *WriteInstanceFileResponse) Reset() {
 	*x = WriteInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2834,7 +2943,7 @@ func (x *WriteInstanceFileResponse) String() string {
 func (*WriteInstanceFileResponse) ProtoMessage() {}
 
 func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2847,7 +2956,7 @@ func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WriteInstanceFileResponse) GetSize() uint64 {
@@ -2876,7 +2985,7 @@ type UploadInstanceFileRequest struct {
 
 func (x *UploadInstanceFileRequest) Reset() {
 	*x = UploadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2888,7 +2997,7 @@ func (x *UploadInstanceFileRequest) String() string {
 func (*UploadInstanceFileRequest) ProtoMessage() {}
 
 func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2901,7 +3010,7 @@ func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *UploadInstanceFileRequest) GetHeader() *WriteInstanceFileRequest {
@@ -2930,7 +3039,7 @@ type UploadInstanceFileResponse struct {
 
 func (x *UploadInstanceFileResponse) Reset() {
 	*x = UploadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2942,7 +3051,7 @@ func (x *UploadInstanceFileResponse) String() string {
 func (*UploadInstanceFileResponse) ProtoMessage() {}
 
 func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2955,7 +3064,7 @@ func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UploadInstanceFileResponse) GetSize() uint64 {
@@ -2989,7 +3098,7 @@ type ChangeInstanceFileRequest struct {
 
 func (x *ChangeInstanceFileRequest) Reset() {
 	*x = ChangeInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3001,7 +3110,7 @@ func (x *ChangeInstanceFileRequest) String() string {
 func (*ChangeInstanceFileRequest) ProtoMessage() {}
 
 func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3014,7 +3123,7 @@ func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ChangeInstanceFileRequest) GetInstanceId() string {
@@ -3069,7 +3178,7 @@ type ChangeInstanceFileResponse struct {
 
 func (x *ChangeInstanceFileResponse) Reset() {
 	*x = ChangeInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3081,7 +3190,7 @@ func (x *ChangeInstanceFileResponse) String() string {
 func (*ChangeInstanceFileResponse) ProtoMessage() {}
 
 func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3094,7 +3203,7 @@ func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ChangeInstanceFileResponse) GetFile() *InstanceFile {
@@ -3127,7 +3236,7 @@ type WatchInstanceFilesRequest struct {
 
 func (x *WatchInstanceFilesRequest) Reset() {
 	*x = WatchInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[37]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3139,7 +3248,7 @@ func (x *WatchInstanceFilesRequest) String() string {
 func (*WatchInstanceFilesRequest) ProtoMessage() {}
 
 func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[37]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3152,7 +3261,7 @@ func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WatchInstanceFilesRequest) GetInstanceId() string {
@@ -3228,7 +3337,7 @@ type WatchInstanceFilesResponse struct {
 
 func (x *WatchInstanceFilesResponse) Reset() {
 	*x = WatchInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[38]
+	mi := &file_skerry_v1_instance_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3240,7 +3349,7 @@ func (x *WatchInstanceFilesResponse) String() string {
 func (*WatchInstanceFilesResponse) ProtoMessage() {}
 
 func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[38]
+	mi := &file_skerry_v1_instance_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3253,7 +3362,7 @@ func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WatchInstanceFilesResponse) GetWatchId() string {
@@ -3285,7 +3394,7 @@ type InstanceFileEvent struct {
 
 func (x *InstanceFileEvent) Reset() {
 	*x = InstanceFileEvent{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[39]
+	mi := &file_skerry_v1_instance_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3297,7 +3406,7 @@ func (x *InstanceFileEvent) String() string {
 func (*InstanceFileEvent) ProtoMessage() {}
 
 func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[39]
+	mi := &file_skerry_v1_instance_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3310,7 +3419,7 @@ func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFileEvent.ProtoReflect.Descriptor instead.
 func (*InstanceFileEvent) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{39}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *InstanceFileEvent) GetName() string {
@@ -3338,7 +3447,8 @@ var File_skerry_v1_instance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xff\b\n" +
+	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xe0\n" +
+	"\n" +
 	"\fInstanceSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.skerry.v1.InstanceSpec.LabelsEntryR\x06labels\x12\x1b\n" +
@@ -3371,13 +3481,23 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x06mounts\x18\x1b \x03(\v2\x18.skerry.v1.InstanceMountB\x06\xea\x84\x1c\x02\b\x05R\x06mounts\x12,\n" +
 	"\x0eread_only_root\x18\x1c \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\freadOnlyRoot\x12%\n" +
 	"\n" +
-	"bind_grant\x18\x1d \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\tbindGrant\x1a9\n" +
+	"bind_grant\x18\x1d \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\tbindGrant\x123\n" +
+	"\x11drop_capabilities\x18\x1e \x03(\tB\x06\xea\x84\x1c\x02\b\x06R\x10dropCapabilities\x123\n" +
+	"\aulimits\x18\x1f \x03(\v2\x11.skerry.v1.UlimitB\x06\xea\x84\x1c\x02\b\x06R\aulimits\x12)\n" +
+	"\fextra_groups\x18  \x03(\tB\x06\xea\x84\x1c\x02\b\x06R\vextraGroups\x12#\n" +
+	"\tplain_env\x18! \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\bplainEnv\x12%\n" +
+	"\n" +
+	"cpu_shares\x18\" \x01(\rB\x06\xea\x84\x1c\x02\b\x06R\tcpuShares\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf7\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"D\n" +
+	"\x06Ulimit\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04soft\x18\x02 \x01(\x03R\x04soft\x12\x12\n" +
+	"\x04hard\x18\x03 \x01(\x03R\x04hard\"\xf7\x02\n" +
 	"\rInstanceMount\x12\x1a\n" +
 	"\x04path\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x04path\x12#\n" +
 	"\tread_only\x18\x02 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\breadOnly\x12)\n" +
@@ -3688,139 +3808,141 @@ func file_skerry_v1_instance_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_instance_proto_rawDescData
 }
 
-var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_skerry_v1_instance_proto_goTypes = []any{
 	(*InstanceSpec)(nil),                 // 0: skerry.v1.InstanceSpec
-	(*InstanceMount)(nil),                // 1: skerry.v1.InstanceMount
-	(*MainProcess)(nil),                  // 2: skerry.v1.MainProcess
-	(*InstanceHealth)(nil),               // 3: skerry.v1.InstanceHealth
-	(*Instance)(nil),                     // 4: skerry.v1.Instance
-	(*StartInstanceRequest)(nil),         // 5: skerry.v1.StartInstanceRequest
-	(*StartInstanceResponse)(nil),        // 6: skerry.v1.StartInstanceResponse
-	(*ListInstancesRequest)(nil),         // 7: skerry.v1.ListInstancesRequest
-	(*ListInstancesResponse)(nil),        // 8: skerry.v1.ListInstancesResponse
-	(*GetInstanceRequest)(nil),           // 9: skerry.v1.GetInstanceRequest
-	(*GetInstanceResponse)(nil),          // 10: skerry.v1.GetInstanceResponse
-	(*InstanceUsage)(nil),                // 11: skerry.v1.InstanceUsage
-	(*UpdateInstanceRequest)(nil),        // 12: skerry.v1.UpdateInstanceRequest
-	(*UpdateInstanceResponse)(nil),       // 13: skerry.v1.UpdateInstanceResponse
-	(*PauseInstanceRequest)(nil),         // 14: skerry.v1.PauseInstanceRequest
-	(*PauseInstanceResponse)(nil),        // 15: skerry.v1.PauseInstanceResponse
-	(*ResumeInstanceRequest)(nil),        // 16: skerry.v1.ResumeInstanceRequest
-	(*ResumeInstanceResponse)(nil),       // 17: skerry.v1.ResumeInstanceResponse
-	(*StopInstanceRequest)(nil),          // 18: skerry.v1.StopInstanceRequest
-	(*StopInstanceResponse)(nil),         // 19: skerry.v1.StopInstanceResponse
-	(*DeleteInstanceRequest)(nil),        // 20: skerry.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 21: skerry.v1.DeleteInstanceResponse
-	(*SnapshotInstanceRequest)(nil),      // 22: skerry.v1.SnapshotInstanceRequest
-	(*SnapshotInstanceResponse)(nil),     // 23: skerry.v1.SnapshotInstanceResponse
-	(*ForkInstanceRequest)(nil),          // 24: skerry.v1.ForkInstanceRequest
-	(*ForkInstanceResponse)(nil),         // 25: skerry.v1.ForkInstanceResponse
-	(*InstanceFile)(nil),                 // 26: skerry.v1.InstanceFile
-	(*ListInstanceFilesRequest)(nil),     // 27: skerry.v1.ListInstanceFilesRequest
-	(*ListInstanceFilesResponse)(nil),    // 28: skerry.v1.ListInstanceFilesResponse
-	(*DownloadInstanceFileRequest)(nil),  // 29: skerry.v1.DownloadInstanceFileRequest
-	(*DownloadInstanceFileResponse)(nil), // 30: skerry.v1.DownloadInstanceFileResponse
-	(*WriteInstanceFileRequest)(nil),     // 31: skerry.v1.WriteInstanceFileRequest
-	(*WriteInstanceFileResponse)(nil),    // 32: skerry.v1.WriteInstanceFileResponse
-	(*UploadInstanceFileRequest)(nil),    // 33: skerry.v1.UploadInstanceFileRequest
-	(*UploadInstanceFileResponse)(nil),   // 34: skerry.v1.UploadInstanceFileResponse
-	(*ChangeInstanceFileRequest)(nil),    // 35: skerry.v1.ChangeInstanceFileRequest
-	(*ChangeInstanceFileResponse)(nil),   // 36: skerry.v1.ChangeInstanceFileResponse
-	(*WatchInstanceFilesRequest)(nil),    // 37: skerry.v1.WatchInstanceFilesRequest
-	(*WatchInstanceFilesResponse)(nil),   // 38: skerry.v1.WatchInstanceFilesResponse
-	(*InstanceFileEvent)(nil),            // 39: skerry.v1.InstanceFileEvent
-	nil,                                  // 40: skerry.v1.InstanceSpec.LabelsEntry
-	nil,                                  // 41: skerry.v1.InstanceSpec.EnvEntry
-	nil,                                  // 42: skerry.v1.ListInstancesRequest.LabelsEntry
-	nil,                                  // 43: skerry.v1.ForkInstanceRequest.LabelsEntry
-	nil,                                  // 44: skerry.v1.InstanceFile.AttributesEntry
-	nil,                                  // 45: skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	(*NetworkFilter)(nil),                // 46: skerry.v1.NetworkFilter
-	(*HealthCheck)(nil),                  // 47: skerry.v1.HealthCheck
-	(*Interactive)(nil),                  // 48: skerry.v1.Interactive
-	(*timestamppb.Timestamp)(nil),        // 49: google.protobuf.Timestamp
-	(*ImageConfig)(nil),                  // 50: skerry.v1.ImageConfig
-	(*Image)(nil),                        // 51: skerry.v1.Image
+	(*Ulimit)(nil),                       // 1: skerry.v1.Ulimit
+	(*InstanceMount)(nil),                // 2: skerry.v1.InstanceMount
+	(*MainProcess)(nil),                  // 3: skerry.v1.MainProcess
+	(*InstanceHealth)(nil),               // 4: skerry.v1.InstanceHealth
+	(*Instance)(nil),                     // 5: skerry.v1.Instance
+	(*StartInstanceRequest)(nil),         // 6: skerry.v1.StartInstanceRequest
+	(*StartInstanceResponse)(nil),        // 7: skerry.v1.StartInstanceResponse
+	(*ListInstancesRequest)(nil),         // 8: skerry.v1.ListInstancesRequest
+	(*ListInstancesResponse)(nil),        // 9: skerry.v1.ListInstancesResponse
+	(*GetInstanceRequest)(nil),           // 10: skerry.v1.GetInstanceRequest
+	(*GetInstanceResponse)(nil),          // 11: skerry.v1.GetInstanceResponse
+	(*InstanceUsage)(nil),                // 12: skerry.v1.InstanceUsage
+	(*UpdateInstanceRequest)(nil),        // 13: skerry.v1.UpdateInstanceRequest
+	(*UpdateInstanceResponse)(nil),       // 14: skerry.v1.UpdateInstanceResponse
+	(*PauseInstanceRequest)(nil),         // 15: skerry.v1.PauseInstanceRequest
+	(*PauseInstanceResponse)(nil),        // 16: skerry.v1.PauseInstanceResponse
+	(*ResumeInstanceRequest)(nil),        // 17: skerry.v1.ResumeInstanceRequest
+	(*ResumeInstanceResponse)(nil),       // 18: skerry.v1.ResumeInstanceResponse
+	(*StopInstanceRequest)(nil),          // 19: skerry.v1.StopInstanceRequest
+	(*StopInstanceResponse)(nil),         // 20: skerry.v1.StopInstanceResponse
+	(*DeleteInstanceRequest)(nil),        // 21: skerry.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 22: skerry.v1.DeleteInstanceResponse
+	(*SnapshotInstanceRequest)(nil),      // 23: skerry.v1.SnapshotInstanceRequest
+	(*SnapshotInstanceResponse)(nil),     // 24: skerry.v1.SnapshotInstanceResponse
+	(*ForkInstanceRequest)(nil),          // 25: skerry.v1.ForkInstanceRequest
+	(*ForkInstanceResponse)(nil),         // 26: skerry.v1.ForkInstanceResponse
+	(*InstanceFile)(nil),                 // 27: skerry.v1.InstanceFile
+	(*ListInstanceFilesRequest)(nil),     // 28: skerry.v1.ListInstanceFilesRequest
+	(*ListInstanceFilesResponse)(nil),    // 29: skerry.v1.ListInstanceFilesResponse
+	(*DownloadInstanceFileRequest)(nil),  // 30: skerry.v1.DownloadInstanceFileRequest
+	(*DownloadInstanceFileResponse)(nil), // 31: skerry.v1.DownloadInstanceFileResponse
+	(*WriteInstanceFileRequest)(nil),     // 32: skerry.v1.WriteInstanceFileRequest
+	(*WriteInstanceFileResponse)(nil),    // 33: skerry.v1.WriteInstanceFileResponse
+	(*UploadInstanceFileRequest)(nil),    // 34: skerry.v1.UploadInstanceFileRequest
+	(*UploadInstanceFileResponse)(nil),   // 35: skerry.v1.UploadInstanceFileResponse
+	(*ChangeInstanceFileRequest)(nil),    // 36: skerry.v1.ChangeInstanceFileRequest
+	(*ChangeInstanceFileResponse)(nil),   // 37: skerry.v1.ChangeInstanceFileResponse
+	(*WatchInstanceFilesRequest)(nil),    // 38: skerry.v1.WatchInstanceFilesRequest
+	(*WatchInstanceFilesResponse)(nil),   // 39: skerry.v1.WatchInstanceFilesResponse
+	(*InstanceFileEvent)(nil),            // 40: skerry.v1.InstanceFileEvent
+	nil,                                  // 41: skerry.v1.InstanceSpec.LabelsEntry
+	nil,                                  // 42: skerry.v1.InstanceSpec.EnvEntry
+	nil,                                  // 43: skerry.v1.ListInstancesRequest.LabelsEntry
+	nil,                                  // 44: skerry.v1.ForkInstanceRequest.LabelsEntry
+	nil,                                  // 45: skerry.v1.InstanceFile.AttributesEntry
+	nil,                                  // 46: skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	(*NetworkFilter)(nil),                // 47: skerry.v1.NetworkFilter
+	(*HealthCheck)(nil),                  // 48: skerry.v1.HealthCheck
+	(*Interactive)(nil),                  // 49: skerry.v1.Interactive
+	(*timestamppb.Timestamp)(nil),        // 50: google.protobuf.Timestamp
+	(*ImageConfig)(nil),                  // 51: skerry.v1.ImageConfig
+	(*Image)(nil),                        // 52: skerry.v1.Image
 }
 var file_skerry_v1_instance_proto_depIdxs = []int32{
-	40, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
-	46, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
-	41, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
-	2,  // 3: skerry.v1.InstanceSpec.main:type_name -> skerry.v1.MainProcess
-	47, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
-	1,  // 5: skerry.v1.InstanceSpec.mounts:type_name -> skerry.v1.InstanceMount
-	48, // 6: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
-	49, // 7: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
-	0,  // 8: skerry.v1.Instance.spec:type_name -> skerry.v1.InstanceSpec
-	49, // 9: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
-	49, // 10: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
-	49, // 11: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
-	49, // 12: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
-	3,  // 13: skerry.v1.Instance.health:type_name -> skerry.v1.InstanceHealth
-	0,  // 14: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
-	4,  // 15: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
-	42, // 16: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
-	4,  // 17: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
-	4,  // 18: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
-	11, // 19: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
-	46, // 20: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
-	4,  // 21: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
-	4,  // 22: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
-	4,  // 23: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
-	4,  // 24: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
-	50, // 25: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
-	51, // 26: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
-	43, // 27: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
-	4,  // 28: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
-	51, // 29: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
-	49, // 30: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
-	44, // 31: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
-	26, // 32: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
-	26, // 33: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
-	26, // 34: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
-	45, // 35: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	31, // 36: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
-	26, // 37: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
-	39, // 38: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
-	26, // 39: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
-	5,  // 40: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
-	7,  // 41: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
-	9,  // 42: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
-	12, // 43: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
-	14, // 44: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
-	16, // 45: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
-	18, // 46: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
-	20, // 47: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
-	22, // 48: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
-	24, // 49: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
-	27, // 50: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
-	29, // 51: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
-	31, // 52: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
-	33, // 53: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
-	35, // 54: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
-	37, // 55: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
-	6,  // 56: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
-	8,  // 57: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
-	10, // 58: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
-	13, // 59: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
-	15, // 60: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
-	17, // 61: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
-	19, // 62: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
-	21, // 63: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
-	23, // 64: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
-	25, // 65: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
-	28, // 66: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
-	30, // 67: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
-	32, // 68: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
-	34, // 69: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
-	36, // 70: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
-	38, // 71: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
-	56, // [56:72] is the sub-list for method output_type
-	40, // [40:56] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	41, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
+	47, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
+	42, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
+	3,  // 3: skerry.v1.InstanceSpec.main:type_name -> skerry.v1.MainProcess
+	48, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
+	2,  // 5: skerry.v1.InstanceSpec.mounts:type_name -> skerry.v1.InstanceMount
+	1,  // 6: skerry.v1.InstanceSpec.ulimits:type_name -> skerry.v1.Ulimit
+	49, // 7: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
+	50, // 8: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
+	0,  // 9: skerry.v1.Instance.spec:type_name -> skerry.v1.InstanceSpec
+	50, // 10: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	50, // 11: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
+	50, // 12: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
+	50, // 13: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
+	4,  // 14: skerry.v1.Instance.health:type_name -> skerry.v1.InstanceHealth
+	0,  // 15: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
+	5,  // 16: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
+	43, // 17: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
+	5,  // 18: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
+	5,  // 19: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
+	12, // 20: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
+	47, // 21: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
+	5,  // 22: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 23: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 24: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 25: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
+	51, // 26: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
+	52, // 27: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
+	44, // 28: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
+	5,  // 29: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
+	52, // 30: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
+	50, // 31: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
+	45, // 32: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
+	27, // 33: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
+	27, // 34: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
+	27, // 35: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
+	46, // 36: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	32, // 37: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
+	27, // 38: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
+	40, // 39: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
+	27, // 40: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
+	6,  // 41: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
+	8,  // 42: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
+	10, // 43: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
+	13, // 44: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
+	15, // 45: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
+	17, // 46: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
+	19, // 47: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
+	21, // 48: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
+	23, // 49: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
+	25, // 50: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
+	28, // 51: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
+	30, // 52: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
+	32, // 53: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
+	34, // 54: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
+	36, // 55: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
+	38, // 56: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
+	7,  // 57: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
+	9,  // 58: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
+	11, // 59: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
+	14, // 60: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
+	16, // 61: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
+	18, // 62: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
+	20, // 63: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
+	22, // 64: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
+	24, // 65: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
+	26, // 66: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
+	29, // 67: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
+	31, // 68: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
+	33, // 69: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
+	35, // 70: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
+	37, // 71: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
+	39, // 72: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
+	57, // [57:73] is the sub-list for method output_type
+	41, // [41:57] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instance_proto_init() }
@@ -3831,19 +3953,19 @@ func file_skerry_v1_instance_proto_init() {
 	file_skerry_v1_execution_proto_init()
 	file_skerry_v1_image_proto_init()
 	file_skerry_v1_rule_proto_init()
-	file_skerry_v1_instance_proto_msgTypes[2].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[4].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[3].OneofWrappers = []any{}
 	file_skerry_v1_instance_proto_msgTypes[5].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[9].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[18].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[24].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[6].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[10].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[19].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_instance_proto_rawDesc), len(file_skerry_v1_instance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   46,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -2251,6 +2251,18 @@ class InstanceMount(Message):
     """Mount /dev/null, which hides a file."""
 
 
+class Ulimit(Message):
+    """Ulimit is a resource limit, in the units of setrlimit(2)."""
+
+    name: str = ""
+    """Such as "nofile" for RLIMIT_NOFILE."""
+
+    soft: int = 0
+    """A negative value means unlimited."""
+
+    hard: int = 0
+
+
 class InstanceSpec(Message):
     """InstanceSpec is what an instance is made of."""
 
@@ -2343,6 +2355,22 @@ class InstanceSpec(Message):
     bind_grant: str = ""
     """Names the file with which a user of the runner's host allows the mounts that have a host_path.
     skerry docker writes that file."""
+
+    drop_capabilities: Sequence[str] = ()
+    """Capabilities that no command has or can gain, such as "CHOWN". This field and the next three
+    need an image, and do not apply to file calls."""
+
+    ulimits: Sequence[Ulimit] = ()
+    """Resource limits of each process. A value above the runner's limit is lowered to that."""
+
+    extra_groups: Sequence[str] = ()
+    """Further supplementary groups of every command, by name or number. They need a range of ids."""
+
+    plain_env: bool = False
+    """Set only Docker's default variables (PATH, HOSTNAME and HOME), and those of the network policy."""
+
+    cpu_shares: int = 0
+    """CPU weight among the instances of the agent's family. 0 means 1024. It needs a CPU cgroup."""
 
 
 class InstanceHealth(Message):
