@@ -202,7 +202,8 @@ const AllProjects = "*"
 // Level 2 adds shell modes, encodings, media and skip_ignored.
 // Level 3 adds skills and network filters.
 // Level 4 adds instances, images and gangs.
-const APILevel = 4
+// Level 5 adds groups, main processes, named volumes, build records and layer trees.
+const APILevel = 5
 
 // Values of RunOptions.ShellMode.
 const (
