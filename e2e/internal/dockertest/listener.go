@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/imagetest"
 	"skerry.internal/internal/suitetest"
 )
 
@@ -33,25 +32,13 @@ type Listener struct {
 	// Env has all variables of the clients, including those that the listener printed.
 	Env []string
 	Log devtest.Output
+	// UID is the user and group of the listener and its clients. With 0, they are the test's.
+	UID int
+	// Bin has the skerry that Start runs.
+	Bin string
 
 	own, args []string
 	cmd       *exec.Cmd
-}
-
-// Site is a listener with its own skerry dev and registry.
-type Site struct {
-	*Listener
-	Machines devtest.Machines
-	Registry imagetest.Registry
-}
-
-// New starts a site. Scripts have the registry's imagetest.Bash in $IMAGE.
-func New(t *testing.T, runnerConfig string, devArgs []string, args ...string) Site {
-	t.Helper()
-	r := imagetest.StartRegistry(t, false)
-	m := devtest.NewMachines(t, r.Config()+"\n"+runnerConfig, append([]string{"--listen", suitetest.FreeAddress(t)}, devArgs...)...)
-	env := []string{"SKERRY_ENDPOINT=" + m.D.Ready.Endpoint, "SKERRY_TOKEN=" + m.Token, "IMAGE=" + r.Push(t, "box:1", imagetest.Bash(t))}
-	return Site{Listen(t, env, args...), m, r}
 }
 
 // Home returns a home directory in which docker finds Compose. Its path is short enough for a socket.
@@ -62,9 +49,7 @@ func Home(t *testing.T) string {
 		_, err := os.Stat(needed)
 		suitetest.Require(t, "Docker's clients, which make setup installs", err)
 	}
-	home, err := os.MkdirTemp("", "home")
-	must(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(home) })
+	home := TempDir(t, 0)
 	must(t, os.MkdirAll(home+"/.docker/cli-plugins", 0o755))
 	must(t, os.Symlink(Programs+"/docker-compose", home+"/.docker/cli-plugins/docker-compose"))
 	return home
@@ -73,9 +58,14 @@ func Home(t *testing.T) string {
 // Listen starts a listener for the cluster that env names. It ends with the test.
 func Listen(t *testing.T, env []string, args ...string) *Listener {
 	t.Helper()
-	home := Home(t)
-	l := &Listener{T: t, Dir: t.TempDir(), args: append([]string{"docker", "--json", "--name", "test"}, args...)}
-	l.own = append([]string{"HOME=" + home, "SKERRY_CONTEXT=" + home + "/context.json", "PATH=" + Programs + ":" + binDir() + ":/usr/bin:/bin", "PYTHONDONTWRITEBYTECODE=1"}, env...)
+	return ListenAs(t, 0, env, args...)
+}
+
+// ListenAs is Listen for the user uid, who owns Dir. Only root can give another value than 0.
+func ListenAs(t *testing.T, uid int, env []string, args ...string) *Listener {
+	t.Helper()
+	l := newShell(t, uid, env)
+	l.args = append([]string{"docker", "--json", "--name", "test"}, args...)
 	t.Cleanup(func() {
 		if l.cmd != nil {
 			_, _, _ = l.run("sh", "-c", "docker ps -aq | xargs -r docker rm -f") // the test may have ended the cluster
@@ -89,11 +79,27 @@ func Listen(t *testing.T, env []string, args ...string) *Listener {
 	return l
 }
 
+// newShell prepares the clients, which have no server yet.
+func newShell(t *testing.T, uid int, env []string) *Listener {
+	t.Helper()
+	home := Home(t)
+	give(t, home, uid)
+	l := &Listener{T: t, Dir: TempDir(t, uid), UID: uid, Bin: binDirOf(t, uid)}
+	l.own = append([]string{"HOME=" + home, "SKERRY_CONTEXT=" + home + "/context.json", "PATH=" + Programs + ":" + l.Bin + ":/usr/bin:/bin", "PYTHONDONTWRITEBYTECODE=1"}, env...)
+	return l
+}
+
+// In returns the same user's shell for a subtest, in a new directory. It cannot start or end the listener.
+func (l *Listener) In(t *testing.T) *Listener {
+	return &Listener{T: t, Dir: TempDir(t, l.UID), Env: slices.Clone(l.Env), UID: l.UID}
+}
+
 // Start starts the listener again after Kill or Stop.
 func (l *Listener) Start() {
 	l.T.Helper()
-	cmd := exec.Command(filepath.Join(binDir(), "skerry"), l.args...)
+	cmd := exec.Command(filepath.Join(l.Bin, "skerry"), l.args...)
 	cmd.Env, cmd.Stderr = l.own, &l.Log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: credential(l.UID)}
 	out, err := cmd.StdoutPipe()
 	must(l.T, err)
 	must(l.T, cmd.Start())
@@ -129,7 +135,7 @@ func (l *Listener) end(signal syscall.Signal) error {
 func (l *Listener) Command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "env", args...)
 	cmd.Dir, cmd.Env, cmd.WaitDelay = l.Dir, l.Env, time.Minute
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Credential: credential(l.UID)}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	return cmd
 }
@@ -179,6 +185,9 @@ func (l *Listener) Python(file string, args ...string) string {
 	l.T.Helper()
 	file, err := filepath.Abs(file)
 	must(l.T, err)
+	if l.UID != 0 {
+		file = copyFor(l.T, l.UID, file)
+	}
 	return l.Run(append([]string{Python, file}, args...)...)
 }
 

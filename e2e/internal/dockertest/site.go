@@ -1,0 +1,106 @@
+package dockertest
+
+import (
+	"os"
+	"strconv"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/suitetest"
+)
+
+// Site is a listener with its own skerry dev and registry.
+type Site struct {
+	*Listener
+	Machines devtest.Machines
+	Registry imagetest.Registry
+}
+
+// Users says who runs the parts of a site. Its values can name subtests.
+type Users string
+
+// The ordinary user is devtest.OrdinaryUID, who is also in SharedGID and has no subuid range.
+const (
+	// Root runs everything as the test's user.
+	Root Users = "root"
+	// RootDaemon runs the listener and the clients as the ordinary user.
+	RootDaemon Users = "root-daemon"
+	// OneID also runs skerry dev as that user.
+	OneID Users = "one-id"
+)
+
+// UID returns that of the clients, as Listener.UID has it.
+func (u Users) UID() int {
+	if u == RootDaemon || u == OneID {
+		return devtest.OrdinaryUID
+	}
+	return 0
+}
+
+// Config describes a site. All fields are optional.
+type Config struct {
+	Users Users
+	// Runner is more of runnerd.yaml.
+	Runner string
+	// DevArgs are for skerry dev, and Args for the listener.
+	DevArgs, Args []string
+	// Env has more variables of the listener and the clients.
+	Env []string
+}
+
+// New is Config.Start for the test's user.
+func New(t *testing.T, runnerConfig string, devArgs []string, args ...string) Site {
+	t.Helper()
+	return Config{Runner: runnerConfig, DevArgs: devArgs, Args: args}.Start(t)
+}
+
+// Start starts a site. Scripts have the registry's imagetest.Bash in $IMAGE.
+func (c Config) Start(t *testing.T) Site {
+	t.Helper()
+	if c.Users.UID() != 0 {
+		requireRoot(t)
+	}
+	startDev := devtest.NewMachines
+	if c.Users == OneID {
+		startDev = startOrdinaryDev
+	}
+	r := imagetest.StartRegistry(t, false)
+	m := startDev(t, r.Config()+"\n"+c.Runner, append([]string{"--listen", suitetest.FreeAddress(t)}, c.DevArgs...)...)
+	env := []string{"SKERRY_ENDPOINT=" + m.D.Ready.Endpoint, "SKERRY_TOKEN=" + m.Token, "IMAGE=" + r.Push(t, "box:1", imagetest.Bash(t))}
+	return Site{ListenAs(t, c.Users.UID(), append(env, c.Env...), c.Args...), m, r}
+}
+
+// ordinaryDev runs in a mount namespace that receives the test's later mounts only where they are shared.
+// It opens the TUN device to all users, as most distributions do.
+const ordinaryDev = `dir=$0 uid=$1 group=$2 bin=${3%/*}
+shift 3
+cp --remove-destination "$bin"/{skerry,skerry-dev,runnerd-shim} "$dir"
+mount -t tmpfs -o mode=755 none /dev/net
+mknod -m 666 /dev/net/tun c 10 200
+exec setpriv --reuid "$uid" --regid "$uid" --groups "$group" "$dir/skerry" "$@"`
+
+func startOrdinaryDev(t *testing.T, runnerConfig string, args ...string) devtest.Machines {
+	t.Helper()
+	dir := TempDir(t, 0)
+	config := devtest.WriteFile(t, dir+"/runnerd.yaml", runnerConfig)
+	give(t, dir, devtest.OrdinaryUID)
+	d := &devtest.Dev{T: t, Dir: dir, Args: append(args, "--runner-config", config),
+		Wrapper: []string{"unshare", "--mount", "--propagation", "slave", "bash", "-ec", ordinaryDev, dir, strconv.Itoa(devtest.OrdinaryUID), strconv.Itoa(SharedGID)}}
+	t.Cleanup(func() {
+		d.Kill()
+		d.RemoveData(dir)
+		if t.Failed() {
+			t.Logf("skerry dev said:\n%s", d.Log.String())
+		}
+	})
+	d.Start()
+	return d.Machines(t, d.Ready.Token)
+}
+
+func requireRoot(t *testing.T) {
+	t.Helper()
+	if os.Getuid() != 0 {
+		t.Skip("needs root")
+	}
+}
