@@ -77,6 +77,7 @@ type Config struct {
 	NPU              NPU          `yaml:"npu"`
 	// Host directories that commands can mount at /data/NAME, by name.
 	Volumes map[string]Volume `yaml:"volumes"`
+	Binds   Binds             `yaml:"binds"`
 	// Host users and groups of projects, by project name. Needs a root daemon.
 	Projects map[string]Project `yaml:"projects"`
 	// How long to keep the output of a finished execution.
@@ -215,7 +216,7 @@ func DefaultConfig() Config {
 		Network: Network{Default: "none", Policies: map[string]NetworkPolicy{}, UpstreamProxy: UpstreamProxy{NoProxy: []string{}}, DenyAddresses: []netip.Prefix{}, NAT64Prefixes: []netip.Prefix{}},
 		REAPI:   REAPI{MaxBytes: 64 << 30, MaxBlobs: 1_000_000},
 		Sandbox: defaultSandbox(), Images: defaultImages(), Instances: defaultInstances(), Environments: defaultEnvironments(), NPU: defaultNPU(),
-		Volumes: map[string]Volume{}, Projects: map[string]Project{},
+		Volumes: map[string]Volume{}, Projects: map[string]Project{}, Binds: Binds{Trees: []string{}, Hide: []string{}},
 		KeepLogs: config.Duration(30 * 24 * time.Hour), KeepExecutions: 20_000,
 		ForwardIdle: config.Duration(time.Hour), Transfers: Transfers{MaxRunning: 4}, Resources: Resources{EnforceMemory: true},
 		Pilot: Pilot{Handover: config.Duration(time.Minute)},
@@ -280,7 +281,7 @@ func (c Config) Validate() error {
 			return &config.FieldError{Field: field, Problem: "is over 9223372036854775807", Remedy: "use 0 for no limit"}
 		}
 	}
-	if err := errors.Join(c.Network.validate(), c.Peer.validate(), c.Transfers.validate(), c.Sandbox.validate(c.AgentUIDs), c.Environments.validate(c.Sandbox), c.NPU.validate(), c.validateVolumes(), c.validateImages(), c.Instances.validate(), c.validateTools()); err != nil {
+	if err := errors.Join(c.Network.validate(), c.Peer.validate(), c.Transfers.validate(), c.Sandbox.validate(c.AgentUIDs), c.Environments.validate(c.Sandbox), c.NPU.validate(), c.validateVolumes(), c.validateBinds(), c.validateImages(), c.Instances.validate(), c.validateTools()); err != nil {
 		return err
 	}
 	if err := c.Resources.validate(); err != nil {

@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/internal/sandboxnet"
 	"skerry.internal/runnerd/environments"
+	"skerry.internal/runnerd/internal/binds"
 	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/egress"
@@ -53,6 +54,7 @@ func (d *Daemon) openLauncher() error {
 	d.launcher = launch.New(launch.Config{DataDir: d.cfg.DataDir, Shim: d.shim, ToolProgram: d.toolProgram, ExecutionDir: d.cfg.executionDir,
 		Settings: func() launch.Settings { return d.settings.Load().launch }, Prefixes: func() *environments.Prefixes { return d.prefixes },
 		BuildLimits: sandbox.Limits{CPUs: build.CPUs, MemoryBytes: int64(build.Memory)}, Accounts: d.accounts,
+		Binds: binds.New(filepath.Join(d.cfg.DataDir, "bind-users.json")),
 		Peers: func(instance string) []sandboxnet.Peer { return d.instances.Peers(instance) },
 		Host:  d.host, CPUs: cpus, Images: d.images, ImageStore: d.imageStore, Gateway: d.gateway, Devices: d.devices, Log: d.deps.Logger})
 	return nil
@@ -114,7 +116,7 @@ func (c Config) basePolicy() sandbox.Policy {
 
 func (c Config) launchSettings() (launch.Settings, error) {
 	s := launch.Settings{Base: c.basePolicy(), Grace: c.Grace.D(), Networks: map[string]launch.Network{}, Volumes: map[string]launch.Volume{},
-		MaxTmpfs: uint64(c.Resources.MaxShm), Log: supervisor.LogLimits{HeadBytes: int64(c.Limits.LogHead), TailBytes: int64(c.Limits.LogTail)}}
+		Binds: c.bindSettings(), MaxTmpfs: uint64(c.Resources.MaxShm), Log: supervisor.LogLimits{HeadBytes: int64(c.Limits.LogHead), TailBytes: int64(c.Limits.LogTail)}}
 	for name, v := range c.Volumes {
 		s.Volumes[name] = launch.Volume{Path: v.Path, Writable: v.Writable, Projects: v.Projects}
 	}

@@ -18,7 +18,7 @@ import (
 // reloadable are the keys that Reload applies; docs/reload.md lists them. Code must
 // read them from Daemon.settings. The daemon's main applies log.level.
 var reloadable = []string{
-	"log.level", "tls.ca_file", "network.default", "network.policies", "volumes", "default_timeout", "max_timeout", "grace", "max_grace", "forward_idle",
+	"log.level", "tls.ca_file", "network.default", "network.policies", "volumes", "binds.trees", "binds.hide", "default_timeout", "max_timeout", "grace", "max_grace", "forward_idle",
 	"limits.memory", "limits.processes", "limits.cpus", "limits.threads_hint", "limits.open_files", "limits.file_bytes", "limits.tmp_bytes",
 	"limits.shm_bytes", "limits.log_head", "limits.log_tail", "limits.upload_bytes", "limits.workspace_bytes", "limits.workspace_entries",
 	"resources.max_cpus", "resources.max_memory", "resources.max_shm", "instances.max", "instances.reserve_percent", "instances.disk", "instances.keep_stopped",

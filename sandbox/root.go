@@ -24,6 +24,8 @@ type Root struct {
 	Layer *layer.Root
 	// Scratch volumes need a Layer. An empty one gets the image's files when the layer is first used.
 	Scratch []supervisor.Scratch
+	// BindUser is needed for the Scratch mounts that have a Host.
+	BindUser *BindUser
 	// ReadOnly keeps the sandbox's commands from changing the Layer.
 	ReadOnly bool
 	// Dir is the image otherwise. It is read-only, so it needs the MountPoints already.
@@ -50,9 +52,9 @@ func (p Policy) rootUserFiles() []string {
 
 func (p Policy) writableRoot() bool { return p.Root != nil && p.Root.Layer != nil }
 
-// hasVolumes includes parts of the host's volumes.
+// hasVolumes includes parts of the host's volumes, and the binds that need its groups as those do.
 func (p Policy) hasVolumes() bool {
-	return len(p.Volumes) > 0 || p.Root != nil && slices.ContainsFunc(p.Root.Scratch, func(s supervisor.Scratch) bool { return s.Subpath != "" })
+	return len(p.Volumes) > 0 || p.bindsNeedGroups() || p.Root != nil && slices.ContainsFunc(p.Root.Scratch, func(s supervisor.Scratch) bool { return s.Subpath != "" })
 }
 
 // hasReadOnlyScratch reports whether a writable volume may be mounted inside a read-only one, which
@@ -108,7 +110,8 @@ func (p Policy) addRootUser(doc *specs.Spec) {
 	doc.Linux.Seccomp = seccomp.ForRoot(doc.Linux.Seccomp, !ranged)
 	if ranged {
 		doc.Linux.Seccomp = seccomp.WithOwnersUpTo(doc.Linux.Seccomp, uint32(max(p.Root.Layer.IDCount-1, userns.Size)))
-	} else if p.oneID() {
+	}
+	if p.hasAliases() {
 		doc.Linux.Seccomp = seccomp.WithUserNamespaces(doc.Linux.Seccomp)
 	}
 	for i, m := range doc.Mounts {
@@ -122,10 +125,13 @@ func (p Policy) addRootUser(doc *specs.Spec) {
 // daemon adds the agent's, a nested user namespace would lose the agent's files, so all stay root.
 func (p Policy) oneID() bool { return !p.rootIDs().Ranged() }
 
+// hasAliases reports whether some of a writable root's users are nested user namespaces.
+func (p Policy) hasAliases() bool { return p.oneID() || p.bindOwner() != nil }
+
 // rootSysctls lets every user ping and bind low ports, as Docker does.
 func (p Policy) rootSysctls() map[string]string {
 	sysctls := map[string]string{"user/max_user_namespaces": "0"}
-	if p.oneID() {
+	if p.hasAliases() {
 		sysctls["user/max_user_namespaces"] = "1024"
 	}
 	if p.Network == NetworkHost || p.Join != "" {
@@ -165,7 +171,7 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 	}
 	image := bubblewrap.Image{Scratch: p.Root.Scratch}
 	if p.writableRoot() {
-		image.Root, image.Entry.Capabilities = &supervisor.Root{Layer: *p.Root.Layer, IDs: p.rootIDs()}, rootCapabilities
+		image.Root, image.Entry.Capabilities = &supervisor.Root{Layer: *p.Root.Layer, IDs: p.rootIDs(), MountIDs: p.mountIDs()}, rootCapabilities
 		image.Entry.SetID, image.Sysctls = p.Root.Layer.IDs.Ranged(), p.rootSysctls()
 		image.Entry.ReadOnly = p.Root.ReadOnly
 		var err error

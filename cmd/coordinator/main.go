@@ -22,6 +22,7 @@ import (
 	"skerry.internal/coordinator"
 	"skerry.internal/daemon"
 	"skerry.internal/internal/cliflag"
+	"skerry.internal/internal/hostbind"
 )
 
 // version is set by -ldflags "-X main.version=...".
@@ -126,6 +127,7 @@ func run(ctx context.Context, cfg coordinator.Config, src config.Source, stderr 
 	if err := firstToken(starting, cfg, c, logger); err != nil {
 		return errors.Join(err, ln.Close())
 	}
+	hostbind.Register(logger, append(hostbind.InConfig(cfg), cfg.Snapshots.Dir)...)
 	process.Manage(daemon.Service{Probe: c.Probe, Reload: func(context.Context) (changes config.Changes, err error) {
 		next := coordinator.DefaultConfig()
 		if err := config.Load(&next, src); err != nil {

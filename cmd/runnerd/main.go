@@ -19,6 +19,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/daemon"
 	"skerry.internal/internal/cliflag"
+	"skerry.internal/internal/hostbind"
 	"skerry.internal/proto/link"
 	"skerry.internal/runnerd"
 )
@@ -99,6 +100,9 @@ func serve(ctx context.Context, cfg runnerd.Config, src config.Source, job *pilo
 	d, err := runnerd.New(ctx, cfg, deps)
 	if err != nil {
 		return err
+	}
+	if job == nil { // a pilot leaves nothing on its node
+		hostbind.Register(process.Logger, hostbind.InConfig(cfg)...)
 	}
 	process.Manage(daemon.Service{Probe: d.Probe, Reload: func(ctx context.Context) (changes config.Changes, err error) {
 		next := runnerd.DefaultConfig()

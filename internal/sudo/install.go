@@ -30,6 +30,8 @@ type Config struct {
 	KeepGroups bool
 	// OneID says that the sandbox has one id. Another user is that id in a nested user namespace.
 	OneID bool
+	// Owner is set if a sandbox with a range mounts the files of an ordinary user of the host.
+	Owner *Owner `json:",omitempty"`
 }
 
 // ReadConfig returns the zero value in a sandbox without a root user.
@@ -45,7 +47,7 @@ var links = map[string]string{"sudo": "/usr/local/bin/sudo", "su": "/usr/local/b
 // the image's own files and mounted directories alone, and ignores failures.
 func (c Config) Link() {
 	for name, link := range links {
-		wanted := name == "sudo" && c.User != "" || c.OneID && original(name) != ""
+		wanted := name == "sudo" && c.User != "" || (c.OneID || name == "sudo" && c.Owner.InImage()) && original(name) != ""
 		target, _ := os.Readlink(link)
 		if wanted && target == Program || !wanted && target == "" || !layer.InRootMount(path.Dir(link)) {
 			continue

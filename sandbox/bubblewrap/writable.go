@@ -114,10 +114,11 @@ func (s *isolation) addScratch() {
 			continue
 		}
 		flags := uintptr(unix.MS_NOSUID | unix.MS_NODEV)
-		if v.ReadOnly && v.Subpath != "" { // the others are filled first
+		if v.ReadOnly && (v.Subpath != "" || v.Host != nil) { // the others are filled first
 			flags |= unix.MS_RDONLY
 		}
 		s.addBind(s.inherit(v.Dir), scratchDir(i), flags)
+		s.files[len(s.files)-1].Mapped = v.Host != nil && s.asRoot
 	}
 }
 

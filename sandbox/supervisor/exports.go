@@ -33,6 +33,7 @@ type (
 	Profile       = wire.Profile
 	Quota         = wire.Quota
 	Scratch       = wire.Scratch
+	HostFile      = wire.HostFile
 	Secret        = wire.Secret
 	Tmpfs         = wire.Tmpfs
 	Ulimit        = wire.Ulimit

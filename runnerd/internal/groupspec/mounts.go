@@ -15,12 +15,13 @@ import (
 // Kind says whose a mounted volume is.
 type Kind int
 
-// A mount has a group's scratch volume, an agent's named volume, a part of a runner's volume, or no source on a disk.
+// A mount has a group's scratch volume, an agent's named volume, a part of a runner's volume, no source on a disk, or a path of the host.
 const (
 	OfGroup Kind = iota
 	Named
 	Part
 	Virtual
+	OfHost
 )
 
 func appendMounts(mounts []Scratch, spec *skerryv1.InstanceSpec) ([]Scratch, error) {
@@ -84,6 +85,11 @@ func (s *Scratch) setSource(m *skerryv1.InstanceMount) error {
 			return problem.Invalid(s.Field+".tmpfsOptions", "use size, mode, uid, gid, nr_inodes, exec or ro, such as size=64m,mode=700", "%v", err)
 		}
 		s.Kind, s.Tmpfs, s.ReadOnly = Virtual, &options, s.ReadOnly || options.ReadOnly
+	case m.HostPath != "":
+		if !path.IsAbs(m.HostPath) || !isPath(m.HostPath) {
+			return problem.Invalid(s.Field+".hostPath", fmt.Sprintf("use an absolute path of at most %d bytes", maxPath), "%.200q is not a source", m.HostPath)
+		}
+		s.Kind, s.HostPath = OfHost, m.HostPath
 	case m.NullDevice:
 		s.Kind = Virtual
 	default:

@@ -26,6 +26,7 @@ type Scratch struct {
 	Kind     Kind
 	// Field names an entry of spec.mounts. Subpath is always set for a Part.
 	Field, Subpath string
+	HostPath       string
 	NoCopy         bool
 	// Tmpfs is nil for the Virtual mount of /dev/null.
 	Tmpfs *tmpfs.Options

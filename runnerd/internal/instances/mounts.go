@@ -20,6 +20,9 @@ func addMount(r *record, s groupspec.Scratch) {
 	case groupspec.Named:
 		mount.Only = s.Subpath
 		r.Named, box.Scratch = append(r.Named, s.Volume), append(box.Scratch, mount)
+	case groupspec.OfHost:
+		mount.Dir = s.HostPath
+		box.Binds.Mounts = append(box.Binds.Mounts, mount)
 	case groupspec.Virtual:
 		mount.Tmpfs, mount.Null = s.Tmpfs, s.Tmpfs == nil
 		box.Virtual = append(box.Virtual, mount)

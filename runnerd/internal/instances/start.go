@@ -104,7 +104,11 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (record, error) {
 	if w := req.Workspace; w != nil {
 		status.Workspace, r.Epoch = w.ID, w.Epoch()
 	}
-	return r, nil
+	if len(box.Binds.Mounts) == 0 {
+		return r, nil
+	}
+	box.Binds.Agent, box.Binds.Key, box.Binds.Grant = status.Agent, status.IdempotencyKey, status.Spec.BindGrant
+	return r, m.cfg.Launcher.CheckBinds(ctx, box.Binds)
 }
 
 // checkCapacity returns an error if a family may have no further live instance. It needs mu.

@@ -7,6 +7,7 @@ import (
 	"skerry.internal/internal/sandboxnet"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/environments"
+	"skerry.internal/runnerd/internal/binds"
 	"skerry.internal/runnerd/internal/images"
 	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/sandbox"
@@ -26,6 +27,7 @@ type Config struct {
 	// BuildLimits has the CPUs and memory of a build step.
 	BuildLimits sandbox.Limits
 	Accounts    Accounts
+	Binds       *binds.Resolver
 	Host        *sandbox.Host
 	CPUs        *sandbox.Processors
 	Images      *images.Allowlist // for containerd
@@ -42,6 +44,7 @@ type Settings struct {
 	Base  sandbox.Policy
 	Grace time.Duration
 	Log   supervisor.LogLimits
+	Binds binds.Settings
 	// MaxTmpfs limits each tmpfs that an instance requests, in bytes, unless it is 0.
 	MaxTmpfs uint64
 	// Networks and Volumes are indexed by name.

@@ -52,6 +52,7 @@ func hooks(c Config) []hook {
 		jobHook(c.DataDir, c.Log),
 		identityHook(c.Accounts), // after the environment, which it makes readable
 		volumeHook(c.Accounts, c.Log),
+		bindHook(c.Binds),
 		skillHook(c.Host),
 		joinHook(c.ExecutionDir),
 		homeHook(),

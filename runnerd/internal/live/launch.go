@@ -6,6 +6,7 @@ import (
 	"skerry.internal/internal/layer"
 	"skerry.internal/internal/sandboxnet"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/binds"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -165,6 +166,7 @@ type InstanceSandbox struct {
 	Join    string               `json:"join,omitempty"`
 	Scratch []supervisor.Scratch `json:"scratch,omitempty"`
 	Parts   []VolumePart         `json:"parts,omitempty"`
+	Binds   binds.Request        `json:"binds,omitzero"`
 	// Virtual are the mounts that have no source: a tmpfs or /dev/null.
 	Virtual      []supervisor.Scratch `json:"virtual,omitempty"`
 	ReadOnlyRoot bool                 `json:"read_only_root,omitempty"`

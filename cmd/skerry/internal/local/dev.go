@@ -27,6 +27,7 @@ import (
 	"skerry.internal/daemon"
 	"skerry.internal/internal/adapter/e2b"
 	"skerry.internal/internal/clientfile"
+	"skerry.internal/internal/hostbind"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd"
 )
@@ -158,6 +159,10 @@ func runnerConfig(data string, f cli.DevOptions, endpoint string) (runnerd.Confi
 	fix() // a host's name need not be a runner's, and Load checks it
 	err := config.Load(&rc, config.Source{Path: f.RunnerConfig, EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ()})
 	fix()
+	if len(rc.Binds.Trees) == 0 {
+		rc.Binds.Trees = []string{"/"}
+	}
+	rc.Binds.Hide = append(rc.Binds.Hide, privatePaths(f)...)
 	if f.FakeNPUs > 0 {
 		rc.NPU.Drivers, rc.NPU.Fake = []string{"fake"}, f.FakeNPUs
 	}
@@ -165,6 +170,19 @@ func runnerConfig(data string, f cli.DevOptions, endpoint string) (runnerd.Confi
 		rc.Log.Level = f.Log.Level
 	}
 	return rc, err
+}
+
+// privatePaths leaves out the data directory itself, which may have the user's files too.
+func privatePaths(f cli.DevOptions) []string {
+	context, _ := clientfile.ContextPath(f.ContextFile) // a host without a home has none
+	paths := slices.DeleteFunc([]string{context, f.ReadyFile}, func(name string) bool { return name == "" })
+	for _, name := range []string{"coordinator", "runner", "runner.token", "dev.token", "e2b.secret"} {
+		paths = append(paths, filepath.Join(f.Data, name))
+	}
+	for i, name := range paths {
+		paths[i], _ = filepath.Abs(name) // the runner refuses an empty path
+	}
+	return paths
 }
 
 func (s *devServer) close() error {
@@ -237,6 +255,7 @@ func (s *devServer) announce(ctx context.Context, f cli.DevOptions, r ready) err
 		}
 		context.AfterFunc(ctx, func() { _ = os.Remove(f.ReadyFile) }) // from now on it would be a lie
 	}
+	hostbind.Register(s.log, privatePaths(f)...)
 	if r.E2BURL != "" {
 		_, _ = fmt.Fprintf(f.Stdout, "export E2B_API_URL=%s\nexport E2B_SANDBOX_URL=%[1]s\nexport E2B_API_KEY=%s\n", r.E2BURL, e2b.Key(r.Token))
 	}

@@ -79,7 +79,7 @@ func fillOnce(volumes []scratch, own string) error {
 		return nil
 	}
 	for _, s := range volumes {
-		if s.Subpath != "" || s.Dir == "" {
+		if s.Subpath != "" || s.Dir == "" || s.Host != nil {
 			continue
 		}
 		if err := s.fill(); err != nil {
@@ -200,6 +200,8 @@ func (s scratch) mount() error {
 	switch {
 	case s.Tmpfs != nil:
 		return s.mountTmpfs()
+	case s.Host != nil:
+		return s.mountHostFile()
 	case s.Null:
 		return s.bind("./dev/null", false)
 	case s.Subpath != "":

@@ -41,12 +41,17 @@ func launch(dir string, spec *wire.Spec) (l launched, err error) {
 	if err := addControl(table, spec, &l); err != nil {
 		return l, err
 	}
+	mapped, err := openMapped(spec)
+	defer closeAll(mapped)
+	if err != nil {
+		return l, err
+	}
 	root, err := prepareRoot(table, spec)
 	if err != nil {
 		return l, err
 	}
 	if spec.Credential != nil && spec.StageDir != "" {
-		err = addStagedFiles(table, spec)
+		err = addStagedFiles(table, spec, mapped)
 	} else {
 		err = table.addFiles(spec.Files, openFile)
 	}

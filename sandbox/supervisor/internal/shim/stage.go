@@ -1,6 +1,7 @@
 package shim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -41,7 +42,7 @@ func enterStage(dir string) (*stage, error) {
 func (s *stage) openAll(files []wire.FileArg) (map[string]*os.File, error) {
 	opened := make(map[string]*os.File)
 	for _, f := range files {
-		if f.Path == "" {
+		if f.Path == "" || f.Mapped {
 			continue
 		}
 		file, err := openPath(f.Name, f.Path)
@@ -65,7 +66,7 @@ func closeAll(files map[string]*os.File) {
 }
 
 // bind puts an opened file or directory onto the stage and opens it there.
-func (s *stage) bind(name string, from *os.File) (*os.File, error) {
+func (s *stage) bind(name string, from *os.File, detached bool) (*os.File, error) {
 	info, err := from.Stat()
 	if err != nil {
 		return nil, fmt.Errorf("stage %s: %w", name, err)
@@ -80,8 +81,12 @@ func (s *stage) bind(name string, from *os.File) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("stage %s: %w", name, err)
 	}
-	source := "/proc/self/fd/" + strconv.Itoa(int(from.Fd()))
-	if err := unix.Mount(source, target, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+	if detached {
+		err = unix.MoveMount(int(from.Fd()), "", unix.AT_FDCWD, target, unix.MOVE_MOUNT_F_EMPTY_PATH)
+	} else {
+		err = unix.Mount(fmt.Sprint(ownDescriptor, from.Fd()), target, "", unix.MS_BIND|unix.MS_REC, "")
+	}
+	if err != nil {
 		return nil, fmt.Errorf("stage %s: bind: %w", name, err)
 	}
 	return openPath(name, target)
@@ -89,7 +94,7 @@ func (s *stage) bind(name string, from *os.File) (*os.File, error) {
 
 // addStagedFiles fills the table like addFiles, with paths taken by way of the
 // stage.
-func addStagedFiles(t *fdTable, spec *wire.Spec) error {
+func addStagedFiles(t *fdTable, spec *wire.Spec, mapped map[string]*os.File) error {
 	s, err := enterStage(spec.StageDir)
 	if err != nil {
 		return err
@@ -100,8 +105,8 @@ func addStagedFiles(t *fdTable, spec *wire.Spec) error {
 	}
 	defer closeAll(opened)
 	return t.addFiles(spec.Files, func(f wire.FileArg) (*os.File, error) {
-		if from := opened[f.Name]; from != nil {
-			return s.bind(f.Name, from)
+		if from := cmp.Or(opened[f.Name], mapped[f.Name]); from != nil {
+			return s.bind(f.Name, from, f.Mapped)
 		}
 		return openFile(f)
 	})

@@ -35,9 +35,13 @@ func mountBelow(t *fdTable, spec *wire.Spec, parent *os.File) (rootLaunch, error
 	return launchIn(t, spec, own).withMount(t, spec)
 }
 
-// namespaceBelow makes a user namespace with ids of its parent, which the caller's user owns.
+// namespaceBelow makes a user namespace with ids of its parent, which the caller's user owns. nil is the caller's own.
 func namespaceBelow(parent *os.File, ids userns.IDs) (*os.File, error) {
-	deadline, inParent := time.Now().Add(wire.SetupLimit), []uintptr{parent.Fd()}
+	deadline := time.Now().Add(wire.SetupLimit)
+	var inParent []uintptr
+	if parent != nil {
+		inParent = append(inParent, parent.Fd())
+	}
 	release, done, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -56,4 +60,35 @@ func namespaceBelow(parent *os.File, ids userns.IDs) (*os.File, error) {
 		return nil, err
 	}
 	return os.Open(fmt.Sprintf("/proc/%d/ns/user", holder.pid))
+}
+
+// openMapped returns detached mounts by their files' names, also after an error. It runs before
+// the shim mounts anything, because that may be below a source.
+func openMapped(spec *wire.Spec) (map[string]*os.File, error) {
+	mounts := map[string]*os.File{}
+	if spec.Root == nil || spec.Root.MountIDs == nil {
+		return mounts, nil
+	}
+	namespace, err := namespaceBelow(nil, *spec.Root.MountIDs)
+	if err != nil {
+		return mounts, fmt.Errorf("map the owners of mounts: %w", err)
+	}
+	defer namespace.Close()
+	for _, f := range spec.Files {
+		if !f.Mapped {
+			continue
+		}
+		source, err := openPath(f.Name, f.Path)
+		if err != nil {
+			return mounts, err
+		}
+		defer source.Close()
+		if name, _ := os.Readlink(fmt.Sprint(ownDescriptor, source.Fd())); name != f.Path {
+			return mounts, fmt.Errorf("%s was replaced during the start", f.Path)
+		}
+		if mounts[f.Name], err = userns.MappedMount(source, namespace); err != nil {
+			return mounts, err
+		}
+	}
+	return mounts, nil
 }

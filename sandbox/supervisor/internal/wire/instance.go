@@ -95,6 +95,8 @@ const (
 type Root struct {
 	Layer layer.Root `json:"layer"`
 	IDs   userns.IDs `json:"ids"`
+	// MountIDs are those of userns.MappedMount.
+	MountIDs *userns.IDs `json:"mountIDs,omitempty"`
 }
 
 // Entry tells "runnerd-shim enter" how to make an image the sandbox's root.

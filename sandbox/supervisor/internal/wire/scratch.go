@@ -22,4 +22,14 @@ type Scratch struct {
 	// Tmpfs or Null, which is /dev/null, takes the place of Dir.
 	Tmpfs *tmpfs.Options `json:"tmpfs,omitempty"`
 	Null  bool           `json:"null,omitempty"`
+	// Host, if set, makes Dir a directory or file of a user of the host.
+	Host *HostFile `json:"host,omitempty"`
+}
+
+// HostFile is what the daemon found at the source of a mount.
+type HostFile struct {
+	Device uint64 `json:"device"`
+	Inode  uint64 `json:"inode"`
+	// Hidden are relative paths without links, which the sandbox must not reach.
+	Hidden []string `json:"hidden,omitempty"`
 }

@@ -134,6 +134,8 @@ type FileArg struct {
 	Name string `json:"name"`
 	// Path is a host path, opened O_PATH without following a final symlink.
 	Path string `json:"path,omitempty"`
+	// Mapped gives Path the Root's MountIDs. It needs a StageDir.
+	Mapped bool `json:"mapped,omitempty"`
 	// Data is handed over as the content of an anonymous file.
 	Data []byte `json:"data,omitempty"`
 	// Args are handed over NUL-terminated (bubblewrap's --args), after their
