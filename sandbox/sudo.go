@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"runtime"
 
+	"skerry.internal/internal/passwd"
 	"skerry.internal/internal/sudo"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -20,7 +21,11 @@ func (p Policy) sudoFiles() ([]supervisor.LayoutFile, error) {
 	if p.SudoUser != "" {
 		mode = 0o4755
 	}
-	return []supervisor.LayoutFile{{Path: sudo.ConfigFile, Mode: 0o644, Data: config}, {Path: sudo.Program, Mode: mode, Data: program}}, errors.Join(err1, err2)
+	files := []supervisor.LayoutFile{{Path: sudo.ConfigFile, Mode: 0o644, Data: config}, {Path: sudo.Program, Mode: mode, Data: program}}
+	if owner := p.bindOwner(); owner != nil {
+		files = append(files, supervisor.LayoutFile{Path: passwd.FurtherIDsFile, Mode: 0o644, Data: fmt.Appendln(nil, owner.UID, owner.GID)})
+	}
+	return files, errors.Join(err1, err2)
 }
 
 // sudoRules gives the sudo user the same rights with the image's sudo.

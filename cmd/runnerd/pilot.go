@@ -95,7 +95,7 @@ func (o *pilotOptions) load(endpoints []string) (cfg runnerd.Config, err error) 
 		}
 		o.Labels[key] = value
 	}
-	if dir := filepath.Dir(o.tokenFile); filepath.IsAbs(dir) && filepath.Base(dir) == o.Labels["pool"] { // it has other pilots' join tokens
+	if dir := filepath.Dir(o.tokenFile); filepath.IsAbs(dir) && strings.HasPrefix(o.Name, filepath.Base(dir)+"-") { // the pool's directory has other pilots' join tokens
 		cfg.Binds.Hide = append(cfg.Binds.Hide, dir)
 	}
 	cfg.Coordinators, err = setup.Endpoints(endpoints...)

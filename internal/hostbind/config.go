@@ -10,7 +10,7 @@ import (
 func InConfig(config any) Private { return inValue(reflect.ValueOf(config)) }
 
 func isPrivateKey(key string) bool {
-	return key == "data_dir" || key == "state_dir" || strings.HasSuffix(key, "_file") && key != "ca_file" && key != "cert_file"
+	return key == "data_dir" || strings.HasSuffix(key, "_file") && key != "ca_file" && key != "cert_file"
 }
 
 func inValue(v reflect.Value) (paths Private) {

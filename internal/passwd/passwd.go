@@ -112,10 +112,13 @@ var highestID = sync.OnceValue(func() (highest uint64) {
 	return cmp.Or(highest, math.MaxInt32)
 })
 
-// parseID accepts the ids of the range, and userns.Size, which is the agent's.
+// FurtherIDsFile lists numbers that a sandbox's commands can have although they may be above its range.
+const FurtherIDsFile = "/.skerry/ids"
+
+// parseID accepts those, the ids of the range, and userns.Size, which is the agent's.
 func parseID(text string) (uint32, bool) {
 	id, err := strconv.ParseUint(text, 10, 32)
-	if err != nil || id > userns.Size && id > highestID() {
+	if err != nil || id > userns.Size && id > highestID() && !slices.Contains(strings.Fields(ReadText(FurtherIDsFile)), text) {
 		return 0, false
 	}
 	return uint32(id), true

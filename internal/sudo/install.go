@@ -49,7 +49,7 @@ func (c Config) Link() {
 	for name, link := range links {
 		wanted := name == "sudo" && c.User != "" || (c.OneID || name == "sudo" && c.Owner.InImage()) && original(name) != ""
 		target, _ := os.Readlink(link)
-		if wanted && target == Program || !wanted && target == "" || !layer.InRootMount(path.Dir(link)) {
+		if wanted && target == Program || !wanted && target == "" || !layer.SameMount("/", path.Dir(link)) {
 			continue
 		}
 		if strings.HasPrefix(target, ownDir) {

@@ -19,6 +19,7 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/e2b/internal/sandboxes"
 	"skerry.internal/internal/adapter/e2b/internal/templates"
+	"skerry.internal/internal/hostbind"
 	"skerry.internal/internal/panics"
 )
 
@@ -42,6 +43,7 @@ func Listen(cfg Config, cluster client.Config, log *slog.Logger) (*Listener, err
 	if err := errors.Join(err, cfg.checkDomain(cluster.Endpoint)); err != nil {
 		return nil, err
 	}
+	hostbind.Register(log, hostbind.InConfig(cfg)...)
 	l, scheme := &Listener{server: &http.Server{ReadHeaderTimeout: idleTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: 64 << 10, Protocols: new(http.Protocols),
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug), HTTP2: &http.HTTP2Config{MaxConcurrentStreams: 4096}}}, "http://"
 	l.server.Protocols.SetHTTP1(true)

@@ -13,6 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/hostbind"
 	"skerry.internal/internal/slurm"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -57,6 +58,7 @@ func (p *Provisioner) Run(ctx context.Context) error {
 		return fmt.Errorf("state_dir: %w", err)
 	}
 	defer unlock()
+	hostbind.Register(p.log, p.cfg.StateDir)
 	if u, err := url.Parse(p.cfg.Coordinators[0]); err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()) {
 		p.log.Warn("pilots on other nodes cannot reach a loopback address; set coordinators in the configuration", "coordinator", u)
 	}

@@ -17,7 +17,7 @@ import (
 // maxAliases limits the descriptors that init keeps.
 const maxAliases = 64
 
-// aliases are the users of a sandbox with one id. Each is a nested user namespace in which that id
+// aliases are the users of a sandbox with one id, or its sudo.Owner. Each is a nested user namespace in which that id
 // has the user's number. A user's commands share one, so that they can inspect each other.
 type aliases struct {
 	config sudo.Config
@@ -31,8 +31,8 @@ func newAliases() *aliases {
 }
 
 // prepare returns the namespace that a command of user must enter, or nil. The caller must not close it.
-func (a *aliases) prepare(user passwd.Account) (*os.File, error) {
-	if !a.config.OneID {
+func (a *aliases) prepare(user passwd.Account, asOwner bool) (*os.File, error) {
+	if !a.config.OneID && !asOwner {
 		return nil, nil
 	}
 	a.config.Link() // an earlier command may have installed sudo
@@ -45,7 +45,7 @@ func (a *aliases) prepare(user passwd.Account) (*os.File, error) {
 	if namespace := a.byUser[key]; namespace != nil {
 		return namespace, nil
 	}
-	namespace, err := newAlias(user)
+	namespace, err := newAlias(user, asOwner)
 	if err != nil {
 		return nil, refusal(exitcause.BadUser, fmt.Errorf("cannot make a namespace for user %d: %w; end some processes, or run the command as root", user.UID, err))
 	}
@@ -57,7 +57,7 @@ func (a *aliases) prepare(user passwd.Account) (*os.File, error) {
 }
 
 // newAlias takes the namespace from a process that ends immediately afterwards.
-func newAlias(user passwd.Account) (*os.File, error) {
+func newAlias(user passwd.Account, asOwner bool) (*os.File, error) {
 	input, release, err := os.Pipe()
 	if err != nil {
 		return nil, err
@@ -65,7 +65,11 @@ func newAlias(user passwd.Account) (*os.File, error) {
 	defer input.Close()
 	defer release.Close()
 	sys := &syscall.SysProcAttr{}
-	userns.Alias(sys, int(user.UID), int(user.GID))
+	if asOwner {
+		userns.Exchange(sys, int(user.UID), int(user.GID))
+	} else {
+		userns.Alias(sys, int(user.UID), int(user.GID))
+	}
 	pid, err := syscall.ForkExec(os.Args[0], []string{os.Args[0], "hold"}, &syscall.ProcAttr{Files: []uintptr{input.Fd(), input.Fd(), input.Fd()}, Sys: sys})
 	if err != nil {
 		return nil, err

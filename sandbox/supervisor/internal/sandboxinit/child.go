@@ -177,6 +177,11 @@ func takeIdentity(p *leaderPlan) (stage uint32, errno syscall.Errno) {
 	if errno = becomeUser(p); errno != 0 || p.alias == nil {
 		return stageUser, errno
 	}
+	if p.owner != nil {
+		if errno = p.owner.keepCapabilities(); errno != 0 {
+			return stageCapabilities, errno
+		}
+	}
 	return stageCapabilities, p.withheld.dropBounding() // entering a user namespace has filled it
 }
 
@@ -191,7 +196,9 @@ func becomeUser(p *leaderPlan) (errno syscall.Errno) {
 	}
 	if p.alias != nil {
 		_, _, errno = syscall.RawSyscall(unix.SYS_SETNS, p.aliasFD, unix.CLONE_NEWUSER, 0)
-		return errno
+		if errno != 0 || p.owner == nil {
+			return errno
+		}
 	}
 	uid, gid := uintptr(p.user.UID), uintptr(p.user.GID)
 	if p.streams > 0 {

@@ -42,7 +42,8 @@ func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leade
 	if !root && int(user.UID) != os.Getuid() {
 		return nil, refusal(exitcause.BadUser, errors.New("an instance without an image has only the user agent; start one from an image to be root or another user"))
 	}
-	alias, err := aliases.prepare(user)
+	asOwner := runsAsOwner(aliases.config.Owner, user, c.User)
+	alias, err := aliases.prepare(user, asOwner)
 	if err != nil {
 		return nil, err
 	}
@@ -74,6 +75,9 @@ func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leade
 		plan.withheld.mask = c.Profile.DropCapabilities
 		if c.KeepGroups {
 			user.Groups = withHostGroups(user.Groups)
+		}
+		if asOwner {
+			plan.owner = newOwnerPlan(aliases.config.Owner, c.Profile.DropCapabilities)
 		}
 	}
 	return plan, nil

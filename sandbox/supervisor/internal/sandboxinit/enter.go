@@ -121,7 +121,7 @@ func makeMountPoint(name string, dir bool) error {
 		if have.IsDir() == dir && have.Mode()&os.ModeSymlink == 0 {
 			return nil
 		}
-		if !layer.InRootMount(path.Dir(name)) {
+		if !layer.SameMount("/", path.Dir(name)) {
 			return errors.New("a mounted directory has another kind of file there; mount that directory elsewhere")
 		}
 		if err := os.Remove(name); err != nil {

@@ -35,6 +35,7 @@ type leaderPlan struct {
 	terminal bool
 	caps     capabilityDrop
 	withheld withheld
+	owner    *ownerPlan // set if alias is the sudo.Owner's
 	limits   []rlimitArg
 	paths    []*byte
 	argv     **byte

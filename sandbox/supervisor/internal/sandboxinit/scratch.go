@@ -237,7 +237,7 @@ func (s scratch) mountTmpfs() error {
 		return err
 	}
 	defer target.Close()
-	if missing != nil && layer.InRootMount(s.Path) { // the next start takes this mode
+	if missing != nil && layer.SameMount("/", s.Path) { // the next start takes this mode
 		_ = unix.Chmod(s.Path, 0o1777)
 	}
 	return unix.Mount("tmpfs", descriptorPath(target), "tmpfs", flags, options.Data())

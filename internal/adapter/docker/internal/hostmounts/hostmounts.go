@@ -1,0 +1,125 @@
+// Package hostmounts asks runners to mount the sources of bind mounts, and decides when to copy them instead.
+package hostmounts
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"sync"
+
+	"skerry.internal/internal/hostbind"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Mode is the value of --binds.
+type Mode string
+
+// Auto mounts a source if the runner can, and otherwise copies it.
+const (
+	Auto  Mode = "auto"
+	Mount Mode = "mount"
+	Copy  Mode = "copy"
+)
+
+// ParseMode takes an empty text for Auto.
+func ParseMode(text string) (Mode, error) {
+	mode := cmp.Or(Mode(text), Auto)
+	if !slices.Contains([]Mode{Auto, Mount, Copy}, mode) {
+		return "", fmt.Errorf("--binds or SKERRY_DOCKER_BINDS: %.64q is not a mode; use auto, mount or copy", text)
+	}
+	return mode, nil
+}
+
+// Policy is one listener's. It is safe for concurrent use.
+type Policy struct {
+	Mode  Mode
+	Agent string
+	// Own are the listener's private paths.
+	Own hostbind.Private
+	Log *slog.Logger
+
+	said sync.Map
+}
+
+// Private returns the paths that no container may get.
+func (p *Policy) Private() hostbind.Private {
+	return slices.Concat(p.Own, hostbind.PrivateOf(os.Getuid(), os.Getenv("HOME")))
+}
+
+// GrantOf returns the name of a container's grant.
+func GrantOf(container string) hostbind.Name { return hostbind.Name{UID: os.Getuid(), ID: container} }
+
+// Refusal says why sources cannot be mounted.
+type Refusal struct {
+	// Mount is nil if it applies to all.
+	Mount *skerryv1.InstanceMount
+	Why   string
+}
+
+func (r *Refusal) Error() string {
+	if r.Mount == nil {
+		return "bind mounts cannot be mounted: " + r.Why
+	}
+	return r.Mount.HostPath + " cannot be mounted: " + r.Why
+}
+
+// Allow writes a container's grant for the mounts that have a host path. Each start needs a new one.
+func (p *Policy) Allow(container, key string, mounts []*skerryv1.InstanceMount) error {
+	grant := hostbind.Grant{Agent: p.Agent, Key: key, Sources: map[string]hostbind.Source{}, Private: p.Private()}
+	for _, m := range mounts {
+		if m.HostPath == "" {
+			continue
+		}
+		id, err := identify(m.HostPath)
+		if err != nil {
+			return &Refusal{m, err.Error()}
+		}
+		grant.Sources[m.HostPath] = hostbind.Source{Identity: id, Writable: !m.ReadOnly || grant.Sources[m.HostPath].Writable}
+	}
+	if err := GrantOf(container).Write(grant); err != nil {
+		return fmt.Errorf("allow the bind mounts: %w; free some space there, or use skerry docker --binds copy", err)
+	}
+	return nil
+}
+
+func identify(name string) (hostbind.Identity, error) {
+	f, err := hostbind.Open(name)
+	if err != nil {
+		return hostbind.Identity{}, err
+	}
+	defer f.Close()
+	id, _, err := hostbind.Identify(f)
+	return id, err
+}
+
+// RefusalOf returns nil unless a start with these mounts failed because one cannot be mounted there.
+func RefusalOf(err error, mounts []*skerryv1.InstanceMount) *Refusal {
+	if refusal, ok := errors.AsType[*Refusal](err); ok {
+		return refusal
+	}
+	p := problem.Of(err)
+	unsupported, why := p.GetReason() == problem.Unsupported, p.GetMessage()+"; "+p.GetRemedy()
+	for i, m := range mounts {
+		switch field := fmt.Sprintf("spec.mounts[%d]", i); {
+		case m.HostPath == "":
+		case unsupported && p.Field == field+".hostPath":
+			return &Refusal{m, why}
+		case unsupported && (p.Field == "spec.bindGrant" || p.Field == "spec.mounts.hostPath"):
+			return &Refusal{Why: why}
+		case p.GetField() == field: // it found no source that it knows
+			return &Refusal{Why: "the cluster is too old; ask its operator to upgrade it"}
+		}
+	}
+	return nil
+}
+
+// Say logs a decision once, with the first source that it applied to.
+func (p *Policy) Say(decision, why, source string) {
+	if _, again := p.said.LoadOrStore(decision+why, true); !again {
+		p.Log.Info("bind mounts are "+decision, "because", why, "first", source)
+	}
+}
