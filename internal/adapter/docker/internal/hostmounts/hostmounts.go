@@ -8,8 +8,10 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 
+	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/hostbind"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -102,13 +104,16 @@ func RefusalOf(err error, mounts []*skerryv1.InstanceMount) *Refusal {
 		return refusal
 	}
 	p := problem.Of(err)
-	unsupported, why := p.GetReason() == problem.Unsupported, p.GetMessage()+"; "+p.GetRemedy()
+	if p == nil {
+		return nil
+	}
+	unsupported, why := p.Reason == problem.Unsupported, strings.TrimPrefix(protocol.Message(err), p.Field+": ")
 	for i, m := range mounts {
 		switch field := fmt.Sprintf("spec.mounts[%d]", i); {
 		case m.HostPath == "":
 		case unsupported && p.Field == field+".hostPath":
 			return &Refusal{m, why}
-		case unsupported && (p.Field == "spec.bindGrant" || p.Field == "spec.mounts.hostPath"):
+		case unsupported && p.Field == "spec.bindGrant":
 			return &Refusal{Why: why}
 		case p.GetField() == field: // it found no source that it knows
 			return &Refusal{Why: "the cluster is too old; ask its operator to upgrade it"}
