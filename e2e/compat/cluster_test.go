@@ -30,6 +30,7 @@ type cluster struct {
 	metrics          map[string]string // base URLs by daemon name
 	runners          []string
 	daemons          []*exec.Cmd
+	release          int // in an upgrade, the index of the release that writes the data
 }
 
 // newCluster starts the programs in bin, with more configuration by daemon name.
@@ -107,6 +108,15 @@ func (c *cluster) stop() {
 		}
 	}
 	c.daemons = nil
+}
+
+// abandonOnFailure ends the work that an agent has left in a failed test, which would outlive the daemons.
+func (c *cluster) abandonOnFailure(agent string) {
+	c.t.Cleanup(func() {
+		if c.t.Failed() {
+			_ = c.command(c.admin, "agent", "cancel", agent).Run() // the daemons may be gone
+		}
+	})
 }
 
 // upgrade restarts the daemons from bin with the same configuration and data.

@@ -44,10 +44,13 @@ type scenario interface {
 
 // scenarios has the features of each release, in the order of testdata/releases.
 // A release writes its own and those of all earlier releases.
-var scenarios = []func(*cluster) scenario{populate, populateShared, populateMachines}
+var scenarios = [][]func(*cluster) scenario{{populate}, {populateShared}, {populateMachines}, {populateServices, populateContainers}}
 
 // firstWithGangs is the index of the first release that accepts hostNetwork.
 const firstWithGangs = 2
+
+// firstWithBuildRecords is the index of the first release whose daemons record builds.
+const firstWithBuildRecords = 3
 
 func TestReleasedDataOpensWhole(t *testing.T) {
 	t.Parallel()
@@ -62,7 +65,9 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 			if i >= firstWithGangs {
 				more = map[string]string{"r1": hostNetwork, "r2": hostNetwork}
 			}
-			checkUpgrade(newCluster(t, releasetest.Binaries(t, repository, release), more), scenarios[:i+1])
+			c := newCluster(t, releasetest.Binaries(t, repository, release), more)
+			c.release = i
+			checkUpgrade(c, slices.Concat(scenarios[:i+1]...))
 		})
 	}
 }

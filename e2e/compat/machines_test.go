@@ -26,25 +26,20 @@ type machines struct {
 func populateMachines(c *cluster) scenario {
 	s := &machines{cluster: c}
 	s.agent = c.skerry(c.admin, "token", "create", "--agent", "gil", "--project", "eval", "--network", "fabric")
-	c.t.Cleanup(s.abandon)
+	c.abandonOnFailure("gil")
 	c.skerry(s.agent, "sh", "--runner", "r1", "echo shared > file")
 	c.skerry(s.agent, "image", "load", "--runner", "r1", "--name", "box", imagetest.Bash(c.t).ArchiveFile(c.t, "box"))
 	s.writeInstances()
 	s.writeTemplates()
-	s.buildWithCurrentClients()
+	if c.release < firstWithBuildRecords {
+		s.buildWithCurrentClients()
+	}
 	s.writeGangs()
 	return s
 }
 
 func (s *machines) start(image string) string {
 	return s.skerry(s.agent, "instance", "start", "--runner", "r1", "--image", image, "--timeout", "1h", "--label", "run=42")
-}
-
-// abandon ends the work that a failed test left, which would outlive the daemons.
-func (s *machines) abandon() {
-	if s.t.Failed() {
-		_ = s.command(s.admin, "agent", "cancel", "gil").Run() // the daemons may be gone
-	}
 }
 
 func (s *machines) writeInstances() {

@@ -37,6 +37,7 @@ func TestReferenceMetricsAndServers(t *testing.T) {
 	t.Run("routes", func(t *testing.T) { checkList(t, "routes", c.routes(t)) })
 	t.Run("mcp", func(t *testing.T) { checkList(t, "mcp", c.mcpCatalogs(t)) })
 	t.Run("e2b", func(t *testing.T) { checkList(t, "e2b", c.e2bRoutes(t)) })
+	t.Run("docker", func(t *testing.T) { checkList(t, "docker", c.dockerRoutes(t)) })
 	c.exercisePool(t)
 	t.Run("metrics", func(t *testing.T) {
 		eventually(func() bool { return len(breaks(promised(t, "metrics"), c.scrape(t))) == 0 })

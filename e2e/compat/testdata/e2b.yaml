@@ -8,6 +8,7 @@ runner: name
 domain: sandboxes.example:7430
 public_previews: true
 image_metadata_key: image
+ready_wait_seconds: 30
 templates:
   name:
     image: registry.example/app:1
