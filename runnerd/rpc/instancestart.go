@@ -24,6 +24,7 @@ import (
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/groupspec"
 	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/profilespec"
 	"skerry.internal/sandbox"
 )
 
@@ -86,6 +87,9 @@ func (s instanceCalls) request(ctx context.Context, h http.Header, status *skerr
 		return r, err
 	}
 	if r.Group, err = groupspec.Parse(status.Spec); err != nil {
+		return r, err
+	}
+	if r.Profile, err = profilespec.Parse(status.Spec); err != nil {
 		return r, err
 	}
 	if r.DiskLimit, err = s.checkSpec(status.Spec); err != nil {

@@ -95,11 +95,12 @@ func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 	if err != nil {
 		return err
 	}
-	if l.Variables, err = buildx.Setup(l.state.dir); err != nil {
+	if l.Variables, err = buildx.Setup(l.state.dir, cluster.Warn); err != nil {
 		cluster.Warn("docker buildx and build secrets are unavailable: " + err.Error())
 		l.Variables = map[string]string{"DOCKER_BUILDKIT": "0"}
 	}
 	l.Variables["DOCKER_HOST"] = "unix://" + socket.Addr().String()
+	l.Variables["TESTCONTAINERS_RYUK_DISABLED"] = "true"                                                     // that reaper needs the socket in a container
 	for _, name := range []string{"DOCKER_CONTEXT", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH"} { // they are for another daemon
 		if os.Getenv(name) != "" {
 			l.Variables[name] = ""

@@ -61,6 +61,9 @@ func (s *Stage) Run(ctx context.Context, c Command) error {
 		t.inputs = []any{t.inputs, c.Mounts, c.SecretIDs, slices.Sorted(maps.Keys(c.SecretEnv))}
 		t.mounts, options.Env = c.Mounts, c.SecretEnv
 	}
+	if s.builder.PlainEnv {
+		t.inputs = []any{t.inputs, "plain variables"}
+	}
 	if c.Offline {
 		t.network = skerryv1.NetworkNone
 	}

@@ -104,7 +104,7 @@ func (call FileCall) connect() (ours, theirs *os.File, err error) {
 
 // command does not depend on the working directory unless a path does.
 func (call FileCall) command() supervisor.Command {
-	c := supervisor.Command{Args: append([]string{sandbox.InitPath}, call.Args()...), User: call.Account, Cwd: "/"}
+	c := supervisor.Command{Args: append([]string{sandbox.InitPath}, call.Args()...), User: call.Account, Cwd: "/", NoProfile: true}
 	if call.AsRoot {
 		c.User = "0"
 	}

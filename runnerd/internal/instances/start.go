@@ -21,8 +21,10 @@ import (
 	"skerry.internal/runnerd/internal/groupspec"
 	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/profilespec"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/supervisor"
 )
 
 // Request is a validated request for an instance.
@@ -36,6 +38,7 @@ type Request struct {
 	DiskLimit int64
 	Main      Main
 	Group     groupspec.Parsed
+	Profile   supervisor.Profile
 }
 
 // Known returns the instance that an earlier request with this key started, or nil.
@@ -98,6 +101,7 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (record, error) {
 	r := record{Launch: l, Main: req.Main, Request: req.Hash, DiskLimit: req.DiskLimit}
 	box := l.Instance.Sandbox
 	box.Hostname, box.Hosts, box.ReadOnlyRoot = status.Spec.Hostname, req.Group.Hosts, status.Spec.ReadOnlyRoot
+	box.Profile, box.CPUShares = req.Profile, status.Spec.CpuShares
 	for _, s := range req.Group.Scratch {
 		addMount(&r, s)
 	}
@@ -181,6 +185,9 @@ func (x *Instance) create(ctx context.Context) error {
 		}
 	}
 	in.HostSystem = image.Image == nil || image.Image.HostSystem
+	if err := profilespec.CheckWithoutImage(status.Spec); in.HostSystem && err != nil {
+		return err
+	}
 	if err := (membership{x}).createDirs(ctx, in.HostSystem); err != nil {
 		return err
 	}

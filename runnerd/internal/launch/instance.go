@@ -21,6 +21,7 @@ func instanceHook() hook {
 		}
 		in, box := r.Instance, r.Instance.Sandbox
 		p.Cwd, p.User, p.Shell, p.SudoUser = r.Cwd, in.User, in.Shell, box.SudoUser
+		p.Profile, p.CPUShares = box.Profile, box.CPUShares
 		p.Serve, p.Join = r.serves(), box.Join
 		if !p.Serve {
 			p.Join = in.Dir

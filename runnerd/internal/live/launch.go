@@ -157,6 +157,9 @@ type InstanceSandbox struct {
 	UID int `json:"uid"`
 	// Limits apply where Launch.Resources has none. They reserve nothing.
 	Limits Resources `json:"limits,omitzero"`
+	// Profile adjusts each command, and CPUShares is the weight in its family.
+	Profile   supervisor.Profile `json:"profile,omitzero"`
+	CPUShares uint32             `json:"cpu_shares,omitempty"`
 	// Hostname is empty for the default. Hosts are further lines of /etc/hosts.
 	Hostname string   `json:"hostname,omitempty"`
 	Hosts    []string `json:"hosts,omitempty"`

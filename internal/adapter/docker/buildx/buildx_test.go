@@ -15,7 +15,7 @@ func TestSetupKeepsTheUsersConfiguration(t *testing.T) {
 	os.MkdirAll(user+"/cli-plugins/docker-compose", 0o700)
 	t.Setenv("DOCKER_CONFIG", user)
 	for range 2 { // the second time, the shell has the first one's variables
-		variables, err := Setup(dir)
+		variables, err := Setup(dir, func(texts ...string) { t.Error(texts) })
 		if err != nil {
 			t.Fatal(err)
 		}

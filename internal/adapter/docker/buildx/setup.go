@@ -22,7 +22,7 @@ func IsPlugin(program string) bool {
 }
 
 // Setup makes a Docker configuration below dir, and returns the variables that select it.
-func Setup(dir string) (variables map[string]string, err error) {
+func Setup(dir string, warn func(...string)) (variables map[string]string, err error) {
 	own, err := filepath.Abs(filepath.Join(dir, "client"))
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func Setup(dir string) (variables map[string]string, err error) {
 		return nil, err
 	}
 	plugins := filepath.Join(own, "skerry-plugins")
-	config, err := configWith(filepath.Join(user, "config.json"), plugins)
+	config, err := configWith(filepath.Join(user, "config.json"), plugins, warn)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,8 @@ func userDirectory() (string, error) {
 }
 
 // configWith returns a configuration file's content with a plugin directory that comes before all others.
-func configWith(file, plugins string) ([]byte, error) {
+// It removes the proxies, which clients would set in each container and build.
+func configWith(file, plugins string, warn func(...string)) ([]byte, error) {
 	text, err := os.ReadFile(file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -73,6 +74,12 @@ func configWith(file, plugins string) ([]byte, error) {
 	config := map[string]any{}
 	if len(bytes.TrimSpace(text)) > 0 && (json.Unmarshal(text, &config) != nil || config == nil) {
 		return nil, fmt.Errorf("%s is not a JSON object; correct or remove it", file)
+	}
+	for key := range config {
+		if strings.EqualFold(key, "proxies") { // as docker reads it
+			delete(config, key)
+			warn("the proxies in " + file + " do not apply; containers and builds use the network policy")
+		}
 	}
 	others, _ := config["cliPluginsExtraDirs"].([]any)
 	config["cliPluginsExtraDirs"] = slices.Insert(others, 0, any(plugins))

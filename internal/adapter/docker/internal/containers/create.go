@@ -68,6 +68,10 @@ type draft struct {
 	warnings []string
 }
 
+// logOnly reports what cannot change a container's result.
+func (d *draft) logOnly(format string, args ...any) { d.t.cfg.Warn(fmt.Sprintf(format, args...)) }
+
+// warn also reaches the standard error of docker run, which workflow engines keep as a result.
 func (d *draft) warn(format string, args ...any) {
 	d.warnings = append(d.warnings, fmt.Sprintf(format, args...))
 }
@@ -92,7 +96,7 @@ func (d *draft) complete(r *http.Request, endpoints map[string]*network.Endpoint
 		return notAboutImage(err)
 	}
 	if d.Chips > 0 && !keepsAlive(d.argv()) {
-		d.warn("The container's main process holds its chips, so docker exec gets none. With a main process such as sleep, each exec leases them instead.")
+		d.logOnly("The container's main process holds its chips, so docker exec gets none. With a main process such as sleep, each exec leases them instead.")
 	}
 	return notAboutImage(d.addMounts(r.Context()))
 }

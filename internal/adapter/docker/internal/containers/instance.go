@@ -123,7 +123,8 @@ func (i instance) create(ctx context.Context, holdMain bool) (bootCall, error) {
 	i.b.update(func(r *record) { r.Requested = true })
 	return func(ctx context.Context, first bool) (*skerryv1.Instance, error) {
 		req.FirstUse = req.FirstUse && first
-		return instanceio.Create(ctx, i.api(), req, func(why string) { cfg.Warn(why) })
+		warn := func(text string) { cfg.Warn(text) }
+		return newerOptions.Create(ctx, i.api(), req, warn, warn)
 	}, i.b.save()
 }
 

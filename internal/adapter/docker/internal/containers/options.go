@@ -11,16 +11,22 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/lazyre"
 )
 
 // applied are the fields of HostConfig that take effect, or that are checked by themselves. Any other
 // that is set gets a warning, also one that a later version of the API adds.
 var applied = strings.Fields(`Binds Mounts ContainerIDFile LogConfig NetworkMode PortBindings PublishAllPorts RestartPolicy AutoRemove ConsoleSize
-	Annotations CapAdd ExtraHosts CgroupnsMode IpcMode ShmSize Init Isolation VolumeDriver VolumesFrom Tmpfs
-	Resources Memory MemorySwap MemorySwappiness NanoCPUs CPUPeriod CPUQuota DeviceRequests`)
+	Annotations CapAdd CapDrop GroupAdd ReadonlyRootfs ExtraHosts CgroupnsMode IpcMode ShmSize Init Isolation VolumeDriver VolumesFrom Tmpfs
+	Resources Memory MemorySwap MemorySwappiness NanoCPUs CPUPeriod CPUQuota CPUShares Ulimits DeviceRequests`)
 
-// granted are the capabilities of an instance's root.
-var granted = strings.Fields("CHOWN DAC_OVERRIDE FOWNER FSETID KILL SETGID SETUID SETPCAP SETFCAP NET_BIND_SERVICE SYS_CHROOT NET_RAW MKNOD AUDIT_WRITE")
+// harmless are the other fields that affect only speed, or the host's own bookkeeping.
+var harmless = strings.Fields(`LogConfig Cgroup CgroupParent OomScoreAdj MemoryReservation MemorySwap MemorySwappiness CpusetMems
+	CPURealtimePeriod CPURealtimeRuntime CPUCount CPUPercent IOMaximumIOps IOMaximumBandwidth
+	BlkioWeight BlkioWeightDevice BlkioDeviceReadBps BlkioDeviceWriteBps BlkioDeviceReadIOps BlkioDeviceWriteIOps`)
+
+// hostLabels matches the security options that only lift the host's SELinux or AppArmor rules.
+var hostLabels = lazyre.New(`^(label[=:].*|disable|apparmor[=:]unconfined)$`)
 
 // checkOptions refuses what would need the host, and warns of what has no effect.
 func (d *draft) checkOptions() error {
@@ -47,14 +53,17 @@ func (d *draft) checkOptions() error {
 	if h.AutoRemove && !h.RestartPolicy.IsNone() {
 		return invalid("AutoRemove conflicts with a restart policy; leave one out")
 	}
-	for _, name := range h.CapAdd {
-		if !slices.Contains(granted, strings.TrimPrefix(strings.ToUpper(name), "CAP_")) {
-			d.warn("Skerry never grants the capability %.64s; the container runs without it", name)
-		}
+	if err := d.checkProfile(); err != nil {
+		return err
 	}
 	for _, name := range d.unapplied() {
-		d.warn("Skerry does not apply the option %s", name)
+		report := d.warn
+		if d.isHarmless(name) {
+			report = d.logOnly
+		}
+		report("Skerry does not apply the option %s", name)
 	}
+	d.checkProxy()
 	h.LogConfig.Type = cmp.Or(h.LogConfig.Type, "json-file") // the Python SDK reads the logs of no other
 	d.countChips()
 	return cmp.Or(d.checkHosts(), d.checkPorts())
@@ -79,6 +88,29 @@ func (d *draft) unapplied() (names []string) {
 	}
 	slices.Sort(names)
 	return names
+}
+
+// isHarmless reports whether a container has the same result without an option.
+func (d *draft) isHarmless(name string) bool {
+	h := &d.HostConfig
+	switch name {
+	case "PidsLimit":
+		return *h.PidsLimit < 0
+	case "Runtime":
+		return h.Runtime == "runc" || h.Runtime == "io.containerd.runc.v2"
+	case "SecurityOpt":
+		return !slices.ContainsFunc(h.SecurityOpt, func(option string) bool { return !hostLabels.MatchString(option) })
+	}
+	return slices.Contains(harmless, name)
+}
+
+// checkProxy also notices the proxies of a configuration other than the listener's copy. A value can have a password.
+func (d *draft) checkProxy() {
+	for name, value := range variables(d.Config.Env) {
+		if value != "" && slices.Contains([]string{"http_proxy", "https_proxy", "all_proxy"}, strings.ToLower(name)) {
+			d.logOnly("A container's variable %s replaces the proxy of the network policy; leave it out unless the container can reach that host", name)
+		}
+	}
 }
 
 // countChips takes each device's name for one chip, because the runner chooses which.

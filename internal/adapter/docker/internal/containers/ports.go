@@ -28,7 +28,7 @@ func (d *draft) checkPorts() error {
 				return err
 			}
 			if ip := binding.HostIP; ip.IsValid() && !ip.IsLoopback() {
-				d.warn("Published ports open on 127.0.0.1, not on %s", ip)
+				d.logOnly("Published ports open on 127.0.0.1, not on %s", ip)
 			}
 		}
 	}

@@ -23,6 +23,7 @@ func (t *Table) spec(r *record) (*skerryv1.InstanceSpec, error) {
 		Cpus: float64(h.NanoCPUs) / 1e9, Memory: size(h.Memory), Shm: size(h.ShmSize), Mounts: r.Mounted, HealthCheck: healthCheck(c.Healthcheck),
 		Main: &skerryv1.MainProcess{Entrypoint: r.argv(), StopSignal: c.StopSignal, StopTimeoutS: stopTimeout(c.StopTimeout),
 			Interactive: interactive(c.Tty, c.OpenStdin, &h.ConsoleSize, r.Env), WaitForReader: r.attached > 0}}
+	addProfile(s, &h)
 	if h.CPUQuota > 0 {
 		s.Cpus = float64(h.CPUQuota) / float64(cmp.Or(h.CPUPeriod, 100_000))
 	}

@@ -1,0 +1,34 @@
+package instanceio
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// Optional maps the JSON names of a spec's fields to what the user calls them. An instance
+// starts without such a field if its runner is too old for it.
+type Optional map[string]string
+
+// Create is the package's Create. It passes each field that it leaves out to warn.
+func (o Optional) Create(ctx context.Context, api skerryv1connect.InstanceServiceClient, req *skerryv1.StartInstanceRequest, waiting, warn func(string)) (*skerryv1.Instance, error) {
+	req = proto.CloneOf(req)
+	spec := req.Spec.ProtoReflect()
+	for {
+		in, err := Create(ctx, api, req, waiting)
+		p := problem.Of(err)
+		name := strings.TrimPrefix(p.GetField(), "spec.")
+		field := spec.Descriptor().Fields().ByJSONName(name)
+		if p.GetReason() != problem.Unsupported || o[name] == "" || !spec.Has(field) {
+			return in, err
+		}
+		spec.Clear(field)
+		warn(fmt.Sprintf("the runner is too old to apply %s; ask an admin to upgrade it", o[name]))
+	}
+}
