@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | tools | long | newest | harness | services | podman | bench | images | lint | fresh | vmtest | vmtest-arm64]   (default: tools)
+# Usage: setup.sh [demo | test | tools | long | newest | harness | docker-tools | services | podman | bench | images | lint | fresh | vmtest | vmtest-arm64]   (default: tools)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
@@ -61,6 +61,9 @@ for_tools() {
 	[ -x /usr/sbin/nginx ] && [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] || programs+=(nginx libnginx-mod-stream)
 	[ -x /usr/sbin/munged ] || programs+=(munge)
 	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
+	# The comparison with Docker, whose daemon needs this library.
+	[ -n "$(compgen -G "/usr/lib/*/libdevmapper.so.1.02.1")" ] || need+=(libdevmapper1.02.1)
+	command -v setfacl >/dev/null || need+=(acl)
 }
 
 for_podman() {
@@ -102,14 +105,14 @@ for_vmtest_arm64() {
 case $goal in
 demo) for_demo ;;
 test) for_test ;;
-tools | race | long | newest | harness | services) for_tools ;;
+tools | race | long | newest | harness | docker-tools | services) for_tools ;;
 podman | images) for_podman ;;
 bench) for_bench ;;
 lint) for_lint ;;
 fresh) for_fresh ;;
 vmtest) for_vmtest ;;
 vmtest-arm64) for_vmtest_arm64 ;;
-*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | services | podman | bench | images | lint | fresh | vmtest | vmtest-arm64]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | docker-tools | services | podman | bench | images | lint | fresh | vmtest | vmtest-arm64]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
@@ -202,6 +205,28 @@ conda_tool docker bin/docker-compose docker-cli=29.5.2 docker-compose=5.5.1
 # PyPI's wheels of PyTorch depend on gigabytes of CUDA libraries.
 conda_tool torch bin/torchrun python=3.12 'pytorch=2.13.0=cpu_generic*'
 
+# Docker's daemon is the reference of differential tests. It is only unpacked, so the host gets no service.
+docker_engine() {
+	local to=$tools/dockerd
+	[ ! -e $to ] || return 0
+	need_root "Docker's daemon"
+	echo "setup: unpacking docker.io and tini in $to"
+	# shellcheck disable=SC2016 # the inner shell expands these
+	"${sudo[@]}" bash -ec '
+		rm -rf "$0.new"
+		mkdir -p "$0.new"
+		cd "$0.new"
+		apt-get download -qq docker.io tini 2>/dev/null || { apt-get update -qq && apt-get download -qq docker.io tini; }
+		for package in *.deb; do dpkg-deb --extract "$package" .; done
+		rm ./*.deb
+		ln -sf tini-static usr/bin/docker-init
+		mv "$0.new" "$0"' $to
+}
+if ! docker_engine; then
+	echo "setup: Docker's daemon could not be unpacked; its tests are left out" >&2
+	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
+fi
+
 # Real conda packages and wheels. The copy of the script marks a complete download.
 packages() {
 	local script=deploy/scripts/testpackages.py to=$tools/packages
@@ -259,18 +284,35 @@ services() {
 }
 [ "$goal" != services ] || services
 
-# Harbor, Inspect, SWE-bench, mini-swe-agent and SWE-ReX, at locked versions. They need a newer Python than Debian 12 has.
-harnesses() {
-	local lock=e2e/internal/harnesstest/requirements.txt to=$tools/harness
-	! cmp -s $lock $to/requirements.txt || return 0
+# python312_venv NAME LOCK installs programs that need a newer Python than Debian 12 has.
+python312_venv() {
+	local to=$tools/$1 lock=$2
+	! cmp -s "$lock" "$to/requirements.txt" || return 0
 	conda_tool python3.12 bin/pip python=3.12 pip
-	need_root the harnesses
-	echo "setup: installing the harnesses in $to"
-	"${sudo[@]}" $tools/python3.12/bin/python -m venv --clear $to
-	"${sudo[@]}" $to/bin/pip install --quiet --no-input --disable-pip-version-check --require-hashes -r $lock
-	"${sudo[@]}" cp $lock $to
+	need_root "$lock"
+	echo "setup: installing $lock in $to"
+	"${sudo[@]}" $tools/python3.12/bin/python -m venv --clear "$to"
+	"${sudo[@]}" "$to/bin/pip" install --quiet --no-input --disable-pip-version-check --require-hashes -r "$lock"
+	"${sudo[@]}" cp "$lock" "$to"
 }
-[ "$goal" != harness ] || harnesses
+
+# cwltool, testcontainers, OpenHands and the devcontainer CLI, which needs a newer Node than Debian 12 has.
+docker_tools() {
+	local from=e2e/docker/testdata/tools to=$tools/devcontainer
+	python312_venv docker-tools $from/requirements.txt
+	conda_tool node bin/node nodejs=22
+	[ ! -e $to/node_modules/.bin/devcontainer ] || ! cmp -s $from/package-lock.json $to/package-lock.json || return 0
+	need_root the devcontainer CLI
+	echo "setup: installing the devcontainer CLI in $to"
+	"${sudo[@]}" rm -rf $to
+	"${sudo[@]}" mkdir $to
+	"${sudo[@]}" cp $from/package.json $from/package-lock.json $to
+	"${sudo[@]}" npm ci --prefix $to --silent --ignore-scripts --no-audit --no-fund
+}
+[ "$goal" != docker-tools ] || docker_tools
+
+# Harbor, Inspect, SWE-bench, mini-swe-agent and SWE-ReX.
+[ "$goal" != harness ] || python312_venv harness e2e/internal/harnesstest/requirements.txt
 # conda-forge's builds of Compose 5 report the version "dev", which Inspect refuses.
 [ "$goal" != harness ] || conda_tool compose2 bin/docker-compose docker-compose=2.40.1
 

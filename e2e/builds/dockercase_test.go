@@ -19,8 +19,8 @@ type dockerCase struct {
 	dockerfiles []string
 	// buildFlags go to both builders, and startFlags only to "skerry instance start".
 	buildFlags, startFlags string
-	// notPodman says why Podman cannot build the image. Each probe then needs docker.
-	notPodman string
+	// oldDocker says why the reference, Docker 20.10, cannot build the image. Each probe then needs docker.
+	oldDocker string
 	probes    []dockerProbe
 }
 
@@ -28,10 +28,10 @@ type dockerCase struct {
 // one space, and its exit code unless that is 0.
 type dockerProbe struct {
 	name, script string
-	// docker is Docker's result. If it is empty, Podman's stands for it.
+	// docker is the result of a current Docker. If it is empty, the reference's stands for it.
 	docker string
-	// notPodman says why Podman's result may differ from docker.
-	notPodman string
+	// oldDocker says why the reference's result may differ from docker.
+	oldDocker string
 	// skerry is Skerry's result where it is known to differ. The manual has a line for each.
 	skerry string
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // dockerfileCases have the results that follow from BuildKit's source. They work on Debian
-// and on BusyBox with bash, and TestPodman checks them against Podman.
+// and on BusyBox with bash, and TestSameResultsAsDocker checks them against Docker.
 var dockerfileCases = []dockerCase{{
 	name:       "inherited",
 	context:    "echo copied > file",
@@ -41,11 +41,11 @@ RUN echo $V > /later; echo $USER > /user; echo $W $KEPT $GLOBAL ${HIDDEN-unset} 
 FROM first
 RUN echo $V > /child; echo $GLOBAL > /inherited`},
 	probes: []dockerProbe{
-		{name: "ARG after ENV", script: "cat /later; echo $EXPANDED", docker: "2 2", notPodman: "in Podman, ENV always wins"},
+		{name: "ARG after ENV", script: "cat /later; echo $EXPANDED", docker: "2 2"},
 		{name: "ARG replaces a default variable", script: "cat /user", docker: "dev"},
 		{name: "other orders", script: "cat /others", docker: "env env global unset"},
 		{name: "ENV in a later stage", script: "cat /child", docker: "1"},
-		{name: "ARG in a later stage", script: "cat /inherited", docker: "global", notPodman: "Podman ends an argument with its stage"},
+		{name: "ARG in a later stage", script: "cat /inherited", docker: "global"},
 		{name: "the image's variables", script: "echo $V ${GLOBAL-unset} ${EMPTY+set}; env | grep ^dotted", docker: "1 unset set dotted.name=dot"},
 	},
 }, {
@@ -68,16 +68,16 @@ COPY --from=first /out /in`},
 	probes: []dockerProbe{
 		{name: "the destination exists", script: "owners /old", docker: "/old=0:0,755"},
 		{name: "a directory below it exists", script: "cd /old; owners sub sub/f link; readlink link", docker: "sub=5:6,750 sub/f=5:6,644 link=5:6,777 sub/f"},
-		{name: "onto a symlink", script: "readlink /link; cat /target", docker: "target new", notPodman: "Podman replaces the link"},
+		{name: "onto a symlink", script: "readlink /link; cat /target", docker: "target new"},
 		{name: "into a set-gid directory", script: "owners /shared/file", docker: "/shared/file=0:0,644"},
 		{name: "from an absolute symlink to a dangling one", script: "cat /made/here/absolute", docker: "new"},
-		{name: "new parents with --chmod", script: "owners /made /made/here", docker: "/made=0:0,750 /made/here=0:0,750", notPodman: "Podman always uses 755"},
+		{name: "new parents with --chmod", script: "owners /made /made/here", docker: "/made=0:0,750 /made/here=0:0,750", oldDocker: "Docker 20.10 uses 755"},
 		{name: "an archive", script: "cd /unpacked; owners sub sub/f", docker: "sub=7:8,750 sub/f=7:8,644"},
-		{name: "an archive's top", script: "owners /unpacked", docker: "/unpacked=0:0,755", notPodman: "Podman applies the entry ./"},
+		{name: "an archive's top", script: "owners /unpacked", docker: "/unpacked=0:0,755"},
 		{name: "an archive with /dev, /proc and /sys", script: "owners /devel", docker: "/devel=0:0,755"},
 		{name: "hard links of a stage", script: "stat -c %h /in/a; owners /in/b; cat /in/b", docker: "2 /in/b=7:8,4755 linked"},
-		{name: "a FIFO", script: "names /in", docker: "a b fifo", skerry: "a b"},
-		{name: "the modification time", script: "stat -c %Y /dated", docker: "1000000000", notPodman: "Podman rounds it up"},
+		{name: "a FIFO", script: "names /in", docker: "a b fifo", skerry: "a b", oldDocker: "Docker 20.10 leaves it out too"},
+		{name: "the modification time", script: "stat -c %Y /dated", docker: "1000000000"},
 	},
 }, {
 	name: "workdir",
@@ -91,13 +91,13 @@ WORKDIR below
 VOLUME /volume`},
 	probes: []dockerProbe{
 		{name: "a removed directory", script: "cat /tmp/seen", docker: "/removed 1234:0"},
-		{name: "its owner", script: "owners /removed", docker: "/removed=0:0,755", notPodman: "Podman creates it for the user"},
+		{name: "its owner", script: "owners /removed", docker: "/removed=1234:0,755", skerry: "/removed=0:0,755"},
 		{name: "a new directory", script: "owners /new $PWD", docker: "/new=1234:1234,755 /new/below=1234:1234,755"},
 		{name: "VOLUME", script: "test -d /volume; echo $?", docker: "0", skerry: "1"},
 	},
 }, {
 	name:      "flags",
-	notPodman: "Podman 4.3 lacks these flags, and refuses an unknown owner and several sources for one file",
+	oldDocker: "Docker 20.10 lacks these flags",
 	context:   "mkdir -p src/{a,b/c,d}; echo 1 > src/a/x.txt; echo 2 > src/b/c/y.txt; touch src/{a,d}/z.md; tar cf data.tar src",
 	dockerfiles: []string{`FROM $BASE AS first
 COPY --exclude=**/*.md --exclude=b --chmod=go=,g+X src /excluded
@@ -116,7 +116,7 @@ COPY src/a/x.txt src/b/c/y.txt /last`},
 	},
 }, {
 	name:       "syntax",
-	notPodman:  "Podman 4.3 lacks heredocs and TARGETSTAGE",
+	oldDocker:  "Docker 20.10 lacks heredocs and TARGETSTAGE",
 	buildFlags: "--build-arg TARGETVARIANT=v9",
 	dockerfiles: []string{"# escape=`" + `
 ARG VARIANT=$TARGETVARIANT

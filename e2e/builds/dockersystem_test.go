@@ -1,4 +1,4 @@
-//go:build podman
+//go:build docker
 
 package builds
 
@@ -51,29 +51,27 @@ const (
 )
 
 var rootSystemProbes = []dockerProbe{
-	{name: "ids and groups", script: "id; grep ^Groups /proc/self/status", docker: "uid=0(root) gid=0(root) groups=0(root) Groups: 0",
-		notPodman: "Podman gives the default user no supplementary group"},
+	{name: "ids and groups", script: "id; grep ^Groups /proc/self/status", docker: "uid=0(root) gid=0(root) groups=0(root) Groups: 0"},
 	{name: "umask and directory", script: "umask; pwd"},
 	{name: "capabilities", script: "grep -E '^Cap(Prm|Eff|Bnd)' /proc/self/status"},
 	{name: "inherited capabilities", script: "grep -E '^Cap(Inh|Amb)' /proc/self/status"},
 	{name: "no_new_privs", script: "grep NoNewPrivs /proc/self/status"},
-	{name: "signals", script: "grep -E '^Sig(Blk|Ign)' /proc/self/status", docker: "SigBlk: 0000000000000000 SigIgn: 0000000000000000",
-		notPodman: "Podman passes on the signals that its caller ignores, as under make"},
+	{name: "signals", script: "grep -E '^Sig(Blk|Ign)' /proc/self/status", docker: "SigBlk: 0000000000000000 SigIgn: 0000000000000000"},
 	{name: "open files", script: "ls /proc/self/fd"},
 	{name: "standard input", script: "wc -c"},
 	{name: "HOME and PATH", script: "printenv HOME PATH"},
 	{name: "default variables", script: "printenv USER LOGNAME SHELL LANG PYTHONUNBUFFERED || echo none", docker: "none", skerry: "root root /bin/bash C.UTF-8 1"},
-	{name: "other variables", script: "compgen -e | grep -vxE 'USER|LOGNAME|SHELL|LANG|PYTHONUNBUFFERED'", docker: "HOME HOSTNAME PATH PWD SHLVL", notPodman: "Podman adds container and TERM"},
+	{name: "other variables", script: "compgen -e | grep -vxE 'USER|LOGNAME|SHELL|LANG|PYTHONUNBUFFERED'", docker: "HOME HOSTNAME PATH PWD SHLVL"},
 	{name: "HOSTNAME", script: `[ "$(printenv HOSTNAME)" = $(hostname) ] && echo same`},
 	{name: "/etc/hostname", script: `[ "$(cat /etc/hostname)" = $(hostname) ] && echo same`},
-	{name: "/etc/hosts", script: `getent -s files hosts 127.0.0.1 ::1 | awk '{ print $1, $2 }'`, docker: "127.0.0.1 localhost ::1 localhost", notPodman: "Podman starts from the host's file"},
+	{name: "/etc/hosts", script: `getent -s files hosts 127.0.0.1 ::1 | awk '{ print $1, $2 }'`, docker: "127.0.0.1 localhost ::1 localhost"},
 	{name: "/etc/mtab", script: "readlink /etc/mtab"},
-	{name: "/.dockerenv", script: "ls /.dockerenv", docker: "/.dockerenv", notPodman: "Podman has /run/.containerenv"},
+	{name: "/.dockerenv", script: "ls /.dockerenv", docker: "/.dockerenv"},
 	{name: "/dev", script: "ls /dev | grep -vx core", skerry: "fd full null ptmx pts random shm stderr stdin stdout tty urandom zero"},
 	{name: "links in /dev", script: "readlink /dev/{fd,stdin,stdout,stderr,ptmx}"},
 	{name: "devices", script: "cd /dev; stat -c %n=%t:%T,%a null zero full random urandom tty"},
 	{name: "owners of devices", script: "owners /dev/{null,tty}", skerry: "/dev/null=65534:65534,666 /dev/tty=65534:65534,666"},
-	{name: "the root directory", script: "owners /", docker: "/=0:0,755", notPodman: "Podman's storage uses the mode 555"},
+	{name: "the root directory", script: "owners /", docker: "/=0:0,755"},
 	{name: "directories", script: "owners /tmp /run /root /var/tmp /dev /dev/shm /dev/pts"},
 	{name: "a new link in /dev", script: "ln -s null /dev/mine && rm /dev/mine && echo done"},
 	{name: "one file system", script: "stat -c %d / /tmp /run /root /home | uniq | wc -l"},
@@ -96,8 +94,7 @@ var rootSystemProbes = []dockerProbe{
 var userSystemProbes = []dockerProbe{
 	{name: "ids and groups", script: "id; grep ^Groups /proc/self/status"},
 	{name: "umask and directories", script: "umask; pwd; echo $HOME"},
-	{name: "capabilities", script: "awk '/^Cap(Inh|Prm|Eff|Amb)/ { print $2 }' /proc/self/status | uniq", docker: "0000000000000000",
-		notPodman: "Podman gives those of --cap-add to any user"},
+	{name: "capabilities", script: "awk '/^Cap(Inh|Prm|Eff|Amb)/ { print $2 }' /proc/self/status | uniq", docker: "0000000000000000"},
 	{name: "root's files", script: "test -r /etc/shadow || test -w /etc || echo closed"},
 	{name: "set-uid", script: "/opt/probe/setuid -un"},
 	{name: "set-gid", script: "/opt/probe/setgid -gn"},
