@@ -86,6 +86,14 @@ func podmanService(b instanceBench, ours dockerEngine) dockerEngine {
 	return dockerEngine{&dockertest.Listener{T: t, Dir: ours.Dir, Env: append(slices.Clone(ours.Env), "DOCKER_HOST=unix://"+socket)}, ours.image, 16}
 }
 
+// dockerDaemon is like podmanService, with Docker itself.
+func dockerDaemon(ours dockerEngine) dockerEngine {
+	reference := dockertest.Reference(ours.T)
+	reference.Dir = ours.Dir
+	reference.Load(ours.image, imagetest.Debian(ours.T))
+	return dockerEngine{reference, ours.image, 16}
+}
+
 func TestMeasureDocker(t *testing.T) {
 	s := dockertest.New(t, "", []string{"--log-level", "warn"})
 	peers, err := os.MkdirTemp("/var/tmp", "skerry-peers-")
@@ -93,16 +101,17 @@ func TestMeasureDocker(t *testing.T) {
 	t.Cleanup(func() { _ = os.RemoveAll(peers) })
 	b := instanceBench{Machines: s.Machines, peers: peers}
 	ours := dockerEngine{s.Listener, s.Registry.Push(t, "debian:12", imagetest.Debian(t)), 48}
-	theirs := podmanService(b, ours)
+	docker := dockerDaemon(ours)
+	podman := podmanService(b, ours)
 	devtest.WriteFile(t, s.Dir+"/verify.sh", e2btest.Verifier)
 	service := fmt.Sprintf("{image: %q, command: sleep 1000, stop_signal: SIGKILL}", ours.image) // as process 1, sleep ignores SIGTERM
 	devtest.WriteFile(t, s.Dir+"/compose.yaml", fmt.Sprintf("name: bench\nservices: {a: %[1]s, b: %[1]s, c: %[1]s}\n", service))
-	for _, e := range []dockerEngine{ours, theirs} {
+	for _, e := range []dockerEngine{ours, podman, docker} {
 		e.docker("run -d --network none --name idle IMAGE sleep 3000")
 	}
 	syscall.Sync()
-	report := func(what string, own, peer, budget float64) {
-		t.Logf("%s: %.1f; Podman %.1f; %.2f x (budget %g)", what, own, peer, own/peer, budget)
+	report := func(what string, own, podman, docker, budget float64) {
+		t.Logf("%s: %.1f; Podman %.1f; %.2f x (budget %g); Docker %.1f; %.2f x", what, own, podman, own/podman, budget, docker, own/docker)
 	}
 	for _, row := range []struct {
 		name   string
@@ -115,17 +124,20 @@ func TestMeasureDocker(t *testing.T) {
 		{"compose", 5, 0.3, []string{"compose up --wait", "compose down"}},
 	} {
 		t.Run(row.name, func(*testing.T) {
-			ms := medians(row.rounds, ours.calls(row.lines...), theirs.calls(row.lines...), ours.calls("--version"))
-			report(fmt.Sprintf("docker %s in ms, of which the CLI's start is %.1f", strings.Join(row.lines, ", "), ms[2]), ms[0], ms[1], row.budget)
+			ms := medians(row.rounds, ours.calls(row.lines...), podman.calls(row.lines...), docker.calls(row.lines...), ours.calls("--version"))
+			report(fmt.Sprintf("docker %s in ms, of which the CLI's start is %.1f", strings.Join(row.lines, ", "), ms[3]), ms[0], ms[1], ms[2], row.budget)
 		})
 	}
 	t.Run("episodes", func(*testing.T) {
-		report("episodes per minute with the CLI", b.perMinute(ours.episodes, ours.episode), b.perMinute(theirs.episodes, theirs.episode), 10)
+		rate := func(e dockerEngine) float64 { return b.perMinute(e.episodes, e.episode) }
+		report("episodes per minute with the CLI", rate(ours), rate(podman), rate(docker), 10)
 	})
 	t.Run("sdk", func(*testing.T) {
-		own, peer := ours.withSDK(), theirs.withSDK()
+		own := ours.withSDK()
+		ofPodman := podman.withSDK()
+		ofDocker := docker.withSDK()
 		for i, what := range []string{"a run in ms", "an exec in ms", "episodes per minute"} {
-			report(what+" with the SDK", own[i], peer[i], []float64{0.25, 0.15, 10}[i])
+			report(what+" with the SDK", own[i], ofPodman[i], ofDocker[i], []float64{0.25, 0.15, 10}[i])
 		}
 	})
 }
