@@ -130,9 +130,9 @@ test-tools: setup build-tests ## Run the tests with Slurm, a browser, SDKs and p
 	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' $(filter-out ./runnerd/,$(TOOL_PACKAGES))
 	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' ./runnerd
 
-.PHONY: test-long test-fresh test-newest test-old-kernel test-harness test-services test-podman test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
-test-long: ## Run test-fresh, test-load, test-newest, test-harness, test-services, test-podman, test-slurm, test-slurm-vm, test-stack, test-model, test-vm, test-old-kernel and test-packages
-	@$(MAKE) --no-print-directory -j1 test-fresh test-load test-newest test-harness test-services test-podman test-slurm test-slurm-vm test-stack test-model test-vm test-old-kernel test-packages
+.PHONY: test-long test-fresh test-newest test-old-kernel test-harness test-services test-docker test-docker-tools test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
+test-long: ## Run test-fresh, test-load, test-newest, test-harness, test-services, test-docker, test-docker-tools, test-slurm, test-slurm-vm, test-stack, test-model, test-vm, test-old-kernel and test-packages
+	@$(MAKE) --no-print-directory -j1 test-fresh test-load test-newest test-harness test-services test-docker test-docker-tools test-slurm test-slurm-vm test-stack test-model test-vm test-old-kernel test-packages
 
 test-fresh: ## Run make demo and make test on a minimal Debian system with empty Go caches (as root)
 	@deploy/scripts/setup.sh fresh
@@ -142,7 +142,7 @@ test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2
 test-load: build-tests ## Run the tests at full size, with the load tests (PACKAGES=./e2e/... for a part)
 	@deploy/scripts/setup.sh long
-	@SKERRY_LONG=1 $(RUN_TESTS) -tags long -timeout 60m -skip '^Test(SlurmFault|NewestEngines)' $(LONGEST) $(PACKAGES)
+	@SKERRY_LONG=1 $(RUN_TESTS) -tags long -timeout 60m -skip '^Test(SlurmFault|NewestEngines|DockerClientsGetDockersResults)' $(LONGEST) $(PACKAGES)
 
 test-newest: build-tests ## Run gangs with the newest Ray and PyTorch (as root; downloads gigabytes)
 	@deploy/scripts/setup.sh newest
@@ -158,9 +158,17 @@ test-services: build-tests ## Run real network clients, PostgreSQL and Redis in 
 	@deploy/scripts/setup.sh services
 	@$(RUN_TESTS) -tags services -run '^TestServices$$' ./e2e/slurm
 
-test-podman: build-tests ## Compare instances and image builds with Podman's (as root; installs it)
-	@deploy/scripts/setup.sh podman
-	@$(RUN_TESTS) -tags podman -run '^TestPodman$$' ./e2e/builds
+test-docker: setup build-tests ## Compare builds, instances and many generated scripts with Docker's own daemon (as root)
+	@$(RUN_TESTS) -tags docker -run '^TestSameResultsAsDocker$$' ./e2e/builds
+	@SKERRY_LONG=1 $(RUN_TESTS) ./e2e/dockerdiff
+
+# The former name of test-docker.
+.PHONY: test-podman
+test-podman: test-docker
+
+test-docker-tools: build-tests ## Run cwltool, a devcontainer, testcontainers and OpenHands (as root; installs them)
+	@deploy/scripts/setup.sh docker-tools
+	@$(RUN_TESTS) -tags harness -run '^TestToolsThatMountDirectories$$' ./e2e/docker
 
 test-slurm: setup build-tests ## Run pilots through Slurm's faults (as root)
 	@$(RUN_TESTS) -tags long ./e2e/slurm
@@ -233,9 +241,9 @@ bench: build ## Measure the budgets, side by side with their peers
 	@$(MAKE) --no-print-directory -j1 bench-network bench-docker
 
 .PHONY: bench-docker
-bench-docker: setup build ## Measure Docker's clients with Skerry and with Podman's service (as root)
+bench-docker: setup build ## Measure Docker's clients with Skerry, Docker and Podman (as root; RUN=TestMeasureDockerBind for binds only)
 	@deploy/scripts/setup.sh bench
-	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/instances -run '^TestMeasureDocker$$'
+	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/instances -run '$(or $(value RUN),^TestMeasureDocker)' $(ARGS)
 
 .PHONY: bench-network
 bench-network: build ## Measure the network of instances beside rootless Podman's (as root)
