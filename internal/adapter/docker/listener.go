@@ -81,7 +81,7 @@ func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
 func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 	cluster := &protocol.Cluster{API: l.api, Runner: cfg.Runner, Network: cfg.Network, Labels: l.state.labels(), Events: &protocol.Events{}, Log: cfg.Log}
 	parts := containers.Config{Cluster: cluster, Dir: filepath.Join(l.state.dir, "containers"), Lease: cfg.Lease,
-		Images: images.New(cluster, l.table.ImageUser), Volumes: volumes.New(cluster, l.state.volumeDir(), l.table.VolumeUsers)}
+		Images: images.New(cluster, l.table.ImageUsers), Volumes: volumes.New(cluster, l.state.volumeDir(), l.table.VolumeUsers)}
 	if cfg.Name == "" {
 		parts.OnTimeout = skerryv1.OnTimeoutDelete
 	}

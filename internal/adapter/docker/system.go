@@ -46,6 +46,9 @@ func newHandler(all ...protocol.Routes) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Api-Version", apiVersion)
 		w.Header().Set("Ostype", "linux")
+		if found := versionPrefix().FindStringSubmatch(r.URL.Path); found != nil {
+			r = protocol.WithVersion(r, found[1])
+		}
 		r.URL.Path, r.URL.RawPath = path.Clean(versionPrefix.ReplaceAllString(r.URL.Path, "/")), ""
 		mux.ServeHTTP(w, r)
 	})
@@ -99,7 +102,7 @@ func (e engine) info(w http.ResponseWriter, r *http.Request) error {
 	counts := e.table.Count()
 	info := system.Info{ID: e.cluster.Labels[listenerLabel], Name: "skerry", ServerVersion: engineVersion, OperatingSystem: "Skerry " + e.version, OSType: "linux",
 		Architecture: strings.NewReplacer("amd64", "x86_64", "arm64", "aarch64").Replace(architecture), Driver: "skerry", LoggingDriver: "json-file",
-		NCPU: int(runner.GetCapacity().GetCpus()), MemTotal: int64(runner.GetCapacity().GetMemory()), MemoryLimit: true, CPUCfsPeriod: true, CPUCfsQuota: true,
+		NCPU: int(runner.GetCapacity().GetCpus()), MemTotal: int64(runner.GetCapacity().GetMemory()), MemoryLimit: true, CPUCfsPeriod: true, CPUCfsQuota: true, CPUShares: true,
 		SystemTime: time.Now().Format(time.RFC3339Nano), SecurityOptions: []string{"name=seccomp,profile=builtin", "name=rootless"},
 		ContainersRunning: counts[container.StateRunning] + counts[container.StateRestarting], ContainersPaused: counts[container.StatePaused],
 		ContainersStopped: counts[container.StateCreated] + counts[container.StateExited]}
@@ -107,5 +110,18 @@ func (e engine) info(w http.ResponseWriter, r *http.Request) error {
 	if info.Images, err = e.images.Count(r.Context()); err != nil {
 		return err
 	}
-	return protocol.JSON(w, http.StatusOK, info)
+	return protocol.JSON(w, http.StatusOK, protocol.Extended{Object: info, Fields: olderInfoFields(r)})
+}
+
+func olderInfoFields(r *http.Request) protocol.Fields {
+	fields := protocol.Fields{}
+	if protocol.Before(r, 50) {
+		fields["BridgeNfIptables"], fields["BridgeNfIp6tables"] = false, false
+	}
+	if protocol.Before(r, 49) {
+		for _, name := range []string{"ContainerdCommit", "RuncCommit", "InitCommit"} {
+			fields[name] = protocol.Fields{"Expected": ""}
+		}
+	}
+	return fields
 }

@@ -14,9 +14,6 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// subnetBits is the length of a group's prefix.
-const subnetBits = 24
-
 func (d *draft) addNetworks(endpoints map[string]*network.EndpointSettings) error {
 	h := &d.HostConfig
 	d.Networks = map[string]*network.EndpointSettings{}
@@ -57,6 +54,9 @@ func (d *draft) connect(name string, endpoint *network.EndpointSettings) error {
 		d.warn("Skerry does not apply an endpoint's links, driver options or MAC address")
 	}
 	d.Networks[found.Name] = &network.EndpointSettings{NetworkID: found.ID, Aliases: endpoint.Aliases, DriverOpts: endpoint.DriverOpts}
+	if d.Networks[network.NetworkNone] != nil && len(d.Networks) > 1 {
+		return invalid("a container on the network none cannot have another; disconnect it from the first one")
+	}
 	return nil
 }
 
@@ -100,9 +100,12 @@ func (t *Table) changeNetworks(w http.ResponseWriter, r *http.Request) error {
 	if d.Requested || d.HostConfig.NetworkMode.IsContainer() {
 		return protocol.Unsupported("a change of networks after a container's first start or copy, or for one that shares another's", "create the container with --network")
 	}
+	action := events.Action(path.Base(r.URL.Path))
+	if action == events.ActionDisconnect && d.Networks[found.Name] == nil {
+		return protocol.Errorf(http.StatusInternalServerError, "container %s is not connected to the network %s; docker inspect lists its networks", b.id, found.Name)
+	}
 	d.Networks = maps.Clone(d.Networks)
 	delete(d.Networks, found.Name)
-	action := events.Action(path.Base(r.URL.Path))
 	if action == events.ActionConnect {
 		if err := d.connect(found.Name, q.EndpointConfig); err != nil {
 			return err
@@ -113,6 +116,5 @@ func (t *Table) changeNetworks(w http.ResponseWriter, r *http.Request) error {
 	}
 	t.cfg.Warn(d.warnings...)
 	b.update(func(r *record) { r.Networks = d.Networks })
-	t.cfg.Events.Add(events.NetworkEventType, action, found.ID, map[string]string{"name": found.Name, "container": b.id})
 	return protocol.Done(w, http.StatusOK, b.save())
 }

@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"strings"
@@ -9,33 +10,41 @@ import (
 	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
+	"github.com/moby/moby/api/types/storage"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 )
 
-func inspect(b *box, w http.ResponseWriter, _ *http.Request) error {
+func inspect(b *box, w http.ResponseWriter, req *http.Request) error {
 	r := b.get()
 	argv, restarting := r.argv(), r.Status == container.StateRestarting
-	return protocol.JSON(w, http.StatusOK, container.InspectResponse{ID: r.ID, Name: "/" + r.Name, Created: stamp(r.Created), Path: argv[0], Args: argv[1:],
+	response := container.InspectResponse{ID: r.ID, Name: "/" + r.Name, Created: stamp(r.Created), Path: argv[0], Args: argv[1:],
 		Image: r.ImageID, RestartCount: r.Restarts, Driver: "skerry", Platform: "linux", Config: &r.Config, HostConfig: &r.HostConfig, Mounts: r.Mounts,
 		NetworkSettings: &container.NetworkSettings{SandboxID: r.Instance, Ports: merged(r.Ports, nil), Networks: endpoints(r)},
 		State: &container.State{Status: r.Status, Running: r.live() || restarting, Paused: r.Status == container.StatePaused, Restarting: restarting,
-			OOMKilled: r.OOMKilled, ExitCode: r.ExitCode, Error: r.Error, StartedAt: stamp(r.Started), FinishedAt: stamp(r.Finished), Health: r.Health}})
+			OOMKilled: r.OOMKilled, ExitCode: r.ExitCode, Error: r.Error, StartedAt: stamp(r.Started), FinishedAt: stamp(r.Finished), Health: r.Health}}
+	all := response.NetworkSettings.Networks
+	for name, e := range all {
+		if protocol.Before(req, 45) && hasNames(name) {
+			e.Aliases = distinct(append(e.Aliases, r.ID[:shortID], r.Config.Hostname))
+		}
+	}
+	out := protocol.Extended{Object: response}
+	if protocol.Before(req, 52) {
+		out.Fields = olderFields(cmp.Or(all[network.NetworkBridge], &network.EndpointSettings{}))
+	}
+	return protocol.JSON(w, http.StatusOK, out)
+}
+
+// olderFields are those that API 1.52 removed. They describe only the default network.
+func olderFields(bridge *network.EndpointSettings) protocol.Fields {
+	settings := protocol.Fields{"EndpointID": bridge.EndpointID, "Gateway": bridge.Gateway, "IPAddress": bridge.IPAddress, "IPPrefixLen": bridge.IPPrefixLen,
+		"MacAddress": "", "Bridge": "", "HairpinMode": false, "SecondaryIPAddresses": nil, "SecondaryIPv6Addresses": nil,
+		"IPv6Gateway": "", "GlobalIPv6Address": "", "GlobalIPv6PrefixLen": 0, "LinkLocalIPv6Address": "", "LinkLocalIPv6PrefixLen": 0}
+	return protocol.Fields{"NetworkSettings": settings, "Config": protocol.Fields{"OnBuild": nil}, "GraphDriver": storage.DriverData{Name: "skerry"}}
 }
 
 func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
-
-func endpoints(r *record) map[string]*network.EndpointSettings {
-	all := map[string]*network.EndpointSettings{}
-	for name, endpoint := range r.Networks {
-		e := endpoint.Copy()
-		if r.live() && r.Address.IsValid() && name != network.NetworkBridge {
-			e.EndpointID, e.IPAddress, e.IPPrefixLen, e.DNSNames = r.ID, r.Address, subnetBits, r.dnsNames()
-		}
-		all[name] = e
-	}
-	return all
-}
 
 func summary(r *record) container.Summary {
 	s := container.Summary{ID: r.ID, Names: []string{"/" + r.Name}, Image: r.Config.Image, ImageID: r.ImageID, Command: commandText(r.argv()),

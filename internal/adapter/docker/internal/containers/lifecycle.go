@@ -141,6 +141,7 @@ func (l lifecycle) began(in *skerryv1.Instance) {
 		r.ExitCode, r.OOMKilled, r.Error, r.Health = 0, false, "", healthOf(in.Health)
 		r.Address, _ = netip.ParseAddr(in.Address) // only a member has one
 	})
+	l.b.networkEvents(events.ActionConnect)
 	l.b.event(events.ActionStart)
 	l.b.ports.serve(l.b.t.ctx, l.b.t.cfg.Cluster, in.Id)
 	go watcher(l).run(in)
@@ -210,6 +211,7 @@ func (l lifecycle) finish() {
 	if b.get().OOMKilled {
 		b.event(events.ActionOOM)
 	}
+	b.networkEvents(events.ActionDisconnect)
 	b.event(events.ActionDie, "exitCode", strconv.Itoa(b.get().ExitCode))
 	b.note(func(r *record) {
 		r.Ending, r.Status, r.Ports = false, container.StateExited, nil

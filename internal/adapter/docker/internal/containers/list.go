@@ -24,6 +24,7 @@ func (t *Table) list(w http.ResponseWriter, r *http.Request) error {
 	}
 	limit, _ := strconv.Atoi(r.URL.Query().Get("limit")) // none without a number
 	all := protocol.Bool(r, "all") || limit > 0 || len(f["status"]) > 0
+	withHealth := !protocol.Before(r, 52)
 	list := []container.Summary{}
 	for _, b := range t.where(func(r *record) bool { return f.Labels(r.Config.Labels) }) {
 		r := b.get()
@@ -35,6 +36,9 @@ func (t *Table) list(w http.ResponseWriter, r *http.Request) error {
 			f.Any("network", r.onNetwork) && f.Any("volume", r.mounts) &&
 			f.Any("before", func(other string) bool { return r.Created.Before(created[other]) }) &&
 			f.Any("since", func(other string) bool { return r.Created.After(created[other]) }) {
+			if !withHealth {
+				s.Health = nil
+			}
 			list = append(list, s)
 		}
 	}

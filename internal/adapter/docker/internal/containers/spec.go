@@ -54,7 +54,7 @@ func (t *Table) addNetwork(s *skerryv1.InstanceSpec, r *record) (err error) {
 	s.Hostname = r.Config.Hostname
 	s.Group, s.Network, err = t.placeOf(r)
 	if s.Group != "" {
-		s.Aliases = r.dnsNames()
+		s.Aliases = r.aliases()
 	}
 	return err
 }
@@ -95,15 +95,6 @@ func (t *Table) placeGroup(ctx context.Context, req *skerryv1.StartInstanceReque
 		return err
 	}
 	return err
-}
-
-func (r *record) dnsNames() []string {
-	names := []string{r.Name, r.ID[:shortID]}
-	for _, endpoint := range r.Networks {
-		names = append(names, endpoint.Aliases...)
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
 }
 
 func size(bytes int64) string {

@@ -151,12 +151,12 @@ func (t *Table) Count() map[container.ContainerState]int {
 	return counts
 }
 
-// ImageUser returns the id of a container with that image, or "".
-func (t *Table) ImageUser(image string) string {
-	if found := t.where(func(r *record) bool { return r.ImageID == image }); len(found) > 0 {
-		return found[0].id
+// ImageUsers returns the ids of the containers with that image.
+func (t *Table) ImageUsers(image string) (ids []string) {
+	for _, b := range t.where(func(r *record) bool { return r.ImageID == image }) {
+		ids = append(ids, b.id)
 	}
-	return ""
+	return ids
 }
 
 // VolumeUsers returns the ids of the containers that mount a volume.
@@ -172,7 +172,7 @@ func (t *Table) Members(id string) map[string]network.EndpointResource {
 	members := map[string]network.EndpointResource{}
 	for _, b := range t.where(func(r *record) bool { return r.live() && r.onNetwork(id) }) {
 		r := b.get()
-		members[r.ID] = network.EndpointResource{Name: r.Name, EndpointID: r.ID, IPv4Address: netip.PrefixFrom(r.Address, subnetBits)}
+		members[r.ID] = network.EndpointResource{Name: r.Name, EndpointID: r.ID, IPv4Address: netip.PrefixFrom(r.address(), networks.Subnet.Bits())}
 	}
 	return members
 }

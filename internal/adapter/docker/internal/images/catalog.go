@@ -27,7 +27,7 @@ const (
 // catalog finds images. Those that it returns have familiar names.
 type catalog struct {
 	cluster *protocol.Cluster
-	inUse   func(imageID string) (containerID string)
+	users   func(imageID string) (containerIDs []string)
 	// hidden has the removed names of registries' images, or the ID of one without a name.
 	hidden  sync.Map
 	outages outages
@@ -200,3 +200,6 @@ func (c *catalog) whole(ctx context.Context, text string) (*skerryv1.Image, erro
 	others, _, err := c.page(ctx, "", m.Id)
 	return joined(append(others, m))[0], err
 }
+
+// inUse returns one container of an image, or "".
+func (c *catalog) inUse(imageID string) string { return cmp.Or(c.users(imageID)...) }

@@ -21,9 +21,9 @@ import (
 // Images are the images of one listener.
 type Images struct{ catalog *catalog }
 
-// New takes a function that returns one container of an image, or "".
-func New(c *protocol.Cluster, inUse func(imageID string) (containerID string)) *Images {
-	return &Images{&catalog{cluster: c, inUse: inUse}}
+// New takes a function that returns the containers of an image.
+func New(c *protocol.Cluster, users func(imageID string) (containerIDs []string)) *Images {
+	return &Images{&catalog{cluster: c, users: users}}
 }
 
 // Routes returns all routes but POST /commit.
@@ -64,7 +64,7 @@ func refuse(what, remedy string) protocol.Handler {
 	return func(http.ResponseWriter, *http.Request) error { return protocol.Unsupported(what, remedy) }
 }
 
-// Find returns the image with a name, a reference, an ID or the start of an ID. It does not call inUse.
+// Find returns the image with a name, a reference, an ID or the start of an ID. It does not call users.
 func (s *Images) Find(ctx context.Context, name string) (*skerryv1.Image, error) {
 	return s.catalog.find(ctx, name)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/image"
+	"github.com/moby/moby/api/types/storage"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
@@ -35,6 +36,9 @@ func (s reader) list(w http.ResponseWriter, r *http.Request) error {
 	for _, m := range found {
 		summary := image.Summary{ID: m.Id, ParentID: m.Parent, RepoTags: repoTags(m), RepoDigests: repoDigests(m), Labels: m.Config.GetLabels(),
 			Created: m.Created.GetSeconds(), Size: int64(m.SizeBytes), SharedSize: -1, Containers: -1}
+		if !protocol.Before(r, 51) {
+			summary.Containers = int64(len(s.catalog.users(m.Id)))
+		}
 		out = append(out, summary)
 	}
 	return protocol.JSON(w, http.StatusOK, out)
@@ -84,12 +88,24 @@ func (s reader) inspect(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	// Older versions of the API have these fields.
-	return protocol.JSON(w, http.StatusOK, struct {
+	response := struct {
 		image.InspectResponse
 		Config *container.Config
 		Parent string
 	}{image.InspectResponse{ID: m.Id, RepoTags: repoTags(m), RepoDigests: repoDigests(m), Created: m.Created.AsTime().Format(time.RFC3339Nano),
-		Os: "linux", Architecture: m.Architecture, Size: int64(m.SizeBytes), RootFS: image.RootFS{Type: "layers"}}, Config(m.Config), m.Parent})
+		Os: "linux", Architecture: m.Architecture, Size: int64(m.SizeBytes), RootFS: image.RootFS{Type: "layers"}}, Config(m.Config), m.Parent}
+	return protocol.JSON(w, http.StatusOK, protocol.Extended{Object: response, Fields: olderFields(r)})
+}
+
+func olderFields(r *http.Request) protocol.Fields {
+	if !protocol.Before(r, 52) {
+		return nil
+	}
+	fields := protocol.Fields{"Author": "", "Comment": "", "DockerVersion": "", "Config": protocol.Fields{"OnBuild": nil}, "GraphDriver": storage.DriverData{Name: "skerry"}}
+	if protocol.Before(r, 45) {
+		fields["Container"], fields["ContainerConfig"] = "", container.Config{}
+	}
+	return fields
 }
 
 // history lists the image and its stored ancestors.

@@ -62,7 +62,13 @@ func (n *Networks) Routes() protocol.Routes {
 func (n *Networks) where(match func(network.Network) bool) []network.Network {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(n.all), func(one network.Network) bool { return !match(one) })
+	found := []network.Network{}
+	for _, one := range n.all {
+		if match(one) {
+			found = append(found, described(one))
+		}
+	}
+	return found
 }
 
 // Find takes a name, an id or the start of one.

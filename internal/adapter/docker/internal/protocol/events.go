@@ -63,8 +63,8 @@ func (e *Events) Serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	for send := Lines(w); ; {
 		for _, m := range kept {
-			if at := time.Unix(0, m.TimeNano); !at.Before(since) && (until.IsZero() || !at.After(until)) && filters.event(m) {
-				_ = send(m) // the context ends with the client
+			if at := time.Unix(0, m.TimeNano); !at.Before(since) && (until.IsZero() || !at.After(until)) && filters.event(m) && knowsEvent(r, m) {
+				_ = send(Extended{m, olderEventFields(r, m)}) // the context ends with the client
 			}
 		}
 		select {
@@ -81,6 +81,21 @@ func (e *Events) Serve(w http.ResponseWriter, r *http.Request) error {
 		}
 		kept = kept[len(kept)-(count-seen):]
 	}
+}
+
+func knowsEvent(r *http.Request, m events.Message) bool {
+	return !Before(r, 46) || m.Type != events.ImageEventType || m.Action != events.ActionCreate
+}
+
+func olderEventFields(r *http.Request, m events.Message) Fields {
+	if !Before(r, 52) || m.Type != events.ContainerEventType && m.Type != events.ImageEventType {
+		return nil
+	}
+	fields := Fields{"id": m.Actor.ID, "status": m.Action}
+	if m.Type == events.ContainerEventType {
+		fields["from"] = m.Actor.Attributes["image"]
+	}
+	return fields
 }
 
 func (f Filters) event(m events.Message) bool {
