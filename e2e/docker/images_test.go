@@ -36,3 +36,15 @@ func TestDockerClientsBuildImages(t *testing.T) {
 		docker image prune -af > /dev/null; docker images -q | wc -l`,
 		"sha256:", "being used by container", "/made\n0\n")
 }
+
+func TestDockerClientsBuildWithNamedContexts(t *testing.T) {
+	t.Parallel()
+	s := dockertest.New(t, "", nil)
+	s.Expect(`mkdir app extra; echo one >extra/f; touch extra/hidden; echo hidden >extra/.dockerignore; echo f >app/.dockerignore
+		printf '%s\n' 'FROM absent AS replaced' 'RUN false' 'FROM replaced AS whole' 'FROM base:latest' 'COPY --from=extra f /a' 'COPY --from=whole f /b' \
+			'RUN --mount=from=extra,target=/m echo saw $(cat /a /b; ls /m).' >app/Dockerfile
+		docker build --build-context extra=extra --build-context replaced=extra --build-context base=docker-image://$IMAGE app 2>&1
+		echo '{services: {app: {build: {context: app, additional_contexts: {extra: extra, replaced: extra, base: "docker-image://$IMAGE"}}}}}' >compose.yaml
+		echo two >extra/f; docker compose -p p build; fails docker build --build-context extra=absent app`,
+		"\nsaw one one f.\n", "\nsaw two two f.\n", "is not a local directory")
+}

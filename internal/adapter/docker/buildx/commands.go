@@ -21,7 +21,6 @@ import (
 var (
 	ineffective = []string{"add-host", "extra-hosts", "annotation", "attest", "cache-from", "cache-to", "cgroup-parent", "provenance", "sbom", "shm-size", "ulimit", "ulimits", "memory"}
 	refused     = map[string]string{
-		"build-context": "name an image in the Dockerfile", "contexts": "remove additional_contexts, and name an image in the Dockerfile",
 		"call": "build the image", "check": "build the image", "entitlements": "remove them and privileged", "no-cache-filter": "use --no-cache",
 		"push": "use --load; the image's name then works on every runner", "ssh": "pass a key as a secret",
 	}

@@ -28,7 +28,7 @@ import (
 type target struct {
 	Context, Dockerfile, Target, Network string
 	Tags, Secret, Platforms, Output      []string
-	Args, Labels                         map[string]string
+	Args, Labels, Contexts               map[string]string
 	Pull                                 bool
 	NoCache                              bool   `json:"no-cache"`
 	Inline                               string `json:"dockerfile-inline"`
@@ -42,6 +42,7 @@ func (t *target) addFlags(flags *pflag.FlagSet) {
 	flags.StringVar(&t.Network, "network", "", "default or none")
 	flags.StringArrayVarP(&t.Tags, "tag", "t", nil, "name of the image")
 	flags.StringArrayVar(&t.Secret, "secret", nil, "id=ID,src=FILE or id=ID,env=VARIABLE")
+	flags.Func("build-context", "further context, as NAME=DIRECTORY or NAME=docker-image://IMAGE", t.addContext)
 	flags.StringSliceVar(&t.Platforms, "platform", strings.Fields(os.Getenv("DOCKER_DEFAULT_PLATFORM")), "must be the runner's")
 	flags.StringArrayVarP(&t.Output, "output", "o", nil, "type=docker, optionally with name=NAME")
 	flags.BoolVar(&t.Pull, "pull", false, "ask the registry for newer base images")
@@ -96,8 +97,8 @@ func (t *target) build(ctx context.Context, p *plugin, progress io.Writer) (id s
 		var isArchive bool
 		input, isArchive = sniff(input)
 		switch {
-		case isArchive && len(t.Secret) > 0:
-			return "", protocol.Unsupported("--secret with an archive as the context", "name a directory")
+		case isArchive && len(t.Secret)+len(t.Contexts) > 0:
+			return "", protocol.Unsupported("--secret or --build-context with an archive as the context", "name a directory")
 		case isArchive:
 			err = p.post(ctx, "/build", query, input, read)
 			return id, err
@@ -150,6 +151,9 @@ func (t *target) local(input io.Reader) (b images.LocalBuild, err error) {
 		input = f
 	}
 	if b.Text, err = dockerfile.ReadText(input); err != nil {
+		return b, err
+	}
+	if b.Contexts, err = absoluteContexts(t.Contexts); err != nil {
 		return b, err
 	}
 	b.Secrets, err = dockerfile.ReadSecrets(t.Secret)

@@ -17,6 +17,7 @@ import (
 // Options are the inputs of a build besides the Dockerfile.
 type Options struct {
 	Context *Context
+	Named   NamedContexts
 	// Args replace the defaults of ARG instructions.
 	Args map[string]string
 	// Secrets has the values of secret mounts by id.
@@ -79,8 +80,19 @@ func (b *build) stage(ctx context.Context, index int) (*stage, error) {
 		return s, nil
 	}
 	def := &b.stages[index]
+	if _, replaced := b.Named[contextKey(def.Name)]; replaced && def.Name != "" {
+		from, err := b.from(ctx, def.Name)
+		if err != nil {
+			return nil, b.at(located(def.Location), err)
+		}
+		b.built[index] = &stage{Stage: from, build: b, index: index}
+		return b.built[index], nil
+	}
 	for _, c := range def.Commands {
 		for _, name := range sourcesOf(c) {
+			if b.directory(name) != nil {
+				continue
+			}
 			if _, err := b.earlier(ctx, index, name); err != nil {
 				return nil, b.at(c, err)
 			}
@@ -130,7 +142,7 @@ func (b *build) begin(ctx context.Context, index int) (*stage, error) {
 		s.Stage, s.env = parent.Clone(), parent.env
 	}
 	if b.announce(located(def.Location), def.SourceCode); s.Stage == nil {
-		if s.Stage, err1 = b.builder.From(ctx, name); err1 != nil {
+		if s.Stage, err1 = b.from(ctx, name); err1 != nil {
 			return nil, err1
 		}
 	}

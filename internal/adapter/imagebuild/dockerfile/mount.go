@@ -68,16 +68,17 @@ func (s *stage) addMount(ctx context.Context, to *imagebuild.Command, m *instruc
 	return err
 }
 
-// content finds an absolute path in a stage or an image, or else in the context.
+// content finds an absolute path in a stage or an image, or else in a context.
 func (s *stage) content(ctx context.Context, from, name string) (imagebuild.Content, error) {
-	if from != "" {
+	dir := s.build.directory(from)
+	if dir == nil {
 		other, err := s.other(ctx, from)
 		if err != nil {
 			return imagebuild.Content{}, err
 		}
 		return other.Content(ctx, name)
 	}
-	source, err := s.build.Context.source(path.Join(".", name), false)
+	source, err := dir.source(path.Join(".", name), false)
 	if err != nil {
 		return imagebuild.Content{}, fmt.Errorf("--mount: %s: %w", name, err)
 	}

@@ -166,13 +166,14 @@ func (s *stage) copy(ctx context.Context, c *instructions.CopyCommand, add bool)
 			return fmt.Errorf("--chmod: %w", err)
 		}
 	}
-	if c.From != "" && len(c.SourcePaths) > 0 {
+	dir := s.build.directory(c.From)
+	if dir == nil && len(c.SourcePaths) > 0 {
 		if err := s.copyFrom(ctx, c, to); err != nil || len(c.SourceContents) == 0 {
 			return err
 		}
 		c.SourcePaths = nil
 	}
-	sources, err := to.Selection.Sources(c.SourcePaths, func(patterns []string) ([]imagebuild.Source, error) { return s.build.Context.sources(patterns, add) })
+	sources, err := to.Selection.Sources(c.SourcePaths, func(patterns []string) ([]imagebuild.Source, error) { return dir.sources(patterns, add) })
 	if err != nil {
 		return err
 	}
@@ -202,7 +203,7 @@ func (s *stage) other(ctx context.Context, name string) (*imagebuild.Stage, erro
 		return nil, err
 	}
 	if from == nil {
-		return s.build.builder.From(ctx, name)
+		return s.build.from(ctx, name)
 	}
 	return from.Stage, nil
 }

@@ -83,6 +83,8 @@ type LocalBuild struct {
 	// Text is that of the Dockerfile, which need not exist.
 	Text    []byte
 	Secrets map[string][]byte
+	// Contexts has the directories and images of named contexts.
+	Contexts map[string]string
 }
 
 func (s builds) local(w http.ResponseWriter, r *http.Request) error {
@@ -95,6 +97,10 @@ func (s builds) local(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	j.options.Secrets = body.Secrets
+	if j.options.Named, err = dockerfile.OpenNamed(body.Contexts); err != nil {
+		return protocol.Errorf(http.StatusBadRequest, "%v", err)
+	}
+	defer j.options.Named.Close()
 	j.file, err = dockerfile.Parse(filepath.Base(body.Dockerfile), body.Text)
 	if err == nil {
 		j.options.Context, err = dockerfile.OpenContext(body.Context, body.Dockerfile)
