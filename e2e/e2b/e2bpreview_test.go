@@ -47,7 +47,7 @@ func TestE2BPreviews(t *testing.T) {
 	if devtest.WantTexts(t, head, "GET /a%2Fb?x=1;y ", "Host: app:8000"); strings.Contains(head, private.TrafficAccessToken) {
 		t.Errorf("the server got the token: %s", head)
 	}
-	devtest.WantTexts(t, want(a, 502, "GET /", "", "Host", "9"+publicHost[4:]), "port is not open")
+	devtest.WantTexts(t, want(a, 502, "GET /", "", "Host", "9"+publicHost[4:]), `"message":"The sandbox is running but port is not open"`, `"sandboxId":"`+public.SandboxID+`"`, `"port":9,`)
 	want(a, 401, "POST "+e2bProcess+"List", "{}", "Host", "49983"+publicHost[4:])
 	want(a, 401, "POST /execute", "{}", "Host", "49999"+publicHost[4:], traffic, public.TrafficAccessToken)
 	want(a, 403, "GET /contexts", "", "Host", "49999"+publicHost[4:])
@@ -78,4 +78,9 @@ func TestE2BPreviews(t *testing.T) {
 	want(closed, 401, "GET "+signed, "")
 	want(closed, 204, "GET /health", "", private.headers()...)
 	want(closed, 200, "GET "+signed, "")
+
+	control(a, 204, "DELETE /sandboxes/"+public.SandboxID, "")
+	for _, body := range []string{want(a, 502, "GET /", "", "Host", publicHost), public.envd(502, "GET /health", "")} {
+		devtest.WantTexts(t, body, `"code":502`, `"message":"The sandbox was not found"`, `"sandboxId":"`+public.SandboxID+`"`)
+	}
 }

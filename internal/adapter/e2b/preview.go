@@ -39,9 +39,9 @@ func (h *router) preview(w http.ResponseWriter, r *http.Request, port uint32) {
 		ErrorLog:      log.New(io.Discard, "", 0),
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			if p := problem.Of(err); p == nil || p.Reason == problem.PortClosed {
-				err = protocol.Errorf(http.StatusBadGateway, "the sandbox is running but port is not open, or does not speak HTTP; start a server on port %d", port)
+				err = protocol.PortClosed(s.Instance, port)
 			}
-			protocol.Fail(w, protocol.InSandbox(err))
+			protocol.Fail(w, protocol.FromProxy(s.Instance, err))
 		},
 	}
 	relay.Handler(&proxy).ServeHTTP(w, r)

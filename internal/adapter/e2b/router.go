@@ -111,12 +111,12 @@ func (h *router) toSandbox(w http.ResponseWriter, r *http.Request, to target) er
 	health := to.port == envdPort && r.URL.Path == "/health"
 	if s.AutoResume && !health {
 		if err := h.sandboxes.Wake(ctx, s.Instance); err != nil {
-			return protocol.InSandbox(err)
+			return protocol.FromProxy(s.Instance, err)
 		}
 	}
 	if s.Pending != "" && !health {
 		if err := h.sandboxes.AwaitReady(ctx, s.Pending, r.Header); err != nil {
-			protocol.FailCall(w, r, err)
+			protocol.FailCall(w, r.WithContext(ctx), err)
 			return nil
 		}
 	}

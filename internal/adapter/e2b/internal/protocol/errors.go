@@ -17,6 +17,12 @@ import (
 type Error struct {
 	Status  int    `json:"code"`
 	Message string `json:"message"`
+	// These are set as E2B's proxy sets them. Clients compare its messages, so Detail has the cause.
+	SandboxID string `json:"sandboxId,omitempty"`
+	Port      uint32 `json:"port,omitempty"`
+	Detail    string `json:"detail,omitempty"`
+	// notRunning marks the result of NotRunning.
+	notRunning bool
 	// retry says that the same request may succeed later.
 	retry bool
 }
@@ -36,7 +42,24 @@ func Unsupported(what, remedy string) *Error {
 
 // NotRunning is the error that the SDKs recognize, by "was not found", as a sandbox that is paused or gone.
 func NotRunning(why string) *Error {
-	return Errorf(http.StatusBadGateway, "%s (a running sandbox was not found: it is paused, or the sandbox was killed or reached its end of life)", why)
+	e := Errorf(http.StatusBadGateway, "%s (a running sandbox was not found: it is paused, or the sandbox was killed or reached its end of life)", why)
+	e.notRunning = true
+	return e
+}
+
+// PortClosed is the response of E2B's proxy for a port without a server.
+func PortClosed(instance string, port uint32) *Error {
+	return &Error{Status: http.StatusBadGateway, Message: "The sandbox is running but port is not open", SandboxID: SandboxID(instance), Port: port,
+		Detail: fmt.Sprintf("start a server that speaks HTTP on port %d", port)}
+}
+
+// FromProxy is InSandbox for a plain HTTP request, to which E2B's proxy responds if the sandbox does not run.
+func FromProxy(instance string, err error) *Error {
+	e := InSandbox(err)
+	if !e.notRunning {
+		return e
+	}
+	return &Error{Status: e.Status, Message: "The sandbox was not found", SandboxID: SandboxID(instance), Detail: e.Message}
 }
 
 // Gone reports whether an API call failed because its instance does not exist or does not run.
@@ -107,7 +130,7 @@ var codes = map[int]connect.Code{
 // FailCall is Fail for a request to envd, which may be a Connect call.
 func FailCall(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Header.Get("Connect-Protocol-Version") == "" && !strings.HasPrefix(r.Header.Get("Content-Type"), "application/connect+") {
-		Fail(w, err)
+		Fail(w, FromProxy(SandboxOf(r.Context()).Instance, err))
 		return
 	}
 	_ = connect.NewErrorWriter().Write(w, r, rpcError(r.Context(), err)) // it fails only if the client has left
