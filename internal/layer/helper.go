@@ -20,6 +20,7 @@ const (
 	opCopy    = "copy"
 	opFlatten = "flatten"
 	opMerge   = "merge"
+	opInherit = "inherit"
 	opDiff    = "diff"
 	opUsage   = "usage"
 	opEmpty   = "empty"
@@ -145,6 +146,8 @@ func (j job) do() (Size, error) {
 		return Size{}, j.flatten()
 	case opMerge:
 		return j.merge()
+	case opInherit:
+		return j.inherit()
 	case opDiff:
 		return Size{}, j.diff()
 	case opUsage:

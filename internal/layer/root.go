@@ -115,6 +115,7 @@ func (r Root) Usage(ctx context.Context) (bytes, inodes int64, err error) {
 
 // Remove deletes Dir, whatever its files' owners and modes are. Dir need not exist.
 func (r Root) Remove(ctx context.Context) error {
+	_ = os.Remove(r.Dir + impliedSuffix) // only some unpacked layers have it
 	if err := os.Remove(r.Dir); err == nil || errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

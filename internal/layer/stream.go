@@ -72,7 +72,7 @@ func (h Host) UnpackStream(ctx context.Context, dir string, pool Pool, limit Siz
 		}
 		written <- err
 	}()
-	size, err := job{Op: opUnpack, Root: Root{Host: h, Dir: dir}, Pool: pool, Limit: limit}.run(ctx, out, nil)
+	size, err := job{Op: opUnpack, Root: Root{Host: h, Dir: dir}, Pool: pool, Limit: limit}.run(ctx, out, appender(dir+impliedSuffix))
 	_ = out.Close()
 	if writeErr := <-written; writeErr != nil && (err == nil || !errors.Is(writeErr, unix.EPIPE)) {
 		return Size{}, writeErr

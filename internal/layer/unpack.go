@@ -31,6 +31,7 @@ type unpacker struct {
 	buf       []byte
 	dirTimes  map[string]unix.Timespec
 	whiteouts []string
+	implied   impliedDirs
 	// devices are left out, and so are the hard links to them. The value is true for a whiteout.
 	devices  map[string]bool
 	deferred int
@@ -49,7 +50,7 @@ func (j job) unpack() (Size, error) {
 		return Size{}, err
 	}
 	_, _ = unix.FcntlInt(0, unix.F_SETPIPE_SZ, 1<<20) // only for speed
-	u := unpacker{job: j, pool: pool, buf: make([]byte, bufferSize), dirTimes: map[string]unix.Timespec{}, devices: map[string]bool{}}
+	u := unpacker{job: j, pool: pool, buf: make([]byte, bufferSize), dirTimes: map[string]unix.Timespec{}, devices: map[string]bool{}, implied: impliedDirs{}}
 	stream := &frames{in: bufio.NewReaderSize(os.Stdin, bufferSize)}
 	archive := tar.NewReader(stream)
 	for {
@@ -163,6 +164,7 @@ func (u *unpacker) parents(name string) error {
 	} else if err != nil {
 		return err
 	}
+	u.deferred += u.implied.add(dir)
 	return u.Owners.applyDir(dir, attributes{mode: 0o755})
 }
 
@@ -190,6 +192,7 @@ func (u *unpacker) create(name string, h *tar.Header, content io.Reader) error {
 			return err
 		}
 		u.dirTimes[name], u.deferred = a.mtime, u.deferred+len(name)
+		u.implied.remove(name)
 		return u.Owners.applyDir(name, a)
 	case tar.TypeReg, tar.TypeGNUSparse, tar.TypeCont:
 		return u.file(name, a, h.Size, content)
@@ -281,6 +284,9 @@ func (u *unpacker) finish() error {
 				return at(name, err)
 			}
 		}
+	}
+	if err := u.implied.write(os.Stdout); err != nil {
+		return err
 	}
 	return os.RemoveAll(reserved)
 }

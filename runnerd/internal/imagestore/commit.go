@@ -42,7 +42,7 @@ func (s *Store) Commit(ctx context.Context, agent, parentID string, root layer.R
 		} else if d, err = s.draftOf(ctx, s.catalog.byID(parentID, j.holder), parentID); err != nil {
 			return nil, err
 		}
-		changes, err := j.diff(ctx, root, d.squash())
+		changes, err := j.diff(ctx, root, topDirs(root, d.squash()))
 		if err != nil {
 			return nil, err
 		}

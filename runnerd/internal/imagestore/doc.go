@@ -27,6 +27,9 @@
 // form of whiteouts. It is renamed into place when it is complete and its digest is verified.
 // Its files' content is in the area's pool (package filepool), if the host can share it.
 //
+// A directory that a layer does not list keeps the owner and mode of the layers below. Those
+// differ between images, so such an image gets a further tree on top, with only directories.
+//
 // Unpacking does not sync. One syncfs follows later, and a layer without it is discarded after
 // a reboot. The pin is the only durable step of a snapshot.
 //

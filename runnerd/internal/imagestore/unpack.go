@@ -183,6 +183,9 @@ func (j *job) unpack(ctx context.Context, img *image) ([]string, error) {
 
 func (s *Store) unpacked(ctx context.Context, agent string, img *image, holder string) (Unpacked, error) {
 	lower, err := s.newJob(agent, holder).unpack(ctx, img)
+	if err == nil {
+		lower, err = s.trees.withInherited(ctx, img.id, lower)
+	}
 	if err != nil {
 		return Unpacked{}, explain(fieldImage, err)
 	}
