@@ -115,6 +115,35 @@ func TestCollectOnFullDisk(t *testing.T) {
 	}
 }
 
+func TestI10TheReserveLeavesFreedSpaceToUsers(t *testing.T) {
+	disk := fullDisk(t, "size=128m")
+	s := openStore(t, filepath.Join(disk, "store"), Config{})
+	defer s.Close()
+	commit(t, s, "ws", snapshot(t, s, t.TempDir(), "").Tree, "x")
+	writeFile(t, disk+"/deleted", string(make([]byte, 60<<20)))
+	// Another writer fills the disk while a collection has released the reserve, which may fail it.
+	_, _ = s.GC(t.Context(), GCOptions{Keep: func(string) int {
+		fill(t, disk+"/filler")
+		return 0
+	}})
+	for _, step := range []struct {
+		remove  string
+		reserve int64
+	}{{"deleted", reserveBytes / 4}, {"filler", reserveBytes}} {
+		if err := os.Remove(filepath.Join(disk, step.remove)); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if _, err := s.GC(t.Context(), GCOptions{}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if info, err := os.Stat(s.reservePath()); err != nil || info.Size() != step.reserve {
+			t.Errorf("without the file %s, the reserve is %+v (%v), want %d bytes", step.remove, info, err, step.reserve)
+		}
+	}
+}
+
 // fullDisk mounts a small file system of its own.
 func fullDisk(t *testing.T, options string) string {
 	t.Helper()

@@ -9,6 +9,7 @@ import (
 	"skerry.internal/cas/internal/metadb"
 	"skerry.internal/cas/internal/packfile"
 	"skerry.internal/cas/internal/packindex"
+	"skerry.internal/internal/ballast"
 )
 
 // GCOptions says what a collection keeps.
@@ -84,9 +85,9 @@ type collection struct {
 	mark     uint64 // the highest pack that was there at the start
 	before   uint64 // packs up to this one are in question
 	shallow  map[Digest]bool
-	stale    map[Digest]bool // the shallow commits that shallow replaces
-	released bool            // the reserve
-	aged     bool            // leases were counted down
+	stale    map[Digest]bool  // the shallow commits that shallow replaces
+	released ballast.Released // the reserve
+	aged     bool             // leases were counted down
 }
 
 func (g *collection) run() error {

@@ -19,6 +19,7 @@ import (
 	"skerry.internal/cas/internal/object"
 	"skerry.internal/cas/internal/packfile"
 	"skerry.internal/cas/internal/packindex"
+	"skerry.internal/internal/ballast"
 )
 
 // Config holds what has a default.
@@ -171,7 +172,7 @@ func Open(ctx context.Context, dir string, cfg Config) (_ *Store, err error) {
 		return nil, err
 	}
 	s.merger = newIndexMerger(s)
-	s.reserve().Keep(false)
+	s.reserve().Keep(ballast.Released{})
 	return s, nil
 }
 

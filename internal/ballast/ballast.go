@@ -31,17 +31,32 @@ func (f File) space() (free int64, low bool) {
 	return free, free < lowBytes || fs.Files > 0 && fs.Ffree < lowInodes // some count no inodes
 }
 
+// Released is what Keep takes back. The zero value means that no file was removed.
+type Released struct{ bytes int64 }
+
 // Release removes the file if the disk is nearly full.
-func (f File) Release() (low, released bool) {
-	_, low = f.space()
-	return low, low && os.Remove(f.Path) == nil
+func (f File) Release() (low bool, _ Released) {
+	if _, low = f.space(); !low {
+		return false, Released{}
+	}
+	info, err := os.Stat(f.Path)
+	if err != nil || os.Remove(f.Path) != nil {
+		return true, Released{}
+	}
+	return true, Released{max(info.Size(), f.Size/4)}
 }
 
 // Keep creates the file unless the disk is nearly full. One that was just released is
 // taken back as far as it fits, because it will be needed again.
-func (f File) Keep(released bool) {
+//
+// Another writer can take that space meanwhile. The smaller file then grows past a quarter of
+// Size only once the disk is no longer nearly full, or it would take the space that users free.
+func (f File) Keep(r Released) {
 	free, low := f.space()
-	if low && !released {
+	size := min(f.Size, free-spare)
+	if r.bytes > 0 {
+		size = min(size, max(r.bytes, free-lowBytes))
+	} else if low {
 		return
 	}
 	file, err := os.OpenFile(f.Path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -49,7 +64,6 @@ func (f File) Keep(released bool) {
 		return
 	}
 	defer file.Close()
-	size := min(f.Size, free-spare)
 	if info, err := file.Stat(); err != nil || info.Size() >= size {
 		return
 	}
