@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"os"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -9,7 +10,29 @@ import (
 
 func TestDockerClientsApplyOptions(t *testing.T) {
 	t.Parallel()
-	s := dockertest.New(t, "limits: {open_files: 500}", nil)
+	for _, users := range []dockertest.Users{dockertest.Root, dockertest.OneID} {
+		t.Run(string(users), func(t *testing.T) {
+			applyOptions(t, dockertest.Config{Users: users, Runner: "limits: {open_files: 500}"}.Start(t))
+		})
+	}
+}
+
+func TestDockerClientsGetGroupsAndCPUShares(t *testing.T) {
+	t.Parallel()
+	if os.Getuid() != 0 {
+		t.Skip("needs root, for a range of ids")
+	}
+	s := dockertest.New(t, "", nil)
+	s.Expect(`docker run -d --name box -u 5:6 --group-add root --group-add 77 --cpu-shares 512 $IMAGE sleep 1000; docker exec box id -G`, "\n6 0 77\n")
+	s.Machines.D.RequireCgroups()
+	weight := s.Shell(`id=$(docker inspect -f '{{.NetworkSettings.SandboxID}}' box)
+		find /sys/fs/cgroup \( -path "*/$id/cpu.shares" -o -path "*/$id/cpu.weight" \) -printf '%f=' -exec cat {} + || true # other cgroups come and go`)
+	if weight != "cpu.shares=512" && weight != "cpu.weight=50" {
+		t.Errorf("got %q", weight)
+	}
+}
+
+func applyOptions(t *testing.T, s dockertest.Site) {
 	s.Expect(`docker pull -q $IMAGE
 		caps() { docker run --rm "$@" $IMAGE awk '/CapEff|CapBnd/ { printf "%s ", substr($2, 9) }' /proc/self/status; }
 		caps --cap-drop ALL; caps --cap-drop all --cap-add kill; caps --cap-drop CHOWN --cap-add CHOWN
