@@ -253,7 +253,7 @@ func TestShimDependsOnNothingLarge(t *testing.T) {
 			first, _, _ := strings.Cut(dep, "/")
 			standard := !strings.Contains(first, ".")
 			small := strings.HasPrefix(dep, supervisor) || dep == "golang.org/x/sys/unix" ||
-				slices.Contains([]string{"sandbox/diskquota", "internal/exitcause", "internal/layer", "internal/userns", "internal/instancefs", "internal/passwd", "internal/sandboxnet", "internal/sudo", "internal/tmpfs"}, strings.TrimPrefix(dep, module))
+				slices.Contains([]string{"sandbox/diskquota", "internal/bindcopy", "internal/exitcause", "internal/layer", "internal/userns", "internal/instancefs", "internal/passwd", "internal/sandboxnet", "internal/sudo", "internal/tmpfs"}, strings.TrimPrefix(dep, module))
 			// archive/tar brings in os/user, which is small without cgo.
 			if !standard && !small || slices.Contains([]string{"net", "crypto/tls"}, dep) {
 				t.Errorf("runnerd-shim depends on %s", dep)

@@ -24,9 +24,14 @@ func Volumes(spec *skerryv1.InstanceSpec) []string {
 	return withMounted(slices.Clone(spec.GetVolumes()), spec, (*skerryv1.InstanceMount).GetVolume)
 }
 
-// NamedVolumes returns the sorted names of those that a spec mounts.
+// NamedVolumes returns the sorted names of those that a spec mounts. Copies tie it to no runner, and are left out.
 func NamedVolumes(spec *skerryv1.InstanceSpec) []string {
-	return withMounted(nil, spec, (*skerryv1.InstanceMount).GetNamedVolume)
+	return withMounted(nil, spec, func(m *skerryv1.InstanceMount) string {
+		if m.GetCopy() {
+			return ""
+		}
+		return m.GetNamedVolume()
+	})
 }
 
 func withMounted(names []string, spec *skerryv1.InstanceSpec, nameOf func(*skerryv1.InstanceMount) string) []string {

@@ -156,6 +156,8 @@ func (j job) do() (Size, error) {
 		return Size{}, j.empty()
 	case opProbe:
 		return Size{}, j.probe()
+	case string(ListCopy), string(FetchCopy), string(ApplyCopy):
+		return Size{}, j.accessCopy()
 	}
 	return Size{}, fmt.Errorf("unknown operation %q", j.Op)
 }

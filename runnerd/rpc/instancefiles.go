@@ -125,6 +125,9 @@ func (s instanceFiles) WatchInstanceFiles(ctx context.Context, req *connect.Requ
 // DownloadInstanceFile implements InstanceFileService.
 func (s instanceFiles) DownloadInstanceFile(ctx context.Context, req *connect.Request[skerryv1.DownloadInstanceFileRequest], out *connect.ServerStream[skerryv1.DownloadInstanceFileResponse]) error {
 	q := req.Msg
+	if q.Copy != nil {
+		return s.readCopy(ctx, req.Header(), q, copyDownload{out})
+	}
 	op := instancefs.Request{Op: instancefs.Read, Offset: int64(min(q.Offset, math.MaxInt64)), Length: int64(min(q.Length, math.MaxInt64))}
 	if q.Archive {
 		if op.Op = instancefs.Pack; q.Offset != 0 || q.Length != 0 {
@@ -181,6 +184,10 @@ func (s instanceFiles) write(ctx context.Context, h http.Header, q *skerryv1.Wri
 	}
 	if err != nil {
 		return 0, "", err
+	}
+	if q.Copy != "" {
+		size, err = s.writeCopy(ctx, h, q, next)
+		return size, "", err
 	}
 	path, err = s.call(ctx, h, q, true, instances.FileCall{Request: op, Send: func(w io.Writer) (err error) {
 		for data := q.Data; err == nil; data, err = next() {

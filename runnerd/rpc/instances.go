@@ -135,6 +135,9 @@ func (s instanceCalls) UpdateInstance(ctx context.Context, req *connect.Request[
 				err = x.Filter(ctx, filter, q.NetworkFilter)
 			}
 		}
+		if err == nil && q.CopiesSaved {
+			err = instances.Copies{Of: x}.MarkSaved(ctx)
+		}
 		if end := x.Status().Expires; err != nil || timeout == 0 || q.OnlyExtend && end != nil && time.Until(end.AsTime()) > timeout {
 			return err
 		}

@@ -76,7 +76,7 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 	if err != nil {
 		return nil, err
 	}
-	r.Hash, r.Main.Held = hash[:], req.HoldMain
+	r.Hash, r.Main.Held, r.HoldMounts = hash[:], req.HoldMain, req.HoldMounts
 	return sub.instances.Start(ctx, r)
 }
 

@@ -453,7 +453,10 @@ type InstanceMount struct {
 	// Its options, as for docker run --tmpfs, such as "size=64m,mode=700,exec".
 	TmpfsOptions string `protobuf:"bytes,9,opt,name=tmpfs_options,json=tmpfsOptions,proto3" json:"tmpfs_options,omitempty"`
 	// Mount /dev/null, which hides a file.
-	NullDevice    bool `protobuf:"varint,10,opt,name=null_device,json=nullDevice,proto3" json:"null_device,omitempty"`
+	NullDevice bool `protobuf:"varint,10,opt,name=null_device,json=nullDevice,proto3" json:"null_device,omitempty"`
+	// named_volume is a copy of a client's files, as skerry docker makes them. Each runner has its own
+	// volume of that name, which is not listed, and is deleted with the last instance that mounts it.
+	Copy          bool `protobuf:"varint,11,opt,name=copy,proto3" json:"copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -554,6 +557,13 @@ func (x *InstanceMount) GetTmpfsOptions() string {
 func (x *InstanceMount) GetNullDevice() bool {
 	if x != nil {
 		return x.NullDevice
+	}
+	return false
+}
+
+func (x *InstanceMount) GetCopy() bool {
+	if x != nil {
+		return x.Copy
 	}
 	return false
 }
@@ -1010,7 +1020,9 @@ type StartInstanceRequest struct {
 	// Also wait, within wait_ms, while its health is "starting".
 	WaitHealthy bool `protobuf:"varint,8,opt,name=wait_healthy,json=waitHealthy,proto3" json:"wait_healthy,omitempty"`
 	// Run without the main process and the health check until ResumeInstance, so that files can be copied first.
-	HoldMain      bool `protobuf:"varint,9,opt,name=hold_main,json=holdMain,proto3" json:"hold_main,omitempty"`
+	HoldMain bool `protobuf:"varint,9,opt,name=hold_main,json=holdMain,proto3" json:"hold_main,omitempty"`
+	// Stay "starting" until ResumeInstance, so that copies can be filled before they are mounted.
+	HoldMounts    bool `protobuf:"varint,10,opt,name=hold_mounts,json=holdMounts,proto3" json:"hold_mounts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1104,6 +1116,13 @@ func (x *StartInstanceRequest) GetWaitHealthy() bool {
 func (x *StartInstanceRequest) GetHoldMain() bool {
 	if x != nil {
 		return x.HoldMain
+	}
+	return false
+}
+
+func (x *StartInstanceRequest) GetHoldMounts() bool {
+	if x != nil {
+		return x.HoldMounts
 	}
 	return false
 }
@@ -1558,7 +1577,9 @@ type UpdateInstanceRequest struct {
 	// Removes the filter, so that the whole policy applies.
 	ClearNetworkFilter bool `protobuf:"varint,4,opt,name=clear_network_filter,json=clearNetworkFilter,proto3" json:"clear_network_filter,omitempty"`
 	// Apply timeout_s only if that is later than the current end.
-	OnlyExtend    bool `protobuf:"varint,5,opt,name=only_extend,json=onlyExtend,proto3" json:"only_extend,omitempty"`
+	OnlyExtend bool `protobuf:"varint,5,opt,name=only_extend,json=onlyExtend,proto3" json:"only_extend,omitempty"`
+	// The client has saved the changes in a stopped instance's copies, so a drain may move it without them.
+	CopiesSaved   bool `protobuf:"varint,6,opt,name=copies_saved,json=copiesSaved,proto3" json:"copies_saved,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1624,6 +1645,13 @@ func (x *UpdateInstanceRequest) GetClearNetworkFilter() bool {
 func (x *UpdateInstanceRequest) GetOnlyExtend() bool {
 	if x != nil {
 		return x.OnlyExtend
+	}
+	return false
+}
+
+func (x *UpdateInstanceRequest) GetCopiesSaved() bool {
+	if x != nil {
+		return x.CopiesSaved
 	}
 	return false
 }
@@ -2685,7 +2713,9 @@ type DownloadInstanceFileRequest struct {
 	Offset uint64 `protobuf:"varint,5,opt,name=offset,proto3" json:"offset,omitempty"`
 	Length uint64 `protobuf:"varint,6,opt,name=length,proto3" json:"length,omitempty"`
 	// See ListInstanceFilesRequest.
-	AsRoot        bool `protobuf:"varint,7,opt,name=as_root,json=asRoot,proto3" json:"as_root,omitempty"`
+	AsRoot bool `protobuf:"varint,7,opt,name=as_root,json=asRoot,proto3" json:"as_root,omitempty"`
+	// Read a copy that the instance mounts, in any state. Of the other fields, only instance_id applies.
+	Copy          *CopyQuery `protobuf:"bytes,8,opt,name=copy,proto3" json:"copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2769,6 +2799,77 @@ func (x *DownloadInstanceFileRequest) GetAsRoot() bool {
 	return false
 }
 
+func (x *DownloadInstanceFileRequest) GetCopy() *CopyQuery {
+	if x != nil {
+		return x.Copy
+	}
+	return nil
+}
+
+// CopyQuery selects a part of a copy. The data has the format of skerry docker.
+type CopyQuery struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The named_volume of a mount that has copy set.
+	Volume string `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	// Relative paths of the trees to list. Empty: send the volume's identity.
+	Paths [][]byte `protobuf:"bytes,2,rep,name=paths,proto3" json:"paths,omitempty"`
+	// Send the content of the regular files at those paths instead.
+	Content       bool `protobuf:"varint,3,opt,name=content,proto3" json:"content,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CopyQuery) Reset() {
+	*x = CopyQuery{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CopyQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CopyQuery) ProtoMessage() {}
+
+func (x *CopyQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CopyQuery.ProtoReflect.Descriptor instead.
+func (*CopyQuery) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *CopyQuery) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *CopyQuery) GetPaths() [][]byte {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *CopyQuery) GetContent() bool {
+	if x != nil {
+		return x.Content
+	}
+	return false
+}
+
 type DownloadInstanceFileResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Data          []byte                 `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
@@ -2778,7 +2879,7 @@ type DownloadInstanceFileResponse struct {
 
 func (x *DownloadInstanceFileResponse) Reset() {
 	*x = DownloadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2790,7 +2891,7 @@ func (x *DownloadInstanceFileResponse) String() string {
 func (*DownloadInstanceFileResponse) ProtoMessage() {}
 
 func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2803,7 +2904,7 @@ func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DownloadInstanceFileResponse) GetData() []byte {
@@ -2828,14 +2929,16 @@ type WriteInstanceFileRequest struct {
 	// Access the files as root. user still gives "~", and owns what is written or created.
 	AsRoot bool `protobuf:"varint,7,opt,name=as_root,json=asRoot,proto3" json:"as_root,omitempty"`
 	// Extended attributes of a file, as in InstanceFile.
-	Attributes    map[string]string `protobuf:"bytes,8,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Attributes map[string]string `protobuf:"bytes,8,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The data has changes to this volume, as in CopyQuery. Of the other fields, only instance_id applies.
+	Copy          string `protobuf:"bytes,9,opt,name=copy,proto3" json:"copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *WriteInstanceFileRequest) Reset() {
 	*x = WriteInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2847,7 +2950,7 @@ func (x *WriteInstanceFileRequest) String() string {
 func (*WriteInstanceFileRequest) ProtoMessage() {}
 
 func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2860,7 +2963,7 @@ func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *WriteInstanceFileRequest) GetInstanceId() string {
@@ -2919,6 +3022,13 @@ func (x *WriteInstanceFileRequest) GetAttributes() map[string]string {
 	return nil
 }
 
+func (x *WriteInstanceFileRequest) GetCopy() string {
+	if x != nil {
+		return x.Copy
+	}
+	return ""
+}
+
 type WriteInstanceFileResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Bytes received.
@@ -2931,7 +3041,7 @@ type WriteInstanceFileResponse struct {
 
 func (x *WriteInstanceFileResponse) Reset() {
 	*x = WriteInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2943,7 +3053,7 @@ func (x *WriteInstanceFileResponse) String() string {
 func (*WriteInstanceFileResponse) ProtoMessage() {}
 
 func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2956,7 +3066,7 @@ func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WriteInstanceFileResponse) GetSize() uint64 {
@@ -2985,7 +3095,7 @@ type UploadInstanceFileRequest struct {
 
 func (x *UploadInstanceFileRequest) Reset() {
 	*x = UploadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2997,7 +3107,7 @@ func (x *UploadInstanceFileRequest) String() string {
 func (*UploadInstanceFileRequest) ProtoMessage() {}
 
 func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3010,7 +3120,7 @@ func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UploadInstanceFileRequest) GetHeader() *WriteInstanceFileRequest {
@@ -3039,7 +3149,7 @@ type UploadInstanceFileResponse struct {
 
 func (x *UploadInstanceFileResponse) Reset() {
 	*x = UploadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3051,7 +3161,7 @@ func (x *UploadInstanceFileResponse) String() string {
 func (*UploadInstanceFileResponse) ProtoMessage() {}
 
 func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3064,7 +3174,7 @@ func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UploadInstanceFileResponse) GetSize() uint64 {
@@ -3098,7 +3208,7 @@ type ChangeInstanceFileRequest struct {
 
 func (x *ChangeInstanceFileRequest) Reset() {
 	*x = ChangeInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3110,7 +3220,7 @@ func (x *ChangeInstanceFileRequest) String() string {
 func (*ChangeInstanceFileRequest) ProtoMessage() {}
 
 func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3123,7 +3233,7 @@ func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ChangeInstanceFileRequest) GetInstanceId() string {
@@ -3178,7 +3288,7 @@ type ChangeInstanceFileResponse struct {
 
 func (x *ChangeInstanceFileResponse) Reset() {
 	*x = ChangeInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[37]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3190,7 +3300,7 @@ func (x *ChangeInstanceFileResponse) String() string {
 func (*ChangeInstanceFileResponse) ProtoMessage() {}
 
 func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[37]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3203,7 +3313,7 @@ func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ChangeInstanceFileResponse) GetFile() *InstanceFile {
@@ -3236,7 +3346,7 @@ type WatchInstanceFilesRequest struct {
 
 func (x *WatchInstanceFilesRequest) Reset() {
 	*x = WatchInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[38]
+	mi := &file_skerry_v1_instance_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3248,7 +3358,7 @@ func (x *WatchInstanceFilesRequest) String() string {
 func (*WatchInstanceFilesRequest) ProtoMessage() {}
 
 func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[38]
+	mi := &file_skerry_v1_instance_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3261,7 +3371,7 @@ func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WatchInstanceFilesRequest) GetInstanceId() string {
@@ -3337,7 +3447,7 @@ type WatchInstanceFilesResponse struct {
 
 func (x *WatchInstanceFilesResponse) Reset() {
 	*x = WatchInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[39]
+	mi := &file_skerry_v1_instance_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3349,7 +3459,7 @@ func (x *WatchInstanceFilesResponse) String() string {
 func (*WatchInstanceFilesResponse) ProtoMessage() {}
 
 func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[39]
+	mi := &file_skerry_v1_instance_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3362,7 +3472,7 @@ func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{39}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WatchInstanceFilesResponse) GetWatchId() string {
@@ -3394,7 +3504,7 @@ type InstanceFileEvent struct {
 
 func (x *InstanceFileEvent) Reset() {
 	*x = InstanceFileEvent{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[40]
+	mi := &file_skerry_v1_instance_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3406,7 +3516,7 @@ func (x *InstanceFileEvent) String() string {
 func (*InstanceFileEvent) ProtoMessage() {}
 
 func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[40]
+	mi := &file_skerry_v1_instance_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3419,7 +3529,7 @@ func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFileEvent.ProtoReflect.Descriptor instead.
 func (*InstanceFileEvent) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{40}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *InstanceFileEvent) GetName() string {
@@ -3497,7 +3607,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x06Ulimit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04soft\x18\x02 \x01(\x03R\x04soft\x12\x12\n" +
-	"\x04hard\x18\x03 \x01(\x03R\x04hard\"\xf7\x02\n" +
+	"\x04hard\x18\x03 \x01(\x03R\x04hard\"\x93\x03\n" +
 	"\rInstanceMount\x12\x1a\n" +
 	"\x04path\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x04path\x12#\n" +
 	"\tread_only\x18\x02 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\breadOnly\x12)\n" +
@@ -3510,7 +3620,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\rtmpfs_options\x18\t \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\ftmpfsOptions\x12'\n" +
 	"\vnull_device\x18\n" +
 	" \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\n" +
-	"nullDevice\"\xca\x02\n" +
+	"nullDevice\x12\x1a\n" +
+	"\x04copy\x18\v \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\x04copy\"\xca\x02\n" +
 	"\vMainProcess\x12&\n" +
 	"\n" +
 	"entrypoint\x18\x01 \x03(\tB\x06\xea\x84\x1c\x02\b\x05R\n" +
@@ -3560,7 +3671,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"oom_killed\x18\x18 \x01(\bR\toomKilled\x121\n" +
 	"\x06health\x18\x19 \x01(\v2\x19.skerry.v1.InstanceHealthR\x06healthB\f\n" +
 	"\n" +
-	"_exit_code\"\xd6\x02\n" +
+	"_exit_code\"\xff\x02\n" +
 	"\x14StartInstanceRequest\x12+\n" +
 	"\x04spec\x18\x01 \x01(\v2\x17.skerry.v1.InstanceSpecR\x04spec\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12'\n" +
@@ -3570,7 +3681,10 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\await_ms\x18\x06 \x01(\rH\x00R\x06waitMs\x88\x01\x01\x12\x10\n" +
 	"\x03npu\x18\a \x01(\rR\x03npu\x12)\n" +
 	"\fwait_healthy\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\vwaitHealthy\x12#\n" +
-	"\thold_main\x18\t \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\bholdMainB\n" +
+	"\thold_main\x18\t \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\bholdMain\x12'\n" +
+	"\vhold_mounts\x18\n" +
+	" \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\n" +
+	"holdMountsB\n" +
 	"\n" +
 	"\b_wait_ms\"H\n" +
 	"\x15StartInstanceResponse\x12/\n" +
@@ -3611,7 +3725,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\tcpu_limit\x18\x02 \x01(\x01R\bcpuLimit\x12!\n" +
 	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\x12,\n" +
 	"\x12memory_limit_bytes\x18\x04 \x01(\x04R\x10memoryLimitBytes\x12(\n" +
-	"\x10disk_limit_bytes\x18\x05 \x01(\x04R\x0ediskLimitBytes\"\xe9\x01\n" +
+	"\x10disk_limit_bytes\x18\x05 \x01(\x04R\x0ediskLimitBytes\"\x94\x02\n" +
 	"\x15UpdateInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x1b\n" +
@@ -3619,7 +3733,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x0enetwork_filter\x18\x03 \x01(\v2\x18.skerry.v1.NetworkFilterR\rnetworkFilter\x120\n" +
 	"\x14clear_network_filter\x18\x04 \x01(\bR\x12clearNetworkFilter\x12\x1f\n" +
 	"\vonly_extend\x18\x05 \x01(\bR\n" +
-	"onlyExtend\"I\n" +
+	"onlyExtend\x12)\n" +
+	"\fcopies_saved\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\vcopiesSaved\"I\n" +
 	"\x16UpdateInstanceResponse\x12/\n" +
 	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"K\n" +
 	"\x14PauseInstanceRequest\x12\x1f\n" +
@@ -3711,7 +3826,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x19ListInstanceFilesResponse\x12+\n" +
 	"\x04file\x18\x01 \x01(\v2\x17.skerry.v1.InstanceFileR\x04file\x121\n" +
 	"\aentries\x18\x02 \x03(\v2\x17.skerry.v1.InstanceFileR\aentries\x12\x1c\n" +
-	"\ttruncated\x18\x03 \x01(\bR\ttruncated\"\xc9\x01\n" +
+	"\ttruncated\x18\x03 \x01(\bR\ttruncated\"\xfb\x01\n" +
 	"\x1bDownloadInstanceFileRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x12\n" +
@@ -3720,9 +3835,14 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\aarchive\x18\x04 \x01(\bR\aarchive\x12\x16\n" +
 	"\x06offset\x18\x05 \x01(\x04R\x06offset\x12\x16\n" +
 	"\x06length\x18\x06 \x01(\x04R\x06length\x12\x17\n" +
-	"\aas_root\x18\a \x01(\bR\x06asRoot\"2\n" +
+	"\aas_root\x18\a \x01(\bR\x06asRoot\x120\n" +
+	"\x04copy\x18\b \x01(\v2\x14.skerry.v1.CopyQueryB\x06\xea\x84\x1c\x02\b\x06R\x04copy\"k\n" +
+	"\tCopyQuery\x12\x1e\n" +
+	"\x06volume\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\x06volume\x12\x1c\n" +
+	"\x05paths\x18\x02 \x03(\fB\x06\xea\x84\x1c\x02\b\x06R\x05paths\x12 \n" +
+	"\acontent\x18\x03 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\acontent\"2\n" +
 	"\x1cDownloadInstanceFileResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\xd2\x02\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\"\xee\x02\n" +
 	"\x18WriteInstanceFileRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x12\n" +
@@ -3734,7 +3854,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\aas_root\x18\a \x01(\bR\x06asRoot\x12S\n" +
 	"\n" +
 	"attributes\x18\b \x03(\v23.skerry.v1.WriteInstanceFileRequest.AttributesEntryR\n" +
-	"attributes\x1a=\n" +
+	"attributes\x12\x1a\n" +
+	"\x04copy\x18\t \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\x04copy\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"C\n" +
@@ -3808,7 +3929,7 @@ func file_skerry_v1_instance_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_instance_proto_rawDescData
 }
 
-var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_skerry_v1_instance_proto_goTypes = []any{
 	(*InstanceSpec)(nil),                 // 0: skerry.v1.InstanceSpec
 	(*Ulimit)(nil),                       // 1: skerry.v1.Ulimit
@@ -3841,108 +3962,110 @@ var file_skerry_v1_instance_proto_goTypes = []any{
 	(*ListInstanceFilesRequest)(nil),     // 28: skerry.v1.ListInstanceFilesRequest
 	(*ListInstanceFilesResponse)(nil),    // 29: skerry.v1.ListInstanceFilesResponse
 	(*DownloadInstanceFileRequest)(nil),  // 30: skerry.v1.DownloadInstanceFileRequest
-	(*DownloadInstanceFileResponse)(nil), // 31: skerry.v1.DownloadInstanceFileResponse
-	(*WriteInstanceFileRequest)(nil),     // 32: skerry.v1.WriteInstanceFileRequest
-	(*WriteInstanceFileResponse)(nil),    // 33: skerry.v1.WriteInstanceFileResponse
-	(*UploadInstanceFileRequest)(nil),    // 34: skerry.v1.UploadInstanceFileRequest
-	(*UploadInstanceFileResponse)(nil),   // 35: skerry.v1.UploadInstanceFileResponse
-	(*ChangeInstanceFileRequest)(nil),    // 36: skerry.v1.ChangeInstanceFileRequest
-	(*ChangeInstanceFileResponse)(nil),   // 37: skerry.v1.ChangeInstanceFileResponse
-	(*WatchInstanceFilesRequest)(nil),    // 38: skerry.v1.WatchInstanceFilesRequest
-	(*WatchInstanceFilesResponse)(nil),   // 39: skerry.v1.WatchInstanceFilesResponse
-	(*InstanceFileEvent)(nil),            // 40: skerry.v1.InstanceFileEvent
-	nil,                                  // 41: skerry.v1.InstanceSpec.LabelsEntry
-	nil,                                  // 42: skerry.v1.InstanceSpec.EnvEntry
-	nil,                                  // 43: skerry.v1.ListInstancesRequest.LabelsEntry
-	nil,                                  // 44: skerry.v1.ForkInstanceRequest.LabelsEntry
-	nil,                                  // 45: skerry.v1.InstanceFile.AttributesEntry
-	nil,                                  // 46: skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	(*NetworkFilter)(nil),                // 47: skerry.v1.NetworkFilter
-	(*HealthCheck)(nil),                  // 48: skerry.v1.HealthCheck
-	(*Interactive)(nil),                  // 49: skerry.v1.Interactive
-	(*timestamppb.Timestamp)(nil),        // 50: google.protobuf.Timestamp
-	(*ImageConfig)(nil),                  // 51: skerry.v1.ImageConfig
-	(*Image)(nil),                        // 52: skerry.v1.Image
+	(*CopyQuery)(nil),                    // 31: skerry.v1.CopyQuery
+	(*DownloadInstanceFileResponse)(nil), // 32: skerry.v1.DownloadInstanceFileResponse
+	(*WriteInstanceFileRequest)(nil),     // 33: skerry.v1.WriteInstanceFileRequest
+	(*WriteInstanceFileResponse)(nil),    // 34: skerry.v1.WriteInstanceFileResponse
+	(*UploadInstanceFileRequest)(nil),    // 35: skerry.v1.UploadInstanceFileRequest
+	(*UploadInstanceFileResponse)(nil),   // 36: skerry.v1.UploadInstanceFileResponse
+	(*ChangeInstanceFileRequest)(nil),    // 37: skerry.v1.ChangeInstanceFileRequest
+	(*ChangeInstanceFileResponse)(nil),   // 38: skerry.v1.ChangeInstanceFileResponse
+	(*WatchInstanceFilesRequest)(nil),    // 39: skerry.v1.WatchInstanceFilesRequest
+	(*WatchInstanceFilesResponse)(nil),   // 40: skerry.v1.WatchInstanceFilesResponse
+	(*InstanceFileEvent)(nil),            // 41: skerry.v1.InstanceFileEvent
+	nil,                                  // 42: skerry.v1.InstanceSpec.LabelsEntry
+	nil,                                  // 43: skerry.v1.InstanceSpec.EnvEntry
+	nil,                                  // 44: skerry.v1.ListInstancesRequest.LabelsEntry
+	nil,                                  // 45: skerry.v1.ForkInstanceRequest.LabelsEntry
+	nil,                                  // 46: skerry.v1.InstanceFile.AttributesEntry
+	nil,                                  // 47: skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	(*NetworkFilter)(nil),                // 48: skerry.v1.NetworkFilter
+	(*HealthCheck)(nil),                  // 49: skerry.v1.HealthCheck
+	(*Interactive)(nil),                  // 50: skerry.v1.Interactive
+	(*timestamppb.Timestamp)(nil),        // 51: google.protobuf.Timestamp
+	(*ImageConfig)(nil),                  // 52: skerry.v1.ImageConfig
+	(*Image)(nil),                        // 53: skerry.v1.Image
 }
 var file_skerry_v1_instance_proto_depIdxs = []int32{
-	41, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
-	47, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
-	42, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
+	42, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
+	48, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
+	43, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
 	3,  // 3: skerry.v1.InstanceSpec.main:type_name -> skerry.v1.MainProcess
-	48, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
+	49, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
 	2,  // 5: skerry.v1.InstanceSpec.mounts:type_name -> skerry.v1.InstanceMount
 	1,  // 6: skerry.v1.InstanceSpec.ulimits:type_name -> skerry.v1.Ulimit
-	49, // 7: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
-	50, // 8: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
+	50, // 7: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
+	51, // 8: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
 	0,  // 9: skerry.v1.Instance.spec:type_name -> skerry.v1.InstanceSpec
-	50, // 10: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
-	50, // 11: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
-	50, // 12: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
-	50, // 13: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
+	51, // 10: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	51, // 11: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
+	51, // 12: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
+	51, // 13: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
 	4,  // 14: skerry.v1.Instance.health:type_name -> skerry.v1.InstanceHealth
 	0,  // 15: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
 	5,  // 16: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
-	43, // 17: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
+	44, // 17: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
 	5,  // 18: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
 	5,  // 19: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
 	12, // 20: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
-	47, // 21: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
+	48, // 21: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
 	5,  // 22: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
 	5,  // 23: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
 	5,  // 24: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
 	5,  // 25: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
-	51, // 26: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
-	52, // 27: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
-	44, // 28: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
+	52, // 26: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
+	53, // 27: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
+	45, // 28: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
 	5,  // 29: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
-	52, // 30: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
-	50, // 31: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
-	45, // 32: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
+	53, // 30: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
+	51, // 31: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
+	46, // 32: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
 	27, // 33: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
 	27, // 34: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
 	27, // 35: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
-	46, // 36: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	32, // 37: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
-	27, // 38: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
-	40, // 39: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
-	27, // 40: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
-	6,  // 41: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
-	8,  // 42: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
-	10, // 43: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
-	13, // 44: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
-	15, // 45: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
-	17, // 46: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
-	19, // 47: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
-	21, // 48: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
-	23, // 49: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
-	25, // 50: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
-	28, // 51: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
-	30, // 52: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
-	32, // 53: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
-	34, // 54: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
-	36, // 55: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
-	38, // 56: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
-	7,  // 57: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
-	9,  // 58: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
-	11, // 59: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
-	14, // 60: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
-	16, // 61: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
-	18, // 62: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
-	20, // 63: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
-	22, // 64: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
-	24, // 65: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
-	26, // 66: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
-	29, // 67: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
-	31, // 68: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
-	33, // 69: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
-	35, // 70: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
-	37, // 71: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
-	39, // 72: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
-	57, // [57:73] is the sub-list for method output_type
-	41, // [41:57] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	31, // 36: skerry.v1.DownloadInstanceFileRequest.copy:type_name -> skerry.v1.CopyQuery
+	47, // 37: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	33, // 38: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
+	27, // 39: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
+	41, // 40: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
+	27, // 41: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
+	6,  // 42: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
+	8,  // 43: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
+	10, // 44: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
+	13, // 45: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
+	15, // 46: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
+	17, // 47: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
+	19, // 48: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
+	21, // 49: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
+	23, // 50: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
+	25, // 51: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
+	28, // 52: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
+	30, // 53: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
+	33, // 54: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
+	35, // 55: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
+	37, // 56: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
+	39, // 57: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
+	7,  // 58: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
+	9,  // 59: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
+	11, // 60: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
+	14, // 61: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
+	16, // 62: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
+	18, // 63: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
+	20, // 64: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
+	22, // 65: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
+	24, // 66: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
+	26, // 67: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
+	29, // 68: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
+	32, // 69: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
+	34, // 70: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
+	36, // 71: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
+	38, // 72: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
+	40, // 73: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
+	58, // [58:74] is the sub-list for method output_type
+	42, // [42:58] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instance_proto_init() }
@@ -3965,7 +4088,7 @@ func file_skerry_v1_instance_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_instance_proto_rawDesc), len(file_skerry_v1_instance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

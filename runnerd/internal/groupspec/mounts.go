@@ -24,6 +24,9 @@ const (
 	OfHost
 )
 
+// CopyPrefix starts the name of a volume with a copy of a client's files. No other name can have it.
+const CopyPrefix = "@copy-"
+
 func appendMounts(mounts []Scratch, spec *skerryv1.InstanceSpec) ([]Scratch, error) {
 	if err := instancerecord.CheckMountCount(spec); err != nil {
 		return nil, err
@@ -55,6 +58,8 @@ func mountOf(field string, m *skerryv1.InstanceMount) (Scratch, error) {
 		return s, problem.Invalid(field+".subpath", "leave it out", "applies only to a volume")
 	case !filepath.IsLocal(path.Clean(m.Subpath)) || !isPath(m.Subpath):
 		return s, problem.Invalid(field+".subpath", fmt.Sprintf("use a relative path of at most %d bytes, without ..", maxPath), "%.200q is not a path in the volume", m.Subpath)
+	case m.Copy && m.NamedVolume == "":
+		return s, problem.Invalid(field+".copy", "leave it out", "applies only to a named volume")
 	case m.TmpfsOptions != "" && !m.Tmpfs:
 		return s, problem.Invalid(field+".tmpfsOptions", "leave it out", "applies only to a tmpfs")
 	}
@@ -75,6 +80,9 @@ func (s *Scratch) setSource(m *skerryv1.InstanceMount) error {
 	switch {
 	case m.NamedVolume != "":
 		s.Kind, s.Volume, s.NoCopy = Named, m.NamedVolume, m.NoCopy
+		if m.Copy {
+			s.Volume, s.NoCopy = CopyPrefix+m.NamedVolume, true
+		}
 		if m.Subpath != "" {
 			s.Subpath = path.Clean(m.Subpath)
 		}

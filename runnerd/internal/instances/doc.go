@@ -21,6 +21,9 @@
 // A named volume is the same kind of directory, which is also its only record. It is outside Dir,
 // where an older daemon would remove it as an orphan.
 //
+// A copy of a client's files is a named volume that ends with its last instance. The layers' helper
+// accesses it from outside, so it can be filled before it is mounted, and while it is mounted read-only.
+//
 // An instance that joins another stops with it, because that one's supervisor and init serve the
 // network, and its next start has a new namespace.
 //

@@ -250,5 +250,6 @@ func (x *Instance) remove() error {
 		delete(m.byID, x.id)
 		mounts{x}.detach()
 	})
+	NamedVolumes{m}.dropCopies()
 	return nil
 }

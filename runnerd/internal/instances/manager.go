@@ -103,7 +103,8 @@ type record struct {
 	Group   string   `json:"group,omitempty"`
 	Volumes []string `json:"volumes,omitempty"`
 	// Named has the named volume of each further mount in InstanceSandbox.Scratch. It does not change either.
-	Named []string `json:"named,omitempty"`
+	Named  []string  `json:"named,omitempty"`
+	Copies copyState `json:"copies,omitzero"`
 	// Created is set once the layer exists.
 	Created bool `json:"created,omitempty"`
 	// Base is the hidden image with the files that the instance brought from another runner.

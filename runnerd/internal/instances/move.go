@@ -36,6 +36,9 @@ func (m *Manager) Export(ctx context.Context, agent, id string) (*skerryv1.Porta
 	if state := out.Instance.State; state != skerryv1.InstanceStopped {
 		return nil, nil, problem.New(connect.CodeFailedPrecondition, problem.WorkspaceBusy, "stop it", "instance %s is %s", id, state)
 	}
+	if err := (Copies{x}).awaitSaved(ctx); err != nil {
+		return nil, nil, err
+	}
 	if x.exported == "" {
 		image, err := x.snapshot(ctx, "", nil)
 		if err != nil {

@@ -50,8 +50,8 @@ func (n NamedVolumes) checkCount(status *skerryv1.Instance) error {
 	if count == 0 {
 		return nil
 	}
-	for key := range n.m.named {
-		if key.agent == status.Agent {
+	for key, v := range n.m.named {
+		if key.agent == status.Agent && !v.isCopy() {
 			count++
 		}
 	}
@@ -98,13 +98,15 @@ func (n NamedVolumes) recover() (func(), error) {
 			}
 		}
 	}
-	return func() {
-		for _, dir := range deleted {
-			if err := n.m.removeVolumes(n.m.ctx, dir); err != nil && n.m.ctx.Err() == nil {
-				n.m.cfg.Log.Warn("deleted volume not removed", "dir", dir, "err", err)
-			}
+	return func() { n.removeRetired(deleted) }, nil
+}
+
+func (n NamedVolumes) removeRetired(dirs []string) {
+	for _, dir := range dirs {
+		if err := n.m.removeVolumes(n.m.ctx, dir); err != nil && n.m.ctx.Err() == nil {
+			n.m.cfg.Log.Warn("deleted volume not removed", "dir", dir, "err", err)
 		}
-	}, nil
+	}
 }
 
 // List returns an agent's volume with a name, or all for "", in no order.
@@ -112,7 +114,7 @@ func (n NamedVolumes) List(agent, name string) (list []*skerryv1.NamedVolume) {
 	n.m.mu.Lock()
 	defer n.m.mu.Unlock()
 	for _, v := range n.m.named {
-		if v.agent == agent && (name == "" || v.name == name) {
+		if v.agent == agent && !v.isCopy() && (name == "" || v.name == name) {
 			list = append(list, &skerryv1.NamedVolume{Name: v.name, SizeBytes: uint64(v.last.Bytes), Instances: userIDs(v)})
 		}
 	}

@@ -45,7 +45,7 @@ func (m *Manager) Recover(ctx context.Context, workspaces map[string]*workspace.
 		x.saved = true
 		all = append(all, x)
 	}
-	next := []func(){m.measureVolumes, finishDeletions}
+	next := []func(){m.measureVolumes, finishDeletions, NamedVolumes{m}.dropCopies}
 	for _, x := range all { // from here on, DNS queries arrive and need all members
 		next = append(next, x.recover(ctx))
 	}

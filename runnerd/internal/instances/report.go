@@ -26,6 +26,10 @@ func (m *Manager) Report() *skerryv1.InstanceReport {
 		if x.status.State == skerryv1.InstanceStopped && !x.Deleting {
 			a.Stopped++
 		}
+		if x.run == nil && x.Copies.saving() && !x.Deleting {
+			summary.Live++
+			continue
+		}
 		if x.run == nil {
 			summary.Stopped++
 			continue
@@ -46,7 +50,9 @@ func (m *Manager) Report() *skerryv1.InstanceReport {
 		a := cmp.Or(agents[v.agent], &skerryv1.AgentInstances{Agent: v.agent})
 		agents[v.agent] = a
 		a.DiskBytes += uint64(v.last.Bytes)
-		a.NamedVolumes = append(a.NamedVolumes, v.name)
+		if !v.isCopy() {
+			a.NamedVolumes = append(a.NamedVolumes, v.name)
+		}
 	}
 	for _, a := range agents {
 		slices.Sort(a.NamedVolumes)

@@ -53,6 +53,7 @@ func (q Resume) Apply(ctx context.Context, x *Instance) error {
 	if err := x.awaitEnd(ctx, ending); err != nil {
 		return err
 	}
+	x.update(Copies{x}.release)
 	if release {
 		if _, err := x.Await(ctx, startWait); err != nil {
 			return err

@@ -29,6 +29,8 @@ type run struct {
 	process  *supervised.Process
 	// done is closed when the instance has ended.
 	done chan struct{}
+	// released is closed when a hold of its mounts ends.
+	released chan struct{}
 	// alive ends with the sandbox. serving is held while the main process is being started.
 	alive    context.Context //nolint:containedctx // lifetime of serve
 	endAlive context.CancelFunc
@@ -52,7 +54,7 @@ type run struct {
 }
 
 func newRun(x *Instance) *run {
-	r := &run{instance: x, started: make(chan struct{}), done: make(chan struct{}), checked: make(chan struct{})}
+	r := &run{instance: x, started: make(chan struct{}), done: make(chan struct{}), checked: make(chan struct{}), released: make(chan struct{})}
 	r.process = supervised.New(supervised.Config{Sandbox: ownSandbox{x}, Serves: true, Log: x.m.cfg.Log.With("instance", x.id)})
 	r.alive, r.endAlive = context.WithCancel(x.m.ctx)
 	r.markChecked = sync.OnceFunc(func() { close(r.checked) })
@@ -135,6 +137,9 @@ func (r *run) boot() error {
 		}
 	})
 	if err := cmp.Or(prepare(ctx), ctx.Err()); err != nil {
+		return err
+	}
+	if err := (Copies{x}).awaitRelease(ctx, r); err != nil {
 		return err
 	}
 	if err := r.enterWorkspace(ctx); err != nil {
@@ -244,6 +249,7 @@ func (r *run) end(exit supervisor.Exit, lost bool) {
 	m.usage.countEnd(x.agent, r, exit)
 	code, oomKilled := mainProcess{x}.result(exit)
 	r.leaveWorkspace()
+	Copies{x}.endRun(lost || exit.Kind == supervisor.KindLost)
 	r.process.Forget(x.dir("run"))
 	ephemeral := false
 	x.update(func() {

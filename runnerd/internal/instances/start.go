@@ -38,7 +38,9 @@ type Request struct {
 	DiskLimit int64
 	Main      Main
 	Group     groupspec.Parsed
-	Profile   supervisor.Profile
+	// HoldMounts delays the sandbox until a Resume.
+	HoldMounts bool
+	Profile    supervisor.Profile
 }
 
 // Known returns the instance that an earlier request with this key started, or nil.
@@ -98,7 +100,7 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (record, error) {
 	}
 	l.Instance = &live.Instance{ID: status.Id, Dir: filepath.Join(m.cfg.Dir, status.Id, "run"), Sandbox: &live.InstanceSandbox{UID: uid, SudoUser: status.Spec.SudoUser, Limits: l.Resources}}
 	l.Resources = live.Resources{Family: l.Resources.Family}
-	r := record{Launch: l, Main: req.Main, Request: req.Hash, DiskLimit: req.DiskLimit}
+	r := record{Launch: l, Main: req.Main, Request: req.Hash, DiskLimit: req.DiskLimit, Copies: copyState{Held: req.HoldMounts}}
 	box := l.Instance.Sandbox
 	box.Hostname, box.Hosts, box.ReadOnlyRoot = status.Spec.Hostname, req.Group.Hosts, status.Spec.ReadOnlyRoot
 	box.Profile, box.CPUShares = req.Profile, status.Spec.CpuShares

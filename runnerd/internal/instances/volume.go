@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"sync"
 	"time"
 
 	"skerry.internal/internal/layer"
@@ -16,6 +17,8 @@ type volume struct {
 	m *Manager
 	// id stands for it in Layer.Instance.
 	id, agent, name, dir string
+	// identifying is held while a copy gets its ID.
+	identifying sync.Mutex
 
 	// The Manager's lock guards these. users has the instances that mount it, and whether they can write.
 	users map[*Instance]bool

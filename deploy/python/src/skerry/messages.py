@@ -2130,6 +2130,19 @@ class DownloadInstanceFileResponse(Message):
     data: bytes = b""
 
 
+class CopyQuery(Message):
+    """CopyQuery selects a part of a copy. The data has the format of skerry docker."""
+
+    volume: str = ""
+    """The named_volume of a mount that has copy set."""
+
+    paths: Sequence[bytes] = ()
+    """Relative paths of the trees to list. Empty: send the volume's identity."""
+
+    content: bool = False
+    """Send the content of the regular files at those paths instead."""
+
+
 class WriteInstanceFileResponse(Message):
     """WriteInstanceFileResponse."""
 
@@ -2249,6 +2262,10 @@ class InstanceMount(Message):
 
     null_device: bool = False
     """Mount /dev/null, which hides a file."""
+
+    copy: bool = False
+    """named_volume is a copy of a client's files, as skerry docker makes them. Each runner has its own
+    volume of that name, which is not listed, and is deleted with the last instance that mounts it."""
 
 
 class Ulimit(Message):

@@ -1606,6 +1606,7 @@ class InstanceFileService:
         offset: int = 0,
         length: int = 0,
         as_root: bool = False,
+        copy: m.CopyQuery | None = None,
     ) -> Iterator[m.DownloadInstanceFileResponse]:
         """DownloadInstanceFile streams a file, or a directory as a tar archive.
 
@@ -1613,6 +1614,7 @@ class InstanceFileService:
         archive: Send a directory's content as a tar archive with relative names.
         offset: Part of a file to send. A length of 0 means the rest.
         as_root: See ListInstanceFilesRequest.
+        copy: Read a copy that the instance mounts, in any state. Of the other fields, only instance_id applies.
         """
         return self._link.stream(
             "skerry.v1.InstanceFileService/DownloadInstanceFile",
@@ -1624,6 +1626,7 @@ class InstanceFileService:
                 "offset": offset or None,
                 "length": length or None,
                 "asRoot": as_root or None,
+                "copy": copy,
             },
             m.DownloadInstanceFileResponse,
         )
@@ -1639,6 +1642,7 @@ class InstanceFileService:
         data: bytes = b"",
         as_root: bool = False,
         attributes: Mapping[str, str] | None = None,
+        copy: str = "",
     ) -> m.WriteInstanceFileResponse:
         """WriteInstanceFile is UploadInstanceFile for content that fits in one message.
 
@@ -1648,6 +1652,7 @@ class InstanceFileService:
         data: At most 8 MiB.
         as_root: Access the files as root. user still gives "~", and owns what is written or created.
         attributes: Extended attributes of a file, as in InstanceFile.
+        copy: The data has changes to this volume, as in CopyQuery. Of the other fields, only instance_id applies.
         """
         return self._link.call(
             "skerry.v1.InstanceFileService/WriteInstanceFile",
@@ -1660,6 +1665,7 @@ class InstanceFileService:
                 "data": data or None,
                 "asRoot": as_root or None,
                 "attributes": attributes or None,
+                "copy": copy or None,
             },
             m.WriteInstanceFileResponse,
         )
@@ -1802,6 +1808,7 @@ class InstanceService:
         npu: int = 0,
         wait_healthy: bool = False,
         hold_main: bool = False,
+        hold_mounts: bool = False,
     ) -> m.StartInstanceResponse:
         """StartInstance creates an instance and waits up to wait_ms for it to run.
 
@@ -1813,6 +1820,7 @@ class InstanceService:
         npu: Choose a runner that has at least this many devices. The instance holds none.
         wait_healthy: Also wait, within wait_ms, while its health is "starting".
         hold_main: Run without the main process and the health check until ResumeInstance, so that files can be copied first.
+        hold_mounts: Stay "starting" until ResumeInstance, so that copies can be filled before they are mounted.
         """
         return self._link.start(
             "skerry.v1.InstanceService/StartInstance",
@@ -1826,6 +1834,7 @@ class InstanceService:
                 "npu": npu or None,
                 "waitHealthy": wait_healthy or None,
                 "holdMain": hold_main or None,
+                "holdMounts": hold_mounts or None,
             },
             m.StartInstanceResponse,
         )
@@ -1906,6 +1915,7 @@ class InstanceService:
         network_filter: m.NetworkFilter | None = None,
         clear_network_filter: bool = False,
         only_extend: bool = False,
+        copies_saved: bool = False,
     ) -> m.UpdateInstanceResponse:
         """UpdateInstance renews the timeout or changes the network filter.
 
@@ -1913,6 +1923,7 @@ class InstanceService:
         network_filter: Replaces the filter. Open connections that it does not allow are closed.
         clear_network_filter: Removes the filter, so that the whole policy applies.
         only_extend: Apply timeout_s only if that is later than the current end.
+        copies_saved: The client has saved the changes in a stopped instance's copies, so a drain may move it without them.
         """
         return self._link.call(
             "skerry.v1.InstanceService/UpdateInstance",
@@ -1922,6 +1933,7 @@ class InstanceService:
                 "networkFilter": network_filter,
                 "clearNetworkFilter": clear_network_filter or None,
                 "onlyExtend": only_extend or None,
+                "copiesSaved": copies_saved or None,
             },
             m.UpdateInstanceResponse,
         )
