@@ -49,10 +49,10 @@ func TestDockerClientsAreRefusedOrWarned(t *testing.T) {
 		docker run --rm -q --cap-add SYS_ADMIN --sysctl net.core.somaxconn=99 $IMAGE grep CapEff /proc/self/status 2>&1
 		echo plain $(docker run --rm --init $IMAGE true 2>&1).; stat -c %a ${DOCKER_HOST#unix://}`,
 		"--privileged", "--network host", "--pid host", "--ipc host", "--uts host", "--userns host", "Docker socket", "SYS_ADMIN", "Sysctls", "00000000a80425fb", "plain .\n600")
-	s.Expect(`docker create -v $PWD:/w:ro $IMAGE true 2>&1
+	s.Expect(`fails docker run --rm -v $PWD:/w:ro $IMAGE touch /w/f
 		SKERRY_TOKEN=`+s.Machines.D.MachinesOf(t, "ann").Token+`
 		fails skerry docker --runner wrong -- true; fails skerry docker --network private -- true; skerry docker --runner local --network open -- echo ran`,
-		"read-only bind", "--runner: ", "one of: local\n", "--network: ", "one of: none, open\n", "ran")
+		"Read-only file system", "--runner: ", "one of: local\n", "--network: ", "one of: none, open\n", "ran")
 }
 
 func TestDockerClientsMountAndLease(t *testing.T) {

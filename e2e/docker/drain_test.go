@@ -11,7 +11,7 @@ import (
 
 func TestDockerClientsGetTheirFilesDuringADrain(t *testing.T) {
 	t.Parallel()
-	s := dockertest.New(t, "", nil)
+	s := siteWithCopies(t, dockertest.Root)
 	s.Expect(until+`for c in early late; do
 			docker run -dq --name $c -v $PWD/$c:/logs $IMAGE sh -c "trap 'echo $c >/logs/out; exit' TERM; touch /up; sleep 1000 & wait"; until_ok docker exec $c ls /up
 		done
@@ -20,24 +20,26 @@ func TestDockerClientsGetTheirFilesDuringADrain(t *testing.T) {
 		"\nearly\nearly\n", "got late\n")
 }
 
+// A copy back needs no instance, so the quota does not delay it.
 func TestDockerClientsRepeatAFailedCopy(t *testing.T) {
 	t.Parallel()
-	s := dockertest.New(t, "", nil)
+	s := siteWithCopies(t, dockertest.Root)
 	devtest.WriteFile(t, filepath.Join(s.Dir, "task"), until+`quota() { SKERRY_TOKEN=$admin skerry quota set --agent ann --instances $1 >/dev/null; }
 		docker run -dq --name job -v $PWD/logs:/logs $IMAGE sh -c "trap 'echo result >/logs/out; exit 0' TERM; touch /up; sleep 1000 & wait"; until_ok docker exec job ls /up
-		quota 0; docker stop job || docker stop job || docker rm job || docker inspect -f '{{.State.ExitCode}}' job
-		quota 1; docker wait job; cat logs/out; docker rm job; docker inspect job || docker inspect a/b || true`)
+		quota 0; echo mine >logs/out; docker stop job || docker stop job || docker rm job || docker inspect -f '{{.State.ExitCode}}' job
+		mv logs/out mine; docker wait job; cat logs/out mine; docker rm job; docker inspect job || docker inspect a/b || true`)
 	s.Expect(`admin=$SKERRY_TOKEN SKERRY_TOKEN=`+s.Machines.D.MachinesOf(t, "ann").Token+` skerry docker --name ann -- bash -ec '. ./task 2>&1'`,
-		"not copied back", "not copied back", "force the removal", "\n255\n0\nresult\njob\n", "no such object: job", "no such object: a/b")
+		"not copied back", "not copied back", "force the removal", "\n255\n0\nresult\nmine\njob\n", "no such object: job", "no such object: a/b")
 }
 
 func TestDockerClientsSpreadAndMigrate(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one", "two")
-	l := dockertest.Listen(t, []string{"SKERRY_ENDPOINT=" + a.Ready.Endpoint, "SKERRY_TOKEN=" + a.Ready.Token, "ARCHIVE=" + imagetest.Bash(t).ArchiveFile(t, "own")})
+	l := dockertest.Listen(t, []string{copyBinds, "SKERRY_ENDPOINT=" + a.Ready.Endpoint, "SKERRY_TOKEN=" + a.Ready.Token, "ARCHIVE=" + imagetest.Bash(t).ArchiveFile(t, "own")})
 	l.Expect(until+`skerry image load --runner one --name own $ARCHIVE
 		docker run -d --name job -v $PWD/logs:/logs own sh -c "trap 'echo result >/logs/out; exit' TERM; touch /up; sleep 1000 & wait"; until_ok docker exec job ls /up
-		for _ in $(seq 40); do docker run -d -l more own sleep 1000; done >/dev/null
+		for _ in $(seq 40); do docker run -d -l more -v $PWD/shared:/shared own sleep 1000; done >/dev/null
 		skerry instance list | grep -ow 'one\|two' | sort -u; docker rm -f $(docker ps -qf label=more) >/dev/null
-		skerry runner drain one --migrate --deadline 0s; docker wait job || true; echo got $(cat logs/out)`, "one\ntwo\n", "got result\n")
+		skerry runner drain one --migrate --deadline 0s; docker wait job || true; echo got $(cat logs/out)
+		docker start job; docker exec job cat /logs/out`, "one\ntwo\n", "got result\njob\nresult\n")
 }

@@ -8,7 +8,7 @@ import (
 
 func TestDockerClientsCopyFiles(t *testing.T) {
 	t.Parallel()
-	s := dockertest.New(t, "", nil)
+	s := siteWithCopies(t, dockertest.Root)
 	s.Expect(`mkdir -p bound tree/sub; echo one >tree/sub/a; ln -s sub/a tree/link; echo old | tee bound/{kept,removed} >/dev/null
 		docker run -d --name box -v $PWD/bound:/bound $IMAGE sleep 1000 >/dev/null
 		docker cp tree box:new; docker cp tree/. box:/bound; docker cp box:new back; docker cp -L box:/new/link followed

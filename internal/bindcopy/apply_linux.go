@@ -79,12 +79,11 @@ func (p place) vacate(e Entry) error {
 	return err
 }
 
-// ownerOf keeps the owner of a name that exists.
 func (v Volume) ownerOf(p place, e Entry) (uid, gid int) {
-	st, err := p.stat()
-	if e.Owner != nil && (err != nil || e.Was.Type == Missing) {
+	if e.Owner != nil {
 		return v.OnDisk(e.Owner.UID, e.Owner.GID)
 	}
+	st, err := p.stat()
 	if err != nil {
 		st, err = place{dir: p.dir}.stat()
 	}

@@ -76,7 +76,7 @@ type Entry struct {
 	Was Stamp `json:",omitzero"`
 	// InPlace keeps a file's inode, which mounts and open descriptors refer to.
 	InPlace bool `json:",omitempty"`
-	// Owner is that of a new name. By default, it is that of the directory.
+	// Owner is by default that of the name, or else of its directory.
 	Owner *Owner `json:",omitempty"`
 	// TakeFrom makes the change only give the files of these users, at and below the name, to Owner.
 	TakeFrom []int `json:",omitempty"`

@@ -95,28 +95,30 @@ class Files(unittest.TestCase):
         script = "cd d; echo first >both; rm -r removed dir; touch touched; echo; read line"
         stream = box.exec_run(["sh", "-c", script], stdin=True, socket=True).output
         stream.read(1)
-        inside(other, "cd d; for f in both removed touched dir/new; do echo second >$f; done")
+        here("cd d; for f in both removed touched dir/new; do echo second >$f; done")
         os.write(stream.fileno(), b"\n")
-        stream.read()
-        show, want = "cd d; cat both both.conflict-* removed touched*; ls dir", "first second second second new"
-        self.assertEqual([here(show), inside(box, show), inside(other, show)], [want] * 3)
+        self.assertIn(b"conflict", stream.read())
+        self.assertEqual(here("cd d; cat both dir/old; mv both both.mine"), "second old")
+        show, want = "cd d; cat both both.mine removed touched*; ls dir", "first second second second new"
+        self.assertEqual([inside(box, show), inside(other, show), here(show)], [want] * 3)
 
     def test_nested_mounts(self) -> None:
         here("mkdir d/in inner; echo hidden >d/in/x; echo 1 >one; echo 2 >fixed")
         inside(self.start("kept:/v"), "echo volume >/v/x")
         box = self.start("./d:/home", "./inner:/home/in", "./one:/home/one", "./fixed:/fixed:ro", "kept:/home/deep/v")
-        self.assertEqual(inside(box, "cd home; echo * in/*; cat deep/v/x /fixed; for f in in/x one /fixed; do echo 3 >>$f; done"), "deep in one in/* volume 2")
-        self.assertEqual(here("find d -type f; cat d/in/x inner/x one fixed"), "d/in/x hidden 3 1 3 2")
+        self.assertEqual(inside(box, "cd home; echo * in/*; cat deep/v/x /fixed; for f in in/x one; do echo 3 >>$f; done"), "deep in one in/* volume 2")
+        self.assertIn("Read-only", inside(box, "! touch /fixed"))
+        self.assertEqual(here("find d -type f -size +0; cat d/in/x inner/x one fixed"), "d/in/x hidden 3 1 3 2")
 
     def test_nothing_leaves_the_directory(self) -> None:
         here("mkdir outside d/sub d/second; ln -s ../outside d/link; echo kept >outside/x; touch d/sub/x")
         box = self.start("./d:/d", "./d/second:/second")
         inside(box, "cd d; rm -r link sub second; mkdir link; echo new >link/x; chmod 6755 link/x; mkfifo pipe; ln -s ../outside sub; ln -s ../outside second")
-        inside(box, "echo new >/second/x")
+        inside(box, "! touch /second/x")
         self.assertEqual(here("cat outside/*; ls d; stat -c %a d/link/x"), "kept link second sub 755")
         code, output = box.exec_run("truncate -s 17G /d/huge")
         self.assertEqual((code != 0, b"16 GiB" in output, os.path.exists("d/huge")), (True, True, False))
-        inside(box, "rm -r /d")
+        inside(box, "rm /d/huge; ! mv /d /moved")
         self.assertEqual([here("cat d/link/x"), inside(box, "cat d/link/x")], ["new"] * 2)
 
     def test_exec_that_outlives_the_container(self) -> None:

@@ -118,10 +118,13 @@ func (l *Listener) CleanUp(ctx context.Context) error {
 	_ = l.server.Close()
 	err := l.table.RemoveAll(ctx)
 	l.stop()
-	if err != nil {
-		return err
+	if err == nil {
+		return l.state.erase(ctx, l.api)
 	}
-	return l.state.erase(ctx, l.api)
+	if kept, _ := containers.Kept(filepath.Join(l.state.dir, "containers")); len(kept) > 0 {
+		return l.state.keep(kept)
+	}
+	return err
 }
 
 // Close leaves the containers running until their lease ends.

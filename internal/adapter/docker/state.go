@@ -11,14 +11,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"connectrpc.com/connect"
 	"github.com/gofrs/flock"
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/records"
 	"skerry.internal/internal/lazyre"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 const (
@@ -118,25 +116,6 @@ func (s *state) listen() (net.Listener, error) {
 		return nil, err
 	}
 	return socket, os.Chmod(name, 0o600)
-}
-
-// erase deletes all of the listener's instances, also those of builds, and then its files.
-func (s *state) erase(ctx context.Context, api *client.Client) error {
-	for more := true; more; {
-		page, err := protocol.Call(ctx, api.Instances.ListInstances, &skerryv1.ListInstancesRequest{Labels: s.labels()})
-		if err != nil {
-			return err
-		}
-		for _, in := range page.Instances {
-			_, err := protocol.Call(ctx, api.Instances.DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: in.Id})
-			if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
-				return err
-			}
-		}
-		more = page.NextPageToken != ""
-	}
-	s.close() // NFS and Windows keep a file that is open
-	return errors.Join(os.RemoveAll(filepath.Dir(s.socketPath())), os.RemoveAll(s.dir))
 }
 
 // sweepOthers erases the temporary listeners that were killed. Locks are trusted only on their own host.

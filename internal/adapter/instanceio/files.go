@@ -77,8 +77,13 @@ func (f Files) Walk(ctx context.Context, path string, depth uint32, most int) (*
 // Open streams a file, or with archive a directory's content as an untrusted tar archive.
 // The caller closes the result.
 func (f Files) Open(ctx context.Context, path string, archive bool) (io.ReadCloser, error) {
+	return f.Download(ctx, &skerryv1.DownloadInstanceFileRequest{InstanceId: f.Instance, User: f.User, AsRoot: f.AsRoot, Path: path, Archive: archive})
+}
+
+// Download is Open for a complete request.
+func (f Files) Download(ctx context.Context, req *skerryv1.DownloadInstanceFileRequest) (io.ReadCloser, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	stream, err := f.API.DownloadInstanceFile(ctx, connect.NewRequest(&skerryv1.DownloadInstanceFileRequest{InstanceId: f.Instance, User: f.User, AsRoot: f.AsRoot, Path: path, Archive: archive}))
+	stream, err := f.API.DownloadInstanceFile(ctx, connect.NewRequest(req))
 	if err != nil {
 		cancel()
 		return nil, err

@@ -100,7 +100,12 @@ func (a *app) runWithDocker(ctx context.Context, l *docker.Listener, args []stri
 	result := a.superviseChild(child, signals)
 	ctx, stop := signal.NotifyContext(context.WithoutCancel(ctx), os.Interrupt)
 	defer stop()
-	if err := l.CleanUp(ctx); err != nil {
+	switch err := l.CleanUp(ctx); {
+	case errors.Is(err, docker.ErrKept) && result == nil:
+		return err
+	case errors.Is(err, docker.ErrKept):
+		fmt.Fprintf(a.stderr, "skerry: %s\n", err)
+	case err != nil:
 		fmt.Fprintf(a.stderr, "skerry: some containers stay until their lease ends: %s\n", display.OneLine(display.Message(err)))
 	}
 	return result

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net/http"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -33,11 +32,17 @@ type record struct {
 	Mounts  []container.MountPoint
 	Binds   []files.Bind
 	Mounted []*skerryv1.InstanceMount
-	Chips   uint32
+	// Anonymous are the volumes that docker rm -v removes.
+	Anonymous []string
+	Chips     uint32
+	// Format is at most recordFormat.
+	Format int
 
 	// Requested is set before the first call that may create the Instance.
 	Requested bool
 	Instance  string
+	// Held is set while the instance may be waiting for its first copies. Its main process has not started.
+	Held bool
 	// StartKey is set while a call may start the main process. A later listener repeats that call.
 	StartKey string
 	// Runs are the executions of its main process.
@@ -102,9 +107,8 @@ type box struct {
 	// busy is held while the instance is started, prepared for file calls, or removed. It guards ports.
 	busy  sync.Mutex
 	ports ports
-	// copying orders the calls of binds.
+	// copying orders the transfers of its copies.
 	copying sync.Mutex
-	binds   *files.Binds
 	saving  sync.Mutex
 
 	// The table's lock guards these. changed is closed at the record's next change.
@@ -116,31 +120,8 @@ type box struct {
 
 func newBox(t *Table, r record) (*box, error) {
 	b := &box{t: t, id: r.ID, record: r, changed: make(chan struct{}), abort: func() {}}
-	return b, b.openBinds()
+	return b, adopt(b)
 }
-
-// openBinds also names the other mounts, which the copy of a bind above them must leave alone.
-func (b *box) openBinds() error {
-	r := b.get()
-	binds := slices.Clone(r.Binds)
-	for _, m := range r.Mounted {
-		binds = append(binds, files.Bind{Target: m.Path})
-	}
-	for _, dir := range r.plainDirs() {
-		if !slices.ContainsFunc(r.Binds, func(bind files.Bind) bool { return strings.HasPrefix(bind.Target, dir+"/") }) {
-			binds = append(binds, files.Bind{Target: dir})
-		}
-	}
-	opened, err := files.OpenBinds(b.bindsFile(), binds, b.t.cfg.Warn)
-	if err == nil {
-		b.copying.Lock()
-		defer b.copying.Unlock()
-		b.binds = opened
-	}
-	return err
-}
-
-func (b *box) bindsFile() string { return filepath.Join(b.t.cfg.Dir, b.id+".binds") }
 
 // get returns a copy of the record.
 func (b *box) get() *record {

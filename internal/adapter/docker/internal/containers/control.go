@@ -98,7 +98,10 @@ func remove(b *box, w http.ResponseWriter, r *http.Request) error {
 	if protocol.Bool(r, "link") {
 		return protocol.Unsupported("links", "remove the container instead")
 	}
-	return changed(w, true, lifecycle{b}.remove(b.t.ctx, protocol.Bool(r, "force")))
+	force, now := protocol.Bool(r, "force"), b.get()
+	// Only a failure that the client can know about is discarded.
+	q := removal{kill: force, discard: force && now.Uncopied != nil, volumes: protocol.Bool(r, "v") || now.HostConfig.AutoRemove}
+	return changed(w, true, q.apply(b.t.ctx, b))
 }
 
 // setPaused serves pause and unpause.
@@ -145,7 +148,9 @@ func wait(b *box, w http.ResponseWriter, r *http.Request) error {
 			return r.ends > before.ends || !r.live() && r.Status != container.StateRestarting
 		},
 		container.WaitConditionNextExit: func(r *record) bool { return r.ends > before.ends },
-		container.WaitConditionRemoved:  func(r *record) bool { return r.removed },
+		container.WaitConditionRemoved: func(r *record) bool {
+			return r.removed || r.HostConfig.AutoRemove && r.Uncopied != nil && r.ends > before.ends
+		},
 	}[condition]
 	if !known {
 		return invalid("invalid condition: %.64q; use not-running, next-exit or removed", condition)

@@ -16,7 +16,6 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
-	"skerry.internal/internal/adapter/docker/internal/files"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/streams"
 	"skerry.internal/internal/adapter/instanceio"
@@ -140,7 +139,7 @@ func (e *exec) submit(r *record, q container.ExecStartRequest) error {
 	if r.Status != container.StateRunning || r.Ending {
 		return r.notRunning()
 	}
-	if err := (instance{e.b}).copyBinds(ctx, (*files.Binds).Push); err != nil {
+	if err := (copies{e.b}).push(ctx); err != nil {
 		return err
 	}
 	env := variables(c.Env)
@@ -186,13 +185,20 @@ func (e *exec) finish(before *record, conn *streams.Conn, out *streams.Output) i
 // copyBack leaves the work to the container's end, if that has come, and waits out a pause.
 func (e *exec) copyBack(before *record) error {
 	for ctx := e.b.t.ctx; ; {
-		err := instance{e.b}.copyBinds(ctx, (*files.Binds).Pull)
+		err := copies{e.b}.pull(ctx)
 		if now := e.b.get(); err != nil && now.ends > before.ends && now.Error == "" {
 			return nil
 		} else if now.ends > before.ends || problem.Of(err).GetReason() != problem.InstanceNotRunning || !pause.For(ctx, retryPause/10) {
-			return err
+			return notCopiedBack(err)
 		}
 	}
+}
+
+func notCopiedBack(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("bind mounts were not copied back: %w. The container keeps its files, and its next exec or its stop tries again", err)
 }
 
 func (e *exec) end(code int) {

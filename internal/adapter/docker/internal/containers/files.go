@@ -15,13 +15,15 @@ import (
 func archive(b *box, w http.ResponseWriter, r *http.Request) error {
 	i, upload := instance{b}, r.Method == http.MethodPut
 	serve := func() error {
-		if err := i.copyBinds(r.Context(), (*files.Binds).Push); err != nil {
-			return err
+		if now := b.get(); now.live() && !now.Ending {
+			if err := (copies{b}).push(r.Context()); err != nil {
+				return err
+			}
 		}
 		if err := files.ServeArchive(w, r, i.files()); err != nil || !upload {
 			return err
 		}
-		if err := i.copyBinds(r.Context(), (*files.Binds).Pull); err != nil && !hasEnded(err) {
+		if err := (copies{b}).pull(r.Context()); err != nil && !hasEnded(err) {
 			b.warn("bind mounts not copied back", err)
 			panic(http.ErrAbortHandler)
 		}
@@ -48,12 +50,7 @@ func archive(b *box, w http.ResponseWriter, r *http.Request) error {
 	case now.live():
 		return serve()
 	}
-	return i.whileHeld(func() error {
-		if err := makeDirs(r.Context(), i.files(), b.get().plainDirs()); err != nil {
-			return err
-		}
-		return serve()
-	})
+	return i.whileHeld(serve)
 }
 
 func commit(b *box, w http.ResponseWriter, r *http.Request) error {
@@ -66,8 +63,8 @@ func commit(b *box, w http.ResponseWriter, r *http.Request) error {
 		if err := (instance{b}).whileHeld(func() error { return nil }); err != nil {
 			return err
 		}
-	case len(now.Binds) > 0:
-		b.t.cfg.Warn("A commit includes the files of bind mounts, because those are copies")
+	case b.t.copies.InLayer(b.id):
+		b.t.cfg.Warn("A commit includes the files of bind mounts, because an earlier release created the container")
 	}
 	now := b.get()
 	id, err := b.t.cfg.Images.Commit(r, now.Instance, &now.Config)

@@ -8,7 +8,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/adapter/docker/internal/files"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/pause"
@@ -55,17 +54,49 @@ const (
 )
 
 // boot creates or resumes the instance, and returns it when it is no longer starting.
-func (i instance) boot(ctx context.Context, why purpose) (in *skerryv1.Instance, err error) {
+func (i instance) boot(ctx context.Context, why purpose) (*skerryv1.Instance, error) {
 	id, err := i.id(ctx)
 	if err != nil {
 		return nil, err
 	}
-	call := i.resume(id, why)
 	if id == "" {
-		if call, err = i.create(ctx, why != forMain); err != nil {
+		in, err := i.first(ctx, why)
+		if err != nil {
 			return nil, err
 		}
+		if !i.b.get().Held {
+			return i.settle(ctx, in)
+		}
 	}
+	if err := copies(i).fill(ctx, why); err != nil {
+		return nil, err
+	}
+	return i.wake(ctx, why)
+}
+
+// first creates the instance, with a copy of each of the record's Binds.
+func (i instance) first(ctx context.Context, why purpose) (*skerryv1.Instance, error) {
+	if err := upgrade(ctx, i.b); err != nil {
+		return nil, err
+	}
+	call, err := i.create(ctx, why != forMain)
+	if err != nil {
+		return nil, err
+	}
+	return i.send(ctx, call)
+}
+
+// wake is boot for an instance that exists, and leaves its copies as they are.
+func (i instance) wake(ctx context.Context, why purpose) (*skerryv1.Instance, error) {
+	in, err := i.send(ctx, i.resume(i.b.get().Instance, why))
+	if err != nil {
+		return nil, err
+	}
+	return i.settle(ctx, in)
+}
+
+// send repeats a call while the runners are full.
+func (i instance) send(ctx context.Context, call bootCall) (in *skerryv1.Instance, err error) {
 	for lookups := 0; ; {
 		in, err = instanceio.Retry(ctx, func(first bool) (*skerryv1.Instance, error) { return call(ctx, first) })
 		p := problem.Of(err)
@@ -82,7 +113,7 @@ func (i instance) boot(ctx context.Context, why purpose) (in *skerryv1.Instance,
 		return nil, err
 	}
 	i.b.update(func(r *record) { r.Instance = in.Id })
-	return i.settle(ctx, in)
+	return in, nil
 }
 
 const maxLookups = 5
@@ -117,6 +148,9 @@ func (i instance) create(ctx context.Context, holdMain bool) (bootCall, error) {
 		return nil, err
 	}
 	req := &skerryv1.StartInstanceRequest{Spec: spec, Runner: cfg.Runner, IdempotencyKey: i.key(), FirstUse: !r.Requested, Npu: r.Chips, HoldMain: holdMain}
+	if err := copies(i).addTo(req); err != nil {
+		return nil, err
+	}
 	if err := i.b.t.placeGroup(ctx, req); err != nil {
 		return nil, err
 	}
@@ -140,19 +174,18 @@ func (i instance) settle(ctx context.Context, in *skerryv1.Instance) (*skerryv1.
 	return in, nil
 }
 
-// hold runs the instance without its main process.
-func (i instance) hold(ctx context.Context, why purpose) error {
-	in, err := i.boot(ctx, why)
+func mustRun(in *skerryv1.Instance, err error) error {
 	if err != nil {
 		return err
 	}
 	return instanceio.Started(in)
 }
 
-// holdFor repeats work that was ended by a stop, because the request for an earlier run's can arrive late.
+// holdFor runs the instance without its main process. It repeats work that was ended by a stop, because
+// the request for an earlier run's can arrive late.
 func (i instance) holdFor(ctx context.Context, why purpose, work func() error) (err error) {
 	for range 3 {
-		if err = i.hold(ctx, why); err == nil {
+		if err = mustRun(i.wake(ctx, why)); err == nil {
 			err = work()
 		}
 		ended, ok := errors.AsType[*instanceio.NotStartedError](err)
@@ -170,8 +203,8 @@ func (i instance) halt() {
 	if id != "" {
 		var res *skerryv1.StopInstanceResponse
 		res, err = protocol.Call(ctx, i.api().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: id, TimeoutS: new(uint32(0))})
-		if res.GetInstance().GetState() == skerryv1.InstanceFailed && len(i.b.get().Runs) == 0 {
-			err = i.reset(ctx)
+		if r := i.b.get(); (res.GetInstance().GetState() == skerryv1.InstanceFailed || r.Held) && len(r.Runs) == 0 {
+			err = i.delete(ctx)
 		}
 	}
 	if err != nil && !isGone(err) {
@@ -181,11 +214,19 @@ func (i instance) halt() {
 
 // whileHeld serves file calls for a container that does not run.
 func (i instance) whileHeld(use func() error) error {
-	defer i.halt()
-	if err := i.hold(i.b.t.ctx, forFiles); err != nil {
+	defer i.rest()
+	if err := mustRun(i.boot(i.b.t.ctx, forFiles)); err != nil {
 		return err
 	}
 	return use()
+}
+
+// rest is halt for an instance whose copies may have changed.
+func (i instance) rest() {
+	i.halt()
+	if r := i.b.get(); len(r.Binds) > 0 && r.Uncopied == nil && copyBack(i.b) != nil {
+		i.b.note(func(*record) {})
+	}
 }
 
 func (i instance) delete(ctx context.Context) error {
@@ -196,16 +237,11 @@ func (i instance) delete(ctx context.Context) error {
 	if err != nil && !isGone(err) {
 		return err
 	}
-	i.b.note(func(r *record) { r.Instance = "" })
-	return os.RemoveAll(i.b.bindsFile())
-}
-
-// reset makes the next start copy all bind mounts into a new instance.
-func (i instance) reset(ctx context.Context) error {
-	if err := i.delete(ctx); err != nil {
+	i.b.note(func(r *record) { r.Instance, r.Held = "", false })
+	if err := i.b.t.copies.Remove(i.b.id); err != nil {
 		return err
 	}
-	return i.b.openBinds()
+	return os.RemoveAll(i.b.bindsFile())
 }
 
 func isGone(err error) bool {
@@ -219,12 +255,4 @@ func hasEnded(err error) bool {
 func (i instance) files() instanceio.Files {
 	r := i.b.get()
 	return instanceio.Files{API: i.b.t.cfg.API.InstanceFiles, Instance: r.Instance, User: r.Config.User}
-}
-
-// copyBinds takes (*files.Binds).Push or Pull.
-func (i instance) copyBinds(ctx context.Context, direction func(*files.Binds, context.Context, instanceio.Files) error) error {
-	i.b.copying.Lock()
-	defer i.b.copying.Unlock()
-	_, err := instanceio.Retry(ctx, func(bool) (any, error) { return nil, direction(i.b.binds, ctx, i.files()) })
-	return err
 }

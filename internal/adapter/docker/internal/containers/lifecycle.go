@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"net/http"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -14,7 +13,6 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/network"
 
-	"skerry.internal/internal/adapter/docker/internal/files"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/linuxsignal"
@@ -64,17 +62,7 @@ func (l lifecycle) launch(ctx context.Context, r *record) (*skerryv1.Instance, e
 	if err := l.openPorts(wantedPorts(r)); err != nil {
 		return nil, err
 	}
-	if dirs := r.plainDirs(); len(r.Binds)+len(dirs) > 0 {
-		err := i.holdFor(ctx, beforeMain, func() error {
-			if err := i.copyBinds(ctx, (*files.Binds).Push); err != nil {
-				return err
-			}
-			return makeDirs(ctx, i.files(), dirs)
-		})
-		if err != nil {
-			return nil, err
-		}
-	} else if r.StartKey != "" && r.Instance == "" { // the earlier listener's call may yet have arrived
+	if !r.Held && r.StartKey != "" && r.Instance == "" { // the earlier listener's call may yet have arrived
 		id, err := i.id(ctx)
 		if err != nil {
 			return nil, err
@@ -128,8 +116,11 @@ func (l lifecycle) failed(in *skerryv1.Instance, cause error) {
 		if r.Status == container.StateRestarting {
 			r.Status = container.StateExited
 		}
-		r.ends++
 	})
+	if len(b.get().Binds) > 0 {
+		_ = copyBack(b) // the record has the failure
+	}
+	b.note(func(r *record) { r.ends++ })
 	l.autoRemove()
 }
 
@@ -176,9 +167,11 @@ func (l lifecycle) recoverStart(r *record) error {
 	if id == "" {
 		return err
 	}
-	in, err := i.settle(ctx, &skerryv1.Instance{Id: id, State: skerryv1.InstanceStarting})
-	if err != nil {
-		return err
+	in := &skerryv1.Instance{Id: id, State: skerryv1.InstanceStarting}
+	if !r.Held {
+		if in, err = i.settle(ctx, in); err != nil {
+			return err
+		}
 	}
 	if in.MainExecution != "" && !slices.Contains(r.Runs, in.MainExecution) {
 		err = l.openPorts(wantedPorts(r))
@@ -189,7 +182,7 @@ func (l lifecycle) recoverStart(r *record) error {
 		portErr := l.openPorts(wantedPorts(r))
 		return errors.Join(portErr, l.conclude(i.boot(ctx, forMain)))
 	}
-	i.halt()
+	i.rest()
 	if len(r.Runs) > 0 {
 		l.afterEnd()
 	}
@@ -202,7 +195,7 @@ func (l lifecycle) finish() {
 	b.busy.Lock()
 	defer b.busy.Unlock()
 	b.ports.close()
-	if r := b.get(); !r.removed && slices.ContainsFunc(r.Binds, func(bind files.Bind) bool { return !bind.ReadOnly }) {
+	if r := b.get(); !r.removed && len(r.Binds) > 0 {
 		_ = copyBack(b) // the record has the failure
 		if b.t.ctx.Err() != nil {
 			return
@@ -250,15 +243,16 @@ func (l lifecycle) afterEnd() {
 	})
 }
 
-// autoRemove cannot leave the container, or docker run would wait for ever.
+// autoRemove leaves only a container with files that the client lacks. docker run would wait for ever for another.
 func (l lifecycle) autoRemove() {
-	if r := l.b.get(); !r.HostConfig.AutoRemove || r.restarting {
+	if r := l.b.get(); !r.HostConfig.AutoRemove || r.restarting || r.Uncopied != nil {
 		return
 	}
 	if err := instance(l).delete(l.b.t.ctx); err != nil {
 		l.b.warn("instance not deleted; its runner will do that later", err)
 	}
 	if l.b.t.ctx.Err() == nil {
+		removeAnonymous(l.b.t.ctx, l.b)
 		l.forget()
 	}
 }
@@ -295,28 +289,7 @@ func (l lifecycle) kill(ctx context.Context) (bool, error) {
 }
 
 func (l lifecycle) remove(ctx context.Context, force bool) error {
-	b := l.b
-	if err := repeatCopyBack(b); err != nil && !force {
-		return protocol.Errorf(http.StatusConflict, "%v; force the removal to discard them", err)
-	}
-	if force {
-		if _, err := l.kill(ctx); err != nil {
-			return err
-		}
-	}
-	b.busy.Lock()
-	defer b.busy.Unlock()
-	switch r := b.get(); {
-	case r.removed:
-		return nil
-	case r.live() || r.Status == container.StateRestarting:
-		return protocol.Errorf(http.StatusConflict, "cannot remove container %q: container is %s: stop the container before removing or force remove", r.Name, r.Status)
-	}
-	if err := (instance{b}).delete(ctx); err != nil {
-		return err
-	}
-	l.forget()
-	return nil
+	return removal{kill: force, volumes: true}.apply(ctx, l.b)
 }
 
 func (l lifecycle) forget() {

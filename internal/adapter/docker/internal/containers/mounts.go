@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -12,14 +13,11 @@ import (
 	"strings"
 	"sync"
 
-	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/api/types/volume"
 
 	"skerry.internal/internal/adapter/docker/internal/files"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
-	"skerry.internal/internal/adapter/instanceio"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -29,7 +27,7 @@ func (d *draft) addMounts(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.Mounts = []container.MountPoint{}
+	d.Format, d.Mounts = recordFormat, []container.MountPoint{}
 	shared := sync.OnceValues(func() (*skerryv1.ListVolumesResponse, error) {
 		return protocol.Call(ctx, d.t.cfg.API.Volumes.ListVolumes, &skerryv1.ListVolumesRequest{})
 	})
@@ -41,21 +39,29 @@ func (d *draft) addMounts(ctx context.Context) error {
 			err = invalid("invalid mount path %.200q: it must be absolute, and not /", m.Target)
 		case d.mounts(m.Target):
 			err = invalid("Duplicate mount point: %s", m.Target)
+		case m.Type == mount.TypeTmpfs:
+			err = d.addTmpfs(m)
+		case isReserved(m.Target) && m.Source == "": // images with systemd have one at /sys/fs/cgroup
+			d.t.cfg.Warn("Skerry mounts no anonymous volume at " + m.Target)
+			continue
+		case isReserved(m.Target):
+			err = errReserved(m.Target)
 		case m.Type == mount.TypeBind:
 			point.Source, point.Propagation = m.Source, mount.PropagationRPrivate
 			err = d.addBind(m, shared)
-		case m.Type == mount.TypeVolume && m.Source != "":
-			point.Name, point.Driver = m.Source, "local"
-			err = d.addVolume(m)
-		case m.Type == mount.TypeVolume || m.Type == mount.TypeTmpfs:
-			d.warn("A tmpfs or an anonymous volume is an ordinary directory of the container, which keeps the image's files")
+		case m.Type == mount.TypeVolume:
+			point.Driver = "local"
+			point.Name, err = d.addVolume(m)
 		default:
-			err = protocol.Unsupported(fmt.Sprintf("mounts of the type %.64q", m.Type), "use bind or volume")
+			err = protocol.Unsupported(fmt.Sprintf("mounts of the type %.64q", m.Type), "use bind, volume or tmpfs")
 		}
 		if err != nil {
 			return err
 		}
 		d.Mounts = append(d.Mounts, point)
+	}
+	for target := range d.HostConfig.Tmpfs { // Docker does not list them
+		d.Mounts = slices.DeleteFunc(d.Mounts, func(m container.MountPoint) bool { return m.Destination == path.Clean(target) })
 	}
 	return nil
 }
@@ -70,23 +76,16 @@ func (d *draft) requestedMounts() ([]mount.Mount, error) {
 		}
 		all = append(all, m)
 	}
-	for target := range d.HostConfig.Tmpfs {
-		all = append(all, mount.Mount{Type: mount.TypeTmpfs, Target: target})
+	for _, target := range slices.Sorted(maps.Keys(d.HostConfig.Tmpfs)) {
+		all = append(all, mount.Mount{Type: mount.TypeTmpfs, Target: target, Consistency: mount.Consistency(d.HostConfig.Tmpfs[target])})
 	}
-	for _, text := range d.HostConfig.VolumesFrom {
-		name, mode, _ := strings.Cut(text, ":")
-		other, err := d.t.find(name)
-		if err != nil {
-			return nil, err
-		}
-		r := other.get()
-		for target := range r.Config.Volumes {
-			if !r.mounts(path.Clean(target)) {
-				d.warn("--volumes-from does not share the anonymous volume %.200s; give it a name", target)
-			}
-		}
-		for _, m := range r.Mounts {
-			all = append(all, mount.Mount{Type: m.Type, Source: m.Name + m.Source, Target: m.Destination, ReadOnly: !m.RW || mode == "ro"})
+	implied, err := d.impliedMounts()
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range implied {
+		if !slices.ContainsFunc(all, func(other mount.Mount) bool { return path.Clean(other.Target) == m.Target }) {
+			all = append(all, m)
 		}
 	}
 	return all, nil
@@ -115,33 +114,22 @@ func parseBind(text string) (mount.Mount, error) {
 	return m, nil
 }
 
-func (d *draft) addVolume(m mount.Mount) error {
-	options := cmp.Or(m.VolumeOptions, &mount.VolumeOptions{})
-	driver := cmp.Or(options.DriverConfig, &mount.Driver{Name: d.HostConfig.VolumeDriver})
-	if options.Subpath != "" {
-		return protocol.Unsupported("a volume's subpath", "mount the whole volume")
-	}
-	if options.NoCopy {
-		d.warn("Skerry does not apply nocopy: an empty volume gets the image's files")
-	}
-	d.Mounted = append(d.Mounted, &skerryv1.InstanceMount{Path: m.Target, ReadOnly: m.ReadOnly, NamedVolume: m.Source})
-	_, err := d.t.cfg.Volumes.Ensure(volume.CreateRequest{Name: m.Source, Labels: options.Labels, Driver: driver.Name, DriverOpts: driver.Options})
-	return err
-}
-
 func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesResponse, error)) error {
 	info, statErr := os.Stat(m.Source)
 	top, _, _ := strings.Cut(strings.TrimPrefix(path.Clean(m.Source), "/"), "/")
 	switch {
 	case !path.IsAbs(m.Source):
 		return invalid("invalid mount path %.200q: it must be absolute", m.Source)
+	case path.Clean(m.Source) == "/dev/null":
+		d.Mounted = append(d.Mounted, &skerryv1.InstanceMount{Path: m.Target, NullDevice: true})
+		return nil
 	case path.Base(m.Source) == "docker.sock" || statErr == nil && info.Mode()&os.ModeSocket != 0:
 		return protocol.Unsupported("a mount of the Docker socket or another socket ("+m.Source+")", "start the other containers from the client")
 	case top == "" || top == "proc" || top == "sys" || top == "dev" && !strings.HasPrefix(path.Clean(m.Source), "/dev/shm/"):
 		return protocol.Unsupported("a mount of the host's "+m.Source, "bind an ordinary directory, or use --shm-size or --gpus")
 	}
 	if o := m.BindOptions; o != nil && o.Propagation != "" && !strings.HasSuffix(string(o.Propagation), "private") {
-		d.warn("Skerry does not apply the bind propagation %.64s", o.Propagation)
+		d.t.cfg.Warn(fmt.Sprintf("Skerry does not apply the bind propagation %.64s", o.Propagation))
 	}
 	list, err := shared()
 	if err != nil {
@@ -159,9 +147,6 @@ func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesRespo
 	}
 	if statErr != nil {
 		return invalid("bind source path does not exist or cannot be read: %v", statErr)
-	}
-	if m.ReadOnly {
-		d.warn("A read-only bind mount is a copy that the container can change; its changes are not copied back")
 	}
 	d.Binds = append(d.Binds, files.Bind{Source: filepath.Clean(m.Source), Target: m.Target, ReadOnly: m.ReadOnly})
 	return nil
@@ -182,30 +167,4 @@ func inVolume(shared []*skerryv1.Volume, m mount.Mount) (found *skerryv1.Instanc
 func resolved(name string) string {
 	target, _ := filepath.EvalSymlinks(name) // "" if this host lacks it
 	return cmp.Or(target, name)
-}
-
-// plainDirs returns the anonymous volumes and tmpfs mounts.
-func (r *record) plainDirs() (dirs []string) {
-	for dir := range r.Config.Volumes {
-		if dir = path.Join("/", dir); !r.mounts(dir) {
-			dirs = append(dirs, dir)
-		}
-	}
-	for _, m := range r.Mounts {
-		if m.Name+m.Source == "" {
-			dirs = append(dirs, m.Destination)
-		}
-	}
-	return dirs
-}
-
-// makeDirs gives those that are missing to the container's user.
-func makeDirs(ctx context.Context, f instanceio.Files, dirs []string) error {
-	for _, dir := range dirs {
-		_, err := protocol.Call(ctx, f.API.ChangeInstanceFile, &skerryv1.ChangeInstanceFileRequest{InstanceId: f.Instance, Path: dir, Action: "mkdir", AsRoot: true})
-		if err != nil && connect.CodeOf(err) != connect.CodeAlreadyExists {
-			return err
-		}
-	}
-	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/http"
 	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
+	"skerry.internal/internal/adapter/docker/internal/files"
 	"skerry.internal/internal/adapter/docker/internal/images"
 	"skerry.internal/internal/adapter/docker/internal/networks"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
@@ -33,12 +35,15 @@ type Config struct {
 	Images    *images.Images
 	Networks  *networks.Networks
 	Volumes   *volumes.Volumes
+	// Hidden are the paths of Skerry's credentials and state, which no copy includes.
+	Hidden []string
 }
 
 // Table has a listener's containers. It is safe for concurrent use after Open.
 type Table struct {
-	cfg Config
-	ctx context.Context //nolint:containedctx // the listener's lifetime, which starts and execs have too
+	cfg    Config
+	copies *files.Store
+	ctx    context.Context //nolint:containedctx // the listener's lifetime, which starts and execs have too
 
 	mu    sync.Mutex
 	byID  map[string]*box
@@ -49,6 +54,10 @@ type Table struct {
 func (t *Table) Open(ctx context.Context, cfg Config) error {
 	t.cfg, t.ctx, t.byID, t.execs = cfg, ctx, map[string]*box{}, map[string]*exec{}
 	all, err := t.records().All()
+	if err != nil {
+		return err
+	}
+	t.copies, err = files.Open(files.Config{Dir: filepath.Join(cfg.Dir, copiesDir), API: cfg.API.InstanceFiles, Hidden: append([]string{cfg.Dir}, cfg.Hidden...), Warn: cfg.Warn})
 	if err != nil {
 		return err
 	}
@@ -177,13 +186,17 @@ func (t *Table) Members(id string) map[string]network.EndpointResource {
 	return members
 }
 
-// RemoveAll kills and removes all containers. Bind mounts are copied back first.
+// RemoveAll kills and removes all containers, except those whose bind mounts cannot be copied back.
 func (t *Table) RemoveAll(ctx context.Context) error {
 	all := t.where(everyRecord)
 	errs := make([]error, len(all))
 	var removals sync.WaitGroup
 	for i, b := range all {
-		removals.Go(func() { errs[i] = lifecycle{b}.remove(ctx, true) })
+		removals.Go(func() {
+			if err := (removal{kill: true}).apply(ctx, b); !errors.Is(err, errKept) {
+				errs[i] = err
+			}
+		})
 	}
 	removals.Wait()
 	return errors.Join(errs...)

@@ -20,6 +20,7 @@ import (
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/imagebuild/dockerfile"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/bindcopy"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -191,4 +192,11 @@ func unpack(ctx context.Context, f instanceio.Files, dir, mismatch string, entri
 	defer archive.Close()
 	_, err := f.Write(ctx, &skerryv1.WriteInstanceFileRequest{Path: dir, Archive: true}, archive)
 	return err
+}
+
+func checkName(name string) error {
+	if !bindcopy.ValidName(name) {
+		return fmt.Errorf("the container sent the invalid name %.200q", name)
+	}
+	return nil
 }

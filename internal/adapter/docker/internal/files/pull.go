@@ -1,223 +1,132 @@
 package files
 
 import (
-	"archive/tar"
-	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
-	"fmt"
-	"io"
-	"io/fs"
-	"math"
-	"path"
 	"slices"
-	"strings"
-	"unicode/utf8"
 
-	"skerry.internal/internal/adapter/imagebuild"
-	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/internal/bindcopy"
 )
 
-// pull continues after a name that fails, and returns the first error. Deletions come last, so
-// that a failure does not lose a renamed file.
-func (t transfer) pull(ctx context.Context) error {
-	now, err := t.list(ctx)
-	if err != nil {
-		return err
-	}
-	if now["."].Type != t.Records["."].Container.Type { // Docker would not let it go
-		t.warnf("the container removed %s itself; the client's files stay, and are copied again", t.Target)
-		t.Instance, t.unsaved = "", true
-		return nil
-	}
-	changed, gone := now.compare(t.Records, func(r record) stamp { return r.Container })
-	files := tree{}
-	for _, name := range changed {
-		if t.Records[name].Container.Type == tar.TypeDir && now[name].Type != tar.TypeDir {
-			err = errors.Join(err, t.removeFromClient(gone, name+"/"))
-		}
-		if now[name].Type == tar.TypeReg {
-			files[name] = now[name]
-		} else if name != "." {
-			failed := t.commit(name, "", record{Client: now[name], Container: now[name]})
-			err = cmp.Or(err, failed)
-		}
-	}
-	if err := errors.Join(err, t.fetch(ctx, files, now)); err != nil {
-		return err
-	}
-	return t.removeFromClient(gone, "")
-}
+var (
+	errMoving = errors.New("it changed while it was copied; try again")
+	// errShared asks for a pull that includes the other writers.
+	errShared = errors.New("another container may have moved the deleted files")
+)
 
-func (t transfer) list(ctx context.Context) (tree, error) {
-	list, err := t.container.Walk(ctx, t.Target, math.MaxInt32, maxListing)
-	if missing(err) {
-		return tree{}, nil
-	} else if err != nil {
-		return nil, err
-	}
-	stampOf := func(f *skerryv1.InstanceFile) stamp {
-		return newStamp(tarTypes[f.Type], fs.FileMode(f.Mode), int64(min(f.Size, maxBytes+1)), f.Modified.AsTime(), f.Target)
-	}
-	now := tree{".": stampOf(list.File)}
-	for _, f := range list.Entries {
-		switch err := checkName(f.Name); {
-		case err != nil:
-			return nil, err
-		case t.hidden(f.Name) || now[path.Dir(f.Name)].Type != tar.TypeDir:
-		case tarTypes[f.Type] == 0 || strings.ContainsRune(f.Name+f.Target, utf8.RuneError) && t.Records[f.Name] == record{}:
-			t.warnf(notCopied)
-		default:
-			now[f.Name] = stampOf(f)
+// whileMoving repeats a transfer during which a file changed.
+func whileMoving(transfer func() error) (err error) {
+	for range 5 {
+		if err = transfer(); !errors.Is(err, errMoving) {
+			break
 		}
-	}
-	if list.Truncated || len(now) > maxEntries || now.bytes() > maxBytes {
-		return nil, errTooLarge
-	}
-	return now, nil
-}
-
-// fetch reads the whole bind as one archive if that is cheaper than a call for each file.
-func (t transfer) fetch(ctx context.Context, files, all tree) (first error) {
-	const bytesPerCall, entriesPerCall = 1 << 20, 50
-	limit := &io.LimitedReader{N: maxBytes + 1}
-	if int64(len(files)) > 2+(all.bytes()-files.bytes())/bytesPerCall+int64(len(all)/entriesPerCall) {
-		if archive, err := t.container.Open(ctx, t.Target, true); err == nil {
-			// After a failure, such as a file that shrank, the rest is fetched below.
-			_ = imagebuild.WalkArchive(io.LimitReader(archive, maxBytes), func(h *tar.Header, content io.Reader) error {
-				if want, ok := files[h.Name]; ok && h.Typeflag == tar.TypeReg && t.receive(h.Name, want, content, limit) == nil {
-					delete(files, h.Name)
-				}
-				return nil
-			})
-			_ = archive.Close()
-		}
-	}
-	for name, want := range files {
-		content, err := t.container.Open(ctx, path.Join(t.Target, name), false)
-		if missing(err) { // removed meanwhile
-			continue
-		} else if err != nil {
-			return err
-		}
-		err = t.receive(name, want, content, limit)
-		first = cmp.Or(first, err)
-		_ = content.Close()
-	}
-	return first
-}
-
-// receive counts content against limit, because a file can be larger than its listing says.
-func (t transfer) receive(name string, want stamp, content io.Reader, limit *io.LimitedReader) error {
-	limit.R = content
-	temporary, r, err := t.client.stage(name, want, limit)
-	defer func() { _ = t.client.root.Remove(temporary) }()
-	if err != nil {
-		return fmt.Errorf("copy %q: %w", name, err)
-	}
-	if limit.N == 0 {
-		return errTooLarge
-	}
-	return t.commit(name, temporary, r)
-}
-
-// commit gives the client the container's version r of a name. A file's content is in temporary.
-func (t transfer) commit(name, temporary string, r record) error {
-	clientMu.Lock()
-	defer clientMu.Unlock()
-	old := t.Records[name]
-	now, err := t.client.stamp(name)
-	switch {
-	case err != nil:
-	case t.client.has(name, now, r):
-		r.Client, err = t.adjust(name, now, old, r.Container)
-	case r.Container.Type == old.Container.Type && r.Container.Link == old.Container.Link && r.Digest == old.Digest:
-		r.Client = old.Client // only the client has changed the content
-	default:
-		err = t.replace(name, temporary, now, r.Container)
-		if r.Client.Type == tar.TypeDir {
-			r.Client.Mode |= 0o700
-		}
-	}
-	if err == nil {
-		t.set(name, r)
 	}
 	return err
 }
 
-// adjust applies a change of the mode or time alone, and returns the client's stamp to record.
-func (t transfer) adjust(name string, now stamp, old record, want stamp) (stamp, error) {
-	switch was := old.Container; {
-	case was.Type != want.Type || was.Link != want.Link:
-		return now, nil
-	case was.Mode == want.Mode && was.Time == want.Time:
-		return old.Client, nil
-	}
-	if err := t.client.setMetadata(t.client.path(name), old.Container, want); err != nil {
-		return now, err
-	}
-	return t.client.stamp(name)
+// Pull copies a container's changes to the client.
+func (s *Store) Pull(ctx context.Context, container string) error {
+	return s.pull(ctx, s.user(container))
 }
 
-func (t transfer) replace(name, temporary string, now, want stamp) error {
-	root, at := t.client.root, t.client.path(name)
-	if dir := path.Dir(name); dir != "." && now.Type == 0 {
-		parent, err := t.client.stamp(dir)
-		if err == nil && parent.Type != tar.TypeDir {
-			err = t.replace(dir, "", parent, stamp{Type: tar.TypeDir, Mode: t.Records[dir].Container.Mode})
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if err := t.vacate(name, now, want); err != nil {
-		return err
-	}
-	switch want.Type {
-	case tar.TypeReg:
-		return root.Rename(temporary, at)
-	case tar.TypeSymlink:
-		return root.Symlink(want.Link, at)
-	}
-	if err := root.Mkdir(at, 0o700); err != nil {
-		return err
-	}
-	return t.client.setMetadata(at, stamp{}, want)
-}
-
-// vacate prepares a name for the container's version. It renames what the client has changed there.
-func (t transfer) vacate(name string, now, want stamp) error {
-	at, unchanged := t.client.path(name), t.client.has(name, now, t.Records[name])
-	if now.Type == 0 || unchanged && now.Type == tar.TypeReg && want.Type == tar.TypeReg {
+// Finish is Pull for a container that has stopped. Until it succeeds, no new container shares its writable copies.
+func (s *Store) Finish(ctx context.Context, container string) error {
+	u := s.user(container)
+	if !u.Active {
 		return nil
 	}
-	if unchanged {
-		if err := t.client.root.Remove(at); !errors.Is(err, fs.ErrExist) { // which means a directory with entries
-			return err
-		}
+	if err := s.pull(ctx, u); err != nil {
+		u.Failed = true
+		s.setUser(u)
+		_ = s.saveUser(u) // it stays active either way
+		return err
 	}
-	kept := path.Join(path.Dir(at), fmt.Sprintf("%.56s.conflict-%.8s", path.Base(at), rand.Text()))
-	t.warnf("both sides changed %q; the client's version is now %q", at, kept)
-	return t.client.root.Rename(at, kept)
+	u.Active, u.Failed = false, false
+	return s.saveUser(u)
 }
 
-// removeFromClient removes the names with a prefix. It keeps what the client has changed or added, for the next push.
-func (t transfer) removeFromClient(names []string, prefix string) error {
-	for _, name := range slices.Backward(names) {
-		if !strings.HasPrefix(name, prefix) {
-			continue
+// deletions says what a pull does about the files that a replica has lost.
+type deletions int
+
+const (
+	apply deletions = iota
+	refuse
+	postpone
+)
+
+// pull deletes a file only together with the writes of all containers that could have moved it.
+func (s *Store) pull(ctx context.Context, u user) error {
+	attempt := func(mode deletions, users ...user) error {
+		return whileMoving(func() error { return s.pullOnce(ctx, mode, users) })
+	}
+	err := attempt(refuse, u)
+	if !errors.Is(err, errShared) {
+		return err
+	}
+	if attempt(apply, s.connected(u)...) == nil {
+		return nil
+	}
+	return attempt(postpone, u) // the last of the writers applies them
+}
+
+// connected returns a user, and the writers that share files with it, directly or through others.
+func (s *Store) connected(u user) []user {
+	all, seen := []user{u}, map[string]bool{u.ID: true}
+	for i := 0; i < len(all); i++ {
+		for _, other := range s.writers(all[i].writable()) {
+			if !seen[other.ID] {
+				all, seen[other.ID] = append(all, other), true
+			}
 		}
-		clientMu.Lock()
-		now, err := t.client.stamp(name)
-		if now.Type != 0 && t.client.has(name, now, t.Records[name]) {
-			err = t.client.root.Remove(name)
-		}
-		clientMu.Unlock()
-		if unlessGone(err) != nil && !errors.Is(err, fs.ErrExist) {
+	}
+	return all
+}
+
+func (s *Store) pullOnce(ctx context.Context, mode deletions, users []user) error {
+	views := s.lock(user.writable, users...)
+	defer views.unlock()
+	plans, err := survey(ctx, views)
+	if err != nil {
+		return err
+	}
+	if mode == refuse && slices.ContainsFunc(plans, (*plan).deletes) && len(s.connected(users[0])) > 1 {
+		return errShared
+	}
+	for _, p := range plans {
+		if err := p.decide(ctx); err != nil {
 			return err
 		}
-		t.set(name, record{})
 	}
-	return nil
+	t := transaction{views: views, plans: plans, postpone: mode == postpone}
+	err = t.run(ctx)
+	t.cleanUp()
+	if err != nil {
+		return err
+	}
+	return views.save()
+}
+
+// survey lists again after a deletion, because a listing can miss a file that is being moved.
+func survey(ctx context.Context, all views) (plans []*plan, _ error) {
+	for _, v := range all {
+		if err := v.openClient(); err != nil {
+			return nil, err
+		}
+		p := &plan{view: v, byName: map[string]*change{}}
+		if err := p.compare(ctx); err != nil {
+			return nil, err
+		}
+		plans = append(plans, p)
+	}
+	if !slices.ContainsFunc(plans, (*plan).deletes) {
+		return plans, nil
+	}
+	for _, p := range plans {
+		gone := p.gone
+		if err := p.compare(ctx); err != nil {
+			return nil, err
+		}
+		p.gone = slices.DeleteFunc(gone, func(name string) bool { return p.there[name].Type != bindcopy.Missing })
+	}
+	return plans, nil
 }

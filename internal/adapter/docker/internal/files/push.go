@@ -1,159 +1,196 @@
 package files
 
 import (
-	"archive/tar"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"net/http"
+	"os"
 	"path"
 	"slices"
-	"time"
-	"unicode/utf8"
 
-	"connectrpc.com/connect"
-
-	"skerry.internal/internal/adapter/imagebuild"
-	"skerry.internal/internal/adapter/instanceio"
-	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/internal/bindcopy"
 )
 
-func (t transfer) push(ctx context.Context) error {
-	first := t.Instance != t.container.Instance
-	if first {
-		t.Records = map[string]record{}
-	}
-	changed, gone, err := t.clientChanges()
-	switch {
-	case err != nil || len(changed)+len(gone) == 0:
-		return err
-	case first:
-		err = t.empty(ctx, ".")
-	case !t.ReadOnly: // the container may have changed the same files
-		if err := t.pull(ctx); err != nil {
-			return err
-		}
-		if t.Instance == "" {
-			return t.push(ctx)
-		}
-		changed, gone, err = t.clientChanges()
-	}
-	if err == nil {
-		err = t.removeFromContainer(ctx, gone)
-	}
-	if err != nil || len(changed) == 0 {
-		return err
-	}
-	return t.send(ctx, changed)
+var errContested = errors.New("a container may have changed the same files")
+
+type pushMode struct {
+	// starting looks at the replica even if the client has no changes. pulled skips the names that both sides changed.
+	starting, pulled bool
 }
 
-func (t transfer) clientChanges() (changed, gone []string, err error) {
-	now := tree{}
-	top, err := t.client.root.Lstat(t.client.top)
-	if err == nil {
-		err = t.scan(now, ".", top)
-	}
-	if err == nil && now.bytes() > maxBytes {
-		err = errTooLarge
-	}
-	if err != nil {
-		return nil, nil, err
-	}
-	changed, gone = now.compare(t.Records, func(r record) stamp { return r.Client })
-	return slices.DeleteFunc(changed, func(name string) bool {
-		r := t.Records[name]
-		r.Client.Recent = now[name].Recent
-		same := r.Client == now[name] && t.client.has(name, now[name], r)
-		if same {
-			t.Records[name] = r
-		}
-		return same
-	}), gone, nil
+// pusher copies the client's changes to one replica.
+type pusher struct {
+	*view
+	pushMode
+	// written are the tops that writers mount, and pinned are the files that are mounted by themselves.
+	written, pinned []string
+	// here is the client's side, and there is the container's.
+	here, there tree
 }
 
-func (t transfer) scan(into tree, name string, info fs.FileInfo) error {
-	s, err := t.client.stampOf(name, info)
-	switch {
-	case err != nil || t.hidden(name):
-		return err
-	case s.Type == tar.TypeFifo || !utf8.ValidString(name+s.Link):
-		t.warnf(notCopied)
-		return nil
-	case len(into) > maxEntries:
-		return errTooLarge
-	}
-	into[name] = s
-	if s.Type != tar.TypeDir {
-		return nil
-	}
-	dir, err := t.client.open(name)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	entries, err := dir.Readdir(-1)
-	for i := 0; err == nil && i < len(entries); i++ {
-		err = unlessGone(t.scan(into, path.Join(name, entries[i].Name()), entries[i]))
-	}
-	return err
-}
-
-const notCopied = "sockets, pipes, devices and names that are not UTF-8 are not copied"
-
-// empty removes what the image has in a directory, except other mounts.
-func (t transfer) empty(ctx context.Context, dir string) error {
-	list, err := t.container.List(ctx, path.Join(t.Target, dir))
-	if missing(err) {
-		return nil
-	}
-	if err == nil && t.IsFile == (list.File.Type == instanceio.Directory) {
-		return fmt.Errorf("the container has a %s there; mount a directory on a directory, and a file on a file", list.File.Type)
-	}
-	for i := 0; err == nil && i < len(list.Entries); i++ {
-		switch name := path.Join(dir, list.Entries[i].Name); {
-		case t.hidden(name):
-		case t.holdsMount(name):
-			err = t.empty(ctx, name)
-		default:
-			err = t.removeFromContainer(ctx, []string{name})
-		}
-	}
-	return err
-}
-
-func (t transfer) removeFromContainer(ctx context.Context, names []string) error {
-	removed := map[string]bool{}
-	for _, name := range names {
-		removed[name] = !t.holdsMount(name)
-		if removed[name] && !removed[path.Dir(name)] {
-			req := &skerryv1.ChangeInstanceFileRequest{InstanceId: t.container.Instance, User: rootUser, Path: path.Join(t.Target, name), Action: "remove"}
-			if _, err := t.container.API.ChangeInstanceFile(ctx, connect.NewRequest(req)); err != nil {
-				return err
+func newPusher(v *view, mode pushMode) *pusher {
+	p := &pusher{view: v, pushMode: mode, here: tree{}}
+	for _, u := range v.store.allUsers() {
+		for _, m := range u.Mounts {
+			if m.Replica == v.ID && u.Active && !m.ReadOnly {
+				p.written = append(p.written, m.Top)
+			}
+			if m.Replica == v.ID && u.Active && m.IsFile {
+				p.pinned = append(p.pinned, m.Top)
 			}
 		}
-		t.set(name, record{})
+	}
+	return p
+}
+
+func (p *pusher) run(ctx context.Context) (err error) {
+	if err := p.scan(); err != nil {
+		return err
+	}
+	if !p.starting && len(p.clientChanges()) == 0 {
+		return nil
+	}
+	if p.there, err = p.list(ctx); err != nil {
+		return err
+	}
+	p.discardStrays()
+	if err := p.checkDoubts(); err != nil {
+		return err
+	}
+	names := p.clientChanges()
+	safe := p.uncontested(names)
+	if len(safe) < len(names) && !p.pulled {
+		return errContested
+	}
+	if len(safe) == 0 {
+		return nil
+	}
+	return p.send(ctx, safe)
+}
+
+func (p *pusher) scan() error {
+	if err := p.openClient(); err != nil {
+		return err
+	}
+	layer, adopted := p.remote.(inLayer)
+	for _, m := range p.mounts {
+		source, size := p.client.of(m.Top), budget{}
+		top, err := source.stamp(m.Top)
+		if err != nil {
+			return about(m.Top, err)
+		}
+		err = source.walk(m.Top, top, func(name string, now stamp) (bool, error) {
+			if isTemporary(name) || withinAny(name, p.store.hidden) || adopted && layer.omits(name, now) {
+				return false, nil
+			}
+			if now.Type == bindcopy.Other {
+				p.store.cfg.Warn(notCopied)
+				return false, nil
+			}
+			p.here[name] = now
+			return !slices.Contains(m.Covered, name), size.add(name, now)
+		})
+		if err != nil {
+			return fmt.Errorf("bind mount %s at %s: %w", m.Source, m.Target, err)
+		}
 	}
 	return nil
 }
 
-func (t transfer) send(ctx context.Context, names []string) error {
-	dir, top := t.Target, "."
-	if t.IsFile {
-		dir, top = path.Split(t.Target)
+func (p *pusher) shown(name string) bool {
+	return slices.ContainsFunc(p.mounts, func(m mount) bool { return m.shows(name) })
+}
+
+// clientChanges returns the names in the order in which they can be applied.
+func (p *pusher) clientChanges() []string {
+	changed, gone := p.here.compare(p.recordsWhere(p.shown), func(r record) stamp { return r.Client })
+	slices.Reverse(gone)
+	return append(gone, slices.DeleteFunc(changed, func(name string) bool {
+		r, now := p.Records[name], p.here[name]
+		if !now.Portable().Equal(r.Client.Portable()) || !p.client.of(name).has(name, now, r) {
+			return false
+		}
+		r.Client = now
+		p.set(name, r)
+		return true
+	})...)
+}
+
+// discardStrays makes the client's version win where no writer can have changed the replica.
+func (p *pusher) discardStrays() {
+	tops := topsOf(p.mounts)
+	for name := range p.Records {
+		if p.there[name].Type == bindcopy.Missing && withinAny(name, tops) && !withinAny(name, p.written) {
+			p.set(name, record{})
+		}
 	}
-	sent := map[string]record{}
-	err := unpack(ctx, t.container, dir, "replace", func(add imagebuild.Visitor) error {
+	for name, now := range p.there {
+		if r := p.Records[name]; (r.Doubted || r.Writing || !now.Equal(r.Container)) && now.Type != unnamed && !withinAny(name, p.written) {
+			p.set(name, record{Container: now})
+		}
+	}
+	for _, m := range p.mounts { // a mount needs its source
+		if p.starting && p.there[m.Top].Type == bindcopy.Missing {
+			p.set(m.Top, record{})
+		}
+	}
+}
+
+// checkDoubts keeps a container from reading damaged files.
+func (p *pusher) checkDoubts() error {
+	for name, r := range p.Records {
+		switch {
+		case !r.Doubted || !p.shown(name):
+		case p.pulled:
+			return fmt.Errorf("%w; save what you need with docker cp, and remove the containers that had it with docker rm -f", about(name, errDoubted))
+		default:
+			return errContested
+		}
+	}
+	return nil
+}
+
+// uncontested leaves out the changes that would destroy one of a container.
+func (p *pusher) uncontested(names []string) (safe []string) {
+	busy := map[string]bool{} // what a container has changed, and the directories above that
+	for name, now := range p.there {
+		was := p.Records[name].Container
+		if now.Equal(was) && (!was.Recent || p.pulled || !withinAny(name, p.written)) {
+			continue
+		}
+		for ; name != "." && !busy[name]; name = path.Dir(name) {
+			busy[name] = true
+		}
+	}
+	for _, name := range names {
+		blocked := busy[name] && (p.here[name].Type != bindcopy.Directory || p.there[name].Type != bindcopy.Directory)
+		for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+			blocked = blocked || busy[dir] && p.there[dir].Type != bindcopy.Directory && p.there[dir].Type != bindcopy.Missing
+		}
+		if !blocked {
+			safe = append(safe, name)
+		}
+	}
+	return safe
+}
+
+// send records its intent first, so that no pull takes a part of it for a container's work.
+func (p *pusher) send(ctx context.Context, names []string) error {
+	for _, name := range names {
+		r := p.Records[name]
+		r.Next = &record{Client: p.here[name], Container: p.here[name].Portable()}
+		p.set(name, r)
+	}
+	if len(p.written) > 0 {
+		if err := (views{p.view}).save(); err != nil {
+			return err
+		}
+	}
+	err := p.remote.Apply(ctx, func(add bindcopy.Visitor) error {
 		for _, name := range names {
-			r, err := t.sendEntry(name, path.Join(top, name), add)
-			if errors.Is(err, io.EOF) {
-				return fmt.Errorf("%s shrank while it was read; try again", name)
-			} else if err == nil {
-				sent[name] = r
-			} else if unlessGone(err) != nil {
-				return err
+			if err := p.sendEntry(name, add); err != nil {
+				return about(name, err)
 			}
 		}
 		return nil
@@ -161,31 +198,36 @@ func (t transfer) send(ctx context.Context, names []string) error {
 	if err != nil {
 		return err
 	}
-	for name, r := range sent {
-		t.set(name, r)
+	for _, name := range names {
+		r := *p.Records[name].Next
+		r.Next = p.Records[name].Next // the listing completes the container's stamp
+		p.set(name, r)
 	}
-	t.Instance = t.container.Instance
-	return nil
+	_, err = p.list(ctx)
+	return err
 }
 
-func (t transfer) sendEntry(name, as string, add imagebuild.Visitor) (record, error) {
-	clientMu.Lock()
-	s, err := t.client.stamp(name)
-	var content io.ReadCloser = http.NoBody
-	if s.Type == tar.TypeReg {
-		content, err = t.client.open(name)
+func (p *pusher) sendEntry(name string, add bindcopy.Visitor) error {
+	source, r := p.client.of(name), p.Records[name]
+	e := bindcopy.Entry{Name: name, Stamp: r.Next.Container, Was: p.there[name]}
+	if r.Client.Type == bindcopy.Missing && !withinAny(name, p.written) && (name == source.top || e.Type == bindcopy.Directory && e.Was.Type == e.Type) {
+		e.Owner = new(clientOwner())
 	}
-	clientMu.Unlock()
-	if err != nil || s.Type == 0 || s.Type == tar.TypeFifo {
-		return record{}, cmp.Or(err, fs.ErrNotExist)
+	if e.Type == bindcopy.Missing && e.Was.Type == bindcopy.Missing {
+		return nil
 	}
-	defer content.Close()
-	r := record{Client: s, Container: s}
-	h := &tar.Header{Name: as, Typeflag: s.Type, Mode: int64(s.Mode), Size: s.Size, Linkname: s.Link, ModTime: time.Now()}
-	if s.Type != tar.TypeReg {
-		return r, add(h, content)
+	if e.Type != bindcopy.File {
+		return add(e, nil)
 	}
-	h.ModTime = time.Unix(0, s.Time)
-	r.Digest, err = digest(content, func(content io.Reader) error { return add(h, content) })
-	return r, err
+	e.InPlace = slices.Contains(p.pinned, name) || r.Client.Inode != 0 && r.Client.Inode == p.here[name].Inode
+	f, err := source.open(name, os.O_RDONLY)
+	if errors.Is(err, os.ErrNotExist) {
+		return errMoving
+	}
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	r.Next.Digest, err = digest(f, func(content io.Reader) error { return add(e, content) })
+	return err
 }

@@ -1,78 +1,89 @@
 package files
 
 import (
-	"archive/tar"
-	"cmp"
-	"crypto/rand"
-	"errors"
 	"io"
 	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
-	"sync"
+	"slices"
+	"strings"
 	"syscall"
-	"time"
+
+	"skerry.internal/internal/bindcopy"
 )
 
-// temporaryPrefix is also that of uploads in an instance.
-const temporaryPrefix = ".skerry-upload-"
-
-// clientMu is held from the check of a client's file to its change, because containers can share a directory.
-var clientMu sync.Mutex
-
-// source is the client's side of a bind. For a single file, root is its directory and top is its name.
+// source is the client's side of a bind. dir is the name of root: top, or the directory of a single file.
 type source struct {
-	root *os.Root
-	top  string
+	root     *os.Root
+	top, dir string
 }
 
-// openSource follows links only the first time, because a container can make one through another bind.
-func (b *bind) openSource() (source, error) {
-	clientMu.Lock()
-	defer clientMu.Unlock()
-	resolved, err := filepath.EvalSymlinks(cmp.Or(b.Resolved, b.Source))
+// client has sources that do not overlap.
+type client []source
+
+// add takes outer mounts first. It follows no link, because a container can make one through another bind.
+func (c *client) add(m mount) error {
+	info, err := os.Lstat("/" + m.Top)
 	if err != nil {
-		return source{}, err
+		return err
 	}
-	info, err := os.Lstat(resolved)
-	switch {
-	case err != nil:
-		return source{}, err
-	case !info.IsDir() && !info.Mode().IsRegular():
-		return source{}, errors.New("a socket, pipe or device cannot be copied; name a file or a directory")
-	case b.Resolved != "" && (resolved != b.Resolved || b.IsFile == info.IsDir()):
-		return source{}, fs.ErrNotExist
+	if nameOf("/"+m.Top) != m.Top || info.IsDir() == m.IsFile || info.Mode().IsRegular() != m.IsFile {
+		return fs.ErrNotExist
 	}
-	b.Resolved, b.IsFile = resolved, !info.IsDir()
-	dir, top := resolved, "."
-	if b.IsFile {
-		dir, top = filepath.Split(resolved)
+	if c.of(m.Top).root != nil {
+		return nil
 	}
-	root, err := os.OpenRoot(dir)
-	return source{root, top}, err
+	s := source{top: m.Top, dir: m.Top}
+	if m.IsFile {
+		s.dir = path.Dir(m.Top)
+	}
+	if s.root, err = os.OpenRoot("/" + s.dir); err != nil {
+		return err
+	}
+	*c = append(*c, s)
+	return nil
 }
 
-func (s source) path(name string) string { return path.Join(s.top, name) }
+func (c client) close() {
+	for _, s := range c {
+		_ = s.root.Close()
+	}
+}
 
-func (s source) stampOf(name string, info fs.FileInfo) (_ stamp, err error) {
-	kind, link := byte(tar.TypeFifo), ""
+func (c client) of(name string) source {
+	if i := slices.IndexFunc(c, func(s source) bool { return within(name, s.top) }); i >= 0 {
+		return c[i]
+	}
+	return source{}
+}
+
+// path returns that of a name in root.
+func (s source) path(name string) string {
+	if name == s.dir {
+		return "."
+	}
+	return strings.TrimPrefix(name, s.dir+"/")
+}
+
+func (s source) stampOf(name string, info fs.FileInfo) (stamp, error) {
 	switch info.Mode().Type() {
 	case 0:
-		kind = tar.TypeReg
+		now := bindcopy.NewStamp(bindcopy.File, info.Mode(), info.Size(), info.ModTime(), "")
+		now.Inode, now.Changed = statusOf(info)
+		return now, nil
 	case fs.ModeDir:
-		kind = tar.TypeDir
+		return stamp{Type: bindcopy.Directory, Mode: info.Mode()}.Portable(), nil
 	case fs.ModeSymlink:
-		kind = tar.TypeSymlink
-		link, err = s.root.Readlink(s.path(name))
+		link, err := s.root.Readlink(s.path(name))
+		return stamp{Type: bindcopy.Symlink, Link: link}, err
 	}
-	return newStamp(kind, info.Mode(), info.Size(), info.ModTime(), link), err
+	return stamp{Type: bindcopy.Other}, nil
 }
 
 // stamp treats a name below a link as missing.
 func (s source) stamp(name string) (stamp, error) {
-	if dir := path.Dir(name); dir != "." {
-		if parent, err := s.stamp(dir); err != nil || parent.Type != tar.TypeDir {
+	if dir := path.Dir(name); name != s.dir && dir != s.dir {
+		if parent, err := s.stamp(dir); err != nil || parent.Type != bindcopy.Directory {
 			return stamp{}, err
 		}
 	}
@@ -83,15 +94,32 @@ func (s source) stamp(name string) (stamp, error) {
 	return s.stampOf(name, info)
 }
 
-func unlessGone(err error) error {
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return err
+func (s source) open(name string, flags int) (*os.File, error) {
+	return s.root.OpenFile(s.path(name), flags|syscall.O_NONBLOCK, 0)
 }
 
-func (s source) open(name string) (*os.File, error) {
-	return s.root.OpenFile(s.path(name), os.O_RDONLY|syscall.O_NONBLOCK, 0)
+// walk visits a name, whose stamp is now, and what is below it unless visit returns false.
+func (s source) walk(name string, now stamp, visit func(string, stamp) (bool, error)) error {
+	if descend, err := visit(name, now); err != nil || !descend || now.Type != bindcopy.Directory {
+		return err
+	}
+	dir, err := s.open(name, os.O_RDONLY)
+	if err != nil {
+		return about(name, err)
+	}
+	defer dir.Close()
+	entries, err := dir.Readdir(-1)
+	for _, info := range entries {
+		child := path.Join(name, info.Name())
+		now, err := s.stampOf(child, info)
+		if err == nil {
+			err = s.walk(child, now, visit)
+		}
+		if unlessGone(err) != nil {
+			return err
+		}
+	}
+	return about(name, err)
 }
 
 // has reports whether a name, whose stamp is now, has the content that r describes.
@@ -99,10 +127,13 @@ func (s source) has(name string, now stamp, r record) bool {
 	if now.Type != r.Client.Type || now.Link != r.Client.Link || now.Size != r.Client.Size {
 		return false
 	}
-	if now.Type != tar.TypeReg {
+	if now.Type != bindcopy.File {
 		return true
 	}
-	f, err := s.open(name)
+	if r.Digest == "" { // its push was cut off
+		return now == r.Client && !now.Recent
+	}
+	f, err := s.open(name, os.O_RDONLY)
 	if err != nil {
 		return false
 	}
@@ -111,39 +142,12 @@ func (s source) has(name string, now stamp, r record) bool {
 	return err == nil && sum == r.Digest
 }
 
-// stage writes a file under a temporary name, which the caller removes even after an error.
-func (s source) stage(name string, want stamp, content io.Reader) (temporary string, r record, err error) {
-	dir := path.Dir(name)
-	if parent, _ := s.stamp(dir); parent.Type != tar.TypeDir {
-		dir = "."
-	}
-	temporary = path.Join(dir, temporaryPrefix+rand.Text())
-	f, err := s.root.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+// check returns false if the name cannot be opened.
+func (s source) check(name string, flags int, test func(*os.File) bool) bool {
+	f, err := s.open(name, flags)
 	if err != nil {
-		return temporary, r, err
+		return false
 	}
-	r.Container = want
-	r.Digest, err = digest(content, copyTo(f))
-	if err := errors.Join(err, f.Close()); err != nil {
-		return temporary, r, err
-	}
-	if err := s.setMetadata(temporary, stamp{}, want); err != nil {
-		return temporary, r, err
-	}
-	r.Client, err = source{s.root, "."}.stamp(temporary)
-	return temporary, r, err
-}
-
-// setMetadata applies what differs between two stamps to a path in root. The owner keeps the access that copies need.
-func (s source) setMetadata(at string, was, want stamp) (err error) {
-	if want.Time != was.Time {
-		err = s.root.Chtimes(at, time.Time{}, time.Unix(0, want.Time))
-	}
-	if err != nil || want.Mode == was.Mode {
-		return err
-	}
-	if want.Type == tar.TypeDir {
-		want.Mode |= 0o700
-	}
-	return s.root.Chmod(at, want.Mode|0o400)
+	defer f.Close()
+	return test(f)
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"os"
 	"slices"
@@ -78,9 +77,7 @@ func (v *Volumes) create(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if q.Name == "" {
-		labels := map[string]string{anonymousLabel: ""}
-		maps.Copy(labels, q.Labels)
-		q.Name, q.Labels = protocol.NewID(), labels
+		q = withRandomName(q)
 	}
 	created, err := v.Ensure(q)
 	if err != nil {
@@ -163,6 +160,11 @@ func (v *Volumes) remove(ctx context.Context, name string) error {
 	if users := v.users(name); len(users) > 0 {
 		return protocol.Errorf(http.StatusConflict, "remove %s: volume is in use - %v", name, users)
 	}
+	return v.Discard(ctx, name)
+}
+
+// Discard deletes a volume that no instance mounts, even if a container names it.
+func (v *Volumes) Discard(ctx context.Context, name string) error {
 	_, err := protocol.Call(ctx, v.api.DeleteNamedVolume, &skerryv1.DeleteNamedVolumeRequest{Name: name})
 	if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
 		return err

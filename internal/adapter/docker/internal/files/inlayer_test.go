@@ -39,21 +39,24 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// pushed binds a directory that has the subdirectory kept.
-func pushed(t *testing.T) (dir string, api *listed, binds *Binds) {
+// adopted has a container of API level 5, which binds a directory with the subdirectory kept.
+func adopted(t *testing.T) (dir string, api *listed, s *Store) {
 	dir, api = t.TempDir()+"/bound", &listed{}
 	must(t, os.MkdirAll(dir+"/kept", 0o700))
-	binds, err := OpenBinds(t.TempDir()+"/state", []Bind{{Source: dir, Target: "/data"}}, func(...string) {})
+	const directory = `{"Client":{"Type":53,"Mode":448},"Container":{"Type":53,"Mode":448}}`
+	state := t.TempDir() + "/state"
+	must(t, os.WriteFile(state, []byte(`[{"Instance":"in","Resolved":"`+dir+`","Records":{".":`+directory+`,"kept":`+directory+`}}]`), 0o600))
+	s, err := Open(Config{Dir: t.TempDir(), API: api, Warn: func(...string) {}})
 	must(t, err)
-	must(t, binds.Push(t.Context(), instanceio.Files{API: api, Instance: "a"}))
-	return dir, api, binds
+	must(t, s.Adopt("a", state, Layout{Binds: []Bind{{Source: dir, Target: "/data"}}}, true))
+	return dir, api, s
 }
 
 func TestInvalidListingChangesNothing(t *testing.T) {
 	for name, want := range map[string]string{"../out": "invalid name", "a/../../out": "invalid name", ".": "invalid name", "": "invalid name", "huge": "16 GiB"} {
-		dir, api, binds := pushed(t)
+		dir, api, binds := adopted(t)
 		api.entries = []*skerryv1.InstanceFile{{Name: "a", Type: instanceio.Directory}, {Name: name, Type: instanceio.File, Size: math.MaxUint64}}
-		err := binds.Pull(t.Context(), instanceio.Files{API: api, Instance: "a"})
+		err := binds.Pull(t.Context(), "a")
 		if left, _ := filepath.Glob(dir + "/*"); err == nil || !strings.Contains(err.Error(), want) || strings.Join(left, " ") != dir+"/kept" {
 			t.Errorf("%q: %v, and left %q", name, err, left)
 		}
@@ -61,31 +64,37 @@ func TestInvalidListingChangesNothing(t *testing.T) {
 }
 
 func TestPullFollowsNoLink(t *testing.T) {
-	dir, api, binds := pushed(t)
+	dir, api, binds := adopted(t)
 	outside := t.TempDir()
 	api.entries = []*skerryv1.InstanceFile{{Name: "a", Type: instanceio.Directory}, {Name: "a/b", Type: instanceio.Directory}, {Name: "a", Type: instanceio.Symlink, Target: outside}}
-	must(t, binds.Pull(t.Context(), instanceio.Files{API: api, Instance: "a"}))
+	must(t, binds.Pull(t.Context(), "a"))
 	must(t, os.Remove(outside))
 	must(t, os.Remove(dir+"/a/b"))
 }
 
-func TestAnotherInstanceDeletesNothing(t *testing.T) {
-	dir, api, binds := pushed(t)
-	for _, instance := range []string{"b", "a"} {
-		must(t, binds.Pull(t.Context(), instanceio.Files{API: api, Instance: instance}))
-		if _, err := os.Stat(dir + "/kept"); (err == nil) != (instance == "b") {
-			t.Errorf("after a pull from %s: %v", instance, err)
+func TestAdoptedContainerDeletesOnlyAfterACleanEnd(t *testing.T) {
+	for _, end := range []string{"clean", "lost", "with a Latin-1 name"} {
+		dir, api, s := adopted(t)
+		switch end {
+		case "lost":
+			must(t, s.Doubt("a"))
+		case "with a Latin-1 name":
+			api.entries = []*skerryv1.InstanceFile{{Name: "caf\ufffd", Type: instanceio.Directory}}
+		}
+		failure := s.Finish(t.Context(), "a")
+		if _, err := os.Stat(dir + "/kept"); (err == nil) == (end == "clean") || (failure == nil) != (end == "clean") {
+			t.Errorf("%s: %v, %v", end, failure, err)
 		}
 	}
 }
 
 func TestUnchangedBindCostsOneCall(t *testing.T) {
-	dir, api, binds := pushed(t)
-	binds, err := OpenBinds(binds.stateFile, []Bind{{Source: dir, Target: "/data"}}, nil)
+	_, api, binds := adopted(t)
+	binds, err := Open(binds.cfg)
 	must(t, err)
 	api.entries, api.calls = []*skerryv1.InstanceFile{{Name: "kept", Type: instanceio.Directory, Mode: 0o700}}, 0
-	must(t, binds.Push(t.Context(), instanceio.Files{API: api, Instance: "a"}))
-	must(t, binds.Pull(t.Context(), instanceio.Files{API: api, Instance: "a"}))
+	must(t, binds.Push(t.Context(), "a"))
+	must(t, binds.Pull(t.Context(), "a"))
 	if api.calls != 1 {
 		t.Errorf("got %d calls", api.calls)
 	}

@@ -1,13 +1,14 @@
 package files
 
 import (
-	"archive/tar"
 	"fmt"
 	"testing"
+
+	"skerry.internal/internal/bindcopy"
 )
 
 func TestRenameOverTheSameStamp(t *testing.T) {
-	old := stamp{Type: tar.TypeReg, Size: 1, Time: 1}
+	old := stamp{Type: bindcopy.File, Size: 1, Time: 1}
 	recent := old
 	recent.Recent = true
 	for _, from := range []stamp{old, recent} {
