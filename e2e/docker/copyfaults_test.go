@@ -57,3 +57,17 @@ func TestDockerClientsKeepFilesAfterAPowerLoss(t *testing.T) {
 		docker cp -q job:/d/result .; cat result d/*; docker run --rm -v $PWD/d:/d $IMAGE cat /d/shortened; docker rm -f job; cat d/*`,
 		"255 ", "may be damaged", "may be damaged", "new\none\ntwo\none\njob\none\ntwo\n")
 }
+
+// The large file makes it likely that the listener dies while it copies. The result is the same at any other time.
+func TestDockerClientsStartOnceAfterAnInterruptedCopy(t *testing.T) {
+	t.Parallel()
+	s := siteWithCopies(t, dockertest.Root)
+	s.Shell(until + `mkdir d; truncate -s 200M d/large; docker create --name job -v $PWD/d:/d $IMAGE sh -c 'stat -c %s /d/large >>/d/runs'
+		docker start job >/dev/null 2>&1 &
+		until_ok sh -c 'skerry instance list | grep in_'`)
+	s.Kill()
+	s.Machines.D.Kill()
+	s.Machines.D.Start()
+	s.Start()
+	s.Expect(until+`until_ok test -e d/runs; docker wait job; cat d/runs; ls -A d`, "0\n209715200\nlarge\nruns\n")
+}

@@ -103,7 +103,7 @@ func (s *Store) adoptBind(id string, b Bind, state layerBind) (mount, error) {
 // InLayer reports whether a container was adopted. Its transfers then need a sandbox that runs.
 func (s *Store) InLayer(container string) bool { return s.user(container).InLayer }
 
-// Doubt tells of the failure of an adopted container's runner, which keeps no epoch for it.
+// Doubt records the failure of an adopted container's runner, which keeps no epoch for it.
 func (s *Store) Doubt(container string) error {
 	views := s.lock(allMounts, s.user(container))
 	defer views.unlock()

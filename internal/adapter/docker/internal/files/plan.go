@@ -12,48 +12,6 @@ import (
 	"skerry.internal/internal/bindcopy"
 )
 
-var (
-	errConflict = errors.New("conflict: both the client and a container changed it; move the client's version away to get the container's")
-	errLocked   = errors.New("conflict: a container changed it, and a program of the client has locked it; close it there")
-	errDoubted  = errors.New("the runner failed, so its copy may be damaged")
-	errHidden   = errors.New("it is among Skerry's credentials or state, which a container cannot write")
-	errUnnamed  = errors.New("its name is not UTF-8, which a container from an earlier release cannot copy back")
-)
-
-// action is what a pull does with a name on the client.
-type action int
-
-const (
-	// keep leaves the client's newer version, and adjust changes only the mode and time.
-	keep action = iota
-	adjust
-	add
-	// replace gives the name a new inode, and overwrite keeps it. Each does as the container did.
-	replace
-	overwrite
-	// rescue replaces a file whose overwriting was interrupted, and keeps that under another name.
-	rescue
-	remove
-)
-
-// change is an action on one name.
-type change struct {
-	name   string
-	action action
-	source source
-	// found is the client's stamp when the action was chosen. want and digest are the container's version.
-	found, want stamp
-	digest      string
-	old         record
-	// staged is where the new version is, in stage. If nested is set, it moves with its new directory.
-	stage          source
-	staged         string
-	nested, filled bool
-	// appended is what extend has added. displaced is where install has put the old version.
-	appended  int64
-	displaced string
-}
-
 // plan has a pull's changes for one replica. Making it changes nothing on the client.
 type plan struct {
 	*view
@@ -120,12 +78,6 @@ func (p *plan) newChange(name string) (c *change, err error) {
 	return c, err
 }
 
-// needsDigest reports whether a file may be equal to its record or to the client's.
-func (c *change) needsDigest() bool {
-	sameSize := func(s stamp) bool { return s.Type == bindcopy.File && s.Size == c.want.Size }
-	return c.want.Type == bindcopy.File && c.digest == "" && (sameSize(c.found) || sameSize(c.old.Container))
-}
-
 func (p *plan) readDigests(ctx context.Context, all []*change) error {
 	return p.fetch(ctx, all, (*change).needsDigest, func(c *change, content io.Reader) error {
 		sum, err := digest(content, copyTo(io.Discard))
@@ -182,52 +134,6 @@ func (p *plan) include(c *change) (err error) {
 	}
 	p.changes, p.byName[c.name] = append(p.changes, c), c
 	return err
-}
-
-// choose compares the three versions of a name.
-func (c *change) choose() (action, error) {
-	was := c.old.Container
-	sameContent := c.want.Type == was.Type && c.want.Link == was.Link && c.digest == c.old.Digest && (c.digest != "" || was.Type != bindcopy.File)
-	rewritten := c.want.Time != was.Time || c.want.Inode != was.Inode
-	switch {
-	case c.want.Type == unnamed:
-		return keep, errUnnamed
-	case c.want.Type == bindcopy.Missing:
-		return c.chooseRemoval()
-	case c.source.has(c.name, c.found, record{Client: c.want, Digest: c.digest}):
-		return adjust, nil
-	case sameContent && !c.old.Writing && (c.found.Type != bindcopy.Missing || !rewritten):
-		return keep, nil
-	case c.old.Digest == "" && c.want.Equal(was) && !c.old.Doubted: // its push was cut off
-		return keep, nil
-	case c.old.Doubted:
-		return keep, errDoubted
-	case c.found.Type == bindcopy.Missing:
-		return add, nil
-	case c.source.has(c.name, c.found, c.old):
-		return c.chooseReplacement(), nil
-	case c.old.Writing:
-		return rescue, nil
-	}
-	return keep, errConflict
-}
-
-func (c *change) chooseRemoval() (action, error) {
-	switch {
-	case c.old.Spared || c.found.Type == bindcopy.Missing || !c.source.has(c.name, c.found, c.old):
-		return keep, nil
-	case c.old.Doubted:
-		return keep, errDoubted
-	}
-	return remove, nil
-}
-
-func (c *change) chooseReplacement() action {
-	sameFile := c.found.Type == bindcopy.File && c.want.Type == bindcopy.File && (c.want.Inode == c.old.Container.Inode || c.old.Container.Inode == 0)
-	if sameFile && c.source.check(c.name, os.O_WRONLY, func(*os.File) bool { return true }) {
-		return overwrite
-	}
-	return replace
 }
 
 // includeParent restores a directory that the client has removed.

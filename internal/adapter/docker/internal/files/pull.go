@@ -106,10 +106,29 @@ func (s *Store) pullOnce(ctx context.Context, mode deletions, users []user) erro
 	return views.save()
 }
 
+var errNoSource = errors.New("the source of its bind mount was moved or removed; put that back")
+
+// checkRemoved returns an error if there are results that have no place on the client.
+func (v *view) checkRemoved(ctx context.Context) error {
+	tops := slices.DeleteFunc(topsOf(v.removed), func(top string) bool { return v.client.of(top).root != nil })
+	if len(tops) == 0 {
+		return nil
+	}
+	return v.remote.List(ctx, tops, func(e bindcopy.Entry) error {
+		if e.Size > 0 && !e.Portable().Equal(v.Records[e.Name].Container.Portable()) {
+			return about(e.Name, errNoSource)
+		}
+		return nil
+	})
+}
+
 // survey lists again after a deletion, because a listing can miss a file that is being moved.
 func survey(ctx context.Context, all views) (plans []*plan, _ error) {
 	for _, v := range all {
 		if err := v.openClient(); err != nil {
+			return nil, err
+		}
+		if err := v.checkRemoved(ctx); err != nil {
 			return nil, err
 		}
 		p := &plan{view: v, byName: map[string]*change{}}

@@ -117,3 +117,24 @@ func TestResultsInheritGroupAndACL(t *testing.T) {
 	_, err := unix.Getxattr(w.client+"/d/sub/f", "system.posix_acl_access", nil)
 	must(t, err)
 }
+
+func TestNewFileIsDoubtedAfterAPowerLoss(t *testing.T) {
+	w := newWorld(t, firstFiles)
+	w.start("a", "out")
+	w.in("a", "mkdir out/new; touch out/new/truncated")
+	w.epoch = "later"
+	for range 2 {
+		w.wantError(w.finish("a"), errDoubted)
+	}
+}
+
+func TestResultsWaitForASourceThatWasMoved(t *testing.T) {
+	w := newWorld(t, firstFiles)
+	w.start("a", "in", "out")
+	w.in("a", "echo result >out/new")
+	w.here("rm -r in; mv out away")
+	w.wantError(w.finish("a"), errNoSource)
+	w.here("mv away out")
+	must(t, w.finish("a"))
+	w.want(w.here("cat out/new; ls"), "result out")
+}

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
+	"path"
 	"slices"
 	"sync"
 
@@ -80,6 +81,19 @@ func (r *replica) enter(epoch string) {
 	for name, was := range r.Records {
 		was.Doubted = true
 		r.Records[name] = was
+	}
+}
+
+// doubtNewFiles extends the doubt about a directory to the files that the next listing finds there.
+func (r *replica) doubtNewFiles(now tree) {
+	for name, s := range now {
+		known := name
+		for known != "." && r.Records[known] == (record{}) {
+			known = path.Dir(known)
+		}
+		if known != name && s.Type == bindcopy.File && r.Records[known].Doubted {
+			r.set(name, record{Doubted: true})
+		}
 	}
 }
 

@@ -61,17 +61,34 @@ func (s *Store) push(ctx context.Context, u user, starting bool) error {
 	})
 }
 
+// pushOnce takes the read-only replicas by themselves, because many containers may be waiting for those.
 func (s *Store) pushOnce(ctx context.Context, u user, mode pushMode) error {
-	views := s.lock(allMounts, u)
+	var readOnly, writable []mount
+	for _, m := range u.Mounts {
+		if slices.ContainsFunc(u.Mounts, func(other mount) bool { return other.Replica == m.Replica && !other.ReadOnly }) {
+			writable = append(writable, m)
+		} else {
+			readOnly = append(readOnly, m)
+		}
+	}
+	if err := s.pushTo(ctx, u, readOnly, mode, false); err != nil {
+		return err
+	}
+	return s.pushTo(ctx, u, writable, mode, mode.starting)
+}
+
+// pushTo activates a user under the locks, so that no other push discards its writes.
+func (s *Store) pushTo(ctx context.Context, u user, mounts []mount, mode pushMode, activate bool) error {
+	views := s.lock(func(user) []mount { return mounts }, u)
 	defer views.unlock()
 	for _, v := range views {
 		if err := newPusher(v, mode).run(ctx); err != nil {
 			return err
 		}
 	}
-	if err := views.save(); err != nil || !mode.starting {
+	if err := views.save(); err != nil || !activate {
 		return err
 	}
-	u.Active = true // under the locks, so that no other push discards its writes
+	u.Active, u.Failed = true, false
 	return s.saveUser(u)
 }

@@ -131,6 +131,7 @@ func (v *view) list(ctx context.Context) (tree, error) {
 	if err := v.identify(ctx); err != nil {
 		return nil, err
 	}
+	v.doubtNewFiles(now)
 	for name, r := range v.Records {
 		if withinAny(name, tops) {
 			v.set(name, r.observe(now[name]))
