@@ -71,7 +71,7 @@ func (x *Instance) recover(ctx context.Context) func() {
 			m.cfg.Log.WarnContext(ctx, "an instance's image is not available", "instance", x.id, "err", err)
 		}
 	}
-	if err := x.root().CheckMark(x.dir("layer")); errors.Is(err, layer.ErrStripped) {
+	if err := checkMark(x); errors.Is(err, layer.ErrStripped) {
 		m.cfg.Log.ErrorContext(ctx, "an instance cannot be resumed; see docs/backup.md", "instance", x.id, "err", err)
 	}
 	if state == skerryv1.InstanceStopped || state == skerryv1.InstanceFailed {
@@ -104,6 +104,14 @@ func (x *Instance) recover(ctx context.Context) func() {
 		}
 		r.watch()
 	}
+}
+
+// checkMark skips a layer that the record does not describe yet. The start makes that again.
+func checkMark(x *Instance) error {
+	if !x.Created {
+		return nil
+	}
+	return x.root().CheckMark(x.dir("layer"))
 }
 
 // handOver ends the run that stood in for an instance until it was started again.
