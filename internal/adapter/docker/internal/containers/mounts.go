@@ -129,7 +129,7 @@ func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesRespo
 		return protocol.Unsupported("a mount of the host's "+m.Source, "bind an ordinary directory, or use --shm-size or --gpus")
 	}
 	if o := m.BindOptions; o != nil && o.Propagation != "" && !strings.HasSuffix(string(o.Propagation), "private") {
-		d.t.cfg.Warn(fmt.Sprintf("Skerry does not apply the bind propagation %.64s", o.Propagation))
+		d.warn("Skerry does not apply the bind propagation %.64s", o.Propagation)
 	}
 	list, err := shared()
 	if err != nil {
