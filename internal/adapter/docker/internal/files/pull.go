@@ -42,6 +42,7 @@ func (s *Store) Finish(ctx context.Context, container string) error {
 		return err
 	}
 	u.Active, u.Failed = false, false
+	s.sources.set(container, nil)
 	return s.saveUser(u)
 }
 
@@ -104,22 +105,6 @@ func (s *Store) pullOnce(ctx context.Context, mode deletions, users []user) erro
 		return err
 	}
 	return views.save()
-}
-
-var errNoSource = errors.New("the source of its bind mount was moved or removed; put that back")
-
-// checkRemoved returns an error if there are results that have no place on the client.
-func (v *view) checkRemoved(ctx context.Context) error {
-	tops := slices.DeleteFunc(topsOf(v.removed), func(top string) bool { return v.client.of(top).root != nil })
-	if len(tops) == 0 {
-		return nil
-	}
-	return v.remote.List(ctx, tops, func(e bindcopy.Entry) error {
-		if e.Size > 0 && !e.Portable().Equal(v.Records[e.Name].Container.Portable()) {
-			return about(e.Name, errNoSource)
-		}
-		return nil
-	})
 }
 
 // survey lists again after a deletion, because a listing can miss a file that is being moved.

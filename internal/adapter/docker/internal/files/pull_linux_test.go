@@ -138,3 +138,12 @@ func TestResultsWaitForASourceThatWasMoved(t *testing.T) {
 	must(t, w.finish("a"))
 	w.want(w.here("cat out/new; ls"), "result out")
 }
+
+func TestMoveIntoADeletedSourceKeepsTheOriginal(t *testing.T) {
+	w := newWorld(t, firstFiles)
+	w.start("a", "in", "out")
+	w.here("rm -r out")
+	w.in("a", "mv in/b out")
+	must(t, w.finish("a"))
+	w.want(w.here("cat in/b; ls"), "in/b in")
+}

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"syscall"
@@ -11,6 +12,12 @@ import (
 func statusOf(info fs.FileInfo) (inode uint64, changed int64) {
 	st := info.Sys().(*syscall.Stat_t)
 	return st.Ino, st.Ctim.Nano()
+}
+
+func isDeleted(dir *os.File) bool {
+	var st unix.Stat_t
+	err := unix.Fstat(int(dir.Fd()), &st)
+	return err == nil && st.Nlink == 0 || errors.Is(err, unix.ESTALE)
 }
 
 // isLocked reports whether a process has a record lock, as SQLite does.

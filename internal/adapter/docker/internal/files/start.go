@@ -90,5 +90,6 @@ func (s *Store) pushTo(ctx context.Context, u user, mounts []mount, mode pushMod
 		return err
 	}
 	u.Active, u.Failed = true, false
+	s.sources.set(u.ID, u.writable())
 	return s.saveUser(u)
 }

@@ -31,9 +31,10 @@ type Config struct {
 
 // Store has the copied binds of a listener's containers. Calls for one container must not overlap.
 type Store struct {
-	cfg    Config
-	hidden []string
-	dial   func(user, mount) remote
+	cfg     Config
+	hidden  []string
+	sources openSources
+	dial    func(user, mount) remote
 	// fault precedes each write to the client's disk, so that a test can fail or stop there.
 	fault func(step string) error
 
@@ -62,7 +63,7 @@ func (u user) writable() []mount {
 // Open continues an earlier listener's state.
 func Open(cfg Config) (*Store, error) {
 	s := &Store{cfg: cfg, users: map[string]user{}, replicas: map[string]*replica{}, fault: func(string) error { return nil }}
-	s.dial = s.overAPI
+	s.dial, s.sources.byContainer = s.overAPI, map[string][]*os.File{}
 	for _, name := range cfg.Hidden {
 		s.hidden = append(s.hidden, nameOf(name))
 	}
@@ -164,6 +165,7 @@ func (s *Store) Remove(container string) error {
 	if u.ID == "" {
 		return nil
 	}
+	s.sources.set(container, nil)
 	if err := s.spare(u); err != nil {
 		return err
 	}

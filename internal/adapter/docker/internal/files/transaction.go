@@ -30,7 +30,7 @@ func (t *transaction) run(ctx context.Context) error {
 			return err
 		}
 		changes += len(p.changes)
-		t.postpone = t.postpone || p.incomplete
+		t.postpone = t.postpone || p.incomplete || slices.ContainsFunc(p.removed, func(m mount) bool { return p.client.of(m.Top).root == nil })
 	}
 	if changes == 0 {
 		return nil
