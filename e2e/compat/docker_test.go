@@ -24,7 +24,11 @@ type dockerListener struct {
 
 // listenForDocker starts a listener from the cluster's current programs. It continues the agent's previous one.
 func (c *cluster) listenForDocker(t *testing.T, token string) *dockerListener {
-	l := &dockerListener{t: t, bin: c.bin, cmd: c.command(token, "docker", "--json", "--runner", "r1")}
+	return c.listenForDockerOn(t, token, "r1")
+}
+
+func (c *cluster) listenForDockerOn(t *testing.T, token, runner string) *dockerListener {
+	l := &dockerListener{t: t, bin: c.bin, cmd: c.command(token, "docker", "--json", "--runner", runner)}
 	l.cmd.Stderr = new(strings.Builder)
 	out, err := l.cmd.StdoutPipe()
 	check(t, err)

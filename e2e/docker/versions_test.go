@@ -20,6 +20,6 @@ func TestDockerClientsSeeNamesAndAddresses(t *testing.T) {
 		docker run --rm --network net $IMAGE sh -c 'hostname -i; for name in web web.net alias.net host.net; do wget -qO- $name/hostname; done'
 		docker events --since 1 --until $(date +%s.%N) --filter network=net --format '{{.Action}}'
 		docker create --name alone --network none $IMAGE true; fails docker network connect net alone; fails docker network disconnect net alone`,
-		"172.27.83.0/24 172.27.83.1\n", "172.27.83.2 172.27.83.1 [web alias ", " host]\n172.27.83.3\nhost\nhost\nhost\nhost\n",
+		"172.27.83.0/24 172.27.83.1\n", "172.27.83.2 172.27.83.1 [alias ", " web host]\n172.27.83.3\nhost\nhost\nhost\nhost\n",
 		"create\nconnect\nconnect\ndisconnect\n", "cannot have another", "is not connected")
 }

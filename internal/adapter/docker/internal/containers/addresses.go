@@ -29,9 +29,11 @@ func (r *record) address() netip.Addr {
 	return cmp.Or(r.Address, networks.Ungrouped)
 }
 
-// dnsNames returns a container's names on one network, in Docker's order.
+// dnsNames returns a container's names on one network.
 func (r *record) dnsNames(on *network.EndpointSettings) []string {
-	return distinct(slices.Concat([]string{r.Name}, on.Aliases, []string{r.ID[:shortID], r.Config.Hostname}))
+	names := append([]string{r.Name, r.ID[:shortID]}, on.Aliases...)
+	slices.Sort(names)
+	return distinct(append(names, r.Config.Hostname))
 }
 
 // aliases returns the instance's names. Docker also resolves NAME.NETWORK, so those follow as far as they fit.
@@ -65,7 +67,7 @@ func endpoints(r *record) map[string]*network.EndpointSettings {
 	all := map[string]*network.EndpointSettings{}
 	for name, endpoint := range r.Networks {
 		e := endpoint.Copy()
-		if hasNames(name) && len(r.Runs) > 0 {
+		if hasNames(name) && r.live() {
 			e.DNSNames = r.dnsNames(e)
 		}
 		if r.live() {
