@@ -56,7 +56,7 @@ func (sharedImages) DeleteImage(context.Context, *connect.Request[skerryv1.Delet
 func serve(names ...string) func(string) string {
 	c := &protocol.Cluster{API: &client.Client{Images: sharedImages{names: names}}, Events: &protocol.Events{}, Log: slog.New(slog.DiscardHandler)}
 	mux := http.NewServeMux()
-	for pattern, handler := range New(c, func(id string) string { return map[string]string{idOf("used"): "c0ffee"}[id] }).Routes() {
+	for pattern, handler := range New(c, func(id string) []string { return strings.Fields(map[string]string{idOf("used"): "c0ffee"}[id]) }).Routes() {
 		mux.Handle(pattern, handler)
 	}
 	return func(request string) string {
