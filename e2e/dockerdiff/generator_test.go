@@ -88,10 +88,11 @@ var options = []struct{ flag, probe string }{
 	{"--network none", "true"},
 }
 
+// container avoids the directories of the image's other users, because one id does not separate users.
 func (g *generator) container() container {
 	var c container
 	sources := g.random.Perm(len(clientDirs))
-	for i, target := range []string{"/data", g.pick("/out", "/var/run/app", "/home/app/work"), g.pick("/data/nested", "/in")} {
+	for i, target := range []string{"/data", g.pick("/out", "/var/run/app", "/srv/app/work"), g.pick("/data/nested", "/in")} {
 		source := clientDirs[sources[i]]
 		if g.realMounts && g.oneIn(5) {
 			source = g.pick(clientDirs...)
