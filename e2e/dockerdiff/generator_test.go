@@ -121,7 +121,8 @@ func (g *generator) mount(source, target string, readOnly bool) string {
 		short, long = ":ro", ",readonly"
 	}
 	if g.oneIn(4) {
-		return g.pick("-v "+source+":"+target+short, "-v "+target, "--tmpfs "+target+short, "-v $PWD/missing-"+source+":"+target+short)
+		// A tmpfs has a mode, because Docker's default changes from 1777 to 755 at the second start. Skerry's stays.
+		return g.pick("-v "+source+":"+target+short, "-v "+target, "--tmpfs "+target+":mode=755"+strings.ReplaceAll(short, ":", ","), "-v $PWD/missing-"+source+":"+target+short)
 	}
 	return g.pick("-v $PWD/"+source+":"+target+short, "--mount type=bind,src=$PWD/"+source+",dst="+target+long)
 }
