@@ -36,7 +36,7 @@ func TestDockerClientsGetDockersResults(t *testing.T) {
 			t.Run(string(users)+"-"+binds, func(t *testing.T) {
 				site := dockertest.Config{Users: users, Env: []string{"SKERRY_DOCKER_BINDS=" + binds, full}}.Start(t)
 				site.Load("box:latest", image(t))
-				for _, s := range slices.Concat(fixedScripts(t, users, binds), generatedScripts(binds)) {
+				for _, s := range slices.Concat(fixedScripts(t, users, binds), generatedScripts(users, binds)) {
 					t.Run(s.name, func(t *testing.T) { s.compare(t, docker.result(t, s), site.In(t)) })
 				}
 			})
@@ -80,7 +80,7 @@ serve() { quiet docker run -d --stop-signal KILL --name "$@" box sleep 3000; }
 // run returns all that is compared, as text.
 func (s script) run(shell *dockertest.Listener) (string, error) {
 	var stderr strings.Builder
-	cmd := shell.Command(shell.T.Context(), fmt.Sprint("GROUP=", dockertest.SharedGID), "bash", "-c", prelude+s.text)
+	cmd := shell.Command(shell.T.Context(), fmt.Sprint("OWNER=", devtest.OrdinaryUID), fmt.Sprint("GROUP=", dockertest.SharedGID), "bash", "-c", prelude+s.text)
 	cmd.Stderr = &stderr
 	stdout, err := cmd.Output()
 	return fmt.Sprintf("%s== standard error\n%s== files\n%s", stdout, &stderr, describeTree(shell.T, shell.Dir, shell.UID)), err
@@ -89,7 +89,7 @@ func (s script) run(shell *dockertest.Listener) (string, error) {
 func fixedScripts(t *testing.T, users dockertest.Users, binds string) (scripts []script) {
 	archive, err := txtar.ParseFile("testdata/cases.txtar")
 	check(t, err)
-	applies := map[string]bool{"": true, "mount": binds == "mount", "copy": binds == "copy", "range": users != dockertest.OneID}
+	applies := map[string]bool{"": true, "mount": binds == "mount", "copy": binds == "copy", "range": users != dockertest.OneID, "owner": keepsOwner(users, binds)}
 	for _, f := range archive.Files {
 		name, condition, _ := strings.Cut(f.Name, " if ")
 		wanted, known := applies[condition]
@@ -103,9 +103,21 @@ func fixedScripts(t *testing.T, users dockertest.Users, binds string) (scripts [
 	return scripts
 }
 
-func generatedScripts(binds string) (scripts []script) {
+// keepsOwner reports whether a bind belongs to the user's uid in the container, as with a root Docker daemon, and not to root.
+func keepsOwner(users dockertest.Users, binds string) bool {
+	return users == dockertest.RootDaemon && binds == "copy"
+}
+
+// keepFileCapabilities lets the container's root use another owner's files like its own.
+var keepFileCapabilities = strings.NewReplacer("--cap-drop ALL", "--cap-drop ALL --cap-add CHOWN --cap-add DAC_OVERRIDE --cap-add FOWNER", "--cap-drop CHOWN", "--cap-drop KILL")
+
+func generatedScripts(users dockertest.Users, binds string) (scripts []script) {
 	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
-		scripts = append(scripts, script{fmt.Sprint("seed", seed), generate(seed, binds == "mount")})
+		text := generate(seed, binds == "mount")
+		if keepsOwner(users, binds) {
+			text = keepFileCapabilities.Replace(text)
+		}
+		scripts = append(scripts, script{fmt.Sprint("seed", seed), text})
 	}
 	return scripts
 }

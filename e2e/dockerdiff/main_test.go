@@ -2,7 +2,7 @@
 // output, their exit codes and the client's files.
 //
 // Docker's client is always root. The client's files then belong to the container's root, as any user's
-// do in Skerry. Owners are therefore not compared: with Skerry, every file must belong to the user.
+// do in Skerry's mounts. Owners are therefore not compared: with Skerry, every file must belong to the user.
 package dockerdiff
 
 import (
