@@ -4,6 +4,7 @@ package docker
 
 import (
 	"os"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -35,6 +36,16 @@ func TestToolsThatMountDirectories(t *testing.T) {
 	}
 }
 
+// runWithAccount gives the user a name in a private /etc/passwd, because tools look it up.
+func runWithAccount(shell *dockertest.Listener, script string) string {
+	const login = `umask 022
+		{ cat /etc/passwd; echo "tester:x:$1:$1::$HOME:/bin/sh"; } >"$0"
+		mount --bind "$0" /etc/passwd
+		exec setpriv --reuid "$1" --regid "$1" --clear-groups bash -euo pipefail -c "$2"`
+	root := &dockertest.Listener{T: shell.T, Dir: shell.Dir, Env: shell.Env}
+	return root.Run("unshare", "--mount", "sh", "-ec", login, shell.T.TempDir()+"/passwd", strconv.Itoa(shell.UID), script)
+}
+
 func runTool(t *testing.T, shell *dockertest.Listener, tool string) {
 	archive, err := txtar.ParseFile("testdata/tools/" + tool + ".txtar")
 	if err != nil {
@@ -44,7 +55,7 @@ func runTool(t *testing.T, shell *dockertest.Listener, tool string) {
 		shell.Run("sh", "-ec", `umask 022; mkdir -p "$(dirname "$0")"; printf %s "$1" >"$0"`, f.Name, string(f.Data))
 	}
 	want := shell.Run("cat", "want")
-	if got := shell.Shell("PATH=" + toolPath + ":$PATH\n" + string(archive.Comment)); got != want {
+	if got := runWithAccount(shell, "PATH="+toolPath+":$PATH\n"+string(archive.Comment)); got != want {
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
 	if foreign := shell.Shell("find . ! -uid $(id -u)"); foreign != "" {

@@ -124,7 +124,8 @@ func generatedScripts(users dockertest.Users, binds string) (scripts []script) {
 
 // image has Debian's link /var/run, and files in /data that a mount hides or a volume receives.
 func image(t *testing.T) imagetest.Image {
-	return imagetest.Bash(t).With(t, imagetest.Dir("run", 0o755, 0), imagetest.Dir("var", 0o755, 0), imagetest.Symlink("var/run", "/run"),
+	return imagetest.Bash(t).With(t, imagetest.Program(t, "flock")...).With(t,
+		imagetest.Dir("run", 0o755, 0), imagetest.Dir("var", 0o755, 0), imagetest.Symlink("var/run", "/run"),
 		imagetest.Dir("data", 0o755, 0), imagetest.Text("data/f", 0o644, "image\n"), imagetest.Dir("data/sub", 0o750, 0))
 }
 
