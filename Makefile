@@ -130,9 +130,9 @@ test-tools: setup build-tests ## Run the tests with Slurm, a browser, SDKs and p
 	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' $(filter-out ./runnerd/,$(TOOL_PACKAGES))
 	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' ./runnerd
 
-.PHONY: test-long test-fresh test-newest test-old-kernel test-harness test-services test-docker test-docker-tools test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
-test-long: ## Run test-fresh, test-load, test-newest, test-harness, test-services, test-docker, test-docker-tools, test-slurm, test-slurm-vm, test-stack, test-model, test-vm, test-old-kernel and test-packages
-	@$(MAKE) --no-print-directory -j1 test-fresh test-load test-newest test-harness test-services test-docker test-docker-tools test-slurm test-slurm-vm test-stack test-model test-vm test-old-kernel test-packages
+.PHONY: test-long test-fresh test-newest test-old-kernel test-nfs test-harness test-services test-docker test-docker-tools test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
+test-long: ## Run test-fresh, test-load, test-newest, test-harness, test-services, test-docker, test-docker-tools, test-slurm, test-slurm-vm, test-stack, test-model, test-vm, test-old-kernel, test-nfs and test-packages
+	@$(MAKE) --no-print-directory -j1 test-fresh test-load test-newest test-harness test-services test-docker test-docker-tools test-slurm test-slurm-vm test-stack test-model test-vm test-old-kernel test-nfs test-packages
 
 test-fresh: ## Run make demo and make test on a minimal Debian system with empty Go caches (as root)
 	@deploy/scripts/setup.sh fresh
@@ -191,6 +191,10 @@ test-vm: ## Run every case in the virtual machine (as root; CASES="e2e scope" fo
 test-old-kernel: ## Run 200 instances as an ordinary user in a VM with Linux 5.10 (as root)
 	@deploy/scripts/setup.sh vmtest
 	@VMTEST_GUEST=linux5.10 deploy/vmtest/vmtest run
+
+test-nfs: setup ## Bind a home on NFS with each kind of daemon, in a VM (as root)
+	@deploy/scripts/setup.sh vmtest
+	@VMTEST_GUEST=nfs deploy/vmtest/vmtest run
 
 GUESTS := debian11 arm64
 test-packages: ## Install, use and upgrade the .deb in a Debian 11 VM and an arm64 VM (as root; GUESTS=arm64 for one)

@@ -101,7 +101,7 @@ func (p Policy) defaultEnvironment() map[string]string {
 // environment gives NAME=value pairs in order.
 func (p Policy) environment() []string {
 	env := map[string]string{}
-	if !p.Profile.PlainEnv {
+	if !p.Profile.DockerDefaults {
 		env = p.defaultEnvironment()
 	}
 	maps.Copy(env, p.proxyEnvironment())

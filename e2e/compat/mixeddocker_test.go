@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"strings"
 	"testing"
 
 	"skerry.internal/e2e/internal/releasetest"
@@ -25,6 +26,10 @@ func TestAReleasedRunnerRunsTheCurrentListenersContainers(t *testing.T) {
 		docker.call("POST /containers/one/start", "")
 		docker.prints("one", "echo $LANG", "C.UTF-8\n")
 		docker.call("DELETE /containers/one?force=1", "")
+	}
+	docker.call("POST /containers/create?name=bound", `{"Image": "box", "Cmd": ["true"], "HostConfig": {"Binds": ["`+t.TempDir()+`:/out"]}}`)
+	if _, text := docker.request("POST /containers/bound/start", ""); !strings.Contains(text, "too old") {
+		t.Errorf("a start with a bind: %s", text)
 	}
 	docker.stop()
 }

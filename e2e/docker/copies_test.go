@@ -42,6 +42,7 @@ var copyCases = map[string][]string{
 		db.executescript("pragma journal_mode=wal; create table t(x)")
 		print(subprocess.run("docker run --rm --name db -v $PWD:/w $IMAGE rm /w/db-wal /w/db-shm 2>&1", shell=True).returncode)
 		subprocess.run(["sh", "-c", "echo db*; docker rm -f db"])'`, "has locked it", "db db-shm db-wal\n", "125\n"},
+	"many":        mountCases["many"],
 	"credentials": {`run -v $HOME:/h:ro $IMAGE sh -c 'echo found $(find /h -name "*.user" -o -name containers).'`, "found .\n"},
 }
 
@@ -51,7 +52,7 @@ func TestDockerClientsMountCopies(t *testing.T) {
 		t.Run(string(users), func(t *testing.T) {
 			s := siteWithCopies(t, users)
 			for name, c := range copyCases {
-				t.Run(name, func(t *testing.T) { s.In(t).Expect(`run() { docker run --rm "$@"; }; `+c[0], c[1:]...) })
+				t.Run(name, func(t *testing.T) { s.In(t).Expect(runOnce+c[0], c[1:]...) })
 			}
 			copies := `$(find ` + s.Machines.D.Dir + ` -maxdepth 5 -name '@copy-*' 2>&- | head -1 | wc -l)`
 			s.Expect(`echo listed $(docker volume ls -q) `+copies+`; docker rm -f $(docker ps -aq); echo left `+copies, "listed vol 1\n", "left 0\n")
@@ -66,7 +67,7 @@ func TestDockerClientsMountVolumes(t *testing.T) {
 	s.Expect(count+`printf 'FROM %s\nRUN mkdir /db && echo image >/db/f\nVOLUME /db\n' $IMAGE | docker build -q -t db -
 		docker run --name first db sh -c 'echo first >>/db/f'; docker run --rm --volumes-from first db cat /db/f; count
 		docker rm -v first; docker run --rm -v /other db true; skerry docker -- docker run db true; count
-		docker run --name second db true; docker rm second; count; docker volume prune -f; count`,
+		docker run --name second db true; fails docker create --name second db; docker rm second; count; docker volume prune -f; count`,
 		"image\nfirst\nvolumes 1\n", "volumes 0\n", "volumes 1\n", "volumes 0\n")
 	devtest.WriteFile(t, filepath.Join(s.Dir, "compose.yaml"), "name: app\nservices: {db: {image: db, command: sleep 1000}}\n")
 	s.Expect(`docker compose up -d; docker compose exec -T db sh -c 'echo row >/db/f'

@@ -13,7 +13,7 @@ import (
 	"syscall"
 )
 
-const maxGrantBytes = 1 << 20
+const maxGrantBytes = 4 << 20
 
 // Grant allows the mounts of one instance, which its agent starts with an idempotency key.
 type Grant struct {

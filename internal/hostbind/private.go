@@ -18,6 +18,16 @@ type Private []string
 // ErrPrivate refuses a source that is one of them, or is inside one.
 var ErrPrivate = errors.New("it has Skerry's own data or credentials")
 
+// Absolute returns the paths that are not empty.
+func Absolute(paths ...string) (all Private) {
+	for _, name := range paths {
+		if absolute, err := filepath.Abs(name); err == nil && name != "" {
+			all = append(all, absolute)
+		}
+	}
+	return all
+}
+
 const registeredSuffix = ".private"
 
 // Register hides paths from the binds of the calling user's listeners on this host, for as long as they exist.
@@ -33,11 +43,8 @@ func register(paths []string) error {
 		return err
 	}
 	registered(os.Getuid())
-	for _, name := range slices.DeleteFunc(slices.Clone(paths), func(name string) bool { return name == "" }) {
-		name, err := filepath.Abs(name)
-		if err == nil {
-			err = os.Symlink(name, fmt.Sprintf("%s/%.16x%s", dir, sha256.Sum256([]byte(name)), registeredSuffix))
-		}
+	for _, name := range Absolute(paths...) {
+		err := os.Symlink(name, fmt.Sprintf("%s/%.16x%s", dir, sha256.Sum256([]byte(name)), registeredSuffix))
 		if err != nil && !errors.Is(err, os.ErrExist) {
 			return err
 		}

@@ -9,12 +9,22 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-const maxMounts = 64
+// Workflow engines bind each input file by itself.
+const maxVolumeMounts, maxMounts = 64, 1024
 
 // CheckMountCount limits what the coordinator looks up, and what a sandbox mounts.
 func CheckMountCount(spec *skerryv1.InstanceSpec) error {
 	if len(spec.GetMounts()) > maxMounts {
-		return problem.Limit("spec.mounts", fmt.Sprintf("%d mounts", maxMounts), "use fewer")
+		return problem.Limit("spec.mounts", fmt.Sprintf("%d mounts", maxMounts), "mount their common directory instead")
+	}
+	volumes := 0
+	for _, m := range spec.GetMounts() {
+		if m.GetHostPath() == "" && !m.GetCopy() {
+			volumes++
+		}
+	}
+	if volumes > maxVolumeMounts {
+		return problem.Limit("spec.mounts", fmt.Sprintf("%d mounts", maxVolumeMounts), "use fewer")
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package routing
 
 import (
+	"fmt"
 	"sync"
 
 	"skerry.internal/coordinator/internal/links"
@@ -12,11 +13,29 @@ var specOptions = sync.OnceValue(func() []declared.Option {
 	return declared.Of((*skerryv1.InstanceSpec)(nil).ProtoReflect().Descriptor())
 })
 
+var mountOptions = sync.OnceValue(func() []declared.Option {
+	return declared.Of((*skerryv1.InstanceMount)(nil).ProtoReflect().Descriptor())
+})
+
+// namedSubpathLevel is the first at which a named volume can have a subpath.
+const namedSubpathLevel = 6
+
 // SpecLevel returns the API level that an instance's spec needs, and a field that needs it.
 func SpecLevel(spec *skerryv1.InstanceSpec) (level uint32, field string) {
 	for _, o := range specOptions() {
 		if o.GetSince() > level && spec.ProtoReflect().Has(o.Field) {
 			level, field = o.GetSince(), "spec."+o.Field.JSONName()
+		}
+	}
+	for i, m := range spec.GetMounts() {
+		for _, o := range mountOptions() {
+			since := o.GetSince()
+			if o.Field.Name() == "subpath" && m.GetNamedVolume() != "" && !m.GetCopy() {
+				since = namedSubpathLevel
+			}
+			if since > level && m.ProtoReflect().Has(o.Field) {
+				level, field = since, fmt.Sprintf("spec.mounts[%d].%s", i, o.Field.JSONName())
+			}
 		}
 	}
 	return level, field

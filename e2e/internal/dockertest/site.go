@@ -20,7 +20,7 @@ type Site struct {
 // Users says who runs the parts of a site. Its values can name subtests.
 type Users string
 
-// The ordinary user is devtest.OrdinaryUID, who is also in SharedGID and has no subuid range.
+// The ordinary user is devtest.OrdinaryUID, who is also in SharedGID.
 const (
 	// Root runs everything as the test's user.
 	Root Users = "root"
@@ -28,11 +28,13 @@ const (
 	RootDaemon Users = "root-daemon"
 	// OneID also runs skerry dev as that user.
 	OneID Users = "one-id"
+	// IDRange is OneID with a subuid range.
+	IDRange Users = "id-range"
 )
 
 // UID returns that of the clients, as Listener.UID has it.
 func (u Users) UID() int {
-	if u == RootDaemon || u == OneID {
+	if u == RootDaemon || u == OneID || u == IDRange {
 		return devtest.OrdinaryUID
 	}
 	return 0
@@ -62,8 +64,8 @@ func (c Config) Start(t *testing.T) Site {
 		requireRoot(t)
 	}
 	startDev := devtest.NewMachines
-	if c.Users == OneID {
-		startDev = startOrdinaryDev
+	if c.Users == OneID || c.Users == IDRange {
+		startDev = c.Users.startOrdinaryDev
 	}
 	r := imagetest.StartRegistry(t, false)
 	m := startDev(t, r.Config()+"\n"+c.Runner, append([]string{"--listen", suitetest.FreeAddress(t)}, c.DevArgs...)...)
@@ -73,20 +75,25 @@ func (c Config) Start(t *testing.T) Site {
 
 // ordinaryDev runs in a mount namespace that receives the test's later mounts only where they are shared.
 // It opens the TUN device to all users, as most distributions do.
-const ordinaryDev = `dir=$0 uid=$1 group=$2 bin=${3%/*}
-shift 3
+const ordinaryDev = `dir=$0 uid=$1 group=$2 users=$3 bin=${4%/*}
+shift 4
+if [ "$users" = id-range ]; then
+	echo "$uid:1173741824:65536" | tee "$dir/subuid" >"$dir/subgid"
+	echo "ordinary:x:$uid:$uid::/:/bin/sh" | cat /etc/passwd - >"$dir/passwd"
+	for name in subuid subgid passwd; do mount --bind "$dir/$name" /etc/$name; done
+fi
 cp --remove-destination "$bin"/{skerry,skerry-dev,runnerd-shim} "$dir"
 mount -t tmpfs -o mode=755 none /dev/net
 mknod -m 666 /dev/net/tun c 10 200
 exec setpriv --reuid "$uid" --regid "$uid" --groups "$group" "$dir/skerry" "$@"`
 
-func startOrdinaryDev(t *testing.T, runnerConfig string, args ...string) devtest.Machines {
+func (u Users) startOrdinaryDev(t *testing.T, runnerConfig string, args ...string) devtest.Machines {
 	t.Helper()
 	dir := TempDir(t, 0)
 	config := devtest.WriteFile(t, dir+"/runnerd.yaml", runnerConfig)
 	give(t, dir, devtest.OrdinaryUID)
 	d := &devtest.Dev{T: t, Dir: dir, Args: append(args, "--runner-config", config),
-		Wrapper: []string{"unshare", "--mount", "--propagation", "slave", "bash", "-ec", ordinaryDev, dir, strconv.Itoa(devtest.OrdinaryUID), strconv.Itoa(SharedGID)}}
+		Wrapper: []string{"unshare", "--mount", "--propagation", "slave", "bash", "-ec", ordinaryDev, dir, strconv.Itoa(devtest.OrdinaryUID), strconv.Itoa(SharedGID), string(u)}}
 	t.Cleanup(func() {
 		d.Kill()
 		d.RemoveData(dir)

@@ -40,6 +40,7 @@ func (s *state) erase(ctx context.Context, api *client.Client) error {
 	if err := volumes.New(cluster, s.volumeDir(), nil).DiscardAnonymous(ctx); err != nil {
 		return err
 	}
+	containers.Revoke(filepath.Join(s.dir, "containers"))
 	s.close() // NFS and Windows keep a file that is open
 	return errors.Join(os.RemoveAll(filepath.Dir(s.socketPath())), os.RemoveAll(s.dir))
 }

@@ -14,10 +14,12 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/docker/buildx"
 	"skerry.internal/internal/adapter/docker/internal/containers"
+	"skerry.internal/internal/adapter/docker/internal/hostmounts"
 	"skerry.internal/internal/adapter/docker/internal/images"
 	"skerry.internal/internal/adapter/docker/internal/networks"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/volumes"
+	"skerry.internal/internal/hostbind"
 	"skerry.internal/internal/origin"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -27,6 +29,8 @@ type Config struct {
 	Client client.Config
 	// Runner is a runner or pool, and Network is a policy. Both may be empty.
 	Runner, Network string
+	// Binds is auto, mount or copy. Empty means auto.
+	Binds string
 	// Dir has the state of the user's listeners, and Name selects one. Without a name, the state is
 	// temporary, and no later listener continues it.
 	Dir, Name string
@@ -43,6 +47,7 @@ type Listener struct {
 
 	api    *client.Client
 	state  *state
+	binds  hostmounts.Policy
 	table  containers.Table
 	server http.Server
 	stop   context.CancelFunc
@@ -51,6 +56,9 @@ type Listener struct {
 // Listen serves until Close, even if ctx ends.
 func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
 	l := &Listener{}
+	if l.binds.Mode, err = hostmounts.ParseMode(cfg.Binds); err != nil {
+		return nil, err
+	}
 	ctx = origin.With(ctx, origin.Origin{Via: origin.Docker})
 	if l.api, err = client.New(cfg.Client); err != nil {
 		return nil, err
@@ -69,6 +77,8 @@ func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
 	if l.state, err = openState(cfg, own.Msg.GetToken().GetSubject()); err != nil {
 		return nil, err
 	}
+	l.binds.Agent, l.binds.Log = own.Msg.GetToken().GetSubject(), cfg.Log
+	l.binds.Own = hostbind.Absolute(cfg.Client.ContextFile, l.state.agentDir(), filepath.Dir(l.state.socketPath()))
 	l.state.sweepOthers(ctx, l.api, cfg.Log)
 	ctx, l.stop = context.WithCancel(context.WithoutCancel(ctx))
 	if err := l.serve(ctx, cfg); err != nil {
@@ -80,7 +90,7 @@ func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
 
 func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 	cluster := &protocol.Cluster{API: l.api, Runner: cfg.Runner, Network: cfg.Network, Labels: l.state.labels(), Events: &protocol.Events{}, Log: cfg.Log}
-	parts := containers.Config{Cluster: cluster, Dir: filepath.Join(l.state.dir, "containers"), Lease: cfg.Lease,
+	parts := containers.Config{Cluster: cluster, Dir: filepath.Join(l.state.dir, "containers"), Lease: cfg.Lease, Binds: &l.binds,
 		Images: images.New(cluster, l.table.ImageUsers), Volumes: volumes.New(cluster, l.state.volumeDir(), l.table.VolumeUsers)}
 	if cfg.Name == "" {
 		parts.OnTimeout = skerryv1.OnTimeoutDelete
@@ -95,12 +105,14 @@ func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 	if err != nil {
 		return err
 	}
+	hostbind.Register(cfg.Log, l.binds.Own...)
 	if l.Variables, err = buildx.Setup(l.state.dir, cluster.Warn); err != nil {
 		cluster.Warn("docker buildx and build secrets are unavailable: " + err.Error())
 		l.Variables = map[string]string{"DOCKER_BUILDKIT": "0"}
 	}
 	l.Variables["DOCKER_HOST"] = "unix://" + socket.Addr().String()
-	l.Variables["TESTCONTAINERS_RYUK_DISABLED"] = "true"                                                     // that reaper needs the socket in a container
+	// That reaper needs the socket in a container.
+	l.Variables["TESTCONTAINERS_RYUK_DISABLED"] = "true"
 	for _, name := range []string{"DOCKER_CONTEXT", "DOCKER_TLS", "DOCKER_TLS_VERIFY", "DOCKER_CERT_PATH"} { // they are for another daemon
 		if os.Getenv(name) != "" {
 			l.Variables[name] = ""

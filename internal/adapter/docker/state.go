@@ -16,6 +16,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/records"
+	"skerry.internal/internal/hostbind"
 	"skerry.internal/internal/lazyre"
 )
 
@@ -34,6 +35,8 @@ type identity struct {
 	// Format is the version of the directory's layout.
 	Format             int
 	ID, Host, Endpoint string
+	// HiddenSocket puts the socket in a directory that even the containers that already run cannot see.
+	HiddenSocket bool
 }
 
 // state is one listener's directory, which it holds locked.
@@ -49,7 +52,7 @@ func openState(cfg Config, agent string) (*state, error) {
 		return nil, fmt.Errorf("--name: %.64q is not a name; use up to 64 letters, digits, '_', '.' and '-'", cfg.Name)
 	}
 	host, _ := os.Hostname() // it only has to be the same each time
-	fresh := identity{Format: 1, ID: protocol.NewID()[:20], Host: host, Endpoint: cfg.Client.Endpoint}
+	fresh := identity{Format: 1, ID: protocol.NewID()[:20], Host: host, Endpoint: cfg.Client.Endpoint, HiddenSocket: true}
 	dir, err := filepath.Abs(filepath.Join(cfg.Dir, fmt.Sprintf("%.6x", sha256.Sum256([]byte(agent))), "listeners", cmp.Or(cfg.Name, temporaryPrefix+fresh.ID)))
 	if err != nil {
 		return nil, err
@@ -89,13 +92,18 @@ func (s *state) close() { _ = s.lock.Unlock() }
 
 func (s *state) labels() map[string]string { return map[string]string{listenerLabel: s.ID} }
 
-func (s *state) volumeDir() string { return filepath.Join(s.dir, "..", "..", "volumes") }
+// agentDir has all of the agent's listeners.
+func (s *state) agentDir() string { return filepath.Join(s.dir, "..", "..") }
+
+func (s *state) volumeDir() string { return filepath.Join(s.agentDir(), "volumes") }
 
 // socketPath is short and on this host, which the state's directory need not be.
 func (s *state) socketPath() string {
 	const longestBase = 50
 	base := os.TempDir()
-	if len(base) > longestBase {
+	if hidden := hostbind.LocalDir(os.Getuid()); s.HiddenSocket && hostbind.MakeDir(hidden) == nil {
+		base = hidden
+	} else if len(base) > longestBase {
 		base = "/tmp"
 	}
 	return filepath.Join(base, "skerry-"+s.ID, "docker.sock")

@@ -50,8 +50,8 @@ type Builder struct {
 	NoCache bool
 	// Pull resolves a registry's tags again.
 	Pull bool
-	// PlainEnv gives commands only Docker's default variables.
-	PlainEnv bool
+	// DockerDefaults gives commands only Docker's default variables.
+	DockerDefaults bool
 	// Lease is how long a step's instance outlives this process. 0 leaves it until the step's timeout.
 	Lease time.Duration
 	// Labels are added to the steps' instances.

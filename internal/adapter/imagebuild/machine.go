@@ -47,7 +47,7 @@ func (b *Builder) inMachine(ctx context.Context, spec *skerryv1.InstanceSpec, us
 	spec.TimeoutS, spec.User, spec.Workdir = cmp.Or(uint32(b.Lease.Seconds()), b.TimeoutS), "0", "/"
 	spec.Ephemeral, spec.Labels = true, map[string]string{"build": "step"}
 	maps.Copy(spec.Labels, b.Labels)
-	optional := instanceio.Optional{"plainEnv": "Docker's default variables"}
+	optional := instanceio.Optional{"dockerDefaults": "Docker's default variables"}
 	warn := func(text string) { b.Report("warning: " + text) }
 	in, err := optional.Create(ctx, b.instances(), &skerryv1.StartInstanceRequest{Runner: b.Runner, WaitMs: new(uint32(0)), Spec: spec}, report, warn)
 	if err != nil {

@@ -61,7 +61,7 @@ func (s *Stage) Run(ctx context.Context, c Command) error {
 		t.inputs = []any{t.inputs, c.Mounts, c.SecretIDs, slices.Sorted(maps.Keys(c.SecretEnv))}
 		t.mounts, options.Env = c.Mounts, c.SecretEnv
 	}
-	if s.builder.PlainEnv {
+	if s.builder.DockerDefaults {
 		t.inputs = []any{t.inputs, "plain variables"}
 	}
 	if c.Offline {

@@ -178,7 +178,7 @@ func (s *Stage) execute(ctx context.Context, t step) (_ *skerryv1.Image, err err
 	if t.env == nil {
 		t.network = skerryv1.NetworkNone
 	}
-	spec := &skerryv1.InstanceSpec{Image: from.Id, Network: cmp.Or(t.network, b.Network), SudoUser: s.SudoUser, PlainEnv: b.PlainEnv && t.env != nil}
+	spec := &skerryv1.InstanceSpec{Image: from.Id, Network: cmp.Or(t.network, b.Network), SudoUser: s.SudoUser, DockerDefaults: b.DockerDefaults && t.env != nil}
 	if len(t.mounts) > 0 {
 		return s.snapshotWithMounts(ctx, spec, t)
 	}

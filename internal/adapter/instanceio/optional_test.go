@@ -28,14 +28,14 @@ func (levelFive) StartInstance(_ context.Context, req *connect.Request[skerryv1.
 }
 
 func TestOnlyOptionalFieldsAreLeftOut(t *testing.T) {
-	req := &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Hostname: "h", PlainEnv: true, CpuShares: 2}}
+	req := &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Hostname: "h", DockerDefaults: true, CpuShares: 2}}
 	var said string
 	warn := func(text string) { said += text }
-	in, err := Optional{"plainEnv": "variables", "cpuShares": "shares"}.Create(t.Context(), levelFive{}, req, nil, warn)
+	in, err := Optional{"dockerDefaults": "variables", "cpuShares": "shares"}.Create(t.Context(), levelFive{}, req, nil, warn)
 	if in.GetSpec().GetHostname() != "h" || !strings.Contains(said, "variables") || !strings.Contains(said, "shares") {
 		t.Errorf("got %v, %v and %q", in, err, said)
 	}
-	_, err = Optional{"plainEnv": "variables"}.Create(t.Context(), levelFive{}, req, nil, warn)
+	_, err = Optional{"dockerDefaults": "variables"}.Create(t.Context(), levelFive{}, req, nil, warn)
 	if problem.Of(err).GetField() != "spec.cpuShares" {
 		t.Errorf("got %v", err)
 	}

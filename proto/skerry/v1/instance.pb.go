@@ -94,7 +94,8 @@ type InstanceSpec struct {
 	// Further supplementary groups of every command, by name or number. They need a range of ids.
 	ExtraGroups []string `protobuf:"bytes,32,rep,name=extra_groups,json=extraGroups,proto3" json:"extra_groups,omitempty"`
 	// Set only Docker's default variables (PATH, HOSTNAME and HOME), and those of the network policy.
-	PlainEnv bool `protobuf:"varint,33,opt,name=plain_env,json=plainEnv,proto3" json:"plain_env,omitempty"`
+	// A new named volume gets mode 755 instead of 777, unless the image has its path.
+	DockerDefaults bool `protobuf:"varint,33,opt,name=docker_defaults,json=dockerDefaults,proto3" json:"docker_defaults,omitempty"`
 	// CPU weight among the instances of the agent's family. 0 means 1024. It needs a CPU cgroup.
 	CpuShares     uint32 `protobuf:"varint,34,opt,name=cpu_shares,json=cpuShares,proto3" json:"cpu_shares,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -355,9 +356,9 @@ func (x *InstanceSpec) GetExtraGroups() []string {
 	return nil
 }
 
-func (x *InstanceSpec) GetPlainEnv() bool {
+func (x *InstanceSpec) GetDockerDefaults() bool {
 	if x != nil {
-		return x.PlainEnv
+		return x.DockerDefaults
 	}
 	return false
 }
@@ -3557,7 +3558,7 @@ var File_skerry_v1_instance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xe0\n" +
+	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xec\n" +
 	"\n" +
 	"\fInstanceSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12;\n" +
@@ -3594,8 +3595,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"bind_grant\x18\x1d \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\tbindGrant\x123\n" +
 	"\x11drop_capabilities\x18\x1e \x03(\tB\x06\xea\x84\x1c\x02\b\x06R\x10dropCapabilities\x123\n" +
 	"\aulimits\x18\x1f \x03(\v2\x11.skerry.v1.UlimitB\x06\xea\x84\x1c\x02\b\x06R\aulimits\x12)\n" +
-	"\fextra_groups\x18  \x03(\tB\x06\xea\x84\x1c\x02\b\x06R\vextraGroups\x12#\n" +
-	"\tplain_env\x18! \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\bplainEnv\x12%\n" +
+	"\fextra_groups\x18  \x03(\tB\x06\xea\x84\x1c\x02\b\x06R\vextraGroups\x12/\n" +
+	"\x0fdocker_defaults\x18! \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\x0edockerDefaults\x12%\n" +
 	"\n" +
 	"cpu_shares\x18\" \x01(\rB\x06\xea\x84\x1c\x02\b\x06R\tcpuShares\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +

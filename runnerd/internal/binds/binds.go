@@ -72,7 +72,7 @@ func (r *Resolver) resolve(ctx context.Context, s Settings, q Request, plan *Pla
 	name, ok := hostbind.ParseName(q.Grant)
 	switch {
 	case !ok:
-		return problem.Invalid(grantField, "use skerry docker, or mount a volume", "a token alone cannot mount a path of the host")
+		return problem.Invalid(grantField, "use the Docker listener, or mount a volume", "a token alone cannot mount a path of the host")
 	case len(s.Trees) == 0:
 		return unsupported(grantField, "ask its operator to set binds.trees", "the runner allows no bind mounts")
 	case !isRoot() && name.UID != os.Getuid():
@@ -119,7 +119,7 @@ func (u *user) readGrant(s Settings, name hostbind.Name, q Request) (grant hostb
 			return grant, nil
 		}
 	}
-	return grant, unsupported(grantField, "run skerry docker on the runner's host, or on one with the same home directory, which must not be in a writable volume",
+	return grant, unsupported(grantField, "run the listener on the runner's host, or on one with the same home directory, which must not be in a writable volume",
 		"the runner finds no proof of the listener's Unix user")
 }
 

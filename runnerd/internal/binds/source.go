@@ -31,7 +31,7 @@ func (s source) field() string { return s.mount.Label + ".hostPath" }
 func (s source) resolve(ctx context.Context, grant hostbind.Grant) error {
 	granted, ok := grant.Sources[s.mount.Dir]
 	if !ok || !granted.Writable && !s.mount.ReadOnly {
-		return problem.Invalid(s.field(), "use skerry docker, or mount a volume", "the grant does not allow this mount")
+		return problem.Invalid(s.field(), "use the Docker listener, or mount a volume", "the grant does not allow this mount")
 	}
 	var f *os.File
 	err := s.user.do(func() (err error) {
@@ -74,6 +74,12 @@ func (s source) checkPlace(f *os.File) error {
 	name := s.mount.Dir
 	if name == "/" || within(name, "/proc") || within(name, "/sys") || within(name, "/dev") && !within(name, "/dev/shm") || !info.IsDir() && !info.Mode().IsRegular() {
 		return problem.Invalid(s.field(), remedy, "the source is not an ordinary file or directory")
+	}
+	// A link in /proc can lead to a file that only the daemon can reach.
+	if err := s.user.do(func() error { return syscall.Stat(name, &syscall.Stat_t{}) }); isAbsent(err) {
+		return unsupported(s.field(), useSharedDirectory, "the runner does not have the source")
+	} else if err != nil {
+		return unavailable(s.field(), err)
 	}
 	if s.mount.Host.Hidden, err = s.settings.Private.Below(name, info); errors.Is(err, hostbind.ErrPrivate) {
 		return problem.Invalid(s.field(), remedy, "the source cannot be mounted, because %v", err)

@@ -18,7 +18,7 @@ func addMount(r *record, s groupspec.Scratch) {
 	case groupspec.OfGroup:
 		r.Volumes, box.Scratch = append(r.Volumes, s.Volume), append(box.Scratch, mount)
 	case groupspec.Named:
-		mount.Only = s.Subpath
+		mount.Only, mount.OwnerOnly = s.Subpath, box.Profile.DockerDefaults
 		r.Named, box.Scratch = append(r.Named, s.Volume), append(box.Scratch, mount)
 	case groupspec.OfHost:
 		mount.Dir = s.HostPath

@@ -28,12 +28,12 @@ var resources = map[string]int{
 
 var groupPattern = lazyre.New(`^[^:\x00\n]{1,64}$`)
 
-// Parse reads dropCapabilities, ulimits, extraGroups and plainEnv.
+// Parse reads dropCapabilities, ulimits, extraGroups and dockerDefaults.
 func Parse(spec *skerryv1.InstanceSpec) (p supervisor.Profile, err error) {
 	if spec.Image == "" {
 		return p, CheckWithoutImage(spec)
 	}
-	p = supervisor.Profile{Groups: spec.ExtraGroups, PlainEnv: spec.PlainEnv}
+	p = supervisor.Profile{Groups: spec.ExtraGroups, DockerDefaults: spec.DockerDefaults}
 	if p.DropCapabilities, err = parseCapabilities(spec.DropCapabilities); err != nil {
 		return p, err
 	}
@@ -53,8 +53,8 @@ func CheckWithoutImage(spec *skerryv1.InstanceSpec) error {
 		field = "spec.ulimits"
 	case len(spec.ExtraGroups) > 0:
 		field = "spec.extraGroups"
-	case spec.PlainEnv:
-		field = "spec.plainEnv"
+	case spec.DockerDefaults:
+		field = "spec.dockerDefaults"
 	default:
 		return nil
 	}

@@ -20,7 +20,7 @@ func TestParse(t *testing.T) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	for spec, field := range map[*skerryv1.InstanceSpec]string{
-		{PlainEnv: true}: "spec.plainEnv",
+		{DockerDefaults: true}:                                                  "spec.dockerDefaults",
 		{Image: "i", DropCapabilities: []string{"x"}}:                           "spec.dropCapabilities",
 		{Image: "i", ExtraGroups: []string{""}}:                                 "spec.extraGroups",
 		{Image: "i", Ulimits: []*skerryv1.Ulimit{{Name: "cpu"}, {Name: "cpu"}}}: "spec.ulimits",

@@ -58,6 +58,7 @@ func dockerCommand(a *app) *cobra.Command {
 	flags.StringVar(&cfg.Runner, "runner", "", "runner or pool for the containers (default: each is placed on any runner)")
 	flags.StringVar(&cfg.Network, "network", "", "network policy of containers and builds (default: the runner's)")
 	flags.StringVar(&cfg.Name, "name", "", "name of the listener, by which a later one finds its containers (default: none with a command, otherwise \"default\")")
+	flags.StringVar(&cfg.Binds, "binds", "", "mount, copy, or auto, which copies a bind only if the runner cannot mount it (default: $SKERRY_DOCKER_BINDS, or auto)")
 	flags.DurationVar(&cfg.Lease, "lease", 30*time.Minute, "how long containers run on while the listener is down or cannot reach them")
 	return c
 }
@@ -80,6 +81,7 @@ func (a *app) listenDocker(ctx context.Context, cfg docker.Config) (*docker.List
 	if cfg.Client, err = a.loadConfig(); err != nil {
 		return nil, err
 	}
+	cfg.Client.ContextFile, cfg.Binds = file, cmp.Or(cfg.Binds, os.Getenv("SKERRY_DOCKER_BINDS"))
 	cfg.Dir, cfg.Version, cfg.Log = filepath.Join(filepath.Dir(file), "docker"), a.Version, slog.New(slog.NewTextHandler(a.stderr, nil))
 	return docker.Listen(ctx, cfg)
 }

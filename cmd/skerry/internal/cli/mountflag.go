@@ -22,13 +22,25 @@ func (mountFlag) Type() string { return "stringArray" }
 func (f mountFlag) String() string {
 	var all []string
 	for _, m := range f.spec.GetMounts() {
-		text := cmp.Or(m.NamedVolume, path.Join(volumePrefix, m.Volume, m.Subpath)) + ":" + m.Path
+		text := mountSource(m) + ":" + m.Path
 		if m.ReadOnly {
 			text += ":ro"
 		}
 		all = append(all, text)
 	}
 	return strings.Join(all, ",")
+}
+
+func mountSource(m *skerryv1.InstanceMount) string {
+	switch {
+	case m.Tmpfs:
+		return "(tmpfs)"
+	case m.NullDevice:
+		return "/dev/null"
+	case m.Copy:
+		return "(copy)/" + m.Subpath
+	}
+	return path.Join(cmp.Or(m.HostPath, m.NamedVolume, volumePrefix+m.Volume), m.Subpath)
 }
 
 // Set implements pflag.Value.

@@ -175,14 +175,11 @@ func runnerConfig(data string, f cli.DevOptions, endpoint string) (runnerd.Confi
 // privatePaths leaves out the data directory itself, which may have the user's files too.
 func privatePaths(f cli.DevOptions) []string {
 	context, _ := clientfile.ContextPath(f.ContextFile) // a host without a home has none
-	paths := slices.DeleteFunc([]string{context, f.ReadyFile}, func(name string) bool { return name == "" })
+	paths := []string{context, f.ReadyFile}
 	for _, name := range []string{"coordinator", "runner", "runner.token", "dev.token", "e2b.secret"} {
 		paths = append(paths, filepath.Join(f.Data, name))
 	}
-	for i, name := range paths {
-		paths[i], _ = filepath.Abs(name) // the runner refuses an empty path
-	}
-	return paths
+	return hostbind.Absolute(paths...)
 }
 
 func (s *devServer) close() error {

@@ -2383,8 +2383,9 @@ class InstanceSpec(Message):
     extra_groups: Sequence[str] = ()
     """Further supplementary groups of every command, by name or number. They need a range of ids."""
 
-    plain_env: bool = False
-    """Set only Docker's default variables (PATH, HOSTNAME and HOME), and those of the network policy."""
+    docker_defaults: bool = False
+    """Set only Docker's default variables (PATH, HOSTNAME and HOME), and those of the network policy.
+    A new named volume gets mode 755 instead of 777, unless the image has its path."""
 
     cpu_shares: int = 0
     """CPU weight among the instances of the agent's family. 0 means 1024. It needs a CPU cgroup."""

@@ -86,7 +86,7 @@ func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leade
 // commandEnv also returns PATH.
 func commandEnv(c wire.Command, user passwd.Account) (env []string, search string) {
 	own := []string{"HOME=" + user.Home}
-	if c.Profile.PlainEnv {
+	if c.Profile.DockerDefaults {
 		return mergeEnv(own, c.Env, os.Environ())
 	}
 	// Without SHELL, bash looks the user up again.

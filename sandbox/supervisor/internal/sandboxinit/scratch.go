@@ -125,7 +125,11 @@ func (s scratch) fill() error {
 	}
 	umask := unix.Umask(0)
 	defer unix.Umask(umask)
-	if err := os.MkdirAll(s.file("data"), 0o777); err != nil {
+	mode := os.FileMode(0o777)
+	if s.OwnerOnly {
+		mode = 0o755
+	}
+	if err := os.MkdirAll(s.file("data"), mode); err != nil {
 		return err
 	}
 	if err := s.publish(); err != nil || s.NoCopy || s.Only != "" || !isEmpty(s.file("data")) {

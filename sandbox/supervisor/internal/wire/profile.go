@@ -8,8 +8,8 @@ type Profile struct {
 	Ulimits []Ulimit `json:"ulimits,omitempty"`
 	// Groups are further supplementary groups, by name or number.
 	Groups []string `json:"groups,omitempty"`
-	// PlainEnv leaves out the default variables that Docker does not set.
-	PlainEnv bool `json:"plainEnv,omitempty"`
+	// DockerDefaults leaves out the default variables that Docker does not set.
+	DockerDefaults bool `json:"dockerDefaults,omitempty"`
 }
 
 // Ulimit is a resource limit of each process.

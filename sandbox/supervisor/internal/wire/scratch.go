@@ -19,6 +19,8 @@ type Scratch struct {
 	// to mount. It is untrusted.
 	NoCopy bool   `json:"noCopy,omitempty"`
 	Only   string `json:"only,omitempty"`
+	// OwnerOnly creates the volume with mode 755 instead of 777.
+	OwnerOnly bool `json:"ownerOnly,omitempty"`
 	// Tmpfs or Null, which is /dev/null, takes the place of Dir.
 	Tmpfs *tmpfs.Options `json:"tmpfs,omitempty"`
 	Null  bool           `json:"null,omitempty"`

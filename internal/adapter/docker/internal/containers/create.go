@@ -2,6 +2,7 @@ package containers
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -38,6 +39,7 @@ func (t *Table) create(w http.ResponseWriter, r *http.Request) error {
 		draft.warn("Skerry does not apply the option MacAddress")
 	}
 	if err := draft.complete(r, cmp.Or(q.NetworkingConfig, &network.NetworkingConfig{}).EndpointsConfig); err != nil {
+		draft.discard(r.Context())
 		return err
 	}
 	b, err := newBox(t, draft.record)
@@ -45,6 +47,7 @@ func (t *Table) create(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if err := t.claim(b, cmp.Or(r.URL.Query().Get("name"), "skerry_"+b.id[:shortID])); err != nil {
+		draft.discard(r.Context())
 		return err
 	}
 	if err := b.save(); err != nil {
@@ -66,6 +69,11 @@ type draft struct {
 	record
 	t        *Table
 	warnings []string
+}
+
+// discard removes the anonymous volumes of a container that was refused.
+func (d *draft) discard(ctx context.Context) {
+	removeAnonymous(ctx, &box{t: d.t, id: d.ID, record: d.record})
 }
 
 // logOnly reports what cannot change a container's result.

@@ -79,15 +79,20 @@ func (i instance) first(ctx context.Context, why purpose) (*skerryv1.Instance, e
 	if err := upgrade(ctx, i.b); err != nil {
 		return nil, err
 	}
-	call, err := i.create(ctx, why != forMain)
-	if err != nil {
-		return nil, err
-	}
-	return i.send(ctx, call)
+	return hostPaths(i).untilAccepted(ctx, func() (*skerryv1.Instance, error) {
+		call, err := i.create(ctx, why != forMain)
+		if err != nil {
+			return nil, err
+		}
+		return i.send(ctx, call)
+	})
 }
 
 // wake is boot for an instance that exists, and leaves its copies as they are.
 func (i instance) wake(ctx context.Context, why purpose) (*skerryv1.Instance, error) {
+	if err := hostPaths(i).allow(); err != nil {
+		return nil, err
+	}
 	in, err := i.send(ctx, i.resume(i.b.get().Instance, why))
 	if err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/network"
 
+	"skerry.internal/internal/adapter/docker/internal/hostmounts"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/linuxsignal"
@@ -294,6 +295,7 @@ func (l lifecycle) remove(ctx context.Context, force bool) error {
 
 func (l lifecycle) forget() {
 	b := l.b
+	hostmounts.GrantOf(b.id).Remove()
 	b.event(events.ActionDestroy)
 	b.note(func(r *record) {
 		r.removed = true

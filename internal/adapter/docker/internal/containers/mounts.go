@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"skerry.internal/internal/adapter/docker/internal/files"
+	"skerry.internal/internal/adapter/docker/internal/hostmounts"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -138,17 +139,26 @@ func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesRespo
 	if errors.Is(statErr, os.ErrNotExist) && m.BindOptions != nil && m.BindOptions.CreateMountpoint {
 		statErr = os.MkdirAll(m.Source, 0o755)
 	}
-	if mounted := inVolume(list.Volumes, m); mounted != nil { // this host need not have it
-		if mounted.ReadOnly && !m.ReadOnly {
-			d.warn("The volume %s is read-only, and so is a bind mount from it", mounted.Volume)
-		}
-		d.Mounted = append(d.Mounted, mounted)
-		return nil
-	}
-	if statErr != nil {
+	return d.chooseBind(m, inVolume(list.Volumes, m), statErr)
+}
+
+// chooseBind prefers a host path, which the runner may yet refuse. This host need not have a part of a volume.
+func (d *draft) chooseBind(m mount.Mount, part *skerryv1.InstanceMount, statErr error) error {
+	policy, source := d.t.cfg.Binds, filepath.Clean(m.Source)
+	switch {
+	case part != nil && part.ReadOnly && !m.ReadOnly:
+		d.warn("The volume %s is read-only, and so is a bind mount from it", part.Volume)
+		d.Mounted = append(d.Mounted, part)
+	case statErr == nil && policy.Mode != hostmounts.Copy:
+		d.Mounted = append(d.Mounted, &skerryv1.InstanceMount{Path: m.Target, ReadOnly: m.ReadOnly, HostPath: source})
+	case part != nil:
+		d.Mounted = append(d.Mounted, part)
+	case statErr != nil:
 		return invalid("bind source path does not exist or cannot be read: %v", statErr)
+	default:
+		policy.Say("copied", "--binds or SKERRY_DOCKER_BINDS is copy", source)
+		d.Binds = append(d.Binds, files.Bind{Source: source, Target: m.Target, ReadOnly: m.ReadOnly})
 	}
-	d.Binds = append(d.Binds, files.Bind{Source: filepath.Clean(m.Source), Target: m.Target, ReadOnly: m.ReadOnly})
 	return nil
 }
 

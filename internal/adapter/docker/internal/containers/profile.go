@@ -18,7 +18,7 @@ var granted = strings.Fields("CHOWN DAC_OVERRIDE FOWNER FSETID KILL SETGID SETUI
 const allCapabilities = "ALL"
 
 // newerOptions only got a warning before runners could apply them, so an older runner still starts the container.
-var newerOptions = instanceio.Optional{"plainEnv": "Docker's default variables", "readOnlyRoot": "--read-only", "dropCapabilities": "--cap-drop",
+var newerOptions = instanceio.Optional{"dockerDefaults": "Docker's default variables", "readOnlyRoot": "--read-only", "dropCapabilities": "--cap-drop",
 	"ulimits": "--ulimit", "extraGroups": "--group-add", "cpuShares": "--cpu-shares"}
 
 // checkProfile leaves ulimits and groups to the start, as Docker does.
@@ -44,7 +44,7 @@ func (d *draft) checkProfile() error {
 
 // addProfile sets what applies to each process of a container.
 func addProfile(s *skerryv1.InstanceSpec, h *container.HostConfig) {
-	s.PlainEnv = true
+	s.DockerDefaults = true
 	s.ReadOnlyRoot = h.ReadonlyRootfs
 	s.DropCapabilities = dropped(h.CapAdd, h.CapDrop)
 	s.ExtraGroups = h.GroupAdd

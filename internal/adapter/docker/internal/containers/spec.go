@@ -10,6 +10,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"skerry.internal/internal/adapter/docker/internal/hostmounts"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -24,6 +25,9 @@ func (t *Table) spec(r *record) (*skerryv1.InstanceSpec, error) {
 		Main: &skerryv1.MainProcess{Entrypoint: r.argv(), StopSignal: c.StopSignal, StopTimeoutS: stopTimeout(c.StopTimeout),
 			Interactive: interactive(c.Tty, c.OpenStdin, &h.ConsoleSize, r.Env), WaitForReader: r.attached > 0}}
 	addProfile(s, &h)
+	if r.firstHostPath() != "" {
+		s.BindGrant = hostmounts.GrantOf(r.ID).String()
+	}
 	if h.CPUQuota > 0 {
 		s.Cpus = float64(h.CPUQuota) / float64(cmp.Or(h.CPUPeriod, 100_000))
 	}

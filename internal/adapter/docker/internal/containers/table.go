@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"skerry.internal/internal/adapter/docker/internal/files"
+	"skerry.internal/internal/adapter/docker/internal/hostmounts"
 	"skerry.internal/internal/adapter/docker/internal/images"
 	"skerry.internal/internal/adapter/docker/internal/networks"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
@@ -35,8 +36,7 @@ type Config struct {
 	Images    *images.Images
 	Networks  *networks.Networks
 	Volumes   *volumes.Volumes
-	// Hidden are the paths of Skerry's credentials and state, which no copy includes.
-	Hidden []string
+	Binds     *hostmounts.Policy
 }
 
 // Table has a listener's containers. It is safe for concurrent use after Open.
@@ -57,7 +57,7 @@ func (t *Table) Open(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	t.copies, err = files.Open(files.Config{Dir: filepath.Join(cfg.Dir, copiesDir), API: cfg.API.InstanceFiles, Hidden: append([]string{cfg.Dir}, cfg.Hidden...), Warn: cfg.Warn})
+	t.copies, err = files.Open(files.Config{Dir: filepath.Join(cfg.Dir, copiesDir), API: cfg.API.InstanceFiles, Hidden: cfg.Binds.Private(), Warn: cfg.Warn})
 	if err != nil {
 		return err
 	}

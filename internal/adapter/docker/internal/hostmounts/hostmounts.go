@@ -60,6 +60,8 @@ type Refusal struct {
 	// Mount is nil if it applies to all.
 	Mount *skerryv1.InstanceMount
 	Why   string
+	// NoCopy says that a copy would fail too.
+	NoCopy bool
 }
 
 func (r *Refusal) Error() string {
@@ -78,7 +80,7 @@ func (p *Policy) Allow(container, key string, mounts []*skerryv1.InstanceMount) 
 		}
 		id, err := identify(m.HostPath)
 		if err != nil {
-			return &Refusal{m, err.Error()}
+			return &Refusal{Mount: m, Why: err.Error()}
 		}
 		grant.Sources[m.HostPath] = hostbind.Source{Identity: id, Writable: !m.ReadOnly || grant.Sources[m.HostPath].Writable}
 	}
@@ -112,11 +114,11 @@ func RefusalOf(err error, mounts []*skerryv1.InstanceMount) *Refusal {
 		switch field := fmt.Sprintf("spec.mounts[%d]", i); {
 		case m.HostPath == "":
 		case unsupported && p.Field == field+".hostPath":
-			return &Refusal{m, why}
+			return &Refusal{Mount: m, Why: why}
 		case unsupported && p.Field == "spec.bindGrant":
 			return &Refusal{Why: why}
 		case p.GetField() == field: // it found no source that it knows
-			return &Refusal{Why: "the cluster is too old; ask its operator to upgrade it"}
+			return &Refusal{Why: "the cluster is too old; ask its operator to upgrade it", NoCopy: true}
 		}
 	}
 	return nil
