@@ -64,8 +64,8 @@ func (c Config) Start(t *testing.T) Site {
 		requireRoot(t)
 	}
 	startDev := devtest.NewMachines
-	if c.Users == OneID || c.Users == IDRange {
-		startDev = c.Users.startOrdinaryDev
+	if c.Users.UID() != 0 {
+		startDev = c.Users.startDev
 	}
 	r := imagetest.StartRegistry(t, false)
 	m := startDev(t, r.Config()+"\n"+c.Runner, append([]string{"--listen", suitetest.FreeAddress(t)}, c.DevArgs...)...)
@@ -73,27 +73,29 @@ func (c Config) Start(t *testing.T) Site {
 	return Site{ListenAs(t, c.Users.UID(), append(env, c.Env...), c.Args...), m, r}
 }
 
-// ordinaryDev runs in a mount namespace that receives the test's later mounts only where they are shared.
-// It opens the TUN device to all users, as most distributions do.
-const ordinaryDev = `dir=$0 uid=$1 group=$2 users=$3 bin=${4%/*}
+// devScript runs in a mount namespace that receives the test's later mounts only where they are shared.
+// It gives the user an account, and opens the TUN device to all users, as most distributions do.
+const devScript = `dir=$0 uid=$1 group=$2 users=$3 bin=${4%/*}
 shift 4
-if [ "$users" = id-range ]; then
-	echo "$uid:1173741824:65536" | tee "$dir/subuid" >"$dir/subgid"
-	echo "ordinary:x:$uid:$uid::/:/bin/sh" | cat /etc/passwd - >"$dir/passwd"
-	for name in subuid subgid passwd; do mount --bind "$dir/$name" /etc/$name; done
-fi
+add() { echo "$2" | cat /etc/$1 - >"$dir/$1"; mount --bind "$dir/$1" /etc/$1; }
+add passwd "ordinary:x:$uid:$uid::/:/bin/sh"
+add group "shared:x:$group:ordinary"
+case $users in
+root-daemon) exec "$bin/skerry" "$@" ;;
+id-range) for file in subuid subgid; do add $file "$uid:1173741824:65536"; done ;;
+esac
 cp --remove-destination "$bin"/{skerry,skerry-dev,runnerd-shim} "$dir"
 mount -t tmpfs -o mode=755 none /dev/net
 mknod -m 666 /dev/net/tun c 10 200
 exec setpriv --reuid "$uid" --regid "$uid" --groups "$group" "$dir/skerry" "$@"`
 
-func (u Users) startOrdinaryDev(t *testing.T, runnerConfig string, args ...string) devtest.Machines {
+func (u Users) startDev(t *testing.T, runnerConfig string, args ...string) devtest.Machines {
 	t.Helper()
 	dir := TempDir(t, 0)
 	config := devtest.WriteFile(t, dir+"/runnerd.yaml", runnerConfig)
 	give(t, dir, devtest.OrdinaryUID)
 	d := &devtest.Dev{T: t, Dir: dir, Args: append(args, "--runner-config", config),
-		Wrapper: []string{"unshare", "--mount", "--propagation", "slave", "bash", "-ec", ordinaryDev, dir, strconv.Itoa(devtest.OrdinaryUID), strconv.Itoa(SharedGID), string(u)}}
+		Wrapper: []string{"unshare", "--mount", "--propagation", "slave", "bash", "-ec", devScript, dir, strconv.Itoa(devtest.OrdinaryUID), strconv.Itoa(SharedGID), string(u)}}
 	t.Cleanup(func() {
 		d.Kill()
 		d.RemoveData(dir)
