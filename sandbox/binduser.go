@@ -11,7 +11,7 @@ import (
 // BindUser is the user of the host whose files a writable root mounts. There, the sandbox's root is that user.
 type BindUser struct {
 	UID, GID int
-	// Groups are the supplementary ones. With a root daemon, Policy.Groups must have them too.
+	// Groups are the supplementary ones. With a root daemon, Policy.Groups must have Root.BindGroups.
 	Groups []int
 	// FirstID starts the user's own 65,536 ids on the disk, for the sandbox's other users. Only a root daemon needs it.
 	FirstID int
@@ -26,6 +26,32 @@ func (p Policy) bindUser() *BindUser {
 
 // bindsNeedGroups reports whether access to the user's files can depend on the host's groups.
 func (p Policy) bindsNeedGroups() bool { return p.bindUser() != nil && len(p.bindUser().Groups) > 0 }
+
+// withoutBindUser is the policy for the sandbox's other users.
+func (p Policy) withoutBindUser() Policy {
+	if p.Root != nil {
+		p.Root = new(*p.Root)
+		p.Root.BindUser = nil
+	}
+	return p
+}
+
+// maxNumberedGroups keeps a mount's map within the kernel's limit of one page.
+const maxNumberedGroups = 32
+
+// BindGroups returns the host's ids that stand for the BindUser's groups under a root daemon.
+// A group keeps its number in the sandbox if the Layer has that id.
+func (r *Root) BindGroups() []int {
+	groups := slices.Clone(r.BindUser.Groups)
+	for i, gid := range groups[:min(len(groups), maxNumberedGroups)] {
+		for _, ids := range r.Layer.AllIDs().GIDs {
+			if ids.Inside <= gid && gid < ids.Inside+ids.Count {
+				groups[i] = ids.Host + gid - ids.Inside
+			}
+		}
+	}
+	return groups
+}
 
 // bindOwner returns nil if commands with the user's uid can use its files anyway.
 func (p Policy) bindOwner() *sudo.Owner {
@@ -58,6 +84,11 @@ func (p Policy) mountIDs() *userns.IDs {
 	}
 	if user.UID != 0 { // root gets each id as it is, as in Docker
 		own.UIDs, own.GIDs = user.onDisk(user.UID, own.UIDs[0]), user.onDisk(user.GID, own.GIDs[0])
+	}
+	for i, host := range p.Root.BindGroups() {
+		if gid := user.Groups[i]; host != gid {
+			own.GIDs = append(userns.Without(own.GIDs, host, 1), userns.Range{Inside: gid, Host: host, Count: 1})
+		}
 	}
 	return &userns.IDs{UIDs: withStrangers(own.UIDs, held.UIDs), GIDs: withStrangers(own.GIDs, held.GIDs)}
 }

@@ -18,7 +18,7 @@ var mountCases = map[string][]string{
 		echo live >g; mv g f; docker logs -f $c; docker start -a $c`, "live\nlive\n"},
 	"owners": {`run -v $PWD:/w $IMAGE sh -c 'mkdir /w/d; echo root >/w/d/f'
 		run -u $UID:$UID -v $PWD:/w $IMAGE sh -ec "[ \$(id -u) = $UID ]; echo owner | tee -a /w/d/f >/w/d/g"
-		run -v $PWD:/w $IMAGE chown -R $UID:$UID /w/d; cat d/f; echo foreign $(find . ! -uid $UID -o ! -gid $UID).`, "root\nowner\nforeign .\n"},
+		run -v $PWD:/w $IMAGE chown -R $UID:$UID /w/d; run -v $PWD:/w $IMAGE chgrp $UID /w/d/g; cat d/f; echo foreign $(find . ! -uid $UID -o ! -gid $UID).`, "root\nowner\nforeign .\n"},
 	"rights": {`run -v $OTHERS:/o $IMAGE sh -c 'exec 2>&1; cat /o/secret; touch /o/new; chmod 777 /o; echo member >/o/group/f'
 		cat $OTHERS/group/f; stat -c %u:%g $OTHERS/group/f`,
 		"Permission denied", "Permission denied", "not permitted", fmt.Sprintf("member\n%d:%d\n", devtest.OrdinaryUID, dockertest.SharedGID)},
@@ -43,6 +43,7 @@ func TestDockerClientsMountWithTheirUsersRights(t *testing.T) {
 			for name, c := range mountCases {
 				t.Run(name, func(t *testing.T) { s.In(t).Expect(runOnce+c[0], c[1:]...) })
 			}
+			checkGroups(s, users)
 			s.Expect(`docker rm -f $(docker create $IMAGE true >/dev/null; docker ps -aq); echo grants $(ls ~/.config/skerry/binds).`, "grants .\n")
 			if log := s.Log.String(); strings.Count(log, "bind mounts are") != 1 || !strings.Contains(log, "are mounted") {
 				t.Error("the listener must say once that it mounts")
@@ -51,9 +52,28 @@ func TestDockerClientsMountWithTheirUsersRights(t *testing.T) {
 	}
 }
 
+func checkGroups(s dockertest.Site, users dockertest.Users) {
+	group := fmt.Sprint(dockertest.SharedGID)
+	if users != dockertest.OneID {
+		s.Expect(runOnce+`fails run -u 7:7 --group-add 8 -v $OTHERS/group:/g $IMAGE sh -c 'id -G >&2; touch /g/other'`, "1 7 8\n", "Permission denied")
+	}
+	if users == dockertest.RootDaemon {
+		s.Expect(runOnce+`group=`+group+`; touch f; run -v $PWD:/w $IMAGE chgrp $group /w/f; stat -c group=%g f
+			run -u 7 --group-add $group -v $OTHERS/group:/g $IMAGE touch /g/other`, "group="+group+"\n")
+	}
+	s.Shell(runOnce + `run -u $UID:$UID -v $OTHERS/group:/g $IMAGE touch /g/owner`)
+}
+
+func TestDockerClientsCopyWithTheirUsersRights(t *testing.T) {
+	t.Parallel()
+	s := siteWithCopies(t, dockertest.OneID)
+	s.Expect(runOnce+`cd `+anotherUsersFiles(t)+`; fails run -v $PWD:/o:ro $IMAGE true
+		fails run -v $PWD/group:/g $IMAGE sh -c 'echo mine >/g/protected'; cat group/protected`, "must be readable", "125 ", "belongs to another user", "\ntheirs\n")
+}
+
 func anotherUsersFiles(t *testing.T) string {
 	dir := dockertest.TempDir(t, 0)
-	const script = `cd $0; chmod 755 .; install -m 600 /etc/passwd secret; install -d -o 4242 -g $1 -m 2770 group`
+	const script = `cd $0; chmod 755 .; install -m 600 /etc/passwd secret; install -d -o 4242 -g $1 -m 2770 group; echo theirs >group/protected; chmod 644 group/protected`
 	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", script, dir, fmt.Sprint(dockertest.SharedGID)).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

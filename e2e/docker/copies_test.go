@@ -42,6 +42,9 @@ var copyCases = map[string][]string{
 		db.executescript("pragma journal_mode=wal; create table t(x)")
 		print(subprocess.run("docker run --rm --name db -v $PWD:/w $IMAGE rm /w/db-wal /w/db-shm 2>&1", shell=True).returncode)
 		subprocess.run(["sh", "-c", "echo db*; docker rm -f db"])'`, "has locked it", "db db-shm db-wal\n", "125\n"},
+	"start during a conflict": {`echo old >f; c=$(docker run -d -v $PWD:/w $IMAGE sh -c 'echo container >/w/f; echo up; sleep 1000')
+		until docker logs $c | grep up; do sleep 0.1; done; echo client >f; fails run -v $PWD:/w:ro $IMAGE cat /w/f
+		mv f mine; run -v $PWD:/w:ro $IMAGE cat /w/f /w/mine`, "125 ", "conflict", "container\nclient\n"},
 	"many":        mountCases["many"],
 	"credentials": {`run -v $HOME:/h:ro $IMAGE sh -c 'echo found $(find /h -name "*.user" -o -name containers).'`, "found .\n"},
 }

@@ -26,10 +26,10 @@ func TestDockerClientsRepeatAFailedCopy(t *testing.T) {
 	s := siteWithCopies(t, dockertest.Root)
 	devtest.WriteFile(t, filepath.Join(s.Dir, "task"), until+`quota() { SKERRY_TOKEN=$admin skerry quota set --agent ann --instances $1 >/dev/null; }
 		docker run -dq --name job -v $PWD/logs:/logs $IMAGE sh -c "trap 'echo result >/logs/out; exit 0' TERM; touch /up; sleep 1000 & wait"; until_ok docker exec job ls /up
-		quota 0; echo mine >logs/out; docker stop job || docker stop job || docker rm job || docker inspect -f '{{.State.ExitCode}}' job
+		quota 0; echo mine >logs/out; docker stop job || docker stop job || docker wait job || docker rm job || docker inspect -f '{{.State.ExitCode}}' job
 		mv logs/out mine; docker wait job; cat logs/out mine; docker rm job; docker inspect job || docker inspect a/b || true`)
 	s.Expect(`admin=$SKERRY_TOKEN SKERRY_TOKEN=`+s.Machines.D.MachinesOf(t, "ann").Token+` skerry docker --name ann -- bash -ec '. ./task 2>&1'`,
-		"not copied back", "not copied back", "force the removal", "\n255\n0\nresult\nmine\njob\n", "no such object: job", "no such object: a/b")
+		"not copied back", "not copied back", "not copied back", "force the removal", "\n255\n0\nresult\nmine\njob\n", "no such object: job", "no such object: a/b")
 }
 
 func TestDockerClientsSpreadAndMigrate(t *testing.T) {

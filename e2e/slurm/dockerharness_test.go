@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/e2e/internal/dockertest"
 	"skerry.internal/e2e/internal/harnesstest"
 	"skerry.internal/internal/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
@@ -40,5 +42,17 @@ func TestHarnessesWithDocker(t *testing.T) {
 		}
 		withDev(h, h.command)
 	})
-	t.Run("pilot", func(t *testing.T) { harnesses.Run(t, harnessPool(t, images).command, "--runner work", "single") })
+	t.Run("pilot", func(t *testing.T) {
+		pool := harnessPool(t, images)
+		out := pool.output(pool.command(pilotBinds))
+		devtest.WantInOrder(t, "binds on a pilot", out, "bind mounts are copied", "bind mounts are mounted", "both\nboth")
+		harnesses.Run(t, pool.command, "--runner work", "single")
+	})
 }
+
+// pilotBinds has one directory that the pilot shares, and one that only the listener has.
+const pilotBinds = `mkdir -p binds/shared binds/local && cd binds && cp /bin/busybox sh && printf 'FROM scratch\nCOPY sh /\n' >Dockerfile &&
+	PATH=$PATH:` + dockertest.Programs + ` unshare --map-current-user --keep-caps --mount sh -ec 'mount -t tmpfs none local
+		skerry docker --runner work -- docker build -q -t shell .
+		skerry docker --runner work -- docker run --rm -v ./shared:/a -v ./local:/b shell /sh -c "echo both >/a/f; echo both >/b/f"
+		cat shared/f local/f' 2>&1`

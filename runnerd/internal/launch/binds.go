@@ -18,13 +18,13 @@ func bindHook(resolver *binds.Resolver) hook {
 		}
 		plan, err := resolver.Resolve(ctx, r.settings.Binds, r.Instance.Sandbox.Binds)
 		if e, ok := errors.AsType[*problem.Error](err); ok {
-			return refuse("%s: %s; %s", e.Field, e.Message, e.Remedy)
+			return refuse("cannot mount its binds again (%s): %s; %s, or create a new container", e.Field, e.Message, e.Remedy)
 		} else if err != nil {
 			return err
 		}
 		p.Root.BindUser, p.Root.Scratch = &plan.User, slices.Concat(p.Root.Scratch, plan.Mounts)
 		if r.owner.uid >= 0 {
-			p.Groups = slices.Concat(p.Groups, plan.User.Groups)
+			p.Groups = slices.Concat(p.Groups, p.Root.BindGroups())
 		}
 		return nil
 	}}

@@ -23,6 +23,7 @@ func inherit(c, instance wire.Command) wire.Command {
 		c.Cwd = path.Join(instance.Cwd, c.Cwd)
 	}
 	c.User, c.Env, c.KeepGroups = cmp.Or(c.User, instance.User), slices.Concat(instance.Env, c.Env), instance.KeepGroups
+	c.RootKeepsGroups = instance.RootKeepsGroups
 	if !c.NoProfile {
 		c.Profile = instance.Profile
 	}
@@ -73,7 +74,7 @@ func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leade
 	if root { // the kernel drops the capabilities with the change to another user
 		plan.caps.needed, plan.user = false, &user
 		plan.withheld.mask = c.Profile.DropCapabilities
-		if c.KeepGroups {
+		if c.KeepGroups || c.RootKeepsGroups && (user.UID == 0 || asOwner) {
 			user.Groups = withHostGroups(user.Groups)
 		}
 		if asOwner {

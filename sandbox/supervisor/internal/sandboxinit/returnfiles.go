@@ -45,9 +45,10 @@ func (s *ownerSearch) visit(name string) {
 		return
 	}
 	isDir := st.Mode&unix.S_IFMT == unix.S_IFDIR
+	onlyGroup := st.Uid == 0 && st.Gid != 0 && st.Gid == s.owner.GID
 	switch {
 	case isDir && !layer.SameMount(s.top, name):
-	case st.Uid != s.owner.UID:
+	case st.Uid != s.owner.UID && !onlyGroup:
 		s.left--
 		if isDir {
 			s.queue = append(s.queue, name)

@@ -63,6 +63,8 @@ type Command struct {
 	CheckUser bool `json:"checkUser,omitempty"`
 	// KeepGroups keeps the host's groups, which devices and mounts may need.
 	KeepGroups bool `json:"keepGroups,omitempty"`
+	// RootKeepsGroups does that only for root and the owner of bind mounts.
+	RootKeepsGroups bool `json:"rootKeepsGroups,omitempty"`
 	// Profile is always the instance's in a session.
 	Profile Profile `json:"profile,omitzero"`
 	// NoProfile exempts a session from it. That is for the daemon's own programs.

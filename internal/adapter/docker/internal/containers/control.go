@@ -155,8 +155,10 @@ func wait(b *box, w http.ResponseWriter, r *http.Request) error {
 	if !known {
 		return invalid("invalid condition: %.64q; use not-running, next-exit or removed", condition)
 	}
+	if err := repeatCopyBack(b); err != nil && condition == container.WaitConditionNotRunning {
+		return err // docker wait prints no error of a response
+	}
 	send := protocol.Lines(w)
-	_ = repeatCopyBack(b) // the record has the failure
 	end, err := b.await(r.Context(), done)
 	if err != nil {
 		panic(http.ErrAbortHandler)

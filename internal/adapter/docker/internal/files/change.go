@@ -8,11 +8,12 @@ import (
 )
 
 var (
-	errConflict = errors.New("conflict: both the client and a container changed it; move the client's version away to get the container's")
-	errLocked   = errors.New("conflict: a container changed it, and a program of the client has locked it; close it there")
-	errDoubted  = errors.New("the runner failed, so its copy may be damaged")
-	errHidden   = errors.New("it is among Skerry's credentials or state, which a container cannot write")
-	errUnnamed  = errors.New("its name is not UTF-8, which a container from an earlier release cannot copy back")
+	errConflict  = errors.New("conflict: both the client and a container changed it; move the client's version away to get the container's")
+	errLocked    = errors.New("conflict: a container changed it, and a program of the client has locked it; close it there")
+	errProtected = errors.New("a container changed it, but it belongs to another user, and you cannot write to it")
+	errDoubted   = errors.New("the runner failed, so its copy may be damaged")
+	errHidden    = errors.New("it is among Skerry's credentials or state, which a container cannot write")
+	errUnnamed   = errors.New("its name is not UTF-8, which a container from an earlier release cannot copy back")
 )
 
 // action is what a pull does with a name on the client.
@@ -76,7 +77,7 @@ func (c *change) choose() (action, error) {
 	case c.found.Type == bindcopy.Missing:
 		return add, nil
 	case c.source.has(c.name, c.found, c.old):
-		return c.chooseReplacement(), nil
+		return c.chooseReplacement()
 	case c.old.Writing:
 		return rescue, nil
 	}
@@ -93,10 +94,13 @@ func (c *change) chooseRemoval() (action, error) {
 	return remove, nil
 }
 
-func (c *change) chooseReplacement() action {
+func (c *change) chooseReplacement() (action, error) {
 	sameFile := c.found.Type == bindcopy.File && c.want.Type == bindcopy.File && (c.want.Inode == c.old.Container.Inode || c.old.Container.Inode == 0)
 	if sameFile && c.source.check(c.name, os.O_WRONLY, func(*os.File) bool { return true }) {
-		return overwrite
+		return overwrite, nil
 	}
-	return replace
+	if sameFile && c.source.check(c.name, os.O_RDONLY, isAnothers) {
+		return keep, errProtected
+	}
+	return replace, nil
 }

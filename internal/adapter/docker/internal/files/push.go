@@ -63,10 +63,25 @@ func (p *pusher) run(ctx context.Context) (err error) {
 	if len(safe) < len(names) && !p.pulled {
 		return errContested
 	}
+	if name := p.firstConflict(names, safe); name != "" {
+		return about(name, errConflict)
+	}
 	if len(safe) == 0 {
 		return nil
 	}
 	return p.send(ctx, safe)
+}
+
+// firstConflict returns a file of which a new container would not get the client's version, or "".
+func (p *pusher) firstConflict(names, safe []string) string {
+	for _, name := range names {
+		if len(safe) > 0 && safe[0] == name {
+			safe = safe[1:]
+		} else if p.starting && p.here[name].Type == bindcopy.File && p.there[name].Type == bindcopy.File {
+			return name
+		}
+	}
+	return ""
 }
 
 func (p *pusher) scan() error {

@@ -20,6 +20,11 @@ func isDeleted(dir *os.File) bool {
 	return err == nil && st.Nlink == 0 || errors.Is(err, unix.ESTALE)
 }
 
+func isAnothers(f *os.File) bool {
+	var st unix.Stat_t
+	return unix.Fstat(int(f.Fd()), &st) != nil || int(st.Uid) != os.Getuid()
+}
+
 // isLocked reports whether a process has a record lock, as SQLite does.
 func isLocked(f *os.File) bool {
 	lock := unix.Flock_t{Type: unix.F_WRLCK}

@@ -3,6 +3,8 @@ package files
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io/fs"
 	"slices"
 )
 
@@ -82,7 +84,9 @@ func (s *Store) pushTo(ctx context.Context, u user, mounts []mount, mode pushMod
 	views := s.lock(func(user) []mount { return mounts }, u)
 	defer views.unlock()
 	for _, v := range views {
-		if err := newPusher(v, mode).run(ctx); err != nil {
+		if err := newPusher(v, mode).run(ctx); errors.Is(err, fs.ErrPermission) {
+			return fmt.Errorf("%w; a bind that is copied must be readable, so bind only the parts that you need", err)
+		} else if err != nil {
 			return err
 		}
 	}
