@@ -39,6 +39,15 @@ func (c Config) validateBinds() error {
 	return nil
 }
 
+func (c Config) bindWarnings() (all []string) {
+	for i, tree := range c.Binds.Trees {
+		if _, err := os.Stat(tree); err != nil {
+			all = append(all, fmt.Sprintf("binds.trees[%d]: %v; correct the path, or binds from there are copied", i, err))
+		}
+	}
+	return all
+}
+
 // firstBindID returns 0 if the ids are taken.
 func (c Config) firstBindID() int {
 	first := uint64(cmp.Or(c.Binds.FirstID, defaultFirstBindID))

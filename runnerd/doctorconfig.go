@@ -36,6 +36,7 @@ func (c Config) warnings() []string {
 			warn("volumes.%s.path: %v; commands that request it will fail", name, err)
 		}
 	}
+	out = append(out, c.bindWarnings()...)
 	for _, name := range c.Network.host() {
 		p := c.Network.Policies[name]
 		if link, err := launch.FindLink(p.Interface); err != nil {

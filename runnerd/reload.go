@@ -73,6 +73,9 @@ func (d *Daemon) Reload(ctx context.Context, next Config) (config.Changes, error
 		return config.Changes{}, err
 	}
 	d.settings.Store(s)
+	for _, warning := range s.bindWarnings() {
+		d.deps.Logger.WarnContext(ctx, "doubtful configuration", "detail", warning)
+	}
 	d.services.Reconfigure(d.applySettings)
 	d.engine.Gangs.Announce() // the coordinator refuses gangs by the volumes and policies that it knows
 	if err := d.workspaces.SetLimits(d.workspaceLimits(s.Limits)); err != nil {

@@ -131,6 +131,7 @@ func (n Name) Remove() {
 
 // Read returns the grant in one of Dirs, and the group of the process that wrote it, or -1 if that is not proven.
 func (n Name) Read(dir string) (g Grant, gid int, err error) {
+	Refresh(dir)
 	if _, err := statOwn(dir, n.UID); err != nil {
 		return g, 0, err
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -18,8 +19,18 @@ func ownerOf(info os.FileInfo) (uid, gid int) {
 	return int(st.Uid), int(st.Gid)
 }
 
+// Refresh makes this host notice what others have changed in a path and its parents. NFS would
+// use its cached names for up to a minute.
+func Refresh(name string) {
+	if dir := filepath.Dir(name); dir != name {
+		Refresh(dir)
+	}
+	_ = unix.Statx(unix.AT_FDCWD, name, unix.AT_STATX_FORCE_SYNC, unix.STATX_CTIME, &unix.Statx_t{}) // its next use reports a failure
+}
+
 // Open follows links and triggers an automount. It needs no permission on the file itself.
 func Open(name string) (*os.File, error) {
+	Refresh(name)
 	f, err := os.OpenFile(name, unix.O_PATH|unix.O_DIRECTORY, 0)
 	if errors.Is(err, unix.ENOTDIR) {
 		return os.OpenFile(name, unix.O_PATH, 0)
@@ -29,8 +40,6 @@ func Open(name string) (*os.File, error) {
 
 // Identify describes a file from Open, and returns its path without links.
 func Identify(f *os.File) (_ Identity, resolved string, err error) {
-	// This refreshes a network file system's cached attributes.
-	_ = unix.Statx(int(f.Fd()), "", unix.AT_EMPTY_PATH|unix.AT_STATX_FORCE_SYNC, unix.STATX_CTIME, &unix.Statx_t{})
 	var st unix.Stat_t
 	if err := unix.Fstat(int(f.Fd()), &st); err != nil {
 		return Identity{}, "", err

@@ -15,6 +15,9 @@ var errNotLinux = fmt.Errorf("the client does not run Linux: %w", errors.ErrUnsu
 // ownerOf returns no user's ids.
 func ownerOf(os.FileInfo) (uid, gid int) { return -2, -2 }
 
+// Refresh does nothing, because no bind is mounted.
+func Refresh(string) {}
+
 // Open fails, because only Linux can be compared with a runner.
 func Open(string) (*os.File, error) { return nil, errNotLinux }
 

@@ -85,7 +85,10 @@ func (c copies) fill(ctx context.Context, why purpose) error {
 
 func (c copies) push(ctx context.Context) error { return c.transfer(ctx, c.b.t.copies.Push) }
 
-func (c copies) pull(ctx context.Context) error { return c.transfer(ctx, c.b.t.copies.Pull) }
+func (c copies) pull(ctx context.Context) error {
+	hostPaths(c).refresh()
+	return c.transfer(ctx, c.b.t.copies.Pull)
+}
 
 func (c copies) transfer(ctx context.Context, call func(ctx context.Context, container string) error) error {
 	c.b.copying.Lock()

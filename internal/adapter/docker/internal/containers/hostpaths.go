@@ -12,6 +12,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/hostmounts"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/records"
+	"skerry.internal/internal/hostbind"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -42,6 +43,15 @@ func (h hostPaths) allow() error {
 		}
 	}
 	return h.b.t.cfg.Binds.Allow(h.b.id, instance(h).key(), r.Mounted)
+}
+
+// refresh lets the client find the results that another host has just written.
+func (h hostPaths) refresh() {
+	for _, m := range h.b.get().Mounted {
+		if m.HostPath != "" && !m.ReadOnly {
+			hostbind.Refresh(m.HostPath)
+		}
+	}
 }
 
 // untilAccepted repeats the creation of the instance, each time without the host paths that were refused.

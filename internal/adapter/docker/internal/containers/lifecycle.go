@@ -196,6 +196,7 @@ func (l lifecycle) finish() {
 	b.busy.Lock()
 	defer b.busy.Unlock()
 	b.ports.close()
+	hostPaths(l).refresh()
 	if r := b.get(); !r.removed && len(r.Binds) > 0 {
 		_ = copyBack(b) // the record has the failure
 		if b.t.ctx.Err() != nil {
