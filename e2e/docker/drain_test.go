@@ -43,3 +43,13 @@ func TestDockerClientsSpreadAndMigrate(t *testing.T) {
 		skerry runner drain one --migrate --deadline 0s; docker wait job || true; echo got $(cat logs/out)
 		docker start job; docker exec job cat /logs/out`, "one\ntwo\n", "got result\njob\nresult\n")
 }
+
+func TestDockerClientsKeepTheirMountsAfterAMove(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApartWith(t, "", "binds: {trees: [/]}\n", "one", "two")
+	l := dockertest.Listen(t, []string{"SKERRY_DOCKER_BINDS=mount", "SKERRY_ENDPOINT=" + a.Ready.Endpoint, "SKERRY_TOKEN=" + a.Ready.Token, "ARCHIVE=" + imagetest.Bash(t).ArchiveFile(t, "own")})
+	l.Expect(`skerry image load --runner one --name own $ARCHIVE
+		docker run --name job -v $PWD/logs:/logs own sh -c 'echo ran >>/logs/out'; docker commit job saved
+		skerry runner drain one --migrate --deadline 0s; docker start -a job; docker rm job; cat logs/out
+		docker run --rm saved sh -c 'echo /logs/*'`, "ran\nran\n/logs/*\n")
+}
