@@ -29,6 +29,8 @@ var mountCases = map[string][]string{
 	"replaced source": {`c=$(docker create -v $PWD/d:/d $IMAGE sh -c 'echo /d/*'); touch d/old; docker start -a $c
 		mv d e; docker start -a $c; touch d/new; docker start -a $c; docker cp -q $c:/d/new .
 		mv d f; ln -s ~/.config/skerry d; fails docker start -a $c; rm d; mv e d; docker start -a $c`, "/d/old\n/d/*\n/d/new\n", "credentials", "/d/old\n"},
+	"chips": {`c=$(docker run -d --gpus 1 -u $UID:$UID -v $PWD:/w -v $OTHERS/group:/g $IMAGE sleep 1000)
+		docker exec $c sh -c 'echo exec | tee /g/exec >/w/f'; run --gpus 1 -v $PWD:/w $IMAGE sh -c 'echo main >>/w/f'; cat f $OTHERS/group/exec`, "exec\nmain\nexec\n"},
 	"many": {`for i in $(seq 300); do echo $i >$i; binds[i]=-v$PWD/$i:/in/$i:ro; done
 		run ${binds[@]} $IMAGE sh -c 'cat /in/* | wc -l'`, "300\n"},
 }
@@ -37,7 +39,7 @@ func TestDockerClientsMountWithTheirUsersRights(t *testing.T) {
 	t.Parallel()
 	for _, users := range []dockertest.Users{dockertest.RootDaemon, dockertest.OneID, dockertest.IDRange} {
 		t.Run(string(users), func(t *testing.T) {
-			s := dockertest.Config{Users: users}.Start(t)
+			s := dockertest.Config{Users: users, DevArgs: []string{"--fake-npus", "1"}}.Start(t)
 			s.Env = append(s.Env, "OTHERS="+anotherUsersFiles(t), "DEV="+s.Machines.D.Dir)
 			s.Shell(`docker pull -q $IMAGE`)
 			for name, c := range mountCases {
