@@ -56,7 +56,7 @@ var rootSystemProbes = []dockerProbe{
 	{name: "capabilities", script: "grep -E '^Cap(Prm|Eff|Bnd)' /proc/self/status"},
 	{name: "inherited capabilities", script: "grep -E '^Cap(Inh|Amb)' /proc/self/status"},
 	{name: "no_new_privs", script: "grep NoNewPrivs /proc/self/status"},
-	{name: "signals", script: "grep -E '^Sig(Blk|Ign)' /proc/self/status", docker: "SigBlk: 0000000000000000 SigIgn: 0000000000000000"},
+	{name: "signals", script: "grep -E '^Sig(Blk|Ign)' /proc/self/status", docker: "SigBlk: 0000000000000000 SigIgn: 0000000000000000", oldDocker: "the reference inherits signal 32 as ignored from make"},
 	{name: "open files", script: "ls /proc/self/fd"},
 	{name: "standard input", script: "wc -c"},
 	{name: "HOME and PATH", script: "printenv HOME PATH"},
