@@ -80,7 +80,8 @@ var options = []struct{ flag, probe string }{
 	{"--read-only", "touch /new /dev/shm/new"},
 	{"--cap-drop ALL", "grep -E ^Cap[EB] /proc/self/status"},
 	{"--cap-drop CHOWN --cap-drop net_raw", "grep -E ^Cap[EB] /proc/self/status"},
-	{"--ulimit nofile=200:300", "ulimit -Sn; ulimit -Hn"},
+	// The reference sometimes raises a soft nofile to the hard limit.
+	{"--ulimit nofile=300 --ulimit msgqueue=200:300", "ulimit -Sn; ulimit -Hn; ulimit -Sq; ulimit -Hq"},
 	{"--cpu-shares 512", "true"},
 	{"--init", "umask"},
 	{"--hostname node -e MODE=eval", "env | sort"},
