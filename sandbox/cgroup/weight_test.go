@@ -14,8 +14,11 @@ func TestCPUSharesApplyOnlyInsideAGroup(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(dir, "family"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "family", "cgroup.subtree_control"), nil, 0o644); err != nil {
-		t.Fatal(err)
+	// In a real cgroup, the kernel creates these files.
+	for _, name := range []string{"cpu.shares", "family/cgroup.subtree_control"} {
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o644); err != nil {
+			t.Fatal(err)
+		}
 	}
 	v1, v2 := Layout{V1: map[string]string{CPU: dir}}, Layout{V2: dir, V2Controllers: []string{CPU}}
 	for _, c := range []struct {
