@@ -51,42 +51,45 @@ func packages(t *testing.T) []pkg {
 	return all
 }
 
-// area is the first element of a path in the module; "" outside it.
+// area is the first element of a path in the module, or the second below internal; "" outside the module.
 func area(path string) string {
 	rest, ok := strings.CutPrefix(path, module)
 	if !ok {
 		return ""
 	}
-	switch rest {
-	case "internal/resources", "internal/options", "internal/outcome", "internal/rootmode", "internal/wspath", "internal/cleanup", "internal/toolpolicy", "internal/usagecsv",
-		"internal/textform", "internal/linesearch", "internal/pathglob", "internal/instancegrep", "internal/buildrecord", "internal/instancerecord", "internal/imagefeed", "internal/imagesim": // they work on API fields, so the rules of proto apply
-		return "proto"
-	}
-	if strings.HasPrefix(rest, "internal/adapter/") {
-		return "adapter"
-	}
-	first, _, _ := strings.Cut(rest, "/")
+	first, _, _ := strings.Cut(strings.TrimPrefix(rest, "internal/"), "/")
 	return first
 }
 
-// mayImport is the architecture: which areas of the module each may import
-// beside itself and internal. What is not listed may import nothing of ours.
+// libraries adds the areas of internal that know nothing of the API.
+func libraries(more ...string) []string { return append(more, "base", "format", "linux", "telemetry") }
+
+// apiUser adds the API, its rules and the libraries.
+func apiUser(more ...string) []string { return append(libraries(more...), "proto", "api", "filetools") }
+
+// mayImport is the architecture: which other areas of the module each may import.
 var mayImport = map[string][]string{
-	"cas":         {},
-	"sandbox":     {},
-	"npu":         {},
-	"config":      {},
-	"internal":    {},
-	"daemon":      {"proto", "config"},
-	"proto":       {},
-	"envmgr":      {"cas"},
-	"runnerd":     {"sandbox", "npu", "cas", "envmgr", "proto", "config"},
-	"coordinator": {"adapter", "proto", "config"},
-	"adapter":     {"client", "proto", "config"},
-	"client":      {"proto"},
-	"cmd":         {"adapter", "client", "runnerd", "coordinator", "sandbox", "cas", "proto", "config", "daemon"},
-	"deploy":      {"proto"},
-	"e2e":         {"proto"},
+	"base":        {},
+	"linux":       {},
+	"format":      {"base"},
+	"telemetry":   {"base"},
+	"api":         {"base", "format", "proto"},
+	"filetools":   libraries("proto", "api"),
+	"testkit":     apiUser(),
+	"adapter":     apiUser("client", "config"),
+	"cas":         libraries(),
+	"sandbox":     libraries(),
+	"npu":         libraries(),
+	"config":      libraries(),
+	"proto":       libraries(),
+	"envmgr":      libraries("cas"),
+	"daemon":      apiUser("config"),
+	"runnerd":     apiUser("sandbox", "npu", "cas", "envmgr", "config"),
+	"coordinator": apiUser("adapter", "config"),
+	"client":      apiUser(),
+	"cmd":         apiUser("adapter", "client", "runnerd", "coordinator", "sandbox", "cas", "config", "daemon"),
+	"deploy":      apiUser(),
+	"e2e":         apiUser("testkit"),
 }
 
 func TestImportRules(t *testing.T) {
@@ -103,7 +106,10 @@ func TestImportRules(t *testing.T) {
 			if from == "e2e" && strings.HasSuffix(dep, "test") { // the harness uses other areas' fixtures
 				continue
 			}
-			if to := area(dep); to != "" && to != from && to != "internal" && !slices.Contains(allowed, to) {
+			if area(dep) == "testkit" && strings.HasSuffix(p.Name, "test") {
+				continue
+			}
+			if to := area(dep); to != "" && to != from && !slices.Contains(allowed, to) {
 				t.Errorf("%s imports %s: %s may import %v alone", p.ImportPath, dep, from, allowed)
 			}
 		}
@@ -177,7 +183,7 @@ func TestCommandsAreClients(t *testing.T) {
 			continue
 		}
 		for _, dep := range p.Imports {
-			portable := slices.Contains([]string{"", "client", "proto", "config", "internal", "adapter", "cmd"}, area(dep))
+			portable := slices.Contains(apiUser("", "client", "config", "adapter", "cmd"), area(dep))
 			if !portable || dep == "net/http" || dep == commands+"local" {
 				t.Errorf("%s imports %s: commands reach the daemons through package client", p.ImportPath, dep)
 			}
@@ -252,8 +258,7 @@ func TestShimDependsOnNothingLarge(t *testing.T) {
 		for _, dep := range p.Deps {
 			first, _, _ := strings.Cut(dep, "/")
 			standard := !strings.Contains(first, ".")
-			small := strings.HasPrefix(dep, supervisor) || dep == "golang.org/x/sys/unix" ||
-				slices.Contains([]string{"sandbox/diskquota", "internal/bindcopy", "internal/exitcause", "internal/layer", "internal/userns", "internal/instancefs", "internal/passwd", "internal/sandboxnet", "internal/sudo", "internal/tmpfs"}, strings.TrimPrefix(dep, module))
+			small := strings.HasPrefix(dep, supervisor) || dep == "golang.org/x/sys/unix" || dep == module+"sandbox/diskquota" || area(dep) == "linux"
 			// archive/tar brings in os/user, which is small without cgo.
 			if !standard && !small || slices.Contains([]string{"net", "crypto/tls"}, dep) {
 				t.Errorf("runnerd-shim depends on %s", dep)

@@ -82,7 +82,7 @@ func parseSource(t *testing.T, pkg, name string) *ast.File {
 func TestCoordinatorTypesStaySmall(t *testing.T) {
 	all := typeIndex{}
 	for _, p := range packages(t) {
-		if a := area(p.ImportPath); a != "coordinator" && a != "internal" { // generated methods do not count
+		if a := area(p.ImportPath); !slices.Contains(libraries("coordinator", "api"), a) { // generated methods do not count
 			continue
 		}
 		for _, name := range p.GoFiles {

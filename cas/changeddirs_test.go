@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"skerry.internal/internal/instancefs"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/linux/instancefs"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // The test uses the result as the runner does: to give an instance's files to their agent.

@@ -16,7 +16,7 @@ import (
 	"pgregory.net/rapid"
 
 	"skerry.internal/cas/internal/chunking"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // rememberAll makes a store remember every chunked file, with a state of the

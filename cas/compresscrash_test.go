@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"testing"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // compressRun commits and compresses twice, unless it crashes, and returns the last

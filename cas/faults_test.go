@@ -13,7 +13,7 @@ import (
 
 	"skerry.internal/cas/internal/metadb"
 	"skerry.internal/cas/internal/packfile"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 var errCrash = errors.New("crashed here")

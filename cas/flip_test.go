@@ -8,7 +8,7 @@ import (
 
 	"skerry.internal/cas/internal/object"
 	"skerry.internal/cas/internal/packindex"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // flipStore makes a store of one sealed pack and returns its objects.

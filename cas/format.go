@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"skerry.internal/cas/internal/packfile"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 const formatVersion = 1

@@ -9,7 +9,7 @@ import (
 	"skerry.internal/cas/internal/metadb"
 	"skerry.internal/cas/internal/packfile"
 	"skerry.internal/cas/internal/packindex"
-	"skerry.internal/internal/ballast"
+	"skerry.internal/internal/base/ballast"
 )
 
 // GCOptions says what a collection keeps.

@@ -12,7 +12,7 @@ import (
 
 	"skerry.internal/cas/internal/fault"
 	"skerry.internal/cas/internal/packindex"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // indexFile is an index run's file, by its name.

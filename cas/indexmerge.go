@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"skerry.internal/cas/internal/packindex"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // indexMerger merges index runs behind the writers' backs. Sealing a pack

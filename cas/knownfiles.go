@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas/internal/watch"
-	"skerry.internal/internal/openfile"
+	"skerry.internal/internal/linux/openfile"
 )
 
 // knownFile is the content of a large file, whatever its name. A rename changes the

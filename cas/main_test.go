@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // childRoles are what the test binary does when a test starts it again as a

@@ -13,7 +13,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"skerry.internal/cas/internal/metadb"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // metaStore makes a store whose meta.db has several pages, branch pages among

@@ -9,7 +9,7 @@ import (
 
 	"skerry.internal/cas/internal/packfile"
 	"skerry.internal/cas/internal/packindex"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // rebuildSealed indexes a pack that is complete.

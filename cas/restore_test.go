@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"skerry.internal/cas/internal/object"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 func restore(t testing.TB, s *Store, tree Digest, dest string, o RestoreOptions) RestoreResult {

@@ -19,7 +19,7 @@ import (
 	"skerry.internal/cas/internal/object"
 	"skerry.internal/cas/internal/packfile"
 	"skerry.internal/cas/internal/packindex"
-	"skerry.internal/internal/ballast"
+	"skerry.internal/internal/base/ballast"
 )
 
 // Config holds what has a default.

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/openfile"
+	"skerry.internal/internal/linux/openfile"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // churn changes a tree at random. Operations may fail, as renaming a directory into

@@ -10,8 +10,8 @@ import (
 	"skerry.internal/cas/internal/metadb"
 	"skerry.internal/cas/internal/packfile"
 	"skerry.internal/cas/internal/packindex"
-	"skerry.internal/internal/atomicfile"
-	"skerry.internal/internal/ballast"
+	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/internal/base/ballast"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas/internal/object"
-	"skerry.internal/internal/openfile"
+	"skerry.internal/internal/linux/openfile"
 )
 
 // Writers describes processes that may write during a snapshot. A changed file

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // buildZoo fills dir with everything a workspace may hold that breaks naive

@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skerry.internal/internal/clientfile"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/base/clientfile"
+	"skerry.internal/internal/format/textfile"
 )
 
 // Config says which cluster to call, and as whom.

@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/endpoint"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/base/endpoint"
+	"skerry.internal/internal/format/textfile"
 )
 
 // splitEndpoints gives the endpoints of a list that is separated by commas.

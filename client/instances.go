@@ -9,8 +9,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/instancerecord"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )

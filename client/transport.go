@@ -10,12 +10,12 @@ import (
 	"sync/atomic"
 
 	"skerry.internal/client/internal/failover"
-	"skerry.internal/internal/bearer"
-	"skerry.internal/internal/endpoint"
-	"skerry.internal/internal/errorbody"
-	"skerry.internal/internal/origin"
-	"skerry.internal/internal/textfile"
-	"skerry.internal/internal/traceparent"
+	"skerry.internal/internal/api/bearer"
+	"skerry.internal/internal/api/origin"
+	"skerry.internal/internal/base/endpoint"
+	"skerry.internal/internal/base/errorbody"
+	"skerry.internal/internal/format/textfile"
+	"skerry.internal/internal/telemetry/traceparent"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 )
 
 // Source is where the values of a configuration come from.

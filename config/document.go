@@ -15,7 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"skerry.internal/internal/units"
+	"skerry.internal/internal/format/units"
 )
 
 // document checks YAML against the type that it will fill. The library alone

@@ -5,7 +5,7 @@ import (
 	"net/url"
 	"strings"
 
-	"skerry.internal/internal/endpoint"
+	"skerry.internal/internal/base/endpoint"
 )
 
 // Endpoint returns a coordinator's URL. Text without a scheme gets https, and

@@ -4,7 +4,7 @@ import (
 	"io"
 	"log/slog"
 
-	"skerry.internal/internal/mask"
+	"skerry.internal/internal/telemetry/mask"
 )
 
 // Log says what a daemon logs and how.

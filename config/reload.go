@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 )
 
 // Changes lists the keys in which a new configuration differs from the running one.

@@ -4,11 +4,11 @@ import (
 	"strconv"
 	"time"
 
-	"skerry.internal/internal/units"
+	"skerry.internal/internal/format/units"
 )
 
 // Duration is a time.Duration written as text such as "1h30m", "7d" or "1-00:00:00".
-// Duration flags get the same spellings from internal/cliflag.
+// Duration flags get the same spellings from internal/format/cliflag.
 type Duration time.Duration
 
 // D gives the standard type.

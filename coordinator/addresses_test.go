@@ -15,7 +15,7 @@ import (
 	"skerry.internal/coordinator/ca"
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/membership"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	pki "skerry.internal/proto/identity"
 )
 

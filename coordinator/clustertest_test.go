@@ -22,7 +22,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/state"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	pki "skerry.internal/proto/identity"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"

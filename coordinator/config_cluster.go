@@ -9,7 +9,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/input"
-	"skerry.internal/internal/endpoint"
+	"skerry.internal/internal/base/endpoint"
 )
 
 // Cluster says how this coordinator belongs to a cluster of several. Listen

@@ -13,7 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/links"
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -19,7 +19,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/coordinator/coordinatortest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )

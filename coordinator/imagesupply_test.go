@@ -15,7 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/coordinatortest"
-	"skerry.internal/internal/imagesim"
+	"skerry.internal/internal/testkit/imagesim"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

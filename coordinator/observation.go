@@ -11,7 +11,7 @@ import (
 	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/gateway"
-	"skerry.internal/internal/tracing"
+	"skerry.internal/internal/telemetry/tracing"
 )
 
 // Audit says what the audit log records and how long it is kept.

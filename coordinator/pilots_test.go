@@ -18,7 +18,7 @@ import (
 
 	"skerry.internal/coordinator/internal/membership"
 	"skerry.internal/coordinator/internal/pools"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/proto/enroll"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/link"

@@ -33,7 +33,7 @@ import (
 	"skerry.internal/coordinator/internal/transfer"
 	"skerry.internal/coordinator/internal/usage"
 	"skerry.internal/internal/adapter/mcp"
-	"skerry.internal/internal/tracing"
+	"skerry.internal/internal/telemetry/tracing"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 

@@ -9,7 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/mask"
+	"skerry.internal/internal/telemetry/mask"
 )
 
 var (

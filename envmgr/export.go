@@ -12,7 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"skerry.internal/internal/depfile"
+	"skerry.internal/internal/format/depfile"
 )
 
 // Formats of Export.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/depfile"
+	"skerry.internal/internal/format/depfile"
 )
 
 // maxFileEntry leaves space for the hashes of all wheels of a release.

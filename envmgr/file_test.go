@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/internal/depfile"
+	"skerry.internal/internal/format/depfile"
 )
 
 // layerManager accepts all packages, and all sources but "forbidden".

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/format/decodelimit"
 )
 
 // Lock names every package of a revision, so that another can be built like it.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // Limits of a request.

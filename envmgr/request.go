@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"slices"
 
-	"skerry.internal/internal/depfile"
+	"skerry.internal/internal/format/depfile"
 )
 
 // CreateRequest asks for a new environment.

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"skerry.internal/internal/depfile"
+	"skerry.internal/internal/format/depfile"
 )
 
 // hostPython is a Manager whose environments use the host's interpreter.

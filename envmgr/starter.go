@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"slices"
 
-	"skerry.internal/internal/starter"
+	"skerry.internal/internal/base/starter"
 )
 
 // starterOwner owns the starter bases. No agent can have this name.

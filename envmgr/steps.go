@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/format/decodelimit"
 )
 
 // steps runs all steps of a change and takes over what they tell.

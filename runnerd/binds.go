@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/hostbind"
+	"skerry.internal/internal/linux/hostbind"
 	"skerry.internal/runnerd/internal/binds"
 )
 

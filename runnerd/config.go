@@ -16,7 +16,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/config"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/runnerd/upkeep"
 )
 

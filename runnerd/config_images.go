@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/userns"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/userns"
 	"skerry.internal/runnerd/internal/images"
 	"skerry.internal/runnerd/internal/imagestore"
 )

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/sandbox/egress"
 	"skerry.internal/sandbox/supervisor"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"skerry.internal/internal/ballast"
+	"skerry.internal/internal/base/ballast"
 	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/outputs"
 	"skerry.internal/runnerd/upkeep"

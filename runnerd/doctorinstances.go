@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/sandbox"
 )

@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/mountns"
+	"skerry.internal/internal/linux/mountns"
 	"skerry.internal/npu"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/internal/acceptance"

@@ -12,7 +12,7 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/envmgrtest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // modelNames are the model's packages. Each has the versions 1 and 2.

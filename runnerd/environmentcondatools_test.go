@@ -16,7 +16,7 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/envmgrtest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 

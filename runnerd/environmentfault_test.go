@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 

@@ -12,7 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/depfile"
+	"skerry.internal/internal/format/depfile"
 )
 
 // pipTrial is a runner with one environment of pip or uv, and an index of small real wheels.

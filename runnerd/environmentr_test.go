@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/depfile"
+	"skerry.internal/internal/format/depfile"
 	"skerry.internal/sandbox/sandboxtest"
 )
 

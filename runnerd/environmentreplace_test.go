@@ -6,8 +6,8 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/envmgrtest"
-	"skerry.internal/internal/depfile"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/format/depfile"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 func (h *condaHost) fromText(name, text string) (envmgr.Environment, envmgr.Revision) {

@@ -21,7 +21,7 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/envmgrtest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"

@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/sandbox/sandboxtest"

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"skerry.internal/internal/instancefs"
+	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instances"

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/rootmode"
+	"skerry.internal/internal/api/rootmode"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/sandbox"

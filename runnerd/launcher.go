@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/sandboxnet"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/internal/binds"
 	"skerry.internal/runnerd/internal/launch"

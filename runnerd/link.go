@@ -13,7 +13,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"

@@ -14,8 +14,8 @@ import (
 	"sync"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/atomicfile"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/enroll"
 	"skerry.internal/proto/identity"
 	"skerry.internal/proto/link"

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/lazyre"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/textfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/sandbox/egress"

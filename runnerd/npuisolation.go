@@ -3,7 +3,7 @@ package runnerd
 import (
 	"cmp"
 
-	"skerry.internal/internal/mountns"
+	"skerry.internal/internal/linux/mountns"
 	"skerry.internal/npu"
 	"skerry.internal/npu/ascend"
 	"skerry.internal/runnerd/devices"

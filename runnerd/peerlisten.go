@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/proto/identity"
 	"skerry.internal/runnerd/peerrpc"
 	"skerry.internal/runnerd/transfer"

@@ -6,7 +6,7 @@ import (
 	"runtime"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/resources"
+	"skerry.internal/internal/api/resources"
 	"skerry.internal/runnerd/execution"
 )
 

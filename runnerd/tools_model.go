@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/runnerd/internal/toolhost"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/sandbox"

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/egress"

@@ -4,8 +4,8 @@ import (
 	"os"
 	"slices"
 
-	"skerry.internal/internal/sudo"
-	"skerry.internal/internal/userns"
+	"skerry.internal/internal/linux/sudo"
+	"skerry.internal/internal/linux/userns"
 )
 
 // BindUser is the user of the host whose files a writable root mounts. There, the sandbox's root is that user.

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/userns"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/userns"
 	"skerry.internal/sandbox/supervisor"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/sandbox/supervisor"
 )
 

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 	"skerry.internal/sandbox/supervisor"
 )

@@ -5,7 +5,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/sandboxnet"
 	"skerry.internal/sandbox/supervisor"
 )
 

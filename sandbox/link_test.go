@@ -3,7 +3,7 @@ package sandbox
 import (
 	"testing"
 
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/sandboxnet"
 )
 
 // The router's listener leaves its port to the sandbox, and no other address has a route.

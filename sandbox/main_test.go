@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 	"skerry.internal/sandbox/supervisor"
 )

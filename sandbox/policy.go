@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/sandboxnet"
 	"skerry.internal/sandbox/supervisor"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/userns"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/userns"
 	"skerry.internal/sandbox/bubblewrap"
 	"skerry.internal/sandbox/seccomp"
 	"skerry.internal/sandbox/supervisor"

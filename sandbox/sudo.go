@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"runtime"
 
-	"skerry.internal/internal/passwd"
-	"skerry.internal/internal/sudo"
+	"skerry.internal/internal/linux/passwd"
+	"skerry.internal/internal/linux/sudo"
 	"skerry.internal/sandbox/supervisor"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/sandbox/supervisor"
 )
 

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // The library that writes blobs writes index.json in place and as it knew it:

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 func scrubbed(t *testing.T, s *cas.Store) cas.DamageReport {

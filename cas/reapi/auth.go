@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/tap"
 
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 )
 
 // minToken is the fewest bytes of a token: other users of the host can try.

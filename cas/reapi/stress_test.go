@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // Writers of the same blobs, readers, evictions, flushes and collections at

@@ -15,9 +15,9 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/coordinator"
-	"skerry.internal/internal/atomicfile"
-	"skerry.internal/internal/clientfile"
-	"skerry.internal/internal/endpoint"
+	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/internal/base/clientfile"
+	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/proto/identity"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

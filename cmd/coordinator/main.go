@@ -21,8 +21,8 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/coordinator"
 	"skerry.internal/daemon"
-	"skerry.internal/internal/cliflag"
-	"skerry.internal/internal/hostbind"
+	"skerry.internal/internal/format/cliflag"
+	"skerry.internal/internal/linux/hostbind"
 )
 
 // version is set by -ldflags "-X main.version=...".

@@ -19,7 +19,7 @@ import (
 
 	"skerry.internal/cmd/internal/setup"
 	"skerry.internal/coordinator"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // serviceUser is the user of coordinator.service.

@@ -9,9 +9,9 @@ import (
 	"io"
 	"os"
 
-	"skerry.internal/internal/instancefs"
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/sudo"
+	"skerry.internal/internal/linux/instancefs"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/sudo"
 	"skerry.internal/sandbox/supervisor"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/peer"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 )
 
 // needsNoStore keeps the flag that all other store commands require from

@@ -18,8 +18,8 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/cas/peer"
 	"skerry.internal/config"
-	"skerry.internal/internal/panics"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
+	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/runnerd/peerrpc"
 )
 

@@ -18,8 +18,8 @@ import (
 	"skerry.internal/cmd/runnerd/internal/pilot"
 	"skerry.internal/config"
 	"skerry.internal/daemon"
-	"skerry.internal/internal/cliflag"
-	"skerry.internal/internal/hostbind"
+	"skerry.internal/internal/format/cliflag"
+	"skerry.internal/internal/linux/hostbind"
 	"skerry.internal/proto/link"
 	"skerry.internal/runnerd"
 )

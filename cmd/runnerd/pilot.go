@@ -14,7 +14,7 @@ import (
 	"skerry.internal/cmd/internal/setup"
 	"skerry.internal/cmd/runnerd/internal/pilot"
 	"skerry.internal/config"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/enroll"
 	"skerry.internal/proto/identity"
 	"skerry.internal/runnerd"

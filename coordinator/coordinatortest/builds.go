@@ -7,7 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/buildrecord"
+	"skerry.internal/internal/api/buildrecord"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -12,7 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/options"
+	"skerry.internal/internal/api/options"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // The steps of docs/cluster.md, with the context that coordinator init wrote.

@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/sandboxtest"
 )

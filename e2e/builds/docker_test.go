@@ -10,7 +10,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 // newDocker starts Docker's daemon with one image. It uses the daemon's own CLI, which reaches BuildKit without buildx.

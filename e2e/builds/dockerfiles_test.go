@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 // dockerfileCases have the results that follow from BuildKit's source. They work on Debian

@@ -9,7 +9,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/harnesstest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 // writeTask writes a Harbor task that rewards the success of check. files has pairs of a name and a content.

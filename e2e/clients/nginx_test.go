@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // nginx starts Debian's nginx with the given directives in and beside its http block.

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 func TestI11DamagedReplicaIsBehindUntilItIsRepaired(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/dockertest"
-	"skerry.internal/internal/imagetest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 func dockerOn(b *testbed) *dockertest.Listener {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/e2btest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 func TestE2BEpisodesThroughKills(t *testing.T) {

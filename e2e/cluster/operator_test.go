@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // Operators crash, reimage, restore, copy and replace runners in a seeded order.

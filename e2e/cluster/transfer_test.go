@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 type transfer struct {

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // cluster is a coordinator, c1, and two runners on loopback. Runner r1

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"strings"
 
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"skerry.internal/e2e/internal/e2btest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 // hostNetwork is the policy that gangs need, as runner configuration.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/releasetest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 func TestAReleasedRunnerRunsTheCurrentListenersContainers(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/releasetest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 // lastWithArchives is the index of the release whose runners have images, but no layer trees.

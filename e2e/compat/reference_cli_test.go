@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/internal/docstest"
+	"skerry.internal/internal/testkit/docstest"
 )
 
 func TestReferenceCLI(t *testing.T) {

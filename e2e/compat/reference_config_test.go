@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"skerry.internal/coordinator"
-	"skerry.internal/internal/docstest"
+	"skerry.internal/internal/testkit/docstest"
 	"skerry.internal/runnerd"
 )
 

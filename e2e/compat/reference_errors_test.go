@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/internal/docstest"
+	"skerry.internal/internal/testkit/docstest"
 )
 
 var reasonComment = regexp.MustCompile(`(?s)^\w+ \(([a-z_, ]+)\): (.+)\sRemedy:\s(.+)`)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/internal/docstest"
+	"skerry.internal/internal/testkit/docstest"
 )
 
 // metricReference lists the metrics that have a series. If a new metric needs an

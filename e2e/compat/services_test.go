@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 // services names what a release wrote with groups, main processes, named volumes, build records and layer trees.

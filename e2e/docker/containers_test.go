@@ -10,7 +10,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

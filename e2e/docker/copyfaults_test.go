@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/dockertest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 func TestDockerClientsKeepFilesOnAFullDisk(t *testing.T) {

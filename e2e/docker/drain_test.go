@@ -6,7 +6,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 func TestDockerClientsGetTheirFilesDuringADrain(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"github.com/rogpeppe/go-internal/txtar"
 
 	"skerry.internal/e2e/internal/dockertest"
-	"skerry.internal/internal/imagetest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // toolPath is made by deploy/scripts/setup.sh docker-tools.

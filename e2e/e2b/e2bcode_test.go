@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // interpreter is want for the routes of stateful code.

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 const e2bFilesystem = "POST /filesystem.Filesystem/"

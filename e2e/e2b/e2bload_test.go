@@ -15,7 +15,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/e2btest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 // raiseLoad adds busy processes until the load average is about load. Each has a session of its

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/imagetest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 func TestE2BSDKs(t *testing.T) {

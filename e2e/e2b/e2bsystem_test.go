@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 // loginImage has a profile that replaces PATH, as those of Debian and Alpine do.

@@ -15,7 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

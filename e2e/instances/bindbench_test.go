@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/dockertest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 var boundFiles = flag.Int("bound-files", 1_000_000, "the number of files in the directory of TestMeasureDockerBind")

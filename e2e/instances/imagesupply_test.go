@@ -14,7 +14,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

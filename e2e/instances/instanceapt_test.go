@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/imagetest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 // newServiceUser also has web:1, whose main process serves $PAGE, and exits with 7 after SIGUSR1.

@@ -19,7 +19,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/measure"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )

@@ -8,7 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/imagesim"
+	"skerry.internal/internal/testkit/imagesim"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"

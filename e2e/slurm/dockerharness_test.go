@@ -12,7 +12,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
 	"skerry.internal/e2e/internal/harnesstest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 

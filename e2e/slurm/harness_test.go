@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/harnesstest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 

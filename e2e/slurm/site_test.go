@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )

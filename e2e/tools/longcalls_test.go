@@ -17,8 +17,8 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/modeltest"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/testkit/modeltest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

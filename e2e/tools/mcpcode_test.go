@@ -8,7 +8,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

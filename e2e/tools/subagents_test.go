@@ -10,8 +10,8 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/modeltest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/modeltest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"

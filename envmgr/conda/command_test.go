@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // script stands for a command line: it notes its arguments and answers as the real

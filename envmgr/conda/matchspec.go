@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // matchSpec is one package as conda's tools are asked for it. What agents may write

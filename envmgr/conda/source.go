@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // Official is the preset that is the tool's own default, as the host has it

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/depfile"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/depfile"
 )
 
 const hashOption = " --hash=sha256:"

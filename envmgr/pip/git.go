@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // gitSource is the Source of a package from a git repository. Its URL names the commit.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // The grammar of PEP 508, without direct references.

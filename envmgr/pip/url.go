@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // urlSource is the Source of a package that is fetched from its URL, not found in an index.

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 //go:embed driver.R

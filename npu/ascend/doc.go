@@ -11,7 +11,7 @@
 // and the runtime counts names.
 //
 // Ascend's driver assigns an opened chip to the caller's mount namespace, unless that is the
-// host's or the caller has every capability (internal/mountns). A process that is not exempt
+// host's or the caller has every capability (internal/linux/mountns). A process that is not exempt
 // never opens a chip. It reads each one in a sandbox before offering it, and takes leased ones
 // from the journal. It does not read them again, because a lease that starts meanwhile would
 // fail.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 	"skerry.internal/npu"
 )
 

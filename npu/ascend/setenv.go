@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"skerry.internal/internal/mountns"
+	"skerry.internal/internal/linux/mountns"
 	"skerry.internal/npu"
 	"skerry.internal/npu/tool"
 )

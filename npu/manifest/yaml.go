@@ -15,7 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"skerry.internal/internal/units"
+	"skerry.internal/internal/format/units"
 )
 
 // reader goes through the nodes of a manifest and notes what is wrong with them.

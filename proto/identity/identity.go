@@ -22,7 +22,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"skerry.internal/internal/errorbody"
+	"skerry.internal/internal/base/errorbody"
 )
 
 // ErrNoUpgrade is a request to Path that does not ask for this protocol.

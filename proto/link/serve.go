@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 )
 
 // Serve answers HTTP/2 calls on a dialled link with handler until the

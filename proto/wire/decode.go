@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/internal/decodelimit"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/problem"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/runnerd/workspace"
 )
 

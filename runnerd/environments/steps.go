@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/workspace"

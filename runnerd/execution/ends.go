@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"skerry.internal/internal/mask"
+	"skerry.internal/internal/telemetry/mask"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/journal"

@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/traceparent"
-	"skerry.internal/internal/tracing"
+	"skerry.internal/internal/telemetry/traceparent"
+	"skerry.internal/internal/telemetry/tracing"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

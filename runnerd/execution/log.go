@@ -13,7 +13,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"skerry.internal/internal/termtext"
+	"skerry.internal/internal/format/termtext"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/ranks"

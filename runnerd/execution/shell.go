@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"skerry.internal/internal/skillpack"
+	"skerry.internal/internal/format/skillpack"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/shell"

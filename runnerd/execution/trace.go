@@ -5,8 +5,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/traceparent"
-	"skerry.internal/internal/tracing"
+	"skerry.internal/internal/telemetry/traceparent"
+	"skerry.internal/internal/telemetry/tracing"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	"skerry.internal/internal/termtext"
+	"skerry.internal/internal/format/termtext"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/supervisor"
 )

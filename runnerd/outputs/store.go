@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"skerry.internal/internal/atomicfile"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 )

@@ -10,7 +10,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/peer"
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/proto/problem"
 	peerv1 "skerry.internal/proto/skerry/peer/v1"
 	"skerry.internal/proto/skerry/peer/v1/peerv1connect"

@@ -5,7 +5,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/buildrecord"
+	"skerry.internal/internal/api/buildrecord"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/builds"

@@ -3,7 +3,7 @@ package rpc
 import (
 	"net/http"
 
-	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/format/decodelimit"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

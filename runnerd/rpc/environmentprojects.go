@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/depfile"
+	"skerry.internal/internal/format/depfile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/pyproject"

@@ -9,7 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/toolpolicy"
+	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -8,8 +8,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/resources"
-	"skerry.internal/internal/rootmode"
+	"skerry.internal/internal/api/resources"
+	"skerry.internal/internal/api/rootmode"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"

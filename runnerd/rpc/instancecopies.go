@@ -9,8 +9,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/bindcopy"
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/bindcopy"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instances"

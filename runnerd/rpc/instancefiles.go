@@ -14,8 +14,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/instancefs"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instances"

@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/instancefs"
+	"skerry.internal/internal/linux/instancefs"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"time"
 
-	"skerry.internal/internal/linuxsignal"
+	"skerry.internal/internal/linux/linuxsignal"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"

@@ -7,8 +7,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/instancefs"
-	"skerry.internal/internal/instancegrep"
+	"skerry.internal/internal/filetools/instancegrep"
+	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instances"

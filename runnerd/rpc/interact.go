@@ -8,7 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"

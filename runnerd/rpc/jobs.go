@@ -16,7 +16,7 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/pip"
-	"skerry.internal/internal/wspath"
+	"skerry.internal/internal/api/wspath"
 	"skerry.internal/npu/manifest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"

@@ -5,7 +5,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/instancerecord"
+	"skerry.internal/internal/api/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instances"
 )

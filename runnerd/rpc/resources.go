@@ -3,7 +3,7 @@ package rpc
 import (
 	"cmp"
 
-	"skerry.internal/internal/resources"
+	"skerry.internal/internal/api/resources"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 )

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/resources"
-	"skerry.internal/internal/units"
+	"skerry.internal/internal/api/resources"
+	"skerry.internal/internal/format/units"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"

@@ -16,7 +16,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"path"
 
-	"skerry.internal/internal/skillpack"
+	"skerry.internal/internal/format/skillpack"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/skillsets"

@@ -11,9 +11,9 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/decodelimit"
-	"skerry.internal/internal/skillpack"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/decodelimit"
+	"skerry.internal/internal/format/skillpack"
+	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	keeper "skerry.internal/runnerd/artifacts"

@@ -11,9 +11,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/lazyre"
-	"skerry.internal/internal/resources"
-	"skerry.internal/internal/toolpolicy"
+	"skerry.internal/internal/api/resources"
+	"skerry.internal/internal/api/toolpolicy"
+	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

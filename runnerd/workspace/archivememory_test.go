@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/problem"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

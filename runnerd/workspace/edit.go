@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/textform"
+	"skerry.internal/internal/filetools/textform"
 	"skerry.internal/proto/problem"
 )
 

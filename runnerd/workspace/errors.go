@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/wspath"
+	"skerry.internal/internal/api/wspath"
 	"skerry.internal/proto/problem"
 )
 

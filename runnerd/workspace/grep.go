@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/linesearch"
+	"skerry.internal/internal/filetools/linesearch"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

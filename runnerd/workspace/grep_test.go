@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/linesearch"
+	"skerry.internal/internal/filetools/linesearch"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/linesearch"
-	"skerry.internal/internal/textform"
+	"skerry.internal/internal/filetools/linesearch"
+	"skerry.internal/internal/filetools/textform"
 )
 
 // grepBatch is some files and, once done is closed, what was found in them.

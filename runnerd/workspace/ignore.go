@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/pathglob"
+	"skerry.internal/internal/filetools/pathglob"
 )
 
 const (

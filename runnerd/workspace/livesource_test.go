@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/proto/problem"
 )
 

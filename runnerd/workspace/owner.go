@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"skerry.internal/internal/instancefs"
+	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/runnerd/journal"
 )
 

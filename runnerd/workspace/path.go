@@ -1,6 +1,6 @@
 package workspace
 
-import "skerry.internal/internal/wspath"
+import "skerry.internal/internal/api/wspath"
 
 // MaxPath is the longest path of a file call, in bytes.
 const MaxPath = 4096

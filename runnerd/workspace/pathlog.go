@@ -9,7 +9,7 @@ import (
 	"os"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // A path log tells which commits changed a path without reading them: per commit

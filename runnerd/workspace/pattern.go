@@ -1,8 +1,8 @@
 package workspace
 
 import (
-	"skerry.internal/internal/linesearch"
-	"skerry.internal/internal/pathglob"
+	"skerry.internal/internal/filetools/linesearch"
+	"skerry.internal/internal/filetools/pathglob"
 )
 
 // Glob is a pattern in the syntax of bash and ripgrep. A pattern without a slash

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/mediahandle"
+	"skerry.internal/internal/api/mediahandle"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/media"

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // restore makes the entry p of a tree beside the workspace and puts it in.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/text/unicode/norm"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/wspath"
+	"skerry.internal/internal/api/wspath"
 	"skerry.internal/proto/problem"
 )
 

@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/textform"
+	"skerry.internal/internal/filetools/textform"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/internal/textform"
+	"skerry.internal/internal/filetools/textform"
 )
 
 func TestToolsKeepAFilesForm(t *testing.T) {

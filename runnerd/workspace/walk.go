@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/pathglob"
+	"skerry.internal/internal/filetools/pathglob"
 )
 
 // treeWalk visits the files and symlinks below a directory in order of their raw

@@ -9,7 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/openfile"
+	"skerry.internal/internal/linux/openfile"
 	"skerry.internal/proto/problem"
 )
 

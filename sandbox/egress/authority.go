@@ -19,7 +19,7 @@ import (
 	"sync"
 	"time"
 
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/sandboxnet"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/linux/sandboxnet"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/internal/canarytest"
 	"skerry.internal/sandbox/sandboxtest"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 )
 
 // Header is a header field that the gateway puts into requests for the

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/sandboxnet"
 )
 
 // Link returns the ports and addresses that a sandbox's router must catch. They include those

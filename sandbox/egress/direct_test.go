@@ -19,7 +19,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/sandboxnet"
 	"skerry.internal/sandbox/supervisor"
 )
 

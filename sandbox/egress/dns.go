@@ -13,7 +13,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 	"golang.org/x/time/rate"
 
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/sandboxnet"
 )
 
 const (

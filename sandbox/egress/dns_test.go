@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/net/dns/dnsmessage"
 
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/sandboxnet"
 )
 
 func dnsQuery(t testing.TB, name string, kind dnsmessage.Type) []byte {

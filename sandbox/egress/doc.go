@@ -12,7 +12,7 @@
 // does asks again, and is judged again. It terminates TLS only for hosts that get
 // a header over HTTPS.
 //
-// A sandbox with a router (internal/sandboxnet) can also connect directly. The gateway is then its DNS
+// A sandbox with a router (internal/linux/sandboxnet) can also connect directly. The gateway is then its DNS
 // server, and maps each allowed name to an address. A connection to that address becomes the request
 // that a client of the proxy would have sent, so all checks are the same code. Only a rule that names
 // its port lets another protocol through. On 80 and 443 that must be SSH: unrelated sites share those

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/sandboxnet"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // briefPatience is the wait for a client that may itself be waiting for the server.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"sync"
 
-	"skerry.internal/internal/panics"
-	bodies "skerry.internal/internal/relay"
+	bodies "skerry.internal/internal/base/relay"
+	"skerry.internal/internal/telemetry/panics"
 )
 
 // relay passes the requests in a terminated tunnel to its server. The client's connection and

@@ -14,7 +14,7 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // OrdinaryUID is who AsOrdinaryUser runs tests as.

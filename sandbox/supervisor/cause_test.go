@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )

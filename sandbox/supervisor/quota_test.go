@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // A command that fills its workspace is stopped while it runs, and told why.

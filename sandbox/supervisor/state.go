@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/execlog"
 	"skerry.internal/sandbox/supervisor/internal/proc"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"runtime/debug"
 
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 )
 
 // Hook lets a test see each step that the store takes on the disk, and end

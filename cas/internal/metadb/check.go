@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"skerry.internal/cas/internal/object"
-	"skerry.internal/internal/boltfile"
+	"skerry.internal/internal/format/boltfile"
 )
 
 // MetaError names what is damaged in meta.db. It matches ErrCorrupt.

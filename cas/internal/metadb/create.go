@@ -7,7 +7,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // Create makes an empty meta.db. One that is to be filled by a recovery

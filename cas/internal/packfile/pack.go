@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas/internal/object"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 const (

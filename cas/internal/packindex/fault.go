@@ -5,7 +5,7 @@ import (
 	"runtime/debug"
 
 	"skerry.internal/cas/internal/object"
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 )
 
 // indexFault is what the kernel could not page in of a mapped run: its file was

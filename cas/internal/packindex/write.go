@@ -13,7 +13,7 @@ import (
 
 	"skerry.internal/cas/internal/fault"
 	"skerry.internal/cas/internal/object"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // runSource is what an index run is made of.

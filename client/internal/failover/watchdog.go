@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 )
 
 // resumedByCaller matches the streams that continue from a cursor after a break.

@@ -18,7 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 )
 
 // Keys maps dotted configuration keys to their new values.

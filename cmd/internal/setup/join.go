@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/enroll"
 	"skerry.internal/proto/identity"
 )

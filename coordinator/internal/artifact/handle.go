@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/internal/mediahandle"
+	"skerry.internal/internal/api/mediahandle"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"

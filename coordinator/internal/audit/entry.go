@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"skerry.internal/coordinator/internal/input"
-	"skerry.internal/internal/mask"
+	"skerry.internal/internal/telemetry/mask"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

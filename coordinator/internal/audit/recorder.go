@@ -19,7 +19,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/rules"
-	"skerry.internal/internal/origin"
+	"skerry.internal/internal/api/origin"
 	runnerlink "skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -9,7 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/coordinator/state"
-	"skerry.internal/internal/toolpolicy"
+	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 

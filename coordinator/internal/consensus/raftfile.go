@@ -11,8 +11,8 @@ import (
 	bbolterrors "go.etcd.io/bbolt/errors"
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/boltfile"
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/format/boltfile"
+	"skerry.internal/internal/telemetry/panics"
 )
 
 // ErrDamagedLog is documented in package coordinator.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 )
 
 // errStalled keeps a leader whose disk does not answer from holding the others

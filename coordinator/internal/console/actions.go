@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"time"
 
-	"skerry.internal/internal/units"
+	"skerry.internal/internal/format/units"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

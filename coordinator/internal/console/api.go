@@ -5,7 +5,7 @@ import (
 	"net/http"
 
 	"skerry.internal/coordinator/internal/inprocess"
-	"skerry.internal/internal/origin"
+	"skerry.internal/internal/api/origin"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"skerry.internal/internal/termtext"
+	"skerry.internal/internal/format/termtext"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/termtext"
+	"skerry.internal/internal/format/termtext"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -11,10 +11,10 @@ import (
 	"github.com/dustin/go-humanize"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/mask"
-	"skerry.internal/internal/outcome"
-	"skerry.internal/internal/rootmode"
-	"skerry.internal/internal/termtext"
+	"skerry.internal/internal/api/outcome"
+	"skerry.internal/internal/api/rootmode"
+	"skerry.internal/internal/format/termtext"
+	"skerry.internal/internal/telemetry/mask"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/proto/problem"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/origin"
+	"skerry.internal/internal/api/origin"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
-	"skerry.internal/internal/usagecsv"
+	"skerry.internal/internal/api/usagecsv"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/resources"
+	"skerry.internal/internal/api/resources"
 )
 
 // Needs are the resources and data that a command requests. Sizes are in bytes.

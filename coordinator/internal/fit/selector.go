@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // MaxConditions is how many conditions a selector may have.

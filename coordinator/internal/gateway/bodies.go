@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/rules"
-	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	"skerry.internal/proto/skerry/peer/v1/peerv1connect"

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

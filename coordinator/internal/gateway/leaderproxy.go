@@ -18,8 +18,8 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/rpcerr"
-	"skerry.internal/internal/pause"
-	"skerry.internal/internal/relay"
+	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/base/relay"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/problem"
 )

@@ -12,7 +12,7 @@ import (
 
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/rules"
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"

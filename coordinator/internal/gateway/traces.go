@@ -10,8 +10,8 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/rules"
-	"skerry.internal/internal/origin"
-	"skerry.internal/internal/tracing"
+	"skerry.internal/internal/api/origin"
+	"skerry.internal/internal/telemetry/tracing"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

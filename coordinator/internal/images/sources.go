@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/links"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

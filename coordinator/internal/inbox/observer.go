@@ -3,7 +3,7 @@ package inbox
 import (
 	"net/http"
 
-	"skerry.internal/internal/origin"
+	"skerry.internal/internal/api/origin"
 )
 
 // IgnoreObservers keeps the console's calls from marking completions as seen. A person

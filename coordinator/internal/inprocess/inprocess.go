@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"sync"
 
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 )
 
 // BaseURL is never resolved.

@@ -5,7 +5,7 @@ import (
 	"regexp"
 	"strings"
 
-	"skerry.internal/internal/wspath"
+	"skerry.internal/internal/api/wspath"
 )
 
 // Limits on input, in bytes unless the name has another unit.

@@ -9,7 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/state"
-	"skerry.internal/internal/instancerecord"
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/routing"
-	"skerry.internal/internal/instancerecord"
+	"skerry.internal/internal/api/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -10,7 +10,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rpcerr"
-	"skerry.internal/internal/instancerecord"
+	"skerry.internal/internal/api/instancerecord"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

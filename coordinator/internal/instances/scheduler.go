@@ -16,9 +16,9 @@ import (
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
-	"skerry.internal/internal/instancerecord"
-	"skerry.internal/internal/options"
-	"skerry.internal/internal/resources"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/api/options"
+	"skerry.internal/internal/api/resources"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -15,7 +15,7 @@ import (
 
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/state"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	pki "skerry.internal/proto/identity"
 )
 

@@ -17,7 +17,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"skerry.internal/coordinator/internal/consensus"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"

@@ -8,7 +8,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // WriteMembersFile keeps the members' endpoints in a file until ctx ends. Clients on

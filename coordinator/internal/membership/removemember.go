@@ -9,7 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/rpcerr"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/rpcerr"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/task"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -18,7 +18,7 @@ import (
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

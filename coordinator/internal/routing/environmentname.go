@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/internal/starter"
+	"skerry.internal/internal/base/starter"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"skerry.internal/coordinator/internal/links"
-	declared "skerry.internal/internal/options"
+	declared "skerry.internal/internal/api/options"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

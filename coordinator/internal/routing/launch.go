@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/internal/starter"
+	"skerry.internal/internal/base/starter"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -14,9 +14,9 @@ import (
 	"skerry.internal/coordinator/internal/defaults"
 	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/links"
-	declared "skerry.internal/internal/options"
-	"skerry.internal/internal/resources"
-	"skerry.internal/internal/toolpolicy"
+	declared "skerry.internal/internal/api/options"
+	"skerry.internal/internal/api/resources"
+	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

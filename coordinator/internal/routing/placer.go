@@ -14,7 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
-	"skerry.internal/internal/resources"
+	"skerry.internal/internal/api/resources"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/internal/skillpack"
+	"skerry.internal/internal/format/skillpack"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -11,7 +11,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
-	"skerry.internal/internal/resources"
+	"skerry.internal/internal/api/resources"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"skerry.internal/internal/docstest"
+	"skerry.internal/internal/testkit/docstest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

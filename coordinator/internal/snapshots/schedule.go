@@ -16,10 +16,10 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/atomicfile"
-	"skerry.internal/internal/clientfile"
-	"skerry.internal/internal/pause"
-	"skerry.internal/internal/snapshotfile"
+	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/internal/base/clientfile"
+	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/format/snapshotfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

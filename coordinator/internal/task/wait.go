@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 )
 
 // Every calls round immediately and then at each interval, until ctx ends.

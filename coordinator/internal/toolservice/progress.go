@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

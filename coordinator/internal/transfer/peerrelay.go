@@ -9,7 +9,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/rpcerr"
-	"skerry.internal/internal/relay"
+	"skerry.internal/internal/base/relay"
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 

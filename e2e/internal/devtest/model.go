@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/internal/modeltest"
+	"skerry.internal/internal/testkit/modeltest"
 )
 
 // ModelConfig serves a script and returns the runner configuration for it.

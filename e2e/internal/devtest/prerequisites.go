@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // ClientTools is where setup puts what e2e/clients locks.

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // These are made by deploy/scripts/setup.sh.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/rogpeppe/go-internal/txtar"
 
-	"skerry.internal/internal/imagetest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // These are made by deploy/scripts/setup.sh.

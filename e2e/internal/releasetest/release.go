@@ -9,7 +9,7 @@ import (
 	"runtime"
 	"testing"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // Binaries builds a release from Git history. The result is kept in the user's cache directory.

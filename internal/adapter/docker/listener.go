@@ -19,8 +19,8 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/networks"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/volumes"
-	"skerry.internal/internal/hostbind"
-	"skerry.internal/internal/origin"
+	"skerry.internal/internal/api/origin"
+	"skerry.internal/internal/linux/hostbind"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -16,8 +16,8 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/records"
-	"skerry.internal/internal/hostbind"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/linux/hostbind"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/containers"
 	"skerry.internal/internal/adapter/docker/internal/images"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -16,8 +16,8 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
-	"skerry.internal/internal/textfile"
-	"skerry.internal/internal/units"
+	"skerry.internal/internal/format/textfile"
+	"skerry.internal/internal/format/units"
 )
 
 // EnvPrefix begins the variables that override the configuration file.

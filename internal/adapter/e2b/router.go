@@ -13,9 +13,9 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/access"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/e2b/internal/sandboxes"
-	"skerry.internal/internal/bearer"
-	"skerry.internal/internal/origin"
-	"skerry.internal/internal/traceparent"
+	"skerry.internal/internal/api/bearer"
+	"skerry.internal/internal/api/origin"
+	"skerry.internal/internal/telemetry/traceparent"
 )
 
 const (

@@ -19,8 +19,8 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/e2b/internal/sandboxes"
 	"skerry.internal/internal/adapter/e2b/internal/templates"
-	"skerry.internal/internal/hostbind"
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/linux/hostbind"
+	"skerry.internal/internal/telemetry/panics"
 )
 
 // Listener is an address that is ready to serve.

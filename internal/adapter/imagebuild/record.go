@@ -9,8 +9,8 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/buildrecord"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/api/buildrecord"
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"

@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )

@@ -7,7 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/options"
+	"skerry.internal/internal/api/options"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"

@@ -7,7 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 )
 

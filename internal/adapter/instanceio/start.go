@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"

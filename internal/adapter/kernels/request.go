@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/problem"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )

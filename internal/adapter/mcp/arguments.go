@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/problem"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"skerry.internal/proto/wire"
 
-	"skerry.internal/internal/mask"
+	"skerry.internal/internal/telemetry/mask"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

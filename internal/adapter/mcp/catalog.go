@@ -11,9 +11,9 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"skerry.internal/internal/origin"
-	"skerry.internal/internal/panics"
-	"skerry.internal/internal/toolpolicy"
+	"skerry.internal/internal/api/origin"
+	"skerry.internal/internal/api/toolpolicy"
+	"skerry.internal/internal/telemetry/panics"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/adapter/kernels"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/proto/problem"
 )
 

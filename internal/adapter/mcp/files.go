@@ -10,7 +10,7 @@ import (
 
 	"skerry.internal/proto/wire"
 
-	"skerry.internal/internal/mediahandle"
+	"skerry.internal/internal/api/mediahandle"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

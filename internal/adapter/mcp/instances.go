@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/instancerecord"
-	"skerry.internal/internal/units"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/format/units"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/instancegrep"
-	"skerry.internal/internal/pathglob"
+	"skerry.internal/internal/filetools/instancegrep"
+	"skerry.internal/internal/filetools/pathglob"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

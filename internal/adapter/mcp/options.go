@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/internal/options"
+	"skerry.internal/internal/api/options"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

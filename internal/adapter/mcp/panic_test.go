@@ -8,7 +8,7 @@ import (
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

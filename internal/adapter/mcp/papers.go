@@ -8,8 +8,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/toolspec"
-	"skerry.internal/internal/wspath"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/api/wspath"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

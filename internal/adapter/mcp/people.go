@@ -8,8 +8,8 @@ import (
 	"connectrpc.com/connect"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"skerry.internal/internal/desktop"
-	"skerry.internal/internal/mask"
+	"skerry.internal/internal/adapter/mcp/internal/desktop"
+	"skerry.internal/internal/telemetry/mask"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -12,8 +12,8 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/origin"
-	"skerry.internal/internal/toolpolicy"
+	"skerry.internal/internal/api/origin"
+	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"

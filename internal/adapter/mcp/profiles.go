@@ -12,7 +12,7 @@ import (
 	"connectrpc.com/connect"
 	"github.com/google/jsonschema-go/jsonschema"
 
-	"skerry.internal/internal/toolpolicy"
+	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/outcome"
+	"skerry.internal/internal/api/outcome"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

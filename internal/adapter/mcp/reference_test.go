@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/jsonschema-go/jsonschema"
 
-	"skerry.internal/internal/docstest"
+	"skerry.internal/internal/testkit/docstest"
 )
 
 func TestReferenceTools(t *testing.T) {

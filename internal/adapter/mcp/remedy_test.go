@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"skerry.internal/internal/docstest"
+	"skerry.internal/internal/testkit/docstest"
 )
 
 func TestInToolTerms(t *testing.T) {
@@ -46,7 +46,7 @@ func TestRemediesNameNoCommandOrRPC(t *testing.T) {
 	mention, found := regexp.MustCompile(`\b(`+strings.Join(names, "|")+`)\b`), 0
 	// Signature prefixes, configuration help, the local admin socket and runnerd doctor never reach a tool.
 	exempt := regexp.MustCompile(`skerry peer grant|skerry dev|try it with skerry sh --image|yaml:"`)
-	for _, dir := range []string{"coordinator", "runnerd", "envmgr", "npu", "sandbox", "cas", "proto", "internal/adapter/mcp", "internal/toolpolicy", "internal/textform"} {
+	for _, dir := range []string{"coordinator", "runnerd", "envmgr", "npu", "sandbox", "cas", "proto", "internal/adapter/mcp", "internal/api/toolpolicy", "internal/filetools/textform"} {
 		for text, file := range stringLiterals(t, dir) {
 			if !strings.Contains(text, " ") || !mention.MatchString(text) || exempt.MatchString(text) {
 				continue

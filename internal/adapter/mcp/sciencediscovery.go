@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/skillpack"
+	"skerry.internal/internal/format/skillpack"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/skillpack"
-	"skerry.internal/internal/wspath"
+	"skerry.internal/internal/api/wspath"
+	"skerry.internal/internal/format/skillpack"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

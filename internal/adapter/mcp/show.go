@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/mask"
-	"skerry.internal/internal/outcome"
+	"skerry.internal/internal/api/outcome"
+	"skerry.internal/internal/telemetry/mask"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -7,7 +7,7 @@ import (
 	"path"
 	"strings"
 
-	"skerry.internal/internal/skillpack"
+	"skerry.internal/internal/format/skillpack"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"

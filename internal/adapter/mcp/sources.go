@@ -12,9 +12,9 @@ import (
 	"connectrpc.com/connect"
 	"github.com/google/jsonschema-go/jsonschema"
 
-	"skerry.internal/internal/decodelimit"
-	"skerry.internal/internal/toolpolicy"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolpolicy"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

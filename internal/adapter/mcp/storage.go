@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	"skerry.internal/internal/units"
+	"skerry.internal/internal/format/units"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )

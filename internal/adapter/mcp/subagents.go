@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -14,8 +14,8 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/internal/panics"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/proto/problem"
 	"skerry.internal/proto/wire"
 )

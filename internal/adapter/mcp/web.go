@@ -1,7 +1,7 @@
 package mcp
 
 import (
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

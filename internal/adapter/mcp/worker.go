@@ -9,8 +9,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/toolpolicy"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolpolicy"
+	"skerry.internal/internal/api/toolspec"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )

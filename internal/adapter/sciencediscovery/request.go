@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/lazyre"
-	"skerry.internal/internal/skillpack"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/skillpack"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

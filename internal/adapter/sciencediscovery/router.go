@@ -18,7 +18,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/problem"
 )
 

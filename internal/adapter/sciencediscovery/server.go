@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 )
 
 // Config configures the listener.

@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"time"
 
-	"skerry.internal/internal/starter"
+	"skerry.internal/internal/base/starter"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

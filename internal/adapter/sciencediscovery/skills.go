@@ -17,8 +17,8 @@ import (
 	"unicode/utf16"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/lazyre"
-	"skerry.internal/internal/skillpack"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/skillpack"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

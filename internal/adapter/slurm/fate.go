@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"skerry.internal/internal/slurm"
+	"skerry.internal/internal/format/slurm"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/slurm"
+	"skerry.internal/internal/format/slurm"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

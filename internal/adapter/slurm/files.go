@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"skerry.internal/internal/clientfile"
+	"skerry.internal/internal/base/clientfile"
 )
 
 // The extensions of a pilot's files. Its script marks its job as one of this provisioner.

@@ -12,7 +12,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/slurm"
+	"skerry.internal/internal/format/slurm"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/lazyre"
-	"skerry.internal/internal/slurm"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/slurm"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -13,8 +13,8 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/hostbind"
-	"skerry.internal/internal/slurm"
+	"skerry.internal/internal/format/slurm"
+	"skerry.internal/internal/linux/hostbind"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"skerry.internal/internal/slurm"
+	"skerry.internal/internal/format/slurm"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

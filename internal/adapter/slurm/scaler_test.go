@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/slurm"
+	"skerry.internal/internal/format/slurm"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

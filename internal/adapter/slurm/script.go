@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"skerry.internal/internal/lazyre"
-	"skerry.internal/internal/slurm"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/slurm"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/mountns"
+	"skerry.internal/internal/linux/mountns"
 	"skerry.internal/npu"
 	"skerry.internal/npu/tool"
 )

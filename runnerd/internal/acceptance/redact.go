@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/mask"
+	"skerry.internal/internal/telemetry/mask"
 )
 
 // Redactor removes what identifies a site from a report. The zero value is ready.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/resources"
+	"skerry.internal/internal/api/resources"
 )
 
 // patience is how many competitors may overtake the oldest waiting request.

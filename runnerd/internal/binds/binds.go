@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/hostbind"
+	"skerry.internal/internal/linux/hostbind"
 	"skerry.internal/proto/problem"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/supervisor"

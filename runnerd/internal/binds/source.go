@@ -9,8 +9,8 @@ import (
 	"sync"
 	"syscall"
 
-	"skerry.internal/internal/hostbind"
-	"skerry.internal/internal/userns"
+	"skerry.internal/internal/linux/hostbind"
+	"skerry.internal/internal/linux/userns"
 	"skerry.internal/proto/problem"
 	"skerry.internal/sandbox/supervisor"
 )

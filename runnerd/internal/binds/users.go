@@ -16,8 +16,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/atomicfile"
-	"skerry.internal/internal/userns"
+	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/internal/linux/userns"
 	"skerry.internal/sandbox"
 )
 

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 	"time"
 
-	"skerry.internal/internal/atomicfile"
-	"skerry.internal/internal/buildrecord"
+	"skerry.internal/internal/api/buildrecord"
+	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/atomicfile"
-	"skerry.internal/internal/buildrecord"
+	"skerry.internal/internal/api/buildrecord"
+	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

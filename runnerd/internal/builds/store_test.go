@@ -11,8 +11,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/buildrecord"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/api/buildrecord"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

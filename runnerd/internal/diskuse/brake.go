@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/runnerd/upkeep"
 )
 

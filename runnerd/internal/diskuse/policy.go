@@ -5,7 +5,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/units"
+	"skerry.internal/internal/format/units"
 	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/upkeep"
 	"skerry.internal/runnerd/workspace"

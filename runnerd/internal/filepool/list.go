@@ -8,7 +8,7 @@ import (
 	"os"
 	"slices"
 
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 )
 
 // A list has a key, a number and a size for each file, and ends with the SHA-256 of those.

@@ -17,7 +17,7 @@ import (
 	"sync"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 )
 
 const keySize = 20

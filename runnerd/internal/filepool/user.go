@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 )
 
 // flushFrom is the size from which a file goes to the disk immediately. Otherwise the kernel

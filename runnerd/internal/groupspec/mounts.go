@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skerry.internal/internal/instancerecord"
-	"skerry.internal/internal/tmpfs"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/linux/tmpfs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

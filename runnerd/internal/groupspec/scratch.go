@@ -6,7 +6,7 @@ import (
 	"path"
 	"strings"
 
-	"skerry.internal/internal/tmpfs"
+	"skerry.internal/internal/linux/tmpfs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox"

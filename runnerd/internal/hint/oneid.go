@@ -1,6 +1,6 @@
 package hint
 
-import "skerry.internal/internal/rootmode"
+import "skerry.internal/internal/api/rootmode"
 
 var (
 	// The client of a local sshd sees only that its connection ends.

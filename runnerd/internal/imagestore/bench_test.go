@@ -6,8 +6,8 @@ import (
 	"os"
 	"testing"
 
-	"skerry.internal/internal/imagetest"
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 func debianFixture(b *testing.B, registry imagetest.Registry) *fixture {

@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/imagefeed"
+	"skerry.internal/internal/api/imagefeed"
 	"skerry.internal/proto/problem"
 )
 

@@ -3,7 +3,7 @@ package imagestore
 import (
 	"github.com/opencontainers/go-digest"
 
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 )
 
 // DiskUse is the space that one owner's images take.

@@ -9,7 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 )
 

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

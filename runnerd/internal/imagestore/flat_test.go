@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 )
 
 func TestAnEarlierVersionsFlatTreeIsRemovedWhenUnused(t *testing.T) {

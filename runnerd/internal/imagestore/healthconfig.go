@@ -5,7 +5,7 @@ import (
 	"math"
 	"time"
 
-	"skerry.internal/internal/instancerecord"
+	"skerry.internal/internal/api/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 )
 
 // inheritedSuffix follows an image's ID in the name of the tree that layer.Host.Inherit makes.

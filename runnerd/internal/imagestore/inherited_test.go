@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"skerry.internal/internal/imagetest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 func TestAnUnlistedDirectoryKeepsItsMode(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 )
 
 // login is an entry of the credentials file.

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/imagetest"
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 )
 

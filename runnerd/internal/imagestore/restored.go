@@ -4,7 +4,7 @@ import (
 	"errors"
 	"io/fs"
 
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 )
 
 // DiscardStripped drops the unpacked layers that a backup has restored without their metadata, so

@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/imagetest"
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // noise cannot be compressed.

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/rootmode"
+	"skerry.internal/internal/api/rootmode"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/builds"

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/imagetest"
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

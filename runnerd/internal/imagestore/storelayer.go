@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/runnerd/internal/layertree"
 )
 

@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/proto/problem"
 )
 

@@ -3,7 +3,7 @@ package imagestore
 import (
 	"time"
 
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 )
 
 const maintainEvery = 30 * time.Second

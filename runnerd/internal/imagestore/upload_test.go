@@ -15,8 +15,8 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"skerry.internal/internal/imagetest"
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/proto/problem"
 )
 

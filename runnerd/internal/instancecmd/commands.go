@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/supervised"
 )

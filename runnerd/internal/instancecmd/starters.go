@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/sandbox/supervisor"
 )

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"skerry.internal/internal/instancerecord"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/base/pause"
 )
 
 // evictEvery is longer than the age of the figures for free space, so each eviction sees the effect of the last.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"skerry.internal/internal/instancefs"
+	"skerry.internal/internal/linux/instancefs"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/portforward"

@@ -14,11 +14,11 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/atomicfile"
-	"skerry.internal/internal/bindcopy"
-	"skerry.internal/internal/instancefs"
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/linux/bindcopy"
+	"skerry.internal/internal/linux/instancefs"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/groupspec"
 	"skerry.internal/runnerd/internal/live"

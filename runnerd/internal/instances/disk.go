@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/pause"
-	"skerry.internal/internal/resources"
+	"skerry.internal/internal/api/resources"
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/runnerd/internal/supervised"
 )
 

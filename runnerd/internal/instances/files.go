@@ -15,8 +15,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/exitcause"
-	"skerry.internal/internal/instancefs"
+	"skerry.internal/internal/linux/exitcause"
+	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/proto/problem"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/supervisor"

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"time"
 
-	"skerry.internal/internal/instancerecord"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/healthcheck"
 	"skerry.internal/sandbox/supervisor"

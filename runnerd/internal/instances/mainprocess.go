@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"skerry.internal/internal/rootmode"
+	"skerry.internal/internal/api/rootmode"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

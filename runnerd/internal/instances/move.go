@@ -7,8 +7,8 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/internal/instancerecord"
-	"skerry.internal/internal/resources"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/api/resources"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -13,8 +13,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/atomicfile"
-	"skerry.internal/internal/instancerecord"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -10,8 +10,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/internal/exitcause"
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/exitcause"
+	"skerry.internal/internal/linux/layer"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/supervised"

@@ -8,7 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/live"
 )

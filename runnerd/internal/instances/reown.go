@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os/exec"
 
-	"skerry.internal/internal/instancefs"
+	"skerry.internal/internal/linux/instancefs"
 )
 
 // ownership returns the files that an instance made in its workspace to the workspace's user.

@@ -12,9 +12,9 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/rootmode"
-	"skerry.internal/internal/userns"
+	"skerry.internal/internal/api/rootmode"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/userns"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/meter"
 	"skerry.internal/sandbox/supervisor"

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 )
 
 // volume is a directory that instances share: a group's scratch volume, or an agent's named one.

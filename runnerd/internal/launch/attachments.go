@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"skerry.internal/internal/resources"
-	"skerry.internal/internal/skillpack"
+	"skerry.internal/internal/api/resources"
+	"skerry.internal/internal/format/skillpack"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/supervisor"
 )

@@ -11,7 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/sandbox"
 )

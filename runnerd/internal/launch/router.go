@@ -3,7 +3,7 @@ package launch
 import (
 	"fmt"
 
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/sandboxnet"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/sandbox"

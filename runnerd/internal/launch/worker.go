@@ -5,7 +5,7 @@ import (
 	"path"
 	"time"
 
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/sandbox"

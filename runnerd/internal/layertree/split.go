@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 )
 
 var (

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"strings"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/hint"
 )

@@ -3,8 +3,8 @@ package live
 import (
 	"time"
 
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/sandboxnet"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/binds"
 	"skerry.internal/sandbox/supervisor"

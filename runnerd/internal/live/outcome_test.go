@@ -3,7 +3,7 @@ package live
 import (
 	"testing"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/sandbox/supervisor"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/lazyre"
-	"skerry.internal/internal/linuxcap"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/linux/linuxcap"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/supervisor"

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/sandbox"
 )
 

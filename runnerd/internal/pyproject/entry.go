@@ -14,8 +14,8 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/pip"
-	"skerry.internal/internal/depfile"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/depfile"
 )
 
 // Entry is a package that is named by its path in the workspace.

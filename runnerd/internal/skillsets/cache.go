@@ -15,8 +15,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/lazyre"
-	"skerry.internal/internal/skillpack"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/skillpack"
 )
 
 const (

@@ -20,7 +20,7 @@ import (
 	"sync"
 	"time"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/sandbox/supervisor"
 )
 

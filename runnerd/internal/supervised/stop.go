@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/sandbox/supervisor"
 )
 

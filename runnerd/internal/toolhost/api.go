@@ -12,9 +12,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"skerry.internal/internal/panics"
-	"skerry.internal/internal/relay"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/base/relay"
+	"skerry.internal/internal/telemetry/panics"
 )
 
 // serveAPI relays a socket in dir to the coordinator. Callers need their own token.

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 )
 
 // toServer sends requests to a server. It responds to /early itself, without reading the body.

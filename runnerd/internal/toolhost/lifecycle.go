@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/sandbox/supervisor"

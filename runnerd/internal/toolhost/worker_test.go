@@ -10,8 +10,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/panics"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -14,8 +14,8 @@ import (
 	"skerry.internal/cmd/runnerd-tools/internal/model"
 	"skerry.internal/cmd/runnerd-tools/internal/remote"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/toolspec"
-	"skerry.internal/internal/wspath"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/api/wspath"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"skerry.internal/cmd/runnerd-tools/internal/model"
-	"skerry.internal/internal/modeltest"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/testkit/modeltest"
 )
 
 // sized tools return that many bytes. update_plan returns its arguments.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/proto/problem"
 )
 

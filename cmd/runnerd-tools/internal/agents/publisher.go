@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"skerry.internal/cmd/runnerd-tools/internal/remote"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/problem"
 )
 

@@ -16,7 +16,7 @@ import (
 	"skerry.internal/cmd/runnerd-tools/internal/jsondir"
 	"skerry.internal/cmd/runnerd-tools/internal/model"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/proto/problem"
 )
 

@@ -13,7 +13,7 @@ import (
 	"skerry.internal/cmd/runnerd-tools/internal/model"
 	"skerry.internal/cmd/runnerd-tools/internal/remote"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

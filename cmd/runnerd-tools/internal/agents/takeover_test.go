@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 )
 
 func TestUnclaimedTaskSurvivesTheWorker(t *testing.T) {

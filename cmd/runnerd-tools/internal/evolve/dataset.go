@@ -14,7 +14,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/problem"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"math"
 
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 )
 
 const neutralPromise = 5.5 // of a node that the model did not rate

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"skerry.internal/cmd/runnerd-tools/internal/model"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/proto/problem"
 )
 

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // Dir is the path of a directory of records. Their ids must come from NewID.

@@ -14,7 +14,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/cmd/runnerd-tools/internal/remote"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/mask"
+	"skerry.internal/internal/telemetry/mask"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -12,7 +12,7 @@ import (
 	"modernc.org/sqlite"
 
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

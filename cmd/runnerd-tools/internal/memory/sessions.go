@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

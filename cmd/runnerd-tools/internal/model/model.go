@@ -20,9 +20,9 @@ import (
 	"github.com/openai/openai-go/v3/option"
 
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
-	"skerry.internal/internal/pause"
-	"skerry.internal/internal/textfile"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/problem"
 )
 

@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"skerry.internal/internal/modeltest"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/testkit/modeltest"
 )
 
 // direct calls a script without a socket, so that synctest controls the time.

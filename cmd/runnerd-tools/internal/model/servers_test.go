@@ -12,7 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 )
 
 // sent is a request as a server reads it.

@@ -14,8 +14,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/textfile"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/problem"
 )
 

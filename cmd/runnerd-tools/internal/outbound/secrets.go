@@ -5,7 +5,7 @@ import (
 	"os"
 	"strings"
 
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 )
 
 // minSecret is the length below which a value would match ordinary text.

@@ -16,7 +16,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/proto/problem"
 )
 

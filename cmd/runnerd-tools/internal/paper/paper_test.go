@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/internal/pdftest"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/testkit/pdftest"
 	"skerry.internal/proto/problem"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"skerry.internal/cmd/runnerd-tools/internal/remote"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

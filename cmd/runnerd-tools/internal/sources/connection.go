@@ -19,7 +19,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 )
 
 const maxTools = 1000

@@ -24,7 +24,7 @@ import (
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
 	"skerry.internal/cmd/runnerd-tools/internal/remote"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"

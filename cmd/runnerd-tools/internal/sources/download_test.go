@@ -12,7 +12,7 @@ import (
 
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 )
 
 func TestDownloadChecks(t *testing.T) {

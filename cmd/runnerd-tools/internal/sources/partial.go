@@ -15,8 +15,8 @@ import (
 	"skerry.internal/cmd/runnerd-tools/internal/diskcache"
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/pause"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/base/pause"
 )
 
 const (

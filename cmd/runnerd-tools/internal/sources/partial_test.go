@@ -14,7 +14,7 @@ import (
 
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 )
 
 // flakySite breaks its first response after 6 bytes.

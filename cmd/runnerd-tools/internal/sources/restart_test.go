@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
-	"skerry.internal/internal/suitetest"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // Both servers accept connections on descriptor 3.

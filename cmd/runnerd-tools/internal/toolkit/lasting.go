@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"skerry.internal/cmd/runnerd-tools/internal/diskcache"
-	"skerry.internal/internal/panics"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/proto/problem"
 )
 

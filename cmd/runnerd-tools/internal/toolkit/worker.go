@@ -19,8 +19,8 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/panics"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 

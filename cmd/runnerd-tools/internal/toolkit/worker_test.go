@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 

@@ -10,7 +10,7 @@ import (
 	"skerry.internal/cmd/runnerd-tools/internal/diskcache"
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/proto/problem"
 )
 

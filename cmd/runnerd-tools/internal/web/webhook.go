@@ -8,7 +8,7 @@ import (
 
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
-	"skerry.internal/internal/toolspec"
+	"skerry.internal/internal/api/toolspec"
 )
 
 // NewWebhook sets up the worker that posts notices to the operator's webhook.

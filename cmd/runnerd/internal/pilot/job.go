@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/slurm"
+	"skerry.internal/internal/format/slurm"
 	"skerry.internal/runnerd"
 )
 

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 )
 
 const (

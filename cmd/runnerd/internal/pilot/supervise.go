@@ -13,7 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/slurm"
+	"skerry.internal/internal/format/slurm"
 )
 
 // maxRestarts limits how often a daemon that crashed is started again. A new daemon

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"skerry.internal/internal/slurm"
+	"skerry.internal/internal/format/slurm"
 	"skerry.internal/runnerd"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
-	"skerry.internal/internal/options"
+	"skerry.internal/internal/api/options"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -18,9 +18,9 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/docker/buildx"
-	"skerry.internal/internal/cliflag"
-	"skerry.internal/internal/origin"
-	"skerry.internal/internal/traceparent"
+	"skerry.internal/internal/api/origin"
+	"skerry.internal/internal/format/cliflag"
+	"skerry.internal/internal/telemetry/traceparent"
 )
 
 // exitError ends the program with a code and, unless err is nil, a message.

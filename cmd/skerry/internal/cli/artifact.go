@@ -16,7 +16,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
-	"skerry.internal/internal/clientfile"
+	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/clientfile"
-	"skerry.internal/internal/snapshotfile"
+	"skerry.internal/internal/base/clientfile"
+	"skerry.internal/internal/format/snapshotfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

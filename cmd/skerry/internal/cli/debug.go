@@ -10,7 +10,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/debugbundle"
 	"skerry.internal/cmd/skerry/internal/display"
-	"skerry.internal/internal/clientfile"
+	"skerry.internal/internal/base/clientfile"
 )
 
 func debugCommand(a *app) *cobra.Command {

@@ -21,7 +21,7 @@ import (
 
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/docker"
-	"skerry.internal/internal/clientfile"
+	"skerry.internal/internal/base/clientfile"
 )
 
 func dockerCommand(a *app) *cobra.Command {

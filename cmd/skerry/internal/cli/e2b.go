@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/internal/adapter/e2b"
-	"skerry.internal/internal/clientfile"
+	"skerry.internal/internal/base/clientfile"
 )
 
 func e2bCommand(a *app) *cobra.Command {

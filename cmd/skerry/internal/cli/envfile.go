@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"skerry.internal/internal/depfile"
+	"skerry.internal/internal/format/depfile"
 )
 
 // packageFlags name packages for env create and env install.

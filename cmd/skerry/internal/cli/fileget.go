@@ -17,7 +17,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/tree"
-	"skerry.internal/internal/clientfile"
+	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -13,8 +13,8 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/imagebuild"
-	"skerry.internal/internal/buildrecord"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/api/buildrecord"
+	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

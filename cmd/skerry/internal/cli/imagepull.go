@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"

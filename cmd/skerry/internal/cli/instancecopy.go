@@ -19,7 +19,7 @@ import (
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/cmd/skerry/internal/tree"
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/clientfile"
+	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/internal/options"
+	"skerry.internal/internal/api/options"
 )
 
 // overrideFlag adds a boolean flag that leaves *value nil unless it is given, so

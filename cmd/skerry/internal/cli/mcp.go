@@ -16,7 +16,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/mcp"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )

@@ -13,7 +13,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
-	"skerry.internal/internal/outcome"
+	"skerry.internal/internal/api/outcome"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"skerry.internal/cmd/skerry/internal/display"
-	"skerry.internal/internal/outcome"
+	"skerry.internal/internal/api/outcome"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/internal/adapter/sciencediscovery"
-	"skerry.internal/internal/textfile"
+	"skerry.internal/internal/format/textfile"
 )
 
 // scienceListener has the flags of skerry sciencediscovery.

@@ -11,7 +11,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
-	"skerry.internal/internal/skillpack"
+	"skerry.internal/internal/format/skillpack"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )

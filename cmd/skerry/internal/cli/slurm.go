@@ -11,7 +11,7 @@ import (
 
 	"skerry.internal/client"
 	provisioner "skerry.internal/internal/adapter/slurm"
-	"skerry.internal/internal/slurm"
+	"skerry.internal/internal/format/slurm"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"

@@ -11,8 +11,8 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
-	"skerry.internal/internal/outcome"
-	"skerry.internal/internal/rootmode"
+	"skerry.internal/internal/api/outcome"
+	"skerry.internal/internal/api/rootmode"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

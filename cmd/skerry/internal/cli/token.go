@@ -9,7 +9,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
-	"skerry.internal/internal/toolpolicy"
+	"skerry.internal/internal/api/toolpolicy"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/toolpolicy"
+	"skerry.internal/internal/api/toolpolicy"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/wire"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 )
 
 // windowChanges polls for terminal resizes until ctx ends: Windows has no SIGWINCH.

@@ -22,8 +22,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/lazyre"
-	"skerry.internal/internal/mask"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/telemetry/mask"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 	"skerry.internal/proto/wire"

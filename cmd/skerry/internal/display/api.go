@@ -10,9 +10,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/endpoint"
-	"skerry.internal/internal/mask"
-	"skerry.internal/internal/outcome"
+	"skerry.internal/internal/api/outcome"
+	"skerry.internal/internal/base/endpoint"
+	"skerry.internal/internal/telemetry/mask"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/endpoint"
+	"skerry.internal/internal/base/endpoint"
 )
 
 // Who calls a new cluster for the first time lacks its authority, not the cluster.

@@ -12,8 +12,8 @@ import (
 	"github.com/charmbracelet/x/ansi"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/termtext"
-	"skerry.internal/internal/units"
+	"skerry.internal/internal/format/termtext"
+	"skerry.internal/internal/format/units"
 )
 
 // OneLine makes text that agents chose harmless for a terminal and a table.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // amount matches quoted text, which is left alone, and amounts such as "5 bytes" and "10 to 604800 seconds".

@@ -26,8 +26,8 @@ import (
 	"skerry.internal/coordinator"
 	"skerry.internal/daemon"
 	"skerry.internal/internal/adapter/e2b"
-	"skerry.internal/internal/clientfile"
-	"skerry.internal/internal/hostbind"
+	"skerry.internal/internal/base/clientfile"
+	"skerry.internal/internal/linux/hostbind"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd"
 )

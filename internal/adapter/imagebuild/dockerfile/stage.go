@@ -14,8 +14,8 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/parser"
 
 	"skerry.internal/internal/adapter/imagebuild"
-	"skerry.internal/internal/instancerecord"
-	"skerry.internal/internal/linuxsignal"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/linux/linuxsignal"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

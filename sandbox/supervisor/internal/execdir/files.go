@@ -24,7 +24,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 

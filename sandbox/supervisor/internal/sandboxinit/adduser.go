@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/passwd"
+	"skerry.internal/internal/linux/passwd"
 )
 
 // firstUserID is where useradd starts too.

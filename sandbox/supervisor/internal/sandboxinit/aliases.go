@@ -8,10 +8,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/exitcause"
-	"skerry.internal/internal/passwd"
-	"skerry.internal/internal/sudo"
-	"skerry.internal/internal/userns"
+	"skerry.internal/internal/linux/exitcause"
+	"skerry.internal/internal/linux/passwd"
+	"skerry.internal/internal/linux/sudo"
+	"skerry.internal/internal/linux/userns"
 )
 
 // maxAliases limits the descriptors that init keeps.

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/exitcause"
-	"skerry.internal/internal/passwd"
+	"skerry.internal/internal/linux/exitcause"
+	"skerry.internal/internal/linux/passwd"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/passwd"
-	"skerry.internal/internal/sudo"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/passwd"
+	"skerry.internal/internal/linux/sudo"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/passwd"
+	"skerry.internal/internal/linux/passwd"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 

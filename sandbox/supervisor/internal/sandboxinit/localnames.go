@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/passwd"
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/passwd"
+	"skerry.internal/internal/linux/sandboxnet"
 )
 
 // localAddresses resolves a name of the instance or its group. A stopped member is local, but has no address.

@@ -9,9 +9,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/passwd"
-	"skerry.internal/internal/sudo"
-	"skerry.internal/internal/userns"
+	"skerry.internal/internal/linux/passwd"
+	"skerry.internal/internal/linux/sudo"
+	"skerry.internal/internal/linux/userns"
 )
 
 // runsAsOwner reports whether a command must be the owner of the mounted files. A user of the image

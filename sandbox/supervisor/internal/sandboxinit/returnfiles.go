@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/sudo"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/sudo"
 )
 
 // searchedEntries limits the search in each mount, so that a stop does not depend on the directory's size.

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/layer"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"strings"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/sandbox/supervisor/internal/proc"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/userns"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/userns"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )

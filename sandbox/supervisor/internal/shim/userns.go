@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/userns"
+	"skerry.internal/internal/linux/userns"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/sandbox/diskquota"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )

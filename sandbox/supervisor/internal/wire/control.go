@@ -10,7 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 )
 
 // The control socket is a SOCK_SEQPACKET pair between shim and init, or a

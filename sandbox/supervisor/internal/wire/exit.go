@@ -4,7 +4,7 @@ import (
 	"syscall"
 	"time"
 
-	"skerry.internal/internal/exitcause"
+	"skerry.internal/internal/linux/exitcause"
 )
 
 // Kind is how an execution ended.

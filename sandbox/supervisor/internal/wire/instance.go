@@ -10,8 +10,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/layer"
-	"skerry.internal/internal/userns"
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/userns"
 )
 
 // MsgSession opens a session in an instance, a sandbox whose init starts any number of commands.

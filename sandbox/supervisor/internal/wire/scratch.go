@@ -1,6 +1,6 @@
 package wire
 
-import "skerry.internal/internal/tmpfs"
+import "skerry.internal/internal/linux/tmpfs"
 
 // Scratch is a mount in a writable root. By default, it is a volume that several sandboxes share.
 type Scratch struct {

@@ -9,7 +9,7 @@ import (
 	"cmp"
 	"time"
 
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/sandboxnet"
 )
 
 // SpecVersion is the version of spec.json that this package reads and writes.

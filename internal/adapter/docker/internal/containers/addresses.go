@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"skerry.internal/internal/adapter/docker/internal/networks"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // maxAliases and aliasPattern are the API's limits.

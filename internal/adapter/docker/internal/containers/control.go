@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/api/types/events"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
-	"skerry.internal/internal/linuxsignal"
+	"skerry.internal/internal/linux/linuxsignal"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"skerry.internal/internal/adapter/docker/internal/images"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
-	"skerry.internal/internal/lazyre"
-	"skerry.internal/internal/linuxsignal"
+	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/linux/linuxsignal"
 )
 
 func (t *Table) create(w http.ResponseWriter, r *http.Request) error {

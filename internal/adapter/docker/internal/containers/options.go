@@ -11,7 +11,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // applied are the fields of HostConfig that take effect, or that are checked by themselves. Any other

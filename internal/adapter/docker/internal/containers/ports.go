@@ -13,7 +13,7 @@ import (
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 )
 
 var loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})

@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/linuxcap"
+	"skerry.internal/internal/linux/linuxcap"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

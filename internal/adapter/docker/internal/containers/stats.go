@@ -10,7 +10,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

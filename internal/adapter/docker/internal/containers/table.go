@@ -23,7 +23,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/records"
 	"skerry.internal/internal/adapter/docker/internal/volumes"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // Config has what containers use.

@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/api/pkg/stdcopy"
 
 	"skerry.internal/internal/adapter/docker/internal/streams"
-	"skerry.internal/internal/linuxsignal"
+	"skerry.internal/internal/linux/linuxsignal"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/moby/moby/api/types/volume"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
-	"skerry.internal/internal/tmpfs"
+	"skerry.internal/internal/linux/tmpfs"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -14,8 +14,8 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/instancerecord"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -20,7 +20,7 @@ import (
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/imagebuild/dockerfile"
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

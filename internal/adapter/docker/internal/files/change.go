@@ -4,7 +4,7 @@ import (
 	"errors"
 	"os"
 
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 )
 
 var (

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path"
 
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 )
 
 // done records that both sides have the container's version.

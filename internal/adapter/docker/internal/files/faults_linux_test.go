@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 const firstFiles = `mkdir -p in/d out/d; for f in in/a in/b in/d/a out/a out/d/b; do echo $f >$f; done`

@@ -21,7 +21,7 @@ import (
 
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

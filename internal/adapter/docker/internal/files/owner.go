@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 )
 
 // clientOwner owns a new copy, as in Docker. Root stands in for an id that an instance lacks.

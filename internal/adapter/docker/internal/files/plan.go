@@ -9,7 +9,7 @@ import (
 	"path"
 	"slices"
 
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 )
 
 // plan has a pull's changes for one replica. Making it changes nothing on the client.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 )
 
 var (

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/suitetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 func TestPullDoesAsTheContainerDid(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"path"
 	"slices"
 
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 )
 
 var errContested = errors.New("a container may have changed the same files")

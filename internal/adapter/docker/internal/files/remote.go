@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 )
 
 var errNoSource = errors.New("the source of its bind mount was moved or removed; put that back")

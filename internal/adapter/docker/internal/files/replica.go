@@ -9,7 +9,7 @@ import (
 	"slices"
 	"sync"
 
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 )
 
 // Limits of one bind, on either side.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 )
 
 func TestRenameOverTheSameStamp(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"syscall"
 
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 )
 
 // source is the client's side of a bind. dir is the name of root: top, or the directory of a single file.

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"sync"
 
-	"skerry.internal/internal/atomicfile"
+	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 

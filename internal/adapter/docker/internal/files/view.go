@@ -11,7 +11,7 @@ import (
 	"slices"
 	"strings"
 
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 )
 
 // view is the part of a locked replica that some mounts show, with both of its sides.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"skerry.internal/internal/bindcopy"
+	"skerry.internal/internal/linux/bindcopy"
 )
 
 // world is a client and a runner in one process.

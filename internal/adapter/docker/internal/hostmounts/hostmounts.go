@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
-	"skerry.internal/internal/hostbind"
+	"skerry.internal/internal/linux/hostbind"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/internal/adapter/imagebuild"
-	"skerry.internal/internal/instancerecord"
+	"skerry.internal/internal/api/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -3,7 +3,7 @@ package networks
 import (
 	"testing"
 
-	"skerry.internal/internal/sandboxnet"
+	"skerry.internal/internal/linux/sandboxnet"
 )
 
 func TestAddressesAreTheSandboxes(t *testing.T) {

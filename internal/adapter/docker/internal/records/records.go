@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"skerry.internal/internal/clientfile"
+	"skerry.internal/internal/base/clientfile"
 )
 
 const suffix = ".json"

@@ -17,8 +17,8 @@ import (
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/records"
-	"skerry.internal/internal/instancerecord"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/base/lazyre"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )

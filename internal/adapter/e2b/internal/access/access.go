@@ -18,8 +18,8 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
-	"skerry.internal/internal/bearer"
-	"skerry.internal/internal/pause"
+	"skerry.internal/internal/api/bearer"
+	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/decodelimit"
+	"skerry.internal/internal/format/decodelimit"
 )
 
 // maxMessage limits a JSON request.

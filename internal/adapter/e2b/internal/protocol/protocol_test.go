@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"testing"
 
-	"skerry.internal/internal/bearer"
+	"skerry.internal/internal/api/bearer"
 )
 
 func FuzzOpen(f *testing.F) {

@@ -10,7 +10,7 @@ import (
 	"encoding/json"
 	"net/http"
 
-	"skerry.internal/internal/bearer"
+	"skerry.internal/internal/api/bearer"
 )
 
 // Sealer makes credentials that stand for the caller's token, for one purpose. They need no

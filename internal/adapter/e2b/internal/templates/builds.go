@@ -13,7 +13,7 @@ import (
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
-	"skerry.internal/internal/lazyre"
+	"skerry.internal/internal/base/lazyre"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -11,7 +11,7 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/panics"
+	"skerry.internal/internal/telemetry/panics"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -16,7 +16,7 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/access"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
-	"skerry.internal/internal/units"
+	"skerry.internal/internal/format/units"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )

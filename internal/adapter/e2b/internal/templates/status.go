@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
-	"skerry.internal/internal/buildrecord"
+	"skerry.internal/internal/api/buildrecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

@@ -14,7 +14,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
-	"skerry.internal/internal/buildrecord"
+	"skerry.internal/internal/api/buildrecord"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"github.com/distribution/reference"
 	"github.com/google/uuid"
 
-	"skerry.internal/internal/buildrecord"
+	"skerry.internal/internal/api/buildrecord"
 	"skerry.internal/proto/ids"
 )
 
