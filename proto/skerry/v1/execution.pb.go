@@ -2832,7 +2832,11 @@ type Verdict struct {
 	// With the first two: why the pilot ended, such as "TIME_LIMIT" or "PREEMPTED".
 	PilotEnd string `protobuf:"bytes,9,opt,name=pilot_end,json=pilotEnd,proto3" json:"pilot_end,omitempty"`
 	// The first rank of a gang that failed. The other fields are its verdict.
-	Rank          *uint32 `protobuf:"varint,10,opt,name=rank,proto3,oneof" json:"rank,omitempty"`
+	Rank *uint32 `protobuf:"varint,10,opt,name=rank,proto3,oneof" json:"rank,omitempty"`
+	// With "start_failed" in an instance: the user that its /etc/passwd lacks.
+	UnknownUser string `protobuf:"bytes,11,opt,name=unknown_user,json=unknownUser,proto3" json:"unknown_user,omitempty"`
+	// With "start_failed" in an instance: the group that its /etc/group lacks.
+	UnknownGroup  string `protobuf:"bytes,12,opt,name=unknown_group,json=unknownGroup,proto3" json:"unknown_group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2935,6 +2939,20 @@ func (x *Verdict) GetRank() uint32 {
 		return *x.Rank
 	}
 	return 0
+}
+
+func (x *Verdict) GetUnknownUser() string {
+	if x != nil {
+		return x.UnknownUser
+	}
+	return ""
+}
+
+func (x *Verdict) GetUnknownGroup() string {
+	if x != nil {
+		return x.UnknownGroup
+	}
+	return ""
 }
 
 // Output is the bounded text view of one stream; the log holds the raw bytes.
@@ -3455,7 +3473,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x05nodes\x18! \x01(\rR\x05nodes\x12\x1d\n" +
 	"\n" +
 	"rank_table\x18\" \x01(\tR\trankTable\x12\x17\n" +
-	"\agrace_s\x18# \x01(\rR\x06graceS\"\xad\x02\n" +
+	"\agrace_s\x18# \x01(\rR\x06graceS\"\xf5\x02\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12 \n" +
 	"\texit_code\x18\x02 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x16\n" +
@@ -3467,7 +3485,9 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x12\x1b\n" +
 	"\tpilot_end\x18\t \x01(\tR\bpilotEnd\x12\x17\n" +
 	"\x04rank\x18\n" +
-	" \x01(\rH\x01R\x04rank\x88\x01\x01B\f\n" +
+	" \x01(\rH\x01R\x04rank\x88\x01\x01\x12!\n" +
+	"\funknown_user\x18\v \x01(\tR\vunknownUser\x12#\n" +
+	"\runknown_group\x18\f \x01(\tR\funknownGroupB\f\n" +
 	"\n" +
 	"_exit_codeB\a\n" +
 	"\x05_rank\"\xc8\x01\n" +

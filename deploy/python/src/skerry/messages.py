@@ -783,6 +783,12 @@ class Verdict(Message):
     rank: int | None = None
     """The first rank of a gang that failed. The other fields are its verdict."""
 
+    unknown_user: str = ""
+    """With "start_failed" in an instance: the user that its /etc/passwd lacks."""
+
+    unknown_group: str = ""
+    """With "start_failed" in an instance: the group that its /etc/group lacks."""
+
 
 class Output(Message):
     """Output is the bounded text view of one stream; the log holds the raw bytes."""
