@@ -16,6 +16,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/base/retry"
 	"skerry.internal/proto/identity"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -158,8 +159,7 @@ func within(ctx context.Context, call func(context.Context) error) error {
 
 // until calls one endpoint after the other.
 func (c Config) until(ctx context.Context, what string, call func(ctx context.Context, endpoint string) error) error {
-	wait := firstPause
-	for {
+	for failures := 1; ; failures++ {
 		var last error
 		for _, endpoint := range c.Endpoints() {
 			err := c.once(ctx, endpoint, call)
@@ -180,11 +180,11 @@ func (c Config) until(ctx context.Context, what string, call func(ctx context.Co
 		if last == nil {
 			return errors.New(what + ": no coordinator endpoint is configured")
 		}
+		wait := retry.Backoff{First: firstPause, Max: mostPause}.Delay(failures)
 		c.Logger.WarnContext(ctx, "no coordinator answers", "retry_in", wait, "error", last)
 		if !pause(ctx, wait) {
 			return last
 		}
-		wait = min(2*wait, mostPause)
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"skerry.internal/internal/base/retry"
 )
 
 // DialConfig says where a runner dials and who it is.
@@ -195,11 +197,6 @@ func denied(err error) bool {
 
 // backoff is the pause before the n-th retry, from 0: exponential with jitter.
 func backoff(n int, random func() float64) time.Duration {
-	const first, most = 100 * time.Millisecond, 5 * time.Second
-	d := most
-	if n < 6 {
-		d = first << n
-	}
-	d = min(d, most)
+	d := retry.Backoff{First: 100 * time.Millisecond, Max: 5 * time.Second}.Delay(n + 1)
 	return time.Duration(float64(d) * (0.5 + random()/2))
 }
