@@ -198,6 +198,9 @@ type Error struct {
 	Expected string
 	// Cause is for logs only; it is never sent.
 	Cause error
+
+	// actions is a pointer so that Error stays comparable.
+	actions *[]Action
 }
 
 // Error implements error. The cause is not part of the text, which goes to agents.
@@ -279,7 +282,8 @@ func Connect(err error) error {
 
 // Proto is the detail that goes with the error.
 func (e *Error) Proto() *skerryv1.Problem {
-	return &skerryv1.Problem{Reason: e.Reason, Field: e.Field, Limit: e.Limit, Remedy: e.Remedy, Retryable: e.Retryable, Expected: e.Expected}
+	return &skerryv1.Problem{Reason: e.Reason, Field: e.Field, Limit: e.Limit, Remedy: e.Remedy, Retryable: e.Retryable, Expected: e.Expected,
+		Actions: e.currentActions()}
 }
 
 // Of finds the Problem in an error that came over the wire; nil when it has none.

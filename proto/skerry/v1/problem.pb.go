@@ -37,7 +37,9 @@ type Problem struct {
 	// True when the same request may succeed later without change.
 	Retryable bool `protobuf:"varint,5,opt,name=retryable,proto3" json:"retryable,omitempty"`
 	// The value that the field should have had, where there is one right value.
-	Expected      string `protobuf:"bytes,6,opt,name=expected,proto3" json:"expected,omitempty"`
+	Expected string `protobuf:"bytes,6,opt,name=expected,proto3" json:"expected,omitempty"`
+	// The operations that remedy recommends. Older daemons and some errors omit them.
+	Actions       []*RemedyAction `protobuf:"bytes,7,rep,name=actions,proto3" json:"actions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -114,18 +116,85 @@ func (x *Problem) GetExpected() string {
 	return ""
 }
 
+func (x *Problem) GetActions() []*RemedyAction {
+	if x != nil {
+		return x.Actions
+	}
+	return nil
+}
+
+// RemedyAction is an operation that a remedy recommends. A client that knows the
+// name can replace the text with its own command or tool.
+type RemedyAction struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Stable, lower snake case, such as "list_environments".
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The part of the remedy that refers to the operation, such as "skerry env list".
+	Text          string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemedyAction) Reset() {
+	*x = RemedyAction{}
+	mi := &file_skerry_v1_problem_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemedyAction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemedyAction) ProtoMessage() {}
+
+func (x *RemedyAction) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_problem_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemedyAction.ProtoReflect.Descriptor instead.
+func (*RemedyAction) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_problem_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *RemedyAction) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RemedyAction) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
 var File_skerry_v1_problem_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_problem_proto_rawDesc = "" +
 	"\n" +
-	"\x17skerry/v1/problem.proto\x12\tskerry.v1\"\x9f\x01\n" +
+	"\x17skerry/v1/problem.proto\x12\tskerry.v1\"\xd2\x01\n" +
 	"\aProblem\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05field\x18\x02 \x01(\tR\x05field\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\tR\x05limit\x12\x16\n" +
 	"\x06remedy\x18\x04 \x01(\tR\x06remedy\x12\x1c\n" +
 	"\tretryable\x18\x05 \x01(\bR\tretryable\x12\x1a\n" +
-	"\bexpected\x18\x06 \x01(\tR\bexpectedB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\bexpected\x18\x06 \x01(\tR\bexpected\x121\n" +
+	"\aactions\x18\a \x03(\v2\x17.skerry.v1.RemedyActionR\aactions\"6\n" +
+	"\fRemedyAction\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\tR\x04textB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_problem_proto_rawDescOnce sync.Once
@@ -139,16 +208,18 @@ func file_skerry_v1_problem_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_problem_proto_rawDescData
 }
 
-var file_skerry_v1_problem_proto_msgTypes = make([]protoimpl.MessageInfo, 1)
+var file_skerry_v1_problem_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
 var file_skerry_v1_problem_proto_goTypes = []any{
-	(*Problem)(nil), // 0: skerry.v1.Problem
+	(*Problem)(nil),      // 0: skerry.v1.Problem
+	(*RemedyAction)(nil), // 1: skerry.v1.RemedyAction
 }
 var file_skerry_v1_problem_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	1, // 0: skerry.v1.Problem.actions:type_name -> skerry.v1.RemedyAction
+	1, // [1:1] is the sub-list for method output_type
+	1, // [1:1] is the sub-list for method input_type
+	1, // [1:1] is the sub-list for extension type_name
+	1, // [1:1] is the sub-list for extension extendee
+	0, // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_problem_proto_init() }
@@ -162,7 +233,7 @@ func file_skerry_v1_problem_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_problem_proto_rawDesc), len(file_skerry_v1_problem_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   1,
+			NumMessages:   2,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

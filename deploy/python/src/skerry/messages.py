@@ -126,6 +126,17 @@ class Artifact(Message):
     bytes: int = 0
 
 
+class RemedyAction(Message):
+    """RemedyAction is an operation that a remedy recommends. A client that knows the
+    name can replace the text with its own command or tool."""
+
+    name: str = ""
+    """Stable, lower snake case, such as "list_environments"."""
+
+    text: str = ""
+    """The part of the remedy that refers to the operation, such as "skerry env list"."""
+
+
 class Problem(Message):
     """Problem is attached to every error as a detail: what a program needs to
     decide what to do next, without reading the message."""
@@ -148,6 +159,9 @@ class Problem(Message):
 
     expected: str = ""
     """The value that the field should have had, where there is one right value."""
+
+    actions: Sequence[RemedyAction] = ()
+    """The operations that remedy recommends. Older daemons and some errors omit them."""
 
 
 class DeclaredArtifact(Message):
