@@ -16,9 +16,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/openai/openai-go/v3"
-	"github.com/openai/openai-go/v3/option"
-
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
 	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/internal/base/pause"
@@ -97,7 +94,7 @@ type Completer interface {
 
 // Client is the Completer for one endpoint. It is safe for concurrent use.
 type Client struct {
-	chat     openai.ChatCompletionService
+	http     *http.Client
 	settings toolspec.ModelSettings
 	key      string
 	dialects sync.Map // by model
@@ -109,12 +106,9 @@ func New(settings toolspec.ModelSettings, gateway *http.Client) *Client {
 }
 
 func newClient(settings toolspec.ModelSettings, key string, httpClient *http.Client) *Client {
-	// The SDK's retries do not cover a stream that breaks, so Complete has its own.
-	options := []option.RequestOption{option.WithBaseURL(settings.URL), option.WithHTTPClient(httpClient), option.WithMaxRetries(0), option.WithMiddleware(readRefusal)}
-	if key = textfile.Trim(key); key != "" {
-		options = append(options, option.WithAPIKey(key))
-	}
-	return &Client{chat: openai.NewChatCompletionService(options...), settings: settings, key: key}
+	guarded := *httpClient
+	guarded.CheckRedirect = checkRedirect
+	return &Client{http: &guarded, settings: settings, key: textfile.Trim(key)}
 }
 
 // Check refuses a model that the operator has not listed.

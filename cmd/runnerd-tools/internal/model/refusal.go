@@ -1,7 +1,6 @@
 package model
 
 import (
-	"bufio"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -10,8 +9,6 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
-
-	"github.com/openai/openai-go/v3/option"
 )
 
 const maxRefusalBytes = 64 << 10
@@ -32,26 +29,11 @@ type refusal struct {
 
 func (r *refusal) Error() string { return fmt.Sprintf("HTTP %d: %s", r.status, r.text) }
 
-// readRefusal is middleware that returns a refusal as an error. The SDK understands only
-// OpenAI's form, and MindIE reports some errors of a streaming request as JSON with status 200.
-func readRefusal(req *http.Request, next option.MiddlewareNext) (*http.Response, error) {
-	res, err := next(req)
-	if err != nil {
-		return nil, err
-	}
-	body := bufio.NewReader(res.Body)
-	if first, _ := body.Peek(1); res.StatusCode == http.StatusOK && string(first) != "{" {
-		res.Body = struct {
-			io.Reader
-			io.Closer
-		}{body, res.Body}
-		return res, nil
-	}
-	defer res.Body.Close()
+func readRefusal(res *http.Response, body io.Reader) *refusal {
 	data, _ := io.ReadAll(io.LimitReader(body, maxRefusalBytes)) // the status still says enough
 	var nested struct{ Error struct{ Message string } }
 	_ = json.Unmarshal(data, &nested) // any other form is shown whole
-	return nil, &refusal{res.StatusCode, cmp.Or(nested.Error.Message, strings.TrimSpace(string(data))), res.Header.Get("Retry-After")}
+	return &refusal{res.StatusCode, cmp.Or(nested.Error.Message, strings.TrimSpace(string(data))), res.Header.Get("Retry-After")}
 }
 
 func isOverflow(err error) bool {

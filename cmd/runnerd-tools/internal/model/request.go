@@ -8,8 +8,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/openai/openai-go/v3"
 )
 
 const (
@@ -40,23 +38,39 @@ func (d dialect) sendsReasoning(req Request) bool {
 		d.reasoning == reasoningIfAny && slices.ContainsFunc(req.Messages, func(m Message) bool { return m.Reasoning != "" })
 }
 
-func (c *Client) params(req Request, d dialect) openai.ChatCompletionNewParams {
-	params := openai.ChatCompletionNewParams{Model: req.Model, StreamOptions: openai.ChatCompletionStreamOptionsParam{IncludeUsage: openai.Bool(true)}}
+// object is a JSON object of a request.
+type object = map[string]any
+
+func (c *Client) params(req Request, d dialect) object {
+	params := object{"model": req.Model, "stream": true, "stream_options": object{"include_usage": true}}
 	if d.completionTokens {
-		params.MaxCompletionTokens = openai.Int(req.MaxTokens)
+		params["max_completion_tokens"] = req.MaxTokens
 	} else {
-		params.MaxTokens = openai.Int(req.MaxTokens)
+		params["max_tokens"] = req.MaxTokens
 	}
 	withReasoning := d.sendsReasoning(req)
+	var messages, tools []object
 	for _, m := range req.Messages {
-		params.Messages = append(params.Messages, m.param(withReasoning))
+		messages = append(messages, m.param(withReasoning))
 	}
+	params["messages"] = messages
 	for _, t := range req.Tools {
-		params.Tools = append(params.Tools, openai.ChatCompletionFunctionTool(openai.FunctionDefinitionParam{
-			Name: wireName(t.Name), Description: openai.String(t.Description), Parameters: t.Schema}))
+		tools = append(tools, t.param())
 	}
-	params.SetExtraFields(c.extraFields(req))
+	if tools != nil {
+		params["tools"] = tools
+	}
+	maps.Copy(params, c.extraFields(req))
 	return params
+}
+
+// param uses a struct because chat templates copy the fields into the prompt in their order.
+func (t Tool) param() object {
+	return object{"type": "function", "function": struct {
+		Name        string `json:"name"`
+		Description string `json:"description"`
+		Parameters  object `json:"parameters,omitzero"`
+	}{wireName(t.Name), t.Description, t.Schema}}
 }
 
 // extraFields returns the operator's fields, with the switch for reasoning.
@@ -72,26 +86,26 @@ func (c *Client) extraFields(req Request) map[string]any {
 	return fields
 }
 
-func (m Message) param(withReasoning bool) openai.ChatCompletionMessageParamUnion {
+func (m Message) param(withReasoning bool) object {
 	if strings.TrimSpace(m.Content) == "" && m.Role != "tool" && len(m.ToolCalls) == 0 {
 		m.Content = "(empty)" // MindIE refuses an empty message
 	}
 	switch m.Role {
-	case "system":
-		return openai.SystemMessage(m.Content)
-	case "user":
-		return openai.UserMessage(m.Content)
+	case "system", "user":
+		return object{"role": m.Role, "content": m.Content}
 	case "tool":
-		return openai.ToolMessage(m.Content, m.ToolCallID)
+		return object{"role": m.Role, "content": m.Content, "tool_call_id": m.ToolCallID}
 	}
-	out := openai.AssistantMessage(m.Content)
+	out := object{"role": "assistant", "content": m.Content}
+	var calls []object
 	for _, call := range m.ToolCalls {
-		out.OfAssistant.ToolCalls = append(out.OfAssistant.ToolCalls, openai.ChatCompletionMessageToolCallUnionParam{
-			OfFunction: &openai.ChatCompletionMessageFunctionToolCallParam{ID: call.ID,
-				Function: openai.ChatCompletionMessageFunctionToolCallFunctionParam{Name: wireName(call.Name), Arguments: call.Arguments}}})
+		calls = append(calls, object{"id": call.ID, "type": "function", "function": object{"name": wireName(call.Name), "arguments": call.Arguments}})
+	}
+	if calls != nil {
+		out["tool_calls"] = calls
 	}
 	if withReasoning {
-		out.OfAssistant.SetExtraFields(map[string]any{reasoningField: m.Reasoning})
+		out[reasoningField] = m.Reasoning
 	}
 	return out
 }

@@ -1,32 +1,35 @@
 package model
 
 import (
+	"bufio"
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
-
-	"github.com/openai/openai-go/v3"
 )
 
-const maxStreamBytes = 64 << 20
+// maxToolCalls limits what a chunk's index can allocate.
+const maxToolCalls = 1 << 14
 
 // stream makes one attempt. Streaming keeps a slow reply from looking like an idle connection.
 func (c *Client) stream(ctx context.Context, req Request, d dialect) (Reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.settings.RequestTimeout)
 	defer cancel()
-	stream := c.chat.NewStreaming(ctx, c.params(req, d))
-	defer func() { _ = stream.Close() }()
-	var whole accumulator
-	for size := 0; stream.Next(); {
-		chunk := stream.Current()
-		if size += len(chunk.RawJSON()); size > maxStreamBytes || !whole.add(chunk) {
-			return Reply{}, errors.New("the reply is malformed or too large")
-		}
+	res, err := c.post(ctx, c.params(req, d))
+	if err != nil {
+		return Reply{}, cmp.Or(ctx.Err(), err)
 	}
-	if err := stream.Err(); err != nil {
+	defer res.Body.Close()
+	body := bufio.NewReader(res.Body)
+	first, _ := body.Peek(1) // the next read reports an error
+	// MindIE reports some errors of a streaming request as JSON with status 200.
+	if res.StatusCode != http.StatusOK || string(first) == "{" {
+		return Reply{}, readRefusal(res, body)
+	}
+	var whole accumulator
+	if err := readChunks(body, whole.add); err != nil {
 		return Reply{}, err
 	}
 	return whole.reply(req)
@@ -34,29 +37,54 @@ func (c *Client) stream(ctx context.Context, req Request, d dialect) (Reply, err
 
 // accumulator joins the chunks of a reply.
 type accumulator struct {
-	chat      openai.ChatCompletionAccumulator
-	usage     openai.CompletionUsage
-	finish    string
-	reasoning strings.Builder
-	separated bool // the server takes the reasoning out of the content
+	content, refusal, reasoning strings.Builder
+	calls                       []partialCall
+	usage                       tokenCounts
+	finish                      string
+	separated                   bool // the server takes the reasoning out of the content
 }
 
-func (a *accumulator) add(chunk openai.ChatCompletionChunk) bool {
-	chunk.ID = "reply"               // some servers give each chunk its own id
-	if chunk.Usage.TotalTokens > 0 { // a running total, which the SDK would add up
-		a.usage = chunk.Usage
+type partialCall struct {
+	id              looseString
+	name, arguments []byte
+}
+
+func (a *accumulator) add(c chunk) error {
+	if c.Usage.Total > 0 { // a running total
+		a.usage = c.Usage
 	}
-	for _, choice := range chunk.Choices {
-		a.finish = cmp.Or(choice.FinishReason, a.finish)
-		var delta struct {
-			Content   string `json:"reasoning_content"`
-			Reasoning string `json:"reasoning"` // newer vLLM, Ollama and OpenRouter, which do not need it back
+	for _, choice := range c.Choices {
+		delta := choice.Delta
+		a.finish = cmp.Or(string(choice.FinishReason), a.finish)
+		a.reasoning.WriteString(delta.ReasoningContent)
+		a.separated = a.separated || delta.ReasoningContent+delta.Reasoning != ""
+		if choice.Index != 0 {
+			continue
 		}
-		_ = json.Unmarshal([]byte(choice.Delta.RawJSON()), &delta) // both are optional
-		a.reasoning.WriteString(delta.Content)
-		a.separated = a.separated || delta.Content+delta.Reasoning != ""
+		a.content.WriteString(string(delta.Content))
+		a.refusal.WriteString(string(delta.Refusal))
+		for _, call := range delta.ToolCalls {
+			if err := a.addCall(call); err != nil {
+				return err
+			}
+		}
 	}
-	return a.chat.AddChunk(chunk)
+	return nil
+}
+
+func (a *accumulator) addCall(delta callDelta) error {
+	if delta.Index < -1 || delta.Index >= maxToolCalls {
+		return errMalformed
+	}
+	index := max(int(delta.Index), 0) // some servers give a single call the index -1
+	for len(a.calls) <= index {
+		a.calls = append(a.calls, partialCall{})
+	}
+	call := &a.calls[index]
+	call.id = cmp.Or(delta.ID, call.id)
+	call.name = append(call.name, delta.Function.Name...)
+	call.arguments = append(call.arguments, delta.Function.Arguments...)
+	return nil
 }
 
 func (a *accumulator) reply(req Request) (Reply, error) {
@@ -70,17 +98,17 @@ func (a *accumulator) reply(req Request) (Reply, error) {
 		reply.Truncated, reply.Filtered = true, true
 	case "length", "model_length", "model_context_window_exceeded":
 		reply.Truncated = true
-		reply.windowFull = a.finish != "length" || a.usage.TotalTokens > 0 && a.usage.CompletionTokens < req.MaxTokens
+		reply.windowFull = a.finish != "length" || a.usage.Total > 0 && int64(a.usage.Completion) < req.MaxTokens
 	}
-	m := a.chat.Choices[0].Message
-	if reply.Content = cmp.Or(m.Content, m.Refusal); !a.separated {
+	reply.Content = cmp.Or(a.content.String(), a.refusal.String())
+	if !a.separated {
 		reply.Content = withoutReasoning(reply.Content)
 	}
-	for _, call := range m.ToolCalls {
-		reply.ToolCalls = append(reply.ToolCalls, ToolCall{call.ID, req.toolName(call.Function.Name), call.Function.Arguments})
+	for _, call := range a.calls {
+		reply.ToolCalls = append(reply.ToolCalls, ToolCall{string(call.id), req.toolName(string(call.name)), string(call.arguments)})
 	}
-	in, out := a.usage.PromptTokens, a.usage.CompletionTokens
-	if a.usage.TotalTokens == 0 {
+	in, out := int64(a.usage.Prompt), int64(a.usage.Completion)
+	if a.usage.Total == 0 {
 		in, out = estimate(req), estimate(reply)
 	}
 	reply.Usage = Usage{in, out, in + out}
