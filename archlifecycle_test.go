@@ -29,7 +29,7 @@ func TestKindsDoNotImportTheEngine(t *testing.T) {
 func TestAnExecutionsKindIsChosenOnce(t *testing.T) {
 	var files []string
 	for _, p := range packages(t) {
-		if p.ImportPath != module+"runnerd/execution" && p.ImportPath != module+"runnerd/internal/live" {
+		if !slices.Contains([]string{"execution", "internal/live", "internal/launch"}, strings.TrimPrefix(p.ImportPath, module+"runnerd/")) {
 			continue
 		}
 		for _, name := range p.GoFiles {
@@ -40,12 +40,13 @@ func TestAnExecutionsKindIsChosenOnce(t *testing.T) {
 			}
 		}
 	}
-	if files = slices.Compact(files); !slices.Equal(files, []string{"execution/plan.go"}) {
-		t.Errorf("%v test an execution's kind; only planOf may, so extend live.Plan", files)
+	slices.Sort(files)
+	if files = slices.Compact(files); !slices.Equal(files, []string{"execution/plan.go", "launch/plan.go"}) {
+		t.Errorf("%v test an execution's kind; only plan.go may, so extend live.Plan, or the plan or hooks of launch", files)
 	}
 }
 
 func isKind(e ast.Expr) bool {
 	field, ok := e.(*ast.SelectorExpr)
-	return ok && slices.Contains([]string{"Instance", "Rank", "Build", "Job"}, field.Sel.Name)
+	return ok && slices.Contains([]string{"Instance", "Rank", "Build", "Job", "worker"}, field.Sel.Name)
 }

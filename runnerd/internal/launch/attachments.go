@@ -29,42 +29,42 @@ func (v Volume) Source() (string, error) {
 	return filepath.EvalSymlinks(v.Path)
 }
 
-// volumeHook checks access again, because the configuration may have changed while
+// openVolume checks access again, because the configuration may have changed while
 // the execution was queued.
+func (r *request) openVolume(name string, accounts Accounts, log *slog.Logger) (sandbox.Volume, error) {
+	project := r.Attachments.Project
+	if owner := accounts[project].owner(r.agent); owner.uid >= 0 && owner != r.owner {
+		return sandbox.Volume{}, refuse("the project's host user changed while the command was queued; repeat the call")
+	}
+	return r.settings.volume(name, project, log)
+}
+
 func volumeHook(accounts Accounts, log *slog.Logger) hook {
-	open := func(r *request, name string) (sandbox.Volume, error) {
-		project := r.Attachments.Project
-		if owner := accounts[project].owner(r.agent); owner.uid >= 0 && owner != r.owner {
-			return sandbox.Volume{}, refuse("the project's host user changed while the command was queued; repeat the call")
+	return hook{apply: func(r *request, p *sandbox.Policy) error {
+		for _, name := range r.Attachments.Volumes {
+			v, err := r.openVolume(name, accounts, log)
+			if err != nil {
+				return err
+			}
+			p.Volumes = append(p.Volumes, v)
 		}
-		return r.settings.volume(name, project, log)
-	}
-	return hook{
-		apply: func(r *request, p *sandbox.Policy) error {
-			for _, name := range r.Attachments.Volumes {
-				v, err := open(r, name)
-				if err != nil {
-					return err
-				}
-				p.Volumes = append(p.Volumes, v)
+		return nil
+	}}
+}
+
+// volumePartHook mounts files and directories of volumes in an instance.
+func volumePartHook(accounts Accounts, log *slog.Logger) hook {
+	return hook{complete: func(_ context.Context, r *request, p *sandbox.Policy) error {
+		for _, part := range r.Instance.Sandbox.Parts {
+			v, err := r.openVolume(part.Volume, accounts, log)
+			if err != nil {
+				return err
 			}
-			return nil
-		},
-		complete: func(_ context.Context, r *request, p *sandbox.Policy) error {
-			if r.Instance == nil {
-				return nil
-			}
-			for _, part := range r.Instance.Sandbox.Parts {
-				v, err := open(r, part.Volume)
-				if err != nil {
-					return err
-				}
-				part.Mount.Dir, part.Mount.ReadOnly = v.Source, part.Mount.ReadOnly || !v.Writable
-				p.Root.Scratch = append(slices.Clip(p.Root.Scratch), part.Mount)
-			}
-			return nil
-		},
-	}
+			part.Mount.Dir, part.Mount.ReadOnly = v.Source, part.Mount.ReadOnly || !v.Writable
+			p.Root.Scratch = append(slices.Clip(p.Root.Scratch), part.Mount)
+		}
+		return nil
+	}}
 }
 
 func (s Settings) volume(name, project string, log *slog.Logger) (sandbox.Volume, error) {

@@ -13,7 +13,7 @@ import (
 // bindHook mounts a user's files from the host. Their paths and the grant may have changed since the last start.
 func bindHook(resolver *binds.Resolver) hook {
 	return hook{complete: func(ctx context.Context, r *request, p *sandbox.Policy) error {
-		if r.Instance == nil || len(r.Instance.Sandbox.Binds.Mounts) == 0 {
+		if len(r.Instance.Sandbox.Binds.Mounts) == 0 {
 			return nil
 		}
 		plan, err := resolver.Resolve(ctx, r.settings.Binds, r.Instance.Sandbox.Binds)

@@ -7,19 +7,14 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
-// cpuHook pins an execution to the least used CPUs. Workers and instances are mostly idle, and get none.
+// cpuHook pins an execution to the least used CPUs.
 func cpuHook(cpus *sandbox.Processors) hook {
 	return hook{
 		apply: func(r *request, p *sandbox.Policy) error {
-			if r.worker == nil && !r.serves() {
-				p.CPUSet = cpus.Take(r.id, p.Limits.CPUs)
-			}
+			p.CPUSet = cpus.Take(r.id, p.Limits.CPUs)
 			return nil
 		},
 		resume: func(r *request) error {
-			if r.serves() {
-				return nil
-			}
 			cpus.Resume(r.id, supervisor.CPUSet(r.dir), cmp.Or(r.Resources.CPUs, r.settings.Base.Limits.CPUs))
 			return nil
 		},

@@ -34,10 +34,7 @@ func deviceHook(broker *devices.Devices, host *sandbox.Host) hook {
 			if err != nil {
 				return refuse("its devices can't be used any more: %v", err)
 			}
-			if r.Rank != nil {
-				needs = withRankNeeds(needs)
-			}
-			if err := devices.Give(host, p, needs); err != nil {
+			if err := devices.Give(host, p, r.plan.deviceNeeds(needs)); err != nil {
 				return refuse("its devices can't be used: %v", err)
 			}
 			return nil
@@ -74,15 +71,10 @@ func jobHook(dataDir string, log *slog.Logger) hook {
 	files := devices.JobFiles{Dir: filepath.Join(dataDir, "jobs"), Log: log}
 	return hook{
 		prepare: func(_ context.Context, r *request) error {
-			if r.Job == nil {
-				return nil
-			}
 			return files.Write(r.id, r.Job, r.owner.uid, r.owner.gid)
 		},
 		apply: func(r *request, p *sandbox.Policy) error {
-			if r.Job != nil {
-				files.Give(r.id, r.Job, p)
-			}
+			files.Give(r.id, r.Job, p)
 			return nil
 		},
 		release: files.Remove,

@@ -1,5 +1,6 @@
 // Package launch turns commands, jobs, build steps and tool workers into sandboxes.
-// All of them pass through the same list of hooks, one for each resource.
+// There is one list of hooks, with one for each resource. A plan, made once from the
+// kind of a launch, selects those that it gets.
 //
 // # Design
 //

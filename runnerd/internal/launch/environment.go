@@ -13,34 +13,42 @@ import (
 	"skerry.internal/sandbox"
 )
 
-// environmentHook mounts the prefix that a command uses or a build step changes.
+// rankEnvironmentHook unpacks a rank's environment early, so that no other rank waits for it after the start.
+func rankEnvironmentHook(c Config) hook {
+	return hook{acquire: func(ctx context.Context, _ *skerryv1.Execution, l execution.Launch) error {
+		if l.Rank.Prefix != "" {
+			return nil
+		}
+		return show(ctx, c.Prefixes, l.Environment)
+	}}
+}
+
+// environmentHook mounts the prefix that a command uses.
 func environmentHook(c Config) hook {
 	return hook{
-		acquire: func(ctx context.Context, _ *skerryv1.Execution, l execution.Launch) error {
-			if l.Rank == nil || l.Rank.Prefix != "" {
-				return nil
-			}
-			return show(ctx, c.Prefixes, l.Environment) // so that no other rank waits for it after the start
-		},
 		prepare: func(ctx context.Context, r *request) error {
-			if r.Rank != nil && r.Rank.Prefix != "" {
+			if r.plan.prefix != "" {
 				return nil
 			}
-			if err := show(ctx, c.Prefixes, r.Environment); err != nil || r.Build == nil {
-				return err
-			}
-			return show(ctx, c.Prefixes, r.Build.Tools)
+			return show(ctx, c.Prefixes, r.Environment)
 		},
 		apply: func(r *request, p *sandbox.Policy) error {
-			if r.Rank != nil && r.Rank.Prefix != "" {
-				p.EnvPrefix = r.Rank.Prefix
+			if r.plan.prefix != "" {
+				p.EnvPrefix = r.plan.prefix
 			} else if r.Environment != "" {
 				p.EnvPrefix = c.Prefixes().Path(r.Environment)
 			}
+			return nil
+		},
+	}
+}
+
+// buildHook mounts the prefix that a build step changes, and the step's tools.
+func buildHook(c Config) hook {
+	return hook{
+		prepare: func(ctx context.Context, r *request) error { return show(ctx, c.Prefixes, r.Build.Tools) },
+		apply: func(r *request, p *sandbox.Policy) error {
 			b := r.Build
-			if b == nil {
-				return nil
-			}
 			p.Workspace, p.EnvPrefix, p.EnvWritable = r.workspace.Scratch(), r.files, b.Writes
 			p.Limits.CPUs, p.Limits.MemoryBytes = c.BuildLimits.CPUs, c.BuildLimits.MemoryBytes
 			p.ReadOnly = append(p.ReadOnly, programs.Binds(c.DataDir)...)

@@ -36,31 +36,44 @@ type hook struct {
 	sweep func(live func(id string) bool) error
 }
 
+// listedHook is a hook with the kinds that get it. waitingFor, release and sweep know only an ID, so they run for all kinds.
+type listedHook struct {
+	kinds kinds
+	hook
+}
+
 // hooks lists the resources. Every phase runs in this order.
-func hooks(c Config) []hook {
+func hooks(c Config) []listedHook {
 	image := imageHook(c.Images, c.Log)
 	if c.ImageStore != nil && c.Host.Backend() == sandbox.Bubblewrap {
 		image = storedImageHook(c.ImageStore)
 	}
-	return []hook{
-		image, // first, so that no device is idle during a download
-		instanceHook(),
-		environmentHook(c),
-		cpuHook(c.CPUs),
-		toolHook(c.ToolProgram, c.Host),
-		deviceHook(c.Devices, c.Host),
-		jobHook(c.DataDir, c.Log),
-		identityHook(c.Accounts), // after the environment, which it makes readable
-		volumeHook(c.Accounts, c.Log),
-		bindHook(c.Binds),
-		skillHook(c.Host),
-		joinHook(c.ExecutionDir),
-		homeHook(),
-		networkHook(c.Gateway),
-		routerHook(c),
-		rankHook(),
-		rayTokenHook(),
-		generatedHook(c.DataDir, c.Log),
+	return []listedHook{
+		{everyKind, image}, // first, so that no device is idle during a download
+		{instance, instanceHook()},
+		{secondSandbox, secondSandboxHook()},
+		{onInstanceRoot, instanceRootHook()},
+		{gangRank, rankEnvironmentHook(c)},
+		{everyKind, environmentHook(c)},
+		{buildStep, buildHook(c)},
+		{inWorkspace | secondSandbox, cpuHook(c.CPUs)}, // workers and instances are mostly idle
+		{everyKind, toolHook(c.ToolProgram)},
+		{toolWorker, grantHook(c.Host)},
+		{everyKind, deviceHook(c.Devices, c.Host)},
+		{operatorJob, jobHook(c.DataDir, c.Log)},
+		{everyKind, identityHook(c.Accounts)}, // after the environment, which it makes readable
+		{everyKind, volumeHook(c.Accounts, c.Log)},
+		{onInstanceRoot, volumePartHook(c.Accounts, c.Log)},
+		{onInstanceRoot, bindHook(c.Binds)},
+		{everyKind, skillHook(c.Host)},
+		{everyKind, joinHook(c.ExecutionDir)},
+		{everyKind, homeHook()},
+		{everyKind, networkHook(c.Gateway)},
+		{everyKind, routerHook(c)},
+		{onInstanceRoot, memberHook()}, // after the router, whose link it completes
+		{gangRank, rankHook()},
+		{gangRank, rayTokenHook()},
+		{everyKind, generatedHook(c.DataDir, c.Log)},
 	}
 }
 
@@ -68,6 +81,7 @@ func hooks(c Config) []hook {
 type request struct {
 	execution.Launch
 	id       string
+	plan     plan
 	settings Settings
 	// files is the host directory that becomes /workspace, and dir is the supervisor's.
 	files, dir string

@@ -12,20 +12,28 @@ import (
 	"skerry.internal/sandbox"
 )
 
-// instanceHook gives a sandbox an instance's files. The instance's own sandbox serves its
-// commands. A command with devices gets a second one, on the same root and network.
+// instanceHook makes an instance's own sandbox, which serves its commands.
 func instanceHook() hook {
+	return hook{complete: renewBootID, apply: func(r *request, p *sandbox.Policy) error {
+		p.Serve, p.Join = true, r.Instance.Sandbox.Join
+		return nil
+	}}
+}
+
+// secondSandboxHook puts a command with devices on its instance's network.
+func secondSandboxHook() hook {
+	return hook{apply: func(r *request, p *sandbox.Policy) error {
+		p.Join = r.Instance.Dir
+		return nil
+	}}
+}
+
+// instanceRootHook gives a sandbox an instance's files, user and limits.
+func instanceRootHook() hook {
 	return hook{complete: addBootID, apply: func(r *request, p *sandbox.Policy) error {
-		if r.Instance == nil {
-			return nil
-		}
 		in, box := r.Instance, r.Instance.Sandbox
 		p.Cwd, p.User, p.Shell, p.SudoUser = r.Cwd, in.User, in.Shell, box.SudoUser
 		p.Profile, p.CPUShares = box.Profile, box.CPUShares
-		p.Serve, p.Join = r.serves(), box.Join
-		if !p.Serve {
-			p.Join = in.Dir
-		}
 		if in.HostSystem {
 			p.Home, p.Tmp = filepath.Join(box.Root.Path(), sandbox.HomeDir), filepath.Join(box.Root.Path(), "tmp")
 		} else {
@@ -54,29 +62,27 @@ func addVirtualMounts(r *request, p *sandbox.Policy) {
 	}
 }
 
-// addBootID gives an instance a new boot_id at each start, by which programs tell that their pid and
-// lock files are stale. Its second sandboxes get the same. On a full disk, it keeps an earlier one.
-func addBootID(_ context.Context, r *request, p *sandbox.Policy) error {
-	if r.Instance == nil {
-		return nil
-	}
-	file := filepath.Join(filepath.Dir(r.Instance.Dir), "boot_id")
-	if id, err := os.ReadFile("/proc/sys/kernel/random/uuid"); err == nil && r.serves() {
+func bootIDFile(in *execution.Instance) string { return filepath.Join(filepath.Dir(in.Dir), "boot_id") }
+
+// renewBootID gives an instance a new boot_id at each start, by which programs tell that their pid and
+// lock files are stale. On a full disk, it keeps an earlier one.
+func renewBootID(_ context.Context, r *request, _ *sandbox.Policy) error {
+	file := bootIDFile(r.Instance)
+	if id, err := os.ReadFile("/proc/sys/kernel/random/uuid"); err == nil {
 		if os.WriteFile(file+".new", id, 0o600) == nil && os.Chmod(file+".new", 0o644) == nil {
 			_ = os.Rename(file+".new", file)
 		}
 	}
+	return nil
+}
+
+func addBootID(_ context.Context, r *request, p *sandbox.Policy) error {
+	file := bootIDFile(r.Instance)
 	if _, err := os.Stat(file); err == nil {
 		p.BootID = file
 	}
 	return nil
 }
-
-// serves reports whether the sandbox is an instance.
-func (r *request) serves() bool { return r.Instance != nil && r.Instance.ID == r.id }
-
-// served reports whether it is a command that needs no sandbox, because an instance's init starts it.
-func (r *request) served() bool { return r.Instance != nil && r.Instance.Sandbox == nil }
 
 // instanceUsers returns the agent's host user, and the one that its files belong to.
 func instanceUsers(in *execution.Instance, account Account) (agent, owner user) {

@@ -15,7 +15,7 @@ import (
 // Launcher runs the hooks. It implements execution.Launcher.
 type Launcher struct {
 	cfg   Config
-	hooks []hook
+	hooks []listedHook
 	ends  *ends
 }
 
@@ -35,7 +35,7 @@ func (l *Launcher) Backend() string { return l.cfg.Host.Backend() }
 
 // Acquire implements execution.Launcher.
 func (l *Launcher) Acquire(ctx context.Context, record *skerryv1.Execution, launch execution.Launch) (err error) {
-	for _, h := range l.hooks {
+	for _, h := range l.planOf(record.GetId(), launch).hooks {
 		if h.acquire != nil && err == nil {
 			err = h.acquire(ctx, record, launch)
 		}
@@ -67,12 +67,13 @@ func (l *Launcher) Held(id string) []*skerryv1.DeviceUse {
 }
 
 func (l *Launcher) request(id string, w *workspace.Workspace, launch execution.Launch) *request {
-	launch.Direct = l.direct(launch)
-	r := &request{Launch: launch, id: id, settings: l.cfg.Settings(), dir: l.cfg.ExecutionDir(id), workspace: w}
+	p := l.planOf(id, launch)
+	launch.Direct = l.direct(launch, p)
+	r := &request{Launch: launch, id: id, plan: p, settings: l.cfg.Settings(), dir: l.cfg.ExecutionDir(id), workspace: w}
 	if w != nil {
 		uid, gid := w.Owner()
 		r.files, r.agent, r.owner = w.Tree(), user{w.UID, w.GID}, user{uid, gid}
-	} else if !r.served() {
+	} else if p.ownSandbox {
 		r.agent, r.owner = instanceUsers(launch.Instance, l.cfg.Accounts[launch.Attachments.Project])
 	}
 	return r
@@ -81,23 +82,21 @@ func (l *Launcher) request(id string, w *workspace.Workspace, launch execution.L
 // Spec implements execution.Launcher.
 func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, launch execution.Launch) (spec supervisor.Spec, err error) {
 	r := l.request(id, w, launch)
-	if !r.served() {
+	if r.plan.ownSandbox {
 		spec, err = l.command(ctx, r)
 	}
 	spec.Timeout, spec.Grace, spec.Log = launch.Timeout, r.settings.Grace, r.settings.Log
 	spec.Log.WaitForReader = launch.WaitForReader
-	if w != nil && !r.served() {
+	if w != nil && r.plan.ownSandbox {
 		spec.Quota = w.WatchedQuota()
 	}
 	if launch.KillOnExit {
 		spec.Drain = 1 // 0 would select the default
 	}
-	if launch.Rank != nil && launch.Rank.Size > 1 {
-		spec.Grace = min(cmp.Or(spec.Grace, defaultRankGrace), defaultRankGrace)
+	if limit := r.plan.maxGrace; limit > 0 {
+		spec.Grace = min(cmp.Or(spec.Grace, limit), limit)
 	}
-	if launch.Job != nil {
-		spec.Grace = cmp.Or(launch.Job.Grace, spec.Grace)
-	}
+	spec.Grace = cmp.Or(r.plan.grace, spec.Grace)
 	if launch.Grace > 0 {
 		spec.Grace, spec.MainFirst = launch.Grace, true
 	}
@@ -105,7 +104,7 @@ func (l *Launcher) Spec(ctx context.Context, id string, w *workspace.Workspace, 
 }
 
 func (l *Launcher) command(ctx context.Context, r *request) (spec supervisor.Spec, err error) {
-	for _, h := range l.hooks {
+	for _, h := range r.plan.hooks {
 		if h.prepare != nil {
 			if err := h.prepare(ctx, r); err != nil {
 				return spec, refusal(err)
@@ -113,7 +112,7 @@ func (l *Launcher) command(ctx context.Context, r *request) (spec supervisor.Spe
 		}
 	}
 	p, err := l.apply(r)
-	for _, h := range l.hooks {
+	for _, h := range r.plan.hooks {
 		if h.complete != nil && err == nil {
 			err = h.complete(ctx, r, &p)
 		}
@@ -140,7 +139,7 @@ func refusal(err error) error {
 
 func (l *Launcher) apply(r *request) (p sandbox.Policy, err error) {
 	p = r.policy()
-	for _, h := range l.hooks {
+	for _, h := range r.plan.hooks {
 		if h.apply != nil && err == nil {
 			err = h.apply(r, &p)
 		}
@@ -175,8 +174,8 @@ func (l *Launcher) Resume(id string, w *workspace.Workspace, launch execution.La
 }
 
 func (l *Launcher) resume(r *request) (err error) {
-	for _, h := range l.hooks {
-		if h.resume != nil && !r.served() {
+	for _, h := range r.plan.hooks {
+		if h.resume != nil && r.plan.ownSandbox {
 			err = errors.Join(err, h.resume(r))
 		}
 	}

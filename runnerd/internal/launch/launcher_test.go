@@ -16,11 +16,11 @@ func TestAgentSeesOnlyRefusals(t *testing.T) {
 		&sandbox.PolicyError{Field: "Volumes", Problem: "overlap"}: "overlap",
 		&sandbox.PolicyError{Field: "ReadOnly", Problem: "/host"}:  "",
 	} {
-		l := &Launcher{hooks: []hook{
+		p := plan{hooks: []*hook{
 			{apply: func(*request, *sandbox.Policy) error { return cause }},
 			{apply: func(*request, *sandbox.Policy) error { return errors.New("a hook ran after a failure") }},
 		}}
-		_, err := l.command(t.Context(), &request{})
+		_, err := new(Launcher).command(t.Context(), &request{plan: p})
 		refused, ok := errors.AsType[*execution.RefusedError](err)
 		if ok && refused.Detail != want || !ok && (want != "" || !errors.Is(err, cause)) {
 			t.Errorf("%v: got %v, want the refusal %q", cause, err, want)

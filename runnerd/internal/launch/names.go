@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"skerry.internal/internal/base/lazyre"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/sandbox"
 )
@@ -27,23 +28,38 @@ type generatedFile struct {
 	content func(*request) ([]byte, error)
 }
 
-// generatedFiles depends only on what the journal stores.
-func (r *request) generatedFiles() (files []generatedFile) {
-	add := func(when bool, target string, content func(*request) ([]byte, error)) {
-		if when {
-			files = append(files, generatedFile{target, content})
-		}
+var hostResolver = generatedFile{"/etc/resolv.conf", func(*request) ([]byte, error) { return readIfExists("/etc/resolv.conf") }}
+
+func hostnameFile(name string) generatedFile {
+	return generatedFile{"/etc/hostname", func(*request) ([]byte, error) { return []byte(name + "\n"), nil }}
+}
+
+func commandFiles(r *request) []generatedFile {
+	if !r.HostNetwork {
+		return nil
 	}
-	add(r.HostNetwork || r.Rank != nil, "/etc/hosts", hostsFile)
-	add(r.Rank != nil, "/etc/hostname", func(r *request) ([]byte, error) { return []byte(rankName(r.Rank.Index) + "\n"), nil })
-	add(r.HostNetwork, "/etc/resolv.conf", func(*request) ([]byte, error) { return readIfExists("/etc/resolv.conf") })
-	add(r.Rank != nil && r.Rank.Table != "", rankTablePath, func(r *request) ([]byte, error) { return rankTable(r.Rank) })
-	if in := r.Instance; in != nil && in.HostSystem && in.Sandbox.Hostname != "" { // an image's own files are changed instead
-		add(true, "/etc/hostname", func(*request) ([]byte, error) { return []byte(in.Sandbox.Hostname + "\n"), nil })
-		add(in.Sandbox.Member.Number == 0, "/etc/hosts", func(r *request) ([]byte, error) {
-			text, err := hostsFile(r)
-			return fmt.Appendln(text, "127.0.1.1", in.Sandbox.Hostname), err
-		})
+	return []generatedFile{{"/etc/hosts", func(r *request) ([]byte, error) { return hostsFile(r, nil) }}, hostResolver}
+}
+
+func rankFiles(r *request) []generatedFile {
+	files := []generatedFile{{"/etc/hosts", rankHostsFile}, hostnameFile(rankName(r.Rank.Index))}
+	if r.HostNetwork {
+		files = append(files, hostResolver)
+	}
+	if r.Rank.Table != "" {
+		files = append(files, generatedFile{rankTablePath, func(r *request) ([]byte, error) { return rankTable(r.Rank) }})
+	}
+	return files
+}
+
+func instanceFiles(r *request) []generatedFile {
+	files, box := commandFiles(r), r.Instance.Sandbox
+	if !r.Instance.HostSystem || box.Hostname == "" { // an image's own files are changed instead
+		return files
+	}
+	files = append(files, hostnameFile(box.Hostname))
+	if box.Member.Number == 0 {
+		files = append(files, generatedFile{"/etc/hosts", instanceHostsFile})
 	}
 	return files
 }
@@ -56,7 +72,7 @@ func generatedHook(dataDir string, log *slog.Logger) hook {
 	}
 	return hook{
 		prepare: func(_ context.Context, r *request) error {
-			for _, f := range r.generatedFiles() {
+			for _, f := range r.plan.generated(r) {
 				content, err := f.content(r)
 				if err == nil {
 					err = writeReadable(source(r, f), content)
@@ -68,7 +84,7 @@ func generatedHook(dataDir string, log *slog.Logger) hook {
 			return nil
 		},
 		apply: func(r *request, p *sandbox.Policy) error {
-			for _, f := range r.generatedFiles() {
+			for _, f := range r.plan.generated(r) {
 				p.ReadOnly = append(p.ReadOnly, sandbox.Bind{Source: source(r, f), Target: f.target})
 			}
 			return nil
@@ -100,23 +116,28 @@ func readIfExists(name string) ([]byte, error) {
 
 func rankName(index int) string { return fmt.Sprint(rankPrefix, index) }
 
+func rankHostsFile(r *request) ([]byte, error) { return hostsFile(r, r.Rank.Hosts) }
+
+func instanceHostsFile(r *request) ([]byte, error) {
+	text, err := hostsFile(r, nil)
+	return fmt.Appendln(text, "127.0.1.1", r.Instance.Sandbox.Hostname), err
+}
+
 // hostsFile puts the ranks before the host's entries, which may map a runner's name to loopback.
-func hostsFile(r *request) ([]byte, error) {
+func hostsFile(r *request, ranks []*skerryv1.RankHost) ([]byte, error) {
 	text := []byte("127.0.0.1 localhost skerry\n::1 localhost\n")
-	if r.Rank != nil {
-		for i, h := range r.Rank.Hosts {
-			address, err := netip.ParseAddr(h.GetAddress())
-			if err != nil || address.Zone() != "" {
-				return nil, refuse("rank %d reported the invalid address %.64q", i, h.GetAddress())
-			}
-			text = fmt.Append(text, address, " ", rankName(i))
-			if name := h.GetRunner(); hostNamePattern.MatchString(name) && name != "localhost" && !strings.HasPrefix(name, rankPrefix) {
-				text = fmt.Append(text, " ", name)
-			}
-			if text = append(text, '\n'); address.Is4() {
-				// PyTorch looks up its peers in this form, and would wait for DNS. A name of its own keeps it out of other lookups.
-				text = fmt.Append(text, "::ffff:", address, " ", rankName(i), "-mapped\n")
-			}
+	for i, h := range ranks {
+		address, err := netip.ParseAddr(h.GetAddress())
+		if err != nil || address.Zone() != "" {
+			return nil, refuse("rank %d reported the invalid address %.64q", i, h.GetAddress())
+		}
+		text = fmt.Append(text, address, " ", rankName(i))
+		if name := h.GetRunner(); hostNamePattern.MatchString(name) && name != "localhost" && !strings.HasPrefix(name, rankPrefix) {
+			text = fmt.Append(text, " ", name)
+		}
+		if text = append(text, '\n'); address.Is4() {
+			// PyTorch looks up its peers in this form, and would wait for DNS. A name of its own keeps it out of other lookups.
+			text = fmt.Append(text, "::ffff:", address, " ", rankName(i), "-mapped\n")
 		}
 	}
 	if !r.HostNetwork {

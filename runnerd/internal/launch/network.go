@@ -2,7 +2,6 @@ package launch
 
 import (
 	"slices"
-	"time"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox"
@@ -65,14 +64,30 @@ func networkHook(gateway *egress.Gateway) hook {
 // network returns what the sandbox may reach, which has no policy if that is nothing.
 // removed means that it names a policy that the configuration no longer has.
 func (r *request) network() (n Network, removed bool, err error) {
+	if r.HostNetwork { // it does not use the gateway
+		return n, false, nil
+	}
+	n, removed, err = r.plan.reach(r)
+	if r.plan.bytePeriod > 0 && n.Policy != nil {
+		n.Policy = new(*n.Policy)
+		n.Policy.BytePeriod = r.plan.bytePeriod
+	}
+	return n, removed, err
+}
+
+func reachByGrant(r *request) (Network, bool, error) {
+	return Network{Policy: r.worker.Egress}, false, nil
+}
+
+func reachByHosts(hosts, site []string) func(*request) (Network, bool, error) {
+	return func(*request) (Network, bool, error) {
+		policy, err := namedHosts(hosts, site)
+		return Network{Policy: policy}, false, err
+	}
+}
+
+func reachByPolicy(r *request) (n Network, removed bool, _ error) {
 	switch {
-	case r.HostNetwork: // it does not use the gateway
-	case r.worker != nil:
-		n.Policy = r.worker.Egress
-	case r.Build != nil:
-		n.Policy, err = namedHosts(r.Build.Hosts, r.Build.SiteHosts)
-	case r.Job != nil && len(r.Job.Hosts) > 0:
-		n.Policy, err = namedHosts(r.Job.Hosts, nil)
 	case r.Network == "" || r.Network == skerryv1.NetworkNone:
 	case r.NetworkFilter != nil:
 		n = r.settings.Networks[r.Network]
@@ -81,11 +96,7 @@ func (r *request) network() (n Network, removed bool, err error) {
 		n = r.settings.Networks[r.Network]
 		removed = n.Policy == nil
 	}
-	if r.Instance != nil && n.Policy != nil { // it can live for weeks
-		daily := *n.Policy
-		daily.BytePeriod, n.Policy = 24*time.Hour, &daily
-	}
-	return n, removed, err
+	return n, removed, nil
 }
 
 // namedHosts allows only hosts. Those that are also in site may have private addresses.

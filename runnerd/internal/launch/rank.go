@@ -74,9 +74,6 @@ func freePort() (port uint32, err error) {
 // rankHook gives a rank its host name and variables.
 func rankHook() hook {
 	return hook{apply: func(r *request, p *sandbox.Policy) (err error) {
-		if r.Rank == nil {
-			return nil
-		}
 		p.Hostname = rankName(r.Rank.Index)
 		if len(r.Rank.Hosts) == 0 { // a later daemon creates the container, and the supervisor has the variables
 			return nil

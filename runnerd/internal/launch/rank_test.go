@@ -81,12 +81,12 @@ func TestHostsFile(t *testing.T) {
 	r := &request{Launch: execution.Launch{Rank: twoRanks("")}}
 	for runner, alias := range map[string]string{"n2.example": " n2.example", "2b": " 2b", "node_2": "", "localhost": "", "rank-0": "", "10.0.0.1": "", "7": "", "a\nb": "", "a-": ""} {
 		r.Rank.Hosts[1].Runner = runner
-		if got, err := hostsFile(r); err != nil || !strings.Contains(string(got), "\n192.0.2.1 rank-0 node1\n::ffff:192.0.2.1 rank-0-mapped\n192.0.2.2 rank-1"+alias+"\n") {
+		if got, err := rankHostsFile(r); err != nil || !strings.Contains(string(got), "\n192.0.2.1 rank-0 node1\n::ffff:192.0.2.1 rank-0-mapped\n192.0.2.2 rank-1"+alias+"\n") {
 			t.Errorf("%q: %q, %v", runner, got, err)
 		}
 	}
 	r.Rank.Hosts[1].Address = "fe80::1%x\n192.0.2.9 other"
-	if got, err := hostsFile(r); err == nil {
+	if got, err := rankHostsFile(r); err == nil {
 		t.Errorf("%q", got)
 	}
 }

@@ -16,7 +16,7 @@ const rayTokenVariable = "RAY_AUTH_TOKEN" //nolint:gosec // a variable's name
 func rayTokenHook() hook {
 	file := func(r *request) string { return filepath.Join(r.dir, "token") }
 	return hook{complete: func(_ context.Context, r *request, p *sandbox.Policy) error {
-		if r.Rank == nil || !wantsRayToken(r.Rank.Hosts, p) {
+		if !wantsRayToken(r.Rank.Hosts, p) {
 			return nil
 		}
 		if err := os.MkdirAll(r.dir, 0o700); err != nil {

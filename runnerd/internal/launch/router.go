@@ -11,7 +11,7 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
-// routerHook gives a sandbox DNS, direct connections and its group. It follows networkHook, which releases both.
+// routerHook gives a sandbox DNS and direct connections. It follows networkHook, which releases both.
 func routerHook(c Config) hook {
 	// open gives a member without a policy a session too, which answers its DNS queries.
 	open := func(r *request) error {
@@ -28,32 +28,37 @@ func routerHook(c Config) hook {
 				p.Link = n.Policy.Link()
 			}
 			p.Link.Routed = r.Direct
-			if r.Instance != nil {
-				box := r.Instance.Sandbox
-				p.Link.Member, p.Hostname, p.Hosts = box.Member, box.Hostname, box.Hosts
-			}
 			return open(r)
 		},
 		resume: open,
 	}
 }
 
+// memberHook gives a sandbox its instance's names and its place in a group.
+func memberHook() hook {
+	return hook{apply: func(r *request, p *sandbox.Policy) error {
+		box := r.Instance.Sandbox
+		p.Link.Member, p.Hostname, p.Hosts = box.Member, box.Hostname, box.Hosts
+		return nil
+	}}
+}
+
 // direct reports whether a sandbox has a router. Build steps and jobs name hosts, and have no policy that chooses.
-func (l *Launcher) direct(launch execution.Launch) bool {
-	namesHosts := launch.Build != nil && len(launch.Build.Hosts) > 0 || launch.Job != nil && len(launch.Job.Hosts) > 0
-	return !launch.HostNetwork && (launch.Direct || namesHosts && l.ProxyOnly() == "")
+func (l *Launcher) direct(launch execution.Launch, p plan) bool {
+	return !launch.HostNetwork && (launch.Direct || p.namesHosts && l.ProxyOnly() == "")
 }
 
 // serveRouter connects a supervisor's router to the gateway.
 func (l *Launcher) serveRouter(id string, launch execution.Launch, h *supervisor.Handle) {
-	if !l.direct(launch) || launch.Instance != nil && launch.Instance.ID != id {
+	p := l.planOf(id, launch)
+	if !l.direct(launch, p) || p.sharesRouter {
 		return
 	}
 	l.cfg.Gateway.ServeRouter(id, h.RouterSockets, func() []sandboxnet.Peer {
-		if launch.Instance == nil || l.cfg.Peers == nil {
+		if p.peers == nil {
 			return nil
 		}
-		return l.cfg.Peers(id)
+		return p.peers(id)
 	})
 }
 

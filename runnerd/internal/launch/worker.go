@@ -35,15 +35,19 @@ type Grant struct {
 	ReadOnly []sandbox.Bind
 }
 
-// toolHook mounts runnerd-tools for whatever runs it, and gives a worker its grant.
-func toolHook(program func() string, host *sandbox.Host) hook {
+// toolHook mounts runnerd-tools for whatever runs it.
+func toolHook(program func() string) hook {
 	return hook{apply: func(r *request, p *sandbox.Policy) error {
 		if len(r.Argv) > 0 && r.Argv[0] == toolspec.Program && program() != "" {
 			p.ReadOnly = append(p.ReadOnly, sandbox.Bind{Source: program(), Target: toolspec.Program})
 		}
-		if r.worker == nil {
-			return nil
-		}
+		return nil
+	}}
+}
+
+// grantHook gives a worker its secrets, files and API socket.
+func grantHook(host *sandbox.Host) hook {
+	return hook{apply: func(r *request, p *sandbox.Policy) error {
 		p.Secrets, p.DenyPtrace = r.worker.Secrets, true
 		p.ReadOnly = append(p.ReadOnly, r.worker.ReadOnly...)
 		if r.worker.API != "" {
@@ -57,7 +61,7 @@ func toolHook(program func() string, host *sandbox.Host) hook {
 func (l *Launcher) WorkerSandbox(w Worker) supervised.Sandbox {
 	agent := user{w.UID, w.GID}
 	return workerSandbox{l, &request{Launch: execution.Launch{Argv: w.Argv, Env: w.Env}, id: w.ID, settings: l.cfg.Settings(), files: w.Files, dir: w.Dir,
-		agent: agent, owner: agent, worker: &w}}
+		agent: agent, owner: agent, worker: &w, plan: l.workerPlan()}}
 }
 
 type workerSandbox struct {
