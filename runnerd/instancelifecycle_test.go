@@ -120,7 +120,7 @@ func TestInstanceRefusalsKeepTheirCause(t *testing.T) {
 	t.Parallel()
 	h := newInstanceHost(t)
 	for _, c := range []struct{ user, cwd, want string }{{"nobody-here", "", "/etc/passwd"}, {"", "/the instance stopped", `"/the instance stopped"`}} {
-		if v := h.ended(h.submit(c.user, c.cwd, "true")).Verdict; v.Kind != skerryv1.VerdictStartFailed || v.Reason != "" || !strings.Contains(v.Detail, c.want) {
+		if v := h.ended(h.submit(c.user, c.cwd, "true")).Verdict; v.Kind != skerryv1.VerdictStartFailed || v.Reason != "" || v.UnknownUser != c.user || !strings.Contains(v.Detail, c.want) {
 			t.Errorf("%+v: %v", c, v)
 		}
 	}

@@ -44,9 +44,12 @@ func TestAStartFailureKeepsItsCause(t *testing.T) {
 		{What: "there is no user x", Cause: exitcause.Other}: exitcause.Other,
 		{What: "there is no user x"}:                         exitcause.BadUser, // a released init
 		{What: "there is no user x", Errno: syscall.ENOENT}:  exitcause.Other,
+
+		{What: "reworded", Cause: exitcause.BadUser, Unknown: exitcause.UnknownAccount{User: "ann"}}:        exitcause.BadUser,
+		{What: "reworded", Cause: exitcause.BadUser, Unknown: exitcause.UnknownAccount{Group: "a \"b\x00"}}: exitcause.BadUser,
 	} {
 		got, ok := wire.ParseStartFailure(sent.Encode())
-		if !ok || got.Error() != sent.Error() || exitcause.Of(fmt.Errorf("wrapped: %w", got)) != want {
+		if !ok || got.Unknown != sent.Unknown || got.Error() != sent.Error() || exitcause.Of(fmt.Errorf("wrapped: %w", got)) != want {
 			t.Errorf("sent %#v, got %#v", sent, got)
 		}
 	}

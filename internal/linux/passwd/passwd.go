@@ -24,6 +24,19 @@ type Account struct {
 	Groups     []uint32
 }
 
+// UnknownError reports a user or a group that has no entry.
+type UnknownError struct {
+	User, Group string
+	remedy      string
+}
+
+func (e *UnknownError) Error() string {
+	if e.User != "" {
+		return fmt.Sprintf("there is no user %.64q in /etc/passwd; %s", e.User, e.remedy)
+	}
+	return fmt.Sprintf("there is no group %.64q in /etc/group; %s", e.Group, e.remedy)
+}
+
 // LookUp resolves USER or USER:GROUP as Docker does: a number needs no entry.
 // An empty spec is the process's own user.
 func LookUp(spec string) (Account, error) {
@@ -39,7 +52,7 @@ func lookUpUser(spec, passwd, groups string) (Account, error) {
 	}
 	entry, id, found := FindEntry(passwd, user)
 	if !found {
-		return a, fmt.Errorf("there is no user %.64q in /etc/passwd; create it with useradd as root, or use a number up to %d", user, highestID())
+		return a, &UnknownError{User: user, remedy: fmt.Sprint("create it with useradd as root, or use a number up to ", highestID())}
 	}
 	if a.UID = id; len(entry) >= 6 {
 		a.Name, a.Home = entry[0], cmp.Or(entry[5], "/")
@@ -50,7 +63,7 @@ func lookUpUser(spec, passwd, groups string) (Account, error) {
 	}
 	if group != "" {
 		if _, a.GID, found = FindEntry(groups, group); !found {
-			return a, fmt.Errorf("there is no group %.64q in /etc/group; create it with groupadd as root, or use a number up to %d", group, highestID())
+			return a, &UnknownError{Group: group, remedy: fmt.Sprint("create it with groupadd as root, or use a number up to ", highestID())}
 		}
 	}
 	a.Groups = []uint32{a.GID}
@@ -76,7 +89,7 @@ func (a *Account) AddGroups(names []string) error {
 	for _, name := range names {
 		entry, gid, found := FindEntry(groups, name)
 		if _, err := strconv.ParseUint(name, 10, 31); err != nil && !found && entry == nil {
-			return fmt.Errorf("there is no group %.64q in /etc/group; add the group by its number", name)
+			return &UnknownError{Group: name, remedy: "add the group by its number"}
 		}
 		if found && gid != userns.Size && !slices.Contains(a.Groups, gid) {
 			a.Groups = append(a.Groups, gid)

@@ -21,6 +21,7 @@ var reasons = map[exitcause.Cause]string{exitcause.InstanceStopped: problem.Inst
 // Outcome maps the supervisor's exit to the state and verdict of the record.
 func Outcome(exit supervisor.Exit) (string, *skerryv1.Verdict) {
 	v := &skerryv1.Verdict{Kind: string(exit.Kind), Reason: reasons[exit.Cause], Signal: exit.Signal, Detail: Detail(exit), Limit: exit.Limit, LeftoverProcesses: exit.LeftoverProcesses}
+	v.UnknownUser, v.UnknownGroup = exit.Unknown.User, exit.Unknown.Group
 	if exit.Code != nil {
 		code := int32(*exit.Code)
 		v.ExitCode = &code

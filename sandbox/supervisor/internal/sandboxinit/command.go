@@ -137,7 +137,11 @@ func mergeEnv(lists ...[]string) (env []string, search string) {
 
 // refusal is a failure whose text is complete without an error number.
 func refusal(cause exitcause.Cause, err error) error {
-	return &wire.StartFailure{What: err.Error(), Cause: cause}
+	f := &wire.StartFailure{What: err.Error(), Cause: cause}
+	if unknown, ok := errors.AsType[*passwd.UnknownError](err); ok {
+		f.Unknown = exitcause.UnknownAccount{User: unknown.User, Group: unknown.Group}
+	}
+	return f
 }
 
 // explain replaces the failures that a command's own settings caused.

@@ -25,6 +25,7 @@ type outcome struct {
 	full     *diskquota.Over // the file system's own quota is used up
 	// stopCause refines cause, and brokenCause refines broken.
 	stopCause, brokenCause exitcause.Cause
+	unknown                exitcause.UnknownAccount
 }
 
 // cutOff makes the end of the command's instance the cause, and reports whether it did.
@@ -40,7 +41,7 @@ func (o *outcome) cutOff(reason string) bool {
 // startFailed records init's report.
 func (o *outcome) startFailed(f wire.StartFailure) {
 	if f.Errno == 0 {
-		o.broken, o.brokenCause = f.What, f.Cause
+		o.broken, o.brokenCause, o.unknown = f.What, f.Cause, f.Unknown
 		return
 	}
 	o.failure = &f
@@ -55,7 +56,7 @@ func (o outcome) verdict() wire.Exit {
 	case o.failure != nil:
 		return failedStart(o.failure)
 	case o.broken != "":
-		return wire.Exit{Kind: wire.KindStartFailed, Detail: o.broken, Cause: o.brokenCause}
+		return wire.Exit{Kind: wire.KindStartFailed, Detail: o.broken, Cause: o.brokenCause, Unknown: o.unknown}
 	case o.end == nil && o.oomKills > 0:
 		return oomKilled(o.oomKills)
 	case o.end == nil:

@@ -76,6 +76,8 @@ type StartFailure struct {
 	What  string
 	// Cause is set for a refusal, which has no Errno. It follows the text, after a NUL.
 	Cause exitcause.Cause
+	// Unknown, if set, is sent between the text and the cause, as two quoted names after a NUL.
+	Unknown exitcause.UnknownAccount
 }
 
 // ExitCause serves exitcause.Of.
@@ -91,12 +93,15 @@ func (f StartFailure) Error() string {
 func (f StartFailure) Encode() []byte {
 	b := append(make([]byte, 0, 64), MsgFail)
 	b = binary.LittleEndian.AppendUint32(b, uint32(f.Errno))
-	b = append(b, f.What[:min(len(f.What), MaxControlMsg-8-len(f.Cause))]...)
-	if f.Cause == "" {
-		return b
+	var tail []byte
+	if f.Unknown != (exitcause.UnknownAccount{}) {
+		tail = fmt.Appendf(tail, "\x00%.64q %.64q", f.Unknown.User, f.Unknown.Group)
 	}
-	b = append(b, 0)
-	return append(b, f.Cause...)
+	if f.Cause != "" {
+		tail = fmt.Appendf(tail, "\x00%s", f.Cause)
+	}
+	b = append(b, f.What[:min(len(f.What), MaxControlMsg-8-len(tail))]...)
+	return append(b, tail...)
 }
 
 func ParseStartFailure(b []byte) (StartFailure, bool) {
@@ -111,6 +116,12 @@ func ParseStartFailure(b []byte) (StartFailure, bool) {
 		f.What, f.Cause = f.What[:i], exitcause.Cause(f.What[i+1:])
 	} else {
 		f.Cause, _ = exitcause.OfReleased(string(KindStartFailed), f.What)
+	}
+	if text, names, ok := strings.Cut(f.What, "\x00"); ok {
+		var unknown exitcause.UnknownAccount
+		if _, err := fmt.Sscanf(names, "%q %q", &unknown.User, &unknown.Group); err == nil {
+			f.What, f.Unknown = text, unknown
+		}
 	}
 	return f, true
 }

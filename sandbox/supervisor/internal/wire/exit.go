@@ -46,6 +46,8 @@ type Exit struct {
 	LeftoverProcesses uint32 `json:"leftoverProcesses,omitempty"`
 	// Cause refines Kind. Only the file of a released shim lacks it.
 	Cause exitcause.Cause `json:"cause,omitempty"`
+	// Unknown is set if the command did not start because its user or group does not exist.
+	Unknown exitcause.UnknownAccount `json:"unknown,omitzero"`
 	// CancelReason is the part of Detail that the cancellation gave.
 	CancelReason string `json:"cancelReason,omitempty"`
 	// Main is set for an instance that had a main process.

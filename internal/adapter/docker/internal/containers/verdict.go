@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/pkg/stdcopy"
 
 	"skerry.internal/internal/adapter/docker/internal/streams"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/internal/linux/linuxsignal"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -38,17 +39,24 @@ func report(v *skerryv1.Verdict, program string, out *streams.Output) (int, erro
 
 // execFailure has Docker's exact words, by which Inspect chooses its exception.
 func execFailure(v *skerryv1.Verdict, program string) string {
-	for kind, file := range map[string]string{"user": "passwd", "group": "group"} {
-		var name string
-		if _, err := fmt.Sscanf(v.Detail, "there is no "+kind+" %q", &name); err == nil {
-			return fmt.Sprintf("unable to find %s %s: no matching entries in %s file", kind, name, file)
-		}
+	switch unknown := unknownAccount(v); {
+	case unknown.User != "":
+		return fmt.Sprintf("unable to find user %s: no matching entries in passwd file", unknown.User)
+	case unknown.Group != "":
+		return fmt.Sprintf("unable to find group %s: no matching entries in group file", unknown.Group)
 	}
 	cause := v.Detail
 	if v.GetExitCode() == codeNotFound {
 		cause = fmt.Sprintf("exec: %q: executable file not found in $PATH", program)
 	}
 	return "OCI runtime exec failed: exec failed: unable to start container process: " + cause
+}
+
+func unknownAccount(v *skerryv1.Verdict) exitcause.UnknownAccount {
+	if v.UnknownUser == "" && v.UnknownGroup == "" {
+		return exitcause.UnknownAccountOfReleased(v.Detail)
+	}
+	return exitcause.UnknownAccount{User: v.UnknownUser, Group: v.UnknownGroup}
 }
 
 // startFailure has the words from which Docker's CLI derives its exit code.
