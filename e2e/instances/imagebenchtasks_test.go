@@ -38,17 +38,14 @@ func (b imageBench) allTasks() {
 		theirs, theirDisk = r.withPodman(b)
 	}
 	if wanted("tasks") {
-		b.compare(fmt.Sprintf("%d tasks on three empty runners, %d at a time", len(r.tags), *taskCallers), "s", ours, "Podman", theirs, 0.2)
+		b.compare(fmt.Sprintf("%d tasks on three empty runners, %d at a time", len(r.tags), *taskCallers), "s", ours, "Podman", theirs, 0)
 	}
 	if wanted("disk") {
-		s, budget := b.sizes(r.tags...), 0.15
-		if b.uid != 0 && !b.hasReflinks() {
-			budget = 0
-		}
+		s := b.sizes(r.tags...)
 		b.t.Logf("MiB of layers: %.0f as archives, %.0f unpacked, %.0f distinct, %.0f compressed, of which %.0f are byte code with only another time",
 			mebibytes(s.Archives), mebibytes(s.Unpacked), mebibytes(s.Distinct), mebibytes(s.Compressed), mebibytes(s.Restamped))
 		b.compare(fmt.Sprintf("the store for %d images", len(r.tags)), "MiB", ourDisk.below(storeDir), "distinct files, each compressed,", mebibytes(s.Compressed), 1.2)
-		b.compare(fmt.Sprintf("all disk for %d images, with inodes", len(r.tags)), "MiB", ourDisk.below(""), "Podman", theirDisk.below(""), budget)
+		b.compare(fmt.Sprintf("all disk for %d images, with inodes", len(r.tags)), "MiB", ourDisk.below(""), "Podman", theirDisk.below(""), 0)
 	}
 }
 

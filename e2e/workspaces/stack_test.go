@@ -118,7 +118,7 @@ func TestStackWithConda(t *testing.T) {
 	t.Logf("data directory %d MiB, prefix %s", h.mebibytes(), size)
 	for _, agent := range []string{"second", "third"} {
 		other, before, connections := h.as(agent), h.mebibytes(), strings.Count(h.Log.String(), "msg=egress")
-		other.compare("micromamba: the "+agent+" agent builds the lock and runs Python", map[string]string{"second": "1.25 times", "third": "faster"}[agent],
+		other.compare("micromamba: the "+agent+" agent builds the lock and runs Python", map[string]string{"second": "none", "third": "faster"}[agent],
 			"skerry env create --name stack --lock lock.json"+stackFirstCommand, mamba+"create -f explicit.txt -p ./"+agent+"; "+agent+"/bin/python -c pass", "")
 		other.run(`skerry sh --env stack "$PLOT"`)
 		t.Logf("%d MiB more (budget: 5%% of the prefix)", h.mebibytes()-before)

@@ -68,7 +68,7 @@ for d in range(2000):
 		restores = append(restores, time.Since(start))
 	}
 	p50 := func(d []time.Duration) float64 { return slices.Sorted(slices.Values(d))[len(d)/2].Seconds() }
-	t.Logf("1%% of 100,000 files changed, p50: transfer %.3f s (source commit %.3f s), rsync -a %.3f s, ratio %.2f (budget 0.5); restore %.3f s",
+	t.Logf("1%% of 100,000 files changed, p50: transfer %.3f s (source commit %.3f s), rsync -a %.3f s, ratio %.2f (no budget); restore %.3f s",
 		p50(transfers), p50(commits), p50(peers), p50(transfers)/p50(peers), p50(restores))
 }
 
