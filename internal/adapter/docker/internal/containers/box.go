@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -51,6 +52,8 @@ type record struct {
 	Ending bool
 	// Stopping says that a client has asked for that end.
 	Stopping bool
+	// Signaled says that a client has sent this run its stop signal, so no restart follows.
+	Signaled bool
 	// Uncopied is the run's own outcome while that copy has failed and can be repeated.
 	Uncopied *outcome
 
@@ -68,6 +71,8 @@ type record struct {
 	ends, attached int
 	// previousCode is the exit code of the run before this one.
 	previousCode int
+	// quickRestarts counts the restarts since a manual start or a run of stableRun.
+	quickRestarts int
 	// restarting is set during docker restart, which does not remove the container.
 	restarting, removed bool
 }
@@ -77,6 +82,8 @@ func (r *record) live() bool {
 }
 
 func (r *record) argv() []string { return slices.Concat(r.Config.Entrypoint, r.Config.Cmd) }
+
+func (r *record) stopSignal() string { return cmp.Or(r.Config.StopSignal, "TERM") }
 
 func (r *record) lastRun() string { return r.Runs[len(r.Runs)-1] }
 

@@ -35,6 +35,9 @@ func start(b *box, w http.ResponseWriter, _ *http.Request) error {
 // stopAsAsked continues if the client leaves, as Docker does.
 func stopAsAsked(b *box, r *http.Request) (bool, error) {
 	req := &skerryv1.StopInstanceRequest{Signal: r.URL.Query().Get("signal")}
+	if req.Signal != "" && linuxsignal.Number(req.Signal) == 0 {
+		return false, invalid("invalid signal: %.64s", req.Signal)
+	}
 	if text := r.URL.Query().Get("t"); text != "" {
 		seconds, err := strconv.Atoi(text)
 		if err != nil {
@@ -88,6 +91,9 @@ func kill(b *box, w http.ResponseWriter, r *http.Request) (err error) {
 			return now.notRunning()
 		}
 	default: // a repetition would send it twice
+		if number == linuxsignal.Number(now.stopSignal()) {
+			b.note(func(r *record) { r.Signaled = true })
+		}
 		b.event(events.ActionKill, "signal", strconv.Itoa(number))
 		_, err = b.t.cfg.API.Instances.StopInstance(r.Context(), connect.NewRequest(&skerryv1.StopInstanceRequest{InstanceId: now.Instance, Signal: name, OnlySignal: true}))
 	}

@@ -16,12 +16,18 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/hostmounts"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/base/retry"
 	"skerry.internal/internal/linux/linuxsignal"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // Docker's exit codes for a container that did not start, and for one whose end nobody saw.
 const codeNotStarted, codeLost = 128, 255
+
+// restartBackoff is Docker's. A run that lasts for stableRun resets it.
+var restartBackoff = retry.Backoff{First: 100 * time.Millisecond, Max: time.Minute}
+
+const stableRun = 10 * time.Second
 
 // lifecycle changes a container's state.
 type lifecycle struct{ b *box }
@@ -40,7 +46,12 @@ func (l lifecycle) start(from ...container.ContainerState) (started bool, err er
 	}
 	ctx, cancel := context.WithCancel(b.t.ctx)
 	defer cancel()
-	b.update(func(r *record) { b.abort, r.Stopping = cancel, false })
+	b.update(func(r *record) {
+		b.abort, r.Stopping, r.Signaled = cancel, false, false
+		if r.Status != container.StateRestarting {
+			r.Restarts, r.quickRestarts = 0, 0
+		}
+	})
 	err = l.conclude(l.launch(ctx, r))
 	return err == nil, err
 }
@@ -210,9 +221,13 @@ func (l lifecycle) finish() {
 	b.event(events.ActionDie, "exitCode", strconv.Itoa(b.get().ExitCode))
 	b.note(func(r *record) {
 		r.Ending, r.Status, r.Ports = false, container.StateExited, nil
+		if r.Finished.Sub(r.Started) >= stableRun {
+			r.quickRestarts = 0
+		}
 		if r.shouldRestart() {
 			r.Status = container.StateRestarting
 			r.Restarts++
+			r.quickRestarts++
 		}
 		r.ends++
 	})
@@ -221,7 +236,7 @@ func (l lifecycle) finish() {
 
 func (r *record) shouldRestart() bool {
 	p := r.HostConfig.RestartPolicy
-	if r.Stopping || r.Error != "" || p.IsNone() {
+	if r.Stopping || r.Signaled || r.Error != "" || p.IsNone() {
 		return false
 	}
 	return !p.IsOnFailure() || r.ExitCode != 0 && (p.MaximumRetryCount == 0 || r.Restarts < p.MaximumRetryCount)
@@ -234,10 +249,7 @@ func (l lifecycle) afterEnd() {
 		l.autoRemove()
 		return
 	}
-	delay := 100 * time.Millisecond
-	if r.Finished.Sub(r.Started) < 10*time.Second {
-		delay <<= min(r.Restarts-1, 9)
-	}
+	delay := restartBackoff.Delay(max(r.quickRestarts, 1)) // a new listener has counted none
 	time.AfterFunc(delay, func() {
 		if _, err := l.start(container.StateRestarting); err != nil && !l.b.get().removed {
 			l.b.warn("container not restarted", err)
@@ -277,7 +289,7 @@ func (l lifecycle) stop(ctx context.Context, req *skerryv1.StopInstanceRequest) 
 	}
 	if !r.Ending {
 		req.InstanceId = r.Instance
-		b.event(events.ActionKill, "signal", strconv.Itoa(linuxsignal.Number(cmp.Or(req.Signal, r.Config.StopSignal, "TERM"))))
+		b.event(events.ActionKill, "signal", strconv.Itoa(linuxsignal.Number(cmp.Or(req.Signal, r.stopSignal()))))
 		if _, err := protocol.Call(ctx, b.t.cfg.API.Instances.StopInstance, req); err != nil && !hasEnded(err) {
 			return false, err
 		}

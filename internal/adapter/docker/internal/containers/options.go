@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
@@ -49,6 +50,9 @@ func (d *draft) checkOptions() error {
 		if option.set {
 			return protocol.Unsupported(option.name, option.remedy)
 		}
+	}
+	if err := container.ValidateRestartPolicy(h.RestartPolicy); err != nil {
+		return invalid("%.300v", err)
 	}
 	if h.AutoRemove && !h.RestartPolicy.IsNone() {
 		return invalid("AutoRemove conflicts with a restart policy; leave one out")
