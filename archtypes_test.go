@@ -45,6 +45,12 @@ func (h typeIndex) addFile(pkg string, file *ast.File) {
 			case *ast.InterfaceType:
 				fields = typ.Methods.List
 			}
+			// A struct whose only field points to another type is a view of that type's state.
+			if len(fields) == 1 {
+				if to, ok := fields[0].Type.(*ast.StarExpr); ok && strings.HasPrefix(resolve(to), pkg+".") {
+					h.add(resolve(to), nil, []string{resolve(spec.Name)})
+				}
+			}
 			for _, field := range fields {
 				if field.Names == nil {
 					h.add(resolve(spec.Name), nil, []string{resolve(field.Type)})
@@ -57,7 +63,7 @@ func (h typeIndex) addFile(pkg string, file *ast.File) {
 	})
 }
 
-// methods counts a type's methods, with those of the types that it embeds.
+// methods counts a type's methods, with those of the types that it embeds and of its wrappers.
 func (h typeIndex) methods(typ string, visited map[string]bool) int {
 	if h[typ] == nil || visited[typ] {
 		return 0
@@ -95,7 +101,7 @@ func TestCoordinatorTypesStaySmall(t *testing.T) {
 	for typ := range all {
 		limited := strings.HasPrefix(typ, module+"coordinator.") || strings.HasPrefix(typ, module+"coordinator/internal/")
 		if n := all.methods(typ, map[string]bool{}); limited && n > 30 {
-			t.Errorf("%s has %d methods, including embedded ones; split it to stay within 30", typ, n)
+			t.Errorf("%s has %d methods, including embedded types and wrappers; split it to stay within 30", typ, n)
 		}
 	}
 }
@@ -124,7 +130,7 @@ func TestRunnerTypesStaySmall(t *testing.T) {
 	}
 	for typ := range all {
 		if n, most := all.methods(typ, map[string]bool{}), cmp.Or(largeRunnerTypes[strings.TrimPrefix(typ, module)], 45); n > most {
-			t.Errorf("%s has %d methods, including embedded ones; split it to stay within %d", typ, n, most)
+			t.Errorf("%s has %d methods, including embedded types and wrappers; split it to stay within %d", typ, n, most)
 		}
 	}
 }

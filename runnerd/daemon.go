@@ -41,6 +41,7 @@ import (
 	"skerry.internal/runnerd/internal/launch"
 	"skerry.internal/runnerd/internal/owner"
 	"skerry.internal/runnerd/internal/rankcopy"
+	"skerry.internal/runnerd/internal/services"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/outputs"
@@ -73,26 +74,27 @@ type Deps struct {
 // Daemon is one runner. Its owner calls Run and then Close.
 type Daemon struct {
 	// cfg is the configuration at startup, and settings has the reloadable keys.
-	cfg        Config
-	settings   atomic.Pointer[settings]
-	deps       Deps
-	store      *cas.Store
-	journal    *journal.Journal
-	keeper     *upkeep.Keeper
-	damage     *damage.Monitor
-	cache      *reapi.Server // nil: not served
-	launcher   *launch.Launcher
-	shim       string
-	host       *sandbox.Host
-	images     *images.Allowlist
-	imageStore *imagestore.Store
-	instances  *instances.Manager
-	gateway    *egress.Gateway
-	accounts   launch.Accounts
-	devices    *devices.Devices   // nil: the host has none
-	workloads  *devices.Workloads // nil: the host has no devices
-	engine     *execution.Engine
-	workspaces *workspace.Manager
+	cfg          Config
+	settings     atomic.Pointer[settings]
+	deps         Deps
+	store        *cas.Store
+	journal      *journal.Journal
+	keeper       *upkeep.Keeper
+	damage       *damage.Monitor
+	cache        *reapi.Server // nil: not served
+	launcher     *launch.Launcher
+	shim         string
+	host         *sandbox.Host
+	images       *images.Allowlist
+	imageStore   *imagestore.Store
+	instances    *instances.Manager
+	stopServices func()
+	gateway      *egress.Gateway
+	accounts     launch.Accounts
+	devices      *devices.Devices   // nil: the host has none
+	workloads    *devices.Workloads // nil: the host has no devices
+	engine       *execution.Engine
+	workspaces   *workspace.Manager
 	// revisions are the workspaces in which environments are built.
 	revisions    *workspace.Manager
 	rankCopies   *rankcopy.Copies
@@ -333,6 +335,7 @@ func (d *Daemon) recover(ctx context.Context) error {
 		return err
 	}
 	d.instances = instances.New(instanceConfig(d))
+	d.stopServices = services.Start(d.instances, services.Engine{Engine: d.engine, Journal: d.journal}, d.deps.Logger)
 	d.engine.Instances.Instances = d.instances
 	resumeInstances, err := d.instances.Recover(ctx, recorded)
 	if err == nil {
@@ -362,6 +365,7 @@ func (d *Daemon) Close() error {
 	}
 	if d.instances != nil {
 		d.instances.Close()
+		d.stopServices()
 	}
 	if d.environments != nil {
 		d.environments.Close()

@@ -46,7 +46,7 @@ func (d *Daemon) watchDisk(results *outputs.Store) *diskuse.Service {
 	low := func(ctx context.Context) bool { return lowOnSpace(ctx, d.keeper) }
 	d.diskTasks.Go(func() { d.rankCopies.FreeSpace(ctx, low) })
 	d.diskTasks.Go(func() {
-		d.instances.NamedVolumes().EvictCaches(ctx, func(idle time.Duration) bool {
+		d.instances.Volumes().EvictCaches(ctx, func(idle time.Duration) bool {
 			after := d.settings.Load().images.EvictAfter
 			return after > 0 && idle > after || low(ctx)
 		})

@@ -12,7 +12,9 @@ import (
 	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/instancefiles"
 	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/services"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -25,7 +27,9 @@ func TestI2InstanceTransitions(t *testing.T) {
 	request := map[string]func() error{
 		running: func() error { return instances.Resume{}.Apply(t.Context(), h.instance()) },
 		paused:  func() error { return h.instance().Pause(t.Context()) },
-		stopped: func() error { return h.instance().Stop(t.Context(), &skerryv1.StopInstanceRequest{Reason: "enough"}) },
+		stopped: func() error {
+			return services.Stop(t.Context(), h.engine.Runtime.Executions, h.instance(), &skerryv1.StopInstanceRequest{Reason: "enough"})
+		},
 	}
 	state, server, marks := running, "", ""
 	for _, restart := range []bool{false, true} {
@@ -124,8 +128,8 @@ func TestInstanceRefusalsKeepTheirCause(t *testing.T) {
 			t.Errorf("%+v: %v", c, v)
 		}
 	}
-	_, err := h.instance().Files(t.Context(), instances.FileCall{Request: instancefs.Request{Op: instancefs.Stat, Path: "/"}, User: "nobody-here",
-		Receive: func(io.Reader) error { return nil }})
+	_, err := instancefiles.Call{Request: instancefs.Request{Op: instancefs.Stat, Path: "/"}, User: "nobody-here",
+		Receive: func(io.Reader) error { return nil }}.Run(t.Context(), h.instance())
 	if p, ok := errors.AsType[*problem.Error](err); !ok || p.Field != "user" {
 		t.Errorf("a file call as an unknown user: %v", err)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/internal/api/rootmode"
+	"skerry.internal/runnerd/internal/instancehost"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/sandbox"
@@ -53,10 +54,16 @@ func (i Instances) reserve() int {
 
 // instanceConfig needs the engine, the launcher and the image store.
 func instanceConfig(d *Daemon) instances.Config {
-	workspaces := d.workspaceConfig()
-	return instances.Config{Dir: filepath.Join(d.cfg.DataDir, "instances"), Shim: d.shim, Records: journal.Instances{Journal: d.journal},
-		Images: d.imageStore, Launcher: d.launcher, Runtime: d.engine.Runtime, ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits,
-		VolumeDir: filepath.Join(d.cfg.DataDir, "named-volumes"), Submit: d.engine.Submit, Log: d.deps.Logger, Metrics: d.deps.Metrics,
+	workspaces, shared, log := d.workspaceConfig(), d.engine.Runtime, d.deps.Logger
+	dir := filepath.Join(d.cfg.DataDir, "instances")
+	return instances.Config{Dir: dir, VolumeDir: filepath.Join(d.cfg.DataDir, "named-volumes"), Shim: d.shim,
+		Open: shared.Open, Executions: shared.Executions, IDs: shared.IDs, Workspaces: shared.Workspaces, Admit: shared.Admit,
+		Records: journal.Instances{Journal: d.journal}, Journal: d.journal, Images: d.imageStore, Launcher: d.launcher,
+		ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits, Log: log, Metrics: d.deps.Metrics,
+		Roots:      instancehost.Roots{Images: d.imageStore, Launcher: d.launcher, Shim: d.shim, Log: log},
+		Volumes:    instancehost.Volumes{Images: d.imageStore},
+		Disk:       instancehost.Disk{Dir: dir},
+		NewSandbox: instancehost.Sandboxes{Launcher: d.launcher, Shims: shared.Shims, Log: log}.New,
 		Limits: func() instances.Limits {
 			s := d.settings.Load()
 			return instances.Limits{Max: s.Instances.Max, Reserve: s.Instances.reserve(), Bytes: int64(s.Instances.Disk), Entries: int64(s.Limits.WorkspaceEntries),

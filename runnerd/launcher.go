@@ -55,7 +55,7 @@ func (d *Daemon) openLauncher() error {
 		Settings: func() launch.Settings { return d.settings.Load().launch }, Prefixes: func() *environments.Prefixes { return d.prefixes },
 		BuildLimits: sandbox.Limits{CPUs: build.CPUs, MemoryBytes: int64(build.Memory)}, Accounts: d.accounts,
 		Binds: binds.New(filepath.Join(d.cfg.DataDir, "bind-users.json")),
-		Peers: func(instance string) []sandboxnet.Peer { return d.instances.Peers(instance) },
+		Peers: func(instance string) []sandboxnet.Peer { return d.instances.Groups().Peers(instance) },
 		Host:  d.host, CPUs: cpus, Images: d.images, ImageStore: d.imageStore, Gateway: d.gateway, Devices: d.devices, Log: d.deps.Logger})
 	return nil
 }

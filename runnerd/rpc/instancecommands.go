@@ -9,7 +9,6 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/api/resources"
-	"skerry.internal/internal/api/rootmode"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -48,7 +47,7 @@ func checkInstanceOptions(o *skerryv1.RunOptions, script string) error {
 
 // checkInstanceNetwork keeps a token from using a policy through an instance that another token started.
 func (s *submitter) checkInstanceNetwork(h http.Header, x *instances.Instance) error {
-	name := x.Network()
+	name := x.Record().Launch.Network
 	if _, err := s.network(h, name); err != nil {
 		return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "use a token that may use that policy, or start another instance",
 			"the instance has the network policy %q, which the runner does not offer to your token", name)
@@ -82,7 +81,6 @@ func (s *submitter) useInstance(ctx context.Context, h http.Header, o *skerryv1.
 	if err != nil {
 		return nil, err
 	}
-	l.Instance.OneID = x.Status().RootMode == rootmode.Single
 	command.Instance, command.User, command.Concurrent, command.Network = o.Instance, l.Instance.User, true, l.Network
 	command.Cpus, command.MemoryBytes, command.ShmBytes = r.CPUs, uint64(r.Memory), uint64(r.Shm)
 	return w, nil

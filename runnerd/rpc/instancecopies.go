@@ -13,7 +13,7 @@ import (
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instancefiles"
 )
 
 func (s instanceFiles) readCopy(ctx context.Context, h http.Header, q *skerryv1.DownloadInstanceFileRequest, out io.Writer) error {
@@ -21,9 +21,8 @@ func (s instanceFiles) readCopy(ctx context.Context, h http.Header, q *skerryv1.
 	if err != nil {
 		return err
 	}
-	copies := instances.Copies{Of: x}
 	if len(q.Copy.Paths) == 0 {
-		identity, err := copies.Identify(ctx, q.Copy.Volume)
+		identity, err := x.Mounts().IdentifyCopy(ctx, q.Copy.Volume)
 		if err != nil {
 			return err
 		}
@@ -43,7 +42,7 @@ func (s instanceFiles) readCopy(ctx context.Context, h http.Header, q *skerryv1.
 	if q.Copy.Content {
 		op = layer.FetchCopy
 	}
-	return copies.Access(ctx, q.Copy.Volume, op, &names, out)
+	return instancefiles.AccessCopy(ctx, x, q.Copy.Volume, op, &names, out)
 }
 
 func (s instanceFiles) writeCopy(ctx context.Context, h http.Header, q *skerryv1.WriteInstanceFileRequest, next func() ([]byte, error)) (uint64, error) {
@@ -57,7 +56,7 @@ func (s instanceFiles) writeCopy(ctx context.Context, h http.Header, q *skerryv1
 	in := &copyUpload{rest: q.Data, next: next, admit: func() error {
 		return s.submitter.engine.Instances.Admit(ctx, nil, h.Get(skerryv1.HeaderAgent))
 	}}
-	err = instances.Copies{Of: x}.Access(ctx, q.Copy, layer.ApplyCopy, in, nil)
+	err = instancefiles.AccessCopy(ctx, x, q.Copy, layer.ApplyCopy, in, nil)
 	return in.size, err
 }
 

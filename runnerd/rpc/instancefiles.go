@@ -18,7 +18,7 @@ import (
 	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instancefiles"
 )
 
 // Limits of the messages of InstanceFileService.
@@ -39,7 +39,7 @@ type instancePath interface {
 }
 
 // call returns the absolute path.
-func (s instanceFiles) call(ctx context.Context, h http.Header, q instancePath, writes bool, call instances.FileCall) (string, error) {
+func (s instanceFiles) call(ctx context.Context, h http.Header, q instancePath, writes bool, call instancefiles.Call) (string, error) {
 	if q.GetPath() == "" && call.Op != instancefs.ReadWatch && call.Op != instancefs.EndWatch {
 		return "", problem.Invalid("path", "name a file or directory, such as /tmp", "is empty")
 	}
@@ -59,7 +59,7 @@ func (s instanceFiles) call(ctx context.Context, h http.Header, q instancePath, 
 	}
 	call.Path, call.User, call.Give = q.GetPath(), q.GetUser(), writes && q.GetAsRoot()
 	call.AsRoot = q.GetAsRoot() || !writes && call.User == "" && hasRoot
-	return x.Files(ctx, call)
+	return call.Run(ctx, x)
 }
 
 // ListInstanceFiles implements InstanceFileService.
@@ -73,7 +73,7 @@ func (s instanceFiles) ListInstanceFiles(ctx context.Context, req *connect.Reque
 		op.Op = instancefs.Stat
 	}
 	out := &skerryv1.ListInstanceFilesResponse{}
-	_, err = s.call(ctx, req.Header(), req.Msg, false, instances.FileCall{Request: op, Receive: func(r io.Reader) error { return readListing(r, limit, out) }})
+	_, err = s.call(ctx, req.Header(), req.Msg, false, instancefiles.Call{Request: op, Receive: func(r io.Reader) error { return readListing(r, limit, out) }})
 	return answer(out, err)
 }
 
@@ -90,7 +90,7 @@ func (s instanceFiles) ChangeInstanceFile(ctx context.Context, req *connect.Requ
 		return nil, err
 	}
 	out := &skerryv1.ChangeInstanceFileResponse{}
-	_, err := s.call(ctx, req.Header(), q, true, instances.FileCall{Request: instancefs.Request{Op: q.Action, Destination: q.Destination}, Receive: func(r io.Reader) error {
+	_, err := s.call(ctx, req.Header(), q, true, instancefiles.Call{Request: instancefs.Request{Op: q.Action, Destination: q.Destination}, Receive: func(r io.Reader) error {
 		return readLines(r, func(f *instancefs.File) { out.File = instanceFile(f) })
 	}})
 	return answer(out, err)
@@ -118,7 +118,7 @@ func (s instanceFiles) WatchInstanceFiles(ctx context.Context, req *connect.Requ
 		op.Op = instancefs.EndWatch
 	}
 	out := &skerryv1.WatchInstanceFilesResponse{WatchId: op.Watch}
-	_, err = s.call(ctx, req.Header(), q, false, instances.FileCall{Request: op, Receive: func(r io.Reader) error { return readEvents(r, out) }})
+	_, err = s.call(ctx, req.Header(), q, false, instancefiles.Call{Request: op, Receive: func(r io.Reader) error { return readEvents(r, out) }})
 	return answer(out, err)
 }
 
@@ -134,7 +134,7 @@ func (s instanceFiles) DownloadInstanceFile(ctx context.Context, req *connect.Re
 			return problem.Invalid("archive", "leave out offset and length", "is set together with a range")
 		}
 	}
-	_, err := s.call(ctx, req.Header(), q, false, instances.FileCall{Request: op, Receive: func(r io.Reader) error {
+	_, err := s.call(ctx, req.Header(), q, false, instancefiles.Call{Request: op, Receive: func(r io.Reader) error {
 		for buf := make([]byte, instanceChunk); ; {
 			n, err := io.ReadFull(r, buf)
 			if n > 0 {
@@ -189,7 +189,7 @@ func (s instanceFiles) write(ctx context.Context, h http.Header, q *skerryv1.Wri
 		size, err = s.writeCopy(ctx, h, q, next)
 		return size, "", err
 	}
-	path, err = s.call(ctx, h, q, true, instances.FileCall{Request: op, Send: func(w io.Writer) (err error) {
+	path, err = s.call(ctx, h, q, true, instancefiles.Call{Request: op, Send: func(w io.Writer) (err error) {
 		for data := q.Data; err == nil; data, err = next() {
 			if size += uint64(len(data)); len(data) == 0 {
 				continue

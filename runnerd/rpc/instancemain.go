@@ -11,11 +11,11 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/healthcheck"
-	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instancestate"
 )
 
 // mainProcess checks a spec's main process, as far as that needs no image.
-func (s instanceCalls) mainProcess(ctx context.Context, h http.Header, spec *skerryv1.InstanceSpec) (main instances.Main, err error) {
+func (s instanceCalls) mainProcess(ctx context.Context, h http.Header, spec *skerryv1.InstanceSpec) (main instancestate.Main, err error) {
 	own := spec.Main
 	if own == nil {
 		return main, nil
@@ -26,7 +26,7 @@ func (s instanceCalls) mainProcess(ctx context.Context, h http.Header, spec *ske
 	}
 	s.limitStopTimeout(own.StopTimeoutS)
 	if spec.Image == "" || len(own.Entrypoint) > 0 {
-		if _, err := instances.MainCommand(own, nil); err != nil {
+		if _, err := instancestate.MainCommand(own, nil); err != nil {
 			return main, err
 		}
 	}
@@ -40,7 +40,7 @@ func (s instanceCalls) mainProcess(ctx context.Context, h http.Header, spec *ske
 	for name := range spec.Env {
 		delete(l.Env, name)
 	}
-	return instances.Main{Input: l.Input, Env: l.Env, Devices: l.Devices}, nil
+	return instancestate.Main{Input: l.Input, Env: l.Env, Devices: l.Devices}, nil
 }
 
 func checkInstanceArgs(field string, args []string) error {
@@ -57,7 +57,7 @@ func checkSignal(field, name string) error {
 // limitStopTimeout lowers a timeout, which may be nil, to the longest that the runner allows.
 func (s instanceCalls) limitStopTimeout(seconds *uint32) {
 	if seconds != nil {
-		limit := max(s.submitter.current().MaxGrace, instances.DefaultStopTimeout)
+		limit := max(s.submitter.current().MaxGrace, instancestate.DefaultStopTimeout)
 		*seconds = uint32(min(time.Duration(*seconds), limit/time.Second))
 	}
 }

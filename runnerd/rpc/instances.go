@@ -15,6 +15,8 @@ import (
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/internal/services"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -53,7 +55,7 @@ func (s instanceCalls) GetInstance(ctx context.Context, req *connect.Request[ske
 	var usage *skerryv1.InstanceUsage
 	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error {
 		if d == 0 {
-			x.Measure(ctx)
+			s.submitter.instances.Layers().MeasureIfOld(ctx, x.ID())
 		}
 		if req.Msg.Usage {
 			usage = x.Usage(ctx)
@@ -136,7 +138,7 @@ func (s instanceCalls) UpdateInstance(ctx context.Context, req *connect.Request[
 			}
 		}
 		if err == nil && q.CopiesSaved {
-			err = instances.Copies{Of: x}.MarkSaved(ctx)
+			err = x.Apply(ctx, instancestate.CopiesSaved{})
 		}
 		if end := x.Status().Expires; err != nil || timeout == 0 || q.OnlyExtend && end != nil && time.Until(end.AsTime()) > timeout {
 			return err
@@ -188,7 +190,7 @@ func (s instanceCalls) StopInstance(ctx context.Context, req *connect.Request[sk
 			return err
 		}
 		s.limitStopTimeout(req.Msg.TimeoutS)
-		return x.Stop(ctx, req.Msg)
+		return services.Stop(ctx, s.submitter.engine.Runtime.Executions, x, req.Msg)
 	})
 	return answer(&skerryv1.StopInstanceResponse{Instance: in}, err)
 }

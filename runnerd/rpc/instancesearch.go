@@ -11,7 +11,7 @@ import (
 	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instancefiles"
 )
 
 // GrepInstanceFiles implements InstanceSearchService.
@@ -22,7 +22,7 @@ func (s instanceFiles) GrepInstanceFiles(ctx context.Context, req *connect.Reque
 	}
 	where := &skerryv1.ListInstanceFilesRequest{InstanceId: req.Msg.InstanceId, User: req.Msg.User, Path: page.Path}
 	silent := false
-	_, err = s.call(ctx, req.Header(), where, false, instances.FileCall{Request: instancefs.Request{Op: instancefs.Browse}, Talk: func(conn io.ReadWriter) error {
+	_, err = s.call(ctx, req.Header(), where, false, instancefiles.Call{Request: instancefs.Request{Op: instancefs.Browse}, Talk: func(conn io.ReadWriter) error {
 		files, err := instancefs.NewBrowser(conn)
 		if silent = errors.Is(err, instancefs.ErrNoBrowser); err != nil {
 			return err

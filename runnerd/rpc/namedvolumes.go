@@ -19,7 +19,7 @@ type namedVolumes struct {
 func (s namedVolumes) ListNamedVolumes(_ context.Context, req *connect.Request[skerryv1.ListNamedVolumesRequest]) (*connect.Response[skerryv1.ListNamedVolumesResponse], error) {
 	out := &skerryv1.ListNamedVolumesResponse{}
 	if s.instances != nil {
-		out.Volumes = s.instances.NamedVolumes().List(req.Header().Get(skerryv1.HeaderAgent), req.Msg.Name)
+		out.Volumes = s.instances.Volumes().List(req.Header().Get(skerryv1.HeaderAgent), req.Msg.Name)
 	}
 	return connect.NewResponse(out), nil
 }
@@ -29,5 +29,5 @@ func (s namedVolumes) DeleteNamedVolume(ctx context.Context, req *connect.Reques
 	if s.instances == nil {
 		return nil, instancerecord.NoNamedVolume(req.Msg.Name)
 	}
-	return answer(&skerryv1.DeleteNamedVolumeResponse{}, s.instances.NamedVolumes().Delete(ctx, req.Header().Get(skerryv1.HeaderAgent), req.Msg.Name))
+	return answer(&skerryv1.DeleteNamedVolumeResponse{}, s.instances.DeleteVolume(ctx, req.Header().Get(skerryv1.HeaderAgent), req.Msg.Name))
 }

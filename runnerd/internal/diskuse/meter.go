@@ -16,7 +16,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/imagestore"
-	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/layeruse"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/outputs"
 	"skerry.internal/runnerd/workspace"
@@ -43,7 +43,7 @@ type Meter struct {
 	Engine     *execution.Engine
 	Outputs    *outputs.Store
 	Images     *imagestore.Store
-	Layers     *instances.Layers
+	Layers     *layeruse.Tracker
 	// Environments and Workers may be nil.
 	Environments *envmgr.Service
 	Workers      *toolhost.Host

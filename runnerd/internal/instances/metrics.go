@@ -5,6 +5,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/instancestate"
 )
 
 type metrics struct {
@@ -17,12 +18,12 @@ func newMetrics(reg prometheus.Registerer, m *Manager) metrics {
 	for _, state := range []string{skerryv1.InstanceStarting, skerryv1.InstanceRunning, skerryv1.InstancePaused, skerryv1.InstanceStopped, skerryv1.InstanceFailed} {
 		f.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_instances", Help: "Instances, by state.", ConstLabels: prometheus.Labels{"state": state}},
 			func() float64 {
-				return float64(len(m.where(func(x *Instance) bool { return x.status.State == state })))
+				return float64(len(m.where(func(r *instancestate.Record) bool { return r.Is(state) })))
 			})
 	}
 	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_instance_disk_bytes", Help: "Size of the instances' writable layers when they were last measured."},
 		func() (sum float64) {
-			m.where(func(x *Instance) bool { sum += float64(x.status.DiskBytes); return false })
+			m.where(func(r *instancestate.Record) bool { sum += float64(r.Status.DiskBytes); return false })
 			return sum
 		})
 	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_instances_limit", Help: "Maximum number of starting, running and paused instances (instances.max)."},
@@ -32,7 +33,7 @@ func newMetrics(reg prometheus.Registerer, m *Manager) metrics {
 			Buckets: prometheus.ExponentialBuckets(0.005, 3, 11)}),
 		stops: f.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_instance_stops_total", Help: "Instances that stopped, by cause."}, []string{"cause"}),
 	}
-	for _, cause := range []string{causeRequested, causeTimeout, causeExited, causeJoined, "memory", causeDisk, "start_failed", "reboot", "lost"} {
+	for _, cause := range instancestate.Causes {
 		out.stops.WithLabelValues(cause)
 	}
 	return out

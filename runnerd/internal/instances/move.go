@@ -3,14 +3,19 @@ package instances
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"connectrpc.com/connect"
-	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/api/resources"
+	"skerry.internal/internal/api/rootmode"
+	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/workspace"
 )
 
 // exportSuffix follows an instance's id in the name of the holder of its exported image.
@@ -29,14 +34,14 @@ func (m *Manager) Export(ctx context.Context, agent, id string) (*skerryv1.Porta
 	}
 	defer unlock()
 	if x.exported == "" {
-		diskUse{x}.measure(ctx)
+		m.layers.Measure(ctx, id)
 	}
-	out := &skerryv1.PortableInstance{Instance: x.Status()}
-	x.update(func() { out.Request, out.Revision = x.Request, x.Launch.Environment })
+	r := x.Record()
+	out := &skerryv1.PortableInstance{Instance: r.Public(), Request: r.Request, Revision: r.Launch.Environment}
 	if state := out.Instance.State; state != skerryv1.InstanceStopped {
 		return nil, nil, problem.New(connect.CodeFailedPrecondition, problem.WorkspaceBusy, "stop it", "instance %s is %s", id, state)
 	}
-	if err := (Copies{x}).awaitSaved(ctx); err != nil {
+	if err := x.awaitCopiesSaved(ctx); err != nil {
 		return nil, nil, err
 	}
 	if x.exported == "" {
@@ -48,6 +53,17 @@ func (m *Manager) Export(ctx context.Context, agent, id string) (*skerryv1.Porta
 	}
 	files, err := m.cfg.Images.Hide(ctx, agent, x.exported, id+exportSuffix)
 	return out, files, err
+}
+
+// awaitCopiesSaved returns an error if a move would lose changes.
+func (x *Instance) awaitCopiesSaved(ctx context.Context) error {
+	for c := x.Record().Copies; c.Unsaved; c = x.Record().Copies {
+		if !c.Saving(time.Now()) || !pause.For(ctx, tickEvery/10) {
+			return problem.New(connect.CodeFailedPrecondition, problem.WorkspaceBusy, "run docker wait for its container, or delete it",
+				"instance %s has bind mounts that were not copied back", x.id)
+		}
+	}
+	return nil
 }
 
 // CheckImport returns an error if another runner's instance would not work here.
@@ -83,21 +99,29 @@ func (m *Manager) CheckImport(ctx context.Context, status *skerryv1.Instance) er
 	return nil
 }
 
+// RootMode names how a host gives instances a root user.
+func RootMode(host layer.Host) string {
+	if host.IDs.Ranged() {
+		return rootmode.Range
+	}
+	return rootmode.Single
+}
+
 // Import adds a stopped instance with the record in req.Status and the files of a stored image.
 // It replaces an instance with that id.
 func (m *Manager) Import(ctx context.Context, req Request, imageID string) error {
-	id, original := req.Status.Id, proto.CloneOf(req.Status)
+	id := req.Status.Id
 	r, err := m.newRecord(ctx, req)
 	if err != nil {
 		return err
 	}
-	for _, old := range m.where(func(x *Instance) bool { return x.id == id }) {
+	if old := m.get(id); old != nil {
 		if err := old.Delete(ctx); err != nil {
 			return err
 		}
 	}
-	r.Base, r.Brought = imageID, original.DiskBytes
-	x, err := m.addHidden(r, req)
+	r.Base, r.Brought = imageID, req.Status.DiskBytes
+	x, err := m.addHidden(r, req.Workspace)
 	if err != nil {
 		return err
 	}
@@ -108,26 +132,21 @@ func (m *Manager) Import(ctx context.Context, req Request, imageID string) error
 	if err := cmp.Or(err, hideErr); err != nil {
 		return err
 	}
-	x.update(func() {
-		x.Deleting = false
-		x.status.ImageId, x.status.Detail, x.status.DiskBytes = original.ImageId, original.Detail, 0
-		if key := (agentKey{x.agent, x.status.IdempotencyKey}); key.key != "" {
-			m.byKey[key] = cmp.Or(m.byKey[key], x)
-		}
-	})
-	return x.save(ctx)
+	return x.Apply(ctx, instancestate.Imported{ImageID: r.Status.ImageId})
 }
 
-// addHidden adds a locked instance that counts as deleted, so that the watcher removes it after a failure.
-func (m *Manager) addHidden(r record, req Request) (*Instance, error) {
+// addHidden adds a locked instance that counts as deleted, so that a Tick removes it after a failure.
+func (m *Manager) addHidden(r *instancestate.Record, w *workspace.Workspace) (*Instance, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.byID[req.Status.Id] != nil {
+	if m.byID[r.Status.Id] != nil {
 		return nil, problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "repeat the call", "another call is importing the instance").Retry()
 	}
 	r.Deleting = true
-	x := m.add(r, req.Status)
-	x.workspace = req.Workspace
+	x, err := m.add(r, w)
+	if err != nil {
+		return nil, err
+	}
 	x.busy <- struct{}{}
 	return x, nil
 }

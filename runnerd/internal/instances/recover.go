@@ -2,19 +2,16 @@ package instances
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
+	"slices"
 
-	"google.golang.org/protobuf/proto"
-
-	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/internal/linux/layer"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/live"
-	"skerry.internal/runnerd/internal/supervised"
+	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/internal/volumes"
+	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -22,162 +19,115 @@ import (
 // Recover finds the instances of an earlier daemon. Call it before the engine's Recover, which
 // must know who writes to a workspace, and call resume after that.
 func (m *Manager) Recover(ctx context.Context, workspaces map[string]*workspace.Workspace) (resume func(), err error) {
-	bodies, err := m.cfg.Records.All(ctx)
-	if err := errors.Join(err, os.MkdirAll(m.cfg.Dir, 0o700)); err != nil {
+	all, err := m.load(ctx, workspaces)
+	if err != nil {
 		return nil, fmt.Errorf("recover instances: %w", err)
 	}
-	finishDeletions, err := NamedVolumes{m}.recover()
+	var owners []volumes.Owner
+	known := map[string]bool{}
+	for _, x := range all {
+		known[x.id] = true
+		if r := x.Record(); r.Group != "" && !known[r.Group] {
+			known[r.Group] = true
+			owners = append(owners, m.volumeOwner(r))
+		}
+	}
+	finishVolumes, err := m.volumes.Recover(owners)
 	if err != nil {
-		return nil, fmt.Errorf("recover named volumes: %w", err)
+		return nil, err
 	}
-	var all []*Instance
-	for _, body := range bodies {
-		r, status := record{}, &skerryv1.Instance{}
-		if err := errors.Join(json.Unmarshal(body, &r), proto.Unmarshal(r.Status, status)); err != nil {
-			return nil, fmt.Errorf("recover instances: %w", err)
-		}
-		m.mu.Lock()
-		x := m.add(r, status)
-		m.mu.Unlock()
-		if w := workspaces[status.Workspace]; w != nil && w.Epoch() == r.Epoch {
-			x.workspace = w
-		}
-		x.saved = true
-		all = append(all, x)
-	}
-	next := []func(){m.measureVolumes, finishDeletions, NamedVolumes{m}.dropCopies}
+	entries, _ := os.ReadDir(m.cfg.Dir) // the first start reports a failure
+	orphans := slices.DeleteFunc(entries, func(e os.DirEntry) bool { return known[e.Name()] })
+	next := []func(){finishVolumes, func() { m.removeOrphans(orphans) }}
 	for _, x := range all { // from here on, DNS queries arrive and need all members
-		next = append(next, x.recover(ctx))
+		hasFiles := m.cfg.Roots.Recover(ctx, x.Record())
+		if _, run := x.current(); run != nil {
+			next = append(next, run.recover(ctx, hasFiles))
+		}
 	}
-	orphans := m.orphans()
 	return func() {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		for _, f := range append(next, func() { m.removeOrphans(orphans) }) {
-			m.spawn(f)
+		for _, f := range next {
+			m.tasks.spawn(f)
 		}
 	}, nil
 }
 
-// recover returns what continues the instance. Nothing else uses it yet.
-func (x *Instance) recover(ctx context.Context) func() {
-	m, state := x.m, x.status.State
-	x.Launch.Instance.Dir = x.dir("run") // the data directory may have moved
-	if root := &x.Launch.Instance.Sandbox.Root; root.Dir != "" {
-		root.Dir = x.dir("layer")
+// load adds the journal's records.
+func (m *Manager) load(ctx context.Context, workspaces map[string]*workspace.Workspace) (all []*Instance, err error) {
+	bodies, err := m.cfg.Records.All(ctx)
+	if err != nil {
+		return nil, err
 	}
-	if id := x.imageID(); id != "" {
-		if _, err := m.cfg.Images.Hold(id, x.id); err != nil {
-			m.cfg.Log.WarnContext(ctx, "an instance's image is not available", "instance", x.id, "err", err)
-		}
-	}
-	if err := checkMark(x); errors.Is(err, layer.ErrStripped) {
-		m.cfg.Log.ErrorContext(ctx, "an instance cannot be resumed; see docs/backup.md", "instance", x.id, "err", err)
-	}
-	if state == skerryv1.InstanceStopped || state == skerryv1.InstanceFailed {
-		return func() {} // the watcher removes it if that was begun
-	}
-	r := newRun(x)
-	found, err := r.process.Attach(ctx, x.dir("run"))
-	r.counted.inherited = true
-	x.run = r
-	ranMain := mainProcess{x}.recover(ctx) // a reboot may have lost the supervisor's files
-	if state == skerryv1.InstanceStarting && (!x.Created || found.State == supervisor.StateNeverStarted) && !x.Deleting && !ranMain {
-		return func() {
-			x.update(func() {
-				if !r.stopping() {
-					x.begin(x.Launch.Timeout)
-				}
-			})
-			r.handOver()
-		}
-	}
-	r.rejoinWorkspace()
-	if found.State != supervisor.StateRunning {
-		return r.endedMeanwhile(err)
-	}
-	h := r.handle()
-	return func() {
-		// The earlier daemon may have died in a snapshot, or between a pause and its record.
-		if h.AwaitStart(m.ctx) == nil && (state == skerryv1.InstancePaused || h.Resume(m.ctx) == nil) {
-			m.wg.Go(r.serve)
-		}
-		r.watch()
-	}
-}
-
-// checkMark skips a layer that the record does not describe yet. The start makes that again.
-func checkMark(x *Instance) error {
-	if !x.Created {
-		return nil
-	}
-	return x.root().CheckMark(x.dir("layer"))
-}
-
-// handOver ends the run that stood in for an instance until it was started again.
-func (r *run) handOver() {
-	x := r.instance
-	var next *run
-	if x.update(func() { next = x.run }); next == r {
-		r.end(supervisor.Exit{}, false)
-		return
-	}
-	r.endAlive()
-	x.update(r.markStarted)
-	close(r.done)
-}
-
-func (r *run) rejoinWorkspace() {
-	x := r.instance
-	if w := x.workspace; w != nil {
-		if r.ticket, _ = w.Enqueue(x.claim()); r.ticket != nil { // a fenced workspace has no queue
-			w.Running.Add(x.id)
-		}
-	}
-}
-
-// endedMeanwhile takes a supervisor's files that are torn or missing for a sign of a reboot.
-func (r *run) endedMeanwhile(attach error) func() {
-	x := r.instance
-	exit, found, _ := supervisor.ReadExit(x.dir("run"))
-	if !found {
-		exit = supervisor.Exit{Kind: supervisor.KindLost, Cause: exitcause.HostRestarted}
-		x.m.cfg.Log.Warn("instance lost", "instance", x.id, "err", attach)
-		_, _ = supervisor.EndAbandoned(x.dir("run")) // if somebody removed the directory
-	}
-	exit.Detail = live.Detail(exit)
-	_, err := os.Stat(x.root().Path())
-	lost := errors.Is(err, os.ErrNotExist)
-	if lost {
-		exit = supervisor.Exit{}
-		r.process.Mark(supervised.Stop{Cause: "lost", Reason: errFilesLost.Error()})
-	}
-	return func() { r.end(exit, lost) }
-}
-
-// orphans are the directories of instances and groups that a crash kept from being recorded.
-func (m *Manager) orphans() (dirs []string) {
-	entries, _ := os.ReadDir(m.cfg.Dir) // the first start reports a failure
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, e := range entries {
-		if m.byID[e.Name()] == nil && m.groups[e.Name()] == nil {
-			dirs = append(dirs, filepath.Join(m.cfg.Dir, e.Name()))
+	for _, body := range bodies {
+		r, err := instancestate.Decode(body)
+		if err != nil {
+			return nil, err
 		}
+		w := workspaces[r.Status.Workspace]
+		if w != nil && w.Epoch() != r.Epoch {
+			w = nil
+		}
+		x, err := m.add(r, w)
+		if err != nil {
+			return nil, err
+		}
+		x.saved.Store(true)
+		all = append(all, x)
 	}
-	return dirs
+	return all, os.MkdirAll(m.cfg.Dir, 0o700)
 }
 
-func (m *Manager) removeOrphans(dirs []string) {
-	for _, dir := range dirs {
-		_, err := supervisor.EndAbandoned(filepath.Join(dir, "run"))
-		if err == nil && os.RemoveAll(dir) != nil { // its files may belong to other ids
-			var host layer.Host
-			if host, err = m.cfg.Images.Host(m.ctx); err == nil {
-				err = errors.Join(layer.Root{Host: host, Dir: filepath.Join(dir, "layer")}.Remove(m.ctx), os.RemoveAll(dir))
-			}
-		}
-		if err != nil && m.ctx.Err() == nil {
+// recover returns what continues the run. Nothing else uses the instance yet.
+func (r *Run) recover(ctx context.Context, hasFiles bool) func() {
+	x, m, record := r.Instance, r.Instance.m, r.Instance.Record()
+	found := instancestate.Recovered{ProxyOnly: m.proxyOnly(record)}
+	if record.Created {
+		found.Supervisor, found.Exited.Exit = r.sandbox.Attach(ctx)
+	}
+	if !hasFiles {
+		found.Exited = instancestate.Exited{Exit: supervisor.Exit{Kind: supervisor.KindLost}, FilesLost: true}
+	}
+	if id := record.Main.Execution; id != "" {
+		_, err := m.cfg.Journal.Execution(ctx, id)
+		found.MainSubmitted = !errors.Is(err, journal.ErrNotFound)
+	}
+	s, _ := x.step(found) // no state refuses it
+	if !slices.Contains(s.effects, instancestate.Boot) {
+		r.counted.inherited = true
+		r.rejoinWorkspace()
+	}
+	if slices.Contains(s.effects, instancestate.Watch) {
+		x.busy <- struct{}{} // until adopt has corrected the supervisor
+	}
+	return func() { _ = x.perform(m.tasks.ctx, s) } // these effects return no error
+}
+
+// adopt continues with the supervisor of an earlier daemon, and returns when the run has ended.
+func (r *Run) adopt() {
+	x, ctx := r.Instance, r.Instance.m.tasks.ctx
+	err := r.sandbox.AwaitStart(ctx)
+	// That daemon may have died in a snapshot, or before it saved a pause or a resume.
+	switch {
+	case err != nil:
+	case x.Record().Is(skerryv1.InstancePaused):
+		_ = r.sandbox.Pause(ctx) // it may be stopping
+	default:
+		err = r.sandbox.Resume(ctx)
+	}
+	<-x.busy
+	if err == nil {
+		x.Note(instancestate.Accepting{})
+	}
+	r.watch()
+}
+
+// removeOrphans takes the directories of instances and groups that a crash kept from being recorded.
+func (m *Manager) removeOrphans(orphans []os.DirEntry) {
+	for _, e := range orphans {
+		dir := m.dir(e.Name(), "")
+		if err := m.cfg.Roots.Remove(m.tasks.ctx, dir, layer.Root{}); err != nil && !m.tasks.closed() {
 			m.cfg.Log.Warn("directory of an unknown instance not removed", "dir", dir, "err", err)
 		}
 	}

@@ -5,69 +5,80 @@ import (
 	"maps"
 	"runtime"
 	"slices"
+	"time"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/workspace"
 )
 
 // Report counts the instances for the coordinator. It names the root mode and the layer
 // once an instance with an image has started, because probing for them takes time.
 func (m *Manager) Report() *skerryv1.InstanceReport {
-	limits := m.cfg.Limits()
+	limits, proxyOnly := m.cfg.Limits(), m.cfg.Launcher.ProxyOnly()
 	summary := &skerryv1.RunnerInstances{Architecture: runtime.GOARCH, Max: uint32(limits.Max), Reserve: uint32(limits.Reserve)}
-	agents := map[string]*skerryv1.AgentInstances{}
+	agents := agentReports{}
 	for agent, size := range m.cfg.Images.StoredBytes() {
-		agents[agent] = &skerryv1.AgentInstances{Agent: agent, DiskBytes: size}
+		agents.of(agent).DiskBytes = size
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, x := range m.byID {
-		a := cmp.Or(agents[x.agent], &skerryv1.AgentInstances{Agent: x.agent})
-		agents[x.agent], a.DiskBytes = a, a.DiskBytes+x.status.DiskBytes
-		if x.status.State == skerryv1.InstanceStopped && !x.Deleting {
-			a.Stopped++
-		}
-		if x.run == nil && x.Copies.saving() && !x.Deleting {
+		r := x.Record()
+		agents.addInstance(r, x.Workspace())
+		if r.Live() || !r.Deleting && r.Copies.Saving(time.Now()) {
 			summary.Live++
-			continue
-		}
-		if x.run == nil {
+		} else {
 			summary.Stopped++
-			continue
 		}
-		summary.Live++
-		if a.Live++; x.workspace != nil && !slices.Contains(a.Workspaces, x.workspace.ID) {
-			a.Workspaces = append(a.Workspaces, x.workspace.ID)
-			slices.Sort(a.Workspaces)
-		}
-		if x.status.Layer != "" {
-			m.rootMode, m.layer = x.status.RootMode, x.status.Layer
+		if r.Live() && r.Status.Layer != "" {
+			m.rootMode, m.layer = r.Status.RootMode, r.Status.Layer
 		}
 	}
-	for _, g := range m.groups {
-		g.addTo(agents[g.agent])
+	for agent, names := range m.groups.Names() {
+		agents.of(agent).Groups = names
 	}
-	for _, v := range m.named {
-		a := cmp.Or(agents[v.agent], &skerryv1.AgentInstances{Agent: v.agent})
-		agents[v.agent] = a
-		a.DiskBytes += uint64(v.last.Bytes)
-		if !v.isCopy() {
-			a.NamedVolumes = append(a.NamedVolumes, v.name)
+	for _, v := range m.volumes.All() {
+		a := agents.of(v.Agent)
+		a.DiskBytes += uint64(v.Size.Bytes)
+		if v.Name != "" {
+			a.NamedVolumes = append(a.NamedVolumes, v.Name)
 		}
-	}
-	for _, a := range agents {
-		slices.Sort(a.NamedVolumes)
 	}
 	summary.RootMode, summary.Layer = m.rootMode, m.layer
-	return &skerryv1.InstanceReport{Summary: summary, MovesInstances: true, ProxyOnly: m.cfg.Launcher.ProxyOnly(),
-		Agents: slices.SortedFunc(maps.Values(agents), func(a, b *skerryv1.AgentInstances) int { return cmp.Compare(a.Agent, b.Agent) })}
+	return &skerryv1.InstanceReport{Summary: summary, MovesInstances: true, ProxyOnly: proxyOnly, Agents: agents.sorted()}
 }
 
-// addTo keeps the names sorted, so that equal reports compare equal. It needs the Manager's lock.
-func (g *group) addTo(a *skerryv1.AgentInstances) {
-	for _, v := range g.volumes {
-		a.DiskBytes += uint64(v.last.Bytes)
+type agentReports map[string]*skerryv1.AgentInstances
+
+// of adds the agent if it is missing.
+func (all agentReports) of(agent string) *skerryv1.AgentInstances {
+	if all[agent] == nil {
+		all[agent] = &skerryv1.AgentInstances{Agent: agent}
 	}
-	if i, listed := slices.BinarySearch(a.Groups, g.name); !listed && g.exists() {
-		a.Groups = slices.Insert(a.Groups, i, g.name)
+	return all[agent]
+}
+
+func (all agentReports) addInstance(r *instancestate.Record, w *workspace.Workspace) {
+	a := all.of(r.Status.Agent)
+	a.DiskBytes += r.Status.DiskBytes
+	if r.Is(skerryv1.InstanceStopped) && !r.Deleting {
+		a.Stopped++
 	}
+	if !r.Live() {
+		return
+	}
+	a.Live++
+	if w != nil && !slices.Contains(a.Workspaces, w.ID) {
+		a.Workspaces = append(a.Workspaces, w.ID)
+	}
+}
+
+// sorted makes equal reports compare equal.
+func (all agentReports) sorted() []*skerryv1.AgentInstances {
+	for _, a := range all {
+		slices.Sort(a.Workspaces)
+		slices.Sort(a.NamedVolumes)
+	}
+	return slices.SortedFunc(maps.Values(all), func(a, b *skerryv1.AgentInstances) int { return cmp.Compare(a.Agent, b.Agent) })
 }

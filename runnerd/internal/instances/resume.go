@@ -5,10 +5,9 @@ import (
 	"context"
 	"time"
 
-	"connectrpc.com/connect"
-
-	"skerry.internal/proto/problem"
+	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/instancestate"
 )
 
 // Resume is a request to continue a paused instance, to start a stopped one, or to start a held main process.
@@ -30,18 +29,10 @@ func (q Resume) Apply(ctx context.Context, x *Instance) error {
 		return err
 	}
 	defer unlock()
-	var ending *run
-	var repeated, release bool
-	var restricted error
-	x.update(func() {
-		restricted = checkNotFilesOnly(x)
-		repeated, release = q.Key != "" && q.Key == x.ResumeKey, x.Main.Held && !q.HoldMain
-		if x.run != nil && x.run.stopping() {
-			ending = x.run
-		}
-	})
-	switch {
-	case repeated:
+	r, run := x.current()
+	release := r.Main.Held && !q.HoldMain
+	switch restricted := r.CheckNotFilesOnly(); {
+	case q.Key != "" && q.Key == r.ResumeKey:
 		return nil
 	case q.NotKnown != nil:
 		return q.NotKnown
@@ -50,111 +41,66 @@ func (q Resume) Apply(ctx context.Context, x *Instance) error {
 	case release && q.NotAllowed != nil:
 		return q.NotAllowed
 	}
-	if err := x.awaitEnd(ctx, ending); err != nil {
-		return err
-	}
-	x.update(Copies{x}.release)
-	if release {
-		if _, err := x.Await(ctx, startWait); err != nil {
+	if !r.Continues() {
+		if err := run.awaitEnd(ctx); err != nil {
 			return err
 		}
 	}
-	switch state := x.Status().State; {
-	case state == skerryv1.InstanceStopped:
+	x.Note(instancestate.CopiesFilled{})
+	if release {
+		if _, err := x.Await(ctx, StartWait); err != nil {
+			return err
+		}
+	}
+	switch r := x.Record(); {
+	case r.Is(skerryv1.InstanceStopped):
 		return q.restart(ctx, x)
-	case state == skerryv1.InstanceStarting && !release, q.FilesOnly:
-		return q.saveKey(ctx, x)
+	case r.Is(skerryv1.InstanceStarting) && !release, q.FilesOnly:
+		return x.Apply(ctx, instancestate.KeyUsed{Key: q.Key})
 	}
 	return q.proceed(ctx, x, release)
 }
 
-// checkNotFilesOnly needs the Manager's lock.
-func checkNotFilesOnly(x *Instance) error {
-	if x.run == nil || !x.Main.FilesOnly {
-		return nil
-	}
-	return problem.New(connect.CodeFailedPrecondition, problem.InstanceNotRunning, "stop it, and then resume it", "instance %s runs only for file calls", x.id)
-}
-
 // proceed is for an instance that is running or paused.
 func (q Resume) proceed(ctx context.Context, x *Instance, release bool) error {
-	h, paused, err := x.active()
-	if err == nil {
-		err = x.explain(h.Resume(context.WithoutCancel(ctx)))
-	}
-	if err == nil && (paused || !release) {
-		err = x.setState(ctx, skerryv1.InstanceRunning)
-		health{x}.sync()
-	}
-	if err == nil && q.Timeout != 0 {
-		err = x.Renew(ctx, q.Timeout)
-	}
-	switch {
-	case err != nil:
-		return err
-	case release:
-		return q.release(ctx, x)
-	}
-	return q.saveKey(ctx, x)
-}
-
-func (q Resume) saveKey(ctx context.Context, x *Instance) error {
-	if q.Key == "" {
-		return nil
-	}
-	x.update(func() { x.ResumeKey = q.Key })
-	return x.save(ctx)
-}
-
-// release records the key together with the main process's id. The instance is then starting again.
-func (q Resume) release(ctx context.Context, x *Instance) error {
-	r, _, err := x.running(ctx)
-	if err != nil {
+	if err := x.Apply(ctx, instancestate.Thaw{}); err != nil {
 		return err
 	}
-	r.serving.Lock()
-	defer r.serving.Unlock()
-	var before record
-	x.update(func() {
-		if r.alive.Err() != nil {
-			err = x.notRunning()
-			return
+	before := x.Record()
+	if before.Is(skerryv1.InstancePaused) || !release {
+		if err := x.Apply(ctx, instancestate.Resumed{}); err != nil {
+			return err
 		}
-		before = x.record
-		x.Main.Held, x.Main.Released, x.ResumeKey = false, time.Now(), cmp.Or(q.Key, x.ResumeKey)
-		x.status.State = skerryv1.InstanceStarting
-		r.markStarted()
-		r.started = make(chan struct{})
-		mainProcess{x}.reserve()
-		health{x}.begin()
-	})
-	if err != nil {
-		return err
 	}
-	err = x.save(ctx)
-	x.update(func() {
-		if err != nil {
-			x.Main, x.ResumeKey, x.status.Health = before.Main, before.ResumeKey, nil
+	if q.Timeout != 0 {
+		if err := x.Renew(ctx, q.Timeout); err != nil {
+			return err
 		}
-		x.m.spawn(r.serve)
-	})
+	}
+	if !release {
+		return x.Apply(ctx, instancestate.KeyUsed{Key: q.Key})
+	}
+	err := x.Apply(ctx, instancestate.ReleaseMain{Execution: x.m.cfg.IDs.Next(ids.Execution), Key: q.Key})
+	x.Note(instancestate.ReleaseDone{Saved: err == nil, PreviousKey: before.ResumeKey})
 	return err
 }
 
 // restart works on a full disk as long as the host allows, so that the agent can delete files.
-func (q Resume) restart(ctx context.Context, x *Instance) (err error) {
-	if err := cmp.Or(q.NotAllowed, x.m.cfg.Executions.Refusal(), membership{x}.checkResume()); err != nil {
+func (q Resume) restart(ctx context.Context, x *Instance) error {
+	m, r := x.m, x.Record()
+	if err := cmp.Or(q.NotAllowed, m.cfg.Executions.Refusal()); err != nil {
+		return err
+	}
+	if err := m.checkRejoin(r.Status); err != nil {
 		return err
 	}
 	x.exported = ""
-	x.m.cfg.Images.Release(x.id + exportSuffix)
-	x.update(func() {
-		if x.Deleting {
-			err = missing()
-		} else if err = x.m.checkCapacity(x.Launch.Resources.Family); err == nil {
-			x.Main.Held, x.Main.FilesOnly, x.ResumeKey = q.HoldMain, q.FilesOnly, cmp.Or(q.Key, x.ResumeKey)
-			x.begin(cmp.Or(q.Timeout, time.Duration(x.status.Spec.TimeoutS)*time.Second))
-		}
-	})
-	return cmp.Or(err, ctx.Err())
+	m.cfg.Images.Release(x.id + exportSuffix)
+	restart := instancestate.Restart{ProxyOnly: m.proxyOnly(r), Timeout: q.Timeout, HoldMain: q.HoldMain, FilesOnly: q.FilesOnly, Key: q.Key}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := m.checkCapacity(r.Launch.Resources.Family); err != nil {
+		return err
+	}
+	return x.Apply(ctx, restart)
 }

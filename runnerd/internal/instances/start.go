@@ -2,28 +2,20 @@ package instances
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"fmt"
-	"os"
 	"path/filepath"
-	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/api/rootmode"
-	"skerry.internal/internal/linux/layer"
-	"skerry.internal/internal/linux/userns"
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/groupspec"
-	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/live"
-	"skerry.internal/runnerd/internal/profilespec"
 	"skerry.internal/runnerd/workspace"
-	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -36,7 +28,7 @@ type Request struct {
 	Launch    live.Launch
 	Workspace *workspace.Workspace
 	DiskLimit int64
-	Main      Main
+	Main      instancestate.Main
 	Group     groupspec.Parsed
 	// HoldMounts delays the sandbox until a Resume.
 	HoldMounts bool
@@ -52,12 +44,27 @@ func (m *Manager) Known(agent, key string, hash []byte) (*Instance, error) {
 
 func (m *Manager) known(agent, key string, hash []byte) (*Instance, error) {
 	x := m.byKey[agentKey{agent, key}]
-	if x == nil || bytes.Equal(x.Request, hash) {
+	if x == nil || x.Record().Deleting {
+		return nil, nil
+	}
+	if bytes.Equal(x.Record().Request, hash) {
 		return x, nil
 	}
 	e := problem.New(connect.CodeAlreadyExists, problem.IdempotencyMismatch, "use a new key for a new request", "was already used with a different request")
 	e.Field = "idempotencyKey"
 	return nil, e
+}
+
+func keyOf(r *instancestate.Record) agentKey {
+	return agentKey{r.Status.Agent, r.Status.IdempotencyKey}
+}
+
+// claimKey leaves a key to the instance that has it. It needs mu.
+func (m *Manager) claimKey(x *Instance) {
+	key := keyOf(x.Record())
+	if holder := m.byKey[key]; key.key != "" && (holder == nil || holder.Record().Deleting) {
+		m.byKey[key] = x
+	}
 }
 
 // Start begins to start an instance. Await makes it durable.
@@ -74,38 +81,43 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 	if err != nil {
 		return nil, err
 	}
+	start := instancestate.Start{ProxyOnly: m.proxyOnly(r)}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if x, err := m.known(status.Agent, status.IdempotencyKey, req.Hash); x != nil || err != nil {
 		return x, err
 	}
-	if err := cmp.Or(m.checkCapacity(r.Launch.Resources.Family), NamedVolumes{m}.checkCount(status)); err != nil {
+	if err := m.checkCapacity(r.Launch.Resources.Family); err != nil {
 		return nil, err
 	}
-	if err := m.assignAddress(&r, status); err != nil {
+	if err := m.volumes.CheckCount(status.Agent, instancerecord.NamedVolumes(status.Spec)); err != nil {
 		return nil, err
 	}
-	x := m.add(r, status)
-	x.workspace = req.Workspace
-	x.begin(r.Launch.Timeout)
-	return x, nil
+	if err := m.shareAddress(r); err != nil {
+		return nil, err
+	}
+	x, err := m.add(r, req.Workspace)
+	if err != nil {
+		return nil, err
+	}
+	return x, x.Apply(ctx, start)
 }
 
 // newRecord needs the id in req.Status, and sets the workspace there.
-func (m *Manager) newRecord(ctx context.Context, req Request) (record, error) {
+func (m *Manager) newRecord(ctx context.Context, req Request) (*instancestate.Record, error) {
 	status, l := req.Status, req.Launch
 	uid, err := m.cfg.AgentUID(ctx, status.Agent)
 	if err != nil {
-		return record{}, err
+		return nil, err
 	}
-	l.Instance = &live.Instance{ID: status.Id, Dir: filepath.Join(m.cfg.Dir, status.Id, "run"), Sandbox: &live.InstanceSandbox{UID: uid, SudoUser: status.Spec.SudoUser, Limits: l.Resources}}
+	l.Instance = &live.Instance{ID: status.Id, Sandbox: &live.InstanceSandbox{UID: uid, SudoUser: status.Spec.SudoUser, Limits: l.Resources}}
 	l.Resources = live.Resources{Family: l.Resources.Family}
-	r := record{Launch: l, Main: req.Main, Request: req.Hash, DiskLimit: req.DiskLimit, Copies: copyState{Held: req.HoldMounts}}
+	r := &instancestate.Record{Status: status, Launch: l, Main: req.Main, Request: req.Hash, DiskLimit: req.DiskLimit, Copies: instancestate.Copies{Held: req.HoldMounts}}
 	box := l.Instance.Sandbox
 	box.Hostname, box.Hosts, box.ReadOnlyRoot = status.Spec.Hostname, req.Group.Hosts, status.Spec.ReadOnlyRoot
 	box.Profile, box.CPUShares = req.Profile, status.Spec.CpuShares
 	for _, s := range req.Group.Scratch {
-		addMount(&r, s)
+		addMount(r, s)
 	}
 	if w := req.Workspace; w != nil {
 		status.Workspace, r.Epoch = w.ID, w.Epoch()
@@ -117,174 +129,49 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (record, error) {
 	return r, m.cfg.Launcher.CheckBinds(ctx, box.Binds)
 }
 
-// checkCapacity returns an error if a family may have no further live instance. It needs mu.
-func (m *Manager) checkCapacity(family string) error {
-	live, own := 0, 0
-	for _, x := range m.byID {
-		if x.run == nil {
-			continue
-		}
-		live++
-		if x.Launch.Resources.Family == family {
-			own++
-		}
+// addMount needs the scratch volumes before the named ones.
+func addMount(r *instancestate.Record, s groupspec.Scratch) {
+	box := r.Launch.Instance.Sandbox
+	mount := supervisor.Scratch{Path: s.Path, ReadOnly: s.ReadOnly, NoCopy: s.NoCopy, Label: s.Field}
+	switch s.Kind {
+	case groupspec.OfGroup:
+		r.Volumes, box.Scratch = append(r.Volumes, s.Volume), append(box.Scratch, mount)
+	case groupspec.Named:
+		mount.Only, mount.OwnerOnly = s.Subpath, box.Profile.DockerDefaults
+		r.Named, box.Scratch = append(r.Named, s.Volume), append(box.Scratch, mount)
+	case groupspec.OfHost:
+		mount.Dir = s.HostPath
+		box.Binds.Mounts = append(box.Binds.Mounts, mount)
+	case groupspec.Virtual:
+		mount.Tmpfs, mount.Null = s.Tmpfs, s.Tmpfs == nil
+		box.Virtual = append(box.Virtual, mount)
+	case groupspec.Part:
+		mount.Subpath = s.Subpath
+		box.Parts = append(box.Parts, live.VolumePart{Volume: s.Volume, Mount: mount})
 	}
-	return m.cfg.Limits().admit(live, own)
 }
 
-// admit gives the reserve only to a family that has fewer instances than are free. Each family
-// therefore leaves about half of what it finds there to the next.
-func (l Limits) admit(live, own int) error {
-	switch free := l.Max - live; {
-	case free <= 0:
-		return problem.Limit("", fmt.Sprintf("%d instances on this runner (instances.max)", l.Max), "stop some, or use another runner").Retry()
-	case free <= l.Reserve && own >= free:
-		return problem.Limit("", fmt.Sprintf("%d instances for your family on this runner, which keeps the last %d of instances.max for agents that have fewer (instances.reserve_percent)", own, l.Reserve),
-			"stop some, or use another runner").Retry()
-	}
-	return nil
-}
+func (m *Manager) dir(id, name string) string { return filepath.Join(m.cfg.Dir, id, name) }
 
-// Await waits up to d while the instance is starting. The record that it returns is durable.
-func (x *Instance) Await(ctx context.Context, d time.Duration) (*skerryv1.Instance, error) {
-	var started chan struct{}
-	x.update(func() {
-		if x.run != nil {
-			started = x.run.started
-		}
-	})
-	if started != nil && d > 0 {
-		timer := time.NewTimer(d)
-		defer timer.Stop()
-		select {
-		case <-started:
-		case <-timer.C:
-		case <-ctx.Done():
-		case <-x.m.ctx.Done():
-		}
+// add takes over a new or recovered record. It sets all paths, because the data directory may
+// have moved. It needs mu.
+func (m *Manager) add(r *instancestate.Record, w *workspace.Workspace) (*Instance, error) {
+	id, box := r.Status.Id, r.Launch.Instance.Sandbox
+	if err := m.enterNetwork(r); err != nil {
+		return nil, err
 	}
-	saved := false
-	if x.update(func() { saved = x.saved }); !saved {
-		if err := x.save(ctx); err != nil {
-			x.update(func() { x.m.spawn(func() { _ = x.Delete(x.m.ctx) }) })
-			return nil, err
-		}
+	r.Launch.Instance.Dir = m.dir(id, "run")
+	if box.Root.Dir != "" {
+		box.Root.Dir, box.Root.Shim = m.dir(id, "layer"), m.cfg.Shim
 	}
-	return x.Status(), nil
-}
-
-// create makes the writable layer, after pulling the image if necessary.
-func (x *Instance) create(ctx context.Context) error {
-	var l live.Launch
-	status := x.Status()
-	x.update(func() { l = x.Launch })
-	in, box, image := *l.Instance, *l.Instance.Sandbox, imagestore.Unpacked{}
-	if ref := cmp.Or(x.Base, status.Spec.Image); ref != "" {
-		x.update(func() { x.status.Detail = "pulling and unpacking the image" })
-		var err error
-		if image, err = x.m.cfg.Images.Use(ctx, x.agent, ref, x.id); err != nil {
-			return err
-		}
+	x := &Instance{m: m, id: id, agent: r.Status.Agent, mounted: mountedWorkspace{workspace: w}, busy: make(chan struct{}, 1), changed: make(chan struct{})}
+	x.mounts = m.volumes.Attach(id, m.volumeOwner(r), r.Volumes, r.Named, box.Scratch)
+	x.record.Store(r)
+	if r.Live() {
+		x.run = newRun(x)
 	}
-	in.HostSystem = image.Image == nil || image.Image.HostSystem
-	if err := profilespec.CheckWithoutImage(status.Spec); in.HostSystem && err != nil {
-		return err
-	}
-	if err := (membership{x}).createDirs(ctx, in.HostSystem); err != nil {
-		return err
-	}
-	host, err := x.layerHost(ctx, l, in.HostSystem)
-	if err != nil {
-		return err
-	}
-	config := image.Image.GetConfig()
-	if err := mergeImage(x, status.Spec, config); err != nil {
-		return err
-	}
-	box.Root, box.ImageEnv = layer.Root{Host: host, Dir: x.dir("layer"), Lower: image.Lower}, config.GetEnv()
-	in.Sandbox, in.User, l.Instance = &box, cmp.Or(status.Spec.User, config.GetUser()), &in
-	if status.Spec.Workspace && host.IDs.Ranged() { // no other user can enter it
-		in.User = status.Spec.User
-	}
-	in.User = realUser(&in, in.User)
-	l.Cwd = filepath.Join("/", cmp.Or(status.Spec.Workdir, defaultWorkdir(status.Spec, config, in.HostSystem)))
-	x.update(func() { x.Launch = l }) // from here on, removal needs the layer's owners
-	copied, err := makeLayer(ctx, box.Root, in.HostSystem)
-	x.update(func() {
-		s := x.status
-		x.Created, x.Copied, x.disk = err == nil, size{copied.Bytes, copied.Inodes}, measurement{written: x.m.layers.written, at: time.Now()}
-		s.ImageId, s.Workdir, s.User, s.RootMode = image.Image.GetId(), l.Cwd, cmp.Or(in.User, sandbox.UserName), "none"
-		if !in.HostSystem {
-			s.User, s.RootMode, s.Layer = cmp.Or(in.User, "root"), RootMode(host), string(host.Method)
-		}
-	})
-	return err
-}
-
-// RootMode names how a host gives instances a root user.
-func RootMode(host layer.Host) string {
-	if host.IDs.Ranged() {
-		return rootmode.Range
-	}
-	return rootmode.Single
-}
-
-func defaultWorkdir(spec *skerryv1.InstanceSpec, config *skerryv1.ImageConfig, hostSystem bool) string {
-	switch {
-	case spec.Workspace:
-		return sandbox.WorkspaceDir
-	case hostSystem:
-		return sandbox.HomeDir
-	}
-	return config.GetWorkdir()
-}
-
-// layerHost gives the files of an instance without an image to the user of the agent's commands.
-func (x *Instance) layerHost(ctx context.Context, l live.Launch, hostSystem bool) (layer.Host, error) {
-	if !hostSystem {
-		return x.m.cfg.Images.Host(ctx)
-	}
-	host := layer.Host{Method: layer.Copy, IDs: userns.Single(), Shim: x.m.cfg.Shim}
-	if uid, gid := x.m.cfg.Launcher.InstanceOwner(x.workspace, l); uid >= 0 {
-		host.IDs.UIDs[0].Host, host.IDs.GIDs[0].Host = uid, gid
-	}
-	return host, nil
-}
-
-// makeLayer returns the size of a copied image.
-func makeLayer(ctx context.Context, root layer.Root, hostSystem bool) (copied layer.Size, err error) {
-	if _, err := os.Lstat(root.Dir); err == nil { // an earlier daemon was interrupted
-		if err := root.Remove(ctx); err != nil {
-			return copied, err
-		}
-	}
-	if err := os.MkdirAll(filepath.Dir(root.Dir), 0o700); err != nil {
-		return copied, err
-	}
-	copied, err = root.Create(ctx)
-	if err != nil {
-		return copied, err
-	}
-	if !hostSystem {
-		return copied, root.Mark(root.Dir)
-	}
-	return copied, makeScratch(root)
-}
-
-// makeScratch creates what an instance without an image mounts. A snapshot may have brought them.
-func makeScratch(root layer.Root) error {
-	uid, gid := root.IDs.Root()
-	for _, name := range []string{filepath.Dir(sandbox.HomeDir), sandbox.HomeDir, "tmp"} {
-		dir := filepath.Join(root.Path(), name)
-		err := os.Mkdir(dir, 0o700)
-		if err == nil {
-			err = os.Chown(dir, uid, gid)
-		} else if info, _ := os.Lstat(dir); info != nil && info.IsDir() {
-			err = nil
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	m.layers.Add(x, x.mounts)
+	m.byID[id] = x
+	m.claimKey(x)
+	return x, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/meter"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -39,51 +40,44 @@ func (m *Manager) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor, r
 	defer u.mu.Unlock()
 	if time.Since(u.sampled) >= sampleEvery {
 		u.sampled = time.Now()
-		m.sample(ctx)
+		u.sample(ctx, m.where((*instancestate.Record).Live))
 	}
 	u.accounts.Report(from, report, time.Now())
 }
 
 // sample needs the usage's lock, and so precedes or follows the final count of each run.
-func (m *Manager) sample(ctx context.Context) {
-	processes, memory := sync.OnceValue(meter.ScanProcesses), map[string]uint64{}
-	for r, init := range m.inits(ctx) {
-		if !r.counted.final {
-			cpu, bytes := processes().Below(init)
-			m.usage.accounts.AddCPU(r.instance.agent, r.counted.advance(cpu))
-			memory[r.instance.agent] += bytes
-		}
-	}
-	m.usage.accounts.SetMemory(memory)
-}
-
-// inits returns the host's pid of each running or paused instance's init.
-func (m *Manager) inits(ctx context.Context) map[*run]int {
+func (u *usage) sample(ctx context.Context, all []*Instance) {
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
-	pids, unknown := map[*run]int{}, map[*run]supervisor.Instance{}
-	m.where(func(x *Instance) bool {
-		switch r := x.run; {
-		case r == nil || r.process.Handle() == nil || x.status.State == skerryv1.InstanceStarting:
-		case r.init == 0:
-			unknown[r] = r.handle()
-		default:
-			pids[r] = r.init
-		}
-		return false
-	})
-	for r, h := range unknown {
-		status, _ := h.Status(ctx) // a later call asks again
-		if status.LeaderPID != 0 {
-			pids[r] = status.LeaderPID
-			r.instance.update(func() { r.init = status.LeaderPID })
+	inits := map[*Run]int{}
+	for _, x := range all {
+		_, r := x.current()
+		if init := x.Init(ctx); init != 0 && !r.counted.final {
+			inits[r] = init
 		}
 	}
-	return pids
+	processes, memory := sync.OnceValue(meter.ScanProcesses), map[string]uint64{}
+	for r, init := range inits {
+		cpu, size := processes().Below(init)
+		u.accounts.AddCPU(r.Instance.agent, r.counted.advance(cpu))
+		memory[r.Instance.agent] += size
+	}
+	u.accounts.SetMemory(memory)
+}
+
+// Init returns the host's pid of a running or paused instance's init, or else 0.
+func (x *Instance) Init(ctx context.Context) int {
+	r, run := x.current()
+	if !r.Live() || r.Is(skerryv1.InstanceStarting) {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusWait)
+	defer cancel()
+	return run.sandbox.Init(ctx)
 }
 
 // countEnd counts the rest of a run.
-func (u *usage) countEnd(agent string, r *run, exit supervisor.Exit) {
+func (u *usage) countEnd(agent string, r *Run, exit supervisor.Exit) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	r.counted.final = true
@@ -102,23 +96,17 @@ func (c *measured) advance(total time.Duration) time.Duration {
 
 // Usage measures the instance's processes for a moment. It returns nil if there are none.
 func (x *Instance) Usage(ctx context.Context) *skerryv1.InstanceUsage {
-	h, _, err := x.active()
-	if err != nil {
-		return nil
-	}
-	status, err := h.Status(ctx)
-	if err != nil {
+	init := x.Init(ctx)
+	if init == 0 || x.Record().CheckActive() != nil {
 		return nil
 	}
 	began := time.Now()
-	before, _ := meter.ScanProcesses().Below(status.LeaderPID)
+	before, _ := meter.ScanProcesses().Below(init)
 	pause.For(ctx, 200*time.Millisecond)
-	after, memory := meter.ScanProcesses().Below(status.LeaderPID)
-	u := &skerryv1.InstanceUsage{Cpus: max(after-before, 0).Seconds() / time.Since(began).Seconds(), MemoryBytes: memory}
-	free := freeSpace(x.m.cfg.Dir).Bytes
-	x.update(func() {
-		own := x.Launch.Instance.Sandbox.Limits
-		u.CpuLimit, u.MemoryLimitBytes, u.DiskLimitBytes = own.CPUs, uint64(own.Memory), uint64(min(diskUse{x}.limit().Bytes, x.disk.Bytes+free))
-	})
-	return u
+	after, memory := meter.ScanProcesses().Below(init)
+	r := x.Record()
+	own := r.Launch.Instance.Sandbox.Limits
+	disk := min(x.m.layers.Limit(r).Bytes, int64(r.Status.DiskBytes)+x.m.cfg.Disk.Free().Bytes)
+	return &skerryv1.InstanceUsage{Cpus: max(after-before, 0).Seconds() / time.Since(began).Seconds(), MemoryBytes: memory,
+		CpuLimit: own.CPUs, MemoryLimitBytes: uint64(own.Memory), DiskLimitBytes: uint64(disk)}
 }

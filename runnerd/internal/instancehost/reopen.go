@@ -1,0 +1,80 @@
+package instancehost
+
+import (
+	"context"
+	"errors"
+	"os"
+	"reflect"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/proto/problem"
+	"skerry.internal/runnerd/internal/instancestate"
+)
+
+// Reopen implements instances.Roots.
+func (s Roots) Reopen(ctx context.Context, r *instancestate.Record) (layer.Root, error) {
+	root := r.Root()
+	if !exists(root) {
+		return root, instancestate.ErrFilesLost
+	}
+	if id := r.ImageID(); id != "" {
+		image, err := s.Images.Hold(id, r.Status.Id)
+		if err != nil {
+			return root, err
+		}
+		root.Lower = image.Lower
+	}
+	if r.Launch.Instance.HostSystem {
+		return root, nil
+	}
+	host, err := s.Images.Host(ctx)
+	if err != nil {
+		return root, err
+	}
+	if err := checkLayer(root, host); err != nil {
+		return root, err
+	}
+	if root.Sharing == layer.Metacopy { // its writable layer may have files that only such a mount can read
+		host.Sharing = layer.Metacopy
+	}
+	root.Host = host
+	return root, nil
+}
+
+func exists(root layer.Root) bool {
+	_, err := os.Stat(root.Path())
+	return !errors.Is(err, os.ErrNotExist)
+}
+
+// checkLayer returns an error if mounting root on host would show wrong files.
+func checkLayer(root layer.Root, host layer.Host) error {
+	if host.Method != root.Method || !reflect.DeepEqual(host.IDs.UIDs, root.IDs.UIDs) {
+		return problem.New(connect.CodeFailedPrecondition, problem.InstanceNotRunning, "ask the operator to restore them",
+			"the runner's images.layer or its ids have changed since the instance was created")
+	}
+	err := root.Verify()
+	if errors.Is(err, layer.ErrStripped) {
+		return problem.New(connect.CodeDataLoss, problem.InstanceNotRunning, "ask the operator to restore the runner's data_dir with them (docs/backup.md), or start another instance",
+			"the instance's files were %v, so it could show wrong files", err)
+	}
+	return err
+}
+
+// Recover implements instances.Roots.
+func (s Roots) Recover(ctx context.Context, r *instancestate.Record) bool {
+	root := r.Root()
+	if id := r.ImageID(); id != "" {
+		if _, err := s.Images.Hold(id, r.Status.Id); err != nil {
+			s.Log.WarnContext(ctx, "an instance's image is not available", "instance", r.Status.Id, "err", err)
+		}
+	}
+	if !r.Created {
+		return false
+	}
+	if err := root.CheckMark(root.Dir); errors.Is(err, layer.ErrStripped) {
+		s.Log.ErrorContext(ctx, "an instance cannot be resumed; see docs/backup.md", "instance", r.Status.Id, "err", err)
+	}
+	return exists(root)
+}

@@ -1,0 +1,63 @@
+package instancehost
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/runnerd/internal/imagestore"
+)
+
+// Volumes implements volumes.Dirs. It treats a volume as a root without an image, which the layers' helper can access.
+type Volumes struct{ Images *imagestore.Store }
+
+func (v Volumes) open(ctx context.Context, dir string) (layer.Root, error) {
+	host, err := v.Images.Host(ctx)
+	return layer.Root{Host: layer.Host{Method: layer.Copy, IDs: host.IDs, IDCount: host.IDCount, Shim: host.Shim}, Dir: dir}, err
+}
+
+// Create implements volumes.Dirs.
+func (v Volumes) Create(ctx context.Context, dir string) error {
+	root, err := v.open(ctx, dir)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(root.Dir, 0o700); err != nil {
+		return err
+	}
+	_, err = root.Create(ctx)
+	return err
+}
+
+// Usage implements volumes.Dirs.
+func (v Volumes) Usage(ctx context.Context, dir string) (size layer.Size, err error) {
+	root, err := v.open(ctx, dir)
+	if err != nil {
+		return size, err
+	}
+	size.Bytes, size.Inodes, err = root.Usage(ctx)
+	return size, err
+}
+
+// Access implements volumes.Dirs.
+func (v Volumes) Access(ctx context.Context, dir string, op layer.CopyOp, in io.Reader, out io.Writer) error {
+	root, err := v.open(ctx, dir)
+	if err != nil {
+		return err
+	}
+	return root.AccessCopy(ctx, op, in, out)
+}
+
+// Remove implements volumes.Dirs.
+func (v Volumes) Remove(ctx context.Context, dir string) error {
+	if _, err := os.Lstat(dir); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	root, err := v.open(ctx, dir)
+	if err != nil {
+		return err
+	}
+	return root.Remove(ctx)
+}

@@ -1,0 +1,161 @@
+package instancestate
+
+import (
+	"cmp"
+	"time"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// Start begins the first run.
+type Start struct {
+	// ProxyOnly says why the runner cannot give the sandbox a router, or is "".
+	ProxyOnly string
+}
+
+func (e Start) apply(t *transition) error {
+	if !t.Is("") {
+		return t.NotRunning()
+	}
+	t.begin(e.ProxyOnly)
+	return nil
+}
+
+// Restart begins another run of a stopped instance.
+type Restart struct {
+	ProxyOnly string
+	// Timeout is 0 for the original one.
+	Timeout             time.Duration
+	HoldMain, FilesOnly bool
+	Key                 string
+}
+
+func (e Restart) apply(t *transition) error {
+	if t.Deleting || !t.Is(skerryv1.InstanceStopped) {
+		return t.NotRunning()
+	}
+	t.Main.Held, t.Main.FilesOnly = e.HoldMain, e.FilesOnly
+	t.ResumeKey = cmp.Or(e.Key, t.ResumeKey)
+	t.Launch.Timeout = cmp.Or(e.Timeout, time.Duration(t.Status.Spec.TimeoutS)*time.Second)
+	t.begin(e.ProxyOnly)
+	return nil
+}
+
+// begin forgets the previous run.
+func (t *transition) begin(proxyOnly string) {
+	s := t.Status
+	s.ProxyOnly = ""
+	if t.HasPolicy() {
+		s.ProxyOnly = proxyOnly
+	}
+	// A member of a group fails to start without a router.
+	t.Launch.Direct = s.Spec.Group != "" || t.HasPolicy() && proxyOnly == ""
+	t.Main.Previous = cmp.Or(s.MainExecution, t.Main.Previous)
+	t.Main.Execution, t.Main.Released = "", time.Time{}
+	s.State, s.Detail = skerryv1.InstanceStarting, ""
+	s.Started, s.Stopped, s.Expires = nil, nil, nil
+	s.MainExecution, s.ExitCode, s.OomKilled, s.Health = "", nil, false, nil
+	t.do(Boot)
+}
+
+// Waiting says what a start waits for.
+type Waiting struct{ Detail string }
+
+func (e Waiting) apply(t *transition) error {
+	if t.Is(skerryv1.InstanceStarting) {
+		t.Status.Detail = e.Detail
+	}
+	return nil
+}
+
+// Launching follows the waits for the image, the client's files and the workspace. The timeout starts with it.
+type Launching struct {
+	// Execution is an unused id, for the main process.
+	Execution string
+	// WritesCopies is set if the sandbox can change a copy of its client's files.
+	WritesCopies bool
+}
+
+func (e Launching) apply(t *transition) error {
+	if !t.Is(skerryv1.InstanceStarting) {
+		return nil
+	}
+	t.Status.Detail = ""
+	t.Status.Started, t.Status.Expires = t.after(0), t.after(t.Launch.Timeout)
+	t.Copies.Unsaved = e.WritesCopies
+	t.prepareService(e.Execution)
+	return nil
+}
+
+// Spawning comes immediately before the supervisor exists, so that a later daemon finds it.
+type Spawning struct{ First bool }
+
+func (e Spawning) apply(t *transition) error {
+	if t.Is(skerryv1.InstanceStarting) {
+		t.Run.First = e.First
+		t.do(Save)
+	}
+	return nil
+}
+
+// Accepting reports that the sandbox accepts commands.
+type Accepting struct{}
+
+func (Accepting) apply(t *transition) error {
+	if !t.Live() || t.Run.Accepting {
+		return nil
+	}
+	t.Run.Accepting = true
+	t.runUnlessMainIsDue()
+	if t.Status.Spec.Main != nil || t.Check != nil {
+		t.do(Offer)
+	}
+	return nil
+}
+
+func (t *transition) runUnlessMainIsDue() {
+	if t.Status.Spec.Main == nil || t.Main.Held {
+		t.completeStart()
+	}
+}
+
+func (t *transition) completeStart() {
+	if t.Is(skerryv1.InstanceStarting) {
+		t.Status.State, t.Status.Detail = skerryv1.InstanceRunning, ""
+	}
+}
+
+// Recovered describes what a new daemon found of a live instance.
+type Recovered struct {
+	// Supervisor is "" if its files cannot be read.
+	Supervisor supervisor.State
+	// MainSubmitted is set if the journal has the main process, or may have it.
+	MainSubmitted bool
+	// Exited applies unless the supervisor runs, or the start is repeated.
+	Exited    Exited
+	ProxyOnly string
+}
+
+func (e Recovered) apply(t *transition) error {
+	if !t.Live() {
+		return nil
+	}
+	if e.MainSubmitted {
+		t.Status.MainExecution = t.Main.Execution
+	}
+	// A reboot may have lost the supervisor's files, and a main process must not run twice.
+	neverRan := (!t.Created || e.Supervisor == supervisor.StateNeverStarted) && t.Status.MainExecution == ""
+	switch {
+	case neverRan && t.Is(skerryv1.InstanceStarting) && !t.Deleting:
+		t.begin(e.ProxyOnly)
+	case e.Supervisor != supervisor.StateRunning:
+		return e.Exited.apply(t)
+	case t.Deleting:
+		t.do(Watch)
+		return Delete{}.apply(t)
+	default:
+		t.do(Watch)
+	}
+	return nil
+}

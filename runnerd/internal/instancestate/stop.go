@@ -1,0 +1,138 @@
+package instancestate
+
+import (
+	"time"
+
+	"skerry.internal/internal/linux/exitcause"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/supervised"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// The causes of a stop. They are also the labels of a metric.
+const (
+	CauseRequested   = "requested"
+	CauseTimeout     = "timeout"
+	CauseExited      = "exited"
+	CauseJoined      = "joined"
+	CauseMemory      = "memory"
+	CauseDisk        = "disk"
+	CauseStartFailed = "start_failed"
+	CauseReboot      = "reboot"
+	CauseLost        = "lost"
+)
+
+// Causes lists them.
+var Causes = []string{CauseRequested, CauseTimeout, CauseExited, CauseJoined, CauseMemory, CauseDisk, CauseStartFailed, CauseReboot, CauseLost}
+
+// keepExited is how long an ephemeral instance stays after its main process has ended. A caller
+// can read the exit code meanwhile, and a repeated start finds its key.
+const keepExited = time.Minute
+
+// Stop ends the run, if there is one. The first request's reason and cause stand.
+type Stop supervised.Stop
+
+func (e Stop) apply(t *transition) error {
+	if !t.Live() {
+		return nil
+	}
+	stop := supervised.Stop(e)
+	if first := t.Run.Stop; first != nil {
+		stop = *first
+		stop.Kill = first.Kill || e.Kill
+	}
+	t.Run.Stop = &stop
+	t.do(StopSandbox)
+	return nil
+}
+
+// Delete hides the instance and kills its processes. The sender removes the files, or else a Tick does.
+type Delete struct{}
+
+func (Delete) apply(t *transition) error {
+	t.Deleting = true
+	return Stop{Cause: CauseRequested, Reason: "it was deleted", Kill: true}.apply(t)
+}
+
+// Exited has the supervisor's verdict, or that of a start that failed before there was one.
+type Exited struct {
+	Exit      supervisor.Exit
+	FilesLost bool
+}
+
+// End says how a run ended.
+type End struct {
+	Exited
+	Cause, Detail string
+}
+
+func (e Exited) apply(t *transition) error {
+	if !t.Live() || t.Run.End != nil {
+		return nil
+	}
+	cause, detail := e.explain(t.Run.Stop)
+	t.Run.End = &End{e, cause, detail}
+	t.do(Finish)
+	return nil
+}
+
+func (e Exited) explain(requested *supervised.Stop) (cause, detail string) {
+	switch exit := e.Exit; {
+	case exit.Kind == supervisor.KindTimedOut:
+		return CauseTimeout, TimeoutPassed
+	case exit.Cause == exitcause.MainEnded:
+		return CauseExited, exit.CancelReason
+	case requested != nil:
+		return string(requested.Cause), requested.Reason
+	case exit.Kind == supervisor.KindCancelled: // by an earlier daemon
+		return CauseRequested, exit.CancelReason
+	case exit.Kind == supervisor.KindOOMKilled:
+		return CauseMemory, "it reached its memory limit"
+	case exit.Kind == supervisor.KindQuotaExceeded:
+		return CauseDisk, exit.Detail
+	case exit.Kind == supervisor.KindStartFailed:
+		return CauseStartFailed, exit.Detail
+	case e.FilesLost:
+		return CauseLost, ErrFilesLost.Error()
+	case exit.Cause == exitcause.HostRestarted:
+		return CauseReboot, "the host was restarted; files that were written shortly before may be incomplete"
+	}
+	return CauseLost, "its processes were killed on the host"
+}
+
+// Ended reports that an exited run holds nothing any more.
+type Ended struct {
+	// MainOOMKilled is the engine's verdict. Only the engine notices a kill in a cgroup that the whole runner shares.
+	MainOOMKilled bool
+	// Keep is how long a stopped instance stays. 0 means until it is deleted.
+	Keep time.Duration
+}
+
+func (e Ended) apply(t *transition) error {
+	end, s := t.Run.End, t.Status
+	if end == nil {
+		return nil
+	}
+	notStarted := end.Exit.Kind == supervisor.KindStartFailed
+	expired := end.Cause == CauseTimeout && !t.Is(skerryv1.InstancePaused) && s.Spec.OnTimeout == skerryv1.OnTimeoutDelete
+	s.State, s.Detail = skerryv1.InstanceStopped, end.Detail
+	if end.FilesLost || !t.Created || t.Run.First && notStarted {
+		s.State = skerryv1.InstanceFailed
+	}
+	s.Stopped, s.Expires = t.after(0), nil
+	if e.Keep > 0 {
+		s.Expires = t.after(e.Keep)
+	}
+	t.endService(end.Exit, e.MainOOMKilled)
+	t.Copies.used = t.now
+	t.Run = Run{}
+	t.do(Save)
+	switch {
+	case t.Deleting, notStarted && !expired: // the caller must be able to read why a start failed
+	case s.Spec.Ephemeral && end.Cause == CauseExited:
+		s.Expires = t.after(keepExited)
+	case s.Spec.Ephemeral, expired:
+		t.remove()
+	}
+	return nil
+}
