@@ -249,6 +249,13 @@ bench-docker: setup build ## Measure Docker's clients with Skerry, Docker and Po
 	@deploy/scripts/setup.sh bench
 	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/instances -run '$(or $(value RUN),^TestMeasureDocker)' $(ARGS)
 
+.PHONY: bench-release
+RELEASE := 5a26d2f
+bench-release: build ## Compare the rates of commands and episodes with those of a release (RELEASE=1d45e1d for another)
+	@deploy/scripts/setup.sh test
+	@deploy/scripts/fetch-modules.sh
+	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 1h -v ./e2e/instances -run '^TestMeasureRelease$$/$(value RUN)' -against '$(RELEASE)' $(ARGS)
+
 .PHONY: bench-network
 bench-network: build ## Measure the network of instances beside rootless Podman's (as root)
 	@deploy/scripts/setup.sh bench

@@ -26,6 +26,36 @@ func TestKindsDoNotImportTheEngine(t *testing.T) {
 	}
 }
 
+// instanceParts lists what the parts of an instance must not depend on, even indirectly.
+var instanceParts = map[string][]string{
+	"instances":     {"execution", "internal/launch", "internal/services", "internal/instancehost"},
+	"instancestate": {"internal/instances", "internal/volumes", "internal/groups"},
+	"volumes":       {"internal/instancestate", "internal/groups"},
+	"groups":        {"internal/instancestate", "internal/volumes"},
+}
+
+// A function that submits an execution would hide a dependency on the engine, and would need the execution's type.
+func TestInstancePartsStayApart(t *testing.T) {
+	for _, p := range packages(t) {
+		forbidden := instanceParts[strings.TrimPrefix(p.ImportPath, module+"runnerd/internal/")]
+		if forbidden == nil {
+			continue
+		}
+		for _, dep := range forbidden {
+			if slices.Contains(p.Deps, module+"runnerd/"+dep) {
+				t.Errorf("%s depends on runnerd/%s", p.Name, dep)
+			}
+		}
+		for _, name := range p.GoFiles {
+			for n := range ast.Preorder(parseSource(t, p.ImportPath, name)) {
+				if e, ok := n.(*ast.SelectorExpr); ok && types.ExprString(e) == "skerryv1.Execution" {
+					t.Errorf("%s/%s handles an execution; that belongs in package services", p.Name, name)
+				}
+			}
+		}
+	}
+}
+
 func TestAnExecutionsKindIsChosenOnce(t *testing.T) {
 	var files []string
 	for _, p := range packages(t) {

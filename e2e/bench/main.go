@@ -11,11 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
-	"strconv"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -142,62 +138,19 @@ func (d *dev) throughput(each time.Duration) error {
 		}
 		commands = append(commands, command)
 	}
-	began := hostCPU()
-	peer, loops, err := rate(callers, each, func(int) error { return bareBwrap() })
+	began := measure.HostCPU()
+	peer, loops, err := measure.Rate(callers, each, func(int) error { return bareBwrap() })
 	if err != nil {
 		return err
 	}
-	between, daemons := hostCPU(), processCPU(d.cmd.Process.Pid)
-	ours, calls, err := rate(callers, each, func(i int) error { return commands[i]() })
+	between, daemons := measure.HostCPU(), measure.ProcessCPU(d.cmd.Process.Pid)
+	ours, calls, err := measure.Rate(callers, each, func(i int) error { return commands[i]() })
 	if err != nil {
 		return err
 	}
 	fmt.Printf("commands per second with %d callers in their own workspaces against %[1]d loops of bare bwrap, %s each; budget: at least 45%%\n", callers, each)
 	fmt.Printf("  %.0f against %.0f   ratio %.0f%%\n", ours, peer, 100*ours/peer)
 	fmt.Printf("  CPU time of the host per command: %.1f ms, of which %.1f ms in both daemons, against %.1f ms\n",
-		(hostCPU()-between)/calls, (processCPU(d.cmd.Process.Pid)-daemons)/calls, (between-began)/loops)
+		(measure.HostCPU()-between)/calls, (measure.ProcessCPU(d.cmd.Process.Pid)-daemons)/calls, (between-began)/loops)
 	return nil
-}
-
-// hostCPU returns the milliseconds of user, nice, system and interrupt time since the boot.
-func hostCPU() float64 { return ticks("/proc/stat", 1, 2, 3, 6, 7) }
-
-// processCPU returns the milliseconds of user and system time. The program's name has no space.
-func processCPU(pid int) float64 { return ticks(fmt.Sprintf("/proc/%d/stat", pid), 13, 14) }
-
-// ticks sums fields of a file, each in hundredths of a second, in milliseconds.
-func ticks(file string, fields ...int) (ms float64) {
-	text, _ := os.ReadFile(file) // a daemon that has ended fails its calls
-	for i, field := range strings.Fields(string(text)) {
-		if n, err := strconv.ParseFloat(field, 64); err == nil && slices.Contains(fields, i) {
-			ms += 10 * n
-		}
-	}
-	return ms
-}
-
-// rate calls f from n goroutines for a while and counts the calls.
-func rate(n int, each time.Duration, f func(i int) error) (perSecond, calls float64, _ error) {
-	var done atomic.Int64
-	errs := make(chan error, n)
-	began := time.Now()
-	var wg sync.WaitGroup
-	for i := range n {
-		wg.Go(func() {
-			for time.Since(began) < each {
-				if err := f(i); err != nil {
-					errs <- err
-					return
-				}
-				done.Add(1)
-			}
-		})
-	}
-	wg.Wait()
-	close(errs)
-	if err := <-errs; err != nil {
-		return 0, 0, err
-	}
-	calls = float64(done.Load())
-	return calls / time.Since(began).Seconds(), calls, nil
 }

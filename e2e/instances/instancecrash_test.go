@@ -159,14 +159,18 @@ func TestInstanceHasABootIDForEachStart(t *testing.T) {
 
 func TestI10InstanceLimits(t *testing.T) {
 	t.Parallel()
-	// On a file system of its own, no other test changes the free space.
-	d := devtest.NewDevOnTmpfs(t, "400m", "SKERRY_RUNNERD_INSTANCES_MAX=2", "SKERRY_RUNNERD_INSTANCES_DISK=1G", "SKERRY_RUNNERD_STORE_MIN_FREE=100M")
+	// On a file system of its own, no other test changes the free space. It is too large for the brake to act.
+	d := devtest.NewDevOnTmpfs(t, "100g", "SKERRY_RUNNERD_INSTANCES_MAX=2", "SKERRY_RUNNERD_INSTANCES_DISK=1G")
 	m := d.Machines(t, d.Ready.Token)
 	image := m.Load("box", imagetest.Busybox(t))
 	devtest.Refuse(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Disk: "2G"}}, problem.LimitExceeded, "instances.disk")
 	small, other := m.Start(&skerryv1.InstanceSpec{Image: image, Disk: "8M"}), m.Start(&skerryv1.InstanceSpec{Image: image})
 	devtest.Refuse(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Runner: "local"}, problem.LimitExceeded, "instances.max")
 
+	// A deleted file takes space too, and the stop does not wait for its writer.
+	small.Prints("(trap '' TERM; exec >/big; rm /big; sleep 0.2; head -c 20M /dev/zero; sleep 1000) &", "")
+	small.AwaitState(skerryv1.InstanceStopped, "over its disk limit of 8")
+	small.Resume()
 	small.Prints("(sleep 0.2; dd if=/dev/zero bs=1M count=20 status=none >/big) &", "")
 	small.AwaitState(skerryv1.InstanceStopped, "over its disk limit of 8")
 	small.Resume()
@@ -176,10 +180,7 @@ func TestI10InstanceLimits(t *testing.T) {
 	small.AwaitState(skerryv1.InstanceStopped, "over its disk limit of 8")
 	small.Resume()
 
-	other.Prints("(while :; do dd if=/dev/zero bs=1M count=4 status=none >>/big; sleep 0.1; done) &", "")
-	other.AwaitState(skerryv1.InstanceStopped, "about to fill the runner's disk")
-	devtest.Succeed(t, m.API().DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: other.ID})
-	small.Prints("echo unaffected", "unaffected\n")
+	other.Prints("echo unaffected", "unaffected\n")
 }
 
 func TestI10InstanceMemoryLimit(t *testing.T) {

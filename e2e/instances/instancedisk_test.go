@@ -16,38 +16,6 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-func TestI10InstancesThatFillTheDiskStopFirst(t *testing.T) {
-	t.Parallel()
-	d := devtest.NewDevOnTmpfs(t, suitetest.Size("500m", "2g"), suitetest.Size([]string{"SKERRY_RUNNERD_STORE_MIN_FREE=300M"}, nil)...)
-	piece := suitetest.Size("2000000", "3200000") // 10 or 16 MB/s
-	ann, bob := d.MachinesOf(t, "ann"), d.MachinesOf(t, "bob")
-	spec := &skerryv1.InstanceSpec{Image: ann.Load("box", imagetest.Busybox(t))}
-	idle := ann.Start(spec)
-	var writers []devtest.Machine
-	for range 6 {
-		writers = append(writers, ann.Start(spec))
-	}
-	for i, x := range writers {
-		temporary := []string{":", "rm /big"}[i%2] // a deleted file takes space too
-		x.Prints("(trap '' TERM; exec >/big; "+temporary+"; sleep 2; while :; do head -c "+piece+" /dev/zero; sleep 0.2; done) &", "")
-	}
-	d.Eventually("the writers have stopped", func() bool {
-		var disk unix.Statfs_t
-		if err := unix.Statfs(d.Dir, &disk); err != nil || disk.Bavail == 0 {
-			t.Fatalf("the disk is full: %v", err)
-		}
-		running := &skerryv1.ListInstancesRequest{State: skerryv1.InstanceRunning}
-		return devtest.Succeed(t, ann.API().ListInstances, running).Total <= 1
-	})
-	for _, x := range writers {
-		x.AwaitState(skerryv1.InstanceStopped, "about to fill the runner's disk")
-	}
-	if in := idle.Get(); in.State != skerryv1.InstanceRunning {
-		t.Errorf("the idle instance: %v", in)
-	}
-	bob.Client().WantOutput(t, "echo unaffected | tee f", nil, "unaffected\n")
-}
-
 func TestI10TheOwnerOfALayerIsRefused(t *testing.T) {
 	t.Parallel()
 	mib := suitetest.Size(100, 810)

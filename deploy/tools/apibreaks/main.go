@@ -46,7 +46,23 @@ func load(dir string) *apidiff.Module {
 			module.Packages = append(module.Packages, p.Types)
 		}
 	}
+	packages.Visit(all, nil, func(p *packages.Package) {
+		if internal(p.Types) && strings.HasPrefix(p.PkgPath, module.Path+"/") {
+			forgetPath(p.Types)
+		}
+	})
 	return module
+}
+
+// forgetPath identifies the types of an internal package by its name alone. No program can
+// import that package, so moving it to another directory breaks none.
+func forgetPath(p *types.Package) {
+	anywhere := types.NewPackage("internal/"+p.Name(), p.Name())
+	for _, name := range p.Scope().Names() {
+		if t, ok := p.Scope().Lookup(name).(*types.TypeName); ok && t.Pkg() == p {
+			*t = *types.NewTypeName(t.Pos(), anywhere, name, t.Type())
+		}
+	}
 }
 
 func internal(p *types.Package) bool { return p != nil && strings.Contains(p.Path()+"/", "/internal/") }
