@@ -164,13 +164,9 @@ func TestI10InstanceLimits(t *testing.T) {
 	m := d.Machines(t, d.Ready.Token)
 	image := m.Load("box", imagetest.Busybox(t))
 	devtest.Refuse(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Disk: "2G"}}, problem.LimitExceeded, "instances.disk")
-	small, other := m.Start(&skerryv1.InstanceSpec{Image: image, Disk: "8M"}), m.Start(&skerryv1.InstanceSpec{Image: image})
+	small, other := m.Start(&skerryv1.InstanceSpec{Image: image, Disk: "8M"}), m.Start(&skerryv1.InstanceSpec{Image: image, Disk: "8M"})
 	devtest.Refuse(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Runner: "local"}, problem.LimitExceeded, "instances.max")
 
-	// A deleted file takes space too, and the stop does not wait for its writer.
-	small.Prints("(trap '' TERM; exec >/big; rm /big; sleep 0.2; head -c 20M /dev/zero; sleep 1000) &", "")
-	small.AwaitState(skerryv1.InstanceStopped, "over its disk limit of 8")
-	small.Resume()
 	small.Prints("(sleep 0.2; dd if=/dev/zero bs=1M count=20 status=none >/big) &", "")
 	small.AwaitState(skerryv1.InstanceStopped, "over its disk limit of 8")
 	small.Resume()
@@ -180,7 +176,10 @@ func TestI10InstanceLimits(t *testing.T) {
 	small.AwaitState(skerryv1.InstanceStopped, "over its disk limit of 8")
 	small.Resume()
 
-	other.Prints("echo unaffected", "unaffected\n")
+	// A deleted file takes space too, and the stop does not wait for its writer.
+	other.Prints("(trap '' TERM; exec >/big; rm /big; sleep 0.2; dd if=/dev/zero bs=1M count=20 status=none; sleep 1000) &", "")
+	other.AwaitState(skerryv1.InstanceStopped, "over its disk limit of 8")
+	small.Prints("echo unaffected", "unaffected\n")
 }
 
 func TestI10InstanceMemoryLimit(t *testing.T) {
