@@ -13,7 +13,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client/internal/failover"
-	"skerry.internal/proto/problem"
+	"skerry.internal/internal/api/apiretry"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
@@ -114,9 +114,4 @@ func (c *Client) Close() {
 // Temporary reports whether a call failed because a daemon was unreachable or asked
 // for a retry. The call may still have taken effect. Check the call's context
 // first: Connect reports both its cancellation and a broken connection as cancelled.
-func Temporary(err error) bool {
-	if p := problem.Of(err); p != nil {
-		return p.Retryable || p.Reason == problem.RunnerUnreachable
-	}
-	return errors.As(err, new(*connect.Error)) && connect.CodeOf(err) != connect.CodeDeadlineExceeded
-}
+func Temporary(err error) bool { return apiretry.Temporary(err) }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"skerry.internal/internal/base/retry"
 )
 
 // chip is what the keeper knows of a device beside its slot in the queue.
@@ -74,10 +76,7 @@ func (k *Keeper) prove(c *chip) {
 
 // pause before the next probe: none before the first, then from a second on.
 func (k *Keeper) pause(tries int) time.Duration {
-	if tries == 0 {
-		return 0
-	}
-	return min(time.Second<<min(tries-1, 20), k.cfg.RetryMax)
+	return retry.Backoff{First: time.Second, Max: k.cfg.RetryMax}.Delay(tries)
 }
 
 // judged takes over what a probe found, and says whether another is due.

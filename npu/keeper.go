@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"skerry.internal/internal/base/retry"
 )
 
 // Ledger keeps leases where they outlive the daemon.
@@ -328,11 +330,12 @@ func (k *Keeper) Release(id string) {
 // recordEnd tries until the ledger has the end of a lease, on whose agent's account
 // it would else go on. What the daemon's stop breaks off, the next start ends.
 func (k *Keeper) recordEnd(id string, at time.Time) {
-	for delay := time.Second; ; delay = min(2*delay, time.Minute) {
+	delays := retry.Backoff{First: time.Second, Max: time.Minute}
+	for failures := 1; ; failures++ {
 		select {
 		case <-k.ctx.Done():
 			return
-		case <-time.After(delay):
+		case <-time.After(delays.Delay(failures)):
 		}
 		if k.ledger.End(context.WithoutCancel(k.ctx), id, at) == nil {
 			return

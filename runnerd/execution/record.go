@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"skerry.internal/internal/base/retry"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/workspace"
@@ -55,7 +56,8 @@ func (e *Engine) finalRecord(x *live.Execution, end ending, committed workspace.
 
 // record retries: an execution must not be terminal before that is durable.
 func (e *Engine) record(r *skerryv1.Execution) bool {
-	for delay := 100 * time.Millisecond; ; delay = min(2*delay, 2*time.Second) {
+	delays := retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
+	for failures := 1; ; failures++ {
 		err := e.journal.Finish(context.WithoutCancel(e.ctx), r)
 		if err == nil {
 			return true
@@ -64,7 +66,7 @@ func (e *Engine) record(r *skerryv1.Execution) bool {
 		select {
 		case <-e.ctx.Done():
 			return false
-		case <-time.After(delay):
+		case <-time.After(delays.Delay(failures)):
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/peer"
+	"skerry.internal/internal/base/retry"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/journal"
@@ -194,7 +195,8 @@ func (j *job) fetch() (cas.Digest, error) {
 	if kept, err := j.m.store.LeasedTree(j.m.ctx, incoming(j.id)); err == nil && kept == root {
 		return root, nil
 	}
-	for delay := 200 * time.Millisecond; ; delay = min(2*delay, 10*time.Second) {
+	delays := retry.Backoff{First: 200 * time.Millisecond, Max: 10 * time.Second}
+	for failures := 1; ; failures++ {
 		err := j.fetchOnce(j.alive, root)
 		switch {
 		case j.m.ctx.Err() != nil:
@@ -209,7 +211,7 @@ func (j *job) fetch() (cas.Digest, error) {
 		}
 		j.m.log.Info("transfer waits for its source", "transfer", j.id, "err", err)
 		j.waits(err)
-		j.pause(j.alive, delay)
+		j.pause(j.alive, delays.Delay(failures))
 	}
 }
 
@@ -263,17 +265,16 @@ func (j *job) end(err error) {
 		rest = journal.TransferFile{State: skerryv1.StateFailed, Reason: p.GetReason(), Message: p.GetMessage()}
 		j.m.log.Warn("transfer failed", "transfer", j.id, "err", err)
 	}
-	for delay := 100 * time.Millisecond; ; delay = min(2*delay, 10*time.Second) {
+	delays := retry.Backoff{First: 100 * time.Millisecond, Max: 10 * time.Second}
+	unrecorded := delays.Do(j.m.ctx, retry.Forever, retry.Always, func() error {
 		ended := j.record(rest, err)
-		if ended == nil {
-			break
+		if ended != nil {
+			j.m.log.Error("end of transfer not recorded", "transfer", j.id, "err", ended)
 		}
-		j.m.log.Error("end of transfer not recorded", "transfer", j.id, "err", ended)
-		select {
-		case <-j.m.ctx.Done():
-			return
-		case <-time.After(delay):
-		}
+		return ended
+	})
+	if unrecorded != nil {
+		return
 	}
 	j.m.metrics.ended.WithLabelValues(j.look().GetState()).Inc()
 	ctx := context.WithoutCancel(j.m.ctx)

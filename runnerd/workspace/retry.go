@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/base/retry"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -26,8 +27,8 @@ const (
 // failure describes a workspace's last commit, if that failed.
 type failure struct {
 	at    time.Time
-	delay time.Duration // before the next try
-	need  int64         // free bytes that the next try needs; 0 unless the disk was full
+	count int   // consecutive failures, which determine the delay
+	need  int64 // free bytes that the next try needs; 0 unless the disk was full
 }
 
 func (w *Workspace) noteFailure(err error) {
@@ -37,7 +38,7 @@ func (w *Workspace) noteFailure(err error) {
 		w.failure = failure{}
 		return
 	}
-	w.failure = failure{at: time.Now(), delay: min(max(2*w.failure.delay, retryCheck), maxRetryDelay)}
+	w.failure = failure{at: time.Now(), count: w.failure.count + 1}
 	if diskFull(err) {
 		w.failure.need = smallCommit
 	}
@@ -61,7 +62,8 @@ func (w *Workspace) retryDue() bool {
 	f, partly := w.failure, w.detail == partlyRestored
 	w.mu.Unlock()
 	waited := time.Since(f.at)
-	return !partly && waited >= f.delay && (waited >= retryRegardless || w.manager.hasFree(f.need))
+	delay := retry.Backoff{First: retryCheck, Max: maxRetryDelay}.Delay(f.count)
+	return !partly && waited >= delay && (waited >= retryRegardless || w.manager.hasFree(f.need))
 }
 
 func (m *Manager) hasFree(bytes int64) bool {
@@ -72,7 +74,7 @@ func (m *Manager) hasFree(bytes int64) bool {
 // retrySoon ends the wait of a failed commit, whose files have become fewer.
 func (w *Workspace) retrySoon() {
 	w.mu.Lock()
-	w.failure.delay, w.failure.need = 0, min(w.failure.need, 1)
+	w.failure.count, w.failure.need = 0, min(w.failure.need, 1)
 	w.mu.Unlock()
 	w.manager.wakeRetries()
 }

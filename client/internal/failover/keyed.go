@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/api/apiretry"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -84,8 +85,7 @@ func copyStart(req connect.AnyRequest) (_ connect.AnyRequest, key *string, first
 func untilElected(ctx context.Context, call func() (connect.AnyResponse, error)) (connect.AnyResponse, error) {
 	for deadline := time.Now().Add(electionWait); ; {
 		res, err := call()
-		p := problem.Of(err)
-		transient := errors.Is(err, errLost) || p.GetRetryable() || p.GetReason() == problem.OutcomeUnknown
+		transient := errors.Is(err, errLost) || problem.Of(err) != nil && apiretry.Repeatable(err)
 		if !transient || time.Now().After(deadline) {
 			return res, err
 		}

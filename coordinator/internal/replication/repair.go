@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/base/retry"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -26,7 +27,7 @@ const (
 type repair struct {
 	revision uint64
 	asked    map[*links.Link]bool
-	pause    time.Duration
+	failures int
 	again    time.Time // when asked is forgotten
 }
 
@@ -86,9 +87,11 @@ func (s *Replicator) repairRunner(ctx context.Context, l *links.Link, r *repair)
 			continue
 		}
 		if !r.asked[l] && ctx.Err() == nil {
-			r.asked[l], r.pause = true, min(max(2*r.pause, minRepairPause), maxRepairPause)
-			r.again = time.Now().Add(r.pause)
-			s.Logger.ErrorContext(ctx, "damage not repaired", "runner", l.Name, "objects", report.GetTotalObjects(), "cause", stuck, "retry_in", r.pause)
+			r.asked[l] = true
+			r.failures++
+			delay := retry.Backoff{First: minRepairPause, Max: maxRepairPause}.Delay(r.failures)
+			r.again = time.Now().Add(delay)
+			s.Logger.ErrorContext(ctx, "damage not repaired", "runner", l.Name, "objects", report.GetTotalObjects(), "cause", stuck, "retry_in", delay)
 			s.Damage.SetStuck(l.Name, r.revision, stuck)
 		}
 		return ctx.Err()

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"skerry.internal/internal/base/retry"
 )
 
 // Pool runs background jobs, at most one per id at a time.
@@ -23,7 +25,7 @@ type Pool struct {
 
 type failure struct {
 	until time.Time
-	pause time.Duration
+	count int
 }
 
 // Go starts job unless its id is running or failed recently. full reports that
@@ -41,7 +43,7 @@ func (p *Pool) Go(id string, job func() error) (started, full bool) {
 		return false, true
 	}
 	p.busy[id] = true
-	pause := max(p.Retry, min(2*p.failed[id].pause, p.MaxRetry))
+	count := p.failed[id].count + 1
 	delete(p.failed, id)
 	p.wg.Go(func() {
 		err := job()
@@ -50,7 +52,8 @@ func (p *Pool) Go(id string, job func() error) (started, full bool) {
 		delete(p.busy, id)
 		if err != nil {
 			maps.DeleteFunc(p.failed, func(_ string, f failure) bool { return time.Since(f.until) >= p.MaxRetry })
-			p.failed[id] = failure{time.Now().Add(pause), pause}
+			delay := retry.Backoff{First: p.Retry, Max: max(p.Retry, p.MaxRetry)}.Delay(count)
+			p.failed[id] = failure{time.Now().Add(delay), count}
 		}
 	})
 	return true, false

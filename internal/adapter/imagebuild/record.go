@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/api/apiretry"
 	"skerry.internal/internal/api/buildrecord"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
@@ -141,13 +142,9 @@ func (r *Record) Finish(ctx context.Context, result *skerryv1.BuildResult) error
 func (r *Record) send(ctx context.Context, result *skerryv1.BuildResult, lines []*skerryv1.BuildLine) error {
 	ctx, cancel := context.WithTimeout(ctx, buildrecord.Lease)
 	defer cancel()
-	for {
-		err := r.update(ctx, &skerryv1.UpdateBuildRequest{Result: result}, lines)
-		temporary := client.Temporary(err) || problem.Of(err).GetReason() == problem.OutcomeUnknown
-		if !temporary || !pause.For(ctx, sendEvery) {
-			return err
-		}
-	}
+	return apiretry.Policy{Patience: buildrecord.Lease}.Do(ctx, func() error {
+		return r.update(ctx, &skerryv1.UpdateBuildRequest{Result: result}, lines)
+	})
 }
 
 func (r *Record) update(ctx context.Context, req *skerryv1.UpdateBuildRequest, lines []*skerryv1.BuildLine) error {

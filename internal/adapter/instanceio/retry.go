@@ -4,10 +4,7 @@ import (
 	"context"
 	"time"
 
-	"connectrpc.com/connect"
-
-	"skerry.internal/client"
-	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/api/apiretry"
 	"skerry.internal/proto/problem"
 )
 
@@ -16,12 +13,13 @@ const repeatFor = 45 * time.Second
 
 // Retry repeats an idempotent call while a daemon is away. first is true for the first attempt.
 func Retry[R any](ctx context.Context, call func(first bool) (R, error)) (R, error) {
-	for began, first := time.Now(), true; ; first = false {
-		res, err := call(first)
-		reason := problem.Of(err).GetReason()
-		away := (client.Temporary(err) || reason == problem.OutcomeUnknown) && reason != problem.QuotaExceeded && reason != problem.LimitExceeded && reason != problem.WorkspaceBusy
-		if err == nil || !away || connect.CodeOf(err) == connect.CodeUnimplemented || time.Since(began) > repeatFor || !pause.For(ctx, 200*time.Millisecond) {
-			return res, err
-		}
-	}
+	policy := apiretry.Policy{Patience: repeatFor, Report: []string{problem.QuotaExceeded, problem.LimitExceeded, problem.WorkspaceBusy}}
+	var res R
+	first := true
+	err := policy.Do(ctx, func() (err error) {
+		res, err = call(first)
+		first = false
+		return err
+	})
+	return res, err
 }

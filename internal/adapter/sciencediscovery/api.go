@@ -14,26 +14,27 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/api/apiretry"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 const (
 	// hold is how long a request waits for the cluster. The client gives up after 10 s.
-	hold       = 8 * time.Second
-	forever    = time.Duration(math.MaxInt64)
-	retryPause = 200 * time.Millisecond
-	longPoll   = uint32(20_000)
+	hold     = 8 * time.Second
+	forever  = time.Duration(math.MaxInt64)
+	longPoll = uint32(20_000)
 )
 
 type method[In, Out any] = func(context.Context, *connect.Request[In]) (*connect.Response[Out], error)
 
 func reason(err error) string { return problem.Of(err).GetReason() }
 
-func transient(err error) bool {
-	return reason(err) == problem.OutcomeUnknown || client.Temporary(err) && reason(err) != problem.LimitExceeded && connect.CodeOf(err) != connect.CodeUnimplemented
+func retryPolicy(patience time.Duration) apiretry.Policy {
+	return apiretry.Policy{Patience: patience, Report: []string{problem.LimitExceeded}}
 }
+
+func transient(err error) bool { return retryPolicy(hold).Waits(err) }
 
 // lacks reports that the cluster is too old for an option, which the listener then omits.
 // Behind an older coordinator, a runner refuses includeSensitive with PERMISSION_DENIED.
@@ -51,12 +52,7 @@ func withSensitive(try func(include bool) error) error {
 
 // retry repeats a function that is safe to repeat, for example during an election.
 func retry(ctx context.Context, patience time.Duration, try func() error) error {
-	for start := time.Now(); ; {
-		err := try()
-		if err == nil || !transient(err) || time.Since(start) > patience || !pause.For(ctx, retryPause) {
-			return err
-		}
-	}
+	return retryPolicy(patience).Do(ctx, try)
 }
 
 func callWithin[In, Out any](ctx context.Context, patience time.Duration, m method[In, Out], req *In) (out *Out, err error) {

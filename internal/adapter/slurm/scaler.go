@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"skerry.internal/internal/base/retry"
 	"skerry.internal/internal/format/slurm"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -82,7 +83,7 @@ func (s scaler) allowance(pool *skerryv1.Pool, pending int, now time.Time) int {
 	switch failures := s.failures(pool, now); {
 	case len(failures) == 0:
 		return maxSubmissions
-	case pending > 0 || now.Before(failures[0].Ended.AsTime().Add(min(s.backoff<<min(len(failures)-1, 16), maxBackoff))):
+	case pending > 0 || now.Before(failures[0].Ended.AsTime().Add(retry.Backoff{First: s.backoff, Max: maxBackoff}.Delay(len(failures)))):
 		return 0
 	}
 	return 1

@@ -17,6 +17,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/base/retry"
 	"skerry.internal/proto/problem"
 )
 
@@ -78,7 +79,7 @@ func isAbsent(err error) bool {
 
 // pause waits before another attempt. It returns false if ctx ends.
 func (r *repository) pause(ctx context.Context, failures int, err error) bool {
-	delay := r.firstPause << min(failures-1, maxDoublings)
+	delay := retry.Backoff{First: r.firstPause, Max: r.firstPause << maxDoublings}.Delay(failures)
 	var status *statusError
 	if errors.As(err, &status) {
 		delay = max(delay, status.retryAfter)

@@ -19,6 +19,7 @@ import (
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
 	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/base/retry"
 	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/problem"
 )
@@ -178,7 +179,7 @@ func (c *Client) retrying(ctx context.Context, req Request) (Reply, error) {
 }
 
 func retryDelay(err error, attempt int) (time.Duration, bool) {
-	delay := min(firstDelay<<(attempt-1), maxDelay)
+	delay := retry.Backoff{First: firstDelay, Max: maxDelay}.Delay(attempt)
 	if isOverflow(err) {
 		return 0, false
 	}

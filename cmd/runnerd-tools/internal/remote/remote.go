@@ -12,7 +12,8 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/api/apiretry"
+	"skerry.internal/internal/base/retry"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -24,24 +25,20 @@ const Outage = 5 * time.Minute
 // RetryIf repeats f while its error is temporary, for up to Outage after the first failure.
 func RetryIf(ctx context.Context, temporary func(error) bool, f func() error) error {
 	err := f()
-	deadline := time.Now().Add(Outage)
-	for delay := 100 * time.Millisecond; err != nil && temporary(err) && time.Now().Before(deadline); delay = min(2*delay, 2*time.Second) {
-		if !pause.For(ctx, delay) {
-			return context.Cause(ctx)
-		}
-		err = f()
+	if err == nil || !temporary(err) {
+		return err
+	}
+	delays := retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
+	err = delays.Do(ctx, Outage, temporary, f)
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
 	}
 	return err
 }
 
-func temporary(err error) bool {
-	reason := problem.Of(err).GetReason()
-	return client.Temporary(err) || reason == problem.OutcomeUnknown || reason == problem.NoRunner
-}
-
 // Call makes a call that is safe to repeat.
 func Call[In, Out any](ctx context.Context, method func(context.Context, *connect.Request[In]) (*connect.Response[Out], error), req *In) (out *Out, err error) {
-	err = RetryIf(ctx, temporary, func() error {
+	err = RetryIf(ctx, apiretry.Repeatable, func() error {
 		res, err := method(ctx, connect.NewRequest(req))
 		if err == nil {
 			out = res.Msg
@@ -76,7 +73,7 @@ func Mint(ctx context.Context, api *client.Client, req *skerryv1.CreateTokenRequ
 	if expires := own.Token.GetExpires(); expires == nil || time.Until(expires.AsTime()) > lifetime+Outage {
 		req.ExpiresS = uint64(lifetime.Seconds())
 	}
-	err = RetryIf(ctx, temporary, func() error {
+	err = RetryIf(ctx, apiretry.Repeatable, func() error {
 		res, err := api.Tokens.CreateToken(ctx, connect.NewRequest(req))
 		if err == nil {
 			token = Token{res.Msg.Token.GetId(), res.Msg.Secret, res.Header().Get("Skerry-Credential"), api}

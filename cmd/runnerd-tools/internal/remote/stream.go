@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/apiretry"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -55,7 +56,7 @@ func rebase(out io.Writer, in io.Reader, dir string) error {
 }
 
 func (w Workspace) download(ctx context.Context, name string, archive bool, use func(*skerryv1.FileInfo, io.Reader) error) error {
-	return RetryIf(ctx, temporary, func() error {
+	return RetryIf(ctx, apiretry.Repeatable, func() error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		stream, err := w.API.Files.DownloadFile(ctx, connect.NewRequest(&skerryv1.DownloadFileRequest{Workspace: w.At, Path: name, Archive: archive, Live: new(false), IncludeSensitive: w.sensitive}))

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/api/apiretry"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -120,7 +121,7 @@ func (w Workspace) Write(ctx context.Context, files map[string][]byte) error {
 	if err := WriteTar(&archive, files); err != nil {
 		return err
 	}
-	return RetryIf(ctx, temporary, func() error {
+	return RetryIf(ctx, apiretry.Repeatable, func() error {
 		return w.upload(ctx, &skerryv1.UploadHeader{Archive: true}, func(out io.Writer) error {
 			_, err := out.Write(archive.Bytes())
 			return err

@@ -17,6 +17,7 @@ import (
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
 	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/base/retry"
 )
 
 const (
@@ -81,7 +82,8 @@ func (p *partial) complete(ctx context.Context, client outbound.Client, call too
 		if offset > most {
 			most, idle = offset, 0
 		}
-		if idle >= maxResumes || !pause.For(ctx, time.Second<<idle) {
+		delay := retry.Backoff{First: time.Second, Max: time.Minute}.Delay(idle + 1)
+		if idle >= maxResumes || !pause.For(ctx, delay) {
 			return err
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/base/retry"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -117,7 +118,9 @@ func (s service) start(ctx context.Context, user string, req *startRequest, send
 }
 
 func (s service) awaitPID(ctx context.Context, e *skerryv1.Execution) (*skerryv1.Execution, error) {
-	for wait := uint32(2); e.Pid == 0 && !skerryv1.Terminal(e.State); wait = min(2*wait, 250) {
+	waits := retry.Backoff{First: 2 * time.Millisecond, Max: 250 * time.Millisecond}
+	for polls := 1; e.Pid == 0 && !skerryv1.Terminal(e.State); polls++ {
+		wait := uint32(waits.Delay(polls).Milliseconds())
 		res, err := instanceio.Retry(ctx, func(bool) (*connect.Response[skerryv1.GetExecutionResponse], error) {
 			return s.api.Executions.GetExecution(ctx, connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: e.Id, WaitMs: &wait}))
 		})
