@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/workspace"
@@ -20,7 +21,7 @@ func (s files) WriteFile(ctx context.Context, req *connect.Request[skerryv1.Writ
 		content = []byte(text)
 	}
 	if len(content) > maxWrite {
-		return nil, problem.Limit("content", "8388608 bytes", "use UploadFile")
+		return nil, problem.Limit("content", "8388608 bytes", "").Suggest("use %s", action.UploadFile)
 	}
 	w, err := workspaceOf(ctx, s.workspaces, req.Header())
 	if err != nil {
@@ -63,8 +64,9 @@ func changeFile(ctx context.Context, w *workspace.Workspace, concurrent bool, as
 	// The file is in its place: the commit goes on though the caller leaves.
 	committed, err := w.Commit(context.WithoutCancel(ctx), source)
 	if err != nil {
-		return nil, nil, problem.New(connect.CodeInternal, problem.StoreFailed, "the file is in the workspace; call RepairWorkspace to commit it",
-			"the file was written but not committed").Because(err)
+		return nil, nil, problem.New(connect.CodeInternal, problem.StoreFailed, "",
+			"the file was written but not committed").
+			Suggest("the file is in the workspace; %s to commit it", action.RepairWorkspace).Because(err)
 	}
 	v, err := w.View(ctx, "")
 	if err != nil {
@@ -158,7 +160,8 @@ func (s files) DeleteFile(ctx context.Context, req *connect.Request[skerryv1.Del
 	}
 	committed, err := w.Commit(context.WithoutCancel(ctx), "delete:"+req.Msg.Path)
 	if err != nil {
-		return nil, problem.New(connect.CodeInternal, problem.StoreFailed, "call RepairWorkspace to commit it", "the path was deleted but that is not committed").Because(err)
+		return nil, problem.New(connect.CodeInternal, problem.StoreFailed, "", "the path was deleted but that is not committed").
+			Suggest("%s to commit it", action.RepairWorkspace).Because(err)
 	}
 	return connect.NewResponse(&skerryv1.DeleteFileResponse{Snapshot: committed.Snapshot, Changes: committed.Changes}), nil
 }
@@ -206,7 +209,8 @@ func uploadArchive(ctx context.Context, w *workspace.Workspace, h *skerryv1.Uplo
 	}
 	committed, err := w.Commit(ctx, "upload:archive")
 	if err != nil {
-		return nil, problem.New(connect.CodeInternal, problem.StoreFailed, "call RepairWorkspace to commit them", "the files were written but not committed").Because(err)
+		return nil, problem.New(connect.CodeInternal, problem.StoreFailed, "", "the files were written but not committed").
+			Suggest("%s to commit them", action.RepairWorkspace).Because(err)
 	}
 	return connect.NewResponse(&skerryv1.UploadFileResponse{BytesWritten: summary.FileBytes, Snapshot: committed.Snapshot, Archive: summary}), nil
 }

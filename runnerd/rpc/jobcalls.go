@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -102,7 +103,7 @@ func (s npuCalls) GetJobResult(ctx context.Context, req *connect.Request[skerryv
 		return nil, err
 	}
 	if !skerryv1.Terminal(e.State) {
-		return nil, problem.New(connect.CodeFailedPrecondition, problem.NotEnded, "wait for its end with GetJob, or read its log", "the job is %s", e.State).Retry()
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.NotEnded, "", "the job is %s", e.State).Suggest("wait for its end with %s, or read its log", action.GetJob).Retry()
 	}
 	out := &skerryv1.GetJobResultResponse{Job: skerryv1.JobOf(e)}
 	v, err := viewOf(ctx, s.workspaces, req.Header(), e.GetSnapshot().GetDigest())

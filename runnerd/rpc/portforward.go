@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -107,7 +108,7 @@ func (f *forwarding) watch(ctx context.Context, finished <-chan struct{}) {
 	case <-ctx.Done():
 		_ = f.conn.Close()
 	case <-f.conn.Ended:
-		f.cut(problem.New(connect.CodeFailedPrecondition, problem.NotRunning, "look at its record with GetExecution", "the execution has ended"))
+		f.cut(problem.New(connect.CodeFailedPrecondition, problem.NotRunning, "", "the execution has ended").Suggest("look at its record with %s", action.GetExecution))
 	case <-f.conn.Closing:
 		f.cut(problem.New(connect.CodeUnavailable, problem.ShuttingDown, "connect again", "the runner is shutting down").Retry())
 	}

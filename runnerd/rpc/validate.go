@@ -11,6 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/internal/base/lazyre"
@@ -262,7 +263,7 @@ func wait(field string, ms *uint32, unset time.Duration) (time.Duration, error) 
 	}
 	d := time.Duration(*ms) * time.Millisecond
 	if d > MaxWait {
-		return 0, problem.Limit(field, fmt.Sprintf("%d milliseconds", MaxWait.Milliseconds()), "wait again with GetExecution")
+		return 0, problem.Limit(field, fmt.Sprintf("%d milliseconds", MaxWait.Milliseconds()), "").Suggest("wait again with %s", action.GetExecution)
 	}
 	return d, nil
 }

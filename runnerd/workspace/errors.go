@@ -136,7 +136,7 @@ func RepairRemedy(cause string) string {
 func diskFull(err error) bool { return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) }
 
 // notAFile refuses a path because of the type of its entry.
-func notAFile(remedy, format string, args ...any) error {
+func notAFile(remedy, format string, args ...any) *problem.Error {
 	e := problem.New(connect.CodeFailedPrecondition, problem.NotAFile, remedy, format, args...)
 	e.Field = "path"
 	return e

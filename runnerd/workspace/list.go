@@ -6,6 +6,7 @@ import (
 	"io/fs"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/api/action"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -29,7 +30,8 @@ func (v *View) List(ctx context.Context, req List) (files []*skerryv1.FileInfo, 
 		return nil, false, err
 	}
 	if dir.Type != cas.TypeDir {
-		return nil, false, notAFile("read it with ReadFile", "%s is a %s, not a directory", Display(resolved), dir.Type)
+		return nil, false, notAFile("", "%s is a %s, not a directory", Display(resolved), dir.Type).
+			Suggest("read it with %s", action.ReadFile)
 	}
 	walk := treeWalk{view: v, glob: req.Glob, from: req.After, dirs: true, shallow: !req.Recursive, skipIgnored: req.SkipIgnored}
 	walk.visit = func(p string, e cas.Entry) error {

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/api/action"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -97,7 +98,8 @@ func (v *View) OpenContent(ctx context.Context, asked string) (Content, *skerryv
 		return nil, nil, err
 	}
 	if entry.Type != cas.TypeFile {
-		return nil, nil, notAFile("list it with ListFiles", "%s is a %s, not a regular file", Display(resolved), entry.Type)
+		return nil, nil, notAFile("", "%s is a %s, not a regular file", Display(resolved), entry.Type).
+			Suggest("list it with %s", action.ListFiles)
 	}
 	file, entry, err := v.source().open(ctx, located{resolved, entry})
 	if err != nil {

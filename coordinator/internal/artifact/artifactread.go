@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -258,8 +259,9 @@ func withoutCopy(v *raftlogv1.ArtifactVersion, away []string) *problem.Error {
 		return problem.New(connect.CodeDataLoss, problem.ArtifactLost, "declare the file again; enable workspace replication to keep artifacts on two runners",
 			"no runner has the content of version %d any more", v.GetNumber())
 	}
-	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "repeat the call when it is up again (skerry runner list)",
-		"version %d is stored only on runner %s, which is not connected", v.GetNumber(), strings.Join(away, " and ")).Retry()
+	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "",
+		"version %d is stored only on runner %s, which is not connected", v.GetNumber(), strings.Join(away, " and ")).
+		Suggest("repeat the call when it is up again (%s)", action.ListRunners).Retry()
 }
 
 func reference(a *raftlogv1.Artifact, v *raftlogv1.ArtifactVersion) *skerryv1.ArtifactReference {

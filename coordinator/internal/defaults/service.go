@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/internal/format/units"
 	"skerry.internal/proto/ids"
@@ -109,7 +110,8 @@ func validate(d *skerryv1.AgentDefaults) error {
 		return problem.Invalid("defaults.checkpointEvery", "use a duration such as 10m", "%.64q is not a duration of at least 1s", d.GetCheckpointEvery())
 	}
 	if _, err := ids.Parse(ids.Instance, d.GetInstance()); d.GetInstance() != "" && err != nil {
-		return problem.Invalid("defaults.instance", "use an ID from skerry instance list", "%.64q is not the ID of an instance", d.GetInstance())
+		return problem.Invalid("defaults.instance", "", "%.64q is not the ID of an instance", d.GetInstance()).
+			Suggest("use an ID from %s", action.ListInstances)
 	}
 	if _, err := resources.ParseGrace("defaults.", d.GetGrace()); err != nil {
 		return err

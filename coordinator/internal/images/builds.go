@@ -12,6 +12,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/buildrecord"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -46,7 +47,7 @@ func (s Builds) CreateBuild(ctx context.Context, req *connect.Request[skerryv1.C
 // the build depends on no other. Pilots are last, because their records end with them.
 func (s Builds) candidates(caller auth.Identity, named string) ([]string, error) {
 	var runners []string
-	none := problem.New(connect.CodeUnavailable, problem.NoRunner, "check skerry runner list", "no runner that stores builds is connected").Retry()
+	none := problem.New(connect.CodeUnavailable, problem.NoRunner, "", "no runner that stores builds is connected").Suggest("%s", action.CheckRunners).Retry()
 	for _, link := range s.Links.All() {
 		switch {
 		case !caller.Allows(link.Name):

@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -54,7 +55,8 @@ func (s Service) pullTarget(ctx context.Context, m *skerryv1.PullImageRequest, a
 	}
 	stores := func(name string) bool { return view.Runner(name).GetStorageOnly() }
 	if !slices.ContainsFunc(s.connected(ctx), stores) {
-		e := problem.New(connect.CodeUnavailable, problem.NoRunner, "check skerry runner list", "no storage runner that the token allows is connected").Retry()
+		e := problem.New(connect.CodeUnavailable, problem.NoRunner, "", "no storage runner that the token allows is connected").
+			Suggest("%s", action.CheckRunners).Retry()
 		e.Field = "pool"
 		return routing.Target{}, e
 	}

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -55,7 +56,7 @@ func (s Service) choose(ctx context.Context, named string, tests ...func(runner 
 		}
 	}
 	if len(runners) == 0 {
-		return routing.Target{}, problem.New(connect.CodeUnavailable, problem.NoRunner, "check skerry runner list", "no runner that stores images is connected").Retry()
+		return routing.Target{}, problem.New(connect.CodeUnavailable, problem.NoRunner, "", "no runner that stores images is connected").Suggest("%s", action.CheckRunners).Retry()
 	}
 	return s.Finder.Router.Reach(caller.Subject, runners[0], "runner")
 }
@@ -150,8 +151,7 @@ func (s Service) checkDeletion(caller auth.Identity, owner string, m *skerryv1.D
 			"only an admin can delete a shared image or another agent's")
 	case owner != caller.Subject && s.Store.Read().Agent(owner) == nil:
 		e := problem.Missing("agent", "no agent %.64q", owner)
-		e.Remedy = "use a name from skerry agent list"
-		return e
+		return e.Suggest("use a name from %s", action.ListAgents)
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -101,7 +102,8 @@ func checkList(caller auth.Identity, req *skerryv1.ListInstancesRequest) error {
 	case req.GetEverybody() && caller.Role != skerryv1.RoleAdmin:
 		return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "omit everybody, or use an admin token", "only an admin can list the instances of all agents")
 	case req.GetAgent() != "" && (!req.GetEverybody() || !input.NamePattern.MatchString(req.GetAgent())):
-		return problem.Invalid("agent", "set everybody and use a name from skerry agent list, or omit it", "is not an agent's name in an admin's list")
+		return problem.Invalid("agent", "", "is not an agent's name in an admin's list").
+			Suggest("set everybody and use a name from %s, or omit it", action.ListAgents)
 	case req.GetLimit() > maxPage:
 		return problem.Limit("limit", "1000 instances", "request fewer and use nextPageToken")
 	case req.GetPageToken() != "" && badToken != nil:

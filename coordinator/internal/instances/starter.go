@@ -15,6 +15,7 @@ import (
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -55,7 +56,7 @@ type Starter struct {
 func waitUntil(waitMS *uint32) (time.Time, error) {
 	wait := *cmp.Or(waitMS, proto.Uint32(input.MaxWaitMS))
 	if wait > input.MaxWaitMS {
-		return time.Time{}, problem.Limit("waitMs", "30000 milliseconds", "wait again with GetInstance")
+		return time.Time{}, problem.Limit("waitMs", "30000 milliseconds", "").Suggest("wait again with %s", action.WaitForInstance)
 	}
 	return time.Now().Add(time.Duration(wait) * time.Millisecond), nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -87,7 +88,8 @@ func mounts(report *skerryv1.InstanceReport, ws *raftlogv1.Workspace) bool {
 }
 
 func mounted() error {
-	return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "wait for them, or stop them (skerry instance list)", "instances mount it").Retry()
+	return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "", "instances mount it").
+		Suggest("wait for them, or stop them (%s)", action.ListInstances).Retry()
 }
 
 // cancelWork leaves what does not stop in time to the handover's fence.

@@ -70,7 +70,8 @@ func failedAttempt(ws *raftlogv1.Workspace, err error) *problem.Error {
 		e.Message = fmt.Sprintf("the last attempt failed on runner %q: %s", step.runner, cause(err))
 	}
 	if p := problem.Of(err); p.GetReason() == problem.LimitExceeded {
-		e.Remedy = p.GetRemedy() + "; the restore then continues automatically"
+		e = e.WithRemedyOf(p)
+		e.Remedy += "; the restore then continues automatically"
 	}
 	if step == nil || step.runner == ws.GetRunner() {
 		e.Remedy += "; or " + elsewhere(ws)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/base/starter"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -82,8 +83,7 @@ func (c environmentRouter) environmentNamed(ctx context.Context, field, name, ru
 	}
 	if found == nil {
 		missing := problem.Missing(field, "no such environment")
-		missing.Remedy = "check the name with skerry env list"
-		return nil, missing
+		return nil, missing.Suggest("check the name with %s", action.ListEnvironments)
 	}
 	return found, nil
 }

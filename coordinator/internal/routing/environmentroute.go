@@ -6,6 +6,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -22,7 +23,12 @@ func (c *Router) environments() environmentRouter { return environmentRouter{c} 
 // the same error.
 func (c environmentRouter) routeByID(ctx context.Context, kind ids.Kind, field, text string) (Target, error) {
 	missing := problem.Missing(field, "no such %s", map[ids.Kind]string{ids.Environment: "environment", ids.Revision: "revision"}[kind])
-	missing.Remedy = map[ids.Kind]string{ids.Environment: "choose a name or ID from skerry env list", ids.Revision: "use an ID (rev_...) from skerry env history"}[kind]
+	switch kind {
+	case ids.Environment:
+		missing = missing.Suggest("choose a name or ID from %s", action.ListEnvironments)
+	case ids.Revision:
+		missing = missing.Suggest("use an ID (rev_...) from %s", action.ListRevisions)
+	}
 	id, err := ids.Parse(kind, text)
 	if err != nil {
 		return Target{}, missing

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -143,12 +144,13 @@ func (s *Placer) placeAgent(view state.Reader, id auth.Identity, w Request) (str
 
 // NoneEligible reports why placement found no runner.
 func NoneEligible(rejected []fit.Rejection) error {
-	e := problem.New(connect.CodeUnavailable, problem.NoRunner, "start a runnerd, or wait until one is up (skerry runner list)", "no runner is up").Retry()
+	e := problem.New(connect.CodeUnavailable, problem.NoRunner, "", "no runner is up").
+		Suggest("start a runnerd, or wait until one is up (%s)", action.ListRunners).Retry()
 	// Of runners outside of the token's scope nothing is told.
 	visible := slices.DeleteFunc(rejected, func(r fit.Rejection) bool { return r.Reason == fit.OutOfScope })
 	if slices.ContainsFunc(visible, func(r fit.Rejection) bool { return r.Reason != fit.Down }) {
 		e.Message = "no runner is eligible: " + reject(visible)
-		e.Remedy = "relax the requirements, or see the details (skerry runner explain)"
+		e = e.Suggest("relax the requirements, or see the details (%s)", action.ExplainPlacement)
 	}
 	return e
 }

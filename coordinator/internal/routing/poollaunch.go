@@ -12,6 +12,7 @@ import (
 	"skerry.internal/coordinator/internal/defaults"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -42,7 +43,7 @@ func (x poolExecutor) prepare(ctx context.Context) error { return x.pools.Summon
 
 func (x poolExecutor) start(ctx context.Context, l launch) (*started, error) {
 	if l.waitMS() > input.MaxWaitMS {
-		return nil, problem.Limit(l.prefix+"waitMs", "30000 milliseconds", "wait again with GetExecution")
+		return nil, problem.Limit(l.prefix+"waitMs", "30000 milliseconds", "").Suggest("wait again with %s", action.GetExecution)
 	}
 	until := l.received.Add(time.Duration(l.waitMS()) * time.Millisecond)
 	need := l.need(ctx)

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/internal/telemetry/traceparent"
 	"skerry.internal/proto/ids"
@@ -200,8 +201,7 @@ func (c *Router) createWorkspace(ctx context.Context, agent, runner string) (*ra
 
 func cordonRemedy(err error) error {
 	if e := rpcerr.From(err); e.Reason == problem.RunnerCordoned {
-		e.Remedy = "name another runner (skerry runner explain), or omit the runner to have one chosen"
-		return e
+		return e.Suggest("name another runner (%s), or omit the runner to have one chosen", action.ExplainPlacement)
 	}
 	return err
 }

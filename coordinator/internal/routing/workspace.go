@@ -12,6 +12,7 @@ import (
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -87,8 +88,7 @@ func (c *Router) routeBranch(ctx context.Context, sel *skerryv1.WorkspaceSelecto
 		to, err := c.Reach(files)
 		if err != nil {
 			e := rpcerr.From(err)
-			e.Remedy = "repeat the call when the runner is up again (skerry runner list)"
-			return to, e
+			return to, e.Suggest("repeat the call when the runner is up again (%s)", action.ListRunners)
 		}
 		return to, nil
 	}

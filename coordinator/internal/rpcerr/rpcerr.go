@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 )
@@ -25,8 +26,8 @@ func From(err error) *problem.Error {
 
 // Unreachable reports that a runner is not connected.
 func Unreachable(runner string) *problem.Error {
-	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable,
-		"repeat the call when the runner is up again (skerry runner list); if it is lost, an admin can reassign a replicated workspace", "runner %q is not connected", runner).Retry()
+	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "", "runner %q is not connected", runner).
+		Suggest("repeat the call when the runner is up again (%s); if it is lost, an admin can reassign a replicated workspace", action.ListRunners).Retry()
 }
 
 // RunnerGone reports whether err says that a runner cannot be asked.

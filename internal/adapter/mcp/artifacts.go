@@ -132,7 +132,7 @@ var artifactTools = []tool{{
 func undeclared(d *skerryv1.DeclaredArtifact) error {
 	p := d.GetProblem()
 	return &problem.Error{Code: connect.CodeFailedPrecondition, Reason: p.GetReason(), Field: snake(p.GetField()), Message: inToolTerms(d.GetMessage()),
-		Remedy: inToolTerms(p.GetRemedy()), Limit: p.GetLimit(), Retryable: p.GetRetryable()}
+		Remedy: toolRemedy(p), Limit: p.GetLimit(), Retryable: p.GetRetryable()}
 }
 
 func declaredResult(m *skerryv1.DeclareArtifactsResponse) (*result, error) {
@@ -140,7 +140,7 @@ func declaredResult(m *skerryv1.DeclareArtifactsResponse) (*result, error) {
 	for _, d := range m.GetResults() {
 		d.Path = clipText(d.GetPath(), shownPath)
 		if d.GetProblem() != nil {
-			why := strings.TrimSuffix(d.GetMessage()+"; "+d.GetProblem().GetRemedy(), "; ")
+			why := strings.TrimSuffix(d.GetMessage()+"; "+toolWording.Remedy(d.GetProblem()), "; ")
 			fmt.Fprintf(&out, "%s failed: %s: %s\n", pathText(d.GetPath()), d.GetProblem().GetReason(), inToolTerms(why))
 			continue
 		}

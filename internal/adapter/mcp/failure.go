@@ -68,7 +68,7 @@ func describe(err error, params []param) failed {
 		return f // it is of this package and has the tool's words
 	}
 	f.Field = parameterName(f.Field, params)
-	f.Message, f.Remedy = inToolTerms(f.Message), inToolTerms(f.Remedy)
+	f.Message, f.Remedy = inToolTerms(f.Message), toolRemedy(p)
 	return f
 }
 

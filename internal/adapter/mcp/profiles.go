@@ -60,7 +60,7 @@ func withRemedy(hidden, remedy string, t tool) tool {
 	h := t.handler
 	t.handler.run = func(ctx context.Context, c Clients, raw json.RawMessage) (*result, error) {
 		r, err := h.run(ctx, c, raw)
-		if p := problem.Of(err); p != nil && strings.Contains(inToolTerms(p.Remedy), hidden) {
+		if p := problem.Of(err); p != nil && strings.Contains(toolRemedy(p), hidden) {
 			f := describe(err, h.params())
 			return nil, &problem.Error{Code: connect.CodeOf(err), Reason: f.Reason, Field: f.Field, Limit: f.Limit, Message: f.Message, Remedy: remedy, Retryable: f.Retryable}
 		}

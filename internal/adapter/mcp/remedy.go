@@ -5,12 +5,38 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"skerry.internal/internal/api/action"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 const askAdmin = "ask an admin to "
 
+// toolWording has an entry for every action.
+var toolWording = action.Wording{
+	action.CheckRunners.Name:     askAdmin + "check the runners",
+	action.ListRunners.Name:      askAdmin + "check the runners",
+	action.ExplainPlacement.Name: askAdmin + "check the runners",
+	action.ListAgents.Name:       "the list of agents",
+	action.ListEnvironments.Name: "environment_list",
+	action.ListRevisions.Name:    "environment_history",
+	action.ListImages.Name:       "image_list",
+	action.ListInstances.Name:    "instance_list",
+	action.WaitForInstance.Name:  "instance_list",
+	action.GetExecution.Name:     "execution_status",
+	action.GetJob.Name:           "run_npu_job with operation status",
+	action.ListFiles.Name:        "list_files",
+	action.ReadFile.Name:         "read_file",
+	action.UploadFile.Name:       "write_file with if_exists append",
+	action.RepairWorkspace.Name:  askAdmin + "repair the workspace",
+}
+
+// toolRemedy returns a daemon's remedy for an agent that has only tools.
+func toolRemedy(p *skerryv1.Problem) string { return inToolTerms(toolWording.Remedy(p)) }
+
 // toolTerms maps what to recommend to an agent to a pattern for the CLI commands,
-// RPCs and fields that the daemons' errors name instead.
+// RPCs and fields that the daemons' errors name instead. It serves the texts of released
+// daemons and does not grow: a new error names an action.
 var toolTerms = [][2]string{
 	{"execution_status", `GetExecution|ListExecutions`},
 	{"execution_logs", `ReadExecutionLogs|skerry (exec|instance) logs`},

@@ -5,7 +5,9 @@ import (
 	"go/token"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,6 +16,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"skerry.internal/internal/testkit/docstest"
+	"skerry.internal/proto/problem"
 )
 
 func TestInToolTerms(t *testing.T) {
@@ -31,8 +34,8 @@ func TestInToolTerms(t *testing.T) {
 	}
 }
 
-// Run with -v to read every translation.
-func TestRemediesNameNoCommandOrRPC(t *testing.T) {
+// commandOrRPC matches what an agent with only tools cannot use.
+func commandOrRPC() *regexp.Regexp {
 	names := []string{`skerry [a-z]+`, `runnerd (cas|doctor)`}
 	protoregistry.GlobalFiles.RangeFilesByPackage("skerry.v1", func(f protoreflect.FileDescriptor) bool {
 		for i := range f.Services().Len() {
@@ -43,19 +46,77 @@ func TestRemediesNameNoCommandOrRPC(t *testing.T) {
 		}
 		return true
 	})
-	mention, found := regexp.MustCompile(`\b(`+strings.Join(names, "|")+`)\b`), 0
+	return regexp.MustCompile(`\b(` + strings.Join(names, "|") + `)\b`)
+}
+
+// releasedRemedies returns the texts that released daemons send without an action.
+func releasedRemedies(t *testing.T) (texts []string) {
+	data, err := os.ReadFile("testdata/released_remedies.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(data)) {
+		text, err := strconv.Unquote(strings.TrimSpace(line))
+		if err != nil {
+			t.Fatalf("%s: %v", line, err)
+		}
+		texts = append(texts, text)
+	}
+	return texts
+}
+
+// Run with -v to read every translation.
+func TestRemediesNameNoCommandOrRPC(t *testing.T) {
+	mention, texts := commandOrRPC(), releasedRemedies(t)
+	for _, text := range texts {
+		got := inToolTerms(text)
+		t.Log(got)
+		if left := mention.FindString(got); left != "" {
+			t.Errorf("toolTerms does not translate %q in: %s", left, text)
+		}
+	}
+	if len(texts) != 115 || len(toolTerms) > 67 {
+		t.Errorf("%d texts and %d patterns; both lists are closed, so use package action", len(texts), len(toolTerms))
+	}
+}
+
+func TestEveryActionIsWorded(t *testing.T) {
+	source, err := os.ReadFile(filepath.Join(docstest.Root(t), actionFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	declared := regexp.MustCompile(`Name: +"(.*)",\s+Text: +"(.*)"`).FindAllStringSubmatch(string(source), -1)
+	if len(declared) != len(toolWording) {
+		t.Errorf("%d actions, but toolWording has %d", len(declared), len(toolWording))
+	}
+	mention := commandOrRPC()
+	for _, match := range declared {
+		name, text := match[1], match[2]
+		if max(len(name), len(text)) >= 128 {
+			t.Errorf("%s is too long for released Python clients", name)
+		}
+		sent := problem.Missing("id", "not found").Suggest("%s", problem.Action{Name: name, Text: "a text without a pattern"})
+		got := describe(problem.Connect(sent), nil)
+		if got.Remedy != toolWording[name] || mention.MatchString(got.Remedy) || got.Message != "not found" {
+			t.Errorf("%s needs a tool in toolWording: %+v", name, got)
+		}
+	}
+}
+
+const actionFile = "internal/api/action/action.go"
+
+func TestNewRemediesNameAnAction(t *testing.T) {
+	mention, released, found := commandOrRPC(), releasedRemedies(t), 0
 	// Signature prefixes, configuration help, the local admin socket and runnerd doctor never reach a tool.
 	exempt := regexp.MustCompile(`skerry peer grant|skerry dev|try it with skerry sh --image|yaml:"`)
-	for _, dir := range []string{"coordinator", "runnerd", "envmgr", "npu", "sandbox", "cas", "proto", "internal/adapter/mcp", "internal/api/toolpolicy", "internal/filetools/textform"} {
+	for _, dir := range []string{"coordinator", "runnerd", "envmgr", "npu", "sandbox", "cas", "proto", "internal/adapter/mcp", "internal/api", "internal/filetools"} {
 		for text, file := range stringLiterals(t, dir) {
 			if !strings.Contains(text, " ") || !mention.MatchString(text) || exempt.MatchString(text) {
 				continue
 			}
 			found++
-			got := inToolTerms(text)
-			t.Log(got)
-			if left := mention.FindString(got); left != "" {
-				t.Errorf("%s: add %q to toolTerms: %s", file, left, text)
+			if !slices.Contains(released, text) {
+				t.Errorf("%s: name %q with Suggest and an action from %s: %s", file, mention.FindString(text), actionFile, text)
 			}
 		}
 	}
@@ -68,7 +129,7 @@ func TestRemediesNameNoCommandOrRPC(t *testing.T) {
 func stringLiterals(t *testing.T, dir string) map[string]string {
 	root, out := os.DirFS(docstest.Root(t)), map[string]string{}
 	err := fs.WalkDir(root, dir, func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "proto/skerry/") || path == "internal/adapter/mcp/remedy.go" {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "proto/skerry/") || path == actionFile || path == "internal/adapter/mcp/remedy.go" {
 			return err
 		}
 		src, err := fs.ReadFile(root, path)

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 )
@@ -27,8 +28,7 @@ func invalidf(format string, args ...any) error { return invalid(fmt.Sprintf(for
 
 func notStored(field, ref string) error {
 	e := problem.Missing(field, "there is no image %.200q", ref)
-	e.Remedy = "see skerry image list"
-	return e
+	return e.Suggest("see %s", action.ListImages)
 }
 
 func tooLarge(limit int64, unit, key string) *problem.Error {

@@ -3,6 +3,7 @@ package live
 import (
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 )
 
@@ -19,7 +20,8 @@ func ShuttingDown() error {
 
 // NotRunning is the error for a call that needs a running command.
 func NotRunning() error {
-	p := problem.New(connect.CodeFailedPrecondition, problem.NotRunning, "look at its record with GetExecution", "the execution does not run any more, or not yet")
+	p := problem.New(connect.CodeFailedPrecondition, problem.NotRunning, "", "the execution does not run any more, or not yet").
+		Suggest("look at its record with %s", action.GetExecution)
 	p.Field = "executionId"
 	return p
 }

@@ -124,5 +124,6 @@ func Blame(field string, err error) error {
 		return err
 	}
 	message := strings.TrimSuffix(strings.TrimPrefix(wire.Message(), p.Field+": "), "; "+p.Remedy)
-	return &problem.Error{Code: wire.Code(), Reason: p.Reason, Message: message, Field: field, Limit: p.Limit, Remedy: p.Remedy, Retryable: p.Retryable}
+	blamed := &problem.Error{Code: wire.Code(), Reason: p.Reason, Message: message, Field: field, Limit: p.Limit, Retryable: p.Retryable}
+	return blamed.WithRemedyOf(p)
 }

@@ -28,7 +28,7 @@ func (a *app) fail(err error) {
 		_, _ = fmt.Fprintln(a.stderr, string(b))
 		return
 	}
-	text := display.Message(err)
+	text := display.WithCommands(err)
 	if p != nil && a.running != nil {
 		text = inTypedTerms(a.running, text, p.Field)
 	}
