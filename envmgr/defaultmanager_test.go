@@ -1,7 +1,11 @@
 package envmgr
 
 import (
+	"context"
+	"errors"
+	"os"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -28,6 +32,24 @@ func TestExportNamesProjectsByPath(t *testing.T) {
 		text, _, err := Export(Environment{Manager: "pip", Language: Python}, rev, format)
 		if err != nil || !strings.Contains(string(text), "-e ./lib\n") || strings.Contains(string(text), "mine") {
 			t.Errorf("%s: %s %v", format, text, err)
+		}
+	}
+}
+
+type unavailableManager struct {
+	plainManager
+	err error
+}
+
+func (unavailableManager) Name() string                      { return "first" }
+func (m unavailableManager) Available(context.Context) error { return m.err }
+
+func TestOnlyAMissingManagerIsPassedOver(t *testing.T) {
+	for cause, fallsBack := range map[error]bool{os.ErrNotExist: true, context.DeadlineExceeded: false, syscall.EAGAIN: false} {
+		b := newBed(t, func(c *Config) { c.Managers = []Manager{unavailableManager{err: cause}, plainManager{}} })
+		m, err := b.manager(t.Context(), "manager", "", Python)
+		if (m == plainManager{}) != fallsBack || errors.Is(err, cause) == fallsBack {
+			t.Errorf("after %v: %v, %v", cause, m, err)
 		}
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"skerry.internal/internal/linux/hostprobe"
 )
 
 // Service owns the environments of one runner. Its methods are safe for
@@ -265,6 +267,9 @@ func (s *Service) manager(ctx context.Context, field, name string, l Language) (
 		err := m.Available(ctx)
 		if err == nil {
 			return m, nil
+		}
+		if hostprobe.Inconclusive(err) {
+			return nil, fmt.Errorf("check %s: %w", m.Name(), err)
 		}
 		reasons = append(reasons, m.Name()+": "+err.Error())
 	}

@@ -9,6 +9,8 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+
+	"skerry.internal/internal/linux/hostprobe"
 )
 
 // Shipment is what a revision of another runner is made of.
@@ -113,8 +115,18 @@ func (s *Service) adopter(ctx context.Context, ship Shipment) (Manager, error) {
 	}
 	own := ship.Platform.Interpreter == ""
 	for _, m := range s.cfg.Managers {
-		if m.Name() == ship.Manager && (own || m.Available(ctx) == nil) {
+		if m.Name() != ship.Manager {
+			continue
+		}
+		if own {
 			return m, nil
+		}
+		err := m.Available(ctx)
+		if err == nil {
+			return m, nil
+		}
+		if hostprobe.Inconclusive(err) {
+			return nil, fmt.Errorf("check %s: %w", m.Name(), err)
 		}
 	}
 	return s.manager(ctx, "runner", "", ship.Language)

@@ -2,12 +2,14 @@ package runnerd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/sandbox"
 )
 
@@ -61,7 +63,11 @@ func diagnose(ctx context.Context, cfg Config, backends []string) (Diagnosis, er
 	defer func() { _ = os.RemoveAll(dir) }()
 	for i, backend := range backends {
 		report, err := cfg.probe(ctx, cfg.sandboxConfig(sandbox.Config{Shim: shim, StateDir: dir}, backend))
-		if err != nil {
+		unneeded := d.Selected != "" || !cfg.Sandbox.uses(backend)
+		if unneeded && errors.Is(err, hostprobe.ErrInconclusive) {
+			unknown := sandbox.Guarantee{Name: backend, Why: err.Error(), Remedy: "check that it responds, then try again"}
+			report = sandbox.Report{Backend: backend, Tier: sandbox.TierNone, Guarantees: []sandbox.Guarantee{unknown}}
+		} else if err != nil {
 			return d, fmt.Errorf("probe %s: %w", backend, err)
 		}
 		if i == 0 {

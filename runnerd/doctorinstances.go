@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/sandbox"
@@ -36,6 +37,9 @@ func diagnoseInstances(ctx context.Context, cfg Config, shim, backend string) *I
 	if err == nil {
 		defer func() { _ = os.RemoveAll(dir) }()
 		host, err = layer.Probe(ctx, cfg.layerOptions(shim, dir))
+	}
+	if hostprobe.Inconclusive(err) {
+		return &InstanceDiagnosis{Problem: err.Error(), Remedy: "check the host's load, free space and limits, then try again"}
 	}
 	if err != nil {
 		return &InstanceDiagnosis{Problem: err.Error(), Remedy: "set images.layer and images.sharing to auto, and let runnerd create user namespaces; on Ubuntu, install the AppArmor profile (docs/install.md)"}

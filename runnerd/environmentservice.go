@@ -48,7 +48,10 @@ func (d *Daemon) openEnvironments(ctx context.Context) (err error) {
 	steps := &environments.Steps{Runner: d.cfg.Name, Prefixes: d.prefixes, Engine: d.engine, Wheels: d.wheels}
 	managers := d.deps.managers
 	if managers == nil {
-		uv, condaTool := d.packageTools(ctx)
+		uv, condaTool, err := d.packageTools(ctx)
+		if err != nil {
+			return err
+		}
 		managers = d.cfg.Environments.managers(d.cfg.Sandbox.ReadOnly, uv, condaTool)
 	}
 	cfg := envmgr.Config{Managers: managers, MaxEnvironments: d.cfg.Environments.PerAgent, MaxQueue: d.cfg.Environments.Queue,

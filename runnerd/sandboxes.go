@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/sandbox"
 )
 
@@ -192,7 +193,13 @@ func (c Config) sandboxConfig(base sandbox.Config, backend string) sandbox.Confi
 func openSandbox(ctx context.Context, cfg Config, base sandbox.Config, log *slog.Logger) (*sandbox.Host, error) {
 	if cfg.StorageOnly { // it makes no sandbox, so any result of the probe will do
 		base.NoCgroups = true
-		return sandbox.Open(ctx, cfg.sandboxConfig(base, sandbox.Bubblewrap))
+		settings := cfg.sandboxConfig(base, sandbox.Bubblewrap)
+		host, err := sandbox.Open(ctx, settings)
+		if errors.Is(err, hostprobe.ErrInconclusive) {
+			settings.Bwrap = os.DevNull // continue as a host without bubblewrap
+			return sandbox.Open(ctx, settings)
+		}
+		return host, err
 	}
 	required := cfg.Sandbox.requiredTier()
 	var refusals []error

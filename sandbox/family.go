@@ -3,7 +3,6 @@ package sandbox
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/userns"
 	"skerry.internal/sandbox/supervisor"
@@ -38,46 +38,68 @@ type family struct {
 func (f family) path() string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), f.namespace.Fd()) }
 
 // enter makes a sandbox start below its family's namespace. One that joins another is there already.
-func (all *families) enter(spec *supervisor.Spec, name string) {
+func (all *families) enter(spec *supervisor.Spec, name string) error {
 	if name == "" || os.Getuid() == 0 || spec.Join != "" || spec.Launch != "" {
-		return
+		return nil
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	f, known := all.byName[name]
 	if !known && len(all.byName) < maxFamilies {
-		f = newFamily()
+		var err error
+		f, err = hostprobe.Run(context.Background(), newFamily)
+		if err != nil {
+			return fmt.Errorf("create the agent's user namespace: %w", err)
+		}
 		all.byName[name] = f
 	}
 	if f.namespace != nil && (f.ranged || spec.Root == nil || !spec.Root.IDs.Ranged()) {
 		spec.UserNamespace, spec.Nsenter = f.path(), f.nsenter
 	}
+	return nil
 }
 
-func newFamily() family {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+// newFamily returns a family without a namespace if the host allows none. Its errors are inconclusive.
+func newFamily(ctx context.Context) (family, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	limits, err := inotifyShare()
-	nsenter, missing := exec.LookPath("nsenter")
-	if errors.Join(err, missing) != nil {
-		return family{}
+	ranged, ok, err := layer.SubordinateIDs()
+	if err != nil {
+		return family{}, err
 	}
 	candidates := []userns.IDs{userns.Single()}
-	if ids, ok := layer.SubordinateIDs(); ok {
-		candidates = []userns.IDs{ids, userns.Single()}
+	if ok {
+		candidates = []userns.IDs{ranged, userns.Single()}
 	}
 	for _, ids := range candidates {
-		namespace, err := ids.Same().Limited(ctx, limits)
-		if err != nil {
-			continue
+		f, err := tryFamily(ctx, ids)
+		if err == nil || hostprobe.Inconclusive(err) {
+			return f, err
 		}
-		f := family{namespace, nsenter, ids.Ranged()}
-		if exec.CommandContext(ctx, nsenter, "--preserve-credentials", "--user="+f.path(), "/bin/sh", "-c", ":").Run() == nil {
-			return f
-		}
-		_ = namespace.Close() // nothing uses it
 	}
-	return family{}
+	return family{}, nil
+}
+
+func tryFamily(ctx context.Context, ids userns.IDs) (family, error) {
+	limits, err := inotifyShare()
+	if err != nil {
+		return family{}, err
+	}
+	nsenter, err := exec.LookPath("nsenter")
+	if err != nil {
+		return family{}, err
+	}
+	namespace, err := ids.Same().Limited(ctx, limits)
+	if err != nil {
+		return family{}, err
+	}
+	f := family{namespace, nsenter, ids.Ranged()}
+	_, err = exec.CommandContext(ctx, nsenter, "--preserve-credentials", "--user="+f.path(), "/bin/sh", "-c", ":").Output()
+	if err != nil {
+		_ = namespace.Close() // nothing uses it
+		return family{}, err
+	}
+	return f, nil
 }
 
 // inotifyShare returns what one family may use: three quarters of the user's instances and watches.

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/sandbox/cgroup"
 	"skerry.internal/sandbox/internal/sysfs"
 	"skerry.internal/sandbox/supervisor"
@@ -68,8 +70,13 @@ type Host struct {
 
 // Open probes the machine with throwaway sandboxes, which takes a fraction of a
 // second. A machine on which no sandbox works is no error here: the report says
-// what is missing, and Command refuses.
+// what is missing, and Command refuses. A probe that repeatedly times out or runs out
+// of resources is an error, so that a busy host never gets a weaker sandbox.
 func Open(ctx context.Context, config Config) (*Host, error) {
+	return hostprobe.Run(ctx, func(ctx context.Context) (*Host, error) { return openOnce(ctx, config) })
+}
+
+func openOnce(ctx context.Context, config Config) (*Host, error) {
 	if !filepath.IsAbs(config.Shim) || !filepath.IsAbs(config.StateDir) {
 		return nil, fmt.Errorf("open sandbox: Shim and StateDir must be absolute paths")
 	}
@@ -101,7 +108,8 @@ func Open(ctx context.Context, config Config) (*Host, error) {
 		}
 	}
 	p := &prober{config: config, host: h}
-	if err := p.run(ctx); err != nil {
+	err = p.run(ctx)
+	if err := cmp.Or(err, p.inconclusive); err != nil {
 		return nil, errors.Join(fmt.Errorf("probe sandbox: %w", err), h.Close())
 	}
 	return h, nil
@@ -222,7 +230,9 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	if p.Serve {
 		spec.Cgroups = h.layout.WithFreezer(spec.Cgroups, id)
 	}
-	h.families.enter(&spec, p.Family)
+	if err := h.families.enter(&spec, p.Family); err != nil {
+		return supervisor.Spec{}, err
+	}
 	return spec, nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/sandbox/bubblewrap"
 	"skerry.internal/sandbox/cgroup"
 	"skerry.internal/sandbox/diskquota"
@@ -32,6 +33,15 @@ type prober struct {
 	help   string // bubblewrap's usage text
 	// notMade is why the backend could not make a sandbox.
 	notMade error
+	// inconclusive is the first failure that says nothing about the host. It invalidates the report.
+	inconclusive error
+}
+
+// note must see every failure that makes a feature count as missing.
+func (p *prober) note(err error) {
+	if p.inconclusive == nil && hostprobe.Inconclusive(err) {
+		p.inconclusive = err
+	}
 }
 
 func (p *prober) run(ctx context.Context) error {
@@ -84,11 +94,15 @@ func (p *prober) findBwrap(ctx context.Context) bool {
 	p.bwrap = path
 	version, err := exec.CommandContext(ctx, path, "--version").Output()
 	if err != nil {
+		p.note(err)
 		g.Why = fmt.Sprintf("%s does not run: %v", path, err)
 		p.add(g)
 		return false
 	}
-	help, _ := exec.CommandContext(ctx, path, "--help").CombinedOutput()
+	help, err := exec.CommandContext(ctx, path, "--help").CombinedOutput()
+	if err != nil {
+		p.note(fmt.Errorf("%s --help: %w: %s", path, err, help))
+	}
 	p.help = string(help)
 	g.Available, g.Why = true, strings.TrimSpace(string(version))+" at "+path
 	if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeSetuid != 0 {
@@ -134,9 +148,10 @@ func (p *prober) try(ctx context.Context, args []string) error {
 	}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("%w: %s", err, bytes.TrimSpace(out))
+		err = fmt.Errorf("%w: %s", err, bytes.TrimSpace(out))
+		p.note(err)
 	}
-	return nil
+	return err
 }
 
 func (p *prober) tryOption(ctx context.Context, option string) bool {
@@ -210,6 +225,7 @@ func (p *prober) quotas() {
 	if p.config.QuotaDir == "" {
 		g.Why, g.Remedy = "it is switched off", "limits.project_quota: auto"
 	} else if err := diskquota.Enforced(p.config.QuotaDir); err != nil {
+		p.note(err)
 		g.Why = err.Error()
 	} else {
 		g.Available, g.Why = true, "by the file system of data_dir"

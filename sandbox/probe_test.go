@@ -1,11 +1,15 @@
 package sandbox
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"skerry.internal/internal/linux/hostprobe"
+	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -163,5 +167,48 @@ func TestRootfsIsShared(t *testing.T) {
 	}
 	if entries, _ := os.ReadDir(dir); len(entries) != 2 {
 		t.Errorf("%d entries left, want the two root directories", len(entries))
+	}
+}
+
+func TestBusyHostGetsNoWeakerSandbox(t *testing.T) {
+	for _, step := range []string{"--version", "--help", "--unshare-user", "--disable-userns", "--unshare-cgroup", "grep -q"} {
+		t.Run(step, func(t *testing.T) {
+			bwrap := brokenBwrap(t, step, "Resource temporarily unavailable")
+			state := privateDirIn(t, suitetest.MemoryDir(t))
+			h, err := Open(t.Context(), Config{Shim: shimBinary, StateDir: state, ProbeUID: testUID, ProbeGID: testGID, Bwrap: bwrap})
+			if err == nil {
+				defer h.Close()
+			}
+			if !errors.Is(err, hostprobe.ErrInconclusive) {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+}
+
+func TestInterruptedProbeSandbox(t *testing.T) {
+	h := openHost(t, nil)
+	p := prober{config: h.config, host: h}
+	if _, failure, err := p.look(t.Context(), "kill -KILL $$", Policy{}); !errors.Is(err, hostprobe.ErrInconclusive) {
+		t.Errorf("killed: %q, %v", failure, err)
+	}
+	if _, failure, err := p.look(t.Context(), "exit 1", Policy{}); failure == "" || err != nil {
+		t.Errorf("failed: %q, %v", failure, err)
+	}
+}
+
+func TestInterruptedFamilyProbe(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	if f, err := newFamily(t.Context()); f.namespace != nil || err != nil {
+		t.Errorf("without nsenter: %+v, %v", f, err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "nsenter"), []byte("#!/bin/sh\nkill -KILL $$\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	expired, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	if f, err := newFamily(expired); !hostprobe.Inconclusive(err) {
+		t.Errorf("after a timeout: %+v, %v", f, err)
 	}
 }

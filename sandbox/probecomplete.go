@@ -2,6 +2,7 @@ package sandbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -149,10 +151,14 @@ func (p *prober) look(ctx context.Context, script string, policy Policy) (seen [
 	}
 	exit, out, notMade, err := p.host.tryIn(ctx, dir, policy, probeTimeout)
 	if notMade != nil {
+		p.note(notMade)
 		p.notMade = notMade // the verdict has other causes
 	}
 	if err != nil {
 		return nil, "", err
+	}
+	if notMade == nil && interrupted(exit) {
+		return nil, "", fmt.Errorf("%w: %s: %s", hostprobe.ErrInconclusive, exit.Kind, exit.Detail)
 	}
 	if exit.Kind == supervisor.KindExited && *exit.Code != 0 {
 		return nil, fmt.Sprintf("the test script exited with status %d", *exit.Code), nil
@@ -161,4 +167,16 @@ func (p *prober) look(ctx context.Context, script string, policy Policy) (seen [
 		return nil, fmt.Sprintf("%s: %s", exit.Kind, exit.Detail), nil
 	}
 	return strings.Split(strings.TrimSpace(string(out)), "\n"), "", err
+}
+
+// interrupted reports whether a probe's sandbox ended for a reason other than the host's features.
+func interrupted(exit supervisor.Exit) bool {
+	switch exit.Kind {
+	case supervisor.KindTimedOut, supervisor.KindOOMKilled, supervisor.KindCancelled, supervisor.KindLost:
+		return true
+	case supervisor.KindSignaled:
+		return exit.Signal == "SIGKILL" || exit.Signal == "SIGTERM"
+	default:
+		return hostprobe.Inconclusive(errors.New(exit.Detail))
+	}
 }

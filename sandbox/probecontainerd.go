@@ -20,6 +20,7 @@ func (p *prober) runContainerd(ctx context.Context) error {
 		p.add(p.explainContainerd(err))
 	}
 	if err != nil {
+		p.note(err)
 		return ctx.Err() //nolint:nilerr // the report says it
 	}
 	_, err = os.Stat("/proc/self/ns/cgroup")

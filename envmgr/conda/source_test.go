@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/envmgrtest"
+	"skerry.internal/internal/linux/hostprobe"
 )
 
 const told = `{"channels": ["https://conda.example/conda-forge/linux-64", "https://conda.example/conda-forge/noarch"]}`
@@ -160,5 +161,24 @@ func TestConfiguredChannels(t *testing.T) {
 		if err := CheckChannels([]string{channel}); (err == nil) != legal {
 			t.Errorf("%q: %v", channel, err)
 		}
+	}
+}
+
+func TestKilledToolIsNotPassedOver(t *testing.T) {
+	dir := filepath.Dir(standIn(t, "mamba", "2.1.0", told))
+	preferred := filepath.Join(dir, "micromamba")
+	if err := os.WriteFile(preferred, []byte("#!/bin/sh\nkill -KILL $$\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir)
+	m := New(Config{Python: "/bin/sh", Shown: []string{dir}})
+	if err := m.Available(t.Context()); !errors.Is(err, hostprobe.ErrInconclusive) {
+		t.Fatalf("found %+v: %v", m.found, err)
+	}
+	if err := os.Rename(standIn(t, "micromamba", "1.0.0", told), preferred); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.Available(t.Context()); err != nil || m.found.name != "mamba" {
+		t.Errorf("beside an old micromamba, found %+v: %v", m.found, err)
 	}
 }

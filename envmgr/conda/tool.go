@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/linux/hostprobe"
 )
 
 // tool is what solves and links.
@@ -38,13 +39,14 @@ func (m *Manager) tool(ctx context.Context) (tool, error) {
 	if m.found != nil {
 		return *m.found, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, toolTimeout)
-	defer cancel()
-	t, err := m.find(ctx)
+	t, err := hostprobe.Run(ctx, m.find)
 	if err == nil {
-		if t.mirrors, err = hostMirrors(); err != nil && t.name != "rattler" {
+		if t.mirrors, err = hostMirrors(); err != nil && t.name != "rattler" && !hostprobe.Inconclusive(err) {
 			t.mirrors, err = mirrors{}, nil // the tool accepted the files and reported its base
 		}
+	}
+	if hostprobe.Inconclusive(err) {
+		return t, err
 	}
 	if err != nil {
 		return t, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin to set environments.conda or environments.rattler", "no conda here: %v", err)
@@ -57,6 +59,8 @@ func (m *Manager) tool(ctx context.Context) (tool, error) {
 }
 
 func (m *Manager) find(ctx context.Context) (tool, error) {
+	ctx, cancel := context.WithTimeout(ctx, toolTimeout)
+	defer cancel()
 	switch {
 	case m.cfg.Command != "":
 		return askCommand(ctx, m.cfg.Command)
@@ -74,8 +78,8 @@ func (m *Manager) find(ctx context.Context) (tool, error) {
 			continue
 		}
 		t, err := askCommand(ctx, path)
-		if err == nil {
-			return t, nil
+		if err == nil || hostprobe.Inconclusive(err) {
+			return t, err
 		}
 		why = err
 	}
@@ -156,6 +160,9 @@ print(rattler.Channel(sys.argv[2]).base_url)
 func (m *Manager) askRattler(ctx context.Context) (tool, error) {
 	t := tool{name: "rattler", path: m.cfg.Rattler}
 	out, err := exec.CommandContext(ctx, m.cfg.Python, "-I", "-c", askRattlerFor, t.path, defaultChannel).Output()
+	if hostprobe.Inconclusive(err) {
+		return t, err
+	}
 	base, ok := strings.CutSuffix(strings.TrimSpace(string(out)), defaultChannel+"/")
 	if err != nil || !ok {
 		return t, fmt.Errorf("%s has no py-rattler that %s can use (environments.rattler): %s", t.path, m.cfg.Python, whyNot(err))

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/linux/hostprobe"
 )
 
 // Config is what an operator chooses.
@@ -122,6 +123,9 @@ const maxCertificates = 4 << 20
 // certificates are those that the site's pip trusts; nil: its own.
 func (m *Manager) certificates(ctx context.Context) ([]byte, error) {
 	site, err := m.site(ctx)
+	if hostprobe.Inconclusive(err) {
+		return nil, err
+	}
 	if err != nil { // no pip on the host; conda's would not know the site's CAs
 		for _, bundle := range []string{"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"} {
 			if b, err := os.ReadFile(bundle); err == nil {

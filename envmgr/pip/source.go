@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/linux/hostprobe"
 )
 
 // Presets are the indexes of known mirrors, by preset.
@@ -223,9 +224,10 @@ func (m *Manager) site(ctx context.Context) (siteConfig, error) {
 	if m.asked != nil {
 		return *m.asked, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, siteTimeout)
-	defer cancel()
-	out, err := exec.CommandContext(ctx, m.cfg.Interpreter, "-I", "-c", askSite).Output()
+	out, err := hostprobe.Output(ctx, siteTimeout, m.cfg.Interpreter, "-I", "-c", askSite)
+	if hostprobe.Inconclusive(err) {
+		return siteConfig{}, err
+	}
 	var c siteConfig
 	if err == nil {
 		err = json.Unmarshal(out, &c)

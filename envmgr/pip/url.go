@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/linux/hostprobe"
 )
 
 // urlSource is the Source of a package that is fetched from its URL, not found in an index.
@@ -56,9 +57,13 @@ func (m *Manager) checkLocation(ctx context.Context, field, text string) (site b
 	if m.cfg.Offline {
 		return false, envmgr.Refuse(envmgr.NotAllowed, field, "upload the files to the workspace and give their path", "this runner is offline (environments.offline)")
 	}
+	sources, err := m.siteSources(ctx)
+	if err != nil {
+		return false, err
+	}
 	covers := func(source string) bool { return isBelow(source, text) }
 	switch {
-	case slices.ContainsFunc(m.siteSources(ctx), covers):
+	case slices.ContainsFunc(sources, covers):
 		return true, nil
 	case slices.ContainsFunc(mapValues(Presets), covers), slices.Contains(m.cfg.AllowIndexes, "*") && strings.HasPrefix(text, "https://"):
 		return false, nil
@@ -68,16 +73,19 @@ func (m *Manager) checkLocation(ctx context.Context, field, text string) (site b
 }
 
 // siteSources are the URLs that the operator or the host's configuration of pip names.
-func (m *Manager) siteSources(ctx context.Context) []string {
+func (m *Manager) siteSources(ctx context.Context) ([]string, error) {
 	out := slices.Concat(m.cfg.AllowIndexes, m.gitOrigins())
 	if preset, mirrored := Presets[m.cfg.Preset]; mirrored {
-		return append(out, preset)
+		return append(out, preset), nil
 	}
-	site, _ := m.site(ctx) // without pip, the host names none
+	site, err := m.site(ctx) // without pip, the host names none
+	if hostprobe.Inconclusive(err) {
+		return nil, err
+	}
 	for _, host := range site.Files {
 		out = append(out, "https://"+host)
 	}
-	return append(append(out, site.Index), site.ExtraIndexes...)
+	return append(append(out, site.Index), site.ExtraIndexes...), nil
 }
 
 // isBelow reports whether a URL is the source, or is in its directory.

@@ -6,12 +6,12 @@ import (
 	"maps"
 	"net"
 	"net/url"
-	"os/exec"
 	"slices"
 	"strings"
 	"time"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/linux/hostprobe"
 )
 
 // Official is the preset that is R's own default, as the host has it configured.
@@ -136,9 +136,10 @@ func (m *Manager) site(ctx context.Context) (site, error) {
 	if m.asked != nil {
 		return *m.asked, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, siteTimeout)
-	defer cancel()
-	out, err := exec.CommandContext(ctx, m.cfg.Interpreter, "--no-save", "--no-restore", "--no-environ", "--no-init-file", "--no-echo", "-e", askSite).Output()
+	out, err := hostprobe.Output(ctx, siteTimeout, m.cfg.Interpreter, "--no-save", "--no-restore", "--no-environ", "--no-init-file", "--no-echo", "-e", askSite)
+	if hostprobe.Inconclusive(err) {
+		return site{}, err
+	}
 	lines := strings.Split(strings.TrimRight(string(out), "\n"), "\n")
 	if err != nil || len(lines) != 2 {
 		return site{}, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin", "the host's %s does not respond: %v", m.cfg.Interpreter, err)

@@ -11,12 +11,17 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // environmentProblem types the refusals of envmgr; other errors stay as they are.
 func environmentProblem(err error) error {
+	if errors.Is(err, hostprobe.ErrInconclusive) {
+		return problem.New(connect.CodeUnavailable, problem.ToolUnavailable, "retry when the runner is less busy",
+			"the runner could not check its package manager: %v", hostprobe.ErrInconclusive).Retry().Because(err)
+	}
 	var e *envmgr.Error
 	var typed *problem.Error
 	if errors.As(err, &typed) || !errors.As(err, &e) {

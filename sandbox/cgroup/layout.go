@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -38,6 +39,15 @@ type Layout struct {
 	pooled bool
 	// unified is the daemon's cgroup in the version 2 hierarchy, with or without controllers.
 	unified string
+	// inconclusive is a failure during setup that does not show that a controller is unavailable.
+	inconclusive error
+}
+
+// note ignores EAGAIN, with which the kernel enforces cgroup.max.depth and cgroup.max.descendants.
+func (l *Layout) note(err error) {
+	if hostprobe.Inconclusive(err) && !errors.Is(err, unix.EAGAIN) {
+		l.inconclusive = err
+	}
 }
 
 // Has reports whether limits of the controller can be enforced.
@@ -83,7 +93,13 @@ func Setup() (Layout, error) {
 			}
 		}
 	}
+	if hostprobe.Inconclusive(refused) {
+		return Layout{}, refused
+	}
 	l := setup(mounts, own)
+	if l.inconclusive != nil {
+		return Layout{}, l.inconclusive
+	}
 	for c, why := range l.Why {
 		if refused != nil {
 			l.Why[c] = why + "; " + refused.Error()
@@ -107,6 +123,7 @@ func setup(mounts mounts, own map[string]string) Layout {
 		}
 		dir, err := prepareV1(mount, own[c])
 		if err != nil {
+			l.note(err)
 			l.Why[c] = err.Error()
 			continue
 		}

@@ -1,12 +1,14 @@
 package cgroup
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"skerry.internal/sandbox/supervisor"
@@ -150,5 +152,23 @@ func TestSetupAgainUsesTheSameGroups(t *testing.T) {
 		if want := filepath.Join(mount, "unit/skerry"); l.V2 != want || !l.Has(Memory) {
 			t.Errorf("from %s: groups in %s, want %s (%v)", own, l.V2, want, l.Why)
 		}
+	}
+}
+
+func TestLackOfDescriptorsIsNotALackOfControllers(t *testing.T) {
+	empty := mounts{v2: t.TempDir()}
+	if l := setup(empty, nil); l.inconclusive != nil {
+		t.Errorf("without controllers: %v", l.inconclusive)
+	}
+	var limit syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+		t.Fatal(err)
+	}
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: limit.Max}); err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit)
+	if l := setup(empty, nil); !errors.Is(l.inconclusive, syscall.EMFILE) {
+		t.Errorf("without descriptors: %+v", l)
 	}
 }

@@ -58,7 +58,7 @@ func joinScope() error {
 	defer cancel()
 	conn, err := connect(ctx)
 	if err != nil {
-		return fmt.Errorf("reach systemd: %w", err)
+		return fmt.Errorf("reach systemd: %w", cmp.Or(ctx.Err(), err))
 	}
 	defer conn.Close()
 	name := fmt.Sprintf("skerry-%d-%d.scope", os.Getpid(), time.Now().UnixNano())
@@ -73,7 +73,7 @@ func joinScope() error {
 	}
 	done := make(chan string, 1)
 	if _, err := conn.StartTransientUnitContext(ctx, name, "fail", properties, done); err != nil {
-		return fmt.Errorf("ask systemd for a scope: %w", err)
+		return fmt.Errorf("ask systemd for a scope: %w", cmp.Or(ctx.Err(), err))
 	}
 	select {
 	case result := <-done:

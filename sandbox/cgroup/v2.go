@@ -21,6 +21,7 @@ func (l *Layout) setupV2(mount, own string) {
 	base := base(mount, own)
 	offered, err := readWords(filepath.Join(base, "cgroup.controllers"))
 	if err != nil {
+		l.note(err)
 		l.explain(wanted, fmt.Sprintf("the process's own cgroup can't be read: %v", err))
 		return
 	}
@@ -40,6 +41,7 @@ func (l *Layout) setupV2(mount, own string) {
 	}
 	dir := filepath.Join(base, groupDir)
 	if err := delegate(base, dir, use); err != nil {
+		l.note(err)
 		l.explain(use, err.Error())
 		return
 	}

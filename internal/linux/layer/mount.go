@@ -122,9 +122,14 @@ func awaitMount(pid int, dir string, dev uint64) error {
 		if unix.Stat(dir, &st) == nil && st.Dev != dev {
 			return nil
 		}
-		if ended, err := unix.Wait4(pid, nil, unix.WNOHANG, nil); ended == pid || errors.Is(err, unix.ECHILD) {
+		var status unix.WaitStatus
+		ended, err := unix.Wait4(pid, &status, unix.WNOHANG, nil)
+		if ended == pid && status.Signaled() {
+			return fmt.Errorf("ended with signal: %v", status.Signal())
+		}
+		if ended == pid || errors.Is(err, unix.ECHILD) {
 			return errors.New("exited")
 		}
 	}
-	return errors.Join(errors.New("did not mount in time"), unix.Kill(pid, unix.SIGKILL))
+	return errors.Join(fmt.Errorf("did not mount in time: %w", os.ErrDeadlineExceeded), unix.Kill(pid, unix.SIGKILL))
 }

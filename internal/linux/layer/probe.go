@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/internal/linux/userns"
 )
 
@@ -35,7 +36,10 @@ type Options struct {
 }
 
 // Probe finds the ids and the method that work in o.Dir, by using them.
-func Probe(ctx context.Context, o Options) (Host, error) {
+// An inconclusive attempt never selects a fallback; see hostprobe.Run.
+func Probe(ctx context.Context, o Options) (Host, error) { return hostprobe.Run(ctx, o.probe) }
+
+func (o Options) probe(ctx context.Context) (Host, error) {
 	methods := []Method{Overlay, FUSE, Copy}
 	if o.Method != "" {
 		methods = []Method{o.Method}
@@ -43,11 +47,19 @@ func Probe(ctx context.Context, o Options) (Host, error) {
 	if os.Geteuid() == 0 && o.FirstID <= 0 {
 		return Host{}, errors.New("a root daemon needs a first id above 0")
 	}
+	candidates, err := o.candidates()
+	if err != nil {
+		return Host{}, err
+	}
+	mapped, err := isMapped(o.FirstID, o.IDCount)
+	if err != nil {
+		return Host{}, err
+	}
 	var failures []error
-	for _, ids := range o.candidates() {
+	for _, ids := range candidates {
 		for _, method := range methods {
 			h := Host{Method: method, IDs: ids, Shim: o.Shim, Privileged: os.Geteuid() == 0}
-			if h.Privileged && ids.Ranged() && o.IDCount > 0 && isMapped(o.FirstID, o.IDCount) {
+			if h.Privileged && ids.Ranged() && o.IDCount > 0 && mapped {
 				h.IDCount = o.IDCount
 			}
 			var err error
@@ -60,6 +72,9 @@ func Probe(ctx context.Context, o Options) (Host, error) {
 			if err == nil {
 				return h.withSharing(ctx, o)
 			}
+			if hostprobe.Inconclusive(err) {
+				return Host{}, fmt.Errorf("%s: %w", method, err)
+			}
 			failures = append(failures, fmt.Errorf("%s: %w", method, err))
 		}
 	}
@@ -67,46 +82,57 @@ func Probe(ctx context.Context, o Options) (Host, error) {
 }
 
 // isMapped reports whether the daemon has a range of ids. In a container it may not.
-func isMapped(first, count int) bool {
-	contains := func(file string) bool {
-		text, _ := os.ReadFile(file)
-		return slices.ContainsFunc(userns.ParseMap(string(text)), func(r userns.Range) bool { return r.Inside <= first && first+count <= r.Inside+r.Count })
+func isMapped(first, count int) (bool, error) {
+	covers := func(r userns.Range) bool { return r.Inside <= first && first+count <= r.Inside+r.Count }
+	for _, file := range []string{"/proc/self/uid_map", "/proc/self/gid_map"} {
+		text, err := os.ReadFile(file)
+		if hostprobe.Inconclusive(err) {
+			return false, err
+		}
+		if !slices.ContainsFunc(userns.ParseMap(string(text)), covers) {
+			return false, nil
+		}
 	}
-	return contains("/proc/self/uid_map") && contains("/proc/self/gid_map")
+	return true, nil
 }
 
 // candidates returns the mappings to try, best first.
-func (o Options) candidates() []userns.IDs {
+func (o Options) candidates() (_ []userns.IDs, err error) {
 	single := userns.Single()
 	ranged, ok := userns.From(o.FirstID), true
 	if os.Geteuid() == 0 {
 		one := []userns.Range{{Host: o.FirstID, Count: 1}}
 		single = userns.IDs{UIDs: one, GIDs: one}
 	} else {
-		ranged, ok = SubordinateIDs()
+		ranged, ok, err = SubordinateIDs()
 	}
 	if o.Single || !ok {
-		return []userns.IDs{single}
+		return []userns.IDs{single}, err
 	}
-	return []userns.IDs{ranged, single}
+	return []userns.IDs{ranged, single}, nil
 }
 
 // SubordinateIDs maps root to the calling user, and the other ids to the user's subuid range.
-func SubordinateIDs() (userns.IDs, bool) {
+// It returns an error only if it cannot determine whether there is a range.
+func SubordinateIDs() (userns.IDs, bool, error) {
 	// Without cgo, a user from LDAP is known only through the environment.
 	names := []string{strconv.Itoa(os.Getuid()), os.Getenv("USER")}
-	if u, err := user.LookupId(names[0]); err == nil {
+	u, userErr := user.LookupId(names[0])
+	if userErr == nil {
 		names[1] = u.Username
 	}
 	ids := userns.Single()
-	uids, _ := os.ReadFile("/etc/subuid")
-	gids, _ := os.ReadFile("/etc/subgid")
+	uids, uidErr := os.ReadFile("/etc/subuid")
+	gids, gidErr := os.ReadFile("/etc/subgid")
+	if err := errors.Join(userErr, uidErr, gidErr); hostprobe.Inconclusive(err) {
+		return ids, false, err
+	}
 	uid, gid := firstSubordinate(string(uids), names), firstSubordinate(string(gids), names)
 	ids.UIDs = append(ids.UIDs, userns.Range{Inside: 1, Host: uid, Count: userns.Size - 1})
 	ids.GIDs = append(ids.GIDs, userns.Range{Inside: 1, Host: gid, Count: userns.Size - 1})
 	ids.NewUIDMap, _ = exec.LookPath("newuidmap")
 	ids.NewGIDMap, _ = exec.LookPath("newgidmap")
-	return ids, uid > 0 && gid > 0 && ids.NewUIDMap != "" && ids.NewGIDMap != ""
+	return ids, uid > 0 && gid > 0 && ids.NewUIDMap != "" && ids.NewGIDMap != "", nil
 }
 
 // firstSubordinate returns the start of a range in subuid(5) that is large enough, or 0.

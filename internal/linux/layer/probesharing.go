@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/linux/hostprobe"
 )
 
 const probeContent = "shared"
@@ -24,7 +26,7 @@ func (h Host) withSharing(ctx context.Context, o Options) (Host, error) {
 		if err == nil {
 			return h, nil
 		}
-		if ctx.Err() != nil || errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) {
+		if ctx.Err() != nil || hostprobe.Inconclusive(err) {
 			break // that says nothing about the host
 		}
 	}
@@ -76,7 +78,11 @@ func (r Root) checkProbeFile() error {
 	if err := errors.Join(os.Rename(filepath.Join(r.Path(), "shared"), moved), os.Truncate(moved, int64(len(probeContent))+1)); err != nil {
 		return err
 	}
-	if content, _ := os.ReadFile(moved); string(content) != probeContent+"\x00" {
+	content, err := os.ReadFile(moved)
+	if err != nil {
+		return err
+	}
+	if string(content) != probeContent+"\x00" {
 		return errors.New("a shared file has the wrong content")
 	}
 	if _, err := os.Lstat(r.Path() + reserved); !errors.Is(err, os.ErrNotExist) {

@@ -132,7 +132,10 @@ func (r Root) Remove(ctx context.Context) error {
 // RemoveSubordinate deletes a directory of an ordinary user that contains files of the user's
 // subuid range, as images and roots do.
 func RemoveSubordinate(ctx context.Context, shim, dir string) error {
-	ids, ok := SubordinateIDs()
+	ids, ok, err := SubordinateIDs()
+	if err != nil {
+		return err
+	}
 	if !ok {
 		return errors.New("the user has no subuid range")
 	}

@@ -1,6 +1,7 @@
 package userns
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,12 +63,14 @@ func (m IDs) Limited(ctx context.Context, limits map[string]int) (*os.File, erro
 	if err := m.Start(ctx, cmd); err != nil {
 		return nil, err
 	}
+	if _, err := ready.Read(make([]byte, 1)); err != nil {
+		_ = hold.Close()
+		exit := cmd.Wait()
+		return nil, fmt.Errorf("the limits of a user namespace cannot be set: %w", cmp.Or(exit, err))
+	}
 	defer func() {
 		_ = hold.Close()
 		_ = cmd.Wait() // read fails at the end of its input
 	}()
-	if _, err := ready.Read(make([]byte, 1)); err != nil {
-		return nil, errors.New("the limits of a user namespace cannot be set")
-	}
 	return os.Open("/proc/" + strconv.Itoa(cmd.Process.Pid) + "/ns/user")
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/google/renameio/v2"
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/filepool"
@@ -32,7 +33,7 @@ func expectsRange(o layer.Options) bool {
 	if o.Single || os.Geteuid() == 0 {
 		return !o.Single
 	}
-	_, ok := layer.SubordinateIDs()
+	_, ok, _ := layer.SubordinateIDs() // the probe corrects this estimate
 	return ok
 }
 
@@ -59,6 +60,10 @@ func (t *trees) area(ctx context.Context) (area, error) {
 		return area{}, explain("", errors.Join(ctx.Err(), err))
 	}
 	cause := strings.NewReplacer(t.options.Dir, "DIR", t.options.Shim, "runnerd-shim", "\n", "; ").Replace(err.Error())
+	if hostprobe.Inconclusive(err) {
+		return area{}, problem.New(connect.CodeUnavailable, problem.StoreFailed, "retry when the runner is less busy",
+			"this runner could not check how to unpack images: %s", cause).Retry().Because(err)
+	}
 	return area{}, problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner, or ask the operator to check images.layer, images.sharing and runnerd doctor",
 		"this runner cannot unpack images: %s", cause).Because(err)
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/sandbox"
 )
 
@@ -46,7 +47,7 @@ func SearchPath() []string {
 }
 
 // Find returns the first usable program with this name. It returns an error only
-// if there are candidates and none is usable.
+// if there are candidates and none is usable, or if the check of one is inconclusive.
 func (f Finder) Find(ctx context.Context, name string) (Program, error) {
 	var rejected error
 	for _, dir := range f.Dirs {
@@ -60,6 +61,9 @@ func (f Finder) Find(ctx context.Context, name string) (Program, error) {
 		copied := filepath.Join(f.DataDir, copiesDir, name)
 		if err = copyProgram(ctx, path, copied); err == nil {
 			return Program{copied, filepath.Join(sandboxDir, name)}, nil
+		}
+		if hostprobe.Inconclusive(err) {
+			return Program{}, fmt.Errorf("%s: %w", path, err)
 		}
 		rejected = errors.Join(rejected, fmt.Errorf("%s: %w", path, err))
 	}
@@ -104,7 +108,7 @@ func tryProgram(ctx context.Context, path string) error {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
 	for {
-		if err := exec.CommandContext(ctx, path, "--version").Run(); !errors.Is(err, syscall.ETXTBSY) {
+		if _, err := exec.CommandContext(ctx, path, "--version").Output(); !errors.Is(err, syscall.ETXTBSY) {
 			return err
 		}
 		time.Sleep(10 * time.Millisecond)

@@ -13,6 +13,7 @@ import (
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/linux/hostbind"
+	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -79,6 +80,9 @@ func (p *Policy) Allow(container, key string, mounts []*skerryv1.InstanceMount) 
 			continue
 		}
 		id, err := identify(m.HostPath)
+		if hostprobe.Inconclusive(err) {
+			return fmt.Errorf("check the bind mount %s: %w", m.HostPath, err)
+		}
 		if err != nil {
 			return &Refusal{Mount: m, Why: err.Error()}
 		}
