@@ -63,8 +63,16 @@ func notRunning(err error) error {
 
 // AwaitStart returns when the instance accepts commands, or ErrNotRunning if it has ended.
 func (in Instance) AwaitStart(ctx context.Context) error {
-	for began := time.Now(); !in.over(); {
-		if err := execdir.Pause(ctx, max(time.Since(began)/20, 500*time.Microsecond)); err != nil {
+	w, err := execdir.NewWatch(execdir.WatchOn{Dir: in.dir, Mask: unix.IN_CLOSE_WRITE | unix.IN_MOVED_TO})
+	if errors.Is(err, os.ErrNotExist) {
+		return ErrNotRunning
+	}
+	if err != nil {
+		return fmt.Errorf("wait for supervisor: %w", err)
+	}
+	defer w.Close()
+	for !in.over() {
+		if err := w.Wait(ctx); err != nil {
 			return err
 		}
 	}

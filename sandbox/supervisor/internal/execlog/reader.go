@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"sort"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -142,6 +143,9 @@ func (r *LogReader) fillFromSegment(p *pageBuilder) (bool, error) {
 	return true, nil
 }
 
+// frameReaders are reused, because their buffer is far larger than most logs.
+var frameReaders = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, maxFrame) }}
+
 // readSegment reports whether the page is full before the segment's end.
 func (r *LogReader) readSegment(dir string, start uint64, p *pageBuilder) (bool, error) {
 	f, err := os.Open(segmentPath(dir, start))
@@ -152,7 +156,9 @@ func (r *LogReader) readSegment(dir string, start uint64, p *pageBuilder) (bool,
 	if r.at.segment != start || r.at.cursor > p.page.Next {
 		r.at = logPosition{segment: start, cursor: start}
 	}
-	frames := bufio.NewReaderSize(io.NewSectionReader(f, r.at.offset, 1<<62), maxFrame)
+	frames := frameReaders.Get().(*bufio.Reader)
+	defer frameReaders.Put(frames)
+	frames.Reset(io.NewSectionReader(f, r.at.offset, 1<<62))
 	for p.room > 0 {
 		h, err := nextFrame(frames)
 		if err != nil {

@@ -53,7 +53,7 @@ func Summary(dir string, limit int, outFilter, errFilter Filter) (stdout, stderr
 			collectors[Stderr].gap()
 		}
 		cursor = page.Next
-		if len(page.Records) == 0 && page.Dropped == 0 {
+		if page.EOF || len(page.Records) == 0 && page.Dropped == 0 {
 			break
 		}
 	}
