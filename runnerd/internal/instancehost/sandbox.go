@@ -7,6 +7,7 @@
 package instancehost
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"os"
@@ -72,13 +73,12 @@ type box struct {
 func (b *box) Start(ctx context.Context, checkUser bool, record func() error) error {
 	return b.process.Start(ctx, b.dir, func(ctx context.Context, dir string, spec supervisor.Spec) (*supervisor.Handle, error) {
 		spec.Command.CheckUser = checkUser
-		if err := os.RemoveAll(dir); err != nil {
-			return nil, err
+		err := os.RemoveAll(dir)
+		if err == nil {
+			err = os.Mkdir(dir, 0o700)
 		}
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			return nil, err
-		}
-		if err := record(); err != nil {
+		recordErr := record() // also after a failure, which then counts as that of this supervisor
+		if err := cmp.Or(err, recordErr); err != nil {
 			return nil, err
 		}
 		return b.shims.Start(ctx, dir, spec)
@@ -121,13 +121,18 @@ func (b *box) Release() {
 
 func (b *box) Stop(ctx context.Context, stop supervised.Stop) { b.process.Stop(ctx, stop) }
 
-// Pause leaves their grace time to processes that an earlier daemon has asked to stop.
+// Pause leaves their grace time to processes that this or an earlier daemon has asked to stop.
 func (b *box) Pause(ctx context.Context) error {
 	h := b.Handle()
 	if status, err := h.Status(ctx); err == nil && status.Stopping != "" {
 		return supervisor.ErrNotRunning
 	}
-	return h.Pause(ctx)
+	err := h.Pause(ctx)
+	if _, stopping := b.process.StopRequest(); stopping { // the supervisor thaws them only once
+		_ = h.Resume(ctx) // they may have ended
+		return supervisor.ErrNotRunning
+	}
+	return err
 }
 
 func (b *box) Resume(ctx context.Context) error { return b.Handle().Resume(ctx) }

@@ -74,7 +74,9 @@ func (x *Instance) create(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return x.Apply(ctx, instancestate.LayerCreated{Copied: copied})
+	x.Note(instancestate.LayerCreated{Copied: copied})
+	m.layers.Created(x.id)
+	return nil
 }
 
 // reopen checks that the layer of an earlier run is usable, and finds its image again.

@@ -71,6 +71,8 @@ func TestAPauseDiscardsTheHealthCheckInFlight(t *testing.T) {
 				h.t.Fatalf("got %s, want %s", got, want)
 			}
 		}
+		time.AfterFunc(100*time.Millisecond, func() { x.Pause(h.t.Context()) }) // the wait continues through a pause
+		time.AfterFunc(200*time.Millisecond, func() { instances.Resume{}.Apply(h.t.Context(), x) })
 		_, err := instances.Wait{Limit: time.Minute, Healthy: true}.For(h.t.Context(), x)
 		h.must(err)
 		wantHealth(instancerecord.Healthy)

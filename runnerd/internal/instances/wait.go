@@ -56,12 +56,12 @@ func (w Wait) For(ctx context.Context, x *Instance) (*skerryv1.Instance, error) 
 	defer cancel()
 	status, err := x.Await(ctx, w.Limit)
 	switch _, run := x.current(); {
-	case err != nil, !w.Stopped && !w.Healthy:
+	case err != nil, !w.Stopped && !(w.Healthy && instancerecord.AwaitsHealth(status)):
 		return status, err
 	case w.Stopped:
 		_ = run.awaitEnd(ctx) // the status shows whether it has
 	default:
-		x.Until(ctx, func(r *instancestate.Record) bool { return !instancerecord.AwaitsHealth(r.Status) })
+		x.Until(ctx, func(r *instancestate.Record) bool { return r.Status.Health.GetState() != instancerecord.HealthStarting })
 	}
 	return x.Status(), nil
 }

@@ -100,8 +100,8 @@ type state struct {
 // state needs the Tracker's lock.
 func (e *entry) state() state {
 	r := e.Record()
-	if r.Created && !e.last.created { // the record has the size of the copy now
-		e.last.created, e.last.size, e.last.took = true, instancestate.Size{}, 0
+	if r.Created && !e.last.created { // the record has the size of the copy already
+		e.last.size = instancestate.Size{}
 	}
 	return state{e, r, e.last}
 }
@@ -114,11 +114,17 @@ func (t *Tracker) Add(x Instance, mounts *volumes.Mounts) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := x.Record()
-	last := measurement{at: time.Now(), written: t.written}
-	if r.Created {
-		last = measurement{created: true, size: instancestate.Size{Bytes: int64(r.Status.DiskBytes)}}
-	}
+	last := measurement{created: r.Created, size: instancestate.Size{Bytes: int64(r.Status.DiskBytes)}}
 	t.byID[r.Status.Id] = &entry{Instance: x, mounts: mounts, last: last}
+}
+
+// Created follows the event LayerCreated. The layer is empty then, apart from the copy in the record.
+func (t *Tracker) Created(instance string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if e := t.byID[instance]; e != nil {
+		e.last = measurement{created: true, at: time.Now(), written: t.written}
+	}
 }
 
 // Remove follows the removal of the layer.
