@@ -9,10 +9,13 @@ import (
 	"runtime"
 	"testing"
 
+	"github.com/gofrs/flock"
+
 	"skerry.internal/internal/testkit/suitetest"
 )
 
 // Binaries builds a release from Git history. The result is kept in the user's cache directory.
+// Concurrent callers, also in other processes, wait for one build.
 func Binaries(t *testing.T, repository, release string) string {
 	t.Helper()
 	if out, err := exec.Command("git", "-C", repository, "cat-file", "-e", release).CombinedOutput(); err != nil {
@@ -24,6 +27,15 @@ func Binaries(t *testing.T, repository, release string) string {
 		dir = t.TempDir()
 	}
 	complete := filepath.Join(dir, "built-with-"+runtime.Version())
+	if _, err := os.Stat(complete); err == nil {
+		return dir
+	}
+	// One lock covers all releases, so that the dependencies that they share are compiled once too.
+	lock := flock.New(filepath.Join(filepath.Dir(dir), "releases.lock"))
+	if err := lock.Lock(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = lock.Unlock() }()
 	if _, err := os.Stat(complete); err == nil {
 		return dir
 	}
@@ -39,7 +51,7 @@ func Binaries(t *testing.T, repository, release string) string {
 // Build compiles the programs of a source tree into dir, and returns dir.
 func Build(t *testing.T, source, dir string) string {
 	t.Helper()
-	cmd := exec.Command("go", "-C", source, "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", dir+"/", "./cmd/...")
+	cmd := exec.Command("go", "-C", source, "build", "-trimpath", "-buildvcs=false", "-tags=grpcnotrace", "-ldflags=-s -w", "-o", dir+"/", "./cmd/...")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	run(t, cmd)
 	return dir
