@@ -3,7 +3,10 @@ SHELL := /bin/bash
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo 0.0.0-dev)
 LDFLAGS := -s -w -X main.version=$(VERSION)
 export CGO_ENABLED ?= 0
-GOFLAGS_BUILD := -trimpath -buildvcs=false
+# gRPC's trace pages use templates, and a program with templates keeps every unused method.
+# Tests and checks use the same flags, so that each package is compiled once.
+GOFLAGS_BUILD := -trimpath -buildvcs=false -tags grpcnotrace
+GO_BUILD := '$(CURDIR)/deploy/scripts/go-build.sh'
 BINARIES := skerry skerry/skerry-dev runnerd coordinator runnerd-shim runnerd-tools
 PACKAGES := ./...
 BIN := bin
@@ -11,6 +14,8 @@ BIN := bin
 .PHONY: help
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 17
+	@printf '\nSuites for make test-long SUITE=NAME, or its alias make test-NAME:\n'
+	@sed -nE 's/^test-([a-z-]+):.*#: /\1\t/p' $(MAKEFILE_LIST) | expand -t 17
 
 .PHONY: setup
 setup: ## Install what building and testing need (as root; says what it installs)
@@ -20,11 +25,10 @@ setup: ## Install what building and testing need (as root; says what it installs
 setup-demo:
 	@deploy/scripts/setup.sh demo
 
-# gRPC's trace pages use templates, and a program with templates keeps every unused method.
 .PHONY: build
 build: ## Build the static binaries into bin/
 	@mkdir -p '$(BIN)'
-	@go build $(GOFLAGS_BUILD) -tags grpcnotrace -ldflags '$(LDFLAGS)' -o '$(BIN)'/ $(addprefix ./cmd/,$(BINARIES))
+	@$(GO_BUILD) $(GOFLAGS_BUILD) -ldflags '$(LDFLAGS)' -o '$(BIN)'/ $(addprefix ./cmd/,$(BINARIES))
 
 # sudo often has no go in its PATH; install then uses the result of make build.
 PREFIX ?= /usr/local
@@ -45,16 +49,16 @@ tools: bin/tools/buf ## Build the pinned developer tools into bin/tools/
 bin/tools/buf: deploy/tools/go.mod
 	@mkdir -p bin/tools
 	@echo "building buf and the protobuf plugins (minutes, the first time)"
-	@cd deploy/tools && go build -ldflags '-s -w' -o $(CURDIR)/bin/tools/ github.com/bufbuild/buf/cmd/buf \
+	@cd deploy/tools && $(GO_BUILD) -ldflags '-s -w' -o $(CURDIR)/bin/tools/ github.com/bufbuild/buf/cmd/buf \
 		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go
 bin/tools/golangci-lint: deploy/tools/lint/go.mod
 	@mkdir -p bin/tools
 	@echo "building golangci-lint (minutes, the first time)"
-	@cd deploy/tools/lint && go build -ldflags '-s -w' -o $(CURDIR)/bin/tools/golangci-lint github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+	@cd deploy/tools/lint && $(GO_BUILD) -ldflags '-s -w' -o $(CURDIR)/bin/tools/golangci-lint github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 bin/tools/nfpm: deploy/tools/nfpm/go.mod
 	@mkdir -p bin/tools
 	@echo "building nfpm (a minute, the first time)"
-	@cd deploy/tools/nfpm && go build -ldflags '-s -w' -o '$(CURDIR)/$@' github.com/goreleaser/nfpm/v2/cmd/nfpm
+	@cd deploy/tools/nfpm && $(GO_BUILD) -ldflags '-s -w' -o '$(CURDIR)/$@' github.com/goreleaser/nfpm/v2/cmd/nfpm
 
 .PHONY: gen
 gen: bin/tools/buf ## Generate code from proto/, and the Grafana dashboards
@@ -86,8 +90,8 @@ LONGEST := $(if $(filter ./...,$(PACKAGES)),./sandbox ./cas ./runnerd ./coordina
 # An ordinary user's test skips.
 ISOLATE = $(if $(shell deploy/scripts/isolate.sh true 2>/dev/null && echo yes),-exec '$(CURDIR)/deploy/scripts/isolate.sh')
 RUN_TESTS = $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_BIN='$(CURDIR)/bin' \
-	bin/testrun -o bin/tests/$@ $(ISOLATE) -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout 45m
-# make test leaves these to make test-tools. They need Slurm, Chromium, Node, other
+	bin/testrun -label $@ $(ISOLATE) -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout 45m
+# make test-all runs these last. They need Slurm, Chromium, Node, other
 # projects' SDKs or R, or they spend their time in pip, uv and conda.
 CLIENT_TESTS := DockerClients\w*|E2BSDKs|NginxWith\w+|Clients|PythonClient|ConsoleInABrowser|MCPRunCode|E2BInterpreter|ScaleFromZero|ScriptByHand|OfficialMCPServerAsSource|OfficialServersRestart|FindDownloadAndExtractAPaper|EvolveRaisesAHeldOutScore|GangsWithPyTorch
 INSTALLER_TESTS := (Pip|OldestPip|Conda[A-Z]|RealConda|F40Conda|Rattler|UV|REnvironment|Renv|InstallScripts)\w*|LockWithSomeDigests|SameLockIsBuiltOnce|BuildTreeIsReused|ReadOnlyPrefixCanBeChanged|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision|AptInAnInstance
@@ -100,19 +104,30 @@ TAGS :=
 BASE :=
 COMMIT :=
 DRY :=
-# The seed of suitetest.Sample. Successive commits test different cases; an empty seed tests all.
-SAMPLE = $(if $(RUN),,$(shell git rev-parse --short=8 HEAD 2>/dev/null))
+SUITE :=
+# The seed of suitetest.Sample. An empty seed tests all cases.
+SAMPLE = $(if $(RUN),,1)
+RUN_SAMPLE = SKERRY_SAMPLE='$(SAMPLE)' $(RUN_TESTS) -tags '$(TAGS)' $(if $(RUN),-name '$(value RUN)',-skip '^$(TOOL_TESTS)$$')
+# Tests that the caller selects run regardless of deploy/testrun/split.txt.
+SELECTED := $(RUN)$(TAGS)$(filter-out ./...,$(PACKAGES))
 
 .PHONY: build-testrun build-tests
 build-testrun:
-	@go build $(GOFLAGS_BUILD) -o bin/ ./deploy/testcluster ./deploy/testrun
+	@$(GO_BUILD) $(GOFLAGS_BUILD) -o bin/ ./deploy/testrun
 build-tests: build build-testrun
+	@$(GO_BUILD) $(GOFLAGS_BUILD) -o bin/ ./deploy/testcluster
 	@deploy/scripts/fetch-modules.sh
 
 .PHONY: test
-test: build-tests ## Install what the tests need and run them, except those of test-tools (RUN=NAME for one test)
+test: $(if $(SELECTED),build-tests,build build-testrun) ## Run the unit tests and one journey for each feature (RUN=NAME or PACKAGES=./cas for any test)
 	@deploy/scripts/setup.sh test
-	@SKERRY_SAMPLE='$(SAMPLE)' $(RUN_TESTS) -tags '$(TAGS)' $(if $(RUN),-name '$(value RUN)',-skip '^$(TOOL_TESTS)$$') $(LONGEST) $(PACKAGES)
+	@go mod download
+	@$(RUN_SAMPLE) $(if $(SELECTED),,-part short) $(LONGEST) $(PACKAGES)
+
+.PHONY: test-all
+test-all: setup build-tests ## Run what make test leaves out: faults, old releases, SDKs and installers (installs them)
+	@$(RUN_SAMPLE) -part rest $(LONGEST) $(PACKAGES)
+	@$(if $(SELECTED),,$(MAKE) --no-print-directory -o setup -o build-tests test-tools)
 
 # With a fixed version, a commit does not link the programs again. With -trimpath, the
 # linter uses the packages that were compiled for the tests.
@@ -121,91 +136,99 @@ quick: LDFLAGS = -s -w -X main.version=dev
 quick: TEST_PARALLEL = 4
 quick: $(if $(DRY),build-testrun,build-tests bin/tools/golangci-lint) ## Lint and test the current change (BASE=REV or COMMIT=REV for another; DRY=1 only lists the tests)
 	@$(if $(DRY),,deploy/scripts/setup.sh test && deploy/scripts/setup.sh lint)
-	@SKERRY_SAMPLE='$(SAMPLE)' GOFLAGS="$$(go env GOFLAGS) -trimpath" $(RUN_TESTS) -o bin/tests/test -skip '^$(TOOL_TESTS)$$' \
+	@SKERRY_SAMPLE='$(SAMPLE)' GOFLAGS="$$(go env GOFLAGS) -trimpath" $(RUN_TESTS) -skip '^$(TOOL_TESTS)$$' \
 		-quick -base '$(BASE)' -commit '$(COMMIT)' $(if $(DRY),-n) -lint deploy/scripts/lint-files.sh ./...
 
+# The suite NAME is the target test-NAME. CI runs CI_SUITES, so make test-long omits them by default.
+LONG_SUITES := fresh sample load newest harness services docker docker-tools slurm slurm-vm stack model vm old-kernel nfs packages
+CI_SUITES := tools install hosts
+SUITES := $(LONG_SUITES) $(CI_SUITES) podman
+UNKNOWN_SUITES = $(filter-out $(SUITES),$(SUITE))
+.PHONY: test-long $(addprefix test-,$(SUITES))
+test-long: ## Run the suites that are too slow for CI (SUITE=NAME for one of those below)
+	$(if $(UNKNOWN_SUITES),$(error unknown suite $(UNKNOWN_SUITES); use one of: $(SUITES)))
+	@$(MAKE) --no-print-directory -j1 $(addprefix test-,$(or $(SUITE),$(LONG_SUITES)))
+
 # The race detector does not slow installers down, so their tests run only once, with it.
-.PHONY: test-tools
-test-tools: setup build-tests ## Run the tests with Slurm, a browser, SDKs and package installers (installs them)
+test-tools: setup build-tests #: Run the tests with Slurm, a browser, SDKs and package installers (installs them)
 	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' $(filter-out ./runnerd/,$(TOOL_PACKAGES))
 	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' ./runnerd
 
-.PHONY: test-long test-fresh test-newest test-old-kernel test-nfs test-harness test-services test-docker test-docker-tools test-slurm test-slurm-vm test-model test-load test-stack test-vm test-packages test-install
-test-long: ## Run test-fresh, test-load, test-newest, test-harness, test-services, test-docker, test-docker-tools, test-slurm, test-slurm-vm, test-stack, test-model, test-vm, test-old-kernel, test-nfs and test-packages
-	@$(MAKE) --no-print-directory -j1 test-fresh test-load test-newest test-harness test-services test-docker test-docker-tools test-slurm test-slurm-vm test-stack test-model test-vm test-old-kernel test-nfs test-packages
+test-sample: SAMPLE := $(shell echo $$RANDOM)
+test-sample: build-tests #: Run all packages with a random sample of crash points and backends
+	@deploy/scripts/setup.sh test
+	@$(RUN_SAMPLE) $(LONGEST) $(PACKAGES)
 
-test-fresh: ## Run make demo and make test on a minimal Debian system with empty Go caches (as root)
+test-fresh: #: Run make demo and make test on a minimal Debian system with empty Go caches (as root)
 	@deploy/scripts/setup.sh fresh
 	@deploy/scripts/test-fresh.sh
 
 test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2
-test-load: build-tests ## Run the tests at full size, with the load tests (PACKAGES=./e2e/... for a part)
+test-load: build-tests #: Run the tests at full size, with the load tests (PACKAGES=./e2e/... for a part)
 	@deploy/scripts/setup.sh long
 	@SKERRY_LONG=1 $(RUN_TESTS) -tags long -timeout 60m -skip '^Test(SlurmFault|NewestEngines|DockerClientsGetDockersResults)' $(LONGEST) $(PACKAGES)
 
-test-newest: build-tests ## Run gangs with the newest Ray and PyTorch (as root; downloads gigabytes)
+test-newest: build-tests #: Run gangs with the newest Ray and PyTorch (as root; downloads gigabytes)
 	@deploy/scripts/setup.sh newest
 	@$(RUN_TESTS) -tags long -run '^TestNewestEngines' ./e2e/cluster
 
 test-harness: TEST_JOBS = 1
 test-harness: TEST_PARALLEL = 1
-test-harness: build-tests ## Run the published Harbor, Inspect, SWE-bench, mini-swe-agent and SWE-ReX (as root; installs them)
+test-harness: build-tests #: Run the published Harbor, Inspect, SWE-bench, mini-swe-agent and SWE-ReX (as root; installs them)
 	@deploy/scripts/setup.sh harness
 	@$(RUN_TESTS) -tags harness -run '^TestHarness' ./e2e/clients ./e2e/slurm
 
-test-services: build-tests ## Run real network clients, PostgreSQL and Redis in instances (as root; builds a Debian image)
+test-services: build-tests #: Run real network clients, PostgreSQL and Redis in instances (as root; builds a Debian image)
 	@deploy/scripts/setup.sh services
 	@$(RUN_TESTS) -tags services -run '^TestServices$$' ./e2e/slurm
 
-test-docker: setup build-tests ## Compare builds, instances and many generated scripts with Docker's own daemon (as root)
+test-docker: setup build-tests #: Compare builds, instances and many generated scripts with Docker's own daemon (as root)
 	@$(RUN_TESTS) -tags docker -run '^TestSameResultsAsDocker$$' ./e2e/builds
 	@SKERRY_LONG=1 $(RUN_TESTS) ./e2e/dockerdiff
 
 # The former name of test-docker.
-.PHONY: test-podman
 test-podman: test-docker
 
-test-docker-tools: build-tests ## Run cwltool, a devcontainer, testcontainers and OpenHands (as root; installs them)
+test-docker-tools: build-tests #: Run cwltool, a devcontainer, testcontainers and OpenHands (as root; installs them)
 	@deploy/scripts/setup.sh docker-tools
 	@$(RUN_TESTS) -tags harness -run '^TestToolsThatMountDirectories$$' ./e2e/docker
 
-test-slurm: setup build-tests ## Run pilots through Slurm's faults (as root)
+test-slurm: setup build-tests #: Run pilots through Slurm's faults (as root)
 	@$(RUN_TESTS) -tags long ./e2e/slurm
 
-test-slurm-vm: ## Run a pilot under Slurm's cgroup v2 plugins in a Debian 13 VM (as root)
+test-slurm-vm: #: Run a pilot under Slurm's cgroup v2 plugins in a Debian 13 VM (as root)
 	@deploy/scripts/setup.sh vmtest
 	@VMTEST_GUEST=slurm deploy/vmtest/vmtest run
 
-test-stack: setup build ## Build the scientific stack and the starter bases beside the bare tools (downloads packages)
+test-stack: setup build #: Build the scientific stack and the starter bases beside the bare tools (downloads packages)
 	@SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -tags stack -count=1 -timeout 60m -v -run '^TestStack' ./e2e/workspaces
 
-test-model: setup build ## Run subagents and evolve against llama.cpp with a small model (downloads both)
+test-model: setup build #: Run subagents and evolve against llama.cpp with a small model (downloads both)
 	@deploy/scripts/setup-model.sh bin/model
 	@SKERRY_BIN=$(CURDIR)/bin SKERRY_MODEL_DIR=$(CURDIR)/bin/model go test $(GOFLAGS_BUILD) -tags model -count=1 -timeout 60m -v -run '^TestRealModel' ./e2e/tools
 
-test-vm: ## Run every case in the virtual machine (as root; CASES="e2e scope" for a part)
+test-vm: #: Run every case in the virtual machine (as root; CASES="e2e scope" for a part)
 	@deploy/scripts/setup.sh vmtest
 	@deploy/vmtest/vmtest run $(CASES)
 
-test-old-kernel: ## Run 200 instances as an ordinary user in a VM with Linux 5.10 (as root)
+test-old-kernel: #: Run 200 instances as an ordinary user in a VM with Linux 5.10 (as root)
 	@deploy/scripts/setup.sh vmtest
 	@VMTEST_GUEST=linux5.10 deploy/vmtest/vmtest run
 
-test-nfs: setup ## Bind a home on NFS with each kind of daemon, in a VM (as root)
+test-nfs: setup #: Bind a home on NFS with each kind of daemon, in a VM (as root)
 	@deploy/scripts/setup.sh vmtest
 	@VMTEST_GUEST=nfs deploy/vmtest/vmtest run
 
 GUESTS := debian11 arm64
-test-packages: ## Install, use and upgrade the .deb in a Debian 11 VM and an arm64 VM (as root; GUESTS=arm64 for one)
+test-packages: #: Install, use and upgrade the .deb in a Debian 11 VM and an arm64 VM (as root; GUESTS=arm64 for one)
 	@deploy/scripts/setup.sh vmtest-arm64
 	@for guest in $(GUESTS); do VMTEST_GUEST=$$guest deploy/vmtest/vmtest run || exit 1; done
 
-test-install: setup-demo ## Install into a temporary prefix and run the demo from there
+test-install: setup-demo #: Install into a temporary prefix and run the demo from there
 	@deploy/package/check.sh
 
-.PHONY: test-hosts
-test-hosts: ## Test the sandbox with other bubblewrap builds and Linux 4.19's system calls (as root)
+test-hosts: #: Test the sandbox with other bubblewrap builds and Linux 4.19's system calls (as root)
 	@deploy/scripts/setup.sh test
 	@deploy/scripts/test-hosts.sh
 
@@ -219,7 +242,7 @@ race: build-tests ## Run the daemons' tests under the race detector (RACE=./... 
 
 .PHONY: cross
 cross: ## Check that the client compiles for macOS and Windows
-	@for os in darwin windows; do GOOS=$$os go build $(GOFLAGS_BUILD) ./cmd/skerry ./client || exit 1; done
+	@for os in darwin windows; do GOOS=$$os $(GO_BUILD) $(GOFLAGS_BUILD) ./cmd/skerry ./client || exit 1; done
 
 .PHONY: compat
 compat: bin/tools/buf ## Check that the protobuf and Go APIs are compatible with the release

@@ -4,7 +4,7 @@
 # See docs/compatibility.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
-export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath'
+export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath -tags=grpcnotrace'
 tools=$PWD/bin/tools
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Runs the sandbox conformance tests as other hosts would: with bubblewrap from
 # Debian 11 and from conda-forge, and with only the system calls of Linux 4.19.
-# make test covers this host's bubblewrap. Needs root, Debian and micromamba.
+# make test and make test-all cover this host's bubblewrap. Needs root, Debian and micromamba.
 # Usage: test-hosts.sh [DIR...]   tests DIR/bwrap instead
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -58,7 +58,7 @@ check_bubblewrap() {
 }
 
 export CGO_ENABLED=0 SKERRY_REQUIRE_PROBES=1 SKERRY_BIN=$work
-flags=(-trimpath -buildvcs=false '-ldflags=-s -w' -o "$work/")
+flags=(-trimpath -buildvcs=false -tags=grpcnotrace '-ldflags=-s -w' -o "$work/")
 go build "${flags[@]}" ./cmd/runnerd-shim ./sandbox/internal/oldkernel
 go test -c -vet=off "${flags[@]}" ./sandbox ./sandbox/supervisor
 

@@ -94,6 +94,16 @@ func (p *goPackage) read(name string) error {
 	return nil
 }
 
+// tests returns the tests that the build tags include.
+func (p *goPackage) tests() (names []string) {
+	for _, f := range p.files {
+		if f.constraint == "" {
+			names = append(names, f.tests...)
+		}
+	}
+	return names
+}
+
 func constraintOf(source *ast.File) string {
 	for _, group := range source.Comments {
 		if match := buildLine.FindStringSubmatch(group.List[0].Text); match != nil {

@@ -3,7 +3,7 @@
 // package as it finishes, and then the skipped, slowest and failed tests.
 //
 // Usage: testrun [flags] PACKAGE... Packages start in the order of the arguments.
-// With -name or -quick, it selects tests from the source and builds only their packages.
+// With -part, -name or -quick, it selects tests from the source and builds only their packages.
 package main
 
 import (
@@ -25,6 +25,7 @@ type options struct {
 	out, tags, wrapper           string
 	run, skip, parallel, timeout string
 	name, base, commit, linter   string
+	part, label                  string
 	jobs                         int
 	race, quick, dry             bool
 	packages                     []string
@@ -41,6 +42,8 @@ func main() {
 	for name, value := range map[string]*string{"run": &o.run, "skip": &o.skip, "parallel": &o.parallel, "timeout": &o.timeout} {
 		flag.StringVar(value, name, "", "as in go test")
 	}
+	flag.StringVar(&o.label, "label", "", "save the results as BINARY.LABEL.json")
+	flag.StringVar(&o.part, "part", "", "run one part of split.txt: short or rest")
 	flag.StringVar(&o.name, "name", "", "run only this test, or TEST/SUBTEST")
 	flag.BoolVar(&o.quick, "quick", false, "run the tests closest to the uncommitted changes, or else to the last commit")
 	flag.StringVar(&o.base, "base", "", "with -quick: take all changes since this revision")
@@ -55,6 +58,8 @@ func main() {
 		run = o.runQuick
 	} else if o.name != "" {
 		run = o.runNamed
+	} else if o.part != "" {
+		run = o.runPart
 	}
 	if err := run(); err != nil {
 		log.Fatal("testrun: ", err)
@@ -67,6 +72,32 @@ func (o options) runAll() error {
 		return err
 	}
 	_, err = s.test(func(string) string { return o.run })
+	return err
+}
+
+func (o options) runPart() error {
+	rules, err := parseSplit(splitText)
+	if err != nil {
+		return err
+	}
+	skip, err := regexp.Compile(cmp.Or(o.skip, "^$"))
+	if err != nil {
+		return fmt.Errorf("-skip: %w", err)
+	}
+	all, err := index(append(o.buildFlags(), "-find"), o.packages)
+	if err != nil {
+		return err
+	}
+	short, rest := rules.divide(all, skip)
+	chosen := map[string]selection{"short": short, "rest": rest}[o.part]
+	if len(chosen) == 0 {
+		return fmt.Errorf("these packages have no test in the part %q", o.part)
+	}
+	s, err := o.build(chosen.inOrder(all))
+	if err != nil {
+		return err
+	}
+	_, err = s.test(chosen.pattern)
 	return err
 }
 
@@ -142,8 +173,18 @@ func (o options) lint(files []string) error {
 	return nil
 }
 
+// buildFlags has the tag of make build. Without it, all that imports gRPC would be compiled again.
 func (o options) buildFlags() []string {
-	return []string{"-tags=" + o.tags, fmt.Sprint("-race=", o.race)}
+	return []string{"-tags=grpcnotrace," + o.tags, fmt.Sprint("-race=", o.race)}
+}
+
+// variant names the directory of the binaries. Targets with the same build flags share it.
+func (o options) variant() string {
+	name := cmp.Or(o.tags, "default")
+	if o.race {
+		name += "-race"
+	}
+	return name
 }
 
 // suite is a set of test binaries that are ready to run.
@@ -155,7 +196,7 @@ type suite struct {
 
 func (o options) build(packages []string) (suite, error) {
 	began := time.Now()
-	dir, err := filepath.Abs(o.out)
+	dir, err := filepath.Abs(filepath.Join(o.out, o.variant()))
 	if err != nil {
 		return suite{}, err
 	}
@@ -180,6 +221,9 @@ func (s suite) test(pattern func(importPath string) string) ([]*result, error) {
 				args = append(args, "-test."+name+"="+value)
 			}
 		}
+		if s.label != "" {
+			b.results = b.file + "." + s.label + ".json"
+		}
 		slots <- struct{}{}
 		running.Go(func() {
 			r := b.run(s.wrapper, args)
@@ -192,7 +236,7 @@ func (s suite) test(pattern func(importPath string) string) ([]*result, error) {
 	}
 	running.Wait()
 	if seed := os.Getenv("SKERRY_SAMPLE"); seed != "" {
-		fmt.Printf("\nSAMPLE=%s repeats this sample of crash points and backends; make test-load runs all\n", seed)
+		fmt.Printf("\nSAMPLE=%s repeats this sample of crash points and backends; SAMPLE= runs all\n", seed)
 	}
 	if !summarize(os.Stdout, results, time.Since(s.began)) {
 		return results, errors.New("a test failed, or none ran")

@@ -15,11 +15,11 @@ var slowPackage = regexp.MustCompile(`^(cas|coordinator|runnerd|sandbox|sandbox/
 // quickPlan divides the tests that a change can affect into those that run now and the rest.
 type quickPlan struct {
 	all  []*goPackage
-	skip *regexp.Regexp // the tests that make test leaves out
+	skip *regexp.Regexp // the tests that need other projects' tools
 	// causes has the changed files that can affect each package's tests.
 	causes map[*goPackage][]string
 	chosen selection
-	// elsewhere has the changed tests that make test does not run either.
+	// elsewhere has the changed tests that need those tools or a build tag.
 	elsewhere []string
 }
 
@@ -123,9 +123,9 @@ func (q *quickPlan) print(w io.Writer) {
 		}
 	}
 	if len(left) > 0 {
-		fmt.Fprintf(w, "left to make test: %d tests that depend on the change, in %s\n", leftTests, strings.Join(left, " "))
+		fmt.Fprintf(w, "left to make test and test-all: %d tests that depend on the change, in %s\n", leftTests, strings.Join(left, " "))
 	}
 	if len(q.elsewhere) > 0 {
-		fmt.Fprintf(w, "left to make test-tools, test-long or bench: %s\n", strings.Join(q.elsewhere, " "))
+		fmt.Fprintf(w, "left to make test-all, test-long or bench: %s\n", strings.Join(q.elsewhere, " "))
 	}
 }

@@ -24,6 +24,16 @@ func (s selection) has(p *goPackage, test string) bool {
 
 func (s selection) packages() []string { return slices.Sorted(maps.Keys(s)) }
 
+// inOrder returns the selected packages in the order of all.
+func (s selection) inOrder(all []*goPackage) (packages []string) {
+	for _, p := range all {
+		if len(s[p.ImportPath]) > 0 {
+			packages = append(packages, p.ImportPath)
+		}
+	}
+	return packages
+}
+
 // pattern returns a value for -test.run.
 func (s selection) pattern(importPath string) string {
 	return "^(" + strings.Join(s[importPath], "|") + ")$"

@@ -1,5 +1,5 @@
 // Package docker tests skerry docker with the real clients. A test whose name starts with
-// TestDockerClients runs in make test-tools.
+// TestDockerClients runs in make test-all.
 package docker
 
 import (

@@ -60,7 +60,7 @@ func TestMain(m *testing.M) {
 
 func prerequisites() error {
 	if os.Geteuid() != 0 || os.Getenv("SKERRY_BIN") == "" {
-		return errors.New("needs root and SKERRY_BIN; run make test as root")
+		return errors.New("needs root and SKERRY_BIN; run make test-all as root")
 	}
 	for _, program := range []string{"/usr/sbin/slurmctld", "/usr/sbin/slurmd", "/usr/sbin/munged", "/usr/bin/sbatch", "/usr/bin/bwrap"} {
 		if _, err := os.Stat(program); err != nil {

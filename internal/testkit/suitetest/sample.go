@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-// SampleEnv names the variable with the seed of Sample. make test sets it to the commit.
+// SampleEnv names the variable with the seed of Sample. make test and make test-all use a fixed one.
 const SampleEnv = "SKERRY_SAMPLE"
 
 // Sample returns n of the cases, in their order. The choice depends only on the seed and
-// the test's name. Without a seed, and in make test-long, it returns all cases.
+// the test's name. Without a seed, and with SKERRY_LONG, it returns all cases.
 func Sample[T any](t testing.TB, n int, cases []T) []T {
 	t.Helper()
 	seed := os.Getenv(SampleEnv)
