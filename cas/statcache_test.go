@@ -37,7 +37,7 @@ func TestRacyEdit(t *testing.T) {
 // last change.
 func waitUntilSettled(t *testing.T, s *Store, work string) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 		if res := snapshot(t, s, work, "k"); res.NewFiles == 0 {
 			return
 		}

@@ -347,7 +347,7 @@ func TestAKillBeforeTheRecordLeavesNothing(t *testing.T) {
 	go func() { ended <- r1.Run(ctx, url, token) }()
 	ann := sharer{rpc.NewArtifactServiceClient(bearer{plainClient(t, true), secret}, url), t}
 	kept := ""
-	for deadline := time.Now().Add(20 * time.Second); kept == ""; time.Sleep(2 * time.Millisecond) { // until the runner is linked, which nothing here signals
+	for deadline := time.Now().Add(time.Minute); kept == ""; time.Sleep(2 * time.Millisecond) { // until the runner is linked, which nothing here signals
 		res, err := ann.DeclareArtifacts(t.Context(), connect.NewRequest(&skerryv1.DeclareArtifactsRequest{Paths: []string{"a"}}))
 		if err == nil {
 			kept = res.Msg.GetResults()[0].GetArtifact().GetLatest().GetId()

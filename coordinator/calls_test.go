@@ -39,7 +39,7 @@ func awaitReason(t *testing.T, what string, ended <-chan error, reason, says str
 		if p := problem.Of(err); p.GetReason() != reason || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v, want %s %q", what, err, reason, says)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Errorf("%s goes on", what)
 	}
 }

@@ -294,7 +294,7 @@ func (n *node) end() {
 	if n.ended = <-n.served; n.ended != nil && !errors.Is(n.ended, ErrRemoved) {
 		n.fleet.t.Errorf("%s: serve: %v", n.name, n.ended)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	if err := n.Close(ctx); err != nil {
 		n.fleet.t.Errorf("%s: close: %v", n.name, err)

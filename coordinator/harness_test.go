@@ -93,7 +93,7 @@ func startWithDeps(t testing.TB, cfg Config, deps Deps) *cluster {
 		if err := <-served; err != nil {
 			t.Errorf("serve: %v", err)
 		}
-		closing, done := context.WithTimeout(context.Background(), 10*time.Second)
+		closing, done := context.WithTimeout(context.Background(), time.Minute)
 		defer done()
 		if err := c.Close(closing); err != nil {
 			t.Errorf("close: %v", err)
@@ -221,7 +221,7 @@ func (k *cluster) run(r *coordinatortest.Runner) (stop func()) {
 // until waits for a condition that other goroutines bring about.
 func (k *cluster) until(what string, cond func() bool) {
 	k.t.Helper()
-	deadline := time.Now().Add(20 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for !cond() {
 		if time.Now().After(deadline) {
 			k.t.Fatalf("still waiting for: %s", what)

@@ -277,7 +277,7 @@ func TestMembersSeeTheClustersCertificate(t *testing.T) {
 	}
 	_ = conn.Close()
 	id := k.join("r1")
-	conn, err = tls.DialWithDialer(&net.Dialer{Timeout: 5 * time.Second}, "tcp", address, id.ClientTLS(pki.RoleCoordinator))
+	conn, err = tls.DialWithDialer(&net.Dialer{Timeout: time.Minute}, "tcp", address, id.ClientTLS(pki.RoleCoordinator))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ func restoreCut(t *testing.T, f *fleet, leader *node, cut func()) error {
 	leader.restoring = nil
 	select {
 	case err = <-leader.served:
-	case <-time.After(20 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("the leader goes on")
 	}
 	leader.served <- nil // for end

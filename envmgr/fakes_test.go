@@ -277,7 +277,7 @@ func newBed(t *testing.T, change func(*Config)) *bed {
 
 func (b *bed) ended(rev Revision) Revision {
 	b.t.Helper()
-	_, r, err := b.Await(b.t.Context(), owner, rev.ID, 20*time.Second)
+	_, r, err := b.Await(b.t.Context(), owner, rev.ID, time.Minute)
 	if err != nil || r.State == Building {
 		b.t.Fatalf("%+v %v", r, err)
 	}

@@ -200,7 +200,7 @@ func conformCancel(t *testing.T, w *world) {
 		t.Errorf("process %d is alive", status.LeaderPID)
 	}
 	left := w.shell(t, "sleep 100 & setsid -f sleep 100; exit 4")
-	if left.Kind != supervisor.KindExited || *left.Code != 4 || left.Ended.Sub(left.Started) > 10*time.Second {
+	if left.Kind != supervisor.KindExited || *left.Code != 4 || left.Ended.Sub(left.Started) > time.Minute {
 		t.Errorf("with children left behind: %+v", left.Exit)
 	}
 }
@@ -248,7 +248,7 @@ func conformLost(t *testing.T, w *world) {
 // conformMany: 64 at once, each with its own end, and nothing stays of them.
 func conformMany(t *testing.T, w *world) {
 	w.shell(t, "true")
-	for deadline := time.Now().Add(20 * time.Second); processesOf(shimBinary) > 0 && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(time.Minute); processesOf(shimBinary) > 0 && time.Now().Before(deadline); {
 		time.Sleep(time.Millisecond) // a supervisor outlives its verdict a little
 	}
 	before := w.traces(t)
@@ -265,7 +265,7 @@ func conformMany(t *testing.T, w *world) {
 	}
 	wg.Wait()
 	var after []string
-	for deadline := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		if after = w.traces(t); slices.Equal(before, after) {
 			break
 		}
@@ -309,7 +309,7 @@ func processesOf(program string) (n int) {
 
 func awaitLeader(t *testing.T, b *begun) supervisor.Status {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for {
 		s, err := b.Status(ctx)

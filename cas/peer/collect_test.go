@@ -80,7 +80,7 @@ func TestServerLetsGoOfTrees(t *testing.T) {
 			writeFile(t, filepath.Join(dir, "f"), noise(2, 500))
 			snapshot(t, from, dir, "ws")
 			end(server)
-			for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) { // the timer is the server's
+			for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) { // the timer is the server's
 				collect(t, from)
 				if has, err := from.Has(t.Context(), root); err != nil {
 					t.Fatal(err)

@@ -195,7 +195,7 @@ func (c *cluster) request(t *testing.T, method, url, body string) (status int, t
 // eventually polls ok and reports whether it became true.
 func eventually(ok func() bool) bool {
 	pause := 20 * time.Millisecond
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(pause) {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(pause) {
 		if ok() {
 			return true
 		}

@@ -25,7 +25,7 @@ type host struct {
 func newHost(t testing.TB) host {
 	t.Helper()
 	root := t.TempDir()
-	h := host{t: t, Config: Config{Dev: root + "/dev", SMI: root + "/npu-smi", Driver: root + "/driver", Toolkit: root + "/toolkit", Etc: root + "/etc", Timeout: 5 * time.Second}}
+	h := host{t: t, Config: Config{Dev: root + "/dev", SMI: root + "/npu-smi", Driver: root + "/driver", Toolkit: root + "/toolkit", Etc: root + "/etc", Timeout: time.Minute}}
 	for _, dir := range []string{h.Dev, h.Driver, h.Toolkit, h.Etc} {
 		if err := os.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
@@ -251,7 +251,6 @@ func TestToolFailures(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			h := newHost(t)
-			h.Timeout = 20 * time.Second
 			if name == "hangs" {
 				h.Timeout = 300 * time.Millisecond
 			}

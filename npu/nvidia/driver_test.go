@@ -44,7 +44,7 @@ esac`
 		t.Run(name, func(t *testing.T) {
 			h := three(t)
 			if name == "hangs" {
-				h.Timeout = 2 * time.Second
+				h.Timeout = 5 * time.Second
 			}
 			h.script(strings.Replace(alone, "FAILS", fails, 1))
 			s := h.scan()

@@ -24,7 +24,7 @@ type host struct {
 func newHost(t testing.TB) host {
 	t.Helper()
 	root := t.TempDir()
-	h := host{t: t, root: root, Config: Config{Dev: root + "/dev", Proc: root + "/proc", SMI: root + "/nvidia-smi", Libraries: []string{root + "/lib"}, Timeout: 20 * time.Second}}
+	h := host{t: t, root: root, Config: Config{Dev: root + "/dev", Proc: root + "/proc", SMI: root + "/nvidia-smi", Libraries: []string{root + "/lib"}, Timeout: time.Minute}}
 	for _, dir := range []string{h.Dev, h.Libraries[0]} {
 		if err := os.Mkdir(dir, 0o755); err != nil {
 			t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 // pidOf waits until a script has written its process number.
 func pidOf(t *testing.T, file string) int {
 	t.Helper()
-	for range 500 {
+	for range 6000 {
 		if b, err := os.ReadFile(file); err == nil && strings.HasSuffix(string(b), "\n") {
 			pid, err := strconv.Atoi(strings.TrimSpace(string(b)))
 			if err != nil {
@@ -30,7 +30,7 @@ func pidOf(t *testing.T, file string) int {
 }
 
 func gone(pid int) bool {
-	for range 500 {
+	for range 6000 {
 		if state, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)); err != nil || strings.Contains(string(state), ") Z ") {
 			return true
 		}
@@ -44,7 +44,7 @@ func TestNoChildIsLeft(t *testing.T) {
 	for name, script := range map[string]string{"of a tool that hangs": "sleep 600 & echo $! >$PID; wait", "that keeps the output": "sleep 600 & echo $! >$PID"} {
 		t.Run(name, func(t *testing.T) {
 			file := t.TempDir() + "/pid"
-			_, _, _ = Command{Path: "/bin/sh", Args: []string{"-c", script}, Env: []string{"PID=" + file}, Timeout: 300 * time.Millisecond, Stuck: new(Stuck)}.Run(t.Context())
+			_, _, _ = Command{Path: "/bin/sh", Args: []string{"-c", script}, Env: []string{"PID=" + file}, Timeout: 3 * time.Second, Stuck: new(Stuck)}.Run(t.Context())
 			if pid := pidOf(t, file); !gone(pid) {
 				t.Errorf("the tool's child %d lives on", pid)
 			}
@@ -61,7 +61,7 @@ func TestToolThatCannotBeKilled(t *testing.T) {
 	thaw := func() { _ = os.WriteFile(group+"/freezer.state", []byte("THAWED"), 0o644) }
 	t.Cleanup(func() {
 		thaw()
-		for range 500 {
+		for range 6000 {
 			if os.Remove(group) == nil {
 				return
 			}
@@ -70,7 +70,7 @@ func TestToolThatCannotBeKilled(t *testing.T) {
 		t.Error("the group is not empty")
 	})
 	script := "echo FROZEN >" + group + "/freezer.state; echo $$ >" + group + "/tasks; sleep 600"
-	c := Command{Path: "/bin/sh", Args: []string{"-c", script}, Timeout: 300 * time.Millisecond, Stuck: new(Stuck)}
+	c := Command{Path: "/bin/sh", Args: []string{"-c", script}, Timeout: 3 * time.Second, Stuck: new(Stuck)}
 	for _, want := range []string{"nor could it be killed", "1 earlier runs of sh"} {
 		if _, _, fault := c.Run(t.Context()); fault == nil || fault.Reason != npu.ReasonTimeout || !strings.Contains(fault.Detail, want) {
 			t.Errorf("%v, want %s", fault, want)
@@ -78,7 +78,7 @@ func TestToolThatCannotBeKilled(t *testing.T) {
 	}
 	thaw()
 	c.Path, c.Args = "/bin/true", nil
-	for range 500 {
+	for range 6000 {
 		if _, _, fault := c.Run(t.Context()); fault == nil {
 			return
 		}

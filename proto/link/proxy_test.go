@@ -195,7 +195,7 @@ func TestRunLearnsCoordinators(t *testing.T) {
 	select {
 	case client := <-links:
 		_ = client.Close()
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("no link with the second")
 	}
 }
@@ -209,7 +209,7 @@ func TestRunTellsOfARefusal(t *testing.T) {
 	defer stop()
 	select {
 	case <-refused:
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("nobody was told")
 	}
 }

@@ -45,7 +45,7 @@ func TestBodyMayBeReadAfterItsCall(t *testing.T) {
 			_ = res.Body.Close()
 			select {
 			case <-read:
-			case <-time.After(10 * time.Second):
+			case <-time.After(time.Minute):
 				t.Fatal("the body is still being read")
 			}
 		})

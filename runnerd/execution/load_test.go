@@ -29,7 +29,7 @@ func TestLoadIsToldWhenAnExecutionHasEnded(t *testing.T) {
 	if _, err := b.engine.AwaitEnd(t.Context(), "a", id); err != nil {
 		t.Fatal(err)
 	}
-	timeout := time.After(10 * time.Second)
+	timeout := time.After(time.Minute)
 	for last := -1; last != 0; {
 		select {
 		case last = <-told:

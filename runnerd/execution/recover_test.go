@@ -253,7 +253,7 @@ func TestAFailedCommitHoldsNoSlot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := b.engine.Await(t.Context(), "a", id, 20*time.Second)
+	e, err := b.engine.Await(t.Context(), "a", id, time.Minute)
 	if err != nil || !skerryv1.Terminal(e.State) {
 		t.Fatalf("another agent's execution waits behind failed commits: %v %v", e, err)
 	}

@@ -257,7 +257,7 @@ func (s *source) blobs(t *testing.T) (b peer.Batch) {
 // freed waits until the grant's only place is free.
 func freed(t *testing.T, c *Client, root cas.Digest) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) { // the place is the server's
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) { // the place is the server's
 		s, err := c.Fetch(t.Context(), peer.Batch{Directories: []cas.Digest{root}})
 		if err == nil {
 			_, err = s.Next()

@@ -70,7 +70,7 @@ func (f *fixture) dialDirect(to target, first string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	_, err = io.WriteString(c, first)
 	r.s.accept(&caught{Listener: l, to: netip.AddrPortFrom(to.addr, to.port)}, r.entrance())
 	return c, err

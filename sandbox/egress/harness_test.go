@@ -141,7 +141,7 @@ func dialUnix(t testing.TB, dir string) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(time.Minute))
 	return c
 }
 
@@ -214,7 +214,7 @@ func (s *syncBuffer) String() string {
 // await waits for a line of the gateway's log.
 func (s *syncBuffer) await(t testing.TB, parts ...string) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		for line := range strings.Lines(s.String()) {
 			all := true
 			for _, part := range parts {

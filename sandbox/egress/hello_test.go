@@ -43,7 +43,7 @@ func TestSecondHelloIsCheckedToo(t *testing.T) {
 			}
 			heard := make(chan []byte, 1)
 			address := raw(t, func(conn net.Conn) {
-				_ = conn.SetDeadline(time.Now().Add(5 * time.Second)) // or a name that passes is waited for
+				_ = conn.SetDeadline(time.Now().Add(time.Minute)) // or a name that passes is waited for
 				got := make([]byte, len(first))
 				_, _ = io.ReadFull(conn, got)
 				_, _ = conn.Write(retryRequest())

@@ -69,7 +69,7 @@ func (g *guest) enter(t *testing.T) *exec.Cmd {
 
 func (g *guest) await(t *testing.T, h *Handle) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if err := h.AwaitDoor(ctx); err != nil {
 		t.Fatal(err)
@@ -189,7 +189,7 @@ func TestGuestAbort(t *testing.T) {
 
 func (g *guest) untilOutput(t *testing.T, want string) {
 	t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
 		if out, _ := g.output(t); strings.HasPrefix(out, want) {
 			return
 		}

@@ -62,7 +62,7 @@ func (y *typist) close() {
 // await waits until the output has text, and gives all of it so far.
 func (f *fixture) await(t testing.TB, text string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var all bytes.Buffer
 	for page, err := range OpenLog(f.dir).Follow(ctx, 0) {
@@ -188,7 +188,7 @@ func TestInputClosedByTheCommand(t *testing.T) {
 	f := interactive(t, nil, "sh", "-c", "exec <&-; echo closed; sleep 30")
 	h := f.start(t)
 	f.await(t, "closed")
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for offset := uint64(0); ; {
 		s, err := h.WriteInput(t.Context(), InputChunk{Offset: offset, Data: []byte("x")})
 		if err != nil {

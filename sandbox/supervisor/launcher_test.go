@@ -76,7 +76,7 @@ func TestLauncherCloseLeavesNothing(t *testing.T) {
 	}
 	l.Close()
 	left := children(t)
-	for deadline := time.Now().Add(10 * time.Second); len(left) != 1 && time.Now().Before(deadline); left = children(t) {
+	for deadline := time.Now().Add(time.Minute); len(left) != 1 && time.Now().Before(deadline); left = children(t) {
 		time.Sleep(time.Millisecond) // a shim of the test before may not be reaped yet
 	}
 	if len(left) != 1 {

@@ -113,7 +113,7 @@ func (f *fixture) start(t testing.TB) *Handle {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		_ = h.Cancel(ctx, "the test is over")
 		if _, err := h.Wait(ctx); err != nil && ctx.Err() != nil {

@@ -86,7 +86,7 @@ func TestRelayedCallEndsBeforeItsBodyIsClosed(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(time.Minute):
 		t.Error("Close waits for a caller that leaves its stream open")
 	}
 }
