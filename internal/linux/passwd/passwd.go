@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -115,7 +114,8 @@ func FindEntry(table, key string) (fields []string, id uint32, found bool) {
 }
 
 // highestID is that of the sandbox's range. With one id, any number can stand for it.
-var highestID = sync.OnceValue(func() (highest uint64) {
+// It is not cached, so that a failed read has no lasting effect.
+var highestID = func() (highest uint64) {
 	text, _ := os.ReadFile("/proc/self/uid_map")
 	for _, r := range userns.ParseMap(string(text)) {
 		if r.Count > 1 {
@@ -123,7 +123,7 @@ var highestID = sync.OnceValue(func() (highest uint64) {
 		}
 	}
 	return cmp.Or(highest, math.MaxInt32)
-})
+}
 
 // FurtherIDsFile lists numbers that a sandbox's commands can have although they may be above its range.
 const FurtherIDsFile = "/.skerry/ids"
