@@ -107,6 +107,8 @@ DRY :=
 SUITE :=
 # The seed of suitetest.Sample. An empty seed tests all cases.
 SAMPLE = $(if $(RUN),,1)
+# Property tests get a random seed only in the long suites.
+test test-all quick race: export RAPID_SEED ?= 1
 RUN_SAMPLE = SKERRY_SAMPLE='$(SAMPLE)' $(RUN_TESTS) -tags '$(TAGS)' $(if $(RUN),-name '$(value RUN)',-skip '^$(TOOL_TESTS)$$')
 # Tests that the caller selects run regardless of deploy/testrun/split.txt.
 SELECTED := $(RUN)$(TAGS)$(filter-out ./...,$(PACKAGES))
