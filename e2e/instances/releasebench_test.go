@@ -28,8 +28,8 @@ import (
 
 var (
 	against   = flag.String("against", "5a26d2f", "the commit that TestMeasureRelease compares with")
-	pairs     = flag.Int("pairs", 5, "its number of rounds for each side")
-	roundTime = flag.Duration("round", 5*time.Second, "the duration of each round")
+	pairs     = flag.Int("pairs", 15, "its number of rounds for each side")
+	roundTime = flag.Duration("round", 3*time.Second, "the duration of each round")
 )
 
 const releaseCallers, commandsPerEpisode = 8, 20

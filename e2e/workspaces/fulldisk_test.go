@@ -62,7 +62,8 @@ func TestI10FullDiskCanBeSeenAndLeft(t *testing.T) {
 	t.Parallel()
 	d := devtest.NewDevOnTmpfs(t, "200m", "SKERRY_RUNNERD_STORE_MIN_FREE=16MiB")
 	b, bob := d.Agent("bob")
-	e := b.Start(t, "head -c 3M /dev/urandom > result; echo written; until [ -e go ]; do sleep 0.05; done", devtest.Background())
+	// The result is larger than the reserve, which a garbage collection releases for a moment.
+	e := b.Start(t, "head -c 24M /dev/urandom > result; echo written; until [ -e go ]; do sleep 0.05; done", devtest.Background())
 	d.Eventually("the command has written", func() bool { return b.Get(t, e.Id).GetStdout().GetText() != "" })
 	filler := d.Dir + "/filler"
 	devtest.FillDisk(t, filler)
@@ -83,7 +84,7 @@ func TestI10FullDiskCanBeSeenAndLeft(t *testing.T) {
 	for i := range 100 { // the coordinator shares the disk, and its log still grows
 		d.Agent(fmt.Sprint("other", i))
 	}
-	d.Prints(bob, `\nbob .* 3.0 MiB`, "workspace", "storage")
+	d.Prints(bob, `\nbob .* 24.0 MiB`, "workspace", "storage")
 	if stuck := scrape(t, d, "skerry_runner_workspaces_stuck"); stuck != "1" {
 		t.Errorf("%q stuck workspaces", stuck)
 	}
@@ -92,7 +93,7 @@ func TestI10FullDiskCanBeSeenAndLeft(t *testing.T) {
 		t.Fatal(err)
 	}
 	devtest.WantState(t, b.Wait(t, e.Id), skerryv1.StateCompleted, skerryv1.VerdictExited)
-	b.WantOutput(t, "wc -c < result", nil, "3145728\n")
+	b.WantOutput(t, "wc -c < result", nil, "25165824\n")
 	if stuck := scrape(t, d, "skerry_runner_workspaces_stuck"); stuck != "0" {
 		t.Errorf("%q stuck workspaces afterwards", stuck)
 	}

@@ -118,15 +118,18 @@ func (c *Client) Wait(t testing.TB, id string) *skerryv1.Execution {
 func (c *Client) Log(t testing.TB, id, stream string) string {
 	t.Helper()
 	var out strings.Builder
+	began := time.Now()
 	for cursor := uint64(0); ; {
 		res, err := c.Executions.ReadExecutionLogs(t.Context(), connect.NewRequest(&skerryv1.ReadExecutionLogsRequest{ExecutionId: id, Cursor: cursor, Stream: stream}))
 		if err != nil {
 			t.Fatal(err)
 		}
+		caughtUp := false // on a busy machine, a running command can add output during every read
 		for _, r := range res.Msg.Records {
 			out.Write(r.Data)
+			caughtUp = r.Time.AsTime().After(began)
 		}
-		if res.Msg.NextCursor == cursor {
+		if caughtUp || res.Msg.NextCursor == cursor {
 			return out.String()
 		}
 		cursor = res.Msg.NextCursor
