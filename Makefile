@@ -15,7 +15,7 @@ BIN := bin
 help: ## Show this list
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 17
 	@printf '\nSuites for make test-long SUITE=NAME, or its alias make test-NAME:\n'
-	@sed -nE 's/^test-([a-z-]+):.*#: /\1\t/p' $(MAKEFILE_LIST) | expand -t 17
+	@sed -nE 's/^test-([a-z-]+):.*#: /SUITE=\1\t/p' $(MAKEFILE_LIST) | expand -t 20
 
 .PHONY: setup
 setup: ## Install what building and testing need (as root; says what it installs)

@@ -144,6 +144,8 @@ func (x *Instance) runEffect(ctx context.Context, effect instancestate.Effect, s
 		s.run.finish(s.record)
 	case instancestate.Remove:
 		x.m.tasks.spawn(x.discard)
+	default:
+		return fmt.Errorf("unknown effect %q", effect)
 	}
 	return nil
 }

@@ -1,13 +1,13 @@
 package instancestate
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -45,11 +45,13 @@ func booted(t *testing.T, r *Record) *Record {
 
 func exited(kind supervisor.Kind) Exited { return Exited{Exit: supervisor.Exit{Kind: kind}} }
 
+// columns are the states. The second to the sixth are public as "running", except for "paused".
+var columns = []string{"starting", "running", "main process held", "paused", "stop requested", "sandbox exited", "stopped", "failed", "being deleted"}
+
 // Each cell has the next state, if it differs, and the effects. "." is neither, and "no" is a refusal.
 var transitions = []struct {
 	event Event
-	// starting, running, held, paused, stopping, exited, stopped, failed, deleting
-	want string
+	want  string
 }{
 	{Start{}, "no no no no no no no no no"},
 	{Restart{}, "no no no no no no starting,boot no no"},
@@ -119,8 +121,14 @@ func TestEveryEventInEveryState(t *testing.T) {
 				t.Errorf("%T changed the record that it was given", c.event)
 			}
 		}
-		if !slices.Equal(got, strings.Fields(c.want)) {
-			t.Errorf("%T:\n got %s\nwant %s", c.event, strings.Join(got, " "), c.want)
+		want := strings.Fields(c.want)
+		if len(want) != len(columns) {
+			t.Fatalf("%T needs a cell for each of %q", c.event, columns)
+		}
+		for i, state := range columns {
+			if got[i] != want[i] {
+				t.Errorf("%T in state %q: got %q, want %q", c.event, state, got[i], want[i])
+			}
 		}
 	}
 }
@@ -135,19 +143,22 @@ func describe(t *testing.T, r *Record) string {
 }
 
 func TestTheTableHasEveryEvent(t *testing.T) {
-	tested := map[reflect.Type]bool{}
+	tested, declared := map[string]bool{}, 0
 	for _, c := range transitions {
-		tested[reflect.TypeOf(c.event)] = true
+		tested[reflect.TypeOf(c.event).Name()] = true
 	}
 	files, _ := filepath.Glob("*.go")
-	declared := 0
 	for _, name := range files {
-		if source, _ := os.ReadFile(name); !strings.HasSuffix(name, "_test.go") {
-			declared += bytes.Count(source, []byte(") apply(t *transition)"))
+		source, _ := os.ReadFile(name)
+		for _, method := range regexp.MustCompile(`(\w+)\) apply\(`).FindAllSubmatch(source, -1) {
+			declared++
+			if !tested[string(method[1])] {
+				t.Errorf("add a row for %s to transitions", method[1])
+			}
 		}
 	}
-	if declared != len(tested) {
-		t.Errorf("there are %d events, and transitions has %d", declared, len(tested))
+	if declared < len(tested) {
+		t.Errorf("found only %d of %d events in the source", declared, len(tested))
 	}
 }
 

@@ -41,7 +41,7 @@ func (r *Record) CheckNotFilesOnly() error {
 	return problem.New(connect.CodeFailedPrecondition, problem.InstanceNotRunning, "stop it, and then resume it", "instance %s runs only for file calls", r.Status.Id)
 }
 
-// NotRunning says what to do about a state.
+// NotRunning says what to do about a state in which the instance accepts no commands.
 func (r *Record) NotRunning() *problem.Error {
 	s, remedy := r.Status, "resume it, which starts it with its files"
 	switch {

@@ -109,7 +109,7 @@ func (a *app) command() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "skerry",
 		Short:         "Run agents' work in sandboxes on compute hosts",
-		Example:       "  skerry dev --data ./data &\n  skerry sh 'python3 analyse.py > result.csv'\n  skerry file cat result.csv",
+		Example:       "  skerry dev &\n  skerry sh 'python3 analyse.py > result.csv'\n  skerry file cat result.csv",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Version:       a.Version,

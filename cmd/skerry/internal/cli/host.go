@@ -46,7 +46,7 @@ func devCommand(a *app) *cobra.Command {
 			"The data directory holds workspaces, snapshots, executions and tokens. Executions survive a restart.\n" +
 			"Configure the runner with variables such as SKERRY_RUNNERD_LIMITS_MEMORY=2GiB, or with --runner-config, which network policies need.\n" +
 			"SIGHUP reloads that file.",
-		Example: "  skerry dev --data ./data --listen 127.0.0.1:7420", Args: cobra.NoArgs,
+		Example: "  skerry dev --listen 127.0.0.1:7420", Args: cobra.NoArgs,
 		PreRunE: a.needHost,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			f.ContextFile, f.Version, f.Stdout, f.Stderr = a.config.ContextFile, a.Version, a.stdout, a.stderr

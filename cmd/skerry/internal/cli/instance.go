@@ -181,7 +181,7 @@ func instanceStop(a *app) *cobra.Command {
 }
 
 func instanceDelete(a *app) *cobra.Command {
-	c := &cobra.Command{Use: "delete [ID...]", Short: "Stop instances and remove their files", Example: "  skerry instance delete in_01...\n  skerry instance delete --label run=7\n  skerry instance delete --group run42"}
+	c := &cobra.Command{Use: "delete [ID...]", SuggestFor: []string{"rm"}, Short: "Stop instances and remove their files", Example: "  skerry instance delete in_01...\n  skerry instance delete --label run=7\n  skerry instance delete --group run42"}
 	return forInstances(a, c, "deleted", func(ctx context.Context, c *client.Client, id string) error {
 		_, err := c.Instances.DeleteInstance(ctx, connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id}))
 		return err

@@ -18,7 +18,7 @@ func instanceResume(a *app) *cobra.Command {
 	req, w := &skerryv1.ResumeInstanceRequest{}, &startWait{app: a}
 	var name string
 	c := &cobra.Command{
-		Use: "resume [ID]", Short: "Continue a paused instance, or start a stopped one with its files",
+		Use: "resume [ID]", SuggestFor: []string{"unpause"}, Short: "Continue a paused instance, or start a stopped one with its files",
 		Example: "  skerry instance resume in_01... --timeout 1h\n  skerry instance resume --group run42 --wait-healthy",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) > 1 || (len(args) == 0) == (name == "") {
