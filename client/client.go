@@ -34,6 +34,7 @@ type Client struct {
 	Instances     skerryv1connect.InstanceServiceClient
 	Joins         skerryv1connect.JoinServiceClient
 	NamedVolumes  skerryv1connect.NamedVolumeServiceClient
+	History       skerryv1connect.InstanceHistoryServiceClient
 	NPU           skerryv1connect.NPUServiceClient
 	Outputs       skerryv1connect.OutputServiceClient
 	Runners       skerryv1connect.RunnerServiceClient
@@ -83,6 +84,7 @@ func New(cfg Config) (*Client, error) {
 		Instances:     skerryv1connect.NewInstanceServiceClient(doer, endpoints[0], retry),
 		Joins:         skerryv1connect.NewJoinServiceClient(doer, endpoints[0], retry),
 		NamedVolumes:  skerryv1connect.NewNamedVolumeServiceClient(doer, endpoints[0], retry),
+		History:       skerryv1connect.NewInstanceHistoryServiceClient(doer, endpoints[0], retry),
 		NPU:           skerryv1connect.NewNPUServiceClient(doer, endpoints[0], retry),
 		Outputs:       skerryv1connect.NewOutputServiceClient(doer, endpoints[0], retry),
 		Runners:       skerryv1connect.NewRunnerServiceClient(doer, endpoints[0], retry),

@@ -13,7 +13,7 @@ import (
 
 // finish records the end, and only then lets waiters and the next writer continue.
 // What the execution left in its workspace is already committed (I1).
-func (e *Engine) finish(x *live.Execution, end ending, committed workspace.Committed) {
+func (e *Engine) finish(x *live.Execution, end finished, committed workspace.Committed) {
 	record := e.finalRecord(x, end, committed)
 	if !e.record(record) {
 		return
@@ -33,7 +33,7 @@ func (e *Engine) finish(x *live.Execution, end ending, committed workspace.Commi
 	e.log.Info("execution ended", "execution", x.ID, "agent", x.Agent, "state", record.State, "verdict", record.Verdict.Kind, "detail", end.Detail)
 }
 
-func (e *Engine) finalRecord(x *live.Execution, end ending, committed workspace.Committed) *skerryv1.Execution {
+func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspace.Committed) *skerryv1.Execution {
 	stdout, stderr := e.Logs.output(x.ID)
 	result := &skerryv1.Execution{}
 	result.State, result.Verdict = live.Outcome(e.oom.explain(end.Exit, end.oomKills))

@@ -204,7 +204,7 @@ func (e *Engine) runLost(x *live.Execution) {
 		Detail: "the host was restarted, or the execution's records removed or copied, before the end was committed; its outcome is unknown"}
 	x.Plan.Gate.Enter()
 	if x.Plan.Gate.Leave(exit) {
-		e.commit(x, ending{Exit: exit})
+		e.commit(x, finished{Exit: exit})
 	}
 }
 

@@ -32,8 +32,8 @@ func (e *Engine) run(x *live.Execution) {
 	}
 }
 
-// ending is how a command ended. The other fields are zero unless this daemon launched it.
-type ending struct {
+// finished is how a command ended. The other fields are zero unless this daemon launched it.
+type finished struct {
 	supervisor.Exit
 	// launching is when its launch began, and oomKills the engine's count at that time.
 	launching time.Time
@@ -46,7 +46,7 @@ func (e *Engine) skip(x *live.Execution) {
 		return
 	}
 	x.Process.Release()
-	end := ending{Exit: cancelledBeforeStart(x)}
+	end := finished{Exit: cancelledBeforeStart(x)}
 	if x.Plan.Gate.Leave(end.Exit) {
 		e.finish(x, end, x.Unchanged())
 	}
@@ -54,7 +54,7 @@ func (e *Engine) skip(x *live.Execution) {
 
 // supervise starts the command, unless an earlier daemon has, and waits for its verdict.
 // It returns false if the engine closes first.
-func (e *Engine) supervise(x *live.Execution) (end ending, ok bool) {
+func (e *Engine) supervise(x *live.Execution) (end finished, ok bool) {
 	stopCheckpoints := e.checkpoints(x)
 	defer stopCheckpoints()
 	var err error
@@ -75,7 +75,7 @@ func (e *Engine) supervise(x *live.Execution) (end ending, ok bool) {
 
 // commit commits and records an execution's end. No other commit comes between the two, so that
 // after a crash the latest commits still name the execution.
-func (e *Engine) commit(x *live.Execution, end ending) {
+func (e *Engine) commit(x *live.Execution, end finished) {
 	unlock, ok := x.Plan.Files.Lock(e.ctx)
 	defer unlock()
 	if !ok {

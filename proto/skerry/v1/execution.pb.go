@@ -2836,7 +2836,12 @@ type Verdict struct {
 	// With "start_failed" in an instance: the user that its /etc/passwd lacks.
 	UnknownUser string `protobuf:"bytes,11,opt,name=unknown_user,json=unknownUser,proto3" json:"unknown_user,omitempty"`
 	// With "start_failed" in an instance: the group that its /etc/group lacks.
-	UnknownGroup  string `protobuf:"bytes,12,opt,name=unknown_group,json=unknownGroup,proto3" json:"unknown_group,omitempty"`
+	UnknownGroup string `protobuf:"bytes,12,opt,name=unknown_group,json=unknownGroup,proto3" json:"unknown_group,omitempty"`
+	// Who the end belongs to: "task", "limit", "caller" or "cluster". With "cluster", the result
+	// says nothing about the task, even if the exit code is 0. Empty from an older runner.
+	Owner string `protobuf:"bytes,13,opt,name=owner,proto3" json:"owner,omitempty"`
+	// Why it ended, such as "exited", "timeout" or "drain". Each cause has one owner.
+	Cause         string `protobuf:"bytes,14,opt,name=cause,proto3" json:"cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2951,6 +2956,20 @@ func (x *Verdict) GetUnknownUser() string {
 func (x *Verdict) GetUnknownGroup() string {
 	if x != nil {
 		return x.UnknownGroup
+	}
+	return ""
+}
+
+func (x *Verdict) GetOwner() string {
+	if x != nil {
+		return x.Owner
+	}
+	return ""
+}
+
+func (x *Verdict) GetCause() string {
+	if x != nil {
+		return x.Cause
 	}
 	return ""
 }
@@ -3473,7 +3492,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x05nodes\x18! \x01(\rR\x05nodes\x12\x1d\n" +
 	"\n" +
 	"rank_table\x18\" \x01(\tR\trankTable\x12\x17\n" +
-	"\agrace_s\x18# \x01(\rR\x06graceS\"\xf5\x02\n" +
+	"\agrace_s\x18# \x01(\rR\x06graceS\"\xa1\x03\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12 \n" +
 	"\texit_code\x18\x02 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x16\n" +
@@ -3487,7 +3506,9 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x04rank\x18\n" +
 	" \x01(\rH\x01R\x04rank\x88\x01\x01\x12!\n" +
 	"\funknown_user\x18\v \x01(\tR\vunknownUser\x12#\n" +
-	"\runknown_group\x18\f \x01(\tR\funknownGroupB\f\n" +
+	"\runknown_group\x18\f \x01(\tR\funknownGroup\x12\x14\n" +
+	"\x05owner\x18\r \x01(\tR\x05owner\x12\x14\n" +
+	"\x05cause\x18\x0e \x01(\tR\x05causeB\f\n" +
 	"\n" +
 	"_exit_codeB\a\n" +
 	"\x05_rank\"\xc8\x01\n" +

@@ -793,7 +793,16 @@ type Instance struct {
 	// The kernel killed a process at the memory limit while the main process ran.
 	OomKilled bool `protobuf:"varint,24,opt,name=oom_killed,json=oomKilled,proto3" json:"oom_killed,omitempty"`
 	// Unset without a health check.
-	Health        *InstanceHealth `protobuf:"bytes,25,opt,name=health,proto3" json:"health,omitempty"`
+	Health *InstanceHealth `protobuf:"bytes,25,opt,name=health,proto3" json:"health,omitempty"`
+	// Who ended its last run, and why, as in Verdict. Empty unless it is stopped or failed.
+	EndOwner string `protobuf:"bytes,26,opt,name=end_owner,json=endOwner,proto3" json:"end_owner,omitempty"`
+	EndCause string `protobuf:"bytes,27,opt,name=end_cause,json=endCause,proto3" json:"end_cause,omitempty"`
+	// The first fault of the cluster that hit it. A resume does not remove it.
+	Fault *InstanceFault `protobuf:"bytes,28,opt,name=fault,proto3" json:"fault,omitempty"`
+	// How long its first start took. Unset until it has run.
+	StartTimes *StartTimes `protobuf:"bytes,29,opt,name=start_times,json=startTimes,proto3" json:"start_times,omitempty"`
+	// Only in a list with usage, if it is running or paused. The limits are its own, or 0.
+	Usage         *InstanceUsage `protobuf:"bytes,30,opt,name=usage,proto3" json:"usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1003,6 +1012,175 @@ func (x *Instance) GetHealth() *InstanceHealth {
 	return nil
 }
 
+func (x *Instance) GetEndOwner() string {
+	if x != nil {
+		return x.EndOwner
+	}
+	return ""
+}
+
+func (x *Instance) GetEndCause() string {
+	if x != nil {
+		return x.EndCause
+	}
+	return ""
+}
+
+func (x *Instance) GetFault() *InstanceFault {
+	if x != nil {
+		return x.Fault
+	}
+	return nil
+}
+
+func (x *Instance) GetStartTimes() *StartTimes {
+	if x != nil {
+		return x.StartTimes
+	}
+	return nil
+}
+
+func (x *Instance) GetUsage() *InstanceUsage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+// InstanceFault says that an instance's results may not be its task's.
+type InstanceFault struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// One of the cluster's causes, such as "drain" or "host_memory".
+	Cause         string                 `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"`
+	Detail        string                 `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
+	Time          *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=time,proto3" json:"time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstanceFault) Reset() {
+	*x = InstanceFault{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstanceFault) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstanceFault) ProtoMessage() {}
+
+func (x *InstanceFault) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstanceFault.ProtoReflect.Descriptor instead.
+func (*InstanceFault) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *InstanceFault) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *InstanceFault) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
+
+func (x *InstanceFault) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+// StartTimes divides the duration of a start.
+type StartTimes struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Waiting for a runner with capacity, for the client's files and for the workspace.
+	QueueMs uint32 `protobuf:"varint,1,opt,name=queue_ms,json=queueMs,proto3" json:"queue_ms,omitempty"`
+	// Getting the image from a registry or another runner.
+	PullMs   uint32 `protobuf:"varint,2,opt,name=pull_ms,json=pullMs,proto3" json:"pull_ms,omitempty"`
+	UnpackMs uint32 `protobuf:"varint,3,opt,name=unpack_ms,json=unpackMs,proto3" json:"unpack_ms,omitempty"`
+	// Making the sandbox, until it accepts commands.
+	BootMs        uint32 `protobuf:"varint,4,opt,name=boot_ms,json=bootMs,proto3" json:"boot_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StartTimes) Reset() {
+	*x = StartTimes{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StartTimes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StartTimes) ProtoMessage() {}
+
+func (x *StartTimes) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StartTimes.ProtoReflect.Descriptor instead.
+func (*StartTimes) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *StartTimes) GetQueueMs() uint32 {
+	if x != nil {
+		return x.QueueMs
+	}
+	return 0
+}
+
+func (x *StartTimes) GetPullMs() uint32 {
+	if x != nil {
+		return x.PullMs
+	}
+	return 0
+}
+
+func (x *StartTimes) GetUnpackMs() uint32 {
+	if x != nil {
+		return x.UnpackMs
+	}
+	return 0
+}
+
+func (x *StartTimes) GetBootMs() uint32 {
+	if x != nil {
+		return x.BootMs
+	}
+	return 0
+}
+
 type StartInstanceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Spec  *InstanceSpec          `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -1030,7 +1208,7 @@ type StartInstanceRequest struct {
 
 func (x *StartInstanceRequest) Reset() {
 	*x = StartInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[6]
+	mi := &file_skerry_v1_instance_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1042,7 +1220,7 @@ func (x *StartInstanceRequest) String() string {
 func (*StartInstanceRequest) ProtoMessage() {}
 
 func (x *StartInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[6]
+	mi := &file_skerry_v1_instance_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1055,7 +1233,7 @@ func (x *StartInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartInstanceRequest.ProtoReflect.Descriptor instead.
 func (*StartInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StartInstanceRequest) GetSpec() *InstanceSpec {
@@ -1137,7 +1315,7 @@ type StartInstanceResponse struct {
 
 func (x *StartInstanceResponse) Reset() {
 	*x = StartInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[7]
+	mi := &file_skerry_v1_instance_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1327,7 @@ func (x *StartInstanceResponse) String() string {
 func (*StartInstanceResponse) ProtoMessage() {}
 
 func (x *StartInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[7]
+	mi := &file_skerry_v1_instance_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1340,7 @@ func (x *StartInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartInstanceResponse.ProtoReflect.Descriptor instead.
 func (*StartInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *StartInstanceResponse) GetInstance() *Instance {
@@ -1190,14 +1368,16 @@ type ListInstancesRequest struct {
 	// With everybody: only those of this agent.
 	Agent string `protobuf:"bytes,8,opt,name=agent,proto3" json:"agent,omitempty"`
 	// Only the members of this group.
-	Group         string `protobuf:"bytes,9,opt,name=group,proto3" json:"group,omitempty"`
+	Group string `protobuf:"bytes,9,opt,name=group,proto3" json:"group,omitempty"`
+	// Also measure what they use, which takes a moment. Older runners leave that out.
+	Usage         bool `protobuf:"varint,10,opt,name=usage,proto3" json:"usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListInstancesRequest) Reset() {
 	*x = ListInstancesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[8]
+	mi := &file_skerry_v1_instance_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1209,7 +1389,7 @@ func (x *ListInstancesRequest) String() string {
 func (*ListInstancesRequest) ProtoMessage() {}
 
 func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[8]
+	mi := &file_skerry_v1_instance_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1222,7 +1402,7 @@ func (x *ListInstancesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstancesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListInstancesRequest) GetLabels() map[string]string {
@@ -1288,6 +1468,13 @@ func (x *ListInstancesRequest) GetGroup() string {
 	return ""
 }
 
+func (x *ListInstancesRequest) GetUsage() bool {
+	if x != nil {
+		return x.Usage
+	}
+	return false
+}
+
 type ListInstancesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Instances     []*Instance            `protobuf:"bytes,1,rep,name=instances,proto3" json:"instances,omitempty"`
@@ -1302,7 +1489,7 @@ type ListInstancesResponse struct {
 
 func (x *ListInstancesResponse) Reset() {
 	*x = ListInstancesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[9]
+	mi := &file_skerry_v1_instance_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1501,7 @@ func (x *ListInstancesResponse) String() string {
 func (*ListInstancesResponse) ProtoMessage() {}
 
 func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[9]
+	mi := &file_skerry_v1_instance_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1514,7 @@ func (x *ListInstancesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstancesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstancesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListInstancesResponse) GetInstances() []*Instance {
@@ -1375,7 +1562,7 @@ type GetInstanceRequest struct {
 
 func (x *GetInstanceRequest) Reset() {
 	*x = GetInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[10]
+	mi := &file_skerry_v1_instance_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1387,7 +1574,7 @@ func (x *GetInstanceRequest) String() string {
 func (*GetInstanceRequest) ProtoMessage() {}
 
 func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[10]
+	mi := &file_skerry_v1_instance_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1400,7 +1587,7 @@ func (x *GetInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceRequest.ProtoReflect.Descriptor instead.
 func (*GetInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetInstanceRequest) GetInstanceId() string {
@@ -1449,7 +1636,7 @@ type GetInstanceResponse struct {
 
 func (x *GetInstanceResponse) Reset() {
 	*x = GetInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[11]
+	mi := &file_skerry_v1_instance_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1461,7 +1648,7 @@ func (x *GetInstanceResponse) String() string {
 func (*GetInstanceResponse) ProtoMessage() {}
 
 func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[11]
+	mi := &file_skerry_v1_instance_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1474,7 +1661,7 @@ func (x *GetInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetInstanceResponse.ProtoReflect.Descriptor instead.
 func (*GetInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetInstanceResponse) GetInstance() *Instance {
@@ -1505,7 +1692,7 @@ type InstanceUsage struct {
 
 func (x *InstanceUsage) Reset() {
 	*x = InstanceUsage{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[12]
+	mi := &file_skerry_v1_instance_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1517,7 +1704,7 @@ func (x *InstanceUsage) String() string {
 func (*InstanceUsage) ProtoMessage() {}
 
 func (x *InstanceUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[12]
+	mi := &file_skerry_v1_instance_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1530,7 +1717,7 @@ func (x *InstanceUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceUsage.ProtoReflect.Descriptor instead.
 func (*InstanceUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *InstanceUsage) GetCpus() float64 {
@@ -1587,7 +1774,7 @@ type UpdateInstanceRequest struct {
 
 func (x *UpdateInstanceRequest) Reset() {
 	*x = UpdateInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[13]
+	mi := &file_skerry_v1_instance_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1599,7 +1786,7 @@ func (x *UpdateInstanceRequest) String() string {
 func (*UpdateInstanceRequest) ProtoMessage() {}
 
 func (x *UpdateInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[13]
+	mi := &file_skerry_v1_instance_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1612,7 +1799,7 @@ func (x *UpdateInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateInstanceRequest.ProtoReflect.Descriptor instead.
 func (*UpdateInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *UpdateInstanceRequest) GetInstanceId() string {
@@ -1666,7 +1853,7 @@ type UpdateInstanceResponse struct {
 
 func (x *UpdateInstanceResponse) Reset() {
 	*x = UpdateInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[14]
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1678,7 +1865,7 @@ func (x *UpdateInstanceResponse) String() string {
 func (*UpdateInstanceResponse) ProtoMessage() {}
 
 func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[14]
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1691,7 +1878,7 @@ func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateInstanceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *UpdateInstanceResponse) GetInstance() *Instance {
@@ -1712,7 +1899,7 @@ type PauseInstanceRequest struct {
 
 func (x *PauseInstanceRequest) Reset() {
 	*x = PauseInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[15]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1724,7 +1911,7 @@ func (x *PauseInstanceRequest) String() string {
 func (*PauseInstanceRequest) ProtoMessage() {}
 
 func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[15]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1737,7 +1924,7 @@ func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceRequest.ProtoReflect.Descriptor instead.
 func (*PauseInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PauseInstanceRequest) GetInstanceId() string {
@@ -1763,7 +1950,7 @@ type PauseInstanceResponse struct {
 
 func (x *PauseInstanceResponse) Reset() {
 	*x = PauseInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1962,7 @@ func (x *PauseInstanceResponse) String() string {
 func (*PauseInstanceResponse) ProtoMessage() {}
 
 func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1975,7 @@ func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceResponse.ProtoReflect.Descriptor instead.
 func (*PauseInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PauseInstanceResponse) GetInstance() *Instance {
@@ -1817,7 +2004,7 @@ type ResumeInstanceRequest struct {
 
 func (x *ResumeInstanceRequest) Reset() {
 	*x = ResumeInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1829,7 +2016,7 @@ func (x *ResumeInstanceRequest) String() string {
 func (*ResumeInstanceRequest) ProtoMessage() {}
 
 func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1842,7 +2029,7 @@ func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ResumeInstanceRequest) GetInstanceId() string {
@@ -1889,7 +2076,7 @@ type ResumeInstanceResponse struct {
 
 func (x *ResumeInstanceResponse) Reset() {
 	*x = ResumeInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1901,7 +2088,7 @@ func (x *ResumeInstanceResponse) String() string {
 func (*ResumeInstanceResponse) ProtoMessage() {}
 
 func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1914,7 +2101,7 @@ func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ResumeInstanceResponse) GetInstance() *Instance {
@@ -1941,7 +2128,7 @@ type StopInstanceRequest struct {
 
 func (x *StopInstanceRequest) Reset() {
 	*x = StopInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1953,7 +2140,7 @@ func (x *StopInstanceRequest) String() string {
 func (*StopInstanceRequest) ProtoMessage() {}
 
 func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1966,7 +2153,7 @@ func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceRequest.ProtoReflect.Descriptor instead.
 func (*StopInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *StopInstanceRequest) GetInstanceId() string {
@@ -2013,7 +2200,7 @@ type StopInstanceResponse struct {
 
 func (x *StopInstanceResponse) Reset() {
 	*x = StopInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2025,7 +2212,7 @@ func (x *StopInstanceResponse) String() string {
 func (*StopInstanceResponse) ProtoMessage() {}
 
 func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2038,7 +2225,7 @@ func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceResponse.ProtoReflect.Descriptor instead.
 func (*StopInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *StopInstanceResponse) GetInstance() *Instance {
@@ -2057,7 +2244,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2069,7 +2256,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2082,7 +2269,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DeleteInstanceRequest) GetInstanceId() string {
@@ -2100,7 +2287,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2112,7 +2299,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2125,7 +2312,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
 }
 
 type SnapshotInstanceRequest struct {
@@ -2142,7 +2329,7 @@ type SnapshotInstanceRequest struct {
 
 func (x *SnapshotInstanceRequest) Reset() {
 	*x = SnapshotInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2154,7 +2341,7 @@ func (x *SnapshotInstanceRequest) String() string {
 func (*SnapshotInstanceRequest) ProtoMessage() {}
 
 func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2167,7 +2354,7 @@ func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *SnapshotInstanceRequest) GetInstanceId() string {
@@ -2200,7 +2387,7 @@ type SnapshotInstanceResponse struct {
 
 func (x *SnapshotInstanceResponse) Reset() {
 	*x = SnapshotInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2212,7 +2399,7 @@ func (x *SnapshotInstanceResponse) String() string {
 func (*SnapshotInstanceResponse) ProtoMessage() {}
 
 func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2225,7 +2412,7 @@ func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceResponse.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SnapshotInstanceResponse) GetImage() *Image {
@@ -2257,7 +2444,7 @@ type ForkInstanceRequest struct {
 
 func (x *ForkInstanceRequest) Reset() {
 	*x = ForkInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2269,7 +2456,7 @@ func (x *ForkInstanceRequest) String() string {
 func (*ForkInstanceRequest) ProtoMessage() {}
 
 func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2282,7 +2469,7 @@ func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ForkInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ForkInstanceRequest) GetInstanceId() string {
@@ -2352,7 +2539,7 @@ type ForkInstanceResponse struct {
 
 func (x *ForkInstanceResponse) Reset() {
 	*x = ForkInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2364,7 +2551,7 @@ func (x *ForkInstanceResponse) String() string {
 func (*ForkInstanceResponse) ProtoMessage() {}
 
 func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2377,7 +2564,7 @@ func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ForkInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ForkInstanceResponse) GetInstances() []*Instance {
@@ -2421,7 +2608,7 @@ type InstanceFile struct {
 
 func (x *InstanceFile) Reset() {
 	*x = InstanceFile{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2620,7 @@ func (x *InstanceFile) String() string {
 func (*InstanceFile) ProtoMessage() {}
 
 func (x *InstanceFile) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2633,7 @@ func (x *InstanceFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFile.ProtoReflect.Descriptor instead.
 func (*InstanceFile) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *InstanceFile) GetName() string {
@@ -2555,7 +2742,7 @@ type ListInstanceFilesRequest struct {
 
 func (x *ListInstanceFilesRequest) Reset() {
 	*x = ListInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2567,7 +2754,7 @@ func (x *ListInstanceFilesRequest) String() string {
 func (*ListInstanceFilesRequest) ProtoMessage() {}
 
 func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2580,7 +2767,7 @@ func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListInstanceFilesRequest) GetInstanceId() string {
@@ -2653,7 +2840,7 @@ type ListInstanceFilesResponse struct {
 
 func (x *ListInstanceFilesResponse) Reset() {
 	*x = ListInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2665,7 +2852,7 @@ func (x *ListInstanceFilesResponse) String() string {
 func (*ListInstanceFilesResponse) ProtoMessage() {}
 
 func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2678,7 +2865,7 @@ func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListInstanceFilesResponse) GetFile() *InstanceFile {
@@ -2723,7 +2910,7 @@ type DownloadInstanceFileRequest struct {
 
 func (x *DownloadInstanceFileRequest) Reset() {
 	*x = DownloadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2922,7 @@ func (x *DownloadInstanceFileRequest) String() string {
 func (*DownloadInstanceFileRequest) ProtoMessage() {}
 
 func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +2935,7 @@ func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DownloadInstanceFileRequest) GetInstanceId() string {
@@ -2822,7 +3009,7 @@ type CopyQuery struct {
 
 func (x *CopyQuery) Reset() {
 	*x = CopyQuery{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2834,7 +3021,7 @@ func (x *CopyQuery) String() string {
 func (*CopyQuery) ProtoMessage() {}
 
 func (x *CopyQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2847,7 +3034,7 @@ func (x *CopyQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyQuery.ProtoReflect.Descriptor instead.
 func (*CopyQuery) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CopyQuery) GetVolume() string {
@@ -2880,7 +3067,7 @@ type DownloadInstanceFileResponse struct {
 
 func (x *DownloadInstanceFileResponse) Reset() {
 	*x = DownloadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2892,7 +3079,7 @@ func (x *DownloadInstanceFileResponse) String() string {
 func (*DownloadInstanceFileResponse) ProtoMessage() {}
 
 func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2905,7 +3092,7 @@ func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DownloadInstanceFileResponse) GetData() []byte {
@@ -2939,7 +3126,7 @@ type WriteInstanceFileRequest struct {
 
 func (x *WriteInstanceFileRequest) Reset() {
 	*x = WriteInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2951,7 +3138,7 @@ func (x *WriteInstanceFileRequest) String() string {
 func (*WriteInstanceFileRequest) ProtoMessage() {}
 
 func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2964,7 +3151,7 @@ func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WriteInstanceFileRequest) GetInstanceId() string {
@@ -3042,7 +3229,7 @@ type WriteInstanceFileResponse struct {
 
 func (x *WriteInstanceFileResponse) Reset() {
 	*x = WriteInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3054,7 +3241,7 @@ func (x *WriteInstanceFileResponse) String() string {
 func (*WriteInstanceFileResponse) ProtoMessage() {}
 
 func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3067,7 +3254,7 @@ func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WriteInstanceFileResponse) GetSize() uint64 {
@@ -3096,7 +3283,7 @@ type UploadInstanceFileRequest struct {
 
 func (x *UploadInstanceFileRequest) Reset() {
 	*x = UploadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3108,7 +3295,7 @@ func (x *UploadInstanceFileRequest) String() string {
 func (*UploadInstanceFileRequest) ProtoMessage() {}
 
 func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3121,7 +3308,7 @@ func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UploadInstanceFileRequest) GetHeader() *WriteInstanceFileRequest {
@@ -3150,7 +3337,7 @@ type UploadInstanceFileResponse struct {
 
 func (x *UploadInstanceFileResponse) Reset() {
 	*x = UploadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3162,7 +3349,7 @@ func (x *UploadInstanceFileResponse) String() string {
 func (*UploadInstanceFileResponse) ProtoMessage() {}
 
 func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3175,7 +3362,7 @@ func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UploadInstanceFileResponse) GetSize() uint64 {
@@ -3209,7 +3396,7 @@ type ChangeInstanceFileRequest struct {
 
 func (x *ChangeInstanceFileRequest) Reset() {
 	*x = ChangeInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[37]
+	mi := &file_skerry_v1_instance_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3221,7 +3408,7 @@ func (x *ChangeInstanceFileRequest) String() string {
 func (*ChangeInstanceFileRequest) ProtoMessage() {}
 
 func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[37]
+	mi := &file_skerry_v1_instance_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3234,7 +3421,7 @@ func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ChangeInstanceFileRequest) GetInstanceId() string {
@@ -3289,7 +3476,7 @@ type ChangeInstanceFileResponse struct {
 
 func (x *ChangeInstanceFileResponse) Reset() {
 	*x = ChangeInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[38]
+	mi := &file_skerry_v1_instance_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3301,7 +3488,7 @@ func (x *ChangeInstanceFileResponse) String() string {
 func (*ChangeInstanceFileResponse) ProtoMessage() {}
 
 func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[38]
+	mi := &file_skerry_v1_instance_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3314,7 +3501,7 @@ func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ChangeInstanceFileResponse) GetFile() *InstanceFile {
@@ -3347,7 +3534,7 @@ type WatchInstanceFilesRequest struct {
 
 func (x *WatchInstanceFilesRequest) Reset() {
 	*x = WatchInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[39]
+	mi := &file_skerry_v1_instance_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3546,7 @@ func (x *WatchInstanceFilesRequest) String() string {
 func (*WatchInstanceFilesRequest) ProtoMessage() {}
 
 func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[39]
+	mi := &file_skerry_v1_instance_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3559,7 @@ func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{39}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WatchInstanceFilesRequest) GetInstanceId() string {
@@ -3448,7 +3635,7 @@ type WatchInstanceFilesResponse struct {
 
 func (x *WatchInstanceFilesResponse) Reset() {
 	*x = WatchInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[40]
+	mi := &file_skerry_v1_instance_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3460,7 +3647,7 @@ func (x *WatchInstanceFilesResponse) String() string {
 func (*WatchInstanceFilesResponse) ProtoMessage() {}
 
 func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[40]
+	mi := &file_skerry_v1_instance_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3473,7 +3660,7 @@ func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{40}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WatchInstanceFilesResponse) GetWatchId() string {
@@ -3505,7 +3692,7 @@ type InstanceFileEvent struct {
 
 func (x *InstanceFileEvent) Reset() {
 	*x = InstanceFileEvent{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[41]
+	mi := &file_skerry_v1_instance_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3517,7 +3704,7 @@ func (x *InstanceFileEvent) String() string {
 func (*InstanceFileEvent) ProtoMessage() {}
 
 func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[41]
+	mi := &file_skerry_v1_instance_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3530,7 +3717,7 @@ func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFileEvent.ProtoReflect.Descriptor instead.
 func (*InstanceFileEvent) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{41}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *InstanceFileEvent) GetName() string {
@@ -3640,7 +3827,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\bfailures\x18\x02 \x01(\rR\bfailures\x12\x1b\n" +
 	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12\x16\n" +
 	"\x06output\x18\x04 \x01(\tR\x06output\x124\n" +
-	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xdb\x06\n" +
+	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xad\b\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -3670,9 +3857,25 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\texit_code\x18\x17 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x1d\n" +
 	"\n" +
 	"oom_killed\x18\x18 \x01(\bR\toomKilled\x121\n" +
-	"\x06health\x18\x19 \x01(\v2\x19.skerry.v1.InstanceHealthR\x06healthB\f\n" +
+	"\x06health\x18\x19 \x01(\v2\x19.skerry.v1.InstanceHealthR\x06health\x12\x1b\n" +
+	"\tend_owner\x18\x1a \x01(\tR\bendOwner\x12\x1b\n" +
+	"\tend_cause\x18\x1b \x01(\tR\bendCause\x12.\n" +
+	"\x05fault\x18\x1c \x01(\v2\x18.skerry.v1.InstanceFaultR\x05fault\x126\n" +
+	"\vstart_times\x18\x1d \x01(\v2\x15.skerry.v1.StartTimesR\n" +
+	"startTimes\x12.\n" +
+	"\x05usage\x18\x1e \x01(\v2\x18.skerry.v1.InstanceUsageR\x05usageB\f\n" +
 	"\n" +
-	"_exit_code\"\xff\x02\n" +
+	"_exit_code\"m\n" +
+	"\rInstanceFault\x12\x14\n" +
+	"\x05cause\x18\x01 \x01(\tR\x05cause\x12\x16\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\x12.\n" +
+	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\"v\n" +
+	"\n" +
+	"StartTimes\x12\x19\n" +
+	"\bqueue_ms\x18\x01 \x01(\rR\aqueueMs\x12\x17\n" +
+	"\apull_ms\x18\x02 \x01(\rR\x06pullMs\x12\x1b\n" +
+	"\tunpack_ms\x18\x03 \x01(\rR\bunpackMs\x12\x17\n" +
+	"\aboot_ms\x18\x04 \x01(\rR\x06bootMs\"\xff\x02\n" +
 	"\x14StartInstanceRequest\x12+\n" +
 	"\x04spec\x18\x01 \x01(\v2\x17.skerry.v1.InstanceSpecR\x04spec\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12'\n" +
@@ -3689,7 +3892,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
 	"\b_wait_ms\"H\n" +
 	"\x15StartInstanceResponse\x12/\n" +
-	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xf4\x02\n" +
+	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\x92\x03\n" +
 	"\x14ListInstancesRequest\x12C\n" +
 	"\x06labels\x18\x01 \x03(\v2+.skerry.v1.ListInstancesRequest.LabelsEntryR\x06labels\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
@@ -3700,7 +3903,9 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\teverybody\x18\x06 \x01(\bR\teverybody\x12'\n" +
 	"\x0fidempotency_key\x18\a \x01(\tR\x0eidempotencyKey\x12\x14\n" +
 	"\x05agent\x18\b \x01(\tR\x05agent\x12\x1c\n" +
-	"\x05group\x18\t \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x05group\x1a9\n" +
+	"\x05group\x18\t \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x05group\x12\x1c\n" +
+	"\x05usage\x18\n" +
+	" \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\x05usage\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb9\x01\n" +
@@ -3930,7 +4135,7 @@ func file_skerry_v1_instance_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_instance_proto_rawDescData
 }
 
-var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_skerry_v1_instance_proto_goTypes = []any{
 	(*InstanceSpec)(nil),                 // 0: skerry.v1.InstanceSpec
 	(*Ulimit)(nil),                       // 1: skerry.v1.Ulimit
@@ -3938,135 +4143,141 @@ var file_skerry_v1_instance_proto_goTypes = []any{
 	(*MainProcess)(nil),                  // 3: skerry.v1.MainProcess
 	(*InstanceHealth)(nil),               // 4: skerry.v1.InstanceHealth
 	(*Instance)(nil),                     // 5: skerry.v1.Instance
-	(*StartInstanceRequest)(nil),         // 6: skerry.v1.StartInstanceRequest
-	(*StartInstanceResponse)(nil),        // 7: skerry.v1.StartInstanceResponse
-	(*ListInstancesRequest)(nil),         // 8: skerry.v1.ListInstancesRequest
-	(*ListInstancesResponse)(nil),        // 9: skerry.v1.ListInstancesResponse
-	(*GetInstanceRequest)(nil),           // 10: skerry.v1.GetInstanceRequest
-	(*GetInstanceResponse)(nil),          // 11: skerry.v1.GetInstanceResponse
-	(*InstanceUsage)(nil),                // 12: skerry.v1.InstanceUsage
-	(*UpdateInstanceRequest)(nil),        // 13: skerry.v1.UpdateInstanceRequest
-	(*UpdateInstanceResponse)(nil),       // 14: skerry.v1.UpdateInstanceResponse
-	(*PauseInstanceRequest)(nil),         // 15: skerry.v1.PauseInstanceRequest
-	(*PauseInstanceResponse)(nil),        // 16: skerry.v1.PauseInstanceResponse
-	(*ResumeInstanceRequest)(nil),        // 17: skerry.v1.ResumeInstanceRequest
-	(*ResumeInstanceResponse)(nil),       // 18: skerry.v1.ResumeInstanceResponse
-	(*StopInstanceRequest)(nil),          // 19: skerry.v1.StopInstanceRequest
-	(*StopInstanceResponse)(nil),         // 20: skerry.v1.StopInstanceResponse
-	(*DeleteInstanceRequest)(nil),        // 21: skerry.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 22: skerry.v1.DeleteInstanceResponse
-	(*SnapshotInstanceRequest)(nil),      // 23: skerry.v1.SnapshotInstanceRequest
-	(*SnapshotInstanceResponse)(nil),     // 24: skerry.v1.SnapshotInstanceResponse
-	(*ForkInstanceRequest)(nil),          // 25: skerry.v1.ForkInstanceRequest
-	(*ForkInstanceResponse)(nil),         // 26: skerry.v1.ForkInstanceResponse
-	(*InstanceFile)(nil),                 // 27: skerry.v1.InstanceFile
-	(*ListInstanceFilesRequest)(nil),     // 28: skerry.v1.ListInstanceFilesRequest
-	(*ListInstanceFilesResponse)(nil),    // 29: skerry.v1.ListInstanceFilesResponse
-	(*DownloadInstanceFileRequest)(nil),  // 30: skerry.v1.DownloadInstanceFileRequest
-	(*CopyQuery)(nil),                    // 31: skerry.v1.CopyQuery
-	(*DownloadInstanceFileResponse)(nil), // 32: skerry.v1.DownloadInstanceFileResponse
-	(*WriteInstanceFileRequest)(nil),     // 33: skerry.v1.WriteInstanceFileRequest
-	(*WriteInstanceFileResponse)(nil),    // 34: skerry.v1.WriteInstanceFileResponse
-	(*UploadInstanceFileRequest)(nil),    // 35: skerry.v1.UploadInstanceFileRequest
-	(*UploadInstanceFileResponse)(nil),   // 36: skerry.v1.UploadInstanceFileResponse
-	(*ChangeInstanceFileRequest)(nil),    // 37: skerry.v1.ChangeInstanceFileRequest
-	(*ChangeInstanceFileResponse)(nil),   // 38: skerry.v1.ChangeInstanceFileResponse
-	(*WatchInstanceFilesRequest)(nil),    // 39: skerry.v1.WatchInstanceFilesRequest
-	(*WatchInstanceFilesResponse)(nil),   // 40: skerry.v1.WatchInstanceFilesResponse
-	(*InstanceFileEvent)(nil),            // 41: skerry.v1.InstanceFileEvent
-	nil,                                  // 42: skerry.v1.InstanceSpec.LabelsEntry
-	nil,                                  // 43: skerry.v1.InstanceSpec.EnvEntry
-	nil,                                  // 44: skerry.v1.ListInstancesRequest.LabelsEntry
-	nil,                                  // 45: skerry.v1.ForkInstanceRequest.LabelsEntry
-	nil,                                  // 46: skerry.v1.InstanceFile.AttributesEntry
-	nil,                                  // 47: skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	(*NetworkFilter)(nil),                // 48: skerry.v1.NetworkFilter
-	(*HealthCheck)(nil),                  // 49: skerry.v1.HealthCheck
-	(*Interactive)(nil),                  // 50: skerry.v1.Interactive
-	(*timestamppb.Timestamp)(nil),        // 51: google.protobuf.Timestamp
-	(*ImageConfig)(nil),                  // 52: skerry.v1.ImageConfig
-	(*Image)(nil),                        // 53: skerry.v1.Image
+	(*InstanceFault)(nil),                // 6: skerry.v1.InstanceFault
+	(*StartTimes)(nil),                   // 7: skerry.v1.StartTimes
+	(*StartInstanceRequest)(nil),         // 8: skerry.v1.StartInstanceRequest
+	(*StartInstanceResponse)(nil),        // 9: skerry.v1.StartInstanceResponse
+	(*ListInstancesRequest)(nil),         // 10: skerry.v1.ListInstancesRequest
+	(*ListInstancesResponse)(nil),        // 11: skerry.v1.ListInstancesResponse
+	(*GetInstanceRequest)(nil),           // 12: skerry.v1.GetInstanceRequest
+	(*GetInstanceResponse)(nil),          // 13: skerry.v1.GetInstanceResponse
+	(*InstanceUsage)(nil),                // 14: skerry.v1.InstanceUsage
+	(*UpdateInstanceRequest)(nil),        // 15: skerry.v1.UpdateInstanceRequest
+	(*UpdateInstanceResponse)(nil),       // 16: skerry.v1.UpdateInstanceResponse
+	(*PauseInstanceRequest)(nil),         // 17: skerry.v1.PauseInstanceRequest
+	(*PauseInstanceResponse)(nil),        // 18: skerry.v1.PauseInstanceResponse
+	(*ResumeInstanceRequest)(nil),        // 19: skerry.v1.ResumeInstanceRequest
+	(*ResumeInstanceResponse)(nil),       // 20: skerry.v1.ResumeInstanceResponse
+	(*StopInstanceRequest)(nil),          // 21: skerry.v1.StopInstanceRequest
+	(*StopInstanceResponse)(nil),         // 22: skerry.v1.StopInstanceResponse
+	(*DeleteInstanceRequest)(nil),        // 23: skerry.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 24: skerry.v1.DeleteInstanceResponse
+	(*SnapshotInstanceRequest)(nil),      // 25: skerry.v1.SnapshotInstanceRequest
+	(*SnapshotInstanceResponse)(nil),     // 26: skerry.v1.SnapshotInstanceResponse
+	(*ForkInstanceRequest)(nil),          // 27: skerry.v1.ForkInstanceRequest
+	(*ForkInstanceResponse)(nil),         // 28: skerry.v1.ForkInstanceResponse
+	(*InstanceFile)(nil),                 // 29: skerry.v1.InstanceFile
+	(*ListInstanceFilesRequest)(nil),     // 30: skerry.v1.ListInstanceFilesRequest
+	(*ListInstanceFilesResponse)(nil),    // 31: skerry.v1.ListInstanceFilesResponse
+	(*DownloadInstanceFileRequest)(nil),  // 32: skerry.v1.DownloadInstanceFileRequest
+	(*CopyQuery)(nil),                    // 33: skerry.v1.CopyQuery
+	(*DownloadInstanceFileResponse)(nil), // 34: skerry.v1.DownloadInstanceFileResponse
+	(*WriteInstanceFileRequest)(nil),     // 35: skerry.v1.WriteInstanceFileRequest
+	(*WriteInstanceFileResponse)(nil),    // 36: skerry.v1.WriteInstanceFileResponse
+	(*UploadInstanceFileRequest)(nil),    // 37: skerry.v1.UploadInstanceFileRequest
+	(*UploadInstanceFileResponse)(nil),   // 38: skerry.v1.UploadInstanceFileResponse
+	(*ChangeInstanceFileRequest)(nil),    // 39: skerry.v1.ChangeInstanceFileRequest
+	(*ChangeInstanceFileResponse)(nil),   // 40: skerry.v1.ChangeInstanceFileResponse
+	(*WatchInstanceFilesRequest)(nil),    // 41: skerry.v1.WatchInstanceFilesRequest
+	(*WatchInstanceFilesResponse)(nil),   // 42: skerry.v1.WatchInstanceFilesResponse
+	(*InstanceFileEvent)(nil),            // 43: skerry.v1.InstanceFileEvent
+	nil,                                  // 44: skerry.v1.InstanceSpec.LabelsEntry
+	nil,                                  // 45: skerry.v1.InstanceSpec.EnvEntry
+	nil,                                  // 46: skerry.v1.ListInstancesRequest.LabelsEntry
+	nil,                                  // 47: skerry.v1.ForkInstanceRequest.LabelsEntry
+	nil,                                  // 48: skerry.v1.InstanceFile.AttributesEntry
+	nil,                                  // 49: skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	(*NetworkFilter)(nil),                // 50: skerry.v1.NetworkFilter
+	(*HealthCheck)(nil),                  // 51: skerry.v1.HealthCheck
+	(*Interactive)(nil),                  // 52: skerry.v1.Interactive
+	(*timestamppb.Timestamp)(nil),        // 53: google.protobuf.Timestamp
+	(*ImageConfig)(nil),                  // 54: skerry.v1.ImageConfig
+	(*Image)(nil),                        // 55: skerry.v1.Image
 }
 var file_skerry_v1_instance_proto_depIdxs = []int32{
-	42, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
-	48, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
-	43, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
+	44, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
+	50, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
+	45, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
 	3,  // 3: skerry.v1.InstanceSpec.main:type_name -> skerry.v1.MainProcess
-	49, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
+	51, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
 	2,  // 5: skerry.v1.InstanceSpec.mounts:type_name -> skerry.v1.InstanceMount
 	1,  // 6: skerry.v1.InstanceSpec.ulimits:type_name -> skerry.v1.Ulimit
-	50, // 7: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
-	51, // 8: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
+	52, // 7: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
+	53, // 8: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
 	0,  // 9: skerry.v1.Instance.spec:type_name -> skerry.v1.InstanceSpec
-	51, // 10: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
-	51, // 11: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
-	51, // 12: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
-	51, // 13: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
+	53, // 10: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	53, // 11: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
+	53, // 12: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
+	53, // 13: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
 	4,  // 14: skerry.v1.Instance.health:type_name -> skerry.v1.InstanceHealth
-	0,  // 15: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
-	5,  // 16: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
-	44, // 17: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
-	5,  // 18: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
-	5,  // 19: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
-	12, // 20: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
-	48, // 21: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
-	5,  // 22: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 23: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 24: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 25: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
-	52, // 26: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
-	53, // 27: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
-	45, // 28: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
-	5,  // 29: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
-	53, // 30: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
-	51, // 31: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
-	46, // 32: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
-	27, // 33: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
-	27, // 34: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
-	27, // 35: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
-	31, // 36: skerry.v1.DownloadInstanceFileRequest.copy:type_name -> skerry.v1.CopyQuery
-	47, // 37: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	33, // 38: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
-	27, // 39: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
-	41, // 40: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
-	27, // 41: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
-	6,  // 42: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
-	8,  // 43: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
-	10, // 44: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
-	13, // 45: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
-	15, // 46: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
-	17, // 47: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
-	19, // 48: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
-	21, // 49: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
-	23, // 50: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
-	25, // 51: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
-	28, // 52: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
-	30, // 53: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
-	33, // 54: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
-	35, // 55: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
-	37, // 56: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
-	39, // 57: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
-	7,  // 58: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
-	9,  // 59: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
-	11, // 60: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
-	14, // 61: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
-	16, // 62: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
-	18, // 63: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
-	20, // 64: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
-	22, // 65: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
-	24, // 66: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
-	26, // 67: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
-	29, // 68: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
-	32, // 69: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
-	34, // 70: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
-	36, // 71: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
-	38, // 72: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
-	40, // 73: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
-	58, // [58:74] is the sub-list for method output_type
-	42, // [42:58] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	6,  // 15: skerry.v1.Instance.fault:type_name -> skerry.v1.InstanceFault
+	7,  // 16: skerry.v1.Instance.start_times:type_name -> skerry.v1.StartTimes
+	14, // 17: skerry.v1.Instance.usage:type_name -> skerry.v1.InstanceUsage
+	53, // 18: skerry.v1.InstanceFault.time:type_name -> google.protobuf.Timestamp
+	0,  // 19: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
+	5,  // 20: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
+	46, // 21: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
+	5,  // 22: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
+	5,  // 23: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
+	14, // 24: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
+	50, // 25: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
+	5,  // 26: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 27: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 28: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 29: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
+	54, // 30: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
+	55, // 31: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
+	47, // 32: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
+	5,  // 33: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
+	55, // 34: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
+	53, // 35: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
+	48, // 36: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
+	29, // 37: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
+	29, // 38: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
+	29, // 39: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
+	33, // 40: skerry.v1.DownloadInstanceFileRequest.copy:type_name -> skerry.v1.CopyQuery
+	49, // 41: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	35, // 42: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
+	29, // 43: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
+	43, // 44: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
+	29, // 45: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
+	8,  // 46: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
+	10, // 47: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
+	12, // 48: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
+	15, // 49: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
+	17, // 50: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
+	19, // 51: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
+	21, // 52: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
+	23, // 53: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
+	25, // 54: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
+	27, // 55: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
+	30, // 56: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
+	32, // 57: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
+	35, // 58: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
+	37, // 59: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
+	39, // 60: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
+	41, // 61: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
+	9,  // 62: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
+	11, // 63: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
+	13, // 64: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
+	16, // 65: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
+	18, // 66: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
+	20, // 67: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
+	22, // 68: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
+	24, // 69: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
+	26, // 70: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
+	28, // 71: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
+	31, // 72: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
+	34, // 73: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
+	36, // 74: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
+	38, // 75: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
+	40, // 76: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
+	42, // 77: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
+	62, // [62:78] is the sub-list for method output_type
+	46, // [46:62] is the sub-list for method input_type
+	46, // [46:46] is the sub-list for extension type_name
+	46, // [46:46] is the sub-list for extension extendee
+	0,  // [0:46] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instance_proto_init() }
@@ -4079,17 +4290,17 @@ func file_skerry_v1_instance_proto_init() {
 	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_instance_proto_msgTypes[3].OneofWrappers = []any{}
 	file_skerry_v1_instance_proto_msgTypes[5].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[6].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[10].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[19].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[25].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[8].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[12].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[21].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_instance_proto_rawDesc), len(file_skerry_v1_instance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   48,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

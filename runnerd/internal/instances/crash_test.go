@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/groupspec"
 	"skerry.internal/runnerd/internal/instances"
@@ -27,7 +28,7 @@ func resume(q instances.Resume) call {
 }
 
 func stop(x *instances.Instance, ctx context.Context) error {
-	return x.Stop(ctx, instancestate.Stop{Cause: instancestate.CauseRequested, Reason: "enough"})
+	return x.Stop(ctx, instancestate.Stop{Cause: ending.Requested, Reason: "enough"})
 }
 
 func snapshot(x *instances.Instance, ctx context.Context) error {

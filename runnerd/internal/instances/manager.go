@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/groups"
@@ -145,7 +146,7 @@ func (m *Manager) Uses(id string) bool {
 // StopEach asks the instances that match to stop, and counts them.
 func (m *Manager) StopEach(match func(agent, workspace string) bool, reason string) int {
 	found := m.where(func(r *instancestate.Record) bool { return r.Continues() && match(r.Status.Agent, r.Status.Workspace) })
-	stop := instancestate.Stop{Cause: instancestate.CauseRequested, Reason: cmp.Or(reason, "the runner's work was cancelled")}
+	stop := instancestate.Stop{Cause: ending.Requested, Reason: cmp.Or(reason, "the runner's work was cancelled")}
 	var requests sync.WaitGroup
 	for _, x := range found {
 		requests.Go(func() { x.Note(stop) })

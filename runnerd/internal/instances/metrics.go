@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instancestate"
 )
@@ -33,7 +34,7 @@ func newMetrics(reg prometheus.Registerer, m *Manager) metrics {
 			Buckets: prometheus.ExponentialBuckets(0.005, 3, 11)}),
 		stops: f.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_instance_stops_total", Help: "Instances that stopped, by cause."}, []string{"cause"}),
 	}
-	for _, cause := range instancestate.Causes {
+	for _, cause := range ending.Causes() {
 		out.stops.WithLabelValues(cause)
 	}
 	return out

@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/sandboxnet"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -137,7 +138,7 @@ func (m *Manager) checkRejoin(status *skerryv1.Instance) error {
 
 // stopJoined returns when no other instance is left in the network namespace of one that has exited.
 func (m *Manager) stopJoined(exited *instancestate.Record) {
-	stop := instancestate.Stop{Cause: instancestate.CauseJoined, Reason: "the instance that it joins has stopped: " + exited.Run.End.Detail,
+	stop := instancestate.Stop{Cause: ending.Joined, Reason: "the instance that it joins has stopped: " + exited.Run.End.Detail,
 		Kill: exited.Run.Stop != nil && exited.Run.Stop.Kill}
 	var stops sync.WaitGroup
 	for _, joined := range m.where(func(r *instancestate.Record) bool { return r.Status.Spec.Join == exited.Status.Id }) {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instancecmd"
 	"skerry.internal/runnerd/internal/instancestate"
@@ -66,7 +67,7 @@ func (r *Run) stop(stop supervised.Stop) {
 // and must not keep them past the timeout.
 func (r *Run) holdOrStop() {
 	if r.Instance.Hold(r.ctx) != nil && r.ctx.Err() == nil {
-		r.Instance.Note(instancestate.Stop{Cause: instancestate.CauseTimeout, Reason: instancestate.TimeoutPassed})
+		r.Instance.Note(instancestate.Stop{Cause: ending.Timeout, Reason: instancestate.TimeoutPassed})
 	}
 }
 
@@ -91,7 +92,7 @@ func (r *Run) finish(exited *instancestate.Record) {
 	r.cancel()
 	r.serving.Lock() // nothing can submit the main process after this
 	defer r.serving.Unlock()
-	if end.Cause == instancestate.CauseExited {
+	if end.Cause == ending.Exited {
 		instancecmd.KillSecondSandboxes(ctx, m.cfg.Executions, x.id, end.Detail)
 	}
 	m.stopJoined(exited)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/linux/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -84,6 +85,8 @@ var transitions = []struct {
 	{Measured{Bytes: 1}, ". . . . . . save . ."},
 	{Tick{}, "stop hold hold stop . hold remove remove remove"},
 	{Stop{}, "stop stop stop stop stop stop . . ."},
+	{Stop{Cause: ending.Drain}, "stop,save stop,save stop,save stop,save stop stop . . ."},
+	{Fault{Cause: ending.HostMemory}, "save save save save save . . . ."},
 	{Delete{}, "stop stop stop stop stop stop . . ."},
 	{Exited{}, "finish finish finish finish finish . . . ."},
 	{Ended{}, ". . . . . stopped,save . . ."},
@@ -174,8 +177,8 @@ func TestHowARunEnds(t *testing.T) {
 		events []Event
 		want   string
 	}{
-		"first request stands": {&spec{}, []Event{Stop{Cause: CauseDisk}, Stop{Cause: CauseRequested}, Exited{}}, "disk stopped 24h0m0s"},
-		"request after exit":   {&spec{}, []Event{exited(supervisor.KindOOMKilled), Stop{Cause: CauseRequested}}, "memory stopped 24h0m0s"},
+		"first request stands": {&spec{}, []Event{Stop{Cause: ending.Disk}, Stop{Cause: ending.Requested}, Exited{}}, "disk stopped 24h0m0s"},
+		"request after exit":   {&spec{}, []Event{exited(supervisor.KindOOMKilled), Stop{Cause: ending.Requested}}, "memory stopped 24h0m0s"},
 		"earlier daemon":       {&spec{}, []Event{exited(supervisor.KindCancelled)}, "requested stopped 24h0m0s"},
 		"quota":                {&spec{}, []Event{exited(supervisor.KindQuotaExceeded)}, "disk stopped 24h0m0s"},
 		"reboot":               {&spec{}, []Event{Exited{Exit: supervisor.Exit{Cause: exitcause.HostRestarted}}}, "reboot stopped 24h0m0s"},

@@ -44,6 +44,8 @@ type Record struct {
 	Copied Size `json:"copied,omitzero"`
 	// Allowed is what an instance that was stopped for its size may have when it is resumed.
 	Allowed Size `json:"allowed,omitzero"`
+	// StoppedBy is the cause of the cluster's request to stop the latest run, for a daemon that finds only the verdict.
+	StoppedBy string `json:"stopped_by,omitempty"`
 	// Deleting hides an instance whose files are being removed.
 	Deleting bool `json:"deleting,omitempty"`
 
@@ -65,6 +67,8 @@ type Run struct {
 	Freezes  int
 	// Renewal is the argument of SetDeadline.
 	Renewal time.Duration
+	// Fault is the cause of this run's first fault, or "".
+	Fault string
 	// Stop is the first request to stop, or nil.
 	Stop *supervised.Stop
 	// End is nil until the sandbox has exited.

@@ -56,6 +56,7 @@ func (t *transition) begin(proxyOnly string) {
 	s.State, s.Detail = skerryv1.InstanceStarting, ""
 	s.Started, s.Stopped, s.Expires = nil, nil, nil
 	s.MainExecution, s.ExitCode, s.OomKilled, s.Health = "", nil, false, nil
+	s.EndOwner, s.EndCause, t.StoppedBy = "", "", ""
 	t.do(Boot)
 }
 

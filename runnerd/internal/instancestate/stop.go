@@ -1,29 +1,15 @@
 package instancestate
 
 import (
+	"cmp"
 	"time"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/sandbox/supervisor"
 )
-
-// The causes of a stop. They are also the labels of a metric.
-const (
-	CauseRequested   = "requested"
-	CauseTimeout     = "timeout"
-	CauseExited      = "exited"
-	CauseJoined      = "joined"
-	CauseMemory      = "memory"
-	CauseDisk        = "disk"
-	CauseStartFailed = "start_failed"
-	CauseReboot      = "reboot"
-	CauseLost        = "lost"
-)
-
-// Causes lists them.
-var Causes = []string{CauseRequested, CauseTimeout, CauseExited, CauseJoined, CauseMemory, CauseDisk, CauseStartFailed, CauseReboot, CauseLost}
 
 // keepExited is how long an ephemeral instance stays after its main process has ended. A caller
 // can read the exit code meanwhile, and a repeated start finds its key.
@@ -41,8 +27,13 @@ func (e Stop) apply(t *transition) error {
 		stop = *first
 		stop.Kill = first.Kill || e.Kill
 	}
-	t.Run.Stop = &stop
 	t.do(StopSandbox)
+	if t.Run.Stop == nil && t.Run.End == nil && ending.IsFault(string(e.Cause)) {
+		t.StoppedBy = string(e.Cause)
+		t.mark(t.StoppedBy, e.Reason)
+		t.do(Save)
+	}
+	t.Run.Stop = &stop
 	return nil
 }
 
@@ -51,7 +42,7 @@ type Delete struct{}
 
 func (Delete) apply(t *transition) error {
 	t.Deleting = true
-	return Stop{Cause: CauseRequested, Reason: "it was deleted", Kill: true}.apply(t)
+	return Stop{Cause: ending.Requested, Reason: "it was deleted", Kill: true}.apply(t)
 }
 
 // Exited has the supervisor's verdict, or that of a start that failed before there was one.
@@ -70,34 +61,37 @@ func (e Exited) apply(t *transition) error {
 	if !t.Live() || t.Run.End != nil {
 		return nil
 	}
-	cause, detail := e.explain(t.Run.Stop)
+	cause, detail := e.explain(&t.Record)
+	if ending.IsFault(cause) {
+		t.mark(cause, detail)
+	}
 	t.Run.End = &End{e, cause, detail}
 	t.do(Finish)
 	return nil
 }
 
-func (e Exited) explain(requested *supervised.Stop) (cause, detail string) {
-	switch exit := e.Exit; {
+func (e Exited) explain(r *Record) (cause, detail string) {
+	switch exit, requested := e.Exit, r.Run.Stop; {
 	case exit.Kind == supervisor.KindTimedOut:
-		return CauseTimeout, TimeoutPassed
+		return ending.Timeout, TimeoutPassed
 	case exit.Cause == exitcause.MainEnded:
-		return CauseExited, exit.CancelReason
+		return ending.Exited, exit.CancelReason
 	case requested != nil:
 		return string(requested.Cause), requested.Reason
 	case exit.Kind == supervisor.KindCancelled: // by an earlier daemon
-		return CauseRequested, exit.CancelReason
+		return cmp.Or(r.StoppedBy, ending.Requested), exit.CancelReason
 	case exit.Kind == supervisor.KindOOMKilled:
-		return CauseMemory, "it reached its memory limit"
+		return ending.Memory, "it reached its memory limit"
 	case exit.Kind == supervisor.KindQuotaExceeded:
-		return CauseDisk, exit.Detail
-	case exit.Kind == supervisor.KindStartFailed:
-		return CauseStartFailed, exit.Detail
+		return ending.Disk, exit.Detail
 	case e.FilesLost:
-		return CauseLost, ErrFilesLost.Error()
+		return ending.Lost, ErrFilesLost.Error()
+	case exit.Kind == supervisor.KindStartFailed:
+		return cmp.Or(r.Run.Fault, ending.StartFailed), exit.Detail
 	case exit.Cause == exitcause.HostRestarted:
-		return CauseReboot, "the host was restarted; files that were written shortly before may be incomplete"
+		return ending.Reboot, "the host was restarted; files that were written shortly before may be incomplete"
 	}
-	return CauseLost, "its processes were killed on the host"
+	return ending.Lost, "its processes were killed on the host"
 }
 
 // Ended reports that an exited run holds nothing any more.
@@ -114,8 +108,9 @@ func (e Ended) apply(t *transition) error {
 		return nil
 	}
 	notStarted := end.Exit.Kind == supervisor.KindStartFailed
-	expired := end.Cause == CauseTimeout && !t.Is(skerryv1.InstancePaused) && s.Spec.OnTimeout == skerryv1.OnTimeoutDelete
+	expired := end.Cause == ending.Timeout && !t.Is(skerryv1.InstancePaused) && s.Spec.OnTimeout == skerryv1.OnTimeoutDelete
 	s.State, s.Detail = skerryv1.InstanceStopped, end.Detail
+	s.EndOwner, s.EndCause = ending.Owner(end.Cause), end.Cause
 	if end.FilesLost || !t.Created || t.Run.First && notStarted {
 		s.State = skerryv1.InstanceFailed
 	}
@@ -129,7 +124,7 @@ func (e Ended) apply(t *transition) error {
 	t.do(Save)
 	switch {
 	case t.Deleting, notStarted && !expired: // the caller must be able to read why a start failed
-	case s.Spec.Ephemeral && end.Cause == CauseExited:
+	case s.Spec.Ephemeral && end.Cause == ending.Exited:
 		s.Expires = t.after(keepExited)
 	case s.Spec.Ephemeral, expired:
 		t.remove()

@@ -3,6 +3,7 @@ package instancestate
 import (
 	"time"
 
+	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -71,7 +72,7 @@ func (Tick) apply(t *transition) error {
 		t.retryAt = t.now.Add(retryHold)
 		t.do(Hold)
 	default:
-		return Stop{Cause: CauseTimeout, Reason: TimeoutPassed}.apply(t)
+		return Stop{Cause: ending.Timeout, Reason: TimeoutPassed}.apply(t)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/volumes"
@@ -211,5 +212,5 @@ func (t *Tracker) Kill(id, reason string) {
 }
 
 func kill(reason string) instancestate.Stop {
-	return instancestate.Stop{Cause: instancestate.CauseDisk, Reason: reason, Kill: true}
+	return instancestate.Stop{Cause: ending.Disk, Reason: reason, Kill: true}
 }

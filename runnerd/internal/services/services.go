@@ -17,6 +17,7 @@ import (
 	"sync"
 	"time"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -115,7 +116,7 @@ func reached(final *skerryv1.Execution, withDevices bool) bool {
 
 func (s service) giveUp(ctx context.Context, why string) {
 	if ctx.Err() == nil {
-		s.run.Instance.Note(instancestate.Stop{Cause: instancestate.CauseExited, Reason: "its main process could not start: " + why, Kill: true})
+		s.run.Instance.Note(instancestate.Stop{Cause: ending.Exited, Reason: "its main process could not start: " + why, Kill: true})
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"syscall"
 
+	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/instancestate"
@@ -24,7 +25,7 @@ func Stop(ctx context.Context, all *live.Set, x *instances.Instance, req *skerry
 			return err
 		}
 	}
-	return x.Stop(ctx, instancestate.Stop{Cause: instancestate.CauseRequested, Reason: cmp.Or(req.Reason, "it was stopped on request")})
+	return x.Stop(ctx, instancestate.Stop{Cause: ending.Requested, Reason: cmp.Or(req.Reason, "it was stopped on request")})
 }
 
 // target returns the main process, and its settings with those of the request.

@@ -803,6 +803,13 @@ class Verdict(Message):
     unknown_group: str = ""
     """With "start_failed" in an instance: the group that its /etc/group lacks."""
 
+    owner: str = ""
+    """Who the end belongs to: "task", "limit", "caller" or "cluster". With "cluster", the result
+    says nothing about the task, even if the exit code is 0. Empty from an older runner."""
+
+    cause: str = ""
+    """Why it ended, such as "exited", "timeout" or "drain". Each cause has one owner."""
+
 
 class Output(Message):
     """Output is the bounded text view of one stream; the log holds the raw bytes."""
@@ -2211,6 +2218,105 @@ class WatchInstanceFilesResponse(Message):
     events: Sequence[InstanceFileEvent] = ()
 
 
+class InstanceFault(Message):
+    """InstanceFault says that an instance's results may not be its task's."""
+
+    cause: str = ""
+    """One of the cluster's causes, such as "drain" or "host_memory"."""
+
+    detail: str = ""
+
+    time: datetime.datetime | None = None
+
+
+class StartTimes(Message):
+    """StartTimes divides the duration of a start."""
+
+    queue_ms: int = 0
+    """Waiting for a runner with capacity, for the client's files and for the workspace."""
+
+    pull_ms: int = 0
+    """Getting the image from a registry or another runner."""
+
+    unpack_ms: int = 0
+
+    boot_ms: int = 0
+    """Making the sandbox, until it accepts commands."""
+
+
+class InstanceRecord(Message):
+    """InstanceRecord is what the history keeps of an instance. Fields without a comment are as in Instance."""
+
+    id: str = ""
+    """A start that no runner accepted has an id too, but no runner."""
+
+    agent: str = ""
+
+    runner: str = ""
+
+    pool: str = ""
+    """The pool, if the runner is a pilot."""
+
+    name: str = ""
+    """The container's name, if it has one."""
+
+    image: str = ""
+    """The image or template, as the user named it."""
+
+    labels: Mapping[str, str] = MappingProxyType({})
+    """Its labels, up to 4 KiB in all. The longest are left out first."""
+
+    idempotency_key: str = ""
+
+    created: datetime.datetime | None = None
+
+    stopped: datetime.datetime | None = None
+
+    exit_code: int | None = None
+
+    end_owner: str = ""
+
+    end_cause: str = ""
+
+    detail: str = ""
+
+    fault: InstanceFault = unset(InstanceFault)
+
+    start_times: StartTimes = unset(StartTimes)
+
+    changed: datetime.datetime | None = None
+    """When its runner last changed it."""
+
+    replaced: bool = False
+    """Another instance took the place of this failed start. Lists leave it out."""
+
+    assumed: bool = False
+    """The end is assumed, because the runner is down. The runner's own record replaces it if the runner returns."""
+
+
+class ListInstanceHistoryResponse(Message):
+    """ListInstanceHistoryResponse."""
+
+    records: Sequence[InstanceRecord] = ()
+
+    next_page_token: str = ""
+
+    total: int = 0
+    """On the first page: how many records match without only_faults, and how many of those have a fault."""
+
+    faults: int = 0
+
+    unreachable_runners: Sequence[str] = ()
+    """On the first page: runners that may have newer records."""
+
+    kept_since: datetime.datetime | None = None
+    """Older records have been deleted."""
+
+
+class ReportInstanceFaultResponse(Message):
+    """ReportInstanceFaultResponse."""
+
+
 class GrepInstanceFilesResponse(Message):
     """GrepInstanceFilesResponse."""
 
@@ -2428,6 +2534,20 @@ class InstanceHealth(Message):
     checked: datetime.datetime | None = None
 
 
+class InstanceUsage(Message):
+    """InstanceUsage is what an instance's processes use now. Where it has no limit, the host's size stands in."""
+
+    cpus: float = 0.0
+
+    cpu_limit: float = 0.0
+
+    memory_bytes: int = 0
+
+    memory_limit_bytes: int = 0
+
+    disk_limit_bytes: int = 0
+
+
 class Instance(Message):
     """Instance is the record of one instance."""
 
@@ -2498,6 +2618,20 @@ class Instance(Message):
     health: InstanceHealth = unset(InstanceHealth)
     """Unset without a health check."""
 
+    end_owner: str = ""
+    """Who ended its last run, and why, as in Verdict. Empty unless it is stopped or failed."""
+
+    end_cause: str = ""
+
+    fault: InstanceFault = unset(InstanceFault)
+    """The first fault of the cluster that hit it. A resume does not remove it."""
+
+    start_times: StartTimes = unset(StartTimes)
+    """How long its first start took. Unset until it has run."""
+
+    usage: InstanceUsage = unset(InstanceUsage)
+    """Only in a list with usage, if it is running or paused. The limits are its own, or 0."""
+
 
 class StartInstanceResponse(Message):
     """StartInstanceResponse."""
@@ -2517,20 +2651,6 @@ class ListInstancesResponse(Message):
 
     total: int = 0
     """How many instances match, on all pages."""
-
-
-class InstanceUsage(Message):
-    """InstanceUsage is what an instance's processes use now. Where it has no limit, the host's size stands in."""
-
-    cpus: float = 0.0
-
-    cpu_limit: float = 0.0
-
-    memory_bytes: int = 0
-
-    memory_limit_bytes: int = 0
-
-    disk_limit_bytes: int = 0
 
 
 class GetInstanceResponse(Message):

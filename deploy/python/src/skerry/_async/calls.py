@@ -1739,6 +1739,80 @@ class InstanceFileService:
         )
 
 
+class InstanceHistoryService:
+    """InstanceHistoryService keeps a record of each instance, which outlives the instance and its runner."""
+
+    def __init__(self, link: AsyncLink) -> None:
+        self._link = link
+
+    async def list_instance_history(
+        self,
+        *,
+        labels: Mapping[str, str] | None = None,
+        only_faults: bool = False,
+        since: datetime.datetime | None = None,
+        runner: str = "",
+        everybody: bool = False,
+        limit: int = 0,
+        page_token: str = "",
+        instance_id: str = "",
+    ) -> m.ListInstanceHistoryResponse:
+        """ListInstanceHistory lists the agent's records, newest first.
+
+        labels: Only records that have all of these labels.
+        only_faults: Only instances that a fault of the cluster has hit.
+        since: Only instances that were created at or after this time.
+        runner: Only this runner or pool.
+        everybody: Those of all agents. For admins.
+        limit: 1..1000; 0: 100.
+        instance_id: Only this instance.
+        """
+        return await self._link.call(
+            "skerry.v1.InstanceHistoryService/ListInstanceHistory",
+            {
+                "labels": labels or None,
+                "onlyFaults": only_faults or None,
+                "since": since,
+                "runner": runner or None,
+                "everybody": everybody or None,
+                "limit": limit or None,
+                "pageToken": page_token or None,
+                "instanceId": instance_id or None,
+            },
+            m.ListInstanceHistoryResponse,
+        )
+
+    async def report_instance_fault(
+        self,
+        *,
+        instance_id: str = "",
+        idempotency_key: str = "",
+        image: str = "",
+        labels: Mapping[str, str] | None = None,
+        cause: str = "",
+        detail: str = "",
+    ) -> m.ReportInstanceFaultResponse:
+        """ReportInstanceFault records a fault of the cluster that only a client has seen.
+
+        instance_id: One of the agent's instances, which may be gone. Empty for a start that got none.
+        idempotency_key: Without instance_id: the start's key, which is required, its image and its labels.
+        cause: One of the cluster's causes.
+        detail: It is cut to 1000 bytes.
+        """
+        return await self._link.start(
+            "skerry.v1.InstanceHistoryService/ReportInstanceFault",
+            {
+                "instanceId": instance_id or None,
+                "idempotencyKey": idempotency_key or None,
+                "image": image or None,
+                "labels": labels or None,
+                "cause": cause or None,
+                "detail": detail or None,
+            },
+            m.ReportInstanceFaultResponse,
+        )
+
+
 class InstanceSearchService:
     """InstanceSearchService searches a running instance's files on its runner. Paths resolve as in
     InstanceFileService."""
@@ -1851,6 +1925,7 @@ class InstanceService:
         idempotency_key: str = "",
         agent: str = "",
         group: str = "",
+        usage: bool = False,
     ) -> m.ListInstancesResponse:
         """ListInstances lists the agent's instances on all runners, newest first.
 
@@ -1862,6 +1937,7 @@ class InstanceService:
         idempotency_key: Only the instance that was started with this key.
         agent: With everybody: only those of this agent.
         group: Only the members of this group.
+        usage: Also measure what they use, which takes a moment. Older runners leave that out.
         """
         return await self._link.call(
             "skerry.v1.InstanceService/ListInstances",
@@ -1875,6 +1951,7 @@ class InstanceService:
                 "idempotencyKey": idempotency_key or None,
                 "agent": agent or None,
                 "group": group or None,
+                "usage": usage or None,
             },
             m.ListInstancesResponse,
         )
@@ -3514,6 +3591,7 @@ class AsyncCalls:
         self.images = ImageService(link)
         self.inbox = InboxService(link)
         self.instance_files = InstanceFileService(link)
+        self.instancehistorys = InstanceHistoryService(link)
         self.instance_search = InstanceSearchService(link)
         self.instances = InstanceService(link)
         self.npu = NPUService(link)

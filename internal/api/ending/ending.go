@@ -1,0 +1,77 @@
+// Package ending says who the end of a command or an instance belongs to (I12).
+//
+// Owners and causes are stored, and are labels of metrics, so their values never change.
+package ending
+
+import (
+	"maps"
+	"slices"
+)
+
+// The owners.
+const (
+	Task    = "task"
+	Limit   = "limit"
+	Caller  = "caller"
+	Cluster = "cluster"
+)
+
+// The causes. docs/faults.md describes them.
+const (
+	Exited      = "exited"
+	StartFailed = "start_failed"
+	Joined      = "joined"
+
+	Timeout = "timeout"
+	Memory  = "memory"
+	Disk    = "disk"
+
+	Requested = "requested"
+
+	Drain            = "drain"
+	PilotEnded       = "pilot_ended"
+	RunnerLost       = "runner_lost"
+	Reboot           = "reboot"
+	Lost             = "lost"
+	HostMemory       = "host_memory"
+	HostDisk         = "host_disk"
+	ImageUnavailable = "image_unavailable"
+	ImageDamaged     = "image_damaged"
+	RunnerError      = "runner_error"
+	NoCapacity       = "no_capacity"
+	Unreachable      = "unreachable"
+	FilesLost        = "files_lost"
+	Operator         = "operator"
+)
+
+var owners = map[string]string{
+	Exited: Task, StartFailed: Task, Joined: Task,
+	Timeout: Limit, Memory: Limit, Disk: Limit,
+	Requested: Caller,
+	Drain:     Cluster, PilotEnded: Cluster, RunnerLost: Cluster, Reboot: Cluster, Lost: Cluster, HostMemory: Cluster, HostDisk: Cluster,
+	ImageUnavailable: Cluster, ImageDamaged: Cluster, RunnerError: Cluster, NoCapacity: Cluster, Unreachable: Cluster, FilesLost: Cluster, Operator: Cluster,
+}
+
+// Owner returns "" for an unknown cause.
+func Owner(cause string) string { return owners[cause] }
+
+// IsFault reports whether the cluster owns a cause.
+func IsFault(cause string) bool { return owners[cause] == Cluster }
+
+// Causes returns all causes, sorted.
+func Causes() []string { return slices.Sorted(maps.Keys(owners)) }
+
+// Faults returns the cluster's causes, sorted.
+func Faults() []string {
+	return slices.DeleteFunc(Causes(), func(cause string) bool { return !IsFault(cause) })
+}
+
+// Labels that name an instance in lists and in the history.
+const (
+	// LabelName is the container's name.
+	LabelName = "skerry.name"
+	// LabelImage is the image or template, as the user named it.
+	LabelImage = "skerry.image"
+	// LabelRun is shared by the instances of one wrapped command.
+	LabelRun = "skerry.run"
+)
