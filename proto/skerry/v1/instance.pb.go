@@ -802,7 +802,9 @@ type Instance struct {
 	// How long its first start took. Unset until it has run.
 	StartTimes *StartTimes `protobuf:"bytes,29,opt,name=start_times,json=startTimes,proto3" json:"start_times,omitempty"`
 	// Only in a list with usage, if it is running or paused. The limits are its own, or 0.
-	Usage         *InstanceUsage `protobuf:"bytes,30,opt,name=usage,proto3" json:"usage,omitempty"`
+	Usage *InstanceUsage `protobuf:"bytes,30,opt,name=usage,proto3" json:"usage,omitempty"`
+	// When its pilot stops all work. Set only if that precedes its timeout; expires then has the same time.
+	PilotEnds     *timestamppb.Timestamp `protobuf:"bytes,35,opt,name=pilot_ends,json=pilotEnds,proto3" json:"pilot_ends,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1043,6 +1045,13 @@ func (x *Instance) GetStartTimes() *StartTimes {
 func (x *Instance) GetUsage() *InstanceUsage {
 	if x != nil {
 		return x.Usage
+	}
+	return nil
+}
+
+func (x *Instance) GetPilotEnds() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PilotEnds
 	}
 	return nil
 }
@@ -3827,7 +3836,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\bfailures\x18\x02 \x01(\rR\bfailures\x12\x1b\n" +
 	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12\x16\n" +
 	"\x06output\x18\x04 \x01(\tR\x06output\x124\n" +
-	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xad\b\n" +
+	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xe8\b\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -3863,7 +3872,9 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x05fault\x18\x1c \x01(\v2\x18.skerry.v1.InstanceFaultR\x05fault\x126\n" +
 	"\vstart_times\x18\x1d \x01(\v2\x15.skerry.v1.StartTimesR\n" +
 	"startTimes\x12.\n" +
-	"\x05usage\x18\x1e \x01(\v2\x18.skerry.v1.InstanceUsageR\x05usageB\f\n" +
+	"\x05usage\x18\x1e \x01(\v2\x18.skerry.v1.InstanceUsageR\x05usage\x129\n" +
+	"\n" +
+	"pilot_ends\x18# \x01(\v2\x1a.google.protobuf.TimestampR\tpilotEndsB\f\n" +
 	"\n" +
 	"_exit_code\"m\n" +
 	"\rInstanceFault\x12\x14\n" +
@@ -4213,71 +4224,72 @@ var file_skerry_v1_instance_proto_depIdxs = []int32{
 	6,  // 15: skerry.v1.Instance.fault:type_name -> skerry.v1.InstanceFault
 	7,  // 16: skerry.v1.Instance.start_times:type_name -> skerry.v1.StartTimes
 	14, // 17: skerry.v1.Instance.usage:type_name -> skerry.v1.InstanceUsage
-	53, // 18: skerry.v1.InstanceFault.time:type_name -> google.protobuf.Timestamp
-	0,  // 19: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
-	5,  // 20: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
-	46, // 21: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
-	5,  // 22: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
-	5,  // 23: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
-	14, // 24: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
-	50, // 25: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
-	5,  // 26: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 27: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 28: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 29: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
-	54, // 30: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
-	55, // 31: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
-	47, // 32: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
-	5,  // 33: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
-	55, // 34: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
-	53, // 35: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
-	48, // 36: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
-	29, // 37: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
-	29, // 38: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
-	29, // 39: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
-	33, // 40: skerry.v1.DownloadInstanceFileRequest.copy:type_name -> skerry.v1.CopyQuery
-	49, // 41: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	35, // 42: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
-	29, // 43: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
-	43, // 44: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
-	29, // 45: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
-	8,  // 46: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
-	10, // 47: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
-	12, // 48: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
-	15, // 49: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
-	17, // 50: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
-	19, // 51: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
-	21, // 52: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
-	23, // 53: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
-	25, // 54: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
-	27, // 55: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
-	30, // 56: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
-	32, // 57: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
-	35, // 58: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
-	37, // 59: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
-	39, // 60: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
-	41, // 61: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
-	9,  // 62: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
-	11, // 63: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
-	13, // 64: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
-	16, // 65: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
-	18, // 66: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
-	20, // 67: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
-	22, // 68: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
-	24, // 69: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
-	26, // 70: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
-	28, // 71: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
-	31, // 72: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
-	34, // 73: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
-	36, // 74: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
-	38, // 75: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
-	40, // 76: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
-	42, // 77: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
-	62, // [62:78] is the sub-list for method output_type
-	46, // [46:62] is the sub-list for method input_type
-	46, // [46:46] is the sub-list for extension type_name
-	46, // [46:46] is the sub-list for extension extendee
-	0,  // [0:46] is the sub-list for field type_name
+	53, // 18: skerry.v1.Instance.pilot_ends:type_name -> google.protobuf.Timestamp
+	53, // 19: skerry.v1.InstanceFault.time:type_name -> google.protobuf.Timestamp
+	0,  // 20: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
+	5,  // 21: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
+	46, // 22: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
+	5,  // 23: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
+	5,  // 24: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
+	14, // 25: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
+	50, // 26: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
+	5,  // 27: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 28: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 29: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 30: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
+	54, // 31: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
+	55, // 32: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
+	47, // 33: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
+	5,  // 34: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
+	55, // 35: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
+	53, // 36: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
+	48, // 37: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
+	29, // 38: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
+	29, // 39: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
+	29, // 40: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
+	33, // 41: skerry.v1.DownloadInstanceFileRequest.copy:type_name -> skerry.v1.CopyQuery
+	49, // 42: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	35, // 43: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
+	29, // 44: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
+	43, // 45: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
+	29, // 46: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
+	8,  // 47: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
+	10, // 48: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
+	12, // 49: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
+	15, // 50: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
+	17, // 51: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
+	19, // 52: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
+	21, // 53: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
+	23, // 54: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
+	25, // 55: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
+	27, // 56: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
+	30, // 57: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
+	32, // 58: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
+	35, // 59: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
+	37, // 60: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
+	39, // 61: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
+	41, // 62: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
+	9,  // 63: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
+	11, // 64: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
+	13, // 65: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
+	16, // 66: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
+	18, // 67: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
+	20, // 68: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
+	22, // 69: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
+	24, // 70: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
+	26, // 71: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
+	28, // 72: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
+	31, // 73: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
+	34, // 74: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
+	36, // 75: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
+	38, // 76: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
+	40, // 77: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
+	42, // 78: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
+	63, // [63:79] is the sub-list for method output_type
+	47, // [47:63] is the sub-list for method input_type
+	47, // [47:47] is the sub-list for extension type_name
+	47, // [47:47] is the sub-list for extension extendee
+	0,  // [0:47] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instance_proto_init() }

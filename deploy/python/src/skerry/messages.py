@@ -2632,6 +2632,9 @@ class Instance(Message):
     usage: InstanceUsage = unset(InstanceUsage)
     """Only in a list with usage, if it is running or paused. The limits are its own, or 0."""
 
+    pilot_ends: datetime.datetime | None = None
+    """When its pilot stops all work. Set only if that precedes its timeout; expires then has the same time."""
+
 
 class StartInstanceResponse(Message):
     """StartInstanceResponse."""
