@@ -717,9 +717,11 @@ type ListImagesResponse struct {
 	Images             []*Image               `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
 	UnreachableRunners []string               `protobuf:"bytes,2,rep,name=unreachable_runners,json=unreachableRunners,proto3" json:"unreachable_runners,omitempty"`
 	// Older images were left out.
-	Truncated     bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Truncated bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
+	// Why a pull of the requested image waits for its registry, if one does.
+	PullWaitingFor string `protobuf:"bytes,4,opt,name=pull_waiting_for,json=pullWaitingFor,proto3" json:"pull_waiting_for,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListImagesResponse) Reset() {
@@ -771,6 +773,13 @@ func (x *ListImagesResponse) GetTruncated() bool {
 		return x.Truncated
 	}
 	return false
+}
+
+func (x *ListImagesResponse) GetPullWaitingFor() string {
+	if x != nil {
+		return x.PullWaitingFor
+	}
+	return ""
 }
 
 type TagImageRequest struct {
@@ -1068,11 +1077,12 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1f\n" +
 	"\vname_prefix\x18\x05 \x01(\tR\n" +
 	"namePrefix\x12!\n" +
-	"\tid_prefix\x18\x06 \x01(\tB\x04\xea\x84\x1c\x00R\bidPrefix\"\x8d\x01\n" +
+	"\tid_prefix\x18\x06 \x01(\tB\x04\xea\x84\x1c\x00R\bidPrefix\"\xb7\x01\n" +
 	"\x12ListImagesResponse\x12(\n" +
 	"\x06images\x18\x01 \x03(\v2\x10.skerry.v1.ImageR\x06images\x12/\n" +
 	"\x13unreachable_runners\x18\x02 \x03(\tR\x12unreachableRunners\x12\x1c\n" +
-	"\ttruncated\x18\x03 \x01(\bR\ttruncated\"\x81\x01\n" +
+	"\ttruncated\x18\x03 \x01(\bR\ttruncated\x12(\n" +
+	"\x10pull_waiting_for\x18\x04 \x01(\tR\x0epullWaitingFor\"\x81\x01\n" +
 	"\x0fTagImageRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12.\n" +

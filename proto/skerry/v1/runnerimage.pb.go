@@ -187,11 +187,13 @@ type ListStoredImagesResponse struct {
 	Images    []*StoredImage         `protobuf:"bytes,1,rep,name=images,proto3" json:"images,omitempty"`
 	Truncated bool                   `protobuf:"varint,2,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// The runner may pull the requested image from its registry.
-	Allowed       bool         `protobuf:"varint,3,opt,name=allowed,proto3" json:"allowed,omitempty"`
-	Architecture  string       `protobuf:"bytes,4,opt,name=architecture,proto3" json:"architecture,omitempty"`
-	Peer          *PeerAddress `protobuf:"bytes,5,opt,name=peer,proto3" json:"peer,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Allowed      bool         `protobuf:"varint,3,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	Architecture string       `protobuf:"bytes,4,opt,name=architecture,proto3" json:"architecture,omitempty"`
+	Peer         *PeerAddress `protobuf:"bytes,5,opt,name=peer,proto3" json:"peer,omitempty"`
+	// Why a pull of the requested image waits for its registry, if one does.
+	PullWaitingFor string `protobuf:"bytes,6,opt,name=pull_waiting_for,json=pullWaitingFor,proto3" json:"pull_waiting_for,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListStoredImagesResponse) Reset() {
@@ -257,6 +259,13 @@ func (x *ListStoredImagesResponse) GetPeer() *PeerAddress {
 		return x.Peer
 	}
 	return nil
+}
+
+func (x *ListStoredImagesResponse) GetPullWaitingFor() string {
+	if x != nil {
+		return x.PullWaitingFor
+	}
+	return ""
 }
 
 type CopyImageRequest struct {
@@ -399,13 +408,14 @@ const file_skerry_v1_runnerimage_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1f\n" +
 	"\vname_prefix\x18\x05 \x01(\tR\n" +
 	"namePrefix\x12!\n" +
-	"\tid_prefix\x18\x06 \x01(\tB\x04\xea\x84\x1c\x00R\bidPrefix\"\xd2\x01\n" +
+	"\tid_prefix\x18\x06 \x01(\tB\x04\xea\x84\x1c\x00R\bidPrefix\"\xfc\x01\n" +
 	"\x18ListStoredImagesResponse\x12.\n" +
 	"\x06images\x18\x01 \x03(\v2\x16.skerry.v1.StoredImageR\x06images\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12\x18\n" +
 	"\aallowed\x18\x03 \x01(\bR\aallowed\x12\"\n" +
 	"\farchitecture\x18\x04 \x01(\tR\farchitecture\x12*\n" +
-	"\x04peer\x18\x05 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\"{\n" +
+	"\x04peer\x18\x05 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\x12(\n" +
+	"\x10pull_waiting_for\x18\x06 \x01(\tR\x0epullWaitingFor\"{\n" +
 	"\x10CopyImageRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +

@@ -2051,6 +2051,9 @@ class ListImagesResponse(Message):
     truncated: bool = False
     """Older images were left out."""
 
+    pull_waiting_for: str = ""
+    """Why a pull of the requested image waits for its registry, if one does."""
+
 
 class TagImageResponse(Message):
     """TagImageResponse."""
