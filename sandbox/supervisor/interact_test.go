@@ -384,6 +384,21 @@ func TestTerminalCancel(t *testing.T) {
 	}
 }
 
+// The trap stands in for readline, which can miss a signal.
+func TestTerminalCancelRepeatsTheHangUp(t *testing.T) {
+	f := interactive(t, size24x80, "sh", "-i")
+	f.spec.Grace = time.Minute
+	h := f.start(t)
+	(&typist{t: t, h: h}).write("trap 'trap - HUP' HUP; echo trap$((1+1)); while :; do read x; done\n")
+	f.await(t, "trap2")
+	if err := h.Cancel(t.Context(), "enough"); err != nil {
+		t.Fatal(err)
+	}
+	if exit := wait(t, h); exit.Signal != "SIGHUP" {
+		t.Errorf("%+v", exit)
+	}
+}
+
 // A process left behind keeps the terminal open no longer than a pipe.
 func TestTerminalWithStragglers(t *testing.T) {
 	f := interactive(t, size24x80, "bash", "-c", "(trap '' HUP; sleep 60) & echo done")

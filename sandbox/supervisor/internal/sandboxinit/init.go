@@ -215,6 +215,7 @@ func obeyMessage(control int, msg []byte) {
 		endRest()
 	case wire.MsgHangUp:
 		signalAll(unix.SIGHUP)
+		go repeatHangUp(others)
 	case wire.MsgConnect:
 		if q, ok := wire.ParseConnectRequest(msg); ok {
 			go answerConnect(control, q)

@@ -59,6 +59,7 @@ func (m mainFirst) round(tree processTree, roots []int) {
 	for _, pid := range targets {
 		if m.terminal && slices.Contains(shells, programOf(pid)) {
 			_ = unix.Kill(pid, unix.SIGHUP) // interactive shells ignore SIGTERM
+			go repeatHangUp(m.members)
 		}
 	}
 	for slices.ContainsFunc(targets, alive) {

@@ -200,6 +200,7 @@ func (s *session) obey(order byte) {
 		go mainFirst{leader: s.leader, members: func() []int { return marked(s.mark) }, terminal: s.terminal}.run()
 	case wire.MsgHangUp:
 		signalEach(s.processes(), unix.SIGHUP, unix.SIGCONT)
+		go repeatHangUp(func() []int { return marked(s.mark) })
 	case wire.MsgKill:
 		killEach(s.processes)
 	case wire.MsgResume:
