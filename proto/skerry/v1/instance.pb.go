@@ -803,6 +803,8 @@ type Instance struct {
 	StartTimes *StartTimes `protobuf:"bytes,29,opt,name=start_times,json=startTimes,proto3" json:"start_times,omitempty"`
 	// Only in a list with usage, if it is running or paused. The limits are its own, or 0.
 	Usage *InstanceUsage `protobuf:"bytes,30,opt,name=usage,proto3" json:"usage,omitempty"`
+	// The pool of the pilot that handed it over. It is set only while a storage runner has the instance.
+	FromPool string `protobuf:"bytes,40,opt,name=from_pool,json=fromPool,proto3" json:"from_pool,omitempty"`
 	// When its pilot stops all work. Set only if that precedes its timeout; expires then has the same time.
 	PilotEnds     *timestamppb.Timestamp `protobuf:"bytes,35,opt,name=pilot_ends,json=pilotEnds,proto3" json:"pilot_ends,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1047,6 +1049,13 @@ func (x *Instance) GetUsage() *InstanceUsage {
 		return x.Usage
 	}
 	return nil
+}
+
+func (x *Instance) GetFromPool() string {
+	if x != nil {
+		return x.FromPool
+	}
+	return ""
 }
 
 func (x *Instance) GetPilotEnds() *timestamppb.Timestamp {
@@ -3836,7 +3845,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\bfailures\x18\x02 \x01(\rR\bfailures\x12\x1b\n" +
 	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12\x16\n" +
 	"\x06output\x18\x04 \x01(\tR\x06output\x124\n" +
-	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xe8\b\n" +
+	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\x85\t\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -3872,7 +3881,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x05fault\x18\x1c \x01(\v2\x18.skerry.v1.InstanceFaultR\x05fault\x126\n" +
 	"\vstart_times\x18\x1d \x01(\v2\x15.skerry.v1.StartTimesR\n" +
 	"startTimes\x12.\n" +
-	"\x05usage\x18\x1e \x01(\v2\x18.skerry.v1.InstanceUsageR\x05usage\x129\n" +
+	"\x05usage\x18\x1e \x01(\v2\x18.skerry.v1.InstanceUsageR\x05usage\x12\x1b\n" +
+	"\tfrom_pool\x18( \x01(\tR\bfromPool\x129\n" +
 	"\n" +
 	"pilot_ends\x18# \x01(\v2\x1a.google.protobuf.TimestampR\tpilotEndsB\f\n" +
 	"\n" +

@@ -22,6 +22,207 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ExportVolumeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExportVolumeRequest) Reset() {
+	*x = ExportVolumeRequest{}
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExportVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExportVolumeRequest) ProtoMessage() {}
+
+func (x *ExportVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExportVolumeRequest.ProtoReflect.Descriptor instead.
+func (*ExportVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *ExportVolumeRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type ExportVolumeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Files         *StoredImage           `protobuf:"bytes,1,opt,name=files,proto3" json:"files,omitempty"`
+	Peer          *PeerAddress           `protobuf:"bytes,2,opt,name=peer,proto3" json:"peer,omitempty"`
+	SizeBytes     uint64                 `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ExportVolumeResponse) Reset() {
+	*x = ExportVolumeResponse{}
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExportVolumeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExportVolumeResponse) ProtoMessage() {}
+
+func (x *ExportVolumeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExportVolumeResponse.ProtoReflect.Descriptor instead.
+func (*ExportVolumeResponse) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ExportVolumeResponse) GetFiles() *StoredImage {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ExportVolumeResponse) GetPeer() *PeerAddress {
+	if x != nil {
+		return x.Peer
+	}
+	return nil
+}
+
+func (x *ExportVolumeResponse) GetSizeBytes() uint64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+type ImportVolumeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Unset: a storage runner records that the volume was lost, and refuses to export it.
+	Files         *CopyImageRequest `protobuf:"bytes,2,opt,name=files,proto3" json:"files,omitempty"`
+	SizeBytes     uint64            `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportVolumeRequest) Reset() {
+	*x = ImportVolumeRequest{}
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportVolumeRequest) ProtoMessage() {}
+
+func (x *ImportVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportVolumeRequest.ProtoReflect.Descriptor instead.
+func (*ImportVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ImportVolumeRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ImportVolumeRequest) GetFiles() *CopyImageRequest {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ImportVolumeRequest) GetSizeBytes() uint64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+type ImportVolumeResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportVolumeResponse) Reset() {
+	*x = ImportVolumeResponse{}
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportVolumeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportVolumeResponse) ProtoMessage() {}
+
+func (x *ImportVolumeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportVolumeResponse.ProtoReflect.Descriptor instead.
+func (*ImportVolumeResponse) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{3}
+}
+
 // PortableInstance is an instance's record without what depends on its host.
 type PortableInstance struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -29,14 +230,16 @@ type PortableInstance struct {
 	// Hash of the request that the idempotency key belongs to.
 	Request []byte `protobuf:"bytes,2,opt,name=request,proto3" json:"request,omitempty"`
 	// The environment revision that it mounts.
-	Revision      string `protobuf:"bytes,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	Revision string `protobuf:"bytes,3,opt,name=revision,proto3" json:"revision,omitempty"`
+	// The execution of its main process before the latest one.
+	PreviousMain  string `protobuf:"bytes,4,opt,name=previous_main,json=previousMain,proto3" json:"previous_main,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PortableInstance) Reset() {
 	*x = PortableInstance{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[0]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -48,7 +251,7 @@ func (x *PortableInstance) String() string {
 func (*PortableInstance) ProtoMessage() {}
 
 func (x *PortableInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[0]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -61,7 +264,7 @@ func (x *PortableInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortableInstance.ProtoReflect.Descriptor instead.
 func (*PortableInstance) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{0}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PortableInstance) GetInstance() *Instance {
@@ -85,6 +288,13 @@ func (x *PortableInstance) GetRevision() string {
 	return ""
 }
 
+func (x *PortableInstance) GetPreviousMain() string {
+	if x != nil {
+		return x.PreviousMain
+	}
+	return ""
+}
+
 type ExportInstanceRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	InstanceId    string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
@@ -94,7 +304,7 @@ type ExportInstanceRequest struct {
 
 func (x *ExportInstanceRequest) Reset() {
 	*x = ExportInstanceRequest{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[1]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -106,7 +316,7 @@ func (x *ExportInstanceRequest) String() string {
 func (*ExportInstanceRequest) ProtoMessage() {}
 
 func (x *ExportInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[1]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -119,7 +329,7 @@ func (x *ExportInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ExportInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{1}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ExportInstanceRequest) GetInstanceId() string {
@@ -140,7 +350,7 @@ type ExportInstanceResponse struct {
 
 func (x *ExportInstanceResponse) Reset() {
 	*x = ExportInstanceResponse{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[2]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -152,7 +362,7 @@ func (x *ExportInstanceResponse) String() string {
 func (*ExportInstanceResponse) ProtoMessage() {}
 
 func (x *ExportInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[2]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -165,7 +375,7 @@ func (x *ExportInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ExportInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{2}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ExportInstanceResponse) GetRecord() *PortableInstance {
@@ -190,16 +400,18 @@ func (x *ExportInstanceResponse) GetPeer() *PeerAddress {
 }
 
 type ImportInstanceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Record        *PortableInstance      `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
-	Files         *CopyImageRequest      `protobuf:"bytes,2,opt,name=files,proto3" json:"files,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Record *PortableInstance      `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	Files  *CopyImageRequest      `protobuf:"bytes,2,opt,name=files,proto3" json:"files,omitempty"`
+	// The instance moves between a pilot and a storage runner, so its group and named volumes move too.
+	Handover      bool `protobuf:"varint,3,opt,name=handover,proto3" json:"handover,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ImportInstanceRequest) Reset() {
 	*x = ImportInstanceRequest{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[3]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -211,7 +423,7 @@ func (x *ImportInstanceRequest) String() string {
 func (*ImportInstanceRequest) ProtoMessage() {}
 
 func (x *ImportInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[3]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -224,7 +436,7 @@ func (x *ImportInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ImportInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{3}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ImportInstanceRequest) GetRecord() *PortableInstance {
@@ -241,6 +453,13 @@ func (x *ImportInstanceRequest) GetFiles() *CopyImageRequest {
 	return nil
 }
 
+func (x *ImportInstanceRequest) GetHandover() bool {
+	if x != nil {
+		return x.Handover
+	}
+	return false
+}
+
 type ImportInstanceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -249,7 +468,7 @@ type ImportInstanceResponse struct {
 
 func (x *ImportInstanceResponse) Reset() {
 	*x = ImportInstanceResponse{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[4]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -261,7 +480,7 @@ func (x *ImportInstanceResponse) String() string {
 func (*ImportInstanceResponse) ProtoMessage() {}
 
 func (x *ImportInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[4]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -274,7 +493,7 @@ func (x *ImportInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ImportInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{4}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{8}
 }
 
 // ImageName is a name that an agent has given to an image.
@@ -291,7 +510,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[5]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -303,7 +522,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[5]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -316,7 +535,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{5}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ImageName) GetAgent() string {
@@ -363,7 +582,7 @@ type DropImageNameRequest struct {
 
 func (x *DropImageNameRequest) Reset() {
 	*x = DropImageNameRequest{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[6]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -375,7 +594,7 @@ func (x *DropImageNameRequest) String() string {
 func (*DropImageNameRequest) ProtoMessage() {}
 
 func (x *DropImageNameRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[6]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -388,7 +607,7 @@ func (x *DropImageNameRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropImageNameRequest.ProtoReflect.Descriptor instead.
 func (*DropImageNameRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DropImageNameRequest) GetName() *ImageName {
@@ -406,7 +625,7 @@ type DropImageNameResponse struct {
 
 func (x *DropImageNameResponse) Reset() {
 	*x = DropImageNameResponse{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[7]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -418,7 +637,7 @@ func (x *DropImageNameResponse) String() string {
 func (*DropImageNameResponse) ProtoMessage() {}
 
 func (x *DropImageNameResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[7]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -431,28 +650,43 @@ func (x *DropImageNameResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropImageNameResponse.ProtoReflect.Descriptor instead.
 func (*DropImageNameResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{11}
 }
 
 var File_skerry_v1_runnerinstance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerinstance_proto_rawDesc = "" +
 	"\n" +
-	"\x1eskerry/v1/runnerinstance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/instance.proto\x1a\x1bskerry/v1/runnerimage.proto\x1a\x1eskerry/v1/runnertransfer.proto\"y\n" +
+	"\x1eskerry/v1/runnerinstance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/instance.proto\x1a\x14skerry/v1/rule.proto\x1a\x1bskerry/v1/runnerimage.proto\x1a\x1eskerry/v1/runnertransfer.proto\"1\n" +
+	"\x13ExportVolumeRequest\x12\x1a\n" +
+	"\x04name\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\x04name\"\x8f\x01\n" +
+	"\x14ExportVolumeResponse\x12,\n" +
+	"\x05files\x18\x01 \x01(\v2\x16.skerry.v1.StoredImageR\x05files\x12*\n" +
+	"\x04peer\x18\x02 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x03 \x01(\x04R\tsizeBytes\"\x93\x01\n" +
+	"\x13ImportVolumeRequest\x12\x1a\n" +
+	"\x04name\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\x04name\x129\n" +
+	"\x05files\x18\x02 \x01(\v2\x1b.skerry.v1.CopyImageRequestB\x06\xea\x84\x1c\x02\b\x06R\x05files\x12%\n" +
+	"\n" +
+	"size_bytes\x18\x03 \x01(\x04B\x06\xea\x84\x1c\x02\b\x06R\tsizeBytes\"\x16\n" +
+	"\x14ImportVolumeResponse\"\xa6\x01\n" +
 	"\x10PortableInstance\x12/\n" +
 	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\x12\x18\n" +
 	"\arequest\x18\x02 \x01(\fR\arequest\x12\x1a\n" +
-	"\brevision\x18\x03 \x01(\tR\brevision\"8\n" +
+	"\brevision\x18\x03 \x01(\tR\brevision\x12+\n" +
+	"\rprevious_main\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\fpreviousMain\"8\n" +
 	"\x15ExportInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\"\xa7\x01\n" +
 	"\x16ExportInstanceResponse\x123\n" +
 	"\x06record\x18\x01 \x01(\v2\x1b.skerry.v1.PortableInstanceR\x06record\x12,\n" +
 	"\x05files\x18\x02 \x01(\v2\x16.skerry.v1.StoredImageR\x05files\x12*\n" +
-	"\x04peer\x18\x03 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\"\x7f\n" +
+	"\x04peer\x18\x03 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\"\xa3\x01\n" +
 	"\x15ImportInstanceRequest\x123\n" +
 	"\x06record\x18\x01 \x01(\v2\x1b.skerry.v1.PortableInstanceR\x06record\x121\n" +
-	"\x05files\x18\x02 \x01(\v2\x1b.skerry.v1.CopyImageRequestR\x05files\"\x18\n" +
+	"\x05files\x18\x02 \x01(\v2\x1b.skerry.v1.CopyImageRequestR\x05files\x12\"\n" +
+	"\bhandover\x18\x03 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\bhandover\"\x18\n" +
 	"\x16ImportInstanceResponse\"\xa6\x01\n" +
 	"\tImageName\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
@@ -466,7 +700,10 @@ const file_skerry_v1_runnerinstance_proto_rawDesc = "" +
 	"\x16InstanceControlService\x12U\n" +
 	"\x0eExportInstance\x12 .skerry.v1.ExportInstanceRequest\x1a!.skerry.v1.ExportInstanceResponse\x12U\n" +
 	"\x0eImportInstance\x12 .skerry.v1.ImportInstanceRequest\x1a!.skerry.v1.ImportInstanceResponse\x12R\n" +
-	"\rDropImageName\x12\x1f.skerry.v1.DropImageNameRequest\x1a .skerry.v1.DropImageNameResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\rDropImageName\x12\x1f.skerry.v1.DropImageNameRequest\x1a .skerry.v1.DropImageNameResponse2\xb5\x01\n" +
+	"\x11VolumeMoveService\x12O\n" +
+	"\fExportVolume\x12\x1e.skerry.v1.ExportVolumeRequest\x1a\x1f.skerry.v1.ExportVolumeResponse\x12O\n" +
+	"\fImportVolume\x12\x1e.skerry.v1.ImportVolumeRequest\x1a\x1f.skerry.v1.ImportVolumeResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_runnerinstance_proto_rawDescOnce sync.Once
@@ -480,42 +717,53 @@ func file_skerry_v1_runnerinstance_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runnerinstance_proto_rawDescData
 }
 
-var file_skerry_v1_runnerinstance_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_skerry_v1_runnerinstance_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_skerry_v1_runnerinstance_proto_goTypes = []any{
-	(*PortableInstance)(nil),       // 0: skerry.v1.PortableInstance
-	(*ExportInstanceRequest)(nil),  // 1: skerry.v1.ExportInstanceRequest
-	(*ExportInstanceResponse)(nil), // 2: skerry.v1.ExportInstanceResponse
-	(*ImportInstanceRequest)(nil),  // 3: skerry.v1.ImportInstanceRequest
-	(*ImportInstanceResponse)(nil), // 4: skerry.v1.ImportInstanceResponse
-	(*ImageName)(nil),              // 5: skerry.v1.ImageName
-	(*DropImageNameRequest)(nil),   // 6: skerry.v1.DropImageNameRequest
-	(*DropImageNameResponse)(nil),  // 7: skerry.v1.DropImageNameResponse
-	(*Instance)(nil),               // 8: skerry.v1.Instance
-	(*StoredImage)(nil),            // 9: skerry.v1.StoredImage
-	(*PeerAddress)(nil),            // 10: skerry.v1.PeerAddress
-	(*CopyImageRequest)(nil),       // 11: skerry.v1.CopyImageRequest
-	(*timestamppb.Timestamp)(nil),  // 12: google.protobuf.Timestamp
+	(*ExportVolumeRequest)(nil),    // 0: skerry.v1.ExportVolumeRequest
+	(*ExportVolumeResponse)(nil),   // 1: skerry.v1.ExportVolumeResponse
+	(*ImportVolumeRequest)(nil),    // 2: skerry.v1.ImportVolumeRequest
+	(*ImportVolumeResponse)(nil),   // 3: skerry.v1.ImportVolumeResponse
+	(*PortableInstance)(nil),       // 4: skerry.v1.PortableInstance
+	(*ExportInstanceRequest)(nil),  // 5: skerry.v1.ExportInstanceRequest
+	(*ExportInstanceResponse)(nil), // 6: skerry.v1.ExportInstanceResponse
+	(*ImportInstanceRequest)(nil),  // 7: skerry.v1.ImportInstanceRequest
+	(*ImportInstanceResponse)(nil), // 8: skerry.v1.ImportInstanceResponse
+	(*ImageName)(nil),              // 9: skerry.v1.ImageName
+	(*DropImageNameRequest)(nil),   // 10: skerry.v1.DropImageNameRequest
+	(*DropImageNameResponse)(nil),  // 11: skerry.v1.DropImageNameResponse
+	(*StoredImage)(nil),            // 12: skerry.v1.StoredImage
+	(*PeerAddress)(nil),            // 13: skerry.v1.PeerAddress
+	(*CopyImageRequest)(nil),       // 14: skerry.v1.CopyImageRequest
+	(*Instance)(nil),               // 15: skerry.v1.Instance
+	(*timestamppb.Timestamp)(nil),  // 16: google.protobuf.Timestamp
 }
 var file_skerry_v1_runnerinstance_proto_depIdxs = []int32{
-	8,  // 0: skerry.v1.PortableInstance.instance:type_name -> skerry.v1.Instance
-	0,  // 1: skerry.v1.ExportInstanceResponse.record:type_name -> skerry.v1.PortableInstance
-	9,  // 2: skerry.v1.ExportInstanceResponse.files:type_name -> skerry.v1.StoredImage
-	10, // 3: skerry.v1.ExportInstanceResponse.peer:type_name -> skerry.v1.PeerAddress
-	0,  // 4: skerry.v1.ImportInstanceRequest.record:type_name -> skerry.v1.PortableInstance
-	11, // 5: skerry.v1.ImportInstanceRequest.files:type_name -> skerry.v1.CopyImageRequest
-	12, // 6: skerry.v1.ImageName.given:type_name -> google.protobuf.Timestamp
-	5,  // 7: skerry.v1.DropImageNameRequest.name:type_name -> skerry.v1.ImageName
-	1,  // 8: skerry.v1.InstanceControlService.ExportInstance:input_type -> skerry.v1.ExportInstanceRequest
-	3,  // 9: skerry.v1.InstanceControlService.ImportInstance:input_type -> skerry.v1.ImportInstanceRequest
-	6,  // 10: skerry.v1.InstanceControlService.DropImageName:input_type -> skerry.v1.DropImageNameRequest
-	2,  // 11: skerry.v1.InstanceControlService.ExportInstance:output_type -> skerry.v1.ExportInstanceResponse
-	4,  // 12: skerry.v1.InstanceControlService.ImportInstance:output_type -> skerry.v1.ImportInstanceResponse
-	7,  // 13: skerry.v1.InstanceControlService.DropImageName:output_type -> skerry.v1.DropImageNameResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	12, // 0: skerry.v1.ExportVolumeResponse.files:type_name -> skerry.v1.StoredImage
+	13, // 1: skerry.v1.ExportVolumeResponse.peer:type_name -> skerry.v1.PeerAddress
+	14, // 2: skerry.v1.ImportVolumeRequest.files:type_name -> skerry.v1.CopyImageRequest
+	15, // 3: skerry.v1.PortableInstance.instance:type_name -> skerry.v1.Instance
+	4,  // 4: skerry.v1.ExportInstanceResponse.record:type_name -> skerry.v1.PortableInstance
+	12, // 5: skerry.v1.ExportInstanceResponse.files:type_name -> skerry.v1.StoredImage
+	13, // 6: skerry.v1.ExportInstanceResponse.peer:type_name -> skerry.v1.PeerAddress
+	4,  // 7: skerry.v1.ImportInstanceRequest.record:type_name -> skerry.v1.PortableInstance
+	14, // 8: skerry.v1.ImportInstanceRequest.files:type_name -> skerry.v1.CopyImageRequest
+	16, // 9: skerry.v1.ImageName.given:type_name -> google.protobuf.Timestamp
+	9,  // 10: skerry.v1.DropImageNameRequest.name:type_name -> skerry.v1.ImageName
+	5,  // 11: skerry.v1.InstanceControlService.ExportInstance:input_type -> skerry.v1.ExportInstanceRequest
+	7,  // 12: skerry.v1.InstanceControlService.ImportInstance:input_type -> skerry.v1.ImportInstanceRequest
+	10, // 13: skerry.v1.InstanceControlService.DropImageName:input_type -> skerry.v1.DropImageNameRequest
+	0,  // 14: skerry.v1.VolumeMoveService.ExportVolume:input_type -> skerry.v1.ExportVolumeRequest
+	2,  // 15: skerry.v1.VolumeMoveService.ImportVolume:input_type -> skerry.v1.ImportVolumeRequest
+	6,  // 16: skerry.v1.InstanceControlService.ExportInstance:output_type -> skerry.v1.ExportInstanceResponse
+	8,  // 17: skerry.v1.InstanceControlService.ImportInstance:output_type -> skerry.v1.ImportInstanceResponse
+	11, // 18: skerry.v1.InstanceControlService.DropImageName:output_type -> skerry.v1.DropImageNameResponse
+	1,  // 19: skerry.v1.VolumeMoveService.ExportVolume:output_type -> skerry.v1.ExportVolumeResponse
+	3,  // 20: skerry.v1.VolumeMoveService.ImportVolume:output_type -> skerry.v1.ImportVolumeResponse
+	16, // [16:21] is the sub-list for method output_type
+	11, // [11:16] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerinstance_proto_init() }
@@ -524,6 +772,7 @@ func file_skerry_v1_runnerinstance_proto_init() {
 		return
 	}
 	file_skerry_v1_instance_proto_init()
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_runnerimage_proto_init()
 	file_skerry_v1_runnertransfer_proto_init()
 	type x struct{}
@@ -532,9 +781,9 @@ func file_skerry_v1_runnerinstance_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runnerinstance_proto_rawDesc), len(file_skerry_v1_runnerinstance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   12,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_skerry_v1_runnerinstance_proto_goTypes,
 		DependencyIndexes: file_skerry_v1_runnerinstance_proto_depIdxs,

@@ -2320,6 +2320,14 @@ class ReportInstanceFaultResponse(Message):
     """ReportInstanceFaultResponse."""
 
 
+class AwaitPilotResponse(Message):
+    """AwaitPilotResponse."""
+
+
+class RestoreInstanceResponse(Message):
+    """RestoreInstanceResponse."""
+
+
 class GrepInstanceFilesResponse(Message):
     """GrepInstanceFilesResponse."""
 
@@ -2634,6 +2642,9 @@ class Instance(Message):
 
     usage: InstanceUsage = unset(InstanceUsage)
     """Only in a list with usage, if it is running or paused. The limits are its own, or 0."""
+
+    from_pool: str = ""
+    """The pool of the pilot that handed it over. It is set only while a storage runner has the instance."""
 
     pilot_ends: datetime.datetime | None = None
     """When its pilot stops all work. Set only if that precedes its timeout; expires then has the same time."""

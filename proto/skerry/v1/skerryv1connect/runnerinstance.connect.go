@@ -23,6 +23,8 @@ const _ = connect.IsAtLeastVersion1_13_0
 const (
 	// InstanceControlServiceName is the fully-qualified name of the InstanceControlService service.
 	InstanceControlServiceName = "skerry.v1.InstanceControlService"
+	// VolumeMoveServiceName is the fully-qualified name of the VolumeMoveService service.
+	VolumeMoveServiceName = "skerry.v1.VolumeMoveService"
 )
 
 // These constants are the fully-qualified names of the RPCs defined in this package. They're
@@ -42,6 +44,12 @@ const (
 	// InstanceControlServiceDropImageNameProcedure is the fully-qualified name of the
 	// InstanceControlService's DropImageName RPC.
 	InstanceControlServiceDropImageNameProcedure = "/skerry.v1.InstanceControlService/DropImageName"
+	// VolumeMoveServiceExportVolumeProcedure is the fully-qualified name of the VolumeMoveService's
+	// ExportVolume RPC.
+	VolumeMoveServiceExportVolumeProcedure = "/skerry.v1.VolumeMoveService/ExportVolume"
+	// VolumeMoveServiceImportVolumeProcedure is the fully-qualified name of the VolumeMoveService's
+	// ImportVolume RPC.
+	VolumeMoveServiceImportVolumeProcedure = "/skerry.v1.VolumeMoveService/ImportVolume"
 )
 
 // InstanceControlServiceClient is a client for the skerry.v1.InstanceControlService service.
@@ -171,4 +179,104 @@ func (UnimplementedInstanceControlServiceHandler) ImportInstance(context.Context
 
 func (UnimplementedInstanceControlServiceHandler) DropImageName(context.Context, *connect.Request[v1.DropImageNameRequest]) (*connect.Response[v1.DropImageNameResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.InstanceControlService.DropImageName is not implemented"))
+}
+
+// VolumeMoveServiceClient is a client for the skerry.v1.VolumeMoveService service.
+type VolumeMoveServiceClient interface {
+	// ExportVolume stores the files of a named volume as an image. No live instance may be able to write to it.
+	ExportVolume(context.Context, *connect.Request[v1.ExportVolumeRequest]) (*connect.Response[v1.ExportVolumeResponse], error)
+	// ImportVolume makes a named volume from such an image, unless the runner has the volume.
+	ImportVolume(context.Context, *connect.Request[v1.ImportVolumeRequest]) (*connect.Response[v1.ImportVolumeResponse], error)
+}
+
+// NewVolumeMoveServiceClient constructs a client for the skerry.v1.VolumeMoveService service. By
+// default, it uses the Connect protocol with the binary Protobuf Codec, asks for gzipped responses,
+// and sends uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the
+// connect.WithGRPC() or connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewVolumeMoveServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) VolumeMoveServiceClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	volumeMoveServiceMethods := v1.File_skerry_v1_runnerinstance_proto.Services().ByName("VolumeMoveService").Methods()
+	return &volumeMoveServiceClient{
+		exportVolume: connect.NewClient[v1.ExportVolumeRequest, v1.ExportVolumeResponse](
+			httpClient,
+			baseURL+VolumeMoveServiceExportVolumeProcedure,
+			connect.WithSchema(volumeMoveServiceMethods.ByName("ExportVolume")),
+			connect.WithClientOptions(opts...),
+		),
+		importVolume: connect.NewClient[v1.ImportVolumeRequest, v1.ImportVolumeResponse](
+			httpClient,
+			baseURL+VolumeMoveServiceImportVolumeProcedure,
+			connect.WithSchema(volumeMoveServiceMethods.ByName("ImportVolume")),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// volumeMoveServiceClient implements VolumeMoveServiceClient.
+type volumeMoveServiceClient struct {
+	exportVolume *connect.Client[v1.ExportVolumeRequest, v1.ExportVolumeResponse]
+	importVolume *connect.Client[v1.ImportVolumeRequest, v1.ImportVolumeResponse]
+}
+
+// ExportVolume calls skerry.v1.VolumeMoveService.ExportVolume.
+func (c *volumeMoveServiceClient) ExportVolume(ctx context.Context, req *connect.Request[v1.ExportVolumeRequest]) (*connect.Response[v1.ExportVolumeResponse], error) {
+	return c.exportVolume.CallUnary(ctx, req)
+}
+
+// ImportVolume calls skerry.v1.VolumeMoveService.ImportVolume.
+func (c *volumeMoveServiceClient) ImportVolume(ctx context.Context, req *connect.Request[v1.ImportVolumeRequest]) (*connect.Response[v1.ImportVolumeResponse], error) {
+	return c.importVolume.CallUnary(ctx, req)
+}
+
+// VolumeMoveServiceHandler is an implementation of the skerry.v1.VolumeMoveService service.
+type VolumeMoveServiceHandler interface {
+	// ExportVolume stores the files of a named volume as an image. No live instance may be able to write to it.
+	ExportVolume(context.Context, *connect.Request[v1.ExportVolumeRequest]) (*connect.Response[v1.ExportVolumeResponse], error)
+	// ImportVolume makes a named volume from such an image, unless the runner has the volume.
+	ImportVolume(context.Context, *connect.Request[v1.ImportVolumeRequest]) (*connect.Response[v1.ImportVolumeResponse], error)
+}
+
+// NewVolumeMoveServiceHandler builds an HTTP handler from the service implementation. It returns
+// the path on which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewVolumeMoveServiceHandler(svc VolumeMoveServiceHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	volumeMoveServiceMethods := v1.File_skerry_v1_runnerinstance_proto.Services().ByName("VolumeMoveService").Methods()
+	volumeMoveServiceExportVolumeHandler := connect.NewUnaryHandler(
+		VolumeMoveServiceExportVolumeProcedure,
+		svc.ExportVolume,
+		connect.WithSchema(volumeMoveServiceMethods.ByName("ExportVolume")),
+		connect.WithHandlerOptions(opts...),
+	)
+	volumeMoveServiceImportVolumeHandler := connect.NewUnaryHandler(
+		VolumeMoveServiceImportVolumeProcedure,
+		svc.ImportVolume,
+		connect.WithSchema(volumeMoveServiceMethods.ByName("ImportVolume")),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/skerry.v1.VolumeMoveService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case VolumeMoveServiceExportVolumeProcedure:
+			volumeMoveServiceExportVolumeHandler.ServeHTTP(w, r)
+		case VolumeMoveServiceImportVolumeProcedure:
+			volumeMoveServiceImportVolumeHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedVolumeMoveServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedVolumeMoveServiceHandler struct{}
+
+func (UnimplementedVolumeMoveServiceHandler) ExportVolume(context.Context, *connect.Request[v1.ExportVolumeRequest]) (*connect.Response[v1.ExportVolumeResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.VolumeMoveService.ExportVolume is not implemented"))
+}
+
+func (UnimplementedVolumeMoveServiceHandler) ImportVolume(context.Context, *connect.Request[v1.ImportVolumeRequest]) (*connect.Response[v1.ImportVolumeResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.VolumeMoveService.ImportVolume is not implemented"))
 }

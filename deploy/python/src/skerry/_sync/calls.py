@@ -1813,6 +1813,49 @@ class InstanceHistoryService:
         )
 
 
+class InstancePlacementService:
+    """InstancePlacementService gets runners for instances without starting any. While a pool has no pilot,
+    its calls request one, and fail with the retryable WAITING_FOR_PILOT, whose message has the reason."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+
+    def await_pilot(
+        self,
+        *,
+        runner: str = "",
+        wait_ms: int | None = None,
+    ) -> m.AwaitPilotResponse:
+        """AwaitPilot returns when a runner that could take an instance is up, even if it is full.
+
+        runner: Runner or pool, as in StartInstanceRequest.
+        wait_ms: 0..30000. Unset: 30000.
+        """
+        return self._link.call(
+            "skerry.v1.InstancePlacementService/AwaitPilot",
+            {
+                "runner": runner or None,
+                "waitMs": wait_ms,
+            },
+            m.AwaitPilotResponse,
+        )
+
+    def restore_instance(
+        self,
+        *,
+        instance_id: str = "",
+    ) -> m.RestoreInstanceResponse:
+        """RestoreInstance moves a stopped instance from a storage runner to a pilot, as ResumeInstance does first.
+        It does nothing for any other instance."""
+        return self._link.call(
+            "skerry.v1.InstancePlacementService/RestoreInstance",
+            {
+                "instanceId": instance_id or None,
+            },
+            m.RestoreInstanceResponse,
+        )
+
+
 class InstanceSearchService:
     """InstanceSearchService searches a running instance's files on its runner. Paths resolve as in
     InstanceFileService."""
@@ -3592,6 +3635,7 @@ class Calls:
         self.inbox = InboxService(link)
         self.instance_files = InstanceFileService(link)
         self.instancehistorys = InstanceHistoryService(link)
+        self.instanceplacements = InstancePlacementService(link)
         self.instance_search = InstanceSearchService(link)
         self.instances = InstanceService(link)
         self.npu = NPUService(link)
