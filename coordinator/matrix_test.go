@@ -162,6 +162,8 @@ var matrix = map[string]cell{
 	"InstanceService/ForkInstance":             {body: byInstance, want: problem.NotFound},
 	"InstanceService/GetInstance":              {body: byInstance, want: problem.NotFound},
 	"InstanceService/PauseInstance":            {body: byInstance, want: problem.NotFound},
+	"InstancePlacementService/AwaitPilot":      {body: `{}`, named: `{"runner":"$RUNNER"}`},
+	"InstancePlacementService/RestoreInstance": {body: byInstance, want: problem.NotFound},
 	"InstanceService/ResumeInstance":           {body: byInstance, want: problem.NotFound},
 	"InstanceService/SnapshotInstance":         {body: byInstance, want: problem.NotFound},
 	"InstanceService/StopInstance":             {body: byInstance, want: problem.NotFound},

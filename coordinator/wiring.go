@@ -243,6 +243,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewImageServiceHandler(images.Service{Store: c.node, Finder: c.locator.Finder, Copier: c.locator.Copier, Supplier: c.locator.Supplier, Replicas: c.imageReplicas}, opts...))
 	calls.Handle(rpc.NewBuildServiceHandler(images.Builds{Store: c.node, Links: c.locator.Finder.Links, Router: c.locator.Finder.Router}, opts...))
 	calls.Handle(rpc.NewInstanceServiceHandler(c.instances, opts...))
+	calls.Handle(rpc.NewInstancePlacementServiceHandler(instances.Placement{Scheduler: c.instances.Starter.Scheduler}, opts...))
 	calls.Handle(rpc.NewNamedVolumeServiceHandler(instances.NamedVolumes{Lister: c.instances.Lister}, opts...))
 	calls.Handle(rpc.NewInstanceFileServiceHandler(c.instances, opts...))
 	return calls

@@ -167,7 +167,7 @@ func TestE2BRefusals(t *testing.T) {
 	}
 	hers.E2BAPI = ada
 	mine := create(a, "{}")
-	devtest.WantTexts(t, control(a, 429, "POST /v2/sandboxes", "{}"), "maximum number of concurrent")
+	devtest.WantTexts(t, control(a, 429, "POST /v2/sandboxes", `{"metadata":{"skerry.capacity_wait":"0"}}`), "maximum number of concurrent")
 	control(ada, 404, "POST /sandboxes/"+mine.SandboxID+"/connect", "{}")
 	control(ada, 404, "DELETE /sandboxes/"+mine.SandboxID, "")
 	if list := control(ada, 200, "GET /v2/sandboxes", ""); strings.Contains(list, mine.SandboxID) || strings.Contains(list, "e2b.owner") {

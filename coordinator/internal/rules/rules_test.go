@@ -39,7 +39,7 @@ var expected = map[access]string{
 	{"agent admin", "npu", false}:         `CancelJob SubmitJob`,
 	{"agent admin", "npu", true}:          `GetDeviceUsage GetJob GetJobResult ListDevices ListJobs ListWorkloads`,
 	{"agent admin", "shell", false}: `CancelWork CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput
-		StartInstance UpdateInstance PauseInstance ResumeInstance StopInstance DeleteInstance SnapshotInstance ForkInstance
+		AwaitPilot RestoreInstance StartInstance UpdateInstance PauseInstance ResumeInstance StopInstance DeleteInstance SnapshotInstance ForkInstance
 		ChangeInstanceFile WriteInstanceFile UploadInstanceFile PullImage UploadImage TagImage DeleteImage CreateBuild UpdateBuild DeleteBuild DeleteNamedVolume`,
 	{"agent admin", "shell", true}:     `ListInstanceFiles GrepInstanceFiles DownloadInstanceFile WatchInstanceFiles`,
 	{"agent admin", "transfer", false}: `CancelTransfer StartTransfer`,

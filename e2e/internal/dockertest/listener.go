@@ -79,6 +79,14 @@ func ListenAs(t *testing.T, uid int, env []string, args ...string) *Listener {
 	return l
 }
 
+// WithoutListener returns a user who runs the wrappers.
+func WithoutListener(t *testing.T, env ...string) *Listener {
+	t.Helper()
+	l := newShell(t, 0, env)
+	l.Env = l.own
+	return l
+}
+
 // newShell prepares the clients, which have no server yet.
 func newShell(t *testing.T, uid int, env []string) *Listener {
 	t.Helper()

@@ -2,6 +2,7 @@ package docker
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"net/http"
@@ -19,6 +20,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/networks"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/volumes"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/linux/hostbind"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -29,6 +31,8 @@ type Config struct {
 	Client client.Config
 	// Runner is a runner or pool, and Network is a policy. Both may be empty.
 	Runner, Network string
+	// Run is the value of the label ending.LabelRun, or "".
+	Run string
 	// Binds is auto, mount or copy. Empty means auto.
 	Binds string
 	// Dir has the state of the user's listeners, and Name selects one. Without a name, the state is
@@ -46,6 +50,7 @@ type Listener struct {
 	Variables map[string]string
 
 	api    *client.Client
+	faults *instanceio.Reporter
 	state  *state
 	binds  hostmounts.Policy
 	table  containers.Table
@@ -71,7 +76,7 @@ func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkTarget(runners, cfg.Runner, cfg.Network); err != nil {
+	if err := instanceio.CheckTarget(runners, cfg.Runner, cfg.Network); err != nil {
 		return nil, err
 	}
 	if l.state, err = openState(cfg, own.Msg.GetToken().GetSubject()); err != nil {
@@ -80,7 +85,8 @@ func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
 	l.binds.Agent, l.binds.Log = own.Msg.GetToken().GetSubject(), cfg.Log
 	l.binds.Own = hostbind.Absolute(cfg.Client.ContextFile, l.state.agentDir(), filepath.Dir(l.state.socketPath()))
 	l.state.sweepOthers(ctx, l.api, cfg.Log)
-	ctx, l.stop = context.WithCancel(context.WithoutCancel(ctx))
+	ctx, l.stop = context.WithCancel(instanceio.WithPatience(context.WithoutCancel(ctx), cfg.Lease))
+	l.faults = instanceio.NewReporter(ctx, l.api.History, cfg.Log)
 	if err := l.serve(ctx, cfg); err != nil {
 		l.Close()
 		return nil, err
@@ -89,7 +95,8 @@ func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
 }
 
 func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
-	cluster := &protocol.Cluster{API: l.api, Runner: cfg.Runner, Network: cfg.Network, Labels: l.state.labels(), Events: &protocol.Events{}, Log: cfg.Log}
+	cluster := &protocol.Cluster{API: l.api, Runner: cfg.Runner, Network: cfg.Network, Labels: l.state.labels(), Run: cfg.Run,
+		Faults: l.faults, Events: &protocol.Events{}, Log: cfg.Log}
 	parts := containers.Config{Cluster: cluster, Dir: filepath.Join(l.state.dir, "containers"), Lease: cfg.Lease, Binds: &l.binds,
 		Images: images.New(cluster, l.table.ImageUsers), Volumes: volumes.New(cluster, l.state.volumeDir(), l.table.VolumeUsers)}
 	if cfg.Name == "" {
@@ -119,6 +126,7 @@ func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 		}
 	}
 	l.server.Handler = newHandler(engine{cluster, &l.table, parts.Images, cfg.Version}.routes(), l.table.Routes(), parts.Images.Routes(), parts.Networks.Routes(), parts.Volumes.Routes())
+	l.server.Handler, l.server.ConnContext = protocol.KeepAlive(l.server.Handler), protocol.WithConn
 	l.server.BaseContext = func(net.Listener) context.Context { return ctx }
 	go func() { _ = l.server.Serve(socket) }() // it retries until Close
 	return nil
@@ -129,6 +137,7 @@ func (l *Listener) CleanUp(ctx context.Context) error {
 	ctx = origin.With(ctx, origin.Origin{Via: origin.Docker})
 	_ = l.server.Close()
 	err := l.table.RemoveAll(ctx)
+	err = errors.Join(err, l.faults.Flush(ctx))
 	l.stop()
 	if err == nil {
 		return l.state.erase(ctx, l.api)

@@ -87,6 +87,14 @@ func (c *Config) checkDomain(endpoints string) error {
 	return nil
 }
 
+// secret needs no file for a wrapped command, whose sandboxes end with the listener.
+func (c *Config) secret() (string, error) {
+	if c.Run != "" && c.SecretFile == "" {
+		return rand.Text() + rand.Text(), nil
+	}
+	return readSecret(c.SecretFile)
+}
+
 // readSecret creates the file if it is missing. Of several listeners, one wins.
 func readSecret(name string) (string, error) {
 	secret, err := textfile.Token(name)

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/access"
@@ -35,15 +36,20 @@ type router struct {
 	cfg       protocol.Config
 	api       *client.Client
 	tokens    *access.Tokens
+	monitor   *protocol.Monitor
 	sandboxes *sandboxes.Service
 	// keyed has the routes that need an API key, and open those that check their own credential.
 	keyed, open *http.ServeMux
 	// envd and interpreter have the routes of those ports.
 	envd, interpreter *http.ServeMux
+	// inFlight counts the requests.
+	inFlight atomic.Int64
 }
 
 // ServeHTTP implements http.Handler.
 func (h *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	h.inFlight.Add(1)
+	defer h.inFlight.Add(-1)
 	r = r.WithContext(traceparent.With(origin.With(r.Context(), origin.Origin{Via: origin.E2B}), r.Header.Get("Traceparent")))
 	var err error
 	if to, ok := h.target(r); ok {
@@ -92,7 +98,9 @@ func (h *router) toControlPlane(w http.ResponseWriter, r *http.Request) error {
 	if key == "" || len(key) > 512 || strings.ContainsFunc(key, func(c rune) bool { return c <= ' ' || c > '~' }) {
 		return protocol.Errorf(http.StatusUnauthorized, "the API key is not a Skerry token; set E2B_API_KEY to one from: skerry token create")
 	}
-	h.keyed.ServeHTTP(w, r.WithContext(bearer.With(r.Context(), key)))
+	ctx, done := h.monitor.Watch(bearer.With(r.Context(), key), "")
+	defer done()
+	h.keyed.ServeHTTP(w, r.WithContext(ctx))
 	return nil
 }
 
@@ -108,10 +116,12 @@ func (h *router) toSandbox(w http.ResponseWriter, r *http.Request, to target) er
 	if to.instance != "" && to.instance != s.Instance {
 		return protocol.Errorf(http.StatusUnauthorized, "the token is that of another sandbox; connect to this one")
 	}
+	ctx, done := h.monitor.Watch(ctx, s.Instance)
+	defer done()
 	health := to.port == envdPort && r.URL.Path == "/health"
 	if s.AutoResume && !health {
 		if err := h.sandboxes.Wake(ctx, s.Instance); err != nil {
-			return protocol.FromProxy(s.Instance, err)
+			return protocol.FromProxy(s.Instance, protocol.Blame(ctx, err))
 		}
 	}
 	if s.Pending != "" && !health {

@@ -19,6 +19,8 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/e2b/internal/sandboxes"
 	"skerry.internal/internal/adapter/e2b/internal/templates"
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/linux/hostbind"
 	"skerry.internal/internal/telemetry/panics"
 )
@@ -26,10 +28,15 @@ import (
 // Listener is an address that is ready to serve.
 type Listener struct {
 	// URL is the value of E2B_API_URL and E2B_SANDBOX_URL.
-	URL    string
-	socket net.Listener
-	server *http.Server
-	api    *client.Client
+	URL         string
+	socket      net.Listener
+	server      *http.Server
+	api         *client.Client
+	faults      *instanceio.Reporter
+	stopReports context.CancelFunc
+	// token is the listener's own, and run is that of its Config.
+	token, run string
+	router     *router
 }
 
 // idleTimeout is longer than the SDKs keep a connection, so that no request meets its end. It also
@@ -39,7 +46,7 @@ const idleTimeout = 15 * time.Minute
 // Listen opens the address. The cluster's token may be empty; see access.Tokens. A domain that
 // ends in ":0" gets the port that was opened.
 func Listen(cfg Config, cluster client.Config, log *slog.Logger) (*Listener, error) {
-	secret, err := readSecret(cfg.SecretFile)
+	secret, err := cfg.secret()
 	if err := errors.Join(err, cfg.checkDomain(cluster.Endpoint)); err != nil {
 		return nil, err
 	}
@@ -67,13 +74,17 @@ func Listen(cfg Config, cluster client.Config, log *slog.Logger) (*Listener, err
 	if host, port, _ := net.SplitHostPort(cfg.Domain); port == "0" {
 		cfg.Domain = fmt.Sprintf("%s:%d", host, l.socket.Addr().(*net.TCPAddr).Port)
 	}
-	l.URL, l.server.Handler = scheme+l.socket.Addr().String(), panics.Handler(log, newRouter(cfg.Config, l.api, protocol.NewSealer(secret), own, log))
+	life, stop := context.WithCancel(origin.With(context.Background(), origin.Origin{Via: origin.E2B}))
+	l.faults, l.stopReports, l.token, l.run = instanceio.NewReporter(life, l.api.History, log), stop, own, cfg.Run
+	l.router = newRouter(cfg.Config, &protocol.Monitor{API: l.api, Faults: l.faults}, protocol.NewSealer(secret), own, log)
+	l.URL, l.server.Handler = scheme+l.socket.Addr().String(), panics.Handler(log, l.router)
 	return l, nil
 }
 
-func newRouter(cfg protocol.Config, api *client.Client, sealer protocol.Sealer, own string, log *slog.Logger) *router {
-	r := &router{cfg: cfg, api: api, tokens: access.New(sealer, api, own), keyed: newMux(), open: http.NewServeMux(), envd: newMux(), interpreter: newMux()}
-	r.sandboxes = sandboxes.Mount(r.keyed, r.envd, api, cfg, r.tokens)
+func newRouter(cfg protocol.Config, monitor *protocol.Monitor, sealer protocol.Sealer, own string, log *slog.Logger) *router {
+	api := monitor.API
+	r := &router{cfg: cfg, api: api, monitor: monitor, tokens: access.New(sealer, api, own), keyed: newMux(), open: http.NewServeMux(), envd: newMux(), interpreter: newMux()}
+	r.sandboxes = sandboxes.Mount(r.keyed, r.envd, monitor, cfg, r.tokens)
 	interpreter.Mount(r.interpreter, api)
 	process.Mount(r.envd, api)
 	files.Mount(r.envd, api)
@@ -108,12 +119,13 @@ func (l *Listener) WarnIfUnreachable(ctx context.Context, log *slog.Logger) {
 // Serve runs until ctx ends. Commands continue after that, and their clients can reconnect.
 func (l *Listener) Serve(ctx context.Context) (err error) {
 	defer l.api.Close()
+	defer l.stopReports()
 	closed := make(chan struct{})
 	defer context.AfterFunc(ctx, func() {
 		defer close(closed)
 		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownGrace)
 		defer cancel()
-		_ = errors.Join(l.server.Shutdown(grace), l.server.Close())
+		_ = errors.Join(l.server.Shutdown(grace), l.server.Close(), l.faults.Flush(grace))
 	})()
 	if l.server.TLSConfig != nil {
 		err = l.server.ServeTLS(l.socket, "", "")

@@ -18,10 +18,17 @@ type Optional map[string]string
 
 // Create is the package's Create. It passes each field that it leaves out to warn.
 func (o Optional) Create(ctx context.Context, api skerryv1connect.InstanceServiceClient, req *skerryv1.StartInstanceRequest, waiting, warn func(string)) (*skerryv1.Instance, error) {
+	return o.Try(req, warn, func(req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
+		return Create(ctx, api, req, waiting)
+	})
+}
+
+// Try is Create with another call.
+func (o Optional) Try(req *skerryv1.StartInstanceRequest, warn func(string), start func(*skerryv1.StartInstanceRequest) (*skerryv1.Instance, error)) (*skerryv1.Instance, error) {
 	req = proto.CloneOf(req)
 	spec := req.Spec.ProtoReflect()
 	for {
-		in, err := Create(ctx, api, req, waiting)
+		in, err := start(req)
 		p := problem.Of(err)
 		name := strings.TrimPrefix(p.GetField(), "spec.")
 		field := spec.Descriptor().Fields().ByJSONName(name)

@@ -10,7 +10,6 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/client"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -47,14 +46,16 @@ func Create(ctx context.Context, api skerryv1connect.InstanceServiceClient, req 
 // Await returns an instance once it has started, or an error with the detail of its failure.
 // It passes the detail to waiting about once a second.
 func Await(ctx context.Context, api skerryv1connect.InstanceServiceClient, in *skerryv1.Instance, waiting func(string)) (*skerryv1.Instance, error) {
-	for seen := time.Now(); in.State == skerryv1.InstanceStarting; {
+	if PatienceOf(ctx).Limit() < retryFor {
+		ctx = WithPatience(ctx, retryFor)
+	}
+	for in.State == skerryv1.InstanceStarting {
 		waiting(cmp.Or(in.Detail, in.State))
-		res, err := api.GetInstance(ctx, connect.NewRequest(&skerryv1.GetInstanceRequest{InstanceId: in.Id, WaitMs: new(uint32(poll.Milliseconds()))}))
-		if err == nil {
-			in, seen = res.Msg.Instance, time.Now()
-		} else if !client.Temporary(err) || time.Since(seen) > retryFor || !pause.For(ctx, poll) {
+		res, err := Call(ctx, api.GetInstance, &skerryv1.GetInstanceRequest{InstanceId: in.Id, WaitMs: new(uint32(poll.Milliseconds()))})
+		if err != nil {
 			return nil, err
 		}
+		in = res.Instance
 	}
 	return in, Started(in)
 }
@@ -86,4 +87,18 @@ func ExpiryLabel(in *skerryv1.Instance) string {
 		return "will be deleted"
 	}
 	return "expires"
+}
+
+// Attempt makes one call for a Queue. A start that has waited does not
+// wait for its boot here, because that would hold up its line.
+func Attempt(ctx context.Context, api skerryv1connect.InstanceServiceClient, req *skerryv1.StartInstanceRequest, waited bool) (*skerryv1.Instance, error) {
+	req.WaitMs = cmp.Or(req.WaitMs, new(uint32(poll.Milliseconds())))
+	if waited {
+		req.WaitMs = new(uint32(0))
+	}
+	res, err := api.StartInstance(ctx, connect.NewRequest(req))
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg.Instance, nil
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"log/slog"
 	"path/filepath"
 
@@ -12,18 +13,42 @@ import (
 )
 
 func e2bCommand(a *app) *cobra.Command {
-	var file, listen string
+	var file, listen, runner, network string
+	w := newWrapper("sandboxes")
 	c := &cobra.Command{
-		Use: "e2b", Short: "Serve the cluster to programs that use E2B's SDKs", Args: cobra.NoArgs,
+		Use: "e2b [-- COMMAND...]", Short: "Serve the cluster to programs that use E2B's SDKs",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.ArgsLenAtDash() == 0 {
+				return nil
+			}
+			return cobra.NoArgs(cmd, args)
+		},
 		Long: "Serve the cluster to programs that use E2B's SDKs. Their API key is a Skerry token.\n" +
-			"The listener needs no token. If it has one, it uses it only to find the sandbox of a signed or public URL.\n" +
+			"With a command, set the SDKs' variables for it, delete its sandboxes when it ends, and exit with its code.\n" +
+			"If it needs a pool, wait for a pilot first.\n" +
+			"Without a command, the listener needs no token. If it has one, it uses it only to find the sandbox of a signed or public URL.\n" +
 			"Variables such as SKERRY_E2B_NETWORK override the file.",
-		Example: "  skerry e2b --config e2b.yaml",
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Example: "  skerry e2b --runner cpu --network mirror -- python3 evaluate.py\n  skerry e2b --config e2b.yaml",
+		RunE: func(cmd *cobra.Command, args []string) error {
 			log := slog.New(slog.NewTextHandler(a.stderr, nil))
-			l, err := a.listenE2B(file, listen, log)
+			cfg, err := e2b.Load(file)
 			if err != nil {
 				return err
+			}
+			if len(args) > 0 {
+				cfg.Listen, cfg.Run = "127.0.0.1:0", w.run
+			}
+			cfg.Listen, cfg.Runner, cfg.Network = cmp.Or(listen, cfg.Listen), cmp.Or(runner, cfg.Runner), cmp.Or(network, cfg.Network)
+			l, err := a.listenE2B(cfg, log)
+			if err != nil {
+				return err
+			}
+			if len(args) > 0 {
+				serving, stop := context.WithCancel(context.WithoutCancel(cmd.Context()))
+				defer stop()
+				go func() { _ = l.Serve(serving) }() // it retries until CleanUp
+				w.runner, w.network, w.variables, w.cleanUp = cfg.Runner, cfg.Network, l.Variables(), l.CleanUp
+				return w.wrap(cmd.Context(), a, args)
 			}
 			go l.WarnIfUnreachable(cmd.Context(), log)
 			_ = a.report(map[string]string{"url": l.URL}, "export E2B_API_URL=%s E2B_SANDBOX_URL=%[1]s\n", l.URL)
@@ -31,7 +56,9 @@ func e2bCommand(a *app) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&file, "config", "", "configuration file, in the format of e2b.yaml")
-	c.Flags().StringVar(&listen, "listen", "", "HOST:PORT to listen on (default: that of the file, or 127.0.0.1:7430)")
+	c.Flags().StringVar(&listen, "listen", "", "HOST:PORT to listen on (default: a free port with a command, otherwise that of the file, or 127.0.0.1:7430)")
+	c.Flags().StringVar(&runner, "runner", "", "runner or pool for the sandboxes (default: that of the file, or any)")
+	c.Flags().StringVar(&network, "network", "", "network policy of sandboxes and builds (default: that of the file, or the runner's)")
 	c.AddCommand(&cobra.Command{
 		Use: "key", Short: "Print your token in the form that older E2B SDKs require", Args: cobra.NoArgs,
 		Example: "  skerry e2b key",
@@ -46,12 +73,8 @@ func e2bCommand(a *app) *cobra.Command {
 	return c
 }
 
-func (a *app) listenE2B(file, listen string, log *slog.Logger) (*e2b.Listener, error) {
-	cfg, err := e2b.Load(file)
-	if err != nil {
-		return nil, err
-	}
-	if cfg.Listen = cmp.Or(listen, cfg.Listen); cfg.SecretFile == "" {
+func (a *app) listenE2B(cfg e2b.Config, log *slog.Logger) (*e2b.Listener, error) {
+	if cfg.Run == "" && cfg.SecretFile == "" {
 		context, err := clientfile.ContextPath(a.config.ContextFile)
 		if err != nil {
 			return nil, err

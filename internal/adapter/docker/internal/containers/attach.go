@@ -18,7 +18,7 @@ import (
 
 // attach follows the current run, or else the next one.
 func attach(b *box, w http.ResponseWriter, r *http.Request) error {
-	ctx, api, now := b.t.ctx, b.t.cfg.API, b.get()
+	ctx, api, now := b.ctx, b.t.cfg.API, b.get()
 	follows, replays := protocol.Bool(r, "stream"), protocol.Bool(r, "logs")
 	out := &streams.Output{Raw: now.Config.Tty, Stdout: protocol.Bool(r, "stdout"), Stderr: protocol.Bool(r, "stderr")}
 	keys, err := streams.ParseKeys(r.URL.Query().Get("detachKeys"), now.Config.Tty)
@@ -47,23 +47,23 @@ func attach(b *box, w http.ResponseWriter, r *http.Request) error {
 	if err == nil && follows {
 		err = followRun(b, now, conn, out, protocol.Bool(r, "stdin"))
 	}
-	out.Fail(cmp.Or(err, out.Incomplete()))
+	out.Fail(cmp.Or(faults{b}.blame(err), out.Incomplete()))
 	return nil
 }
 
 func followRun(b *box, now *record, conn *streams.Conn, out *streams.Output, stdin bool) error {
 	runs, c := now.Runs, now.Config
 	if !now.live() {
-		next, err := b.await(b.t.ctx, func(r *record) bool { return len(r.Runs) > len(runs) || r.ends > now.ends })
+		next, err := b.await(b.ctx, func(r *record) bool { return len(r.Runs) > len(runs) || r.ends > now.ends })
 		if len(next.Runs) == len(runs) {
 			return err
 		}
 		runs, out.Cursor = next.Runs[:len(runs)+1], 0
 	}
-	if _, err := conn.Serve(b.t.ctx, b.t.cfg.API, runs[len(runs)-1], out, stdin && c.OpenStdin, c.StdinOnce && !c.Tty); err != nil {
+	if _, err := conn.Serve(b.ctx, b.t.cfg.API, runs[len(runs)-1], out, stdin && c.OpenStdin, c.StdinOnce && !c.Tty); err != nil {
 		return err
 	}
-	_, err := b.awaitEnd(b.t.ctx, now) // a client may read the exit code next
+	_, err := b.awaitEnd(b.ctx, now) // a client may read the exit code next
 	return err
 }
 
@@ -105,6 +105,11 @@ func logs(b *box, w http.ResponseWriter, r *http.Request) error {
 	if err != nil || !out.Stdout && !out.Stderr {
 		return cmp.Or(err, invalid("Bad parameters: you must choose at least one stream"))
 	}
+	if len(now.Runs) > 0 { // an outage can be waited for, and a loss reported, only before the headers
+		if _, err := streams.End(ctx, api, now.lastRun()); err != nil {
+			return err
+		}
+	}
 	w.Header().Set("Content-Type", streams.MediaType(out.Raw))
 	_, _ = flushing{w}.Write(nil) // the Python SDK streams only a chunked response
 	if err = replay(ctx, api, now, out); err == nil {
@@ -123,7 +128,7 @@ func logs(b *box, w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if err != nil && !errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		out.Fail(err)
+		out.Fail(faults{b}.blame(err))
 		panic(http.ErrAbortHandler)
 	}
 	return nil

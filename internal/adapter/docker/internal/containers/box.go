@@ -17,6 +17,7 @@ import (
 
 	"skerry.internal/internal/adapter/docker/internal/files"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -42,6 +43,8 @@ type record struct {
 	// Requested is set before the first call that may create the Instance.
 	Requested bool
 	Instance  string
+	// Runner is where that last started.
+	Runner string
 	// Held is set while the instance may be waiting for its first copies. Its main process has not started.
 	Held bool
 	// StartKey is set while a call may start the main process. A later listener repeats that call.
@@ -66,6 +69,8 @@ type record struct {
 	Health            *container.Health
 	Address           netip.Addr
 	Ports             network.PortMap
+	// Fault is set if the result of the last run is the cluster's.
+	Fault *instanceio.Fault
 
 	// ends counts exits and failed starts. attached counts the clients that wait for the next run's output.
 	ends, attached int
@@ -75,6 +80,8 @@ type record struct {
 	quickRestarts int
 	// restarting is set during docker restart, which does not remove the container.
 	restarting, removed bool
+	// queued is set while a start waits for capacity, and unreachable while the watcher's calls fail.
+	queued, unreachable bool
 }
 
 func (r *record) live() bool {
@@ -109,8 +116,9 @@ func (r *record) notRunning() error {
 
 // box is one container.
 type box struct {
-	t  *Table
-	id string
+	t   *Table
+	id  string
+	ctx context.Context //nolint:containedctx // the table's, with the container's patience
 	// busy is held while the instance is started, prepared for file calls, or removed. It guards ports.
 	busy  sync.Mutex
 	ports ports
@@ -127,6 +135,7 @@ type box struct {
 
 func newBox(t *Table, r record) (*box, error) {
 	b := &box{t: t, id: r.ID, record: r, changed: make(chan struct{}), abort: func() {}}
+	b.ctx = (&instanceio.Patience{Limit: faults{b}.patience}).Apply(t.ctx)
 	return b, adopt(b)
 }
 
@@ -164,7 +173,7 @@ func (b *box) note(change func(*record)) {
 }
 
 func (b *box) warn(message string, err error) {
-	if b.t.ctx.Err() == nil {
+	if b.ctx.Err() == nil {
 		b.t.cfg.Log.Warn(message, "container", b.get().Name, "err", protocol.Message(err))
 	}
 }

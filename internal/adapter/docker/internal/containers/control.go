@@ -24,11 +24,11 @@ func changed(w http.ResponseWriter, did bool, err error) error {
 	return protocol.Done(w, http.StatusNotModified, err)
 }
 
-func start(b *box, w http.ResponseWriter, _ *http.Request) error {
+func start(b *box, w http.ResponseWriter, req *http.Request) error {
 	if r := b.get(); r.Status == container.StatePaused {
 		return r.notRunning()
 	}
-	started, err := lifecycle{b}.start(container.StateCreated, container.StateExited)
+	started, err := lifecycle{b}.start(forClient(b.ctx, req), container.StateCreated, container.StateExited)
 	return changed(w, started, err)
 }
 
@@ -45,7 +45,7 @@ func stopAsAsked(b *box, r *http.Request) (bool, error) {
 		}
 		req.TimeoutS = stopTimeout(&seconds)
 	}
-	stopped, err := lifecycle{b}.stop(b.t.ctx, req)
+	stopped, err := lifecycle{b}.stop(b.ctx, req)
 	if stopped && err == nil {
 		b.event(events.ActionStop)
 	}
@@ -72,7 +72,7 @@ func restart(b *box, w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	if _, err := (lifecycle{b}).start(container.StateCreated, container.StateExited); err != nil {
+	if _, err := (lifecycle{b}).start(forClient(b.ctx, r), container.StateCreated, container.StateExited); err != nil {
 		return err
 	}
 	b.event(events.ActionRestart)
@@ -87,7 +87,7 @@ func kill(b *box, w http.ResponseWriter, r *http.Request) (err error) {
 		return invalid("invalid signal: %.64s", name)
 	case number == sigkill || !now.live(): // Ctrl-C also ends a docker run that waits for its start
 		var stopped bool
-		if stopped, err = (lifecycle{b}).kill(b.t.ctx); !stopped && err == nil {
+		if stopped, err = (lifecycle{b}).kill(b.ctx); !stopped && err == nil {
 			return now.notRunning()
 		}
 	default: // a repetition would send it twice
@@ -107,7 +107,7 @@ func remove(b *box, w http.ResponseWriter, r *http.Request) error {
 	force, now := protocol.Bool(r, "force"), b.get()
 	// Only a failure that the client can know about is discarded.
 	q := removal{kill: force, discard: force && now.Uncopied != nil, volumes: protocol.Bool(r, "v") || now.HostConfig.AutoRemove}
-	return changed(w, true, q.apply(b.t.ctx, b))
+	return changed(w, true, q.apply(b.ctx, b))
 }
 
 // setPaused serves pause and unpause.
@@ -120,11 +120,11 @@ func setPaused(b *box, w http.ResponseWriter, r *http.Request) (err error) {
 		return now.notRunning()
 	case action == events.ActionPause:
 		state = container.StatePaused
-		_, err = protocol.Call(b.t.ctx, api.PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: now.Instance})
+		_, err = protocol.Call(b.ctx, api.PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: now.Instance})
 	case now.Status != container.StatePaused || now.Ending:
 		return protocol.Errorf(http.StatusConflict, "Container %s is not paused", b.id)
 	default: // the hold keeps one that has just stopped from running again
-		_, err = protocol.Call(b.t.ctx, api.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: now.Instance, HoldMain: true})
+		_, err = protocol.Call(b.ctx, api.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: now.Instance, HoldMain: true})
 	}
 	if err == nil {
 		b.note(func(r *record) { r.Status = state })
@@ -143,39 +143,4 @@ func rename(b *box, w http.ResponseWriter, r *http.Request) error {
 	}
 	b.event(events.ActionRename, "oldName", "/"+before.Name)
 	return changed(w, true, b.save())
-}
-
-// wait sends its headers first, because docker run starts the container only then.
-func wait(b *box, w http.ResponseWriter, r *http.Request) error {
-	before := b.get()
-	condition := container.WaitCondition(cmp.Or(r.URL.Query().Get("condition"), string(container.WaitConditionNotRunning)))
-	done, known := map[container.WaitCondition]func(*record) bool{
-		container.WaitConditionNotRunning: func(r *record) bool {
-			return r.ends > before.ends || !r.live() && r.Status != container.StateRestarting
-		},
-		container.WaitConditionNextExit: func(r *record) bool { return r.ends > before.ends },
-		container.WaitConditionRemoved: func(r *record) bool {
-			return r.removed || r.HostConfig.AutoRemove && r.Uncopied != nil && r.ends > before.ends
-		},
-	}[condition]
-	if !known {
-		return invalid("invalid condition: %.64q; use not-running, next-exit or removed", condition)
-	}
-	if err := repeatCopyBack(b); err != nil && condition == container.WaitConditionNotRunning {
-		return err // docker wait prints no error of a response
-	}
-	send := protocol.Lines(w)
-	end, err := b.await(r.Context(), done)
-	if err != nil {
-		panic(http.ErrAbortHandler)
-	}
-	if end.live() { // it has already restarted
-		end.ExitCode = end.previousCode
-	}
-	response := container.WaitResponse{StatusCode: int64(end.ExitCode)}
-	if end.Error != "" && !end.Started.IsZero() { // the start has reported its own failure
-		response.Error = &container.WaitExitError{Message: end.Error}
-	}
-	_ = send(response) // the client has gone
-	return nil
 }

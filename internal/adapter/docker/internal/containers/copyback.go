@@ -23,7 +23,7 @@ func copyBack(b *box) error {
 	r := b.get()
 	own := cmp.Or(r.Uncopied, &outcome{r.ExitCode, r.Error})
 	cause := copies{b}.finish(own)
-	if err := b.t.ctx.Err(); err != nil {
+	if err := b.ctx.Err(); err != nil {
 		return err
 	}
 	if cause == nil {
@@ -35,6 +35,11 @@ func copyBack(b *box) error {
 		repeatable = nil
 	} else {
 		text += fmt.Sprintf(". The container keeps its files: docker wait %[1]s tries again, and docker cp %[1]s:PATH DIR gets them", r.Name)
+	}
+	fault := faults{b}.behind(cause)
+	faults{b}.report(fault)
+	if repeatable == nil && fault != nil {
+		b.update(func(r *record) { r.Fault = fault })
 	}
 	err := errors.New(text)
 	b.warn("container failed", err)
@@ -63,7 +68,7 @@ func repeatCopyBack(b *box) error {
 
 func (c copies) finish(own *outcome) error {
 	b, i, store := c.b, instance(c), c.b.t.copies
-	ctx, unsaved := b.t.ctx, store.Unsaved(b.id)
+	ctx, unsaved := b.ctx, store.Unsaved(b.id)
 	finish := func() error { return c.transfer(ctx, store.Finish) }
 	if unsaved && store.InLayer(b.id) {
 		if own.Error != "" && own.ExitCode == codeLost {

@@ -18,6 +18,7 @@ import (
 
 	"skerry.internal/internal/adapter/docker/internal/images"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/internal/linux/linuxsignal"
 )
@@ -39,6 +40,10 @@ func (t *Table) create(w http.ResponseWriter, r *http.Request) error {
 		draft.warn("Skerry does not apply the option MacAddress")
 	}
 	if err := draft.complete(r, cmp.Or(q.NetworkingConfig, &network.NetworkingConfig{}).EndpointsConfig); err != nil {
+		if instanceio.IsOutage(err) && !errors.Is(err, context.Canceled) {
+			draft.Name = r.URL.Query().Get("name")
+			t.cfg.Faults.ReportStart(r.Context(), "docker:"+draft.ID, t.labels(&draft.record), instanceio.FaultOfStart(err))
+		}
 		draft.discard(r.Context())
 		return err
 	}

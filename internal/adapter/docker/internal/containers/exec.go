@@ -2,6 +2,7 @@ package containers
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -19,6 +20,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/streams"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -39,6 +41,8 @@ type exec struct {
 	submitted, done chan struct{}
 	execution       string
 	pid, code       int
+	// fault takes the place of the code.
+	fault *instanceio.Fault
 }
 
 func createExec(b *box, w http.ResponseWriter, r *http.Request) error {
@@ -97,9 +101,12 @@ func (e *exec) start(w http.ResponseWriter, r *http.Request) error {
 	if e.started.Swap(true) {
 		return protocol.Errorf(http.StatusConflict, "exec command %s has already run", e.id)
 	}
-	before := e.b.get()
-	refusal := e.submit(before, q)
-	if refusal != nil && (q.Detach || before.Status != container.StateRunning || strings.HasPrefix(r.UserAgent(), "docker-sdk-python")) {
+	before, began := e.b.get(), time.Now()
+	refusal := e.blame(e.submit(before, q))
+	if r.Context().Err() != nil && time.Since(began) > slowStart {
+		faults{e.b}.report(&instanceio.Fault{Cause: ending.Unreachable, Detail: "the client left while its command waited to start"})
+	}
+	if refusal != nil && (q.Detach || before.Status != container.StateRunning || protocol.FromPython(r)) {
 		e.end(codeCannotRun)
 		return refusal
 	}
@@ -135,7 +142,7 @@ func (l lenient) Write(data []byte) (int, error) {
 
 func (e *exec) submit(r *record, q container.ExecStartRequest) error {
 	defer close(e.submitted)
-	ctx, c := e.b.t.ctx, e.config
+	ctx, c := e.b.ctx, e.config
 	if r.Status != container.StateRunning || r.Ending {
 		return r.notRunning()
 	}
@@ -161,11 +168,14 @@ func (e *exec) submit(r *record, q container.ExecStartRequest) error {
 
 // finish returns the exit code, once the output is sent and the bind mounts are copied back. conn is nil if it is detached.
 func (e *exec) finish(before *record, conn *streams.Conn, out *streams.Output) int {
-	ctx := e.b.t.ctx
+	ctx := e.b.ctx
 	ended, err := conn.Serve(ctx, e.b.t.cfg.API, e.execution, out, conn != nil && e.config.AttachStdin, !e.config.Tty)
 	code := codeLost
 	if err == nil {
 		e.pid = int(ended.Pid)
+		err = faults{e.b}.ofExec(before, ended)
+	}
+	if err == nil {
 		code, err = report(ended.Verdict, e.config.Cmd[0], out)
 	}
 	if err == nil {
@@ -175,6 +185,7 @@ func (e *exec) finish(before *record, conn *streams.Conn, out *streams.Output) i
 		err = cmp.Or(err, out.Incomplete())
 	}
 	if err != nil {
+		err = e.blame(err)
 		e.b.warn("exec failed", err)
 		out.Fail(err)
 		return cmp.Or(code, codeLost)
@@ -182,9 +193,16 @@ func (e *exec) finish(before *record, conn *streams.Conn, out *streams.Output) i
 	return code
 }
 
+// blame also keeps a fault for inspect.
+func (e *exec) blame(err error) error {
+	err = faults{e.b}.blame(err)
+	e.fault, _ = errors.AsType[*instanceio.Fault](err)
+	return err
+}
+
 // copyBack leaves the work to the container's end, if that has come, and waits out a pause.
 func (e *exec) copyBack(before *record) error {
-	for ctx := e.b.t.ctx; ; {
+	for ctx := e.b.ctx; ; {
 		err := copies{e.b}.pull(ctx)
 		if now := e.b.get(); err != nil && now.ends > before.ends && now.Error == "" {
 			return nil
@@ -218,6 +236,9 @@ func (e *exec) inspect(w http.ResponseWriter, r *http.Request) error {
 		ProcessConfig: &container.ExecProcessConfig{Tty: c.Tty, Entrypoint: c.Cmd[0], Arguments: c.Cmd[1:], Privileged: new(false), User: c.User}}
 	select {
 	case <-e.done:
+		if e.fault != nil {
+			return e.fault
+		}
 		state.ExitCode, state.Pid = &e.code, e.pid
 	default:
 		state.Running = e.started.Load()

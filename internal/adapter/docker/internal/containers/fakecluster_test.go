@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/linuxsignal"
 	"skerry.internal/proto/problem"
 	v1 "skerry.internal/proto/skerry/v1"
@@ -28,10 +29,13 @@ type fakeCluster struct {
 	changed    chan struct{}
 	instances  []*fakeInstance
 	executions []*fakeExecution
+	runners    []*v1.Runner
 	// down fails every call, and full fails starts.
 	down, full bool
 	// loseResponses lets calls take effect, and then fails them.
 	loseResponses bool
+	// reported has the causes of the listener's reports.
+	reported []string
 }
 
 type fakeInstance struct {
@@ -67,6 +71,10 @@ func (c *fakeCluster) handler() http.Handler {
 	serveCall(mux, c, rpc.ExecutionServiceRunCommandProcedure, c.runCommand)
 	serveCall(mux, c, rpc.ExecutionServiceGetExecutionProcedure, c.getExecution)
 	serveCall(mux, c, rpc.ExecutionServiceReadExecutionLogsProcedure, c.readLogs)
+	serveCall(mux, c, rpc.InstanceHistoryServiceReportInstanceFaultProcedure, c.report)
+	serveCall(mux, c, rpc.RunnerServiceListRunnersProcedure, func(context.Context, *v1.ListRunnersRequest) (*v1.ListRunnersResponse, error) {
+		return &v1.ListRunnersResponse{Runners: c.runners}, nil
+	})
 	const follow = rpc.ExecutionServiceFollowExecutionLogsProcedure
 	mux.Handle(follow, connect.NewServerStreamHandler(follow, c.followLogs))
 	return mux
@@ -117,6 +125,11 @@ func (c *fakeCluster) await(ctx context.Context, limit time.Duration, done func(
 	}
 }
 
+func (c *fakeCluster) report(_ context.Context, q *v1.ReportInstanceFaultRequest) (*v1.ReportInstanceFaultResponse, error) {
+	c.reported = append(c.reported, q.Cause)
+	return &v1.ReportInstanceFaultResponse{}, nil
+}
+
 func listImages(_ context.Context, q *v1.ListImagesRequest) (*v1.ListImagesResponse, error) {
 	if q.Image != "app:latest" {
 		return &v1.ListImagesResponse{}, nil
@@ -154,7 +167,7 @@ func (c *fakeCluster) start(_ context.Context, q *v1.StartInstanceRequest) (*v1.
 	if c.full {
 		return nil, problem.Limit("instances", "0", "try again").Retry()
 	}
-	in := &fakeInstance{Instance: &v1.Instance{Id: fmt.Sprint("in_", len(c.instances)), Spec: q.Spec, IdempotencyKey: q.IdempotencyKey}}
+	in := &fakeInstance{Instance: &v1.Instance{Id: fmt.Sprint("in_", len(c.instances)), Runner: "node", Spec: q.Spec, IdempotencyKey: q.IdempotencyKey}}
 	c.instances = append(c.instances, in)
 	c.boot(in)
 	return &v1.StartInstanceResponse{Instance: in.Instance}, nil
@@ -164,11 +177,12 @@ func (c *fakeCluster) boot(in *fakeInstance) {
 	in.main = c.spawn(in, in.Spec.Main.Entrypoint, nil)
 	in.State, in.MainExecution, in.Started = v1.InstanceRunning, in.main.Id, timestamppb.Now()
 	in.ExitCode, in.Stopped, in.OomKilled = nil, nil, false
+	in.EndOwner, in.EndCause = "", ""
 	if in.Spec.HealthCheck != nil {
 		in.Health = &v1.InstanceHealth{State: "starting"}
 	}
 	in.timeout = time.AfterFunc(seconds(in.Spec.TimeoutS), func() {
-		c.locked(func() { c.end(in.main, cutOff("its timeout passed")) })
+		c.locked(func() { c.end(in.main, ending.Mark(cutOff("its timeout passed"), ending.Timeout)) })
 	})
 	if in.main.argv[0] == "missing" {
 		c.end(in.main, &v1.Verdict{Kind: v1.VerdictStartFailed, ExitCode: new(int32(127))})
@@ -262,7 +276,7 @@ func exited(code int32) *v1.Verdict { return &v1.Verdict{Kind: v1.VerdictExited,
 func signaled(name string) *v1.Verdict { return &v1.Verdict{Kind: v1.VerdictSignaled, Signal: name} }
 
 func cutOff(why string) *v1.Verdict {
-	return &v1.Verdict{Kind: v1.VerdictCancelled, Signal: "SIGKILL", Detail: why}
+	return &v1.Verdict{Kind: v1.VerdictCancelled, Signal: "SIGKILL", Detail: why, Reason: problem.InstanceNotRunning}
 }
 
 func (c *fakeCluster) spawn(in *fakeInstance, argv []string, options *v1.RunOptions) *fakeExecution {
@@ -285,6 +299,7 @@ func (c *fakeCluster) end(x *fakeExecution, v *v1.Verdict) {
 	in.timeout.Stop()
 	in.State, in.Stopped, in.Detail, in.OomKilled = v1.InstanceStopped, timestamppb.Now(), v.Detail, v.Kind == v1.VerdictOOMKilled
 	in.ExitCode = cmp.Or(v.ExitCode, new(int32(128+linuxsignal.Number(v.Signal))))
+	in.EndOwner, in.EndCause = ending.OfVerdict(v)
 	for _, other := range c.executions {
 		if other.in == in {
 			c.end(other, cutOff("the instance stopped"))
@@ -326,11 +341,16 @@ func (c *fakeCluster) readLogs(_ context.Context, q *v1.ReadExecutionLogsRequest
 
 func (c *fakeCluster) followLogs(ctx context.Context, q *connect.Request[v1.FollowExecutionLogsRequest], out *connect.ServerStream[v1.FollowExecutionLogsResponse]) error {
 	for page := (&v1.FollowExecutionLogsResponse{NextCursor: q.Msg.Cursor}); !page.End && ctx.Err() == nil; {
+		down := false
 		c.locked(func() {
 			x := c.execution(q.Msg.ExecutionId)
-			c.await(ctx, time.Hour, func() bool { return x.Verdict != nil || x.size > page.NextCursor })
+			c.await(ctx, time.Hour, func() bool { return c.down || x.Verdict != nil || x.size > page.NextCursor })
+			down = c.down
 			page = &v1.FollowExecutionLogsResponse{Records: x.logFrom(page.NextCursor), NextCursor: x.size, End: x.Verdict != nil, Execution: proto.CloneOf(x.Execution)}
 		})
+		if down {
+			return problem.Connect(errUnreachable)
+		}
 		if err := out.Send(page); err != nil {
 			return err
 		}

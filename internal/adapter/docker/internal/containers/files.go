@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"io"
 	"net/http"
 
 	"github.com/moby/moby/api/types/container"
@@ -8,19 +9,29 @@ import (
 
 	"skerry.internal/internal/adapter/docker/internal/files"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/proto/problem"
 )
 
 // archive serves docker cp, in any state but paused.
 func archive(b *box, w http.ResponseWriter, r *http.Request) error {
 	i, upload := instance{b}, r.Method == http.MethodPut
+	body, err := instanceio.NewSpool(r.Body) // first, because a client that cannot send gives up
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	transfer := func(content io.Reader) error {
+		r.Body = io.NopCloser(content)
+		return files.ServeArchive(w, r, i.files())
+	}
 	serve := func() error {
 		if now := b.get(); now.live() && !now.Ending {
 			if err := (copies{b}).push(r.Context()); err != nil {
 				return err
 			}
 		}
-		if err := files.ServeArchive(w, r, i.files()); err != nil || !upload {
+		if err := body.Send(r.Context(), transfer); err != nil || !upload {
 			return err
 		}
 		if err := (copies{b}).pull(r.Context()); err != nil && !hasEnded(err) {
@@ -50,7 +61,7 @@ func archive(b *box, w http.ResponseWriter, r *http.Request) error {
 	case now.live():
 		return serve()
 	}
-	return i.whileHeld(serve)
+	return i.whileHeld(r, serve)
 }
 
 func commit(b *box, w http.ResponseWriter, r *http.Request) error {
@@ -60,7 +71,11 @@ func commit(b *box, w http.ResponseWriter, r *http.Request) error {
 	case now.removed:
 		return missing(b.id)
 	case now.Instance == "":
-		if err := (instance{b}).whileHeld(func() error { return nil }); err != nil {
+		if err := (instance{b}).whileHeld(r, func() error { return nil }); err != nil {
+			return err
+		}
+	case !now.live() && !b.t.copies.InLayer(b.id):
+		if err := (instance{b}).restore(forClient(b.ctx, r)); err != nil {
 			return err
 		}
 	case b.t.copies.InLayer(b.id):

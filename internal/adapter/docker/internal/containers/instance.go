@@ -3,6 +3,7 @@ package containers
 import (
 	"context"
 	"errors"
+	"net/http"
 	"os"
 	"time"
 
@@ -67,6 +68,10 @@ func (i instance) boot(ctx context.Context, why purpose) (*skerryv1.Instance, er
 		if !i.b.get().Held {
 			return i.settle(ctx, in)
 		}
+	} else if len(i.b.get().Binds) > 0 { // its copies are filled before it resumes
+		if err := i.restore(ctx); err != nil {
+			return nil, err
+		}
 	}
 	if err := copies(i).fill(ctx, why); err != nil {
 		return nil, err
@@ -102,23 +107,19 @@ func (i instance) wake(ctx context.Context, why purpose) (*skerryv1.Instance, er
 
 // send repeats a call while the runners are full.
 func (i instance) send(ctx context.Context, call bootCall) (in *skerryv1.Instance, err error) {
-	for lookups := 0; ; {
-		in, err = instanceio.Retry(ctx, func(first bool) (*skerryv1.Instance, error) { return call(ctx, first) })
-		p := problem.Of(err)
-		if p.GetField() == "spec.image" && lookups < maxLookups && i.imageReturns(ctx) {
-			lookups++
-			continue
-		}
-		if p.GetReason() != problem.LimitExceeded || !p.GetRetryable() || !pause.For(ctx, retryPause) {
+	for lookups := 0; ; lookups++ {
+		err = i.queue(ctx, call.line, func(waited bool) (err error) {
+			in, err = call.attempt(ctx, waited)
+			return err
+		})
+		if problem.Of(err).GetField() != "spec.image" || lookups == maxLookups || !i.imageReturns(ctx) {
 			break
 		}
-		i.b.t.cfg.Warn("containers are waiting for capacity: " + protocol.Message(err))
 	}
-	if err != nil {
-		return nil, err
+	if in != nil {
+		i.b.update(func(r *record) { r.Instance, r.Runner = in.Id, in.Runner })
 	}
-	i.b.update(func(r *record) { r.Instance = in.Id })
-	return in, nil
+	return in, err
 }
 
 const maxLookups = 5
@@ -129,7 +130,11 @@ func (i instance) imageReturns(ctx context.Context) bool {
 	return err == nil && pause.For(ctx, retryPause/4)
 }
 
-type bootCall func(ctx context.Context, first bool) (*skerryv1.Instance, error)
+// bootCall creates or resumes an instance. line is its place in the table's queue.
+type bootCall struct {
+	line    string
+	attempt func(ctx context.Context, waited bool) (*skerryv1.Instance, error)
+}
 
 func (i instance) resume(id string, why purpose) bootCall {
 	req := &skerryv1.ResumeInstanceRequest{InstanceId: id, HoldMain: why == beforeMain, FilesOnly: why == forFiles,
@@ -137,34 +142,36 @@ func (i instance) resume(id string, why purpose) bootCall {
 	if why == forMain {
 		req.IdempotencyKey = i.b.get().StartKey
 	}
-	return func(ctx context.Context, _ bool) (*skerryv1.Instance, error) {
+	return bootCall{id, func(ctx context.Context, _ bool) (*skerryv1.Instance, error) {
 		res, err := i.api().ResumeInstance(ctx, connect.NewRequest(req))
 		if err != nil {
 			return nil, err
 		}
 		return res.Msg.Instance, nil
-	}
+	}}
 }
 
 func (i instance) create(ctx context.Context, holdMain bool) (bootCall, error) {
 	r, cfg := i.b.get(), i.b.t.cfg
 	spec, err := i.b.t.spec(r)
 	if err != nil {
-		return nil, err
+		return bootCall{}, err
 	}
 	req := &skerryv1.StartInstanceRequest{Spec: spec, Runner: cfg.Runner, IdempotencyKey: i.key(), FirstUse: !r.Requested, Npu: r.Chips, HoldMain: holdMain}
 	if err := copies(i).addTo(req); err != nil {
-		return nil, err
+		return bootCall{}, err
 	}
 	if err := i.b.t.placeGroup(ctx, req); err != nil {
-		return nil, err
+		return bootCall{}, err
 	}
 	i.b.update(func(r *record) { r.Requested = true })
-	return func(ctx context.Context, first bool) (*skerryv1.Instance, error) {
-		req.FirstUse = req.FirstUse && first
-		warn := func(text string) { cfg.Warn(text) }
-		return newerOptions.Create(ctx, i.api(), req, warn, warn)
-	}, i.b.save()
+	return bootCall{instanceio.LineOf(req), func(ctx context.Context, waited bool) (*skerryv1.Instance, error) {
+		in, err := newerOptions.Try(req, func(text string) { cfg.Warn(text) }, func(req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
+			return instanceio.Attempt(ctx, i.api(), req, waited)
+		})
+		req.FirstUse = req.FirstUse && instanceio.LacksCapacity(err) // no runner has it
+		return in, err
+	}}, i.b.save()
 }
 
 // settle waits while the instance is starting.
@@ -203,7 +210,7 @@ func (i instance) holdFor(ctx context.Context, why purpose, work func() error) (
 
 // halt stops an instance that is not a running container. One that never ran is deleted, so that a later start tries again.
 func (i instance) halt() {
-	ctx := i.b.t.ctx
+	ctx := i.b.ctx
 	id, err := i.id(ctx)
 	if id != "" {
 		var res *skerryv1.StopInstanceResponse
@@ -218,9 +225,9 @@ func (i instance) halt() {
 }
 
 // whileHeld serves file calls for a container that does not run.
-func (i instance) whileHeld(use func() error) error {
+func (i instance) whileHeld(r *http.Request, use func() error) error {
 	defer i.rest()
-	if err := mustRun(i.boot(i.b.t.ctx, forFiles)); err != nil {
+	if err := mustRun(i.boot(forClient(i.b.ctx, r), forFiles)); err != nil {
 		return err
 	}
 	return use()

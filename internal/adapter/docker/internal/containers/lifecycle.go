@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -16,6 +17,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/hostmounts"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/retry"
 	"skerry.internal/internal/linux/linuxsignal"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -32,8 +34,9 @@ const stableRun = 10 * time.Second
 // lifecycle changes a container's state.
 type lifecycle struct{ b *box }
 
-// start does nothing unless the container is in one of the states. It continues if its client leaves.
-func (l lifecycle) start(from ...container.ContainerState) (started bool, err error) {
+// start does nothing unless the container is in one of the states. It continues if its client leaves,
+// unless it has had to wait.
+func (l lifecycle) start(ctx context.Context, from ...container.ContainerState) (started bool, err error) {
 	b := l.b
 	b.busy.Lock()
 	defer b.busy.Unlock()
@@ -44,7 +47,7 @@ func (l lifecycle) start(from ...container.ContainerState) (started bool, err er
 	if !slices.Contains(from, r.Status) {
 		return false, nil
 	}
-	ctx, cancel := context.WithCancel(b.t.ctx)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	b.update(func(r *record) {
 		b.abort, r.Stopping, r.Signaled = cancel, false, false
@@ -52,7 +55,12 @@ func (l lifecycle) start(from ...container.ContainerState) (started bool, err er
 			r.Restarts, r.quickRestarts = 0, 0
 		}
 	})
-	err = l.conclude(l.launch(ctx, r))
+	began := time.Now()
+	in, err := l.launch(ctx, r)
+	if took := time.Since(began); err == nil && took > slowStart && clientOf(ctx).Err() != nil {
+		err = &instanceio.Fault{Cause: ending.NoCapacity, Detail: fmt.Sprintf("the client left during a start that took %v", took.Round(time.Second))}
+	}
+	err = l.conclude(in, err)
 	return err == nil, err
 }
 
@@ -62,8 +70,12 @@ func (l lifecycle) conclude(in *skerryv1.Instance, err error) error {
 		err = l.checkMainRan(in)
 	}
 	if err != nil {
+		if fault := instanceio.FaultOfRun(in); fault != nil {
+			err = fault
+		}
+		err = faults(l).blame(err) // before a failed instance is deleted
 		l.failed(in, err)
-		return err
+		return protocol.Final(err)
 	}
 	l.began(in)
 	return nil
@@ -105,7 +117,7 @@ func (l lifecycle) checkMainRan(in *skerryv1.Instance) error {
 	if code := in.GetExitCode(); code < 126 || code > codeNotStarted {
 		return nil
 	}
-	res, err := protocol.Call(l.b.t.ctx, l.b.t.cfg.API.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: in.MainExecution})
+	res, err := protocol.Call(l.b.ctx, l.b.t.cfg.API.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: in.MainExecution})
 	if v := res.GetExecution().GetVerdict(); v.GetKind() == skerryv1.VerdictStartFailed {
 		return invalid("%s", startFailure(v))
 	}
@@ -115,7 +127,7 @@ func (l lifecycle) checkMainRan(in *skerryv1.Instance) error {
 func (l lifecycle) failed(in *skerryv1.Instance, cause error) {
 	b := l.b
 	b.ports.close()
-	if b.t.ctx.Err() != nil {
+	if b.ctx.Err() != nil {
 		return // the next listener finds out
 	}
 	instance{b}.halt()
@@ -140,13 +152,13 @@ func (l lifecycle) began(in *skerryv1.Instance) {
 	l.b.note(func(r *record) {
 		r.StartKey = ""
 		r.Runs, r.Status, r.Started = append(r.Runs, in.MainExecution), container.StateRunning, in.Started.AsTime()
-		r.previousCode, r.Uncopied = r.ExitCode, nil
+		r.previousCode, r.Uncopied, r.Fault, r.unreachable = r.ExitCode, nil, nil, false
 		r.ExitCode, r.OOMKilled, r.Error, r.Health = 0, false, "", healthOf(in.Health)
 		r.Address, _ = netip.ParseAddr(in.Address) // only a member has one
 	})
 	l.b.networkEvents(events.ActionConnect)
 	l.b.event(events.ActionStart)
-	l.b.ports.serve(l.b.t.ctx, l.b.t.cfg.Cluster, in.Id)
+	l.b.ports.serve(l.b.ctx, l.b.t.cfg.Cluster, in.Id)
 	go watcher(l).run(in)
 }
 
@@ -174,7 +186,7 @@ func (l lifecycle) recover() {
 
 // recoverStart adopts a run that was not recorded, so that it is not started again.
 func (l lifecycle) recoverStart(r *record) error {
-	i, ctx := instance(l), l.b.t.ctx
+	i, ctx := instance(l), l.b.ctx
 	id, err := i.id(ctx)
 	if id == "" {
 		return err
@@ -210,7 +222,7 @@ func (l lifecycle) finish() {
 	hostPaths(l).refresh()
 	if r := b.get(); !r.removed && len(r.Binds) > 0 {
 		_ = copyBack(b) // the record has the failure
-		if b.t.ctx.Err() != nil {
+		if b.ctx.Err() != nil {
 			return
 		}
 	}
@@ -251,7 +263,7 @@ func (l lifecycle) afterEnd() {
 	}
 	delay := restartBackoff.Delay(max(r.quickRestarts, 1)) // a new listener has counted none
 	time.AfterFunc(delay, func() {
-		if _, err := l.start(container.StateRestarting); err != nil && !l.b.get().removed {
+		if _, err := l.start(l.b.ctx, container.StateRestarting); err != nil && !l.b.get().removed {
 			l.b.warn("container not restarted", err)
 		}
 	})
@@ -262,11 +274,11 @@ func (l lifecycle) autoRemove() {
 	if r := l.b.get(); !r.HostConfig.AutoRemove || r.restarting || r.Uncopied != nil {
 		return
 	}
-	if err := instance(l).delete(l.b.t.ctx); err != nil {
+	if err := instance(l).delete(l.b.ctx); err != nil {
 		l.b.warn("instance not deleted; its runner will do that later", err)
 	}
-	if l.b.t.ctx.Err() == nil {
-		removeAnonymous(l.b.t.ctx, l.b)
+	if l.b.ctx.Err() == nil {
+		removeAnonymous(l.b.ctx, l.b)
 		l.forget()
 	}
 }

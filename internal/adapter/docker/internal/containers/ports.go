@@ -126,6 +126,6 @@ func (l lifecycle) reopenPorts(during *record) error {
 		return err
 	}
 	b.ports = open
-	open.serve(b.t.ctx, b.t.cfg.Cluster, during.Instance)
+	open.serve(b.ctx, b.t.cfg.Cluster, during.Instance)
 	return nil
 }

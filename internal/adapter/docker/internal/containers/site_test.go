@@ -24,6 +24,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/images"
 	"skerry.internal/internal/adapter/docker/internal/networks"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	v1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -73,7 +74,7 @@ func (p pipes) dial(context.Context, string, string) (net.Conn, error) {
 
 func serveInMemory(ctx context.Context, h http.Handler) *http.Client {
 	p := pipes{make(chan net.Conn), make(chan struct{})}
-	server := &http.Server{Handler: h}
+	server := &http.Server{Handler: protocol.KeepAlive(h), ConnContext: protocol.WithConn}
 	go server.Serve(p)
 	context.AfterFunc(ctx, func() { server.Close() })
 	return &http.Client{Transport: &http.Transport{DialContext: p.dial}}
@@ -86,13 +87,16 @@ type site struct {
 	cluster *fakeCluster
 	api     *client.Client
 	dir     string
-	docker  *http.Client
-	cancel  context.CancelFunc
+	lease   time.Duration
+	// userAgent is that of later requests.
+	userAgent string
+	docker    *http.Client
+	cancel    context.CancelFunc
 }
 
 func inSite(t *testing.T, test func(*site)) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &site{t: t, cluster: &fakeCluster{changed: make(chan struct{})}, dir: t.TempDir()}
+		s := &site{t: t, cluster: &fakeCluster{changed: make(chan struct{}), runners: []*v1.Runner{{Name: "node"}}}, lease: testLease, dir: t.TempDir()}
 		var err error
 		s.api, err = client.New(client.Config{Endpoint: pipeURL, Token: "token"})
 		s.must(err)
@@ -100,6 +104,8 @@ func inSite(t *testing.T, test func(*site)) {
 		s.api.Images = rpc.NewImageServiceClient(conn, pipeURL, plain)
 		s.api.Instances = rpc.NewInstanceServiceClient(conn, pipeURL, plain)
 		s.api.Executions = rpc.NewExecutionServiceClient(conn, pipeURL, plain)
+		s.api.History = rpc.NewInstanceHistoryServiceClient(conn, pipeURL, plain)
+		s.api.Runners = rpc.NewRunnerServiceClient(conn, pipeURL, plain)
 		s.listen()
 		defer s.closeListener()
 		test(s)
@@ -116,9 +122,10 @@ func (s *site) listen() {
 	s.cancel = cancel
 	table := &Table{}
 	cluster := &protocol.Cluster{API: s.api, Network: "mirror", Events: &protocol.Events{}, Log: slog.New(slog.NewTextHandler(s.t.Output(), nil))}
+	cluster.Faults = instanceio.NewReporter(ctx, s.api.History, cluster.Log)
 	nets, err := networks.Open(cluster, filepath.Join(s.dir, "networks"), table.Members)
 	s.must(err)
-	s.must(table.Open(ctx, Config{Cluster: cluster, Dir: filepath.Join(s.dir, "containers"), Lease: testLease,
+	s.must(table.Open(ctx, Config{Cluster: cluster, Dir: filepath.Join(s.dir, "containers"), Lease: s.lease,
 		Images: images.New(cluster, table.ImageUsers), Networks: nets, Binds: &hostmounts.Policy{}}))
 	mux := http.NewServeMux()
 	mux.Handle("GET /events", protocol.Handler(cluster.Events.Serve))
@@ -164,9 +171,14 @@ type response struct {
 
 // send does not wait for the response. In a route, @ stands for the container's path.
 func (s *site) send(route, body string) <-chan response {
+	return s.sendUntil(s.t.Context(), route, body)
+}
+
+func (s *site) sendUntil(ctx context.Context, route, body string) <-chan response {
 	method, path, _ := strings.Cut(strings.Replace(route, "@", "/containers/box", 1), " ")
-	req, err := http.NewRequestWithContext(s.t.Context(), method, pipeURL+path, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, pipeURL+path, strings.NewReader(body))
 	s.must(err)
+	req.Header.Set("User-Agent", s.userAgent)
 	done, docker := make(chan response, 1), s.docker
 	go func() {
 		res, err := docker.Do(req)

@@ -4,14 +4,18 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/moby/moby/api/types/container"
 
 	"skerry.internal/internal/adapter/docker/internal/hostmounts"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -19,7 +23,7 @@ import (
 // spec describes a container's instance.
 func (t *Table) spec(r *record) (*skerryv1.InstanceSpec, error) {
 	c, h := r.Config, r.HostConfig
-	s := &skerryv1.InstanceSpec{Image: r.ImageID, Labels: merged(t.cfg.Labels, map[string]string{"docker.id": r.ID, "docker.name": r.Name}),
+	s := &skerryv1.InstanceSpec{Image: r.ImageID, Labels: t.labels(r),
 		TimeoutS: uint32(t.cfg.Lease.Seconds()), OnTimeout: t.cfg.OnTimeout, Env: r.Env, User: c.User, Workdir: path.Join("/", c.WorkingDir),
 		Cpus: float64(h.NanoCPUs) / 1e9, Memory: size(h.Memory), Shm: size(h.ShmSize), Mounts: r.Mounted, HealthCheck: healthCheck(c.Healthcheck),
 		Main: &skerryv1.MainProcess{Entrypoint: r.argv(), StopSignal: c.StopSignal, StopTimeoutS: stopTimeout(c.StopTimeout),
@@ -40,6 +44,18 @@ func (t *Table) spec(r *record) (*skerryv1.InstanceSpec, error) {
 		}
 	}
 	return s, t.addNetwork(s, r)
+}
+
+// labels leaves out those of the container that a listener would take for its own.
+func (t *Table) labels(r *record) map[string]string {
+	own := merged(t.cfg.InstanceLabels(), map[string]string{"docker.id": r.ID, "docker.name": r.Name, ending.LabelName: r.Name})
+	own = instanceio.FitLabels(own, map[string]string{ending.LabelImage: r.Config.Image})
+	theirs := maps.Clone(r.Config.Labels)
+	maps.DeleteFunc(theirs, func(key, _ string) bool {
+		prefix, _, _ := strings.Cut(key, ".")
+		return prefix == "skerry" || prefix == "e2b"
+	})
+	return instanceio.FitLabels(own, theirs)
 }
 
 func (t *Table) addNetwork(s *skerryv1.InstanceSpec, r *record) (err error) {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -23,6 +24,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/records"
 	"skerry.internal/internal/adapter/docker/internal/volumes"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/base/lazyre"
 )
 
@@ -41,9 +43,13 @@ type Config struct {
 
 // Table has a listener's containers. It is safe for concurrent use after Open.
 type Table struct {
-	cfg    Config
-	copies *files.Store
-	ctx    context.Context //nolint:containedctx // the listener's lifetime, which starts and execs have too
+	cfg     Config
+	copies  *files.Store
+	starts  instanceio.Queue
+	waitLog everyMinute
+	// closing replaces the containers' patience once RemoveAll has begun.
+	closing atomic.Pointer[instanceio.Patience]
+	ctx     context.Context //nolint:containedctx // the listener's lifetime, which starts and execs have too
 
 	mu    sync.Mutex
 	byID  map[string]*box
@@ -89,7 +95,8 @@ func (t *Table) Routes() protocol.Routes {
 			if err != nil {
 				return err
 			}
-			return handle(b, w, r)
+			protocol.KeepAliveWhile(r, func() bool { return !b.get().queued })
+			return faults{b}.serve(w, r, handle)
 		}
 	}
 	return routes
@@ -188,6 +195,7 @@ func (t *Table) Members(id string) map[string]network.EndpointResource {
 
 // RemoveAll kills and removes all containers, except those whose bind mounts cannot be copied back.
 func (t *Table) RemoveAll(ctx context.Context) error {
+	t.closing.Store(instanceio.PatienceOf(ctx))
 	all := t.where(everyRecord)
 	errs := make([]error, len(all))
 	var removals sync.WaitGroup

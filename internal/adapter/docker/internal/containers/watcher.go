@@ -3,7 +3,6 @@ package containers
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
@@ -28,12 +28,16 @@ type watcher struct{ b *box }
 
 func (w watcher) run(in *skerryv1.Instance) {
 	b := w.b
-	in, err := w.awaitStop(in)
-	if b.t.ctx.Err() != nil {
-		return
+	in, lapsed, err := w.awaitStop(in)
+	if lapsed && (isGone(err) || in.GetEndCause() == ending.Timeout) {
+		err = &instanceio.Fault{Cause: ending.Unreachable, Detail: "its --lease ran out while the listener could not renew it"}
 	}
-	if err == nil && !b.get().Stopping && w.wasCutOff(in) {
-		err = errors.New("its instance was stopped: " + in.Detail)
+	if err == nil {
+		err = w.checkEnd(in)
+	}
+	err = faults(w).blame(err)
+	if b.ctx.Err() != nil {
+		return
 	}
 	if err != nil {
 		b.warn("container ended", err)
@@ -46,23 +50,40 @@ func (w watcher) run(in *skerryv1.Instance) {
 		if err != nil {
 			r.ExitCode, r.Error = cmp.Or(r.ExitCode, codeLost), protocol.Message(err)
 		}
+		if errors.As(err, &r.Fault) && r.Fault.Cause == ending.HostMemory {
+			r.OOMKilled = true
+		}
 	})
 	lifecycle(w).finish()
 }
 
-// wasCutOff reports whether something other than its main process ended an instance.
-func (w watcher) wasCutOff(in *skerryv1.Instance) bool {
-	if in.ExitCode != nil && *in.ExitCode == 0 {
-		return false
+// checkEnd returns an error if the cluster has hit an instance, or if neither its main process nor a client has ended it.
+func (w watcher) checkEnd(in *skerryv1.Instance) error {
+	if fault := instanceio.FaultOfRun(in); fault != nil {
+		return fault
 	}
-	res, _ := protocol.Call(w.b.t.ctx, w.b.t.cfg.API.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: in.MainExecution})
-	return !slices.Contains([]string{skerryv1.VerdictExited, skerryv1.VerdictSignaled, skerryv1.VerdictOOMKilled}, res.GetExecution().GetVerdict().GetKind())
+	// Fault has only the first one, which may be an earlier run's.
+	if w.b.get().Stopping || in.ExitCode != nil && *in.ExitCode == 0 && in.Fault == nil {
+		return nil
+	}
+	res, err := protocol.Call(w.b.ctx, w.b.t.cfg.API.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: in.MainExecution})
+	v := res.GetExecution().GetVerdict()
+	switch fault := instanceio.FaultOfVerdict(v); {
+	case fault != nil:
+		return fault
+	case instanceio.IsOutage(err):
+		return err
+	case slices.Contains([]string{skerryv1.VerdictExited, skerryv1.VerdictSignaled, skerryv1.VerdictOOMKilled}, v.GetKind()):
+		return nil
+	}
+	return errors.New("its instance was stopped: " + in.Detail)
 }
 
 // awaitStop gives up on an unreachable instance when its lease has ended.
-func (w watcher) awaitStop(in *skerryv1.Instance) (*skerryv1.Instance, error) {
-	ctx, cfg := w.b.t.ctx, w.b.t.cfg
-	seen, renewed := time.Now(), time.Time{}
+// lapsed says that an outage may have kept the lease from being renewed.
+func (w watcher) awaitStop(in *skerryv1.Instance) (_ *skerryv1.Instance, lapsed bool, _ error) {
+	ctx, cfg := w.b.ctx, w.b.t.cfg
+	seen, renewed, missed := time.Now(), time.Time{}, time.Time{}
 	if in.State != "" { // it has just started
 		renewed = seen
 	}
@@ -71,22 +92,35 @@ func (w watcher) awaitStop(in *skerryv1.Instance) (*skerryv1.Instance, error) {
 			renewed = time.Now()
 		}
 		next, err := w.poll(in)
+		if w.noteContact(err) {
+			missed = time.Now()
+		}
+		lapsed = missed.After(renewed)
 		switch {
 		case err == nil:
 			in, seen = next, time.Now()
 			w.noteHealth(healthOf(in.Health), instanceio.Started(in) == nil)
 		case isGone(err), !client.Temporary(err) && problem.Of(err) != nil && connect.CodeOf(err) != connect.CodeInternal:
-			return nil, err
+			return nil, lapsed && time.Since(renewed) > cfg.Lease*3/4, err
 		case time.Since(seen) > cfg.Lease || !pause.For(ctx, retryPause/4):
-			return nil, fmt.Errorf("its instance was unreachable for the whole --lease: %w", err)
+			return nil, true, &instanceio.Fault{Cause: ending.Unreachable, Detail: "its instance was unreachable for the whole --lease: " + protocol.Message(err)}
 		}
 	}
-	return in, nil
+	return in, lapsed, nil
+}
+
+// noteContact takes the result of a poll.
+func (w watcher) noteContact(err error) (unreachable bool) {
+	unreachable = instanceio.IsOutage(err)
+	if unreachable != w.b.get().unreachable {
+		w.b.update(func(r *record) { r.unreachable = unreachable })
+	}
+	return unreachable
 }
 
 func (w watcher) renew(id string) bool {
 	cfg := w.b.t.cfg
-	_, err := cfg.API.Instances.UpdateInstance(w.b.t.ctx, connect.NewRequest(&skerryv1.UpdateInstanceRequest{InstanceId: id, TimeoutS: uint32(cfg.Lease.Seconds())}))
+	_, err := cfg.API.Instances.UpdateInstance(w.b.ctx, connect.NewRequest(&skerryv1.UpdateInstanceRequest{InstanceId: id, TimeoutS: uint32(cfg.Lease.Seconds())}))
 	if err != nil && !hasEnded(err) && !client.Temporary(err) {
 		cfg.Warn("a container's lease was not renewed: " + protocol.Message(err))
 	}
@@ -99,7 +133,7 @@ func (w watcher) poll(in *skerryv1.Instance) (*skerryv1.Instance, error) {
 		wait = min(wait, healthPoll)
 	}
 	starting := instancerecord.AwaitsHealth(in)
-	res, err := w.b.t.cfg.API.Instances.GetInstance(w.b.t.ctx, connect.NewRequest(
+	res, err := w.b.t.cfg.API.Instances.GetInstance(w.b.ctx, connect.NewRequest(
 		&skerryv1.GetInstanceRequest{InstanceId: in.Id, WaitMs: new(uint32(wait.Milliseconds())), WaitHealthy: starting, WaitStopped: !starting}))
 	if err != nil {
 		return nil, err

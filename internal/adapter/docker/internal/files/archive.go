@@ -98,7 +98,8 @@ func download(w http.ResponseWriter, r *http.Request, f instanceio.Files, name s
 	}
 	var content io.ReadCloser = http.NoBody
 	if r.Method == http.MethodGet && (top.Size > 0 || top.Typeflag == tar.TypeDir) {
-		if content, err = f.Open(r.Context(), name, top.Typeflag == tar.TypeDir); err != nil {
+		content, err = instanceio.Resume(r.Context(), func() (io.ReadCloser, error) { return f.Open(r.Context(), name, top.Typeflag == tar.TypeDir) })
+		if err != nil {
 			return err
 		}
 	}

@@ -130,7 +130,7 @@ func (s builds) newJob(r *http.Request) (*job, error) {
 	query, c := r.URL.Query(), s.catalog.cluster
 	j := &job{catalog: s.catalog, quiet: protocol.Bool(r, "q"),
 		options: dockerfile.Options{Target: query.Get("target"), Platform: query.Get("platform"), Args: map[string]string{}},
-		builder: imagebuild.Builder{API: c.API, Runner: c.Runner, Network: c.Network, Labels: c.Labels, Lease: stepLease, Shared: s.steps,
+		builder: imagebuild.Builder{API: c.API, Runner: c.Runner, Network: c.Network, Labels: c.InstanceLabels(), Lease: stepLease, Shared: s.steps,
 			DockerDefaults: true, NoCache: protocol.Bool(r, "nocache"), Pull: protocol.Bool(r, "pull")}}
 	if query.Get("networkmode") == "none" {
 		j.builder.Network = skerryv1.NetworkNone

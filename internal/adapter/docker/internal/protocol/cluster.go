@@ -18,6 +18,9 @@ type Cluster struct {
 	Runner, Network string
 	// Labels mark the listener's instances.
 	Labels map[string]string
+	// Run names the wrapped command, if there is one.
+	Run    string
+	Faults *instanceio.Reporter
 	Events *Events
 	Log    *slog.Logger
 
@@ -35,9 +38,10 @@ func (c *Cluster) Warn(texts ...string) {
 
 // Call repeats an idempotent call while a daemon is away. The response is nil after an error.
 func Call[Req, Res any](ctx context.Context, method func(context.Context, *connect.Request[Req]) (*connect.Response[Res], error), req *Req) (*Res, error) {
-	res, err := instanceio.Retry(ctx, func(bool) (*connect.Response[Res], error) { return method(ctx, connect.NewRequest(req)) })
-	if err != nil {
-		return nil, err
-	}
-	return res.Msg, nil
+	return instanceio.Call(ctx, method, req)
+}
+
+// InstanceLabels returns the labels that each new instance gets.
+func (c *Cluster) InstanceLabels() map[string]string {
+	return instanceio.FitLabels(c.Labels, instanceio.RunLabels(c.Run))
 }

@@ -58,6 +58,12 @@ var statuses = map[connect.Code]int{
 	connect.CodeUnavailable: http.StatusServiceUnavailable, connect.CodeUnimplemented: http.StatusNotImplemented,
 }
 
+// Final keeps only the status and the message of an error that has been handled.
+func Final(err error) error {
+	status, message := Describe(err)
+	return &Error{status, message}
+}
+
 // Message is the second result of Describe.
 func Message(err error) string {
 	_, message := Describe(err)

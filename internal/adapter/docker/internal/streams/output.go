@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -59,7 +60,7 @@ func (o *Output) Incomplete() error {
 
 // Follow returns the execution when it has ended and its output is written.
 func (o *Output) Follow(ctx context.Context, api *client.Client, execution string) (*skerryv1.Execution, error) {
-	return api.FollowLogs(ctx, &skerryv1.FollowExecutionLogsRequest{ExecutionId: execution, Cursor: o.Cursor},
+	return instanceio.Follow(ctx, api.Executions, execution, o.Cursor,
 		func(page *skerryv1.FollowExecutionLogsResponse) error { return o.page(page.Records, page.NextCursor) })
 }
 

@@ -3,6 +3,7 @@ package files
 import (
 	"cmp"
 	"compress/gzip"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -28,7 +29,7 @@ func (s service) download(w http.ResponseWriter, r *http.Request) error {
 	if err := checkText(name, user); err != nil {
 		return err
 	}
-	content, err := instanceio.Retry(r.Context(), func(bool) (io.ReadCloser, error) {
+	content, err := instanceio.Resume(r.Context(), func() (io.ReadCloser, error) {
 		return s.files(r.Context(), user).Open(r.Context(), protocol.Path(name), false)
 	})
 	if err != nil {
@@ -107,7 +108,7 @@ func (s service) upload(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 		body := &uploadBody{Reader: content}
-		res, err := s.files(r.Context(), user).Upload(r.Context(), &skerryv1.WriteInstanceFileRequest{Path: protocol.Path(name), Attributes: attributes}, body)
+		res, err := s.write(r.Context(), user, &skerryv1.WriteInstanceFileRequest{Path: protocol.Path(name), Attributes: attributes}, body)
 		if body.err != nil {
 			return badBody(body.err)
 		}
@@ -118,6 +119,20 @@ func (s service) upload(w http.ResponseWriter, r *http.Request) error {
 		protocol.Respond(w, http.StatusOK, all)
 	}
 	return err
+}
+
+// write may write twice, which replaces the file with the same content.
+func (s service) write(ctx context.Context, user string, header *skerryv1.WriteInstanceFileRequest, content io.Reader) (res *skerryv1.UploadInstanceFileResponse, _ error) {
+	spool, err := instanceio.NewSpool(content)
+	if err != nil {
+		return nil, err
+	}
+	defer spool.Close()
+	err = spool.Send(ctx, func(content io.Reader) (err error) {
+		res, err = s.files(ctx, user).Upload(ctx, header, content)
+		return err
+	})
+	return res, err
 }
 
 // eachFile calls write for each file of an upload, in order.

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"context"
 
 	"connectrpc.com/connect"
@@ -28,20 +29,26 @@ func (p patient) ListInstanceFiles(ctx context.Context, req *connect.Request[ske
 	})
 }
 
-// WriteInstanceFile may write twice, which replaces the file with the same content.
-func (p patient) WriteInstanceFile(ctx context.Context, req *connect.Request[skerryv1.WriteInstanceFileRequest]) (*connect.Response[skerryv1.WriteInstanceFileResponse], error) {
-	return instanceio.Retry(ctx, func(bool) (*connect.Response[skerryv1.WriteInstanceFileResponse], error) {
-		return p.InstanceFileServiceClient.WriteInstanceFile(ctx, req)
+// ChangeInstanceFile waits first, so that it repeats only a call that broke off. That call may have taken effect.
+func (p patient) ChangeInstanceFile(ctx context.Context, req *connect.Request[skerryv1.ChangeInstanceFileRequest]) (*connect.Response[skerryv1.ChangeInstanceFileResponse], error) {
+	p.awaitRunner(ctx)
+	return instanceio.Retry(ctx, func(first bool) (*connect.Response[skerryv1.ChangeInstanceFileResponse], error) {
+		q := req.Msg
+		res, err := p.InstanceFileServiceClient.ChangeInstanceFile(ctx, req)
+		done := q.Action == "move" && connect.CodeOf(err) == connect.CodeNotFound || q.Action == "mkdir" && connect.CodeOf(err) == connect.CodeAlreadyExists
+		if first || !done {
+			return res, err
+		}
+		found, err := p.ListInstanceFiles(ctx, connect.NewRequest(&skerryv1.ListInstanceFilesRequest{InstanceId: q.InstanceId, User: q.User, AsRoot: q.AsRoot,
+			Path: cmp.Or(q.Destination, q.Path), OnlyPath: true}))
+		if err != nil {
+			return nil, err
+		}
+		return connect.NewResponse(&skerryv1.ChangeInstanceFileResponse{File: found.Msg.File}), nil
 	})
 }
 
-// ChangeInstanceFile waits first, because a repeated move would fail.
-func (p patient) ChangeInstanceFile(ctx context.Context, req *connect.Request[skerryv1.ChangeInstanceFileRequest]) (*connect.Response[skerryv1.ChangeInstanceFileResponse], error) {
-	p.awaitRunner(ctx)
-	return p.InstanceFileServiceClient.ChangeInstanceFile(ctx, req)
-}
-
-// UploadInstanceFile waits first, because a stream cannot be sent again.
+// UploadInstanceFile waits first, because a large upload cannot be sent again.
 func (p patient) UploadInstanceFile(ctx context.Context) *connect.ClientStreamForClient[skerryv1.UploadInstanceFileRequest, skerryv1.UploadInstanceFileResponse] {
 	p.awaitRunner(ctx)
 	return p.InstanceFileServiceClient.UploadInstanceFile(ctx)

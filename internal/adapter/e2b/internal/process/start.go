@@ -19,6 +19,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/retry"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -105,7 +106,7 @@ func (s service) start(ctx context.Context, user string, req *startRequest, send
 	if err != nil {
 		return err
 	}
-	id := res.Msg.Execution.Id
+	id, late := res.Msg.Execution.Id, instanceio.PatienceOf(ctx).Delayed()
 	e, err := s.awaitPID(ctx, res.Msg.Execution)
 	if err == nil {
 		err = s.stream(ctx, e, 0, send)
@@ -113,6 +114,9 @@ func (s service) start(ctx context.Context, user string, req *startRequest, send
 	// Nobody could end a command whose pid was never sent. The wait for devices also counts as its time.
 	if e == nil || o.Npu > 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		_ = s.cancel(context.WithoutCancel(ctx), id, false) // its timeout also ends it
+	}
+	if deadline, ok := ctx.Deadline(); ok && late && err != nil && time.Until(deadline) < time.Second {
+		return &instanceio.Fault{Cause: ending.Unreachable, Detail: "an outage used a part of the command's timeout"}
 	}
 	return err
 }

@@ -43,6 +43,9 @@ func (s service) stream(ctx context.Context, e *skerryv1.Execution, cursor uint6
 	if err != nil {
 		return err
 	}
+	if err := instanceio.CheckCommand(ctx, s.api.Instances, protocol.SandboxOf(ctx).Instance, e); err != nil {
+		return err
+	}
 	return out.finish(e)
 }
 
@@ -57,7 +60,7 @@ func (s service) follow(ctx context.Context, id string, out *output) (*skerryv1.
 		}
 	})
 	return out.relay(ctx, func(ctx context.Context, handle pageHandler) (*skerryv1.Execution, error) {
-		return s.api.FollowLogs(ctx, &skerryv1.FollowExecutionLogsRequest{ExecutionId: id, Cursor: out.cursor}, handle)
+		return instanceio.Follow(ctx, s.api.Executions, id, out.cursor, handle)
 	})
 }
 
@@ -72,6 +75,9 @@ var signalNames = map[string]string{
 // end returns the last event of a process, or the error that replaces it.
 func end(e *skerryv1.Execution) (*ended, error) {
 	v := e.GetVerdict()
+	if fault := instanceio.FaultOfVerdict(v); fault != nil {
+		return nil, fault
+	}
 	switch kind := v.GetKind(); {
 	case protocol.SandboxEnded(v):
 		return nil, protocol.NotRunning(v.Detail)
@@ -79,8 +85,6 @@ func end(e *skerryv1.Execution) (*ended, error) {
 		return nil, invalid("the command did not start: %s", v.Detail)
 	case kind == skerryv1.VerdictTimedOut:
 		return nil, protocol.Errorf(http.StatusGatewayTimeout, "the command was killed at its timeout of %d s: %s", e.Command.GetTimeoutS(), v.Detail)
-	case kind == skerryv1.VerdictLost:
-		return nil, protocol.Errorf(http.StatusServiceUnavailable, "the command's result was lost: %s", v.Detail)
 	case kind == skerryv1.VerdictExited || v.GetExitCode() != 0:
 		last := &ended{ExitCode: v.GetExitCode(), Exited: true, Status: fmt.Sprintf("exit status %d", v.GetExitCode())}
 		if last.ExitCode != 0 {

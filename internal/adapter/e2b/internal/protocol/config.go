@@ -1,6 +1,8 @@
 package protocol
 
-import "net/http"
+import (
+	"net/http"
+)
 
 // Config is what the operator decides about sandboxes.
 type Config struct {
@@ -12,6 +14,8 @@ type Config struct {
 	Templates        map[string]Template `yaml:"templates"`
 	// ReadyWait is the default of the metadata skerry.ready_wait, unless it is 0.
 	ReadyWait uint16 `yaml:"ready_wait_seconds"`
+	// Run is the value of the label ending.LabelRun, or "".
+	Run string `yaml:"-"`
 }
 
 // Template says how a sandbox starts. The operator configures it, or an agent builds it.

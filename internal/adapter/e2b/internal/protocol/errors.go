@@ -141,6 +141,7 @@ func rpcError(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
+	err = Blame(ctx, err)
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

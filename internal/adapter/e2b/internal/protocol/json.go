@@ -69,7 +69,7 @@ type Handler func(http.ResponseWriter, *http.Request) error
 // ServeHTTP implements http.Handler.
 func (h Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err := h(w, r); err != nil && SandboxOf(r.Context()).Instance != "" {
-		Fail(w, FromProxy(SandboxOf(r.Context()).Instance, err))
+		Fail(w, FromProxy(SandboxOf(r.Context()).Instance, Blame(r.Context(), err)))
 	} else if err != nil {
 		Fail(w, err)
 	}

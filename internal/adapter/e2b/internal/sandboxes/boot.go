@@ -11,10 +11,9 @@ import (
 	"strings"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -31,16 +30,27 @@ func key(r *http.Request) (text string, fresh bool) {
 func (s *Service) start(r *http.Request, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
 	ctx := context.WithoutCancel(r.Context())
 	req.IdempotencyKey, req.FirstUse = key(r)
-	req.WaitMs = new(uint32(1000))
-	res, err := instanceio.Retry(r.Context(), func(bool) (*connect.Response[skerryv1.StartInstanceResponse], error) {
-		res, err := s.api.Instances.StartInstance(ctx, connect.NewRequest(req))
-		req.FirstUse = req.FirstUse && problem.Of(err).GetReason() == problem.WaitingForPilot // no runner has seen it
-		return res, err
+	ownKey := req.FirstUse
+	var in *skerryv1.Instance
+	fault, err := s.queue(r.Context(), instanceio.LineOf(req), req.Spec.Labels, func(waited bool) (err error) {
+		in, err = instanceio.Attempt(ctx, s.api.Instances, req, waited)
+		req.FirstUse = req.FirstUse && instanceio.LacksCapacity(err) // no runner has it
+		return err
 	})
+	switch {
+	case fault == nil:
+	case in != nil:
+		s.monitor.Faults.Report(ctx, in.Id, fault)
+	default:
+		s.monitor.Faults.ReportStart(ctx, req.IdempotencyKey, req.Spec.Labels, fault)
+		if ownKey && !req.FirstUse && r.Context().Err() != nil {
+			s.dropDoubtful(ctx, req.IdempotencyKey)
+		}
+	}
 	if err != nil {
 		return nil, err
 	}
-	return res.Msg.Instance, s.discardIf(ctx, res.Msg.Instance, checkReach(res.Msg.Instance, req.Spec.NetworkFilter))
+	return in, s.discardIf(ctx, in, checkReach(in, req.Spec.NetworkFilter))
 }
 
 // discardIf deletes an instance if err is set, and returns err.
@@ -53,7 +63,14 @@ func (s *Service) discardIf(ctx context.Context, in *skerryv1.Instance, err erro
 
 // boot waits until a new instance runs its template's start command and returns its session, or deletes it.
 func (s *Service) boot(ctx context.Context, starting *skerryv1.Instance, t protocol.Template, deadline time.Time) (object, error) {
+	ctx, done := s.monitor.Watch(ctx, starting.Id)
+	defer done()
+	began := time.Now()
 	in, err := instanceio.Await(ctx, s.api.Instances, starting, func(string) {})
+	if ctx.Err() != nil && time.Since(began) > slowStart {
+		s.monitor.Faults.Report(ctx, starting.Id, &instanceio.Fault{Cause: ending.NoCapacity, Detail: "the client left while the sandbox was starting"})
+	}
+	protocol.Saw(ctx, in)
 	if failed, ok := errors.AsType[*instanceio.NotStartedError](err); ok {
 		err = protocol.Errorf(http.StatusBadRequest, "the sandbox of template %.200q did not start: %s", t.ID, failed.Instance.Detail)
 	}
@@ -64,6 +81,10 @@ func (s *Service) boot(ctx context.Context, starting *skerryv1.Instance, t proto
 	if err == nil {
 		pending, err = s.runStart(ctx, in, t, deadline)
 	}
+	if fault := instanceio.FaultOfRun(in); fault != nil {
+		err = fault
+	}
+	err = protocol.Blame(protocol.WithSandbox(ctx, protocol.Sandbox{Instance: starting.Id}), err)
 	if err := s.discardIf(ctx, starting, cmp.Or(ctx.Err(), err)); err != nil {
 		return nil, err
 	}
@@ -76,6 +97,9 @@ var fields = strings.NewReplacer("spec.labels", "metadata", "spec.env:", "envVar
 	"spec.network", "the listener's network, or metadata.skerry.network", "spec.environmentId", "the template's environment, or metadata.skerry.environment",
 	"idempotencyKey", "Idempotency-Key")
 
+// atCapacity makes Harbor wait for a free place.
+const atCapacity = "you have reached the maximum number of concurrent sandboxes: "
+
 // explain words an error of the API for E2B's callers.
 func explain(err error) error {
 	e, p := *protocol.Describe(err), problem.Of(err)
@@ -84,8 +108,7 @@ func explain(err error) error {
 	case p.GetField() == "runner" && p.GetReason() == problem.NotFound:
 		e.Status, e.Message = http.StatusBadRequest, "the listener's runner, or metadata.skerry."+e.Message
 	case e.Status == http.StatusTooManyRequests && p.GetRetryable() || strings.Contains(p.GetLimit(), "instances") || p.GetReason() == problem.WaitingForPilot:
-		// Harbor waits for a free place when it reads this.
-		e.Status, e.Message = http.StatusTooManyRequests, "you have reached the maximum number of concurrent sandboxes: "+e.Message
+		e.Status, e.Message = http.StatusTooManyRequests, atCapacity+e.Message
 	case protocol.Gone(err):
 		e.Status = http.StatusNotFound
 	}

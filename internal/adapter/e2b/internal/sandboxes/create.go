@@ -14,6 +14,8 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/access"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/e2b/internal/templates"
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -71,12 +73,17 @@ func (s *Service) create(w http.ResponseWriter, r *http.Request) error {
 		t.Image = image
 	}
 	if err != nil {
+		if fault := instanceio.FaultOfStart(instanceio.PatienceOf(ctx).Outage()); fault != nil {
+			key, _ := key(r)
+			s.monitor.Faults.ReportStart(ctx, key, s.labels(req.Metadata, name), fault)
+		}
 		return err
 	}
 	start, err := s.startRequest(ctx, req, t)
 	if err != nil {
 		return err
 	}
+	start.Spec.Labels = s.labels(start.Spec.Labels, name)
 	in, err := s.start(r, start)
 	if err != nil {
 		return explainStart(err, t, name)
@@ -87,6 +94,13 @@ func (s *Service) create(w http.ResponseWriter, r *http.Request) error {
 	}
 	protocol.Respond(w, http.StatusCreated, session)
 	return nil
+}
+
+// labels adds those by which the history names a sandbox. The template's gives way to the caller's metadata.
+func (s *Service) labels(given map[string]string, template string) map[string]string {
+	all := instanceio.FitLabels(given, nil)
+	maps.Copy(all, instanceio.RunLabels(s.cfg.Run))
+	return instanceio.FitLabels(all, map[string]string{ending.LabelImage: template})
 }
 
 // template prefers the agent's own to the operator's. Any other name is that of an image.
@@ -161,7 +175,7 @@ func applyMetadata(start *skerryv1.StartInstanceRequest, metadata map[string]str
 			if start.Npu = uint32(n); err != nil {
 				return badParameter("metadata."+key, "use a number of chips, such as 1")
 			}
-		case labelReadyWait:
+		case labelReadyWait, labelCapacityWait:
 			if _, err := strconv.ParseUint(value, 10, 16); err != nil {
 				return badParameter("metadata."+key, "use a number of seconds, such as 600")
 			}
@@ -176,7 +190,7 @@ func applyMetadata(start *skerryv1.StartInstanceRequest, metadata map[string]str
 			start.Spec.EnvironmentId = value
 		default:
 			if ownLabel(key) || strings.HasPrefix(key, "skerry.") {
-				return protocol.Errorf(http.StatusBadRequest, "metadata: the key %.130q is reserved; rename it, or use skerry.npu, skerry.npu_kind, skerry.runner, skerry.selector, skerry.ready_wait, skerry.network or skerry.environment", key)
+				return protocol.Errorf(http.StatusBadRequest, "metadata: the key %.130q is reserved; rename it, or use skerry.npu, skerry.npu_kind, skerry.runner, skerry.selector, skerry.ready_wait, skerry.capacity_wait, skerry.network or skerry.environment", key)
 			}
 		}
 	}

@@ -24,9 +24,6 @@ func done(w http.ResponseWriter, err error) error {
 
 func (s *Service) kill(w http.ResponseWriter, r *http.Request) error {
 	id := protocol.InstanceID(r.PathValue("id"))
-	if err := checkID(id); err != nil {
-		return err
-	}
 	_, err := instanceio.Retry(r.Context(), func(first bool) (any, error) {
 		_, err := s.api.Instances.DeleteInstance(r.Context(), connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id}))
 		if !first && protocol.Gone(err) { // the earlier attempt did it
@@ -34,6 +31,9 @@ func (s *Service) kill(w http.ResponseWriter, r *http.Request) error {
 		}
 		return nil, err
 	})
+	if err == nil {
+		s.monitor.Forget(id)
+	}
 	return done(w, err)
 }
 
@@ -111,11 +111,22 @@ func (s *Service) connect(w http.ResponseWriter, r *http.Request, in *skerryv1.I
 // resume also runs the template's start command, if the processes were lost.
 func (s *Service) resume(ctx context.Context, in *skerryv1.Instance, timeout uint32) (pending string, _ error) {
 	deadline := s.readyDeadline(in.Spec.Labels)
-	res, err := call(ctx, s.api.Instances.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: in.Id, TimeoutS: timeout})
+	var resumed *skerryv1.Instance
+	fault, err := s.queue(ctx, in.Id, in.Spec.Labels, func(bool) error {
+		res, err := s.api.Instances.ResumeInstance(context.WithoutCancel(ctx), connect.NewRequest(&skerryv1.ResumeInstanceRequest{InstanceId: in.Id, TimeoutS: timeout}))
+		if err == nil {
+			resumed = res.Msg.Instance
+		}
+		return err
+	})
+	if fault != nil {
+		s.monitor.Faults.Report(ctx, in.Id, fault)
+	}
+	protocol.Saw(ctx, resumed)
 	if err != nil || in.State != skerryv1.InstanceStopped {
 		return "", err
 	}
-	started, err := instanceio.Await(ctx, s.api.Instances, res.Instance, func(string) {})
+	started, err := instanceio.Await(ctx, s.api.Instances, resumed, func(string) {})
 	if err != nil {
 		return "", err
 	}
@@ -152,7 +163,7 @@ func (s *Service) fork(w http.ResponseWriter, r *http.Request, in *skerryv1.Inst
 	key, fresh := key(r)
 	res, err := instanceio.Retry(ctx, func(first bool) (*connect.Response[skerryv1.ForkInstanceResponse], error) {
 		return s.api.Instances.ForkInstance(context.WithoutCancel(ctx), connect.NewRequest(&skerryv1.ForkInstanceRequest{InstanceId: in.Id, Count: req.Count, TimeoutS: seconds(req.Timeout),
-			Labels: map[string]string{access.LabelOwner: s.tokens.Owner(ctx)}, IdempotencyKey: key, FirstUse: fresh && first}))
+			Labels: instanceio.FitLabels(map[string]string{access.LabelOwner: s.tokens.Owner(ctx)}, instanceio.RunLabels(s.cfg.Run)), IdempotencyKey: key, FirstUse: fresh && first}))
 	})
 	if err != nil {
 		return explain(err)

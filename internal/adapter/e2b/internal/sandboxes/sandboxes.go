@@ -16,6 +16,7 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/access"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/format/units"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -30,17 +31,19 @@ const (
 
 // Service has the routes below /sandboxes.
 type Service struct {
-	api    *client.Client
-	cfg    protocol.Config
-	tokens *access.Tokens
+	api     *client.Client
+	cfg     protocol.Config
+	tokens  *access.Tokens
+	monitor *protocol.Monitor
+	starts  instanceio.Queue
 }
 
 // Mount adds the routes to the control plane, and the health check to a sandbox's port.
-func Mount(keyed, envd *http.ServeMux, api *client.Client, cfg protocol.Config, tokens *access.Tokens) *Service {
-	s := &Service{api, cfg, tokens}
+func Mount(keyed, envd *http.ServeMux, monitor *protocol.Monitor, cfg protocol.Config, tokens *access.Tokens) *Service {
+	s := &Service{api: monitor.API, cfg: cfg, tokens: tokens, monitor: monitor}
 	for pattern, handle := range map[string]protocol.Handler{
 		"POST /sandboxes": s.create, "POST /v2/sandboxes": s.create, "GET /sandboxes": s.list, "GET /v2/sandboxes": s.list,
-		"DELETE /sandboxes/{id}": s.kill, "GET /sandboxes/{id}/metrics": s.metrics,
+		"DELETE /sandboxes/{id}": s.watched(s.kill), "GET /sandboxes/{id}/metrics": s.watched(s.metrics),
 	} {
 		keyed.Handle(pattern, handle)
 	}
@@ -48,7 +51,7 @@ func Mount(keyed, envd *http.ServeMux, api *client.Client, cfg protocol.Config, 
 		"GET /sandboxes/{id}": s.show, "POST /sandboxes/{id}/connect": s.connect, "POST /v2/sandboxes/{id}/connect": s.connect, "POST /sandboxes/{id}/resume": s.connect,
 		"POST /sandboxes/{id}/timeout": s.setTimeout, "POST /sandboxes/{id}/pause": s.pause, "POST /sandboxes/{id}/fork": s.fork, "PUT /sandboxes/{id}/network": s.setNetwork,
 	} {
-		keyed.Handle(pattern, protocol.Handler(func(w http.ResponseWriter, r *http.Request) error {
+		keyed.Handle(pattern, s.watched(func(w http.ResponseWriter, r *http.Request) error {
 			res, err := s.get(r.Context(), &skerryv1.GetInstanceRequest{InstanceId: protocol.InstanceID(r.PathValue("id"))})
 			if err != nil {
 				return err
@@ -56,8 +59,34 @@ func Mount(keyed, envd *http.ServeMux, api *client.Client, cfg protocol.Config, 
 			return handle(w, r, res.Instance)
 		}))
 	}
-	envd.Handle("GET /health", protocol.Handler(s.health))
+	envd.HandleFunc("GET /health", func(w http.ResponseWriter, r *http.Request) {
+		if err := s.health(w, r); err != nil { // is_running is false after a fault too
+			protocol.Fail(w, protocol.FromProxy(protocol.SandboxOf(r.Context()).Instance, err))
+		}
+	})
 	return s
+}
+
+// watched is for a route with a sandbox's id. Its error names the fault that has ended the sandbox, and keeps its status.
+func (s *Service) watched(handle protocol.Handler) protocol.Handler {
+	return func(w http.ResponseWriter, r *http.Request) error {
+		id := protocol.InstanceID(r.PathValue("id"))
+		if err := checkID(id); err != nil {
+			return err
+		}
+		ctx, done := s.monitor.Watch(r.Context(), id)
+		defer done()
+		err := handle(w, r.WithContext(ctx))
+		if err == nil || r.Method == http.MethodDelete {
+			return err
+		}
+		if status := protocol.Describe(err).Status; status == http.StatusNotFound || status == http.StatusConflict {
+			if fault := s.monitor.Ended(ctx, id); fault != nil {
+				return protocol.Errorf(status, "%v", fault)
+			}
+		}
+		return err
+	}
 }
 
 func notFound(instance string) error {
@@ -73,18 +102,15 @@ func checkID(instance string) error {
 
 // call makes an idempotent call, and waits for a daemon that is away.
 func call[Q, R any](ctx context.Context, method func(context.Context, *connect.Request[Q]) (*connect.Response[R], error), req *Q) (*R, error) {
-	res, err := instanceio.Retry(ctx, func(bool) (*connect.Response[R], error) { return method(ctx, connect.NewRequest(req)) })
-	if err != nil {
-		return nil, err
+	res, err := instanceio.Call(ctx, method, req)
+	if about, ok := any(res).(interface{ GetInstance() *skerryv1.Instance }); ok {
+		protocol.Saw(ctx, about.GetInstance())
 	}
-	return res.Msg, nil
+	return res, err
 }
 
 // get takes an instance that has failed for one that is gone.
 func (s *Service) get(ctx context.Context, req *skerryv1.GetInstanceRequest) (*skerryv1.GetInstanceResponse, error) {
-	if err := checkID(req.InstanceId); err != nil {
-		return nil, err
-	}
 	res, err := call(ctx, s.api.Instances.GetInstance, req)
 	if protocol.Gone(err) || err == nil && state(res.Instance) == "" {
 		return nil, notFound(req.InstanceId)
@@ -134,7 +160,7 @@ func (s *Service) session(ctx context.Context, in *skerryv1.Instance, pending st
 }
 
 func ownLabel(key string) bool {
-	return key == access.LabelKind || strings.HasPrefix(key, access.LabelKind+".")
+	return key == ending.LabelImage || key == ending.LabelRun || key == access.LabelKind || strings.HasPrefix(key, access.LabelKind+".")
 }
 
 func (s *Service) info(in *skerryv1.Instance) object {

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/buildrecord"
 )
 
@@ -133,7 +134,8 @@ func (s *server) parent(ctx context.Context, c recipe) (*protocol.Template, erro
 }
 
 func (s *server) builder(output *imagebuild.Log) *imagebuild.Builder {
-	return &imagebuild.Builder{API: s.api, Output: output, Report: output.Info, Network: s.cfg.Network, Runner: s.cfg.Runner, Lease: buildrecord.Lease}
+	return &imagebuild.Builder{API: s.api, Output: output, Report: output.Info, Network: s.cfg.Network, Runner: s.cfg.Runner, Lease: buildrecord.Lease,
+		Labels: instanceio.RunLabels(s.cfg.Run)}
 }
 
 func (s *server) stepsOf(agent string) *imagebuild.Steps {

@@ -1,4 +1,4 @@
-package docker
+package instanceio
 
 import (
 	"fmt"
@@ -8,8 +8,8 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// checkTarget refuses a runner or policy with which no container could start. A harness would count each as a failed task.
-func checkTarget(list *skerryv1.ListRunnersResponse, runner, network string) error {
+// CheckTarget refuses a runner or policy with which no container could start. A harness would count each as a failed task.
+func CheckTarget(list *skerryv1.ListRunnersResponse, runner, network string) error {
 	names := slices.Clone(list.Pools)
 	for _, r := range list.Runners {
 		names = append(names, r.Name)

@@ -1,4 +1,4 @@
-package docker
+package instanceio
 
 import (
 	"fmt"
@@ -24,7 +24,7 @@ func TestOnlyATargetThatCannotWorkIsRefused(t *testing.T) {
 		{pooled, "", "mirror", accepted}, {pooled, "cpu", "mirror", accepted}, {pooled, "store", "mirror", accepted},
 		{pooled, "a", "mirror", "of: none"}, {pooled, "gpu", "", "of: cpu, a, store"},
 	} {
-		if err := checkTarget(c.list, c.runner, c.network); !strings.HasSuffix(fmt.Sprint(err), c.want) {
+		if err := CheckTarget(c.list, c.runner, c.network); !strings.HasSuffix(fmt.Sprint(err), c.want) {
 			t.Errorf("%v: got %v", c, err)
 		}
 	}

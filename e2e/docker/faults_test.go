@@ -1,0 +1,138 @@
+package docker
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/e2e/internal/dockertest"
+	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/suitetest"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const e2bPython = "/opt/skerry-tools/e2b/bin/python"
+
+// ordinaryUser has an agent's token and the image "own". $FAULTS is testdata/faults.py.
+func ordinaryUser(t *testing.T, a *devtest.Apart) *dockertest.Listener {
+	t.Helper()
+	_, err := os.Stat(e2bPython)
+	suitetest.Require(t, "E2B's SDK, which make setup installs", err)
+	_, token := a.Agent("ann")
+	script, _ := filepath.Abs("testdata/faults.py")
+	l := dockertest.WithoutListener(t, copyBinds, "SKERRY_ENDPOINT="+a.Ready.Endpoint, "SKERRY_TOKEN="+token, "ADMIN="+a.Ready.Token,
+		"FAULTS="+script, "E2B_DOMAIN=localhost", "PYTHON_docker="+dockertest.Python, "PYTHON_e2b="+e2bPython)
+	l.Run("skerry", "image", "load", "--name", "own", imagetest.Bash(t).ArchiveFile(t, "own"))
+	return l
+}
+
+// job is a script in the background.
+type job struct {
+	t    *testing.T
+	out  devtest.Output
+	done chan error
+}
+
+func startJob(l *dockertest.Listener, script string) *job {
+	j := &job{t: l.T, done: make(chan error, 1)}
+	cmd := l.Command(l.T.Context(), "bash", "-ec", script)
+	cmd.Stdout, cmd.Stderr = &j.out, &j.out
+	go func() { j.done <- cmd.Run() }()
+	return j
+}
+
+// wrapped runs a case of faults.py with the SDK "docker" or "e2b".
+func wrapped(l *dockertest.Listener, sdk, flags, name string) *job {
+	return startJob(l, fmt.Sprintf("skerry %s %s -- $PYTHON_%[1]s -u $FAULTS %[1]s %[3]s", sdk, flags, name))
+}
+
+func (j *job) await(text string) {
+	j.t.Helper()
+	for limit := time.Now().Add(3 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		ended := len(j.done) > 0
+		if strings.Contains(j.out.String(), text) {
+			return
+		}
+		if ended || time.Now().After(limit) {
+			j.t.Fatalf("no %q in:\n%s", text, j.out.String())
+		}
+	}
+}
+
+func (j *job) finish() {
+	j.t.Helper()
+	j.await("passed\n")
+	if err := <-j.done; err != nil {
+		j.t.Fatalf("%v:\n%s", err, j.out.String())
+	}
+}
+
+func TestDockerClientsAndE2BWaitForAPilot(t *testing.T) {
+	t.Parallel()
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
+	l := ordinaryUser(t, s.Apart)
+	l.Expect("fails skerry e2b --runner typo -- true; fails skerry e2b --runner cpu -- no-such-program; fails skerry e2b kye", "no runner or pool", "127 ", "unknown command")
+	jobs := []*job{wrapped(l, "docker", "--runner cpu", "labels"), wrapped(l, "e2b", "", "labels")}
+	for _, j := range jobs {
+		s.Eventually("the wrapper shows the reason", func() bool {
+			s.Update(&skerryv1.UpdatePoolRequest{Spec: devtest.CPUPool(), Problem: &skerryv1.PoolProblem{Reason: "PENDING", Message: "Priority"}})
+			return strings.Contains(j.out.String(), "the command waits for a pilot of pool cpu: PENDING: Priority\n")
+		})
+		if strings.Contains(j.out.String(), "began") {
+			t.Fatal("the command began without a pilot")
+		}
+	}
+	s.Pilot("cpu", "")
+	for _, j := range jobs {
+		j.finish()
+	}
+	l.Expect("skerry instance list --json | grep -c in_ || true; fails skerry e2b -- sh -c 'exit 7'", "0\n7\n")
+}
+
+func TestDockerClientsAndE2BRaiseAFault(t *testing.T) {
+	t.Parallel()
+	l := ordinaryUser(t, devtest.NewApart(t, "", "one"))
+	const task = `trap 'exit 0' TERM; echo ready; sleep 1000 & wait`
+	devtest.WriteFile(t, l.Dir+"/compose.yaml", `{name: p, services: {test: {image: own, command: [sh, -c, "`+task+`"]}}}`)
+	l.Env = append(l.Env, "TASK="+task)
+	cli := func(script string) *job {
+		return startJob(l, `skerry docker -- sh -c 'exec 2>&1; `+script+`' 2>/dev/null || echo passed`)
+	}
+	jobs := []*job{wrapped(l, "docker", "", "drain"), wrapped(l, "e2b", "", "drain"), cli(`docker run --rm own sh -c "$TASK"`),
+		cli(`docker exec $(docker run -d own sleep 1000) sh -c "$TASK"`), cli(`docker run -d --name job own sh -c "$TASK"; docker logs -f job & docker wait job`)}
+	compose := cli("docker compose up --exit-code-from test")
+	for _, j := range append(jobs, compose) {
+		j.await("ready")
+	}
+	l.Shell("SKERRY_TOKEN=$ADMIN skerry runner drain one --deadline 0s")
+	for _, j := range jobs {
+		j.await("fault of the cluster (drain)")
+		j.finish()
+	}
+	compose.finish()
+}
+
+func TestDockerClientsAndE2BOutlastOutages(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "", "one")
+	l := ordinaryUser(t, a)
+	for name, daemon := range map[string]*devtest.Process{"coordinator": a.Head, "runner": a.Nodes["one"]} {
+		t.Log("outage of the", name)
+		l := l.In(t)
+		jobs := []*job{wrapped(l, "docker", "", "outage"), wrapped(l, "e2b", "", "outage")}
+		for _, j := range jobs {
+			j.await("ready")
+		}
+		daemon.Kill()
+		devtest.WriteFile(t, l.Dir+"/away", "")
+		time.Sleep(time.Duration(suitetest.Size(2, 100)) * time.Second) // the outage
+		daemon.Start()
+		for _, j := range jobs {
+			j.finish()
+		}
+	}
+}

@@ -1,0 +1,82 @@
+package containers
+
+import (
+	"context"
+	"net/http"
+	"sync/atomic"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// slowStart is the time after which a client that leaves has given its start up. Docker completes a start without its client.
+const slowStart = 10 * time.Second
+
+type clientKey struct{}
+
+// forClient makes the starts of a context wait only for as long as a request's client does.
+func forClient(ctx context.Context, r *http.Request) context.Context {
+	return context.WithValue(ctx, clientKey{}, r.Context())
+}
+
+// clientOf returns a context that ends when nobody waits for a start any more.
+func clientOf(ctx context.Context) context.Context {
+	if client, ok := ctx.Value(clientKey{}).(context.Context); ok {
+		return client
+	}
+	return context.WithoutCancel(ctx)
+}
+
+// queue repeats a call while the cluster lacks capacity. It returns a fault if the start is given up.
+func (i instance) queue(ctx context.Context, line string, call func(waited bool) error) error {
+	b := i.b
+	wanted, leave := context.WithCancel(ctx)
+	defer leave()
+	defer context.AfterFunc(clientOf(ctx), leave)()
+	defer b.update(func(r *record) { r.queued = false })
+	var reason error
+	err := b.t.starts.Do(wanted, line, func(err error) {
+		if instanceio.LacksCapacity(err) && !instanceio.LacksCapacity(reason) && b.t.waitLog.due() {
+			b.t.cfg.Log.Warn("containers are waiting for capacity: " + protocol.Message(err))
+		}
+		reason = err
+		b.update(func(r *record) { r.queued = instanceio.LacksCapacity(err) })
+	}, func() error { return call(reason != nil) })
+	switch {
+	case wanted.Err() != nil && reason != nil: // even if the last attempt has succeeded
+		err = reason
+	case ctx.Err() != nil:
+		return err
+	}
+	if fault := instanceio.FaultOfStart(err); fault != nil {
+		return fault
+	}
+	return err
+}
+
+// restore brings an instance that a pilot has handed over to another pilot.
+func (i instance) restore(ctx context.Context) error {
+	id := i.b.get().Instance
+	res, err := protocol.Call(ctx, i.api().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: id})
+	if err != nil || res.Instance.FromPool == "" {
+		return err
+	}
+	api := skerryv1connect.NewInstancePlacementServiceClient(i.b.t.cfg.API.Connection())
+	return i.queue(ctx, id, func(bool) error {
+		_, err := api.RestoreInstance(ctx, connect.NewRequest(&skerryv1.RestoreInstanceRequest{InstanceId: id}))
+		return err
+	})
+}
+
+// everyMinute limits a warning whose text has figures that change.
+type everyMinute struct{ last atomic.Int64 }
+
+func (e *everyMinute) due() bool {
+	now := time.Now().Unix() / 60
+	return e.last.Swap(now) != now
+}
