@@ -16,4 +16,7 @@
 //
 // Every start and exec has an idempotency key, and is repeated while a daemon is away. Execs are not
 // stored, so a restarted listener cannot run one again.
+//
+// Calls wait through an outage for as long as the lease lasts. A result that is the cluster's becomes an
+// error in the form that each client raises, and is reported to the history of instances.
 package docker

@@ -19,7 +19,11 @@
 // its execution, and requests wait for it.
 //
 // A command is one RunCommand with a key of its own, which the listener repeats while a daemon
-// is away. If it ends within 40 ms and its record has the exact output, that is the only call.
+// is away. If it ends within 40 ms and its record has the exact output, its log is not read.
+// One more call then asks whether the cluster has hit the sandbox.
+//
+// A fault of the cluster is an internal error. The SDKs take a sandbox that does not run for one
+// that has reached its own timeout.
 //
 // Each preview request is a PortForward of its own, so that a revoked token or a deleted
 // sandbox takes effect at once.
