@@ -200,7 +200,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 		return err
 	}
 	d.health = health.New(d.tryLaunch, d.deps.Logger)
-	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: d.shim, Slots: cfg.slots(), Capacity: capacity, StorageOnly: cfg.StorageOnly, SharedCgroup: cfg.Sandbox.NoCgroups,
+	d.engine, err = execution.New(execution.Config{Dir: cfg.executionDir(""), ShimPath: d.shim, Slots: cfg.slots(), Capacity: capacity, StorageOnly: cfg.StorageOnly, SharedCgroup: d.host.MemoryCgroup() == "" && !cfg.StorageOnly,
 		OutputBytes: outputBytes, OutputLines: outputLines, KeepLogs: cfg.KeepLogs.D(), KeepExecutions: cfg.KeepExecutions, LaunchFailed: d.health.Suspect, Step: d.deps.Step,
 		Pilot: cfg.Pilot.Expires != "", GangLog: d.settings.Load().launch.Log, ReserveAfter: cmp.Or(cfg.NPU.ReserveAfter.D(), 10*time.Minute)},
 		d.journal, d.workspaces, d.launcher, d.deps.Logger, d.deps.Metrics)

@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/internal/api/rootmode"
+	"skerry.internal/runnerd/internal/hostmemory"
 	"skerry.internal/runnerd/internal/instancehost"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/journal"
@@ -20,6 +21,8 @@ type Instances struct {
 	// Percentage of max that is kept for agents with few instances, so that one agent cannot take all. At least one instance is kept
 	// if max is 3 or more. 0 keeps none.
 	ReservePercent int `yaml:"reserve_percent"`
+	// Percentage of the sandboxes' memory up to which instances start, judged by measured use and recent starts. 0 starts them regardless of memory.
+	MemoryPercent int `yaml:"memory_percent"`
 	// Size limit of an instance's writable layer, and the most that it may request. An instance that exceeds it is stopped.
 	// limits.workspace_entries limits its files. 0 means unlimited.
 	Disk config.Bytes `yaml:"disk"`
@@ -28,7 +31,7 @@ type Instances struct {
 }
 
 func defaultInstances() Instances {
-	return Instances{Max: 1152, ReservePercent: 10, Disk: 100 << 30, KeepStopped: config.Duration(24 * time.Hour)}
+	return Instances{Max: 1152, ReservePercent: 10, MemoryPercent: 95, Disk: 100 << 30, KeepStopped: config.Duration(24 * time.Hour)}
 }
 
 func (i Instances) validate() error {
@@ -37,6 +40,8 @@ func (i Instances) validate() error {
 		return &config.FieldError{Field: "instances.max", Problem: "is negative", Remedy: "use the default, 1152"}
 	case i.ReservePercent < 0 || i.ReservePercent > 50:
 		return &config.FieldError{Field: "instances.reserve_percent", Problem: "is not between 0 and 50", Remedy: "use the default, 10"}
+	case i.MemoryPercent < 0 || i.MemoryPercent > 100:
+		return &config.FieldError{Field: "instances.memory_percent", Problem: "is not between 0 and 100", Remedy: "use the default, 95"}
 	case i.Disk > 0 && i.Disk < 1<<20:
 		return &config.FieldError{Field: "instances.disk", Problem: "is less than 1M", Remedy: "write a size with its unit, such as 100G"}
 	case i.KeepStopped < 0:
@@ -56,10 +61,12 @@ func (i Instances) reserve() int {
 func instanceConfig(d *Daemon) instances.Config {
 	workspaces, shared, log := d.workspaceConfig(), d.engine.Runtime, d.deps.Logger
 	dir := filepath.Join(d.cfg.DataDir, "instances")
+	total, _ := d.engine.Capacity()
 	return instances.Config{Dir: dir, VolumeDir: filepath.Join(d.cfg.DataDir, "named-volumes"), Shim: d.shim,
 		Open: shared.Open, Executions: shared.Executions, IDs: shared.IDs, Workspaces: shared.Workspaces, Admit: shared.Admit,
 		Records: journal.Instances{Journal: d.journal}, Journal: d.journal, Images: d.imageStore, Launcher: d.launcher,
 		ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits, Log: log, Metrics: d.deps.Metrics,
+		Memory: hostmemory.NewGauge(hostmemory.FindAllocation(), total.Memory, d.host.MemoryCgroup()), Kills: shared.Kills, Cutoff: d.allocation.Cutoff,
 		Roots:      instancehost.Roots{Images: d.imageStore, Launcher: d.launcher, Shim: d.shim, Log: log},
 		Volumes:    instancehost.Volumes{Images: d.imageStore},
 		Disk:       instancehost.Disk{Dir: dir},
@@ -67,7 +74,7 @@ func instanceConfig(d *Daemon) instances.Config {
 		Limits: func() instances.Limits {
 			s := d.settings.Load()
 			return instances.Limits{Max: s.Instances.Max, Reserve: s.Instances.reserve(), Bytes: int64(s.Instances.Disk), Entries: int64(s.Limits.WorkspaceEntries),
-				KeepStopped: s.Instances.KeepStopped.D(), Hold: s.MaxTimeout.D()}
+				MemoryPercent: s.Instances.MemoryPercent, KeepStopped: s.Instances.KeepStopped.D(), Hold: s.MaxTimeout.D()}
 		},
 		AgentUID: func(ctx context.Context, agent string) (int, error) {
 			if workspaces.UIDs == 0 {

@@ -8,6 +8,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/hostmemory"
 )
 
 // Resources says what commands may request.
@@ -67,6 +68,9 @@ func (d *Daemon) reserveMemory() (execution.Resources, error) {
 	host, err := d.host.Memory()
 	if err != nil {
 		return execution.Resources{}, err
+	}
+	if d.cfg.Resources.Memory == 0 { // a daemon without cgroups of its own can still be in one
+		host = min(host, cmp.Or(hostmemory.FindAllocation().Size, host))
 	}
 	capacity, err := d.cfg.Resources.capacity(host)
 	if err != nil || !d.cfg.Resources.EnforceMemory || d.cfg.StorageOnly {

@@ -202,7 +202,7 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	spec.ID, spec.SealMounts = id, !p.hasReadOnlyScratch()
 	triggerAutomounts(p.ReadOnly)
 	spec.Forward, spec.Link, spec.Secrets = p.forward(), p.link(), p.secrets()
-	spec.CPUs = p.CPUSet
+	spec.CPUs, spec.MemoryRequested = p.CPUSet, p.MemoryRequested
 	if len(p.Devices) > 0 || command != nil {
 		spec.Parts = nil // no sandbox may have a device beyond its lease (I8)
 	}

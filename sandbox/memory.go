@@ -24,3 +24,6 @@ func (h *Host) LimitMemory(bytes int64) error {
 	}
 	return err
 }
+
+// MemoryCgroup returns the directory that LimitMemory has made, or "".
+func (h *Host) MemoryCgroup() string { return h.layout.MemoryPool() }

@@ -144,6 +144,8 @@ type Policy struct {
 	Profile supervisor.Profile
 	// CPUShares is an instance's weight among those of its Family. 0 means 1024.
 	CPUShares uint32
+	// MemoryRequested says that the work chose its memory limit. It is killed last when the host runs out.
+	MemoryRequested bool
 	// Cwd inside the sandbox; empty is WorkspaceDir. In an instance, "~" is the user's home.
 	Cwd string
 	// Env adds to, and overrides, the environment every sandbox has.

@@ -22,6 +22,7 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/hostmemory"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/ranks"
 	"skerry.internal/runnerd/journal"
@@ -98,7 +99,6 @@ type Engine struct {
 	settling chan struct{}
 	pool     *supervisor.Pool
 	live     *live.Set
-	oom      oomCounter
 	held     <-chan struct{} // see HoldRecovered
 
 	// ctx ends with Close; waiting stops then, executions go on.
@@ -124,8 +124,8 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 	e.ctx, e.stop = context.WithCancel(context.Background())
 	e.Runtime = live.Runtime{Open: e.ctx, Executions: e.live, IDs: &live.IDSource{Now: cfg.Now}, Shims: supervisor.NewLauncher(cfg.ShimPath, warm), Workspaces: workspaces}
 	if cfg.SharedCgroup {
-		own, _ := os.ReadFile("/proc/self/cgroup") // without it, there is no counter
-		e.oom = findOOMCounter(own, "/sys/fs/cgroup")
+		e.Runtime.Kills = hostmemory.NewKills(hostmemory.FindAllocation())
+		e.wg.Go(func() { e.Runtime.Kills.Watch(e.ctx) })
 	}
 	e.pool = supervisor.NewPool(e.Runtime.Shims, cfg.Dir, poolSize, poolIdle)
 	waitingFor := func(x *live.Execution) string { return cmp.Or(e.launcher.WaitingFor(x.ID), e.slots.WaitingFor(x)) }

@@ -36,7 +36,7 @@ func (e *Engine) finish(x *live.Execution, end finished, committed workspace.Com
 func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspace.Committed) *skerryv1.Execution {
 	stdout, stderr := e.Logs.output(x.ID)
 	result := &skerryv1.Execution{}
-	result.State, result.Verdict = live.Outcome(e.oom.explain(end.Exit, end.oomKills))
+	result.State, result.Verdict = live.Outcome(end.Exit)
 	if e.markCutOff(x, result.Verdict) {
 		result.State = skerryv1.StateCancelled
 	}

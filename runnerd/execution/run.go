@@ -35,9 +35,8 @@ func (e *Engine) run(x *live.Execution) {
 // finished is how a command ended. The other fields are zero unless this daemon launched it.
 type finished struct {
 	supervisor.Exit
-	// launching is when its launch began, and oomKills the engine's count at that time.
+	// launching is when its launch began.
 	launching time.Time
-	oomKills  *uint64
 }
 
 // skip records an execution whose gate did not open.
@@ -59,13 +58,14 @@ func (e *Engine) supervise(x *live.Execution) (end finished, ok bool) {
 	defer stopCheckpoints()
 	var err error
 	if !x.Started() {
-		end.launching, end.oomKills = time.Now(), e.oom.read()
+		end.launching = time.Now()
 		err = e.start(x)
 	}
 	if err != nil {
 		end.Exit, ok = e.notStarted(x, err), true
 	} else {
 		end.Exit, ok = x.Process.Wait(e.ctx)
+		end.Exit = e.Runtime.Kills.Explain(end.Exit)
 	}
 	if end.Kind == supervisor.KindStartFailed {
 		end.Exit = x.Plan.Starter.StartFailed(end.Exit)

@@ -140,7 +140,7 @@ func (s instanceCalls) UpdateInstance(ctx context.Context, req *connect.Request[
 		if err == nil && q.CopiesSaved {
 			err = x.Apply(ctx, instancestate.CopiesSaved{})
 		}
-		if end := x.Status().Expires; err != nil || timeout == 0 || q.OnlyExtend && end != nil && time.Until(end.AsTime()) > timeout {
+		if end := x.Record().Status.Expires; err != nil || timeout == 0 || q.OnlyExtend && end != nil && time.Until(end.AsTime()) > timeout {
 			return err
 		}
 		return x.Renew(ctx, timeout)

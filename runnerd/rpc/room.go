@@ -1,7 +1,6 @@
 package rpc
 
 import (
-	"cmp"
 	"math"
 	"time"
 
@@ -9,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/hostmemory"
 )
 
 // roomEvery is how old the room that is told may be: it changes all the time, and
@@ -26,7 +26,8 @@ func (h *hostRoom) get(dir string) *skerryv1.HostRoom {
 		return h.now
 	}
 	h.now, h.read = &skerryv1.HostRoom{}, time.Now()
-	h.now.Memory, h.now.MemoryFree = memory()
+	memory := hostmemory.FindAllocation()
+	h.now.Memory, h.now.MemoryFree = uint64(memory.Size), uint64(memory.Free())
 	h.now.Load, h.now.Cpus = loadAverage()
 	var fs unix.Statfs_t
 	if unix.Statfs(dir, &fs) == nil {
@@ -43,16 +44,6 @@ func hundredth(part, whole uint64) uint64 {
 		return part
 	}
 	return part / step * step
-}
-
-// memory reads what there is and what new programs can have, in bytes; 0: not known.
-func memory() (all, free uint64) {
-	proc, err := procfs.NewDefaultFS()
-	if err != nil {
-		return 0, 0
-	}
-	info, _ := proc.Meminfo() // empty after an error
-	return *cmp.Or(info.MemTotalBytes, new(uint64)), *cmp.Or(info.MemAvailableBytes, new(uint64))
 }
 
 // loadAverage returns the host's load over the last minute and its CPUs. The load is rounded, so that

@@ -58,3 +58,12 @@ func (l Layout) WithMemoryPool(bytes int64) (Layout, error) {
 	}
 	return l, os.WriteFile(filepath.Join(dir, file), []byte(limit), 0)
 }
+
+// MemoryPool returns the directory that WithMemoryPool has made, or "".
+func (l Layout) MemoryPool() string {
+	if !l.pooled {
+		return ""
+	}
+	dir, _ := l.memoryLimitFile()
+	return dir
+}

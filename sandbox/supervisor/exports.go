@@ -142,3 +142,6 @@ func Summary(dir string, limit int) (stdout, stderr StreamSummary, err error) {
 func FilteredSummary(dir string, limit int, outFilter, errFilter Filter) (stdout, stderr StreamSummary, err error) {
 	return execlog.Summary(dir, limit, outFilter, errFilter)
 }
+
+// HostMemoryDetail describes Exit.HostMemory.
+const HostMemoryDetail = wire.HostMemoryDetail

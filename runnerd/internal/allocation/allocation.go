@@ -63,6 +63,12 @@ func (c *Clock) Status() (*skerryv1.Allocation, <-chan struct{}) {
 	return out, c.changed
 }
 
+// Cutoff returns when work must stop, or nil.
+func (c *Clock) Cutoff() *timestamppb.Timestamp {
+	now, _ := c.Status()
+	return now.Cutoff
+}
+
 // Admit refuses a command that the pilot cannot complete. timeout is 0 unless it is explicit.
 func (c *Clock) Admit(timeout time.Duration) error {
 	now, _ := c.Status()

@@ -6,6 +6,7 @@ import (
 	"context"
 	"hash/crc32"
 
+	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/hint"
 	"skerry.internal/runnerd/internal/live"
@@ -78,7 +79,7 @@ func (h hints) of(_ context.Context, end live.Ending) string {
 }
 
 func (h hints) ofServed(ctx context.Context, end live.Ending) string {
-	if end.Verdict.Kind == skerryv1.VerdictOOMKilled {
+	if end.Verdict.Kind == skerryv1.VerdictOOMKilled && end.Verdict.Cause != ending.HostMemory {
 		return "the instance reached its memory limit; end some of its processes, or start one with more memory"
 	}
 	return h.of(ctx, end)

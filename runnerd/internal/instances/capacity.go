@@ -1,36 +1,70 @@
 package instances
 
 import (
-	"fmt"
+	"cmp"
+	"sync/atomic"
+	"time"
 
-	"skerry.internal/proto/problem"
+	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/internal/occupancy"
+	"skerry.internal/sandbox/supervisor"
 )
 
-// checkCapacity returns an error if a family may have no further live instance. It needs mu.
-func (m *Manager) checkCapacity(family string) error {
-	live, own := 0, 0
-	for _, x := range m.byID {
-		r := x.Record()
-		if !r.Live() {
-			continue
-		}
-		live++
-		if r.Launch.Resources.Family == family {
-			own++
-		}
-	}
-	return m.cfg.Limits().admit(live, own)
+// capacity is the state of admission.
+type capacity struct {
+	// gate needs the Manager's lock.
+	gate *occupancy.Gate
+	// asked is the Unix time of the latest request.
+	asked atomic.Int64
 }
 
-// admit gives the reserve only to a family that has fewer instances than are free. Each family
-// therefore leaves about half of what it finds there to the next.
-func (l Limits) admit(live, own int) error {
-	switch free := l.Max - live; {
-	case free <= 0:
-		return problem.Limit("", fmt.Sprintf("%d instances on this runner (instances.max)", l.Max), "stop some, or use another runner").Retry()
-	case free <= l.Reserve && own >= free:
-		return problem.Limit("", fmt.Sprintf("%d instances for your family on this runner, which keeps the last %d of instances.max for agents that have fewer (instances.reserve_percent)", own, l.Reserve),
-			"stop some, or use another runner").Retry()
+// room returns the limits and the free memory. It reads files, so it precedes the Manager's lock.
+func (c *Config) room() occupancy.Runner {
+	limits := c.Limits()
+	r := occupancy.Runner{Max: limits.Max, Reserve: limits.Reserve}
+	if limits.MemoryPercent > 0 {
+		r.Memory, r.Free = c.Memory.Room()
+		r.Headroom = r.Memory / 100 * int64(100-limits.MemoryPercent)
 	}
-	return nil
+	return r
+}
+
+// checkCapacity returns an error if an instance may not become live. It needs mu.
+func (m *Manager) checkCapacity(room occupancy.Runner, r *instancestate.Record) error {
+	m.capacity.asked.Store(time.Now().Unix())
+	for _, x := range m.byID {
+		if other, run := x.current(); other.Live() {
+			room.Live = append(room.Live, occupant(other, &run.size))
+		}
+	}
+	if len(room.Live) == 0 && len(m.cfg.Executions.All()) == 0 { // nothing that the runner could wait for
+		room.Memory = 0
+	}
+	return m.capacity.gate.Admit(room, occupant(r, &size{}), time.Now())
+}
+
+func occupant(r *instancestate.Record, s *size) occupancy.Instance {
+	spec := r.Status.Spec
+	in := occupancy.Instance{Agent: r.Status.Agent, Family: r.Launch.Resources.Family, Group: cmp.Or(spec.Join, r.Status.Id),
+		Request: r.Launch.Instance.Sandbox.Limits.Memory, Peak: s.peak.Load()}
+	if spec.Group != "" {
+		in.Group, in.Grouped = in.Agent+" "+spec.Group, true
+	}
+	if at := s.measured.Load(); at != nil && r.Status.Started != nil {
+		in.Observed = max(min(at.Sub(r.Status.Started.AsTime()), at.Sub(r.Main.Released)), 0)
+	}
+	return in
+}
+
+// noteSize keeps the size of a run that has done its work, for the admission of later ones.
+func (r *Run) noteSize(exited *instancestate.Record) {
+	exit, m := exited.Run.End.Exit, r.Instance.m
+	if exit.Kind == supervisor.KindStartFailed || exited.Main.Held {
+		return
+	}
+	in := occupant(exited, &r.size)
+	in.Peak = max(in.Peak, exit.Usage.MaxRSSBytes)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.capacity.gate.Ended(in, time.Now())
 }

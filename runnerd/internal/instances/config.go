@@ -6,10 +6,12 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/internal/linux/layer"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/binds"
+	"skerry.internal/runnerd/internal/hostmemory"
 	"skerry.internal/runnerd/internal/instancecmd"
 	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/layeruse"
@@ -25,6 +27,8 @@ import (
 type Limits struct {
 	// Max counts the instances that are not stopped. Reserve is the part of it that a family with many leaves free.
 	Max, Reserve int
+	// MemoryPercent is the part of the memory up to which instances start.
+	MemoryPercent int
 	// Bytes and Entries limit a writable layer.
 	Bytes, Entries int64
 	KeepStopped    time.Duration
@@ -53,6 +57,11 @@ type Config struct {
 	Roots    Roots
 	Volumes  volumes.Dirs
 	Disk     layeruse.Disk
+	Memory   Memory
+	// Kills may be nil.
+	Kills *hostmemory.Kills
+	// Cutoff returns when a pilot stops all work, or nil.
+	Cutoff func() *timestamppb.Timestamp
 	// NewSandbox returns that of an instance's next run. It does not block.
 	NewSandbox func(*Instance) Sandbox
 
@@ -64,6 +73,13 @@ type Config struct {
 	AgentUID func(ctx context.Context, agent string) (int, error)
 	Log      *slog.Logger
 	Metrics  prometheus.Registerer
+}
+
+// Memory is hostmemory.Gauge.
+type Memory interface {
+	Room() (total, free int64)
+	Sizes(inits []int) map[int]int64
+	HostKills() int64
 }
 
 // Records is journal.Instances.

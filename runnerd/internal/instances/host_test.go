@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
+
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/groupspec"
 	"skerry.internal/runnerd/internal/instances"
@@ -31,6 +33,7 @@ type host struct {
 	dir          string
 	limits       instances.Limits
 	ids          live.IDSource
+	cutoff       *timestamppb.Timestamp
 	stopServices func()
 
 	mu          sync.Mutex
@@ -49,6 +52,7 @@ type host struct {
 
 type process struct {
 	pid      int
+	memory   int64
 	frozen   bool
 	cpu      time.Duration
 	deadline *time.Timer
@@ -80,6 +84,7 @@ func (h *host) open() {
 	h.Manager = instances.New(instances.Config{Dir: h.dir + "/instances", VolumeDir: h.dir + "/volumes", Log: log,
 		Open: h.t.Context(), Executions: live.NewSet(false), IDs: &h.ids,
 		Records: records{h}, Journal: records{h}, Images: images{}, Launcher: launcher{}, Roots: roots{h}, Volumes: dirs{h: h}, Disk: disk{h: h},
+		Memory: memory{h}, Cutoff: func() *timestamppb.Timestamp { return h.cutoff },
 		NewSandbox: func(x *instances.Instance) instances.Sandbox { return &box{h: h, x: x} },
 		Limits:     func() instances.Limits { return h.limits },
 		Admit:      func(context.Context, *workspace.Workspace, string) error { return nil },

@@ -50,8 +50,16 @@ func (x *Instance) ID() string { return x.id }
 // Record returns the current state, which the caller must not change.
 func (x *Instance) Record() *instancestate.Record { return x.record.Load() }
 
-// Status returns a copy of the record, as callers see it.
-func (x *Instance) Status() *skerryv1.Instance { return x.Record().Public() }
+// Status returns a copy of the record, as callers see it. A pilot's end shortens only the
+// reported time, because the scheduler can move it, and that stop is not the instance's own timeout.
+func (x *Instance) Status() *skerryv1.Instance {
+	r, cutoff := x.Record(), x.m.cfg.Cutoff()
+	status := r.Public()
+	if r.Live() && cutoff != nil && status.Expires.AsTime().After(cutoff.AsTime()) {
+		status.Expires, status.PilotEnds = cutoff, cutoff
+	}
+	return status
+}
 
 // Mounts returns the instance's volumes.
 func (x *Instance) Mounts() *volumes.Mounts { return x.mounts }

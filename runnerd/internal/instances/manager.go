@@ -13,6 +13,7 @@ import (
 	"skerry.internal/runnerd/internal/groups"
 	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/layeruse"
+	"skerry.internal/runnerd/internal/occupancy"
 	"skerry.internal/runnerd/internal/volumes"
 )
 
@@ -21,14 +22,15 @@ const tickEvery = time.Second
 
 // Manager is safe for concurrent use.
 type Manager struct {
-	cfg     Config
-	metrics metrics
-	usage   usage
-	tasks   *tasks
-	groups  *groups.Registry
-	volumes *volumes.Store
-	layers  *layeruse.Tracker
-	offers  chan *Run
+	cfg      Config
+	metrics  metrics
+	usage    usage
+	capacity capacity
+	tasks    *tasks
+	groups   *groups.Registry
+	volumes  *volumes.Store
+	layers   *layeruse.Tracker
+	offers   chan *Run
 
 	// mu is also held from the admission of a run until it counts as live.
 	mu    sync.Mutex
@@ -44,6 +46,7 @@ type agentKey struct{ agent, key string }
 func New(cfg Config) *Manager {
 	m := &Manager{cfg: cfg, tasks: newTasks(), groups: groups.New(cfg.Dir), offers: make(chan *Run),
 		byID: map[string]*Instance{}, byKey: map[agentKey]*Instance{}}
+	m.capacity.gate = occupancy.NewGate()
 	m.volumes = volumes.New(m.tasks.ctx, cfg.VolumeDir, cfg.Volumes, cfg.Log)
 	m.layers = layeruse.New(layeruse.Config{Disk: cfg.Disk, Volumes: m.volumes, Executions: cfg.Executions, Log: cfg.Log,
 		Limit: func() instancestate.Size {
@@ -58,6 +61,8 @@ func New(cfg Config) *Manager {
 func (m *Manager) Watch() {
 	ctx := m.tasks.ctx
 	m.tasks.spawn(func() { m.layers.Watch(ctx) })
+	m.tasks.spawn(func() { watchSizes(ctx, m) })
+	m.tasks.spawn(func() { watchKills(ctx, m) })
 	m.tasks.spawn(func() {
 		for pause.For(ctx, tickEvery) {
 			now := time.Now()

@@ -97,9 +97,13 @@ func (q Resume) restart(ctx context.Context, x *Instance) error {
 	x.exported = ""
 	m.cfg.Images.Release(x.id + exportSuffix)
 	restart := instancestate.Restart{ProxyOnly: m.proxyOnly(r), Timeout: q.Timeout, HoldMain: q.HoldMain, FilesOnly: q.FilesOnly, Key: q.Key}
+	room := m.cfg.room()
+	if q.FilesOnly { // it runs no process
+		room.Memory = 0
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.checkCapacity(r.Launch.Resources.Family); err != nil {
+	if err := m.checkCapacity(room, r); err != nil {
 		return err
 	}
 	return x.Apply(ctx, restart)

@@ -30,6 +30,9 @@ type Run struct {
 	// ticket is its place in the workspace's queue. Only the run's goroutine uses it.
 	ticket  *workspace.Ticket
 	counted measured
+	size    size
+	// killsChecked is the host's count when watchKills last asked the supervisor.
+	killsChecked int64
 }
 
 func newRun(x *Instance) *Run {
@@ -81,7 +84,7 @@ func (r *Run) awaitEnd(ctx context.Context) error {
 
 func (r *Run) watch() {
 	if exit, ok := r.sandbox.Wait(r.Instance.m.tasks.ctx); ok {
-		r.Instance.Note(instancestate.Exited{Exit: exit})
+		r.Instance.Note(instancestate.Exited{Exit: r.Instance.m.cfg.Kills.Explain(exit)})
 	}
 }
 
@@ -101,6 +104,7 @@ func (r *Run) finish(exited *instancestate.Record) {
 	}
 	r.sandbox.Release()
 	m.usage.countEnd(x.agent, r, end.Exit)
+	r.noteSize(exited)
 	oomKilled := r.mainOOMKilled(ctx)
 	r.leaveWorkspace(ctx)
 	if end.FilesLost || end.Exit.Kind == supervisor.KindLost {

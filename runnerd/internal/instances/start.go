@@ -82,12 +82,13 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 		return nil, err
 	}
 	start := instancestate.Start{ProxyOnly: m.proxyOnly(r)}
+	room := m.cfg.room()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if x, err := m.known(status.Agent, status.IdempotencyKey, req.Hash); x != nil || err != nil {
 		return x, err
 	}
-	if err := m.checkCapacity(r.Launch.Resources.Family); err != nil {
+	if err := m.checkCapacity(room, r); err != nil {
 		return nil, err
 	}
 	if err := m.volumes.CheckCount(status.Agent, instancerecord.NamedVolumes(status.Spec)); err != nil {

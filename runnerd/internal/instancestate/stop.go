@@ -65,6 +65,9 @@ func (e Exited) apply(t *transition) error {
 	if ending.IsFault(cause) {
 		t.mark(cause, detail)
 	}
+	if e.Exit.HostMemory {
+		t.mark(ending.HostMemory, supervisor.HostMemoryDetail)
+	}
 	t.Run.End = &End{e, cause, detail}
 	t.do(Finish)
 	return nil
@@ -80,6 +83,8 @@ func (e Exited) explain(r *Record) (cause, detail string) {
 		return string(requested.Cause), requested.Reason
 	case exit.Kind == supervisor.KindCancelled: // by an earlier daemon
 		return cmp.Or(r.StoppedBy, ending.Requested), exit.CancelReason
+	case exit.Kind == supervisor.KindOOMKilled && exit.HostMemory:
+		return ending.HostMemory, supervisor.HostMemoryDetail
 	case exit.Kind == supervisor.KindOOMKilled:
 		return ending.Memory, "it reached its memory limit"
 	case exit.Kind == supervisor.KindQuotaExceeded:

@@ -111,6 +111,7 @@ func (r *request) policy() sandbox.Policy {
 	p.ReadOnly = slices.Clone(p.ReadOnly)
 	p.Limits.CPUs = cmp.Or(r.Resources.CPUs, p.Limits.CPUs)
 	p.Limits.MemoryBytes = cmp.Or(r.Resources.Memory, p.Limits.MemoryBytes)
+	p.MemoryRequested = r.Resources.Memory > 0
 	p.ShmBytes = cmp.Or(r.Resources.Shm, p.ShmBytes)
 	if r.Devices != nil { // launchers start one process per chip
 		p.Workers = r.Devices.Count

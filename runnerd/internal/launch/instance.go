@@ -41,6 +41,7 @@ func instanceRootHook() hook {
 		}
 		p.Limits.CPUs = cmp.Or(r.Resources.CPUs, box.Limits.CPUs, p.Limits.CPUs)
 		p.Limits.MemoryBytes = cmp.Or(r.Resources.Memory, box.Limits.Memory, p.Limits.MemoryBytes)
+		p.MemoryRequested = p.MemoryRequested || box.Limits.Memory > 0
 		p.ShmBytes = cmp.Or(r.Resources.Shm, box.Limits.Shm, p.ShmBytes)
 		addVirtualMounts(r, p)
 		return nil

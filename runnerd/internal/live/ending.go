@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/hint"
@@ -22,6 +23,8 @@ const hintOutput = 4 << 10
 // SandboxHint returns the hint for a command that its sandbox ended, and false if its output decides.
 func (e Ending) SandboxHint() (string, bool) {
 	switch kind := e.Verdict.Kind; {
+	case e.Verdict.Cause == ending.HostMemory:
+		return "the runner ran out of memory; run it again, and set memory to what it needs, so that other work is killed first", true
 	case kind == skerryv1.VerdictOOMKilled:
 		return "the command reached its memory limit; set memory to a larger size, if the runner allows it", true
 	case kind == skerryv1.VerdictTimedOut:

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -22,6 +23,9 @@ var reasons = map[exitcause.Cause]string{exitcause.InstanceStopped: problem.Inst
 func Outcome(exit supervisor.Exit) (string, *skerryv1.Verdict) {
 	v := &skerryv1.Verdict{Kind: string(exit.Kind), Reason: reasons[exit.Cause], Signal: exit.Signal, Detail: Detail(exit), Limit: exit.Limit, LeftoverProcesses: exit.LeftoverProcesses}
 	v.UnknownUser, v.UnknownGroup = exit.Unknown.User, exit.Unknown.Group
+	if exit.HostMemory {
+		ending.Mark(v, ending.HostMemory)
+	}
 	if exit.Code != nil {
 		code := int32(*exit.Code)
 		v.ExitCode = &code

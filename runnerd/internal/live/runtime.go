@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 
+	"skerry.internal/runnerd/internal/hostmemory"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -15,6 +16,8 @@ type Runtime struct {
 	IDs        *IDSource
 	Shims      *supervisor.Launcher
 	Workspaces *workspace.Manager
+	// Kills is nil if each sandbox has a memory cgroup.
+	Kills *hostmemory.Kills
 }
 
 // Admit returns an error if the runner accepts no new work, or the agent may not write. w may be nil.

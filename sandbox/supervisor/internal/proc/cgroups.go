@@ -71,8 +71,8 @@ func (g Cgroups) Enter(pid int) error {
 	return nil
 }
 
-// OomKills counts processes that the kernel killed for memory.
-func (g Cgroups) OomKills() int64 {
+// oomKills counts processes that the kernel killed for memory.
+func (g Cgroups) oomKills() int64 {
 	for _, dir := range g {
 		file := "memory.oom_control"
 		if dir.V2 {

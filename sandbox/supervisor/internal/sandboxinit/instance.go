@@ -156,7 +156,7 @@ func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err er
 	}
 	plan.mark = in.marks.next()
 	plan.limits = append(plan.limits, rlimitArg{unix.RLIMIT_LOCKS, [2]uint64{plan.mark, plan.mark}})
-	in.score.raiseDuring(func() { pid, err = plan.start() })
+	in.score.raiseDuring(in.defaults.OOMScores, func() { pid, err = plan.start() })
 	if err != nil {
 		return 0, nil, err
 	}

@@ -1,6 +1,9 @@
 package sandboxinit
 
 import (
+	"cmp"
+	"strconv"
+
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/supervisor/internal/wire"
@@ -20,8 +23,9 @@ func openOOMScore() oomScore {
 }
 
 // raiseDuring gives the commands' score to a process that fork starts. Without the file, it has init's.
-func (s oomScore) raiseDuring(fork func()) {
-	_, _ = unix.Write(int(s), []byte(wire.CommandOOMScore))
+func (s oomScore) raiseDuring(scores wire.OOMScores, fork func()) {
+	scores = cmp.Or(scores, wire.DefaultOOMScores)
+	_, _ = unix.Write(int(s), []byte(strconv.Itoa(scores.Command)))
 	fork()
-	_, _ = unix.Write(int(s), []byte(wire.InstanceOOMScore))
+	_, _ = unix.Write(int(s), []byte(strconv.Itoa(scores.Init)))
 }

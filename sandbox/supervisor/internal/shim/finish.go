@@ -24,7 +24,7 @@ func (p *process) drain(held bool) {
 func (p *process) verdict(usage wire.Usage) wire.Exit {
 	exit := p.out.verdict()
 	exit.Usage = usage
-	if p.out.oomKills > 0 && exit.Kind != wire.KindOOMKilled {
+	if p.out.oomKills.All > 0 && exit.Kind != wire.KindOOMKilled {
 		p.notes = append(p.notes, oomKilled(p.out.oomKills).Detail)
 	}
 	return exit
@@ -33,6 +33,7 @@ func (p *process) verdict(usage wire.Usage) wire.Exit {
 // record completes a verdict and writes it. By now no process of the command is alive.
 func (p *process) record(exit wire.Exit) error {
 	exit.Started, exit.Ended, exit.LeftoverProcesses = p.started, p.ended, p.out.leftover
+	exit.HostMemory, exit.InitPID = p.out.oomKills.Host > 0, p.identity.Init.PID
 	if p.input != nil {
 		p.input.shut()
 		exit.InputBytes = p.input.total

@@ -21,7 +21,8 @@ type instanceCommand struct {
 	cgroups  proc.Cgroups
 	forward  *wire.Forward
 	limits   wire.Limits
-	oomKills int64
+	oom      *proc.OOMCounter
+	oomKills proc.OOMKills
 
 	pid uint32 // in the instance
 	// stopping becomes readable when the instance stops. It is -1 unless the command has its own grace time.
@@ -40,7 +41,7 @@ func (c *instanceCommand) mode() mode {
 func (c *instanceCommand) start() error {
 	p := c.p
 	p.spec.Forward, p.spec.Limits = c.forward, c.limits
-	c.oomKills = c.cgroups.OomKills()
+	c.oomKills = c.oom.Read()
 	if err := c.startSession(); err != nil {
 		return fmt.Errorf("start the command: %w", err)
 	}
@@ -131,7 +132,7 @@ func (c *instanceCommand) finish() error {
 		defer c.in.graceful.remove(c.stopping)
 	}
 	c.noteInstanceStop()
-	p.out.oomKills = c.cgroups.OomKills() - c.oomKills
+	p.out.oomKills = c.oom.Read().Since(c.oomKills)
 	held := p.pump != nil && !p.pump.wait(backgroundOutput)
 	p.drain(held)
 	exit := p.verdict(*cmp.Or(p.out.usage, &wire.Usage{}))

@@ -52,6 +52,10 @@ func (s *instanceSandbox) serve(conn int, request []byte, file int) (reply []byt
 	}
 	var err error
 	switch string(request) {
+	case wire.AskStatus:
+		status := s.p.status()
+		status.HostMemory = s.oom.Read().Host > 0
+		return encode(status), true
 	case wire.AskWait: // conn stays open
 	case wire.AskHold:
 		go s.shared.hold(conn)
@@ -130,7 +134,7 @@ func (s *instanceSandbox) startCommand(conn, file int) error {
 	}
 	p := newProcess("/proc/self/fd/" + strconv.Itoa(dir))
 	p.identity, p.leader, p.child.control = s.p.identity, s.p.leader, session
-	c := &instanceCommand{p: p, in: &s.shared, cgroups: s.cgroups, forward: s.p.spec.Forward, limits: s.p.spec.Limits, stopping: -1}
+	c := &instanceCommand{p: p, in: &s.shared, cgroups: s.cgroups, oom: s.oom, forward: s.p.spec.Forward, limits: s.p.spec.Limits, stopping: -1}
 	s.commands.Go(func() {
 		if err := p.supervise(c.mode); err != nil {
 			_ = wire.Send(conn, encode(wire.ConnectReply{Refusal: err.Error()}))

@@ -64,7 +64,7 @@ func launch(dir string, spec *wire.Spec) (l launched, err error) {
 	}
 	argv, attr := append(root.prefix, table.resolve(argv)...), procAttr(dir, spec, table)
 	root.apply(attr.Sys)
-	restore := firstToGo(spec)
+	restore := raiseScore(spec)
 	l.pid, err = syscall.ForkExec(argv[0], argv, attr)
 	restore()
 	if err == nil && root.gate != nil {
@@ -74,23 +74,6 @@ func launch(dir string, spec *wire.Spec) (l launched, err error) {
 		return l, fmt.Errorf("start %s: %w", argv[0], err)
 	}
 	return l, nil
-}
-
-// firstToGo makes what is forked until restore the first choice of the kernel
-// when the host runs out of memory: without a memory limit the sandbox must go,
-// not the shim, a daemon or another agent's work that happens to be larger.
-// Raising one's own score needs no privilege, nor does undoing that.
-func firstToGo(spec *wire.Spec) (restore func()) {
-	score := wire.CommandOOMScore
-	if spec.Serve {
-		score = wire.InstanceOOMScore
-	}
-	const file = "/proc/self/oom_score_adj"
-	before, err := os.ReadFile(file)
-	if err != nil || os.WriteFile(file, []byte(score), 0) != nil {
-		return func() {}
-	}
-	return func() { _ = os.WriteFile(file, before, 0) }
 }
 
 func procAttr(dir string, spec *wire.Spec, table *fdTable) *syscall.ProcAttr {
@@ -168,6 +151,7 @@ func addControl(t *fdTable, spec *wire.Spec, l *launched) error {
 		}
 	}
 	if spec.Command != nil {
+		spec.Command.OOMScores = scoresFor(spec)
 		command, err := wire.JSONFile("command", spec.Command)
 		if err != nil {
 			return err

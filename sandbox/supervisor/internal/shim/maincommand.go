@@ -88,7 +88,7 @@ func (c *mainCommand) finish() error {
 }
 
 func mainEndOf(p *process) *wire.MainEnd {
-	exit := wire.MainExit{Code: mainCode(p.out, *p.spec.Main), OOMKilled: p.out.oomKills > 0}
+	exit := wire.MainExit{Code: mainCode(p.out, *p.spec.Main), OOMKilled: p.out.oomKills.All > 0}
 	return &wire.MainEnd{MainExit: exit, Reason: "its main process " + mainFate(p.out), Stopped: p.out.cause != ""}
 }
 

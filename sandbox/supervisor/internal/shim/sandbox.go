@@ -16,6 +16,7 @@ import (
 type sandbox struct {
 	p       *process
 	cgroups proc.Cgroups
+	oom     *proc.OOMCounter // nil until the leader is confined
 	reaper  *reaper
 	initFD  int // pidfd, -1 while unknown
 }
@@ -109,6 +110,8 @@ func (s *sandbox) confine(pid int) bool {
 		p.breakOff("init gave no input for an interactive command")
 		return false
 	}
+	s.oom = s.cgroups.CountOOM()
+	lowerScores(&p.spec, p.identity.Init.PID, pid)
 	err := s.toEnter().Enter(pid)
 	if err := setAffinity(pid, p.spec.CPUs); err != nil {
 		p.notes = append(p.notes, err.Error())
@@ -193,7 +196,7 @@ func (s *sandbox) endedInSetup() bool {
 
 // measure is called when the command's processes are dead and the cgroups still exist.
 func (s *sandbox) measure() (u wire.Usage) {
-	s.p.out.oomKills = s.cgroups.OomKills()
+	s.p.out.oomKills = s.oom.Read()
 	s.p.quota.noteFullProject()
 	switch {
 	case s.p.out.usage != nil:

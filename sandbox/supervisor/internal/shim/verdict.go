@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/sandbox/diskquota"
+	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -18,7 +19,7 @@ type outcome struct {
 	end      *wire.LeaderEnd
 	failure  *wire.StartFailure // exec failed inside
 	broken   string             // the sandbox itself could not be set up
-	oomKills int64
+	oomKills proc.OOMKills
 	leftover uint32
 	usage    *wire.Usage     // as init counted it
 	limit    string          // that the cause quota_exceeded names
@@ -57,7 +58,7 @@ func (o outcome) verdict() wire.Exit {
 		return failedStart(o.failure)
 	case o.broken != "":
 		return wire.Exit{Kind: wire.KindStartFailed, Detail: o.broken, Cause: o.brokenCause, Unknown: o.unknown}
-	case o.end == nil && o.oomKills > 0:
+	case o.end == nil && o.oomKills.All > 0:
 		return oomKilled(o.oomKills)
 	case o.end == nil:
 		return wire.Exit{Kind: wire.KindSignaled, Signal: "SIGKILL", Detail: "the sandbox's init ended without a report of the command's status"}
@@ -87,7 +88,7 @@ func (o outcome) ended() wire.Exit {
 	}
 	failed := !status.Exited() || status.ExitStatus() != 0
 	switch {
-	case failed && o.oomKills > 0:
+	case failed && o.oomKills.All > 0:
 		oom := oomKilled(o.oomKills)
 		oom.Code, oom.Signal = e.Code, e.Signal
 		return oom
@@ -100,8 +101,11 @@ func (o outcome) ended() wire.Exit {
 	return e
 }
 
-func oomKilled(n int64) wire.Exit {
-	return wire.Exit{Kind: wire.KindOOMKilled, Limit: "memory", Detail: fmt.Sprintf("the kernel killed %d process(es): the memory limit was reached", n)}
+func oomKilled(kills proc.OOMKills) wire.Exit {
+	if kills.Host > 0 {
+		return wire.Exit{Kind: wire.KindOOMKilled, Limit: "memory", Detail: wire.HostMemoryDetail}
+	}
+	return wire.Exit{Kind: wire.KindOOMKilled, Limit: "memory", Detail: fmt.Sprintf("the kernel killed %d process(es): the memory limit was reached", kills.All)}
 }
 
 // failedStart gives the codes that a shell uses: 127 not found, 126 not executable.

@@ -133,8 +133,14 @@ const SetupLimit = 60 * time.Second
 // KillPatience is how long init may take to kill the rest and to reap it.
 const KillPatience = 2 * time.Second
 
-// The oom_score_adj of commands, and of an instance's init.
-const CommandOOMScore, InstanceOOMScore = "1000", "500"
+// OOMScores has the oom_score_adj of commands, and of an instance's init.
+type OOMScores struct {
+	Command int `json:"command"`
+	Init    int `json:"init"`
+}
+
+// DefaultOOMScores are for work that has requested no memory.
+var DefaultOOMScores = OOMScores{Command: 1000, Init: 500}
 
 // JoinedFlag is init's first argument if bubblewrap relies on Spec.Join for its
 // network namespace. A shim that would ignore Join rejects it.

@@ -52,7 +52,14 @@ type Exit struct {
 	CancelReason string `json:"cancelReason,omitempty"`
 	// Main is set for an instance that had a main process.
 	Main *MainExit `json:"main,omitempty"`
+	// HostMemory says that a process was killed because the host ran out of memory, whatever Kind is.
+	HostMemory bool `json:"hostMemory,omitempty"`
+	// InitPID was that of the sandbox's init, on the host.
+	InitPID int `json:"initPid,omitempty"`
 }
+
+// HostMemoryDetail describes Exit.HostMemory.
+const HostMemoryDetail = "the kernel killed a process: the memory that all commands on this runner share ran out"
 
 // LogStats count payload bytes; Dropped ones were produced but are not kept.
 type LogStats struct {
@@ -123,6 +130,8 @@ type Status struct {
 	Started   time.Time `json:"started,omitzero"`
 	// PID is the id that a command in an instance has there.
 	PID uint32 `json:"pid,omitempty"`
+	// HostMemory is as in Exit. Only an instance reports it.
+	HostMemory bool `json:"hostMemory,omitempty"`
 	// Awaiting: the sandbox's init has not connected yet (LaunchConnect).
 	Awaiting bool `json:"awaiting,omitempty"`
 	// Stopping is timed_out or cancelled while the command is being ended.

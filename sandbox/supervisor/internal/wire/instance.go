@@ -71,6 +71,8 @@ type Command struct {
 	NoProfile bool `json:"noProfile,omitempty"`
 	// SudoUser is ignored. Entry.SudoUser has that user.
 	SudoUser string `json:"sudoUser,omitempty"`
+	// OOMScores are set by the shim, for an instance.
+	OOMScores OOMScores `json:"oomScores,omitzero"`
 	// KillRest ends the command's background processes with it.
 	KillRest bool `json:"killRest,omitempty"`
 	// ReportPID asks for MsgPID.

@@ -68,6 +68,8 @@ type Spec struct {
 	Log     LogLimits     `json:"log"`
 	Limits  Limits        `json:"limits"`
 	Cgroups []CgroupDir   `json:"cgroups,omitempty"`
+	// MemoryRequested has the sandbox killed after others when the host runs out of memory.
+	MemoryRequested bool `json:"memoryRequested,omitempty"`
 	// SharedProcs, if set, is an RLIMIT_NPROC that the sandbox shares with others. Init then
 	// enforces Limits.MaxProcs by counting.
 	SharedProcs uint64 `json:"sharedProcs,omitempty"`

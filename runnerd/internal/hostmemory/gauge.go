@@ -1,0 +1,110 @@
+package hostmemory
+
+import (
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+)
+
+// scanLife is how long Free uses a sum of processes.
+const scanLife = 3 * time.Second
+
+// Allocation is the host's memory, within the limits of the cgroups that enclose the daemon.
+type Allocation struct {
+	Size   int64
+	system system
+	limits map[cgroup]int64
+}
+
+// FindAllocation reads the limits once.
+func FindAllocation() Allocation { return system("/").allocation() }
+
+func (s system) allocation() Allocation {
+	host := read(s.proc("meminfo")).sum("MemTotal")
+	a := Allocation{Size: host, system: s, limits: map[cgroup]int64{}}
+	for _, c := range s.cgroupsOf("self") {
+		if limit := c.limit(); limit > 0 && limit < host {
+			a.limits[c], a.Size = limit, min(a.Size, limit)
+		}
+	}
+	return a
+}
+
+// Free returns the bytes that new processes can have.
+func (a Allocation) Free() int64 {
+	free := read(a.system.proc("meminfo")).sum("MemAvailable")
+	for c, limit := range a.limits {
+		free = min(free, limit-c.used())
+	}
+	return max(free, 0)
+}
+
+// Gauge measures the sandboxes. It is safe for concurrent use.
+type Gauge struct {
+	allocation Allocation
+	total      int64
+	pool       cgroup
+
+	mu sync.Mutex
+	// These are from the last scan of the processes.
+	inits   []int
+	used    int64
+	scanned time.Time
+}
+
+// NewGauge takes the memory of all sandboxes together, and the cgroup that enforces it, or "".
+func NewGauge(a Allocation, total int64, pool string) *Gauge {
+	return &Gauge{allocation: a, total: total, pool: cgroup(pool)}
+}
+
+// Room returns the sandboxes' bytes in total, and those that they can still get.
+func (g *Gauge) Room() (total, free int64) {
+	return g.total, max(min(g.allocation.Free(), g.total-g.usedBySandboxes()), 0)
+}
+
+func (g *Gauge) usedBySandboxes() int64 {
+	if g.pool != "" {
+		return g.pool.used()
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if time.Since(g.scanned) > scanLife {
+		g.scan()
+	}
+	return g.used
+}
+
+// Sizes returns the bytes of each instance, by the pid of its init. It needs all instances.
+func (g *Gauge) Sizes(inits []int) map[int]int64 {
+	if g.pool == "" {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		g.inits = inits
+		return g.scan()
+	}
+	sizes := map[int]int64{}
+	for _, init := range inits {
+		if chain := g.allocation.system.cgroupsOf(strconv.Itoa(init)); slices.Index(chain, g.pool) > 0 {
+			sizes[init] = chain[0].used()
+		}
+	}
+	return sizes
+}
+
+// scan counts what the daemon has started, and the instances of an earlier one. It needs mu.
+func (g *Gauge) scan() map[int]int64 {
+	all, self := g.allocation.system.scanAll(), os.Getpid()
+	delete(all, self)
+	sizes := all.sizes(append([]int{self}, g.inits...))
+	g.used, g.scanned = 0, time.Now()
+	for size := range maps.Values(sizes) {
+		g.used += size
+	}
+	return sizes
+}
+
+// HostKills counts the kills for memory on the whole host, at any limit.
+func (g *Gauge) HostKills() int64 { return read(g.allocation.system.proc("vmstat")).sum("oom_kill") }

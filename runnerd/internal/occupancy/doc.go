@@ -1,0 +1,13 @@
+// Package occupancy decides whether a runner takes another instance. It does no I/O.
+//
+// # Design
+//
+// Memory limits are not reservations, because harnesses request many times what they use. A start
+// needs measured free memory instead, less what recent starts are still expected to take. The
+// expectation comes from the agent's other instances. Each of those vouches for one start, so a
+// burst doubles as it proves small, and one idle instance does not admit a hundred large ones.
+//
+// Groups start one member at a time, and do not declare their size. They could all hold one place
+// and wait for another. So a waiting member precedes new work, a new group leaves memory for one
+// more member, and one group of a family at a time may exceed the number of instances.
+package occupancy
