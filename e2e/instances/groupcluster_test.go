@@ -23,7 +23,7 @@ func TestAGroupStaysOnItsPilotAndEndsWithIt(t *testing.T) {
 	wantOn(one)
 	two := s.Pilot("cpu", "")
 	wantOn(one)
-	devtest.Refuse(t, ada.StartInstance, member, problem.LimitExceeded, "(instances.max); retry later, or start all members in a new group")
+	devtest.Refuse(t, ada.StartInstance, &skerryv1.StartInstanceRequest{Runner: "cpu", Spec: member.Spec, WaitMs: new(uint32(0))}, problem.LimitExceeded, "(instances.max); retry later, or start all members in a new group")
 	s.Retire(one)
 	wantOn(two)
 }

@@ -98,7 +98,7 @@ func TestInstancesAcrossRunnersAndLeaders(t *testing.T) {
 		t.Errorf("another agent: %v", err)
 	}
 	third := ada.instance(&skerryv1.StartInstanceRequest{})
-	if _, err := ada.StartInstance(t.Context(), connect.NewRequest(&skerryv1.StartInstanceRequest{})); connect.CodeOf(err) != connect.CodeResourceExhausted {
+	if _, err := ada.StartInstance(t.Context(), connect.NewRequest(&skerryv1.StartInstanceRequest{WaitMs: new(uint32(0))})); connect.CodeOf(err) != connect.CodeResourceExhausted {
 		t.Errorf("in a full cluster: %v", err)
 	}
 	gone := bob.in(bobs.Id, "echo mine")

@@ -165,7 +165,7 @@ func TestI10InstanceLimits(t *testing.T) {
 	image := m.Load("box", imagetest.Busybox(t))
 	devtest.Refuse(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Disk: "2G"}}, problem.LimitExceeded, "instances.disk")
 	small, other := m.Start(&skerryv1.InstanceSpec{Image: image, Disk: "8M"}), m.Start(&skerryv1.InstanceSpec{Image: image, Disk: "8M"})
-	devtest.Refuse(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Runner: "local"}, problem.LimitExceeded, "instances.max")
+	devtest.Refuse(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Runner: "local", WaitMs: new(uint32(0))}, problem.LimitExceeded, "instances.max")
 
 	small.Prints("(sleep 0.2; dd if=/dev/zero bs=1M count=20 status=none >/big) &", "")
 	small.AwaitState(skerryv1.InstanceStopped, "over its disk limit of 8")
@@ -196,7 +196,7 @@ func TestI10InstanceMemoryLimit(t *testing.T) {
 	if v := x.Prints("head -c 200M /dev/zero | tail; true", "").Verdict; !strings.Contains(v.Detail, "memory limit") {
 		t.Errorf("a command that has lost a process: %v", v)
 	}
-	x.Prints("cat /proc/self/oom_score_adj", "1000\n")
+	x.Prints("cat /proc/self/oom_score_adj /proc/1/oom_score_adj | { read command; read init; echo $((command > init)); }", "1\n")
 	devtest.WantState(t, m.Client().Wait(t, m.Client().Start(t, "false", x.Options()).Id), "failed", "exited")
 	// A paused instance's cgroup has a child, which the stop must remove too.
 	x.Prints("(trap 'echo saved >~/last; exit' TERM; touch ~/up; while :; do sleep 1; done) & until [ -e ~/up ]; do sleep 0.1; done", "")

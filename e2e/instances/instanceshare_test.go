@@ -63,10 +63,10 @@ func TestI10AnAgentCannotTakeAllInstances(t *testing.T) {
 	for range 3 {
 		ann.Start(nil)
 	}
-	devtest.Refuse(t, ann.API().StartInstance, &skerryv1.StartInstanceRequest{}, problem.LimitExceeded, "instances.reserve_percent")
+	devtest.Refuse(t, ann.API().StartInstance, &skerryv1.StartInstanceRequest{WaitMs: new(uint32(0))}, problem.LimitExceeded, "instances.reserve_percent")
 	devtest.Refuse(t, ann.API().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: stopped.ID}, problem.LimitExceeded, "instances.reserve_percent")
 	bob.Start(nil).Prints("echo share", "share\n")
-	devtest.Refuse(t, bob.API().StartInstance, &skerryv1.StartInstanceRequest{}, problem.LimitExceeded, "4 instances on this runner (instances.max)")
+	devtest.Refuse(t, bob.API().StartInstance, &skerryv1.StartInstanceRequest{WaitMs: new(uint32(0))}, problem.LimitExceeded, "4 instances on this runner (instances.max)")
 }
 
 func TestI10APoolGrowsWhenOnlyTheReserveIsLeft(t *testing.T) {

@@ -98,7 +98,7 @@ func (s *Scheduler) preview(ctx context.Context, q *search, runner string) bool 
 // hosts describes those of some runners that a search considers.
 func (s *Scheduler) hosts(ctx context.Context, q *search, names []string) []host {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	var pilots []string // sorted, like names
+	var pilots map[string]time.Duration
 	if q.pooled != nil {
 		pilots = s.Pools.Pilots(ctx, q.pooled, names)
 	}
@@ -107,14 +107,15 @@ func (s *Scheduler) hosts(ctx context.Context, q *search, names []string) []host
 		if q.poolOnly && !r.Pilot {
 			continue
 		}
-		_, accepts := slices.BinarySearch(pilots, r.Name)
-		h := host{Host: fit.Host{Runner: r, Pooled: r.Pilot && (q.named != "" || accepts)}}
+		left, accepts := pilots[r.Name]
+		h := host{Host: fit.Host{Runner: r, Pooled: r.Pilot && (q.named != "" || accepts), Longest: left}}
 		if q.mounts && r.Schedule == skerryv1.RunnerCordoned { // its workspaces stay usable
 			h.Schedule = ""
 		}
 		if l := s.Links.Get(r.Name); l != nil {
 			h.Instances, h.live, h.memoryFree = l.Census.Report(), l.Census.Live(), l.Inventory().Room.GetMemoryFree()
 			h.live += uint32(l.Census.AwaitingImage.Load()) // or all starts during a copy would choose its runner
+			h.refuses = l.Census.Refuses()
 			h.lacks = s.Images.Index.Lacks(q.need.image, r.Name, h.Architecture())
 			h.tooOld = !l.ReadsLayerTrees() && q.need.image.NeedsLayerTrees(r.Name, h.Architecture())
 		}

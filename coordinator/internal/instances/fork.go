@@ -117,7 +117,10 @@ func (s *Service) startForks(ctx context.Context, req *skerryv1.ForkInstanceRequ
 		start(0, until)
 		return forks, errs[0]
 	}
-	if start(0, time.Now()); errs[0] != nil {
+	if start(0, time.Now()); mustWait(errs[0]) {
+		start(0, until)
+	}
+	if errs[0] != nil {
 		return nil, errs[0]
 	}
 	task.Each(errs, links.MaxConcurrent, func(i int, _ error) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"skerry.internal/coordinator/internal/fit"
 )
@@ -15,6 +16,9 @@ const slackWithLayers, slackWithImage = 4, 32
 // groupHeadroom is the number of further members for which the runner of a new group should have capacity.
 const groupHeadroom = 8
 
+// endingTime is the most time that a pilot near its end has left.
+const endingTime = time.Hour
+
 // host is what placement knows of a runner.
 type host struct {
 	fit.Host
@@ -25,8 +29,10 @@ type host struct {
 	lacks int64
 	// tooOld says that its version cannot get the image.
 	tooOld bool
-	// holds and crowded are set by place.
-	holds, crowded bool
+	// refuses says that it has recently had no capacity for a start.
+	refuses bool
+	// These are set by place. older and ending compare a pilot's time with that of the freshest.
+	holds, crowded, older, ending bool
 }
 
 // need is what an instance asks of a runner.
@@ -62,6 +68,7 @@ func place(hosts []host, n need) (d decision) {
 		d.able = slices.DeleteFunc(d.able, func(h host) bool { return !n.matches(h) })
 	}
 	markCrowded(d.able)
+	markOld(d.able)
 	slices.SortFunc(d.able, n.prefer)
 	slices.SortFunc(d.unable, func(a, b host) int { return cmp.Or(trueFirst(a.Instances != nil, b.Instances != nil), n.prefer(a, b)) })
 	slices.SortFunc(d.rejected, func(a, b fit.Rejection) int { return cmp.Compare(a.Runner, b.Runner) })
@@ -85,7 +92,7 @@ func (d *decision) add(h *host, w *fit.Work) {
 }
 
 // full includes a runner that has only its reserve left, which it may refuse.
-func (h host) full() bool { return h.fullAfter(0) }
+func (h host) full() bool { return h.refuses || h.fullAfter(0) }
 
 func (h host) fullAfter(starts uint32) bool {
 	return h.live+starts+h.Instances.GetSummary().GetReserve() >= h.Instances.GetSummary().GetMax()
@@ -108,6 +115,29 @@ func markCrowded(hosts []host) {
 	}
 }
 
+// markOld cannot use the instance's timeout, because clients renew that.
+func markOld(hosts []host) {
+	var most time.Duration
+	for i := range hosts {
+		if h := &hosts[i]; h.Pooled {
+			most = max(most, cmp.Or(h.Longest, math.MaxInt64))
+		}
+	}
+	for i := range hosts {
+		if h := &hosts[i]; h.Longest > 0 {
+			h.older, h.ending = h.Longest < most/4*3, h.Longest < min(most/2, endingTime)
+		}
+	}
+}
+
+// perCPU is how many instances a pilot has for each of its CPUs, rounded down.
+func (h host) perCPU() int {
+	if !h.Pooled || h.Capacity.GetCpus() <= 0 {
+		return 0
+	}
+	return int(float64(h.live) / h.Capacity.GetCpus())
+}
+
 // matches reports whether a known copy of the image has h's architecture.
 func (n need) matches(h host) bool { return h.RunsAny(n.image.Holders) }
 
@@ -119,13 +149,13 @@ func (n need) avoidsCopy(h host) bool { return n.image.Pullable || h.holds && !h
 
 // prefer puts a permanent runner before a pilot, unless that would need a copy of the image.
 func (n need) prefer(a, b host) int {
-	return cmp.Or(trueFirst(!a.tooOld, !b.tooOld), trueFirst(!a.full(), !b.full()), trueFirst(n.canGrow(a), n.canGrow(b)),
-		trueFirst(n.avoidsCopy(a), n.avoidsCopy(b)),
+	return cmp.Or(trueFirst(!a.tooOld, !b.tooOld), trueFirst(!a.full(), !b.full()), trueFirst(!a.ending, !b.ending), trueFirst(n.canGrow(a), n.canGrow(b)),
+		cmp.Compare(a.perCPU(), b.perCPU()), trueFirst(!a.older, !b.older), trueFirst(n.avoidsCopy(a), n.avoidsCopy(b)),
 		trueFirst(!a.Pooled, !b.Pooled), trueFirst(!a.crowded, !b.crowded), trueFirst(a.holds, b.holds), cmp.Compare(a.lacks, b.lacks),
 		spread(a, b), cmp.Compare(b.memoryFree, a.memoryFree), cmp.Compare(a.Name, b.Name))
 }
 
-// spread prefers the runner with fewer instances, but fills pilots so that others can end.
+// spread prefers the runner with fewer instances, but fills a pilot's CPUs so that others can end.
 func spread(a, b host) int {
 	if a.Pooled && b.Pooled {
 		a, b = b, a

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"skerry.internal/coordinator/internal/fit"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -57,6 +58,19 @@ func TestPlace(t *testing.T) {
 		"pilot with a snapshot": {func(_, b *host, n *need) {
 			b.Pilot, b.Pooled, n.image = true, true, on("b", "amd64", false)
 		}, "b a", "", ""},
+		"refuses": {func(a, b *host, _ *need) { a.refuses, b.live = true, 3 }, "b a", "", ""},
+		"pilots spread": {func(a, b *host, n *need) {
+			a.Pooled, b.Pooled, a.live, a.Capacity, n.image = true, true, 4, &skerryv1.Capacity{Cpus: 4}, on("a", "amd64", false)
+		}, "b a", "", ""},
+		"older pilot": {func(a, b *host, n *need) {
+			a.Pooled, b.Pooled, a.live, a.Longest, b.Longest, n.image = true, true, 3, 35*time.Minute, time.Hour, on("a", "amd64", false)
+		}, "b a", "", ""},
+		"ending pilot beside a busy one": {func(a, b *host, _ *need) {
+			a.Pooled, b.Pooled, a.Longest, b.Longest, b.live, b.Capacity = true, true, time.Minute, time.Hour, 4, &skerryv1.Capacity{Cpus: 2}
+		}, "b a", "", ""},
+		"lasting pilot beside a busy one": {func(a, b *host, _ *need) {
+			a.Pooled, b.Pooled, a.Longest, b.Longest, b.live, b.Capacity = true, true, 4*time.Hour, 12*time.Hour, 4, &skerryv1.Capacity{Cpus: 2}
+		}, "a b", "", ""},
 		"pilots fill": {func(a, b *host, _ *need) { a.Pooled, b.Pooled, b.live = true, true, 3 }, "b a", "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {

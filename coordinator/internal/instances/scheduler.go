@@ -29,10 +29,11 @@ const maxAttempts = 16
 type pools interface {
 	// Check returns an error if no pool could serve the caller's request.
 	Check(ctx context.Context, need *skerryv1.Held) error
-	// Pilots lists those of some runners that are pilots and could run an instance, even if they are full.
-	Pilots(ctx context.Context, need *skerryv1.Held, among []string) []string
-	// SummonForInstance requests a pilot with capacity, and waits for it.
-	SummonForInstance(ctx context.Context, need *skerryv1.Held, wait time.Duration) error
+	// Pilots has those of some runners that are pilots and could run an instance, even if they are full,
+	// with the time that they have left, or 0.
+	Pilots(ctx context.Context, need *skerryv1.Held, among []string) map[string]time.Duration
+	// SummonForInstance requests a pilot with capacity. waiting returns nil once one seems to have it.
+	SummonForInstance(ctx context.Context, need *skerryv1.Held) (waiting func() error, done func(served bool), _ error)
 }
 
 // Scheduler finds the runner for a new instance.
@@ -43,6 +44,8 @@ type Scheduler struct {
 	Router routing.InstanceRouter
 	Pools  pools
 	Images *Locator
+
+	waiters waiters
 }
 
 // search is one start's way through the runners.
@@ -58,6 +61,9 @@ type search struct {
 	poolOnly bool
 	until    time.Time
 	affinity affinity
+	// These are set while it asks for a pilot; see SummonForInstance.
+	pilotWait func() error
+	pilotDone func(served bool)
 	// previewed says that the registry was asked for the image's layers, and refused that it has none for the runner.
 	previewed, refused bool
 }
@@ -97,8 +103,19 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 	return q, nil
 }
 
-// run calls try for the runners in order of preference, until one takes the instance.
-func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) error) error {
+// run calls try until a runner takes the instance. While all are full, it waits for as long as the search allows.
+func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) error) (err error) {
+	defer func() {
+		if q.pilotDone != nil {
+			q.pilotDone(!mustWait(err))
+			q.pilotWait, q.pilotDone = nil, nil
+		}
+	}()
+	return s.waiters.repeat(ctx, q.until, func() error { return s.runOnce(ctx, q, s.noteRefusals(try)) })
+}
+
+// runOnce calls try for the runners in order of preference.
+func (s *Scheduler) runOnce(ctx context.Context, q *search, try func(runner string) error) error {
 	if next, err := s.runOnSample(ctx, q, try); !next {
 		return err
 	}
@@ -133,11 +150,15 @@ func (s *Scheduler) needsPilot(q *search, d decision, err error) bool {
 	return q.pooled != nil && problem.Of(err).GetReason() != problem.Unsupported && !slices.ContainsFunc(d.unable, func(h host) bool { return h.Pooled })
 }
 
-func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runner string) error) error {
-	if err := s.Pools.SummonForInstance(ctx, q.pooled, time.Until(q.until)); err != nil {
+func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runner string) error) (err error) {
+	if q.pilotWait == nil {
+		if q.pilotWait, q.pilotDone, err = s.Pools.SummonForInstance(ctx, q.pooled); err != nil {
+			return err
+		}
+	}
+	if err := q.pilotWait(); err != nil {
 		return err
 	}
-	q.poolOnly = true
 	d, err := s.decide(ctx, q, s.everyRunner(q))
 	if err != nil {
 		return err
@@ -146,17 +167,22 @@ func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runne
 	if !next {
 		return err
 	}
+	if err := q.pilotWait(); err != nil { // other starts have filled it
+		return err
+	}
 	return s.refusal(q, d, err, try)
 }
 
-// tryEach returns the first runner's error, with next, if every runner declined.
+// tryEach returns the first runner's error, with next, if every runner declined. It prefers one that is only full.
 func tryEach(hosts []host, try func(runner string) error) (next bool, first error) {
 	for _, h := range hosts[:min(len(hosts), maxAttempts)] {
 		err := try(h.Name)
 		if !declined(err) {
 			return false, err
 		}
-		first = cmp.Or(first, err)
+		if first == nil || isFull(err) && !isFull(first) {
+			first = err
+		}
 	}
 	return true, first
 }

@@ -92,7 +92,7 @@ func (s *Service) resume(ctx context.Context, to routing.Target, instance *skerr
 	if req.Msg.GetFilesOnly() {
 		refuse = s.refuseFiles
 	}
-	err = s.Starter.admit(ctx, to, refuse, resume)
+	err = s.Starter.admit(ctx, to, instance.GetSpec(), refuse, resume)
 	return res, err
 }
 

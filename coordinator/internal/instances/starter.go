@@ -32,7 +32,7 @@ const (
 type quotas interface {
 	// AdmitInstance returns an error if the caller is at a limit of instances. If it has a
 	// limit, release is not nil, and its other starts wait for it.
-	AdmitInstance(ctx context.Context) (release func(), err error)
+	AdmitInstance(ctx context.Context, members func() (group string, live int)) (release func(), err error)
 	// AdmitDevices returns an error if the caller has used up its device hours.
 	AdmitDevices(ctx context.Context) error
 }
@@ -167,7 +167,7 @@ func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.
 	if err != nil {
 		return nil, err
 	}
-	err = s.admit(ctx, to, refuseStart, func(limited bool) error {
+	err = s.admit(ctx, to, req.GetSpec(), refuseStart, func(limited bool) error {
 		if req.WaitMs = millisecondsUntil(q.until); limited || q.affinity.founds {
 			req.WaitMs = proto.Uint32(0) // other starts wait for this call
 		}
@@ -185,13 +185,13 @@ func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.
 }
 
 // admit calls start if the runner and the caller's quotas allow one more live instance.
-func (s *Starter) admit(ctx context.Context, to routing.Target, refuse func(view state.Reader, runner string) error, start func(limited bool) error) error {
+func (s *Starter) admit(ctx context.Context, to routing.Target, spec *skerryv1.InstanceSpec, refuse func(view state.Reader, runner string) error, start func(limited bool) error) error {
 	to.Link.Starting.Add(1) // first, so that a drain either waits for the call or refuses it
 	defer to.Link.Starting.Add(-1)
 	if err := refuse(s.Store.Read(), to.Link.Name); err != nil {
 		return err
 	}
-	release, err := s.Quotas.AdmitInstance(ctx)
+	release, err := s.Quotas.AdmitInstance(ctx, func() (string, int) { return liveMembers(ctx, to, spec) })
 	if err != nil {
 		return err
 	}

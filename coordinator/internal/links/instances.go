@@ -21,6 +21,8 @@ const (
 	groupLevel = 5
 	// reportLag is how long a runner's report may take to include a new instance.
 	reportLag = 3 * time.Second
+	// refusalLife is longer than a waiting start takes to ask again.
+	refusalLife = 5 * time.Second
 )
 
 // KnowsInstances reports whether the runner's version has instances.
@@ -51,6 +53,8 @@ type Census struct {
 	starts []*start
 	// ended is when an instance may last have ended.
 	ended time.Time
+	// started and refused are when it last took a start, and last had no capacity for one.
+	started, refused time.Time
 }
 
 // start is an instance that the report may lack. until is zero while its call is in flight.
@@ -141,8 +145,37 @@ func (c *Census) BeginStart(agent string) (end func(refused bool)) {
 		defer c.mu.Unlock()
 		if s.until = time.Now().Add(reportLag); refused {
 			c.starts = slices.DeleteFunc(c.starts, func(other *start) bool { return other == s })
+		} else {
+			c.started = time.Now()
 		}
 	}
+}
+
+// NoteRefusal records that the runner had no capacity for a start.
+func (c *Census) NoteRefusal() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.refused = time.Now()
+}
+
+// Refuses reports whether starts are waiting for the runner.
+func (c *Census) Refuses() bool {
+	if c == nil {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Since(c.refused) < refusalLife
+}
+
+// StartedWithin reports whether the runner has recently taken a start.
+func (c *Census) StartedWithin(d time.Duration) bool {
+	if c == nil {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Since(c.started) < d
 }
 
 // recent needs mu.

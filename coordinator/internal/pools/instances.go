@@ -28,39 +28,43 @@ type holdings interface {
 	ReportLoss(ctx context.Context, runner, event string, lost *raftlogv1.Holdings)
 }
 
-// Pilots lists those of some runners that are pilots and could run an instance, even if they are full.
-func (s *Submitter) Pilots(ctx context.Context, h *skerryv1.Held, among []string) (names []string) {
+// Pilots has those of some runners that are pilots and could run an instance, even if they are full,
+// with the time that they have left, or 0.
+func (s *Submitter) Pilots(ctx context.Context, h *skerryv1.Held, among []string) map[string]time.Duration {
+	left := map[string]time.Duration{}
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
 	view, n := s.store.Read(), needOf(h, auth.Caller(ctx).Runners)
 	for _, name := range among {
 		if m := s.fleet.accepting(view, name); m != nil && m.lacks(n) == "" {
-			names = append(names, name)
+			left[name] = m.Longest
 		}
 	}
-	return names
+	return left
 }
 
-// hasRoom reports whether a pilot that fits n is below its limit of instances. One that
+// hasRoom reports whether a pilot that fits n takes instances. One that
 // cannot run instances counts too, because a further pilot could not either. It needs mu.
 func (f *fleet) hasRoom(n need) bool {
 	view := f.store.Read()
 	for name := range f.pilots {
 		m, summary := f.accepting(view, name), f.links.Census(name).Report().GetSummary()
-		if m != nil && m.lacks(n) == "" && (summary == nil || summary.GetProblem() != "" || f.links.Census(name).Live()+summary.GetReserve() < summary.GetMax()) {
+		if m != nil && m.lacks(n) == "" && !f.links.Census(name).Refuses() &&
+			(summary == nil || summary.GetProblem() != "" || f.links.Census(name).Live()+summary.GetReserve() < summary.GetMax()) {
 			return true
 		}
 	}
 	return false
 }
 
-// SummonForInstance requests a pilot with capacity for an instance, and waits for it.
-func (s *Submitter) SummonForInstance(ctx context.Context, h *skerryv1.Held, wait time.Duration) error {
+// SummonForInstance requests a pilot with capacity for an instance. waiting returns nil once one seems to have it.
+// The request outlasts done unless it was served.
+func (s *Submitter) SummonForInstance(ctx context.Context, h *skerryv1.Held) (waiting func() error, done func(served bool), _ error) {
 	caller := auth.Caller(ctx)
 	h.Agent, h.TokenId = caller.Subject, caller.TokenID
 	key, err := proto.MarshalOptions{Deterministic: true}.Marshal(h)
 	if err != nil || len(key) > maxNeed {
-		return problem.Limit("spec.volumes", "20 KiB with the runner selector", "name fewer")
+		return nil, nil, problem.Limit("spec.volumes", "20 KiB with the runner selector", "name fewer")
 	}
 	w, n, record := &wish{entry: entry{Held: h}}, needOf(h, caller.Runners), func() {}
 	s.queue.mu.update(func() {
@@ -70,19 +74,32 @@ func (s *Submitter) SummonForInstance(ctx context.Context, h *skerryv1.Held, wai
 		}
 		w = cmp.Or(wishes[string(key)], w)
 		wishes[string(key)], w.asked = w, time.Now()
+		w.waiters++
 		own := slices.DeleteFunc(slices.Collect(maps.Keys(wishes)), func(key string) bool { return wishes[key].GetAgent() != caller.Subject })
 		if len(own) > maxInstanceWishes {
 			delete(wishes, slices.MinFunc(own, func(a, b string) int { return wishes[a].asked.Compare(wishes[b].asked) }))
 		}
 	})
-	limit, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
-	if s.queue.mu.await(limit, func() bool { return s.fleet.hasRoom(n) }) {
-		record()
-		return nil
+	done = func(served bool) {
+		if served {
+			record()
+		}
+		s.queue.mu.update(func() {
+			w.waiters--
+			if served && w.waiters == 0 && s.queue.instanceWishes[string(key)] == w {
+				delete(s.queue.instanceWishes, string(key))
+			}
+		})
 	}
+	return func() error { return s.instanceWait(w, n) }, done, nil
+}
+
+func (s *Submitter) instanceWait(w *wish, n need) error {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
+	if s.fleet.hasRoom(n) {
+		return nil
+	}
 	return problem.New(connect.CodeUnavailable, problem.WaitingForPilot, "repeat the call later", "the instance waits for %s", s.fleet.waitingFor(&w.entry)).Retry()
 }
 
@@ -91,11 +108,12 @@ func (s *scheduler) instanceClaims() (claims []claim, wishes []*wish) {
 	for _, key := range slices.Sorted(maps.Keys(s.queue.instanceWishes)) {
 		w := s.queue.instanceWishes[key]
 		n := s.needOf(&w.entry)
-		if time.Since(w.asked) > wishLife || !auth.Valid(s.view.Token(w.GetTokenId()), s.store.Now()) || s.fleet.hasRoom(n) {
+		switch room := s.fleet.hasRoom(n); {
+		case time.Since(w.asked) > wishLife, !auth.Valid(s.view.Token(w.GetTokenId()), s.store.Now()), room && w.waiters == 0:
 			delete(s.queue.instanceWishes, key)
-			continue
+		case !room:
+			claims, wishes = append(claims, claim{need: n, fresh: true}), append(wishes, w)
 		}
-		claims, wishes = append(claims, claim{need: n, fresh: true}), append(wishes, w)
 	}
 	return claims, wishes
 }

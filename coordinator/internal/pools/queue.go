@@ -59,6 +59,8 @@ type entry struct {
 type wish struct {
 	entry
 	asked time.Time
+	// waiters counts the starts of instances that wait for it now.
+	waiters int
 }
 
 // queue mirrors the held executions of all storage runners. Only the leader changes

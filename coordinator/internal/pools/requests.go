@@ -96,7 +96,7 @@ func (s *Submitter) attend(ctx context.Context, e *entry, until time.Time) (refu
 // Summon implements routing.Pools.
 func (s *Submitter) Summon(ctx context.Context, ws *raftlogv1.Workspace) error {
 	id := auth.Caller(ctx)
-	w := &wish{entry{Held: &skerryv1.Held{Agent: ws.GetAgent(), Workspace: ws.GetId(), TokenId: id.TokenID}}, time.Now()}
+	w := &wish{entry: entry{Held: &skerryv1.Held{Agent: ws.GetAgent(), Workspace: ws.GetId(), TokenId: id.TokenID}}, asked: time.Now()}
 	ready := func() bool {
 		view := s.store.Read()
 		now := view.Workspace(ws.GetId())

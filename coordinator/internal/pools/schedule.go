@@ -76,6 +76,7 @@ func (s *scheduler) schedule(ctx context.Context) {
 	for i, w := range wishes {
 		w.pool = outcomes[len(next)+i].pool
 	}
+	s.growForInstances(pilots, offers, wishes, needs)
 	s.publish(needs)
 	s.retire(ctx, pilots, offers, needs)
 }

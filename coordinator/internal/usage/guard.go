@@ -37,6 +37,8 @@ type Guard struct {
 	Live func(ctx context.Context, ws *raftlogv1.Workspace, timeout time.Duration) *skerryv1.Workspace
 
 	starts task.KeyLock // by quota
+	// borrowers has the group that may exceed each owner's quota of instances.
+	borrowers sync.Map
 
 	mu       sync.Mutex
 	statuses map[*raftlogv1.Record]*skerryv1.QuotaStatus

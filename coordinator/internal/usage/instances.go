@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -71,8 +72,9 @@ func instanceBytes(view state.Reader, runners links.Directory) map[string]uint64
 }
 
 // AdmitInstance returns an error if the caller is at a limit of instances. If it has a
-// limit, release is not nil, and other starts under that limit wait for it.
-func (g *Guard) AdmitInstance(ctx context.Context) (release func(), err error) {
+// limit, release is not nil, and other starts under that limit wait for it. members names the
+// instance's group and counts its live instances; it is called only at a limit.
+func (g *Guard) AdmitInstance(ctx context.Context, members func() (group string, live int)) (release func(), err error) {
 	view := g.Store.Read()
 	records := applicable(view, auth.Caller(ctx).Agent)
 	slices.SortFunc(records, func(a, b *raftlogv1.Record) int { return cmp.Compare(a.GetName(), b.GetName()) }) // the order of locks
@@ -90,7 +92,7 @@ func (g *Guard) AdmitInstance(ctx context.Context) (release func(), err error) {
 		unlock, err := g.starts.Lock(ctx, record.GetName())
 		if err == nil {
 			unlocks, release = append(unlocks, unlock), unlockAll
-			err = g.checkInstances(ctx, q, agentSet(view, q))
+			err = g.checkInstances(ctx, q, agentSet(view, q), members)
 		}
 		if err != nil {
 			unlockAll()
@@ -101,7 +103,7 @@ func (g *Guard) AdmitInstance(ctx context.Context) (release func(), err error) {
 }
 
 // checkInstances asks the runners only if their last reports leave a doubt.
-func (g *Guard) checkInstances(ctx context.Context, q *skerryv1.Quota, agents map[string]bool) error {
+func (g *Guard) checkInstances(ctx context.Context, q *skerryv1.Quota, agents map[string]bool, members func() (string, int)) error {
 	var hosts []*links.Link
 	var most uint32
 	for _, l := range g.Links.All() {
@@ -128,5 +130,22 @@ func (g *Guard) checkInstances(ctx context.Context, q *skerryv1.Quota, agents ma
 	e := problem.New(connect.CodeResourceExhausted, problem.QuotaExceeded, "stop or delete an instance, or ask an admin to raise the quota",
 		"%s has used %d of its quota of %s", ownerOf(q), live.Load(), limit)
 	e.Limit = ownerOf(q) + ": " + limit
-	return e
+	group, begun := members()
+	if begun == 0 || begun >= int(q.GetInstances()) {
+		return e
+	}
+	if g.lend(q, auth.Caller(ctx).Subject+" "+group, live.Load()) {
+		return nil
+	}
+	e.Reason, e.Remedy = problem.LimitExceeded, "wait until another group has ended"
+	return e.Retry()
+}
+
+// lend lets one group at a time exceed a quota, or else all could wait for their next member. It needs the quota's lock.
+func (g *Guard) lend(q *skerryv1.Quota, group string, live uint32) bool {
+	if live == q.GetInstances() {
+		g.borrowers.Delete(ownerOf(q))
+	}
+	borrower, _ := g.borrowers.LoadOrStore(ownerOf(q), group)
+	return borrower == group && int(live) < instancerecord.GroupCeiling(int(q.GetInstances()))
 }

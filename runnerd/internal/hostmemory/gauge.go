@@ -1,7 +1,6 @@
 package hostmemory
 
 import (
-	"maps"
 	"os"
 	"slices"
 	"strconv"
@@ -62,7 +61,9 @@ func NewGauge(a Allocation, total int64, pool string) *Gauge {
 
 // Room returns the sandboxes' bytes in total, and those that they can still get.
 func (g *Gauge) Room() (total, free int64) {
-	return g.total, max(min(g.allocation.Free(), g.total-g.usedBySandboxes()), 0)
+	free = g.allocation.Free()
+	used := min(g.usedBySandboxes(), g.allocation.Size-free) // a sum of processes repeats their shared pages
+	return g.total, max(min(free, g.total-used), 0)
 }
 
 func (g *Gauge) usedBySandboxes() int64 {
@@ -100,7 +101,7 @@ func (g *Gauge) scan() map[int]int64 {
 	delete(all, self)
 	sizes := all.sizes(append([]int{self}, g.inits...))
 	g.used, g.scanned = 0, time.Now()
-	for size := range maps.Values(sizes) {
+	for _, size := range sizes {
 		g.used += size
 	}
 	return sizes

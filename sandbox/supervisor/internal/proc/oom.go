@@ -89,7 +89,9 @@ func (g Cgroups) ownEventsV1(dir string) func() int64 {
 			return g.oomKills()
 		}
 	}
-	takeEvents(above) // those between the two subscriptions
+	// Only one of them may have seen an event so far.
+	takeEvents(above)
+	takeEvents(own)
 	var total int64
 	return func() int64 {
 		total += takeEvents(own) // first, because the kernel notifies the parent first

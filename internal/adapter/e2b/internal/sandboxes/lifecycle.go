@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"sync"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -49,7 +50,11 @@ func (s *Service) setTimeout(w http.ResponseWriter, r *http.Request, in *skerryv
 	case state(in) == paused:
 		return protocol.Errorf(http.StatusConflict, "the sandbox is paused; connect to it with the new timeout")
 	}
-	_, err := call(r.Context(), s.api.Instances.UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: in.Id, TimeoutS: seconds(req.Timeout)})
+	res, err := call(r.Context(), s.api.Instances.UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: in.Id, TimeoutS: seconds(req.Timeout)})
+	if end := res.GetInstance().GetPilotEnds(); end != nil { // the response has no field for a shorter time
+		return protocol.Errorf(http.StatusBadRequest, "timeout: the sandbox now runs until its pilot ends at %s, and cannot run longer; use a shorter timeout, or create a sandbox with this one",
+			end.AsTime().Format(time.RFC3339))
+	}
 	return done(w, err)
 }
 

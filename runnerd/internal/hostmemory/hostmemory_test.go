@@ -1,0 +1,126 @@
+package hostmemory
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"skerry.internal/sandbox/supervisor"
+)
+
+const mib = 1 << 20
+
+// job has 1000 MiB on a large host, and uses 900. The daemon is in its cgroup job/step/task.
+type job struct {
+	t *testing.T
+	system
+	counter string
+}
+
+func (j job) write(name, format string, args ...any) {
+	path := filepath.Join(string(j.system), name)
+	if os.MkdirAll(filepath.Dir(path), 0o755) != nil || os.WriteFile(path, fmt.Appendf(nil, format, args...), 0o644) != nil {
+		j.t.Fatal("cannot write", path)
+	}
+}
+
+func (j job) process(pid, parent, mibs int) {
+	j.write(fmt.Sprint("proc/", pid, "/status"), "Name:\tx\nPPid:\t%d\nRssAnon:\t  %d kB\nRssFile:\t999999 kB\n", parent, mibs<<10)
+}
+
+func (j job) count(n int) { j.write(j.counter, "oom_kill_disable 0\noom_kill %d\n", n) }
+
+func inJobs(t *testing.T, test func(*testing.T, job)) {
+	for _, c := range []struct{ own, dir, limit, stat, counter string }{
+		{"4:memory:/job/step/task\n0::/\n", "sys/fs/cgroup/memory/job", "memory.limit_in_bytes", "total_", "/step/task/memory.oom_control"},
+		{"0::/job/step/task\n", "sys/fs/cgroup/job", "memory.max", "", "/step/memory.events"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			j := job{t, system(t.TempDir()), c.dir + c.counter}
+			j.write("proc/self/cgroup", "%s", c.own)
+			j.write("proc/meminfo", "MemTotal:  99000000 kB\nMemAvailable:  90000000 kB\n")
+			for _, dir := range []string{"", "/step", "/step/task"} {
+				j.write(c.dir+dir+"/cgroup.procs", "10\n11\n20\n21\n30\n31\n")
+			}
+			j.write(c.dir+"/"+c.limit, "%d\n", 1000*mib)
+			j.write(c.dir+"/memory.stat", "%[1]sactive_anon %[2]d\n%[1]sinactive_anon %[2]d\n%[1]sactive_file %[3]d\n", c.stat, 450*mib, 90*mib)
+			j.count(2)
+			for init, size := range map[int]int{10: 400, 20: 300, 30: 200} {
+				j.process(init, 1, 0)
+				j.process(init+1, init, size)
+			}
+			test(t, j)
+		})
+	}
+}
+
+func TestFreeMemoryIsTheJobs(t *testing.T) {
+	inJobs(t, func(t *testing.T, j job) {
+		if a := j.allocation(); a.Size != 1000*mib || a.Free() != 100*mib {
+			t.Errorf("%d of %d", a.Free(), a.Size)
+		}
+		j.write("proc/self/cgroup", "")
+		g := NewGauge(j.allocation(), 750*mib, "")
+		sizes := g.Sizes([]int{10, 20})
+		if _, free := g.Room(); free != 50*mib || sizes[20] != 300*mib {
+			t.Errorf("without cgroups: %d free, sizes %v", free, sizes)
+		}
+	})
+}
+
+func TestOOMKillsInASharedCgroup(t *testing.T) {
+	inJobs(t, func(t *testing.T, j job) {
+		k, began := NewKills(j.allocation()), time.Now()
+		killed := supervisor.Exit{Kind: supervisor.KindSignaled, Signal: "SIGKILL"}
+		blamed := func(exit supervisor.Exit, started time.Time) bool {
+			exit.Started, exit.Ended = started, time.Now()
+			return k.Explain(exit).Kind == supervisor.KindOOMKilled
+		}
+		if blamed(killed, began) {
+			t.Error("an earlier kill is blamed")
+		}
+		j.count(3)
+		if !blamed(killed, began) || !blamed(supervisor.Exit{Kind: supervisor.KindExited, Code: new(137)}, began) {
+			t.Error("a new kill is not blamed")
+		}
+		time.Sleep(time.Second)
+		if blamed(killed, time.Now()) || blamed(supervisor.Exit{Kind: supervisor.KindExited, Code: new(1)}, began) || blamed(supervisor.Exit{Kind: supervisor.KindCancelled, Signal: "SIGKILL"}, began) {
+			t.Error("another end is blamed")
+		}
+	})
+}
+
+func TestI12OnlyTheVictimsSandboxIsMarked(t *testing.T) {
+	inJobs(t, func(t *testing.T, j job) {
+		k, began := NewKills(j.allocation()), time.Now()
+		go k.Watch(t.Context())
+		time.Sleep(watchEvery * 3 / 2)
+		j.process(11, 10, 0)
+		j.process(31, 30, 0) // it ends by itself
+		j.count(3)
+		time.Sleep(time.Minute)
+		if !k.Hit(10, began) || k.Hit(20, began) || k.Hit(30, began) || k.Hit(10, time.Now()) {
+			t.Errorf("kills: %+v", k.kills)
+		}
+		j.count(4) // of a process that no sample has
+		time.Sleep(2 * dyingTime)
+		for _, size := range []int64{300, 700} {
+			exit := supervisor.Exit{Kind: supervisor.KindExited, Code: new(0), InitPID: int(size), Started: began, Ended: time.Now(), Usage: supervisor.Usage{MaxRSSBytes: size * mib}}
+			if got := k.Explain(exit); got.HostMemory != (size == 700) || got.Kind != exit.Kind {
+				t.Errorf("%d MiB: %+v", size, got)
+			}
+		}
+	})
+}
+
+func FuzzFigures(f *testing.F) {
+	f.Add("a: 1 kB\nb 2\n:\na")
+	f.Fuzz(func(t *testing.T, text string) {
+		if got := figures("a:\t 2 kB\n"+text).sum("a") - figures(text).sum("a"); got != 2048 {
+			t.Errorf("a line of 2 kB adds %d", got)
+		}
+	})
+}
