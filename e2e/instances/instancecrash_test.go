@@ -197,6 +197,7 @@ func TestI10InstanceMemoryLimit(t *testing.T) {
 		t.Errorf("a command that has lost a process: %v", v)
 	}
 	x.Prints("cat /proc/self/oom_score_adj /proc/1/oom_score_adj | { read command; read init; echo $((command > init)); }", "1\n")
+	m.Start(nil).Prints("cat /proc/self/oom_score_adj", "1000\n")
 	devtest.WantState(t, m.Client().Wait(t, m.Client().Start(t, "false", x.Options()).Id), "failed", "exited")
 	// A paused instance's cgroup has a child, which the stop must remove too.
 	x.Prints("(trap 'echo saved >~/last; exit' TERM; touch ~/up; while :; do sleep 1; done) & until [ -e ~/up ]; do sleep 0.1; done", "")

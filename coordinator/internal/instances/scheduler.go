@@ -33,7 +33,7 @@ type pools interface {
 	// with the time that they have left, or 0.
 	Pilots(ctx context.Context, need *skerryv1.Held, among []string) map[string]time.Duration
 	// SummonForInstance requests a pilot with capacity. waiting returns nil once one seems to have it.
-	SummonForInstance(ctx context.Context, need *skerryv1.Held) (waiting func() error, done func(served bool), _ error)
+	SummonForInstance(ctx context.Context, need *skerryv1.Held, start string) (waiting func() error, done func(served bool), _ error)
 }
 
 // Scheduler finds the runner for a new instance.
@@ -52,6 +52,8 @@ type Scheduler struct {
 type search struct {
 	need
 	image string
+	// key is the idempotency key, or "".
+	key string
 	// named is the only runner to consider, or "". mounts says that it has the workspace or
 	// the environment.
 	named  string
@@ -84,6 +86,7 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 		Request: fit.Request{Scope: caller.Runners, Selector: selector, NPU: npu,
 			Needs: fit.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: volumes}},
 		Network: spec.GetNetwork(), Granted: caller.GrantsNetwork(spec.GetNetwork())}}}
+	q.key = input.Clip(req.GetIdempotencyKey(), maxKey)
 	q.Grouped = spec.GetGroup() != ""
 	q.Needs.APILevel, _ = routing.SpecLevel(spec)
 	for options.Unsupported(req, q.Needs.APILevel) != nil {
@@ -152,7 +155,7 @@ func (s *Scheduler) needsPilot(q *search, d decision, err error) bool {
 
 func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runner string) error) (err error) {
 	if q.pilotWait == nil {
-		if q.pilotWait, q.pilotDone, err = s.Pools.SummonForInstance(ctx, q.pooled); err != nil {
+		if q.pilotWait, q.pilotDone, err = s.Pools.SummonForInstance(ctx, q.pooled, q.key); err != nil {
 			return err
 		}
 	}

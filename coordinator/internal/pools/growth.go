@@ -1,12 +1,16 @@
 package pools
 
 import (
+	"maps"
 	"math"
 	"time"
 )
 
 // arrivalLife is how long after a start more are expected. Instances do not move, so only those could use a new pilot.
 const arrivalLife = time.Minute
+
+// askLife is how long a start counts as waiting after its call, and maxWaiting how many do so for one request.
+const askLife, maxWaiting = 10 * time.Second, 4096
 
 // pilotLoad is what instances ask of a pilot.
 type pilotLoad struct {
@@ -40,7 +44,8 @@ func pilotsFor(pilots []pilotLoad, waiting int, cpus float64) int {
 func (s *scheduler) growForInstances(pilots []*machine, offers []offer, wishes []*wish, needs changes) {
 	loads, waiting := map[string][]pilotLoad{}, map[string]int{}
 	for _, w := range wishes {
-		waiting[w.pool] += w.waiters
+		maps.DeleteFunc(w.starts, func(_ string, asked time.Time) bool { return time.Since(asked) > askLife })
+		waiting[w.pool] += max(w.waiters, len(w.starts))
 	}
 	for _, m := range pilots {
 		c := s.links.Census(m.Name)

@@ -58,15 +58,15 @@ func (f *fleet) hasRoom(n need) bool {
 }
 
 // SummonForInstance requests a pilot with capacity for an instance. waiting returns nil once one seems to have it.
-// The request outlasts done unless it was served.
-func (s *Submitter) SummonForInstance(ctx context.Context, h *skerryv1.Held) (waiting func() error, done func(served bool), _ error) {
+// The request outlasts done unless it was served. start is the same in each call for one instance, or "".
+func (s *Submitter) SummonForInstance(ctx context.Context, h *skerryv1.Held, start string) (waiting func() error, done func(served bool), _ error) {
 	caller := auth.Caller(ctx)
 	h.Agent, h.TokenId = caller.Subject, caller.TokenID
 	key, err := proto.MarshalOptions{Deterministic: true}.Marshal(h)
 	if err != nil || len(key) > maxNeed {
 		return nil, nil, problem.Limit("spec.volumes", "20 KiB with the runner selector", "name fewer")
 	}
-	w, n, record := &wish{entry: entry{Held: h}}, needOf(h, caller.Runners), func() {}
+	w, n, record := &wish{entry: entry{Held: h}, starts: map[string]time.Time{}}, needOf(h, caller.Runners), func() {}
 	s.queue.mu.update(func() {
 		wishes := s.queue.instanceWishes
 		if wishes[string(key)] != nil { // the caller repeats its call until a pilot is up
@@ -75,6 +75,9 @@ func (s *Submitter) SummonForInstance(ctx context.Context, h *skerryv1.Held) (wa
 		w = cmp.Or(wishes[string(key)], w)
 		wishes[string(key)], w.asked = w, time.Now()
 		w.waiters++
+		if start != "" && len(w.starts) < maxWaiting {
+			w.starts[start] = w.asked
+		}
 		own := slices.DeleteFunc(slices.Collect(maps.Keys(wishes)), func(key string) bool { return wishes[key].GetAgent() != caller.Subject })
 		if len(own) > maxInstanceWishes {
 			delete(wishes, slices.MinFunc(own, func(a, b string) int { return wishes[a].asked.Compare(wishes[b].asked) }))
@@ -86,7 +89,10 @@ func (s *Submitter) SummonForInstance(ctx context.Context, h *skerryv1.Held) (wa
 		}
 		s.queue.mu.update(func() {
 			w.waiters--
-			if served && w.waiters == 0 && s.queue.instanceWishes[string(key)] == w {
+			if served {
+				delete(w.starts, start)
+			}
+			if served && w.waiters+len(w.starts) == 0 && s.queue.instanceWishes[string(key)] == w {
 				delete(s.queue.instanceWishes, string(key))
 			}
 		})

@@ -59,8 +59,10 @@ type entry struct {
 type wish struct {
 	entry
 	asked time.Time
-	// waiters counts the starts of instances that wait for it now.
+	// waiters counts the starts of instances whose calls wait for it now. starts has when each last
+	// asked, because a client may wait between its calls.
 	waiters int
+	starts  map[string]time.Time
 }
 
 // queue mirrors the held executions of all storage runners. Only the leader changes

@@ -41,18 +41,18 @@ func TestStartsAndResumesNeedMemory(t *testing.T) {
 	simulate(t, func(h *host) {
 		h.limits.MemoryPercent = 95
 		stopped, large := h.start(request(&skerryv1.InstanceSpec{})), h.start(request(&skerryv1.InstanceSpec{}))
-		h.must(stop(stopped, t.Context()))
+		h.must(stop(stopped, h.t.Context()))
 		h.locked(func() { h.supervisors[large.ID()].memory = 990 * mib })
 		h.pass(20 * time.Second)
-		_, refusal := h.Start(t.Context(), request(&skerryv1.InstanceSpec{}))
-		for _, err := range []error{refusal, instances.Resume{}.Apply(t.Context(), stopped)} {
+		_, refusal := h.Start(h.t.Context(), request(&skerryv1.InstanceSpec{}))
+		for _, err := range []error{refusal, instances.Resume{}.Apply(h.t.Context(), stopped)} {
 			if !strings.Contains(fmt.Sprint(err), "needs about 990 MiB") {
 				t.Errorf("on a full runner: %v", err)
 			}
 		}
-		h.must(instances.Resume{HoldMain: true, FilesOnly: true}.Apply(t.Context(), stopped))
-		h.must(stop(stopped, t.Context()))
-		h.must(stop(large, t.Context()))
+		h.must(instances.Resume{HoldMain: true, FilesOnly: true}.Apply(h.t.Context(), stopped))
+		h.must(stop(stopped, h.t.Context()))
+		h.must(stop(large, h.t.Context()))
 		h.want(h.start(request(&skerryv1.InstanceSpec{})), "running") // an empty runner takes any size
 	})
 }
@@ -68,7 +68,7 @@ func TestATimeoutIsReportedWithinThePilotsTime(t *testing.T) {
 			}
 		}
 		want(10*time.Minute, false)
-		h.must(x.Renew(t.Context(), time.Hour))
+		h.must(x.Renew(h.t.Context(), time.Hour))
 		want(20*time.Minute, true)
 		h.cutoff = timestamppb.New(time.Now().Add(2 * time.Hour)) // the job was extended
 		h.pass(30 * time.Minute)

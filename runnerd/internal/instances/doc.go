@@ -6,6 +6,7 @@
 //
 //	groups         members, addresses and names
 //	volumes        scratch volumes, named volumes and copies
+//	occupancy      admission by number and memory
 //	layeruse       sizes and limits of writable layers
 //	services       main processes and health checks; it calls this package and the engine
 //	instancefiles  file calls

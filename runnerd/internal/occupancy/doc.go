@@ -4,8 +4,11 @@
 //
 // Memory limits are not reservations, because harnesses request many times what they use. A start
 // needs measured free memory instead, less what recent starts are still expected to take. The
-// expectation comes from the agent's other instances. Each of those vouches for one start, so a
-// burst doubles as it proves small, and one idle instance does not admit a hundred large ones.
+// expectation comes from the agent's other instances. The more of them have settled, the more starts
+// they vouch for, so one idle instance does not admit a hundred large ones.
+//
+// An idle instance cannot be told from one that grows later. A large host trusts a first burst that
+// stays idle and has no limits, because otherwise every such burst would pause for several seconds.
 //
 // Groups start one member at a time, and do not declare their size. They could all hold one place
 // and wait for another. So a waiting member precedes new work, a new group leaves memory for one

@@ -10,7 +10,7 @@ import (
 )
 
 // waitLife is how long a refused member keeps its turn without asking again.
-const waitLife = 5 * time.Second
+const waitLife = 7 * time.Second
 
 // Instance is one that is live, or asks to be.
 type Instance struct {

@@ -15,10 +15,11 @@ const (
 // site is a runner whose instances jump to their size at the age rise.
 type site struct {
 	Runner
-	gate *Gate
-	now  time.Time
-	size int64
-	rise time.Duration
+	starts int
+	gate   *Gate
+	now    time.Time
+	size   int64
+	rise   time.Duration
 }
 
 func newSite(r Runner, size int64, rise time.Duration) *site {
@@ -28,7 +29,8 @@ func newSite(r Runner, size int64, rise time.Duration) *site {
 
 func (s *site) start(in Instance) bool {
 	if in.Grouped = in.Group != ""; !in.Grouped {
-		in.Group = fmt.Sprint(s.now.UnixNano(), len(s.Live))
+		s.starts++
+		in.Group = fmt.Sprint(s.starts)
 	}
 	if s.gate.Admit(s.Runner, in, s.now) != nil {
 		return false
@@ -99,7 +101,8 @@ func TestABurstFillsTheMemoryAndNoMore(t *testing.T) {
 		{4 * gib, 900 * mib, gib, 5 * time.Second},
 		{4 * gib, 200 * mib, 2 * gib, 5 * time.Second},
 		{24 * gib, 300 * mib, 0, step},
-		{128 * gib, 2 * gib, 0, 5 * time.Second},
+		{128 * gib, 2 * gib, 0, step},
+		{128 * gib, 2 * gib, 4 * gib, 5 * time.Second},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			s, done := newSite(Runner{Max: 1152, Memory: c.memory}, c.size, c.rise), 0

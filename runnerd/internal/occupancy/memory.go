@@ -17,7 +17,7 @@ const (
 	// guess is the size of an unknown instance, unless an empty runner would then take fewer than minBurst or more than maxBurst.
 	guess              = 256 << 20
 	minBurst, maxBurst = 4, 64
-	// While all of an agent's instances are idle, at most idleKeep is kept for those that are older than idleTime.
+	// While all of an agent's instances are idle, at most idleKeep is kept for those that have no limit and are older than idleTime.
 	idleTime = 500 * time.Millisecond
 	idleKeep = 4 << 30
 	// outlierTime is how long a single large instance raises the expectation.
@@ -71,6 +71,7 @@ func newForecast(memory int64, live []Instance, ended []sample) *forecast {
 			all = append(all, sample{peak: in.Peak, age: in.Observed})
 		}
 	}
+	f.vouched = max(f.vouched, f.vouched*f.vouched/4)
 	slices.SortFunc(all, func(a, b sample) int { return cmp.Compare(b.peak, a.peak) })
 	skip := len(all) / 10
 	if len(all) > 0 && all[0].age > outlierTime {
@@ -101,7 +102,7 @@ func (f *forecast) growth(live []Instance) int64 {
 	slices.SortFunc(recent, func(a, b Instance) int { return cmp.Compare(a.Observed, b.Observed) })
 	var active, idle int64
 	for _, in := range recent {
-		if rest := max(f.expect(in)-in.Peak, 0); allIdle && in.Observed >= idleTime {
+		if rest := max(f.expect(in)-in.Peak, 0); allIdle && in.Request == 0 && in.Observed >= idleTime {
 			idle += rest
 		} else {
 			active += rest

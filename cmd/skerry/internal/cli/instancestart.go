@@ -13,6 +13,8 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/base/pause"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -46,7 +48,7 @@ func instanceStart(a *app) *cobra.Command {
 		req.Spec.HealthCheck, req.WaitHealthy = health(), w.healthy
 		ctx, cancel := w.limit(cmd.Context())
 		defer cancel()
-		in, err := instanceio.Create(ctx, c.Instances, req, w.report)
+		in, err := w.create(ctx, c, req)
 		if err != nil {
 			return err
 		}
@@ -141,6 +143,21 @@ func (w *startWait) firstWait() *uint32 {
 		return new(uint32(0))
 	}
 	return new(waitMS(tellAfter))
+}
+
+// create repeats a start while the runners are full.
+func (w *startWait) create(ctx context.Context, c *client.Client, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
+	for {
+		in, err := instanceio.Create(ctx, c.Instances, req, w.report)
+		p := problem.Of(err)
+		if w.background || p.GetReason() != problem.LimitExceeded || !p.GetRetryable() {
+			return in, err
+		}
+		w.report("waiting for capacity: " + p.GetLimit())
+		if !pause.For(ctx, time.Second/2) {
+			return nil, err
+		}
+	}
 }
 
 // limit applies --wait. It sets no deadline, because the server would see that pass first.
