@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -86,6 +87,10 @@ func wantCause(t *testing.T, e *skerryv1.Execution, kind, cause string) {
 
 func TestI12AKillForTheHostsMemoryIsMarked(t *testing.T) {
 	t.Parallel()
+	text, _ := os.ReadFile("/proc/self/oom_score_adj")
+	if score, _ := strconv.Atoi(strings.TrimSpace(string(text))); score > 200 {
+		t.Skip("the test's own oom_score_adj leaves no range to order sandboxes")
+	}
 	m := inJob(t, 1024, "resources: {memory: 400M}\ninstances: {memory_percent: 0}")
 	m.D.RequireCgroups()
 	const hog = "dd if=/dev/zero of=/dev/null bs=200M count=1 || echo reward=0"

@@ -28,9 +28,12 @@ func scoresFor(spec *wire.Spec) wire.OOMScores {
 	}
 	text, _ := os.ReadFile(ownScoreFile) // it counts as 0 if it is unknown
 	own, _ := strconv.Atoi(strings.TrimSpace(string(text)))
-	base := min(max(own, 0)+aboveDaemon, most.Command)
+	base := max(own, 0) + aboveDaemon
+	if base > most.Init { // the daemon's own score leaves no range
+		return most
+	}
 	lead := min(max(int(initBytes*1000/spec.Limits.MemoryBytes), 50), most.Command-most.Init)
-	return wire.OOMScores{Init: base, Command: min(base+lead, most.Command)}
+	return wire.OOMScores{Init: base, Command: base + lead}
 }
 
 // raiseScore gives the sandbox's score to what is forked until restore. Raising one's own
