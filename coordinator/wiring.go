@@ -148,6 +148,7 @@ func (c *Coordinator) wireRunners() {
 	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies,
 		Instances: c.holdings.Mover, Names: c.holdings.Index, Images: c.imageReplicas, Holdings: c.holdings.Last}
 	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,
+		Handover:      instances.Handover{Mover: c.holdings.Mover},
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.collector.Collect, CheckQuota: c.guard.Check, Holdings: c.holdings})
 	c.executions = routing.ExecutionRouter{Router: c.router, Held: c.pools.Executions}
 	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
@@ -181,7 +182,7 @@ func wireInstances(c *Coordinator) {
 	lister := instances.Lister{Store: c.node, Links: c.links, Router: router}
 	scheduler := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Router: router, Pools: c.pools.Submitter, Images: c.locator}
 	c.instances = &instances.Service{Router: router, Lister: lister, Images: c.locator,
-		Starter: &instances.Starter{Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard}}
+		Starter: &instances.Starter{Mover: c.holdings.Mover, Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard}}
 }
 
 // wireLeader lists what a leader does.
@@ -243,7 +244,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewImageServiceHandler(images.Service{Store: c.node, Finder: c.locator.Finder, Copier: c.locator.Copier, Supplier: c.locator.Supplier, Replicas: c.imageReplicas}, opts...))
 	calls.Handle(rpc.NewBuildServiceHandler(images.Builds{Store: c.node, Links: c.locator.Finder.Links, Router: c.locator.Finder.Router}, opts...))
 	calls.Handle(rpc.NewInstanceServiceHandler(c.instances, opts...))
-	calls.Handle(rpc.NewInstancePlacementServiceHandler(instances.Placement{Scheduler: c.instances.Starter.Scheduler}, opts...))
+	calls.Handle(rpc.NewInstancePlacementServiceHandler(instances.Placement{Starter: c.instances.Starter}, opts...))
 	calls.Handle(rpc.NewNamedVolumeServiceHandler(instances.NamedVolumes{Lister: c.instances.Lister}, opts...))
 	calls.Handle(rpc.NewInstanceFileServiceHandler(c.instances, opts...))
 	return calls

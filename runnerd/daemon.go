@@ -334,7 +334,9 @@ func (d *Daemon) recover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.instances = instances.New(instanceConfig(d))
+	ofInstances := instanceConfig(d)
+	volumeDirs(d).HoldStored(ctx, ofInstances.VolumeDir, d.deps.Logger)
+	d.instances = instances.New(ofInstances)
 	d.stopServices = services.Start(d.instances, services.Engine{Engine: d.engine, Journal: d.journal}, d.deps.Logger)
 	d.engine.Instances.Instances = d.instances
 	resumeInstances, err := d.instances.Recover(ctx, recorded)

@@ -68,7 +68,7 @@ func instanceConfig(d *Daemon) instances.Config {
 		ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits, Log: log, Metrics: d.deps.Metrics,
 		Memory: hostmemory.NewGauge(hostmemory.FindAllocation(), total.Memory, d.host.MemoryCgroup()), Kills: shared.Kills, Cutoff: d.allocation.Cutoff,
 		Roots:      instancehost.Roots{Images: d.imageStore, Launcher: d.launcher, Shim: d.shim, Log: log},
-		Volumes:    instancehost.Volumes{Images: d.imageStore},
+		Volumes:    volumeDirs(d),
 		Disk:       instancehost.Disk{Dir: dir},
 		NewSandbox: instancehost.Sandboxes{Launcher: d.launcher, Shims: shared.Shims, Log: log}.New,
 		Limits: func() instances.Limits {
@@ -90,4 +90,8 @@ func logRootMode(d *Daemon) {
 	if d.imageStore.RootMode() == rootmode.Single && d.launcher.Backend() == sandbox.Bubblewrap && d.cfg.Instances.Max > 0 {
 		d.deps.Logger.Info("instances: "+rootmode.Limit, "remedy", rootmode.Remedy)
 	}
+}
+
+func volumeDirs(d *Daemon) instancehost.Volumes {
+	return instancehost.Volumes{Images: d.imageStore, StoreOnly: d.cfg.StorageOnly}
 }

@@ -266,9 +266,10 @@ func TestPoolStartsAPilotForInstances(t *testing.T) {
 		p := s.Pool("cpu").GetPilots()
 		return len(p) == 2 && p[0].IdleSince == nil && p[1].IdleSince != nil
 	})
+	ada.in(first.Id, "echo kept >~/f")
 	s.Retire(one)
-	if _, err := ada.inspect(first.Id); problem.Of(err).GetReason() != problem.NotFound || !strings.Contains(err.Error(), "ends with its runner or pilot") {
-		t.Errorf("after the pilot's end: %v", err)
+	if kept, err := ada.inspect(first.Id); kept.GetRunner() != "store" || kept.GetState() != skerryv1.InstanceStopped {
+		t.Errorf("after the pilot's end: %v, %v", kept, err)
 	}
 	mounted := ada.instance(&skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Workspace: true}})
 	s.EndPilot(two, "IDLE", false)
@@ -281,6 +282,16 @@ func TestPoolStartsAPilotForInstances(t *testing.T) {
 	s.AwaitEnd(two, "IDLE")
 	if ada.Read(t, "f") != "kept\n" || ada.Log(t, ran.Id, "") != "kept\n" {
 		t.Error("the storage runner lacks the workspace or the command")
+	}
+	devtest.Refuse(t, ada.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: first.Id}, problem.WaitingForPilot, "a pilot")
+	s.Pilot("cpu", "")
+	for id, file := range map[string]string{first.Id: "~/f", mounted.Id: "/workspace/f"} {
+		s.Eventually("it resumes on the next pilot", func() bool {
+			return devtest.CallErr(ada.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: id}) == nil
+		})
+		if got := ada.in(id, "cat "+file); got.Stdout.GetText() != "kept\n" {
+			t.Errorf("%s: %v", file, got)
+		}
 	}
 }
 

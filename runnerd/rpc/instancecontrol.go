@@ -13,10 +13,11 @@ import (
 	"skerry.internal/runnerd/internal/instances"
 )
 
-// instanceControl implements InstanceControlService.
+// instanceControl implements InstanceControlService and VolumeMoveService.
 type instanceControl struct {
-	instances instanceCalls
-	images    imageCalls
+	instances   instanceCalls
+	images      imageCalls
+	storageOnly bool
 }
 
 // ExportInstance implements InstanceControlService.
@@ -27,7 +28,7 @@ func (s instanceControl) ExportInstance(ctx context.Context, req *connect.Reques
 
 // ImportInstance implements InstanceControlService. It checks the record before it copies the files.
 func (s instanceControl) ImportInstance(ctx context.Context, req *connect.Request[skerryv1.ImportInstanceRequest]) (*connect.Response[skerryv1.ImportInstanceResponse], error) {
-	r, err := s.importRequest(ctx, req.Header().Clone(), req.Msg.GetRecord())
+	r, err := s.importRequest(ctx, req.Header().Clone(), req.Msg.GetRecord(), req.Msg.GetHandover())
 	if err != nil {
 		return nil, renameField(err, "spec.")
 	}
@@ -39,19 +40,24 @@ func (s instanceControl) ImportInstance(ctx context.Context, req *connect.Reques
 
 // importRequest applies the checks of a start. Of the token's rights it assumes the network
 // policy, because a resume checks that again.
-func (s instanceControl) importRequest(ctx context.Context, h http.Header, record *skerryv1.PortableInstance) (r instances.Request, err error) {
+func (s instanceControl) importRequest(ctx context.Context, h http.Header, record *skerryv1.PortableInstance, handover bool) (r instances.Request, err error) {
 	sub, status := s.instances.submitter, record.GetInstance()
 	if _, err := ids.Parse(ids.Instance, status.GetId()); err != nil || status.GetSpec() == nil || status.GetAgent() != h.Get(skerryv1.HeaderAgent) {
 		return r, problem.Invalid("record", "call through a coordinator", "is not an instance of the agent")
 	}
+	status.Runner, status.State = sub.name, skerryv1.InstanceStopped
+	if s.storageOnly && status.FromPool != "" { // the next pilot makes those checks
+		r.Status, r.Hash, r.Launch.Environment, r.Main.Previous = status, record.GetRequest(), record.GetRevision(), record.GetPreviousMain()
+		return r, sub.instances.CheckImport(ctx, status, true)
+	}
+	status.FromPool = ""
 	if err := sub.checkInstances(); err != nil {
 		return r, err
 	}
-	if err := sub.instances.CheckImport(ctx, status); err != nil {
+	if err := sub.instances.CheckImport(ctx, status, handover); err != nil {
 		return r, err
 	}
 	h.Set(skerryv1.HeaderNetworks, status.Spec.Network)
-	status.Runner, status.State = sub.name, skerryv1.InstanceStopped
 	// Its workspace may have been deleted. A snapshot still gets its files then.
 	r, err = s.instances.request(ctx, h, status, h.Get(skerryv1.HeaderWorkspace) != "")
 	if err != nil {
@@ -77,4 +83,23 @@ func (s instanceControl) importRequest(ctx context.Context, h http.Header, recor
 // DropImageName implements InstanceControlService.
 func (s instanceControl) DropImageName(ctx context.Context, req *connect.Request[skerryv1.DropImageNameRequest]) (*connect.Response[skerryv1.DropImageNameResponse], error) {
 	return answer(&skerryv1.DropImageNameResponse{}, s.images.images.DropName(ctx, req.Msg.GetName()))
+}
+
+// ExportVolume implements VolumeMoveService.
+func (s instanceControl) ExportVolume(ctx context.Context, req *connect.Request[skerryv1.ExportVolumeRequest]) (*connect.Response[skerryv1.ExportVolumeResponse], error) {
+	m := s.instances.submitter.instances
+	files, size, err := m.Volumes().Export(ctx, req.Header().Get(skerryv1.HeaderAgent), req.Msg.GetName(), m.Live)
+	return answer(&skerryv1.ExportVolumeResponse{Files: files, SizeBytes: size, Peer: s.images.transfers.Address()}, err)
+}
+
+// ImportVolume implements VolumeMoveService.
+func (s instanceControl) ImportVolume(ctx context.Context, req *connect.Request[skerryv1.ImportVolumeRequest]) (*connect.Response[skerryv1.ImportVolumeResponse], error) {
+	q := req.Msg
+	if q.Files != nil {
+		if _, err := s.images.CopyImage(ctx, connect.NewRequest(q.Files)); err != nil {
+			return nil, err
+		}
+	}
+	err := s.instances.submitter.instances.Volumes().Import(ctx, req.Header().Get(skerryv1.HeaderAgent), q.Name, q.Files.GetId(), int64(q.SizeBytes))
+	return answer(&skerryv1.ImportVolumeResponse{}, err)
 }

@@ -215,7 +215,9 @@ func (s *Services) handleImages(mux *http.ServeMux, instances instanceCalls, opt
 	mux.Handle(skerryv1connect.NewImageControlServiceHandler(calls, options...))
 	mux.Handle(skerryv1connect.NewImageSupplyServiceHandler(imageSupply{calls, imagestore.Inventory{Store: c.Images}}, options...))
 	if c.Instances != nil {
-		mux.Handle(skerryv1connect.NewInstanceControlServiceHandler(instanceControl{instances, calls}, options...))
+		control := instanceControl{instances, calls, c.StorageOnly}
+		mux.Handle(skerryv1connect.NewInstanceControlServiceHandler(control, options...))
+		mux.Handle(skerryv1connect.NewVolumeMoveServiceHandler(control, options...))
 	}
 }
 

@@ -21,6 +21,8 @@ type affinity struct {
 	// founds says that the start makes a new group or volume, whose other starts wait until release.
 	founds  bool
 	release func()
+	// stored are the volumes that must first come from storage runners.
+	stored []*storedVolume
 	// what is on that runner, and other is the way to another one. Both are for errors.
 	what, other string
 }
@@ -58,6 +60,12 @@ func (s *Starter) withVolume(ctx context.Context, a affinity, name string) (affi
 	switch {
 	case runner == "":
 		a.founds = true
+	case s.Store.Read().Runner(runner).GetStorageOnly():
+		v := &storedVolume{agentKey: agentKey{auth.Caller(ctx).Subject, name}, storage: runner}
+		a.founds, a.stored = true, append(a.stored, v)
+		return a, v.check(ctx, s.Router)
+	case s.Store.Read().Pilot(runner).GetReason() != "":
+		return a, problem.New(connect.CodeUnavailable, problem.WaitingForPilot, "repeat the call later", "the instance waits until a pilot that is ending has handed %s over", what).Retry()
 	case a.runner == "", a.runner == runner:
 		a.runner, a.what, a.other = runner, what, "use a new volume"
 	default:

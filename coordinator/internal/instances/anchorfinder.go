@@ -38,7 +38,7 @@ func (f anchorFinder) find(ctx context.Context) (string, error) {
 	case err != nil:
 		return "", err
 	case len(found) > 0:
-		return f.only(found)
+		return f.only(ctx, found)
 	case len(silent) > 0:
 		return silent[0], nil
 	case f.last.doubtful && slices.Contains(likely, f.last.runner):
@@ -49,7 +49,7 @@ func (f anchorFinder) find(ctx context.Context) (string, error) {
 	case err != nil:
 		return "", err
 	case len(found) > 0:
-		return f.only(found)
+		return f.only(ctx, found)
 	}
 	for _, name := range silent {
 		if f.mayHave(view.Runner(name)) {
@@ -65,7 +65,7 @@ func (f anchorFinder) candidates(view state.Reader) (likely, others []string) {
 	for _, r := range view.Runners() {
 		name := r.GetName()
 		switch census := f.lister.Links.Census(name); {
-		case r.GetStorageOnly() || view.Pilot(name).GetGone():
+		case (r.GetStorageOnly() || view.Pilot(name).GetGone()) && !f.kind.outlivesPilot():
 		case name == f.last.runner || f.kind.reported(census, f.key):
 			likely = append(likely, name)
 		case census == nil || census.HasGuest(f.key.agent):
@@ -91,11 +91,19 @@ func (f anchorFinder) ask(ctx context.Context, runners []string) (found, silent 
 }
 
 // only refuses an anchor that was made again while its runner was given up.
-func (f anchorFinder) only(found []string) (string, error) {
+func (f anchorFinder) only(ctx context.Context, found []string) (string, error) {
 	if len(found) == 1 {
 		return found[0], nil
 	}
-	return "", f.kind.split(f.key.name, found)
+	view := f.lister.Store.Read()
+	switch storage, other, moving := inTransit(view, found); {
+	case !moving:
+		return "", f.kind.split(f.key.name, found)
+	case view.Pilot(other).GetReason() != "":
+		return other, nil
+	default:
+		return other, dropVolume(ctx, f.lister.Router, f.key, storage)
+	}
 }
 
 // mayHave reports whether a new anchor must wait for a runner that did not respond.

@@ -21,6 +21,8 @@ type anchorKind interface {
 	reported(c *links.Census, key agentKey) bool
 	// mayBeOn is for a runner that went down under an earlier leader. held is nil if it is unknown.
 	mayBeOn(held *raftlogv1.Holdings, down time.Duration, key agentKey) bool
+	// outlivesPilot is true if a storage runner gets it, or the record of its loss.
+	outlivesPilot() bool
 	// content names what a runner has of it. split is the error for one that is on several.
 	content(name string) string
 	split(name string, runners []string) error
@@ -40,6 +42,8 @@ func (groupKind) mayBeOn(held *raftlogv1.Holdings, down time.Duration, key agent
 		return h.GetAgent() == key.agent && h.GetInstances() > 0
 	}))
 }
+
+func (groupKind) outlivesPilot() bool { return false }
 
 func (groupKind) content(name string) string { return fmt.Sprintf("members of group %.64q", name) }
 
@@ -68,6 +72,8 @@ func (volumeKind) mayBeOn(held *raftlogv1.Holdings, _ time.Duration, key agentKe
 		return h.GetAgent() == key.agent && (len(names) < int(h.GetVolumes()) || slices.Contains(names, example(key.name)))
 	})
 }
+
+func (volumeKind) outlivesPilot() bool { return true }
 
 func (volumeKind) content(name string) string { return fmt.Sprintf("named volume %.64q", name) }
 

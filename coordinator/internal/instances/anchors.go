@@ -27,7 +27,7 @@ type pin struct {
 	starts int
 }
 
-// claim returns an anchor's runner. For a new one it returns "", and other starts wait until
+// claim returns an anchor's runner. For a new one it returns "". Then, and for a storage runner, other starts wait until
 // release, which may be called more than once.
 func (g *anchors) claim(ctx context.Context, l Lister, kind anchorKind, key agentKey) (runner string, release func(), err error) {
 	unlock, err := g.finding.Lock(ctx, key.agent+" "+key.name)
@@ -39,8 +39,8 @@ func (g *anchors) claim(ctx context.Context, l Lister, kind anchorKind, key agen
 		last, _ := g.sent.get(key)
 		runner, err = anchorFinder{l, kind, key, last}.find(ctx)
 	}
-	if runner == "" && err == nil {
-		return "", sync.OnceFunc(unlock), nil
+	if err == nil && (runner == "" || l.Store.Read().Runner(runner).GetStorageOnly()) {
+		return runner, sync.OnceFunc(unlock), nil
 	}
 	defer unlock()
 	if err != nil {

@@ -19,7 +19,7 @@
 // group, and for a new group all that the agent uses. Its other starts wait until a runner has the
 // first member's record. An unreachable runner keeps the groups that it last reported. A new leader
 // lacks that report, and so waits for a runner that had instances of the agent, as it does for a key.
-// Members do not move, because the runners cannot hand over several instances atomically.
+// A drain does not move members, because the runners cannot hand over several instances atomically.
 //
 // A named volume is found in the same way; both are anchors. It holds data, so an unreachable runner
 // that may have it is never given up.
@@ -28,6 +28,12 @@
 // checks its spec like a start's. One command then records that runner, while the instance's
 // calls are held. A sweep deletes the copy that an interrupted move leaves, but only if the
 // recorded runner has the instance.
+//
+// A pilot that ends hands its stopped instances and named volumes over to storage runners. A stored
+// instance is in no group. It is placed like a new one when it is next needed, so members meet again.
+// A volume is copied and then deleted, and no instance runs with it while a storage runner has it.
+// Two copies are therefore equal, and the log need not say which one counts. A volume that was not
+// saved becomes a stored one without files, which refuses starts until its owner deletes it.
 //
 // The command that marks a runner as down lists the instances, named volumes and named images that
 // only it has, so that a later leader can name a loss.

@@ -37,6 +37,9 @@ func (s *Service) ForkInstance(ctx context.Context, req *connect.Request[skerryv
 	case req.Msg.GetCount() > maxForks:
 		return nil, problem.Limit("count", "256 forks", "fork several times, or start instances from a snapshot")
 	}
+	if err := (Placement{s.Starter}).restore(ctx, req.Msg.GetInstanceId()); err != nil {
+		return nil, err
+	}
 	start, image, err := s.forkTemplate(ctx, req.Msg)
 	if err != nil {
 		return nil, err

@@ -38,6 +38,11 @@ type Mover struct {
 
 // Move moves an instance to a runner, which must have the workspace that it mounts.
 func (m *Mover) Move(ctx context.Context, i *skerryv1.Instance, runner string) error {
+	return m.move(ctx, i, runner, func(*skerryv1.ImportInstanceRequest) error { return nil })
+}
+
+// move lets prepare complete the request to the new runner.
+func (m *Mover) move(ctx context.Context, i *skerryv1.Instance, runner string, prepare func(*skerryv1.ImportInstanceRequest) error) error {
 	ctx, cancel := context.WithTimeout(ctx, links.ReplicaTimeout)
 	defer cancel()
 	unlock, err := m.moving.Lock(ctx, i.GetId())
@@ -59,7 +64,7 @@ func (m *Mover) Move(ctx context.Context, i *skerryv1.Instance, runner string) e
 	if ws := m.Store.Read().Workspace(i.GetWorkspace()); ws.GetRunner() == runner {
 		to.Workspace = ws
 	}
-	copied, err := m.copy(ctx, i.GetId(), from, to)
+	copied, err := m.copy(ctx, i.GetId(), from, to, prepare)
 	if err != nil {
 		return err
 	}
@@ -72,7 +77,7 @@ func (m *Mover) Move(ctx context.Context, i *skerryv1.Instance, runner string) e
 }
 
 // copy returns the record that it copied.
-func (m *Mover) copy(ctx context.Context, id string, from, to routing.Target) (*skerryv1.Instance, error) {
+func (m *Mover) copy(ctx context.Context, id string, from, to routing.Target, prepare func(*skerryv1.ImportInstanceRequest) error) (*skerryv1.Instance, error) {
 	res, err := routing.Forward(ctx, from, &skerryv1.ExportInstanceRequest{InstanceId: id}, from.Link.InstanceMoves.ExportInstance, routing.Reads)
 	if err != nil {
 		return nil, err
@@ -81,14 +86,23 @@ func (m *Mover) copy(ctx context.Context, id string, from, to routing.Target) (*
 	if record.GetInstance().GetId() != id {
 		return nil, problem.Missing("instanceId", "the runner sent another instance")
 	}
-	grant, err := m.Grants.SignGrant(files.GetTree(), from.Link.Name, to.Link.Name)
+	source, err := m.source(files, res.Msg.GetPeer(), from, to)
 	if err != nil {
 		return nil, err
 	}
-	req := &skerryv1.ImportInstanceRequest{Record: record, Files: &skerryv1.CopyImageRequest{Agent: to.Workspace.GetAgent(), Id: files.GetImage().GetId(), Tree: files.GetTree(),
-		Source: &skerryv1.PullSource{Runner: from.Link.Name, Peer: res.Msg.GetPeer(), Grant: grant}}}
+	req := &skerryv1.ImportInstanceRequest{Record: record, Files: source}
+	if err := prepare(req); err != nil {
+		return nil, err
+	}
 	_, err = routing.Forward(ctx, to, req, to.Link.InstanceMoves.ImportInstance, routing.Reads)
 	return record.GetInstance(), err
+}
+
+// source lets one runner fetch another's image.
+func (m *Mover) source(files *skerryv1.StoredImage, peer *skerryv1.PeerAddress, from, to routing.Target) (*skerryv1.CopyImageRequest, error) {
+	grant, err := m.Grants.SignGrant(files.GetTree(), from.Link.Name, to.Link.Name)
+	return &skerryv1.CopyImageRequest{Agent: to.Workspace.GetAgent(), Id: files.GetImage().GetId(), Tree: files.GetTree(),
+		Source: &skerryv1.PullSource{Runner: from.Link.Name, Peer: peer, Grant: grant}}, err
 }
 
 // handOver holds the instance's calls while it records the new runner.

@@ -24,6 +24,11 @@ func (s NamedVolumes) ListNamedVolumes(ctx context.Context, req *connect.Request
 	if err != nil {
 		return nil, err
 	}
+	view := s.Lister.Store.Read()
+	volumes = slices.CompactFunc(volumes, func(a, b *skerryv1.NamedVolume) bool {
+		_, _, moving := inTransit(view, []string{a.GetRunner(), b.GetRunner()})
+		return moving && a.GetName() == b.GetName()
+	})
 	return connect.NewResponse(&skerryv1.ListNamedVolumesResponse{Volumes: volumes, UnreachableRunners: silent}), nil
 }
 
@@ -87,6 +92,9 @@ func (s NamedVolumes) runnerOf(ctx context.Context, key agentKey) (string, error
 	case len(found) == 1:
 		return found[0].GetRunner(), nil
 	case len(found) > 1:
+		if storage, other, moving := inTransit(s.Lister.Store.Read(), []string{found[0].GetRunner(), found[1].GetRunner()}); moving {
+			return storage, dropVolume(ctx, s.Lister.Router, key, other)
+		}
 		e := copyOf(volumeKind{}.split(key.name, []string{found[0].GetRunner(), found[1].GetRunner()}))
 		e.Field = "name"
 		return "", e

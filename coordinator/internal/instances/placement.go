@@ -1,22 +1,21 @@
 package instances
 
 import (
+	"cmp"
 	"context"
+	"time"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // Placement implements skerry.v1.InstancePlacementService.
-type Placement struct {
-	skerryv1connect.UnimplementedInstancePlacementServiceHandler
-	Scheduler *Scheduler
-}
+type Placement struct{ Starter *Starter }
 
 // AwaitPilot implements InstancePlacementServiceHandler.
 func (p Placement) AwaitPilot(ctx context.Context, req *connect.Request[skerryv1.AwaitPilotRequest]) (*connect.Response[skerryv1.AwaitPilotResponse], error) {
@@ -24,7 +23,7 @@ func (p Placement) AwaitPilot(ctx context.Context, req *connect.Request[skerryv1
 	if err != nil {
 		return nil, err
 	}
-	q, err := p.Scheduler.newSearch(ctx, &skerryv1.StartInstanceRequest{Runner: req.Msg.GetRunner(), Spec: &skerryv1.InstanceSpec{}}, until)
+	q, err := p.Starter.Scheduler.newSearch(ctx, &skerryv1.StartInstanceRequest{Runner: req.Msg.GetRunner(), Spec: &skerryv1.InstanceSpec{}}, until)
 	if err != nil {
 		return nil, err
 	}
@@ -34,11 +33,76 @@ func (p Placement) AwaitPilot(ctx context.Context, req *connect.Request[skerryv1
 // summon leaves it to a start to explain why no permanent runner takes it.
 func (p Placement) summon(ctx context.Context, q *search) error {
 	if q.named != "" {
-		return routing.CheckRunner(p.Scheduler.Store.Read(), auth.Caller(ctx), q.named, "runner")
+		return routing.CheckRunner(p.Starter.Scheduler.Store.Read(), auth.Caller(ctx), q.named, "runner")
 	}
-	err := p.Scheduler.run(ctx, q, func(string) error { return nil })
+	err := p.Starter.Scheduler.run(ctx, q, func(string) error { return nil })
 	if q.poolOnly || problem.Of(err).GetReason() == problem.WaitingForPilot {
 		return err
 	}
 	return nil
+}
+
+// RestoreInstance implements InstancePlacementServiceHandler.
+func (p Placement) RestoreInstance(ctx context.Context, req *connect.Request[skerryv1.RestoreInstanceRequest]) (*connect.Response[skerryv1.RestoreInstanceResponse], error) {
+	id := req.Msg.GetInstanceId()
+	if err := p.restore(ctx, id); err != nil {
+		return nil, err
+	}
+	at, err := p.Starter.Router.Route(ctx, "instanceId", id)
+	if err != nil {
+		return nil, err
+	}
+	_, err = recordAt(ctx, at, id)
+	return connect.NewResponse(&skerryv1.RestoreInstanceResponse{}), err
+}
+
+// restoreWait is how long a call waits for a pilot for a stored instance.
+const restoreWait = time.Second
+
+// restore places an instance that is on a storage runner like a new one. It must precede Route, because
+// a move waits for the calls that have passed there. Route also reports a wrong id.
+func (p Placement) restore(ctx context.Context, id string) error {
+	s, view, caller := p.Starter, p.Starter.Store.Read(), auth.Caller(ctx)
+	storage := view.InstanceRunner(id)
+	if !storage.GetStorageOnly() || !caller.Allows(storage.GetName()) {
+		return nil
+	}
+	from, err := s.Router.Reach(caller.Subject, storage.GetName(), "instanceId")
+	if err := cmp.Or(routing.NotPurged(view, caller.Subject), err); err != nil {
+		return err
+	}
+	i, err := recordAt(ctx, from, id)
+	if connect.CodeOf(err) == connect.CodeNotFound { // another call may have moved it
+		return nil
+	} else if err != nil {
+		return err
+	}
+	req := &skerryv1.StartInstanceRequest{Spec: proto.CloneOf(i.GetSpec())}
+	if view.Pool(i.GetFromPool()) != nil && !req.Spec.GetWorkspace() && req.Spec.GetEnvironmentId() == "" {
+		req.Runner = i.GetFromPool()
+	}
+	q, err := s.Scheduler.newSearch(ctx, req, time.Now().Add(restoreWait))
+	if err != nil {
+		return err
+	}
+	q.image, q.restored = "", i // it brings its own
+	_, err = s.startWithAffinity(ctx, req, q)
+	return err
+}
+
+// moveTo counts the instance as a start, so that the pilot is not idle meanwhile.
+func (p Placement) moveTo(ctx context.Context, i *skerryv1.Instance, to routing.Target) error {
+	s := p.Starter
+	if !to.Link.HandsOver() {
+		return routing.TooOld(to.Link, "instanceId", "instances from a storage runner")
+	}
+	if err := refuseStart(s.Store.Read(), to.Link.Name); err != nil {
+		return err
+	}
+	end := to.Link.Census.BeginStart(i.GetAgent())
+	defer end(true)
+	return s.Mover.move(ctx, i, to.Link.Name, func(req *skerryv1.ImportInstanceRequest) error {
+		req.Handover = true
+		return nil
+	})
 }

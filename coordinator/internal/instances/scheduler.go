@@ -66,6 +66,8 @@ type search struct {
 	// These are set while it asks for a pilot; see SummonForInstance.
 	pilotWait func() error
 	pilotDone func(served bool)
+	// restored is the instance that comes from a storage runner, in place of a new one.
+	restored *skerryv1.Instance
 	// previewed says that the registry was asked for the image's layers, and refused that it has none for the runner.
 	previewed, refused bool
 }

@@ -45,6 +45,9 @@ func (s *Service) ListInstances(ctx context.Context, req *connect.Request[skerry
 // ResumeInstance implements InstanceServiceHandler. For drains and quotas, resuming a
 // stopped instance is a start, but a drain allows one for file calls.
 func (s *Service) ResumeInstance(ctx context.Context, req *connect.Request[skerryv1.ResumeInstanceRequest]) (res *connect.Response[skerryv1.ResumeInstanceResponse], err error) {
+	if err := (Placement{s.Starter}).restore(ctx, req.Msg.GetInstanceId()); err != nil {
+		return nil, err
+	}
 	to, instance, err := s.get(ctx, req.Msg.GetInstanceId())
 	if err != nil {
 		return nil, err
@@ -121,6 +124,9 @@ func (s *Service) get(ctx context.Context, id string) (routing.Target, *skerryv1
 
 // SnapshotInstance implements InstanceServiceHandler.
 func (s *Service) SnapshotInstance(ctx context.Context, req *connect.Request[skerryv1.SnapshotInstanceRequest]) (*connect.Response[skerryv1.SnapshotInstanceResponse], error) {
+	if err := (Placement{s.Starter}).restore(ctx, req.Msg.GetInstanceId()); err != nil {
+		return nil, err
+	}
 	to, err := s.Router.Route(ctx, "instanceId", req.Msg.GetInstanceId())
 	if err != nil {
 		return nil, err

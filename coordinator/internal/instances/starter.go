@@ -43,6 +43,7 @@ type Starter struct {
 	Router    routing.InstanceRouter
 	Launcher  *routing.Launcher
 	Scheduler *Scheduler
+	Mover     *Mover
 	Lister    Lister
 	Quotas    quotas
 
@@ -161,6 +162,14 @@ func (s *Starter) startNew(ctx context.Context, req *skerryv1.StartInstanceReque
 
 // startOn starts an instance on one runner.
 func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest, q *search) (instance *skerryv1.Instance, err error) {
+	for _, v := range q.affinity.stored {
+		if err := v.bring(ctx, s, to); err != nil {
+			return nil, err
+		}
+	}
+	if q.restored != nil {
+		return q.restored, Placement{s}.moveTo(ctx, q.restored, to)
+	}
 	to.Link.Census.AwaitingImage.Add(1)
 	err = s.Scheduler.Images.Ensure(ctx, to, q.image)
 	to.Link.Census.AwaitingImage.Add(-1)
@@ -240,8 +249,8 @@ func (s *Starter) repeat(ctx context.Context, req *skerryv1.StartInstanceRequest
 		return nil, nil
 	}
 	known, err := s.find(ctx, req.GetIdempotencyKey(), q.named)
-	if known == nil {
-		return nil, err
+	if known == nil || known.GetFromPool() != "" {
+		return known, err
 	}
 	ctx = routing.OnlyKnown(ctx, "repeating a start")
 	to, err := s.Router.Route(ctx, "idempotencyKey", known.GetId())
@@ -275,7 +284,7 @@ func (s *Starter) find(ctx context.Context, key, named string) (*skerryv1.Instan
 	view := s.Store.Read()
 	doubtful := slices.DeleteFunc(res.GetUnreachableRunners(), func(name string) bool {
 		r := view.Runner(name)
-		return named != "" && name != named || r.GetVersion() == "" || view.Pilot(name).GetGone() ||
+		return named != "" && name != named || r.GetVersion() == "" || r.GetStorageOnly() || view.Pilot(name).GetGone() ||
 			r.GetState() != skerryv1.RunnerUp && s.Store.Now().Sub(r.GetChanged().AsTime()) > downDoubt
 	})
 	if len(doubtful) == 0 {

@@ -19,6 +19,8 @@ const (
 	treeLevel = 5
 	// groupLevel is the one from which it has groups of instances.
 	groupLevel = 5
+	// handoverLevel is the one from which pilots hand their instances over.
+	handoverLevel = 6
 	// reportLag is how long a runner's report may take to include a new instance.
 	reportLag = 3 * time.Second
 	// refusalLife is longer than a waiting start takes to ask again.
@@ -30,6 +32,9 @@ func (l *Link) KnowsInstances() bool { return l.APILevel >= instanceLevel }
 
 // KnowsGroups reports whether the runner's version has groups of instances and named volumes.
 func (l *Link) KnowsGroups() bool { return l.APILevel >= groupLevel }
+
+// HandsOver reports whether the runner's version moves instances and named volumes between pilots and storage runners.
+func (l *Link) HandsOver() bool { return l.APILevel >= handoverLevel && l.MovesInstances() }
 
 // KnowsBuilds reports whether the runner serves BuildService.
 func (l *Link) KnowsBuilds() bool { return l.APILevel >= buildLevel }

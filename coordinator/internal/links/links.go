@@ -72,6 +72,7 @@ type Link struct {
 	Images        rpc.ImageServiceClient
 	Builds        rpc.BuildServiceClient
 	ImageCopies   rpc.ImageControlServiceClient
+	VolumeMoves   rpc.VolumeMoveServiceClient
 	InstanceMoves rpc.InstanceControlServiceClient
 	ImageSupply   rpc.ImageSupplyServiceClient
 	Census        *Census
@@ -173,6 +174,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		NamedVolumes:  rpc.NewNamedVolumeServiceClient(conn, link.BaseURL, opts...),
 		Builds:        rpc.NewBuildServiceClient(conn, link.BaseURL, opts...),
 		ImageCopies:   rpc.NewImageControlServiceClient(conn, link.BaseURL, opts...),
+		VolumeMoves:   rpc.NewVolumeMoveServiceClient(conn, link.BaseURL, opts...),
 		InstanceMoves: rpc.NewInstanceControlServiceClient(conn, link.BaseURL, opts...),
 		ImageSupply:   rpc.NewImageSupplyServiceClient(conn, link.BaseURL, opts...),
 		Census:        &Census{},

@@ -28,6 +28,12 @@ type holdings interface {
 	ReportLoss(ctx context.Context, runner, event string, lost *raftlogv1.Holdings)
 }
 
+// handover saves a pilot's instances and named volumes. The pilot stays while a method fails.
+type handover interface {
+	Save(ctx context.Context, pilot string, saveExecution func(ctx context.Context, from *links.Link, agent, id string) error) error
+	MarkLost(ctx context.Context, pilot string, lost *raftlogv1.Holdings) error
+}
+
 // Pilots has those of some runners that are pilots and could run an instance, even if they are full,
 // with the time that they have left, or 0.
 func (s *Submitter) Pilots(ctx context.Context, h *skerryv1.Held, among []string) map[string]time.Duration {

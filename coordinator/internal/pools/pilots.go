@@ -42,6 +42,7 @@ type lifecycle struct {
 	copyArtifact func(ctx context.Context, v *raftlogv1.ArtifactVersion, runner string) error
 	collectUsage func(ctx context.Context, runner string) error
 	holdings     holdings
+	handover     handover
 	queue        *queue
 	fleet        *fleet
 	jobs         *jobs
@@ -90,7 +91,7 @@ func (c *lifecycle) leave(ctx context.Context, op *raftlogv1.Pilot) {
 func (c *lifecycle) evacuate(ctx context.Context, view state.Reader, record *raftlogv1.Pilot, p *pilot) {
 	name, cutoff := record.GetName(), p.allocation.GetCutoff()
 	if l := c.links.Get(name); l != nil && record.GetGone() {
-		c.jobs.start(ctx, name, func() error { _ = l.Conn.Close(); return rpcerr.Unreachable(name) }) // nothing may wait for it
+		c.jobs.start(ctx, "close "+name, func() error { _ = l.Conn.Close(); return rpcerr.Unreachable(name) }) // nothing may wait for it
 		return
 	}
 	force := cutoff != nil && !c.store.Now().Before(cutoff.AsTime())
@@ -127,7 +128,10 @@ func (c *lifecycle) saveArtifacts(ctx context.Context, pilot string) (err error)
 // remove takes the last records of a pilot that has no data left, and deregisters it.
 func (c *lifecycle) remove(ctx context.Context, record *raftlogv1.Pilot, p *pilot) error {
 	name := record.GetName()
-	lost := c.holdings.Ask(ctx, name)
+	lost, err := c.handOver(ctx, record)
+	if err != nil {
+		return err
+	}
 	if !record.GetGone() {
 		if err := c.dismiss(ctx, name, p); err != nil {
 			return err
@@ -146,6 +150,21 @@ func (c *lifecycle) remove(ctx context.Context, record *raftlogv1.Pilot, p *pilo
 	c.logger.InfoContext(ctx, "pilot ended", "pilot", name, "reason", record.GetReason(), "gone", record.GetGone())
 	c.fleet.mu.update(func() { c.fleet.observed(record.GetPool()).countEnd(record.GetReason()) })
 	return nil
+}
+
+// handOver returns what could not be saved.
+func (c *lifecycle) handOver(ctx context.Context, record *raftlogv1.Pilot) (*raftlogv1.Holdings, error) {
+	name := record.GetName()
+	if !record.GetGone() {
+		err := c.handover.Save(ctx, name, func(ctx context.Context, from *links.Link, agent, id string) error {
+			return c.save(ctx, from, &skerryv1.EndedExecution{Id: id, Agent: agent}, true)
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	lost := c.holdings.Ask(ctx, name)
+	return lost, c.handover.MarkLost(ctx, name, lost)
 }
 
 func (c *lifecycle) dismiss(ctx context.Context, name string, p *pilot) error {

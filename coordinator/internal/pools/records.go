@@ -40,7 +40,7 @@ func (c *lifecycle) poll(ctx context.Context, l *links.Link, p *pilot, req *sker
 		}
 	})
 	for _, x := range res.Msg.GetEnded() {
-		if err := c.save(ctx, l, x); err != nil {
+		if err := c.save(ctx, l, x, res.Msg.GetAllocation().GetLeaving() != nil); err != nil {
 			return false, err
 		}
 	}
@@ -49,12 +49,14 @@ func (c *lifecycle) poll(ctx context.Context, l *links.Link, p *pilot, req *sker
 }
 
 // save copies an execution to its storage runner. A pilot can report only its own, and
-// those that it was sent.
-func (c *lifecycle) save(ctx context.Context, pilot *links.Link, x *skerryv1.EndedExecution) error {
+// those that it was sent. For an agent without a workspace there, only a handover copies them.
+func (c *lifecycle) save(ctx context.Context, pilot *links.Link, x *skerryv1.EndedExecution, handover bool) error {
 	id, err := ids.Parse(ids.Execution, x.GetId())
 	view := c.store.Read()
 	own, home := id.Runner() == pilot.Number, view.RunnerByNumber(id.Runner()).GetName()
-	if own {
+	if own && handover {
+		home = routing.StorageOf(view, x.GetAgent())
+	} else if own {
 		home = view.Homed(x.GetAgent()).GetHome()
 	}
 	if err != nil || !view.Runner(home).GetStorageOnly() {

@@ -61,8 +61,8 @@ func (c ExecutionRouter) holderOf(ctx context.Context, kind ids.Kind, text strin
 	}
 	view := c.Router.Store.Read()
 	switch runner := view.RunnerByNumber(id.Runner()); {
-	case runner == nil: // pilots hand over the steps of environment changes
-		return runnerHolder(view.Homed(auth.Caller(ctx).Subject).GetHome())
+	case runner == nil: // pilots hand over the steps of environment changes, and the commands of instances
+		return runnerHolder(c.storageWith(ctx, view, text))
 	case runner.GetStorageOnly():
 		return poolHolder{router: c.Router, held: c.Held, storage: runner.GetName(), id: id.As(ids.Execution).String()}
 	default:

@@ -35,7 +35,7 @@ func (c InstanceRouter) Route(ctx context.Context, field, text string) (Target, 
 	if err != nil || runner == nil || !caller.Allows(runner.GetName()) {
 		e := problem.Missing(field, "no such instance")
 		if err == nil && runner == nil && len(caller.Runners) == 0 && id.Runner() > 0 && id.Runner() < view.Cluster().GetNextRunnerNumber() {
-			e.Message += ": its runner has left the cluster, and an instance ends with its runner or pilot"
+			e.Message += ": its runner has left the cluster, and an instance ends with its runner or pilot unless it is handed over"
 			e.Remedy = "start a new instance"
 		}
 		return Target{}, e
@@ -103,7 +103,7 @@ func (c InstanceRouter) run(ctx context.Context, l launch) (*started, error) {
 func recordsOn(c *Router, agent, runner string) *raftlogv1.Workspace {
 	ws, census := recordsAt(c.Store.Read(), agent, runner), c.Links.Census(runner)
 	// Without a census the runner is down, and the caller gets that error.
-	if ws == nil && census == nil || (ws == nil || Usable(ws) != nil) && census.HasGuest(agent) {
+	if ws == nil && (census == nil || c.Store.Read().Runner(runner).GetStorageOnly()) || (ws == nil || Usable(ws) != nil) && census.HasGuest(agent) {
 		return &raftlogv1.Workspace{Agent: agent, Runner: runner}
 	}
 	return ws

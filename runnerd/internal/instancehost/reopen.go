@@ -16,6 +16,9 @@ import (
 // Reopen implements instances.Roots.
 func (s Roots) Reopen(ctx context.Context, r *instancestate.Record) (layer.Root, error) {
 	root := r.Root()
+	if r.Stored() {
+		return root, r.NotRunning()
+	}
 	if !exists(root) {
 		return root, instancestate.ErrFilesLost
 	}
@@ -64,6 +67,12 @@ func checkLayer(root layer.Root, host layer.Host) error {
 
 // Recover implements instances.Roots.
 func (s Roots) Recover(ctx context.Context, r *instancestate.Record) bool {
+	if r.Stored() {
+		if _, err := s.Images.Hide(ctx, r.Status.Agent, r.Base, r.Status.Id); err != nil {
+			s.Log.WarnContext(ctx, "an instance's files are not available", "instance", r.Status.Id, "err", err)
+		}
+		return false
+	}
 	root := r.Root()
 	if id := r.ImageID(); id != "" {
 		if _, err := s.Images.Hold(id, r.Status.Id); err != nil {

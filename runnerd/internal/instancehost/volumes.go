@@ -8,10 +8,15 @@ import (
 
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/volumes"
 )
 
 // Volumes implements volumes.Dirs. It treats a volume as a root without an image, which the layers' helper can access.
-type Volumes struct{ Images *imagestore.Store }
+type Volumes struct {
+	Images *imagestore.Store
+	// StoreOnly keeps imported volumes as images.
+	StoreOnly bool
+}
 
 func (v Volumes) open(ctx context.Context, dir string) (layer.Root, error) {
 	host, err := v.Images.Host(ctx)
@@ -33,6 +38,9 @@ func (v Volumes) Create(ctx context.Context, dir string) error {
 
 // Usage implements volumes.Dirs.
 func (v Volumes) Usage(ctx context.Context, dir string) (size layer.Size, err error) {
+	if stored, err := readStored(dir); err == nil {
+		return layer.Size{Bytes: stored.Bytes, Inodes: volumes.InImage}, nil
+	}
 	root, err := v.open(ctx, dir)
 	if err != nil {
 		return size, err
@@ -53,6 +61,12 @@ func (v Volumes) Access(ctx context.Context, dir string, op layer.CopyOp, in io.
 // Remove implements volumes.Dirs.
 func (v Volumes) Remove(ctx context.Context, dir string) error {
 	if _, err := os.Lstat(dir); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if stored, err := readStored(dir); err == nil {
+		defer v.Images.Release(stored.Holder)
+	}
+	if v.StoreOnly && os.RemoveAll(dir) == nil { // its host may be unable to run the helper
 		return nil
 	}
 	root, err := v.open(ctx, dir)

@@ -33,11 +33,14 @@ func (m *Manager) Export(ctx context.Context, agent, id string) (*skerryv1.Porta
 		return nil, nil, err
 	}
 	defer unlock()
+	if r := x.Record(); r.Stored() {
+		x.exported = r.Base
+	}
 	if x.exported == "" {
 		m.layers.Measure(ctx, id)
 	}
 	r := x.Record()
-	out := &skerryv1.PortableInstance{Instance: r.Public(), Request: r.Request, Revision: r.Launch.Environment}
+	out := &skerryv1.PortableInstance{Instance: r.Public(), Request: r.Request, Revision: r.Launch.Environment, PreviousMain: r.Main.Previous}
 	if state := out.Instance.State; state != skerryv1.InstanceStopped {
 		return nil, nil, problem.New(connect.CodeFailedPrecondition, problem.WorkspaceBusy, "stop it", "instance %s is %s", id, state)
 	}
@@ -66,12 +69,16 @@ func (x *Instance) awaitCopiesSaved(ctx context.Context) error {
 	return nil
 }
 
-// CheckImport returns an error if another runner's instance would not work here.
-func (m *Manager) CheckImport(ctx context.Context, status *skerryv1.Instance) error {
-	if status.Spec.Group != "" || status.Spec.Join != "" {
+// CheckImport returns an error if another runner's instance would not work here. In a handover,
+// its group and its named volumes come too.
+func (m *Manager) CheckImport(ctx context.Context, status *skerryv1.Instance, handover bool) error {
+	if len(status.Spec.Scratch) > 0 && handover {
+		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use named volumes", "the instance has scratch volumes, which end with their runner")
+	}
+	if (status.Spec.Group != "" || status.Spec.Join != "") && !handover {
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "take a snapshot, and delete it", "the instance shares a network with others, and cannot move")
 	}
-	if len(instancerecord.NamedVolumes(status.Spec)) > 0 {
+	if len(instancerecord.NamedVolumes(status.Spec)) > 0 && !handover {
 		return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "take a snapshot, and delete it", "the instance mounts a named volume, and cannot move")
 	}
 	limits, err := m.cfg.Space(ctx)
@@ -85,7 +92,7 @@ func (m *Manager) CheckImport(ctx context.Context, status *skerryv1.Instance) er
 				"the instance needs %s, which would pass the limit of %s", resources.Size(need), l.Text)
 		}
 	}
-	if status.Layer == "" { // it has no image
+	if status.Layer == "" || status.FromPool != "" { // it has no image, or is only stored
 		return nil
 	}
 	host, err := m.cfg.Images.Host(ctx)
@@ -126,7 +133,9 @@ func (m *Manager) Import(ctx context.Context, req Request, imageID string) error
 		return err
 	}
 	defer func() { <-x.busy }()
-	err = x.create(ctx)
+	if !r.Stored() {
+		err = x.create(ctx)
+	}
 	// After a failure too, so that the image is removed with the instance.
 	_, hideErr := m.cfg.Images.Hide(context.WithoutCancel(ctx), x.agent, imageID, id)
 	if err := cmp.Or(err, hideErr); err != nil {
@@ -141,6 +150,11 @@ func (m *Manager) addHidden(r *instancestate.Record, w *workspace.Workspace) (*I
 	defer m.mu.Unlock()
 	if m.byID[r.Status.Id] != nil {
 		return nil, problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "repeat the call", "another call is importing the instance").Retry()
+	}
+	if !r.Stored() {
+		if err := m.shareAddress(r); err != nil {
+			return nil, err
+		}
 	}
 	r.Deleting = true
 	x, err := m.add(r, w)

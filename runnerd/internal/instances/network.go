@@ -48,6 +48,9 @@ func memberState(r *instancestate.Record) groups.State {
 
 // enterNetwork gives a record its host name, and its place in a group.
 func (m *Manager) enterNetwork(r *instancestate.Record) error {
+	if r.Stored() {
+		return nil
+	}
 	s, box := r.Status, r.Launch.Instance.Sandbox
 	member := groups.Member{Instance: s.Id, Agent: s.Agent, Name: s.Spec.Group, Group: r.Group, Number: box.Member.Number, State: memberState(r)}
 	switch {

@@ -121,6 +121,9 @@ func (r *Record) Live() bool {
 // Continues reports whether it is live, and no stop was requested.
 func (r *Record) Continues() bool { return r.Live() && r.Run.Stop == nil }
 
+// Stored reports whether a storage runner keeps it. It then has no layer, mounts or group, and its files are in Base.
+func (r *Record) Stored() bool { return r.Status.FromPool != "" }
+
 // HasPolicy reports whether it has a network policy.
 func (r *Record) HasPolicy() bool {
 	return r.Launch.Network != "" && r.Launch.Network != skerryv1.NetworkNone

@@ -8,6 +8,8 @@
 //
 // A copy of a client's files is a named volume that ends with its last instance. The layers' helper
 // accesses it from outside, so it can be filled before it is mounted, and while it is mounted read-only.
+//
+// A named volume moves between runners as a hidden image. A storage runner keeps it in that form.
 package volumes
 
 import (
@@ -36,6 +38,7 @@ type Dirs interface {
 	Access(ctx context.Context, dir string, op layer.CopyOp, in io.Reader, out io.Writer) error
 	// Remove takes a volume, or a directory of them. It need not exist.
 	Remove(ctx context.Context, dir string) error
+	Archives
 }
 
 // Store is safe for concurrent use.
@@ -135,6 +138,9 @@ func (s *Store) All() (all []Use) {
 	defer s.mu.Unlock()
 	for _, v := range s.byKey {
 		u := Use{ID: v.id(), Agent: v.agent, Size: v.size, Measured: v.measured}
+		if v.size.Inodes == InImage {
+			u.Size = layer.Size{}
+		}
 		if v.isNamed() {
 			u.Name = v.name
 		}

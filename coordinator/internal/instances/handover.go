@@ -1,0 +1,159 @@
+package instances
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/api/apiretry"
+	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	// concurrentSaves is low, so that a pilot that runs out of time has completed some.
+	concurrentSaves = 4
+	// saveAttempts applies to failures that are not known to pass.
+	saveAttempts = 2
+)
+
+// Handover moves the instances and named volumes of a pilot that is ending to storage runners.
+type Handover struct{ Mover *Mover }
+
+// Save returns an error if it should be repeated. What cannot be saved stays on the pilot.
+// Logs come first, then named volumes, and then the instances' own files, smallest first.
+func (h Handover) Save(ctx context.Context, pilot string, saveExecution func(ctx context.Context, from *links.Link, agent, id string) error) error {
+	m, view, l := h.Mover, h.Mover.Store.Read(), h.Mover.Links.Get(pilot)
+	if l == nil {
+		return rpcerr.Unreachable(pilot)
+	}
+	if !l.HandsOver() || !view.MovesInstances() {
+		return nil
+	}
+	all, err := m.On(ctx, l)
+	if err != nil {
+		return err
+	}
+	report, err := l.CountInstances(ctx)
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(all, func(a, b *skerryv1.Instance) int { return cmp.Compare(a.GetDiskBytes(), b.GetDiskBytes()) })
+	logsErr := saveEach(ctx, h, all, func(i *skerryv1.Instance, _ routing.Target) error {
+		return saveExecution(ctx, l, i.GetAgent(), i.GetMainExecution())
+	})
+	volumes := volumesOf(report)
+	var saved sync.Map
+	volumesErr := saveEach(ctx, h, volumes, func(v pilotVolume, to routing.Target) error {
+		err := m.copyVolume(ctx, v.name, pilot, to)
+		saved.Store(v, err == nil)
+		return err
+	})
+	err = saveEach(ctx, h, all, func(i *skerryv1.Instance, to routing.Target) error {
+		if i.GetState() != skerryv1.InstanceStopped || logsErr != nil {
+			return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "wait", "an instance has not stopped yet, or its log is not saved").Retry()
+		}
+		return m.move(ctx, i, to.Link.Name, func(req *skerryv1.ImportInstanceRequest) error {
+			req.Handover, req.Record.Instance.FromPool = true, view.Pilot(pilot).GetPool()
+			return saveExecution(ctx, l, i.GetAgent(), req.Record.GetPreviousMain())
+		})
+	})
+	for _, v := range volumes {
+		if ok, _ := saved.Load(v); ok == true {
+			_ = dropVolume(ctx, m.Router, agentKey(v), pilot) // an instance that has not moved may mount it
+		}
+	}
+	return cmp.Or(logsErr, volumesErr, err)
+}
+
+// MarkLost records the named volumes that were not saved, so that no later start gets an empty one instead.
+func (h Handover) MarkLost(ctx context.Context, pilot string, lost *raftlogv1.Holdings) error {
+	var volumes []pilotVolume
+	for _, held := range lost.GetAgents() {
+		for _, name := range held.GetVolumeNames() {
+			volumes = append(volumes, pilotVolume{held.GetAgent(), name})
+		}
+		if len(held.GetVolumeNames()) < int(held.GetVolumes()) { // those are only examples
+			reported := volumesOf(h.Mover.Links.Census(pilot).Report())
+			volumes = append(volumes, slices.DeleteFunc(reported, func(v pilotVolume) bool { return v.agent != held.GetAgent() })...)
+		}
+	}
+	return saveEach(ctx, h, volumes, func(v pilotVolume, to routing.Target) error {
+		if h.isElsewhere(v, pilot) { // the pilot's last report is out of date
+			return nil
+		}
+		return importVolume(ctx, to, &skerryv1.ImportVolumeRequest{Name: v.name})
+	})
+}
+
+func (h Handover) isElsewhere(v pilotVolume, pilot string) bool {
+	view := h.Mover.Store.Read()
+	return slices.ContainsFunc(h.Mover.Links.All(), func(l *links.Link) bool {
+		return l.Name != pilot && !view.Runner(l.Name).GetStorageOnly() && l.Census.HasNamedVolume(v.agent, v.name)
+	})
+}
+
+// possession is an instance or a named volume.
+type possession interface {
+	GetAgent() string
+	GetId() string
+}
+
+type pilotVolume agentKey
+
+func (v pilotVolume) GetAgent() string { return v.agent }
+func (v pilotVolume) GetId() string    { return v.name }
+
+func volumesOf(report *skerryv1.InstanceReport) (all []pilotVolume) {
+	for _, a := range report.GetAgents() {
+		for _, name := range instancerecord.LastingVolumes(a) {
+			all = append(all, pilotVolume{a.GetAgent(), name})
+		}
+	}
+	return all
+}
+
+// saveEach calls save with each item's storage runner. It returns a failure that will pass, and logs the others.
+func saveEach[T possession](ctx context.Context, h Handover, items []T, save func(T, routing.Target) error) error {
+	errs := make([]error, len(items))
+	task.Each(items, concurrentSaves, func(n int, item T) {
+		var err error
+		for range saveAttempts {
+			err = h.withStorage(item.GetAgent(), func(to routing.Target) error { return save(item, to) })
+			switch code := connect.CodeOf(err); {
+			case err == nil, code == connect.CodeNotFound: // its owner has deleted it
+				return
+			case apiretry.Repeatable(err) && code != connect.CodeResourceExhausted:
+				errs[n] = err
+				return
+			}
+		}
+		h.Mover.Logger.WarnContext(ctx, "instance or named volume not handed over", "agent", item.GetAgent(), "id", item.GetId(), "error", err)
+	})
+	return cmp.Or(ctx.Err(), cmp.Or(errs...))
+}
+
+func (h Handover) withStorage(agent string, use func(routing.Target) error) error {
+	storage := routing.StorageOf(h.Mover.Store.Read(), agent)
+	if storage == "" {
+		return errors.New("the cluster has no storage runner")
+	}
+	to, err := h.Mover.Router.Reach(agent, storage, "")
+	if err != nil {
+		return err
+	}
+	if !to.Link.HandsOver() {
+		return routing.TooOld(to.Link, "", "a pilot's instances")
+	}
+	return use(to)
+}
