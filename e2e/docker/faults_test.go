@@ -136,3 +136,21 @@ func TestDockerClientsAndE2BOutlastOutages(t *testing.T) {
 		}
 	}
 }
+
+func TestDockerClientsAndE2BDropAnAbandonedStart(t *testing.T) {
+	t.Parallel()
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
+	l := ordinaryUser(t, s.Apart)
+	s.Pilot("cpu", "instances: {max: 1}\n")
+	occupant := l.Run("skerry", "instance", "start")
+	jobs := []*job{wrapped(l, "docker", "", "abandon"), wrapped(l, "e2b", "", "abandon")}
+	s.Eventually("they ask for a pilot", func() bool { return s.Pool("cpu").GetDemand() > 0 })
+	for _, j := range jobs {
+		j.await("gave up")
+	}
+	s.AwaitDemand("cpu", 0, 0)
+	l.Shell("skerry instance delete " + occupant + "; touch free")
+	for _, j := range jobs {
+		j.finish()
+	}
+}

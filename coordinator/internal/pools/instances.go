@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -95,6 +96,9 @@ func (s *Submitter) SummonForInstance(ctx context.Context, h *skerryv1.Held, sta
 		}
 		s.queue.mu.update(func() {
 			w.waiters--
+			if end := time.Now().Add(instanceWishLife(ctx)); end.After(w.expires) {
+				w.expires = end
+			}
 			if served {
 				delete(w.starts, start)
 			}
@@ -104,6 +108,14 @@ func (s *Submitter) SummonForInstance(ctx context.Context, h *skerryv1.Held, sta
 		})
 	}
 	return func() error { return s.instanceWait(w, n) }, done, nil
+}
+
+// instanceWishLife is short for a listener, which repeats its call for as long as its client waits.
+func instanceWishLife(ctx context.Context) time.Duration {
+	if via := origin.Of(ctx).Via; via == origin.Docker || via == origin.E2B {
+		return 8 * time.Second
+	}
+	return wishLife
 }
 
 func (s *Submitter) instanceWait(w *wish, n need) error {
@@ -121,7 +133,7 @@ func (s *scheduler) instanceClaims() (claims []claim, wishes []*wish) {
 		w := s.queue.instanceWishes[key]
 		n := s.needOf(&w.entry)
 		switch room := s.fleet.hasRoom(n); {
-		case time.Since(w.asked) > wishLife, !auth.Valid(s.view.Token(w.GetTokenId()), s.store.Now()), room && w.waiters == 0:
+		case w.waiters == 0 && time.Now().After(w.expires), !auth.Valid(s.view.Token(w.GetTokenId()), s.store.Now()), room && w.waiters == 0:
 			delete(s.queue.instanceWishes, key)
 		case !room:
 			claims, wishes = append(claims, claim{need: n, fresh: true}), append(wishes, w)

@@ -63,6 +63,8 @@ type wish struct {
 	// asked, because a client may wait between its calls.
 	waiters int
 	starts  map[string]time.Time
+	// expires is when the request for an instance ends, unless a call waits for it.
+	expires time.Time
 }
 
 // queue mirrors the held executions of all storage runners. Only the leader changes

@@ -16,11 +16,11 @@ UNTIL_GO = "touch /tmp/up; until [ -e /tmp/go ]; do sleep 0.1; done; echo result
 class Container:
     """It keeps the SDK's default timeout."""
 
-    def __init__(self):
+    def __init__(self, **options):
         import docker
 
         self.error = docker.errors.APIError
-        self.box = docker.from_env().containers.run("own", "sleep 1000", detach=True, labels={"task": "7"})
+        self.box = docker.from_env(**options).containers.run("own", "sleep 1000", detach=True, labels={"task": "7"})
 
     def labels(self):
         return self.box.labels
@@ -52,11 +52,11 @@ class Container:
 class Sandbox:
     """This SDK's timeouts limit a whole call, so they must cover an outage."""
 
-    def __init__(self):
+    def __init__(self, timeout=600):
         import e2b
 
         self.error, self.exited = e2b.SandboxException, e2b.CommandExitException
-        self.box = e2b.Sandbox.create("own", timeout=900, request_timeout=600, metadata={"task": "7"})
+        self.box = e2b.Sandbox.create("own", timeout=900, request_timeout=timeout, metadata={"task": "7"})
 
     def labels(self):
         return self.box.get_info().metadata
@@ -93,6 +93,14 @@ def labels():
     command = ["skerry", "instance", "list", "--json", "--label", "skerry.run=" + os.environ["SKERRY_RUN"]]
     (instance,) = json.loads(subprocess.check_output(command))["instances"]
     assert instance["spec"]["labels"].items() >= {"task": "7", "skerry.image": "own"}.items(), instance
+
+
+def abandon():
+    assert pool.submit(Box, timeout=3).exception()
+    print("gave up")
+    while not os.path.exists("free"):
+        time.sleep(0.05)
+    Box().remove()  # an abandoned one would have taken the only place
 
 
 def drain():

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/internal/adapter/docker"
+	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/base/clientfile"
 )
 
@@ -41,7 +42,7 @@ func dockerCommand(a *app) *cobra.Command {
 			defer l.Close()
 			if len(args) > 0 {
 				w.runner, w.network, w.variables, w.cleanUp = cfg.Runner, cfg.Network, l.Variables, l.CleanUp
-				return w.wrap(cmd.Context(), a, args)
+				return w.wrap(origin.With(cmd.Context(), origin.Origin{Via: origin.Docker}), a, args)
 			}
 			line := "export"
 			for _, name := range slices.Sorted(maps.Keys(l.Variables)) {

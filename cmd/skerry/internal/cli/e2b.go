@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/internal/adapter/e2b"
+	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/base/clientfile"
 )
 
@@ -48,7 +49,7 @@ func e2bCommand(a *app) *cobra.Command {
 				defer stop()
 				go func() { _ = l.Serve(serving) }() // it retries until CleanUp
 				w.runner, w.network, w.variables, w.cleanUp = cfg.Runner, cfg.Network, l.Variables(), l.CleanUp
-				return w.wrap(cmd.Context(), a, args)
+				return w.wrap(origin.With(cmd.Context(), origin.Origin{Via: origin.E2B}), a, args)
 			}
 			go l.WarnIfUnreachable(cmd.Context(), log)
 			_ = a.report(map[string]string{"url": l.URL}, "export E2B_API_URL=%s E2B_SANDBOX_URL=%[1]s\n", l.URL)
