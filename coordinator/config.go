@@ -46,6 +46,7 @@ type Config struct {
 	Replication Replication     `yaml:"replication"`
 	Snapshots   Snapshots       `yaml:"snapshots"`
 	Audit       Audit           `yaml:"audit"`
+	History     History         `yaml:"history"`
 	Tracing     config.Tracing  `yaml:"tracing"`
 	Log         config.Log      `yaml:"log"`
 }
@@ -143,6 +144,7 @@ func DefaultConfig() Config {
 		Replication: defaultReplication(),
 		Snapshots:   defaultSnapshots(),
 		Audit:       defaultAudit(),
+		History:     defaultHistory(),
 		Log:         config.DefaultLog(),
 	}
 }
@@ -150,7 +152,7 @@ func DefaultConfig() Config {
 // Validate gives the first value that cannot be used, as a *config.FieldError.
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
-		c.validateAddresses, c.validateCluster, c.validateRaft, c.validateLimits, c.validatePlacement, c.validateReplication, c.validateSnapshots, c.validateUndoPeriod, c.validateObservation, func() error { return c.Log.Validate("log") },
+		c.validateAddresses, c.validateCluster, c.validateRaft, c.validateLimits, c.validatePlacement, c.validateReplication, c.validateSnapshots, c.validateUndoPeriod, c.validateObservation, c.History.validate, func() error { return c.Log.Validate("log") },
 	} {
 		if err := check(); err != nil {
 			return err

@@ -191,6 +191,7 @@ func (c *Coordinator) start() {
 	c.handler = c.routes()
 	c.metrics.watch(c)
 	c.work.Go(func() { c.auditLogs.Run(c.background) })
+	c.work.Go(func() { c.history.replica.Run(c.background) })
 	c.serveAdminSocket(c.background)
 	c.work.Go(func() { c.leadership.FollowLeadership(c.background) })
 	if !c.node.Lone {
@@ -239,7 +240,7 @@ func (c *Coordinator) shut(ctx context.Context) error {
 	err := c.links.Close(ctx)
 	c.work.Wait()
 	c.tracer.Close()
-	err = errors.Join(err, c.node.Close())
+	err = errors.Join(err, c.history.close(ctx), c.node.Close())
 	c.peers.CloseIdleConnections()
 	c.peersHTTP1.CloseIdleConnections()
 	return err

@@ -30,7 +30,7 @@ func (c *Coordinator) routes() http.Handler {
 		connect.WithInterceptors(gateway.Traces{Tracer: c.tracer}, c.auditor, c.observer),
 		connect.WithRecover(c.observer.Recovered),
 	}, wire.HandlerOptions(maxRequest)...)
-	opts = append(opts, connect.WithInterceptors(bodies, c.guard, c.instances.Images, gateway.KeepAlive{Interval: c.cfg.KeepAlive.D()}))
+	opts = append(opts, connect.WithInterceptors(bodies, c.guard, c.instances.Images, c.history.collector.Observer(), gateway.KeepAlive{Interval: c.cfg.KeepAlive.D()}))
 	calls := c.services(opts)
 	routing.ForwardByRule(calls, c.router, c.executions, c.launcher, c.seen, opts...)
 	calls.Handle(peerv1connect.PeerServiceFetchProcedure, c.relay.ServeFetch())

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/defaults"
 	"skerry.internal/coordinator/internal/gangs"
 	"skerry.internal/coordinator/internal/gateway"
+	"skerry.internal/coordinator/internal/history"
 	"skerry.internal/coordinator/internal/images"
 	"skerry.internal/coordinator/internal/inbox"
 	"skerry.internal/coordinator/internal/instances"
@@ -86,6 +87,7 @@ type parts struct {
 	instances   *instances.Service
 	gangs       *gangs.Director
 
+	history       historyParts
 	locator       *instances.Locator
 	imageReplicas *images.Replicas
 	holdings      instances.Holdings
@@ -121,6 +123,7 @@ func (c *Coordinator) wireCluster() {
 // wireRunners builds the parts that manage runners and their work.
 func (c *Coordinator) wireRunners() {
 	c.seen = &inbox.Seen{}
+	c.history = newHistory(c)
 	c.placer = &routing.Placer{Store: c.node, Links: c.links, Policy: c.cfg.Placement.Policy}
 	c.router = &routing.Router{Store: c.node, Links: c.links, Placer: c.placer}
 	c.grants = &transfer.Grants{Store: c.node, Links: c.links, Logger: c.logger}
@@ -149,7 +152,7 @@ func (c *Coordinator) wireRunners() {
 		Instances: c.holdings.Mover, Names: c.holdings.Index, Images: c.imageReplicas, Holdings: c.holdings.Last}
 	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,
 		Handover:      instances.Handover{Mover: c.holdings.Mover},
-		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.collector.Collect, CheckQuota: c.guard.Check, Holdings: c.holdings})
+		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.history.collectLast(c.collector), CheckQuota: c.guard.Check, Holdings: c.holdings})
 	c.executions = routing.ExecutionRouter{Router: c.router, Held: c.pools.Executions}
 	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
 	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.executions, Logger: c.logger}
@@ -197,7 +200,7 @@ func (c *Coordinator) wireLeader() {
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.replicator.RepairDamage, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
 		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.pools.Run, c.gangs.Run,
-		c.imageReplicas.Run, c.holdings.Mover.Sweep,
+		c.imageReplicas.Run, c.holdings.Mover.Sweep, c.history.collector.Run,
 	}
 }
 
@@ -247,5 +250,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewInstancePlacementServiceHandler(instances.Placement{Starter: c.instances.Starter}, opts...))
 	calls.Handle(rpc.NewNamedVolumeServiceHandler(instances.NamedVolumes{Lister: c.instances.Lister}, opts...))
 	calls.Handle(rpc.NewInstanceFileServiceHandler(c.instances, opts...))
+	calls.Handle(rpc.NewInstanceHistoryServiceHandler(history.NewService(c.history.collector, c.history.replica.Retention.MaxAge), opts...))
+	calls.Handle(rpc.NewMemberHistoryServiceHandler(c.history.replica, opts...))
 	return calls
 }

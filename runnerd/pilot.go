@@ -24,6 +24,9 @@ type Allocation struct {
 	Expires time.Time
 	// Reason, such as "PREEMPTED", makes the pilot leave. The first one counts.
 	Reason, Message string
+	// Signalled says that the scheduler may be terminating all of the job's processes. If the allocation
+	// ends within seconds, every command that ends from now on counts as cut off.
+	Signalled bool
 }
 
 // SetAllocation changes the end of a pilot's allocation or, with a Reason, starts its
@@ -32,6 +35,9 @@ type Allocation struct {
 // storage runner, and an error if the allocation ends first. The context of Run must
 // stay open until then.
 func (d *Daemon) SetAllocation(a Allocation) {
+	if a.Signalled {
+		d.engine.Runtime.Executions.Signalled()
+	}
 	d.allocation.Set(a.Expires, a.Reason, a.Message)
 }
 

@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"time"
 
+	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
@@ -34,18 +36,19 @@ func (e *Engine) Cancel(ctx context.Context, agent, id, reason string) error {
 // CancelWorkspace asks for the end of all that runs or waits in a workspace.
 func (e *Engine) CancelWorkspace(ctx context.Context, workspace, reason string) error {
 	var errs []error
-	e.Instances.StopEach(func(_, mounted string) bool { return mounted == workspace }, reason)
+	e.Instances.stopWhere(func(_, mounted string) bool { return mounted == workspace }, ending.Fenced, reason)
 	for _, x := range e.live.All() {
 		if x.WorkspaceID() == workspace {
+			x.Process.Blame(ending.Fenced)
 			errs = append(errs, e.Cancel(ctx, x.Agent, x.ID, reason))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// CancelAll asks for the end of all that has not ended.
+// CancelAll asks for the end of all that has not ended, for a drain.
 func (e *Engine) CancelAll(reason string) (told int) {
-	return e.cancelEach(e.live.All(), reason) + e.Instances.StopEach(func(string, string) bool { return true }, reason)
+	return e.cancelAll(ending.Drain, reason)
 }
 
 // CancelAgents cancels the executions of agents, and counts those that had not been cancelled.
@@ -53,22 +56,23 @@ func (e *Engine) CancelAgents(agents []string, queuedOnly bool, reason string) (
 	if !queuedOnly {
 		cancelled = e.Instances.StopEach(func(agent, _ string) bool { return slices.Contains(agents, agent) }, reason)
 	}
-	return cancelled + e.cancelEach(slices.DeleteFunc(e.live.All(), func(x *live.Execution) bool {
+	return cancelled + live.StopEach(e.ctx, slices.DeleteFunc(e.live.All(), func(x *live.Execution) bool {
 		return !slices.Contains(agents, x.Agent) || queuedOnly && x.State() != skerryv1.StateQueued
-	}), reason)
+	}), supervised.Stop{Reason: reason})
 }
 
-func (e *Engine) cancelEach(all []*live.Execution, reason string) (cancelled int) {
-	return live.StopEach(e.ctx, all, supervised.Stop{Reason: reason})
+func (e *Engine) cancelAll(cause, reason string) (cancelled int) {
+	cancelled = live.StopEach(e.ctx, e.live.All(), supervised.Stop{Reason: reason, Cause: exitcause.Cause(cause)})
+	return cancelled + e.Instances.stopWhere(func(string, string) bool { return true }, cause, reason)
 }
 
 // CutOff cancels all executions at the end of a pilot's allocation, and refuses new ones.
 func (e *Engine) CutOff(why *skerryv1.PoolProblem) {
 	e.live.CutOff(why)
-	e.CancelAll(cutOffReason)
+	e.cancelAll(ending.PilotEnded, cutOffReason)
 }
 
-const cutOffReason = "the pilot's allocation ended"
+const cutOffReason = live.CutOffReason
 
 // signalSkew is how long after a command the daemon may get the scheduler's SIGTERM.
 const signalSkew = 2 * time.Second
@@ -79,7 +83,11 @@ const signalSkew = 2 * time.Second
 func (e *Engine) markCutOff(x *live.Execution, v *skerryv1.Verdict) bool {
 	terminated := v.Kind == skerryv1.VerdictLost || v.Kind == skerryv1.VerdictExited && v.GetExitCode() == 128+int32(syscall.SIGTERM) ||
 		v.Kind == skerryv1.VerdictSignaled && (v.Signal == "SIGTERM" || v.Signal == "SIGKILL")
-	if terminated && e.cfg.Pilot {
+	unrequested := terminated || v.Kind == skerryv1.VerdictExited || v.Kind == skerryv1.VerdictStartFailed
+	switch {
+	case unrequested && e.live.EndedBySignal(e.ctx):
+		terminated = true
+	case terminated && e.cfg.Pilot:
 		awaitCutOff(e.live, x)
 	}
 	why := e.live.CutBy()
@@ -92,6 +100,7 @@ func (e *Engine) markCutOff(x *live.Execution, v *skerryv1.Verdict) bool {
 		v.Detail = "the command was killed with its supervisor"
 	}
 	v.Kind, v.ExitCode, v.Reason, v.PilotEnd = skerryv1.VerdictCancelled, nil, problem.AllocationEnded, why.GetReason()
+	v.Owner, v.Cause = ending.Cluster, ending.PilotEnded
 	// Text clients show only the detail.
 	rest := strings.TrimPrefix(strings.TrimPrefix(v.Detail, cutOffReason), "; ")
 	v.Detail = strings.TrimSuffix(cutOffReason+" ("+v.PilotEnd+"); "+rest, "; ")

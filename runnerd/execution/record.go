@@ -41,6 +41,7 @@ func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspac
 		result.State = skerryv1.StateCancelled
 	}
 	x.Plan.Group.Conclude(result)
+	e.Instances.attribute(e.ctx, x, result)
 	result.Verdict.Hint = x.Plan.Hint(e.ctx, live.Ending{Verdict: result.Verdict, Cause: end.Cause, Stdout: stdout.GetText(), Stderr: stderr.GetText()})
 	x.Update(func(r *skerryv1.Execution) {
 		r.State, r.Verdict, r.Ranks = result.State, result.Verdict, result.Ranks

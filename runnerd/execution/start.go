@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
@@ -70,7 +71,7 @@ func (e *Engine) notStarted(x *live.Execution, err error) supervisor.Exit {
 func cancelledBeforeStart(x *live.Execution) supervisor.Exit {
 	stop, _ := x.Process.StopRequest()
 	if stop.Reason == "" && x.Fenced() {
-		stop.Reason = "fenced: the workspace was assigned to another runner"
+		stop.Cause, stop.Reason = ending.Fenced, "fenced: the workspace was assigned to another runner"
 	}
 	detail := "cancelled before it started"
 	if stop.Reason != "" {

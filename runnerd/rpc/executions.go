@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/internal/api/cleanup"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -183,6 +184,9 @@ func checkState(state string) error {
 // CancelExecution implements ExecutionService.
 func (s executions) CancelExecution(ctx context.Context, req *connect.Request[skerryv1.CancelExecutionRequest]) (*connect.Response[skerryv1.CancelExecutionResponse], error) {
 	agent := req.Header().Get(skerryv1.HeaderAgent)
+	if x := s.engine.Runtime.Executions.Find(req.Msg.ExecutionId); x != nil && x.Agent == agent && ending.OfCall(req.Header()) == ending.Operator {
+		x.Process.Blame(ending.Operator)
+	}
 	if req.Msg.Kill && len(req.Msg.Reason) <= maxReason {
 		s.engine.Instances.Kill(ctx, agent, req.Msg.ExecutionId, cmp.Or(req.Msg.Reason, "killed"))
 	}

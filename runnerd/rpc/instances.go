@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -58,7 +59,7 @@ func (s instanceCalls) GetInstance(ctx context.Context, req *connect.Request[ske
 			s.submitter.instances.Layers().MeasureIfOld(ctx, x.ID())
 		}
 		if req.Msg.Usage {
-			usage = x.Usage(ctx)
+			usage = s.submitter.instances.Usage(ctx, x)[x]
 		}
 		_, err := instances.Wait{Limit: d, Healthy: req.Msg.WaitHealthy, Stopped: req.Msg.WaitStopped}.For(ctx, x)
 		return err
@@ -72,7 +73,7 @@ func (s instanceCalls) GetInstance(ctx context.Context, req *connect.Request[ske
 var instanceStates = []string{"", skerryv1.InstanceStarting, skerryv1.InstanceRunning, skerryv1.InstancePaused, skerryv1.InstanceStopped, skerryv1.InstanceFailed}
 
 // ListInstances implements InstanceService. A page token is the id of the last instance before it.
-func (s instanceCalls) ListInstances(_ context.Context, req *connect.Request[skerryv1.ListInstancesRequest]) (*connect.Response[skerryv1.ListInstancesResponse], error) {
+func (s instanceCalls) ListInstances(ctx context.Context, req *connect.Request[skerryv1.ListInstancesRequest]) (*connect.Response[skerryv1.ListInstancesResponse], error) {
 	q, agent, out := req.Msg, req.Header().Get(skerryv1.HeaderAgent), &skerryv1.ListInstancesResponse{}
 	limit, err := limited("limit", q.Limit, 100, 1000)
 	switch {
@@ -89,8 +90,13 @@ func (s instanceCalls) ListInstances(_ context.Context, req *connect.Request[ske
 	if len(found) > limit {
 		found, out.NextPageToken = found[:limit], found[limit-1].ID()
 	}
+	var used map[*instances.Instance]*skerryv1.InstanceUsage
+	if q.Usage {
+		used = s.submitter.instances.Usage(ctx, found...)
+	}
 	for _, x := range found {
 		in := x.Status()
+		in.Usage = used[x]
 		if out.Instances = append(out.Instances, in); q.Everybody {
 			instancerecord.Redact(in)
 		}
@@ -190,14 +196,19 @@ func (s instanceCalls) StopInstance(ctx context.Context, req *connect.Request[sk
 			return err
 		}
 		s.limitStopTimeout(req.Msg.TimeoutS)
-		return services.Stop(ctx, s.submitter.engine.Runtime.Executions, x, req.Msg)
+		return services.Stop(ctx, s.submitter.engine.Runtime.Executions, x, req.Msg, ending.OfCall(req.Header()))
 	})
 	return answer(&skerryv1.StopInstanceResponse{Instance: in}, err)
 }
 
 // DeleteInstance implements InstanceService.
 func (s instanceCalls) DeleteInstance(ctx context.Context, req *connect.Request[skerryv1.DeleteInstanceRequest]) (*connect.Response[skerryv1.DeleteInstanceResponse], error) {
-	_, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error { return x.Delete(ctx) })
+	_, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error {
+		if ending.OfCall(req.Header()) == ending.Operator {
+			x.Note(instancestate.Stop{Cause: ending.Operator, Reason: "an admin deleted it", Kill: true})
+		}
+		return x.Delete(ctx)
+	})
 	return answer(&skerryv1.DeleteInstanceResponse{}, err)
 }
 

@@ -77,6 +77,7 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 		return nil, err
 	}
 	r.Hash, r.Main.Held, r.HoldMounts = hash[:], req.HoldMain, req.HoldMounts
+	r.Waited = instancerecord.ReadWaits(h)
 	return sub.instances.Start(ctx, r)
 }
 

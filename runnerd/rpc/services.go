@@ -171,6 +171,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(forAgents(skerryv1connect.NewInstanceFileServiceHandler(instanceFiles{submitter: submit}, options...)))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceSearchServiceHandler(instanceFiles{submitter: submit}, options...)))
 	mux.Handle(forAgents(skerryv1connect.NewNamedVolumeServiceHandler(namedVolumes{c.Instances}, options...)))
+	mux.Handle(skerryv1connect.NewRunnerHistoryServiceHandler(instanceHistory{c.Instances}, options...))
 	if c.Images != nil {
 		s.handleImages(mux, instanceCalls{submitter: submit, workspaces: s.workspaces}, options)
 	}

@@ -77,6 +77,10 @@ func (l Lister) page(ctx context.Context, at *raftlogv1.Workspace, req *skerryv1
 	if err != nil {
 		return nil, err
 	}
+	if req.GetUsage() && !to.Link.KeepsHistory() {
+		req = proto.CloneOf(req)
+		req.Usage = false
+	}
 	return routing.Forward(ctx, to, req, to.Link.Instances.ListInstances, routing.Reads)
 }
 

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -48,7 +49,7 @@ func (l *Link) MeasureInstances(ctx context.Context, agent string) (*skerryv1.In
 }
 
 // StopInstances stops an agent's live instances, and leaves its other work running.
-func (l *Link) StopInstances(ctx context.Context, agent, reason string) error {
+func (l *Link) StopInstances(ctx context.Context, agent, cause, reason string) error {
 	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 	defer cancel()
 	instances, err := l.ListInstances(ctx, agent)
@@ -60,7 +61,9 @@ func (l *Link) StopInstances(ctx context.Context, agent, reason string) error {
 		if instance.GetState() == skerryv1.InstanceStopped {
 			return
 		}
-		_, err := l.Instances.StopInstance(ctx, onBehalf(agent, &skerryv1.StopInstanceRequest{InstanceId: instance.GetId(), Reason: reason}))
+		req := onBehalf(agent, &skerryv1.StopInstanceRequest{InstanceId: instance.GetId(), Reason: reason})
+		req.Header().Set(ending.Header, cause)
+		_, err := l.Instances.StopInstance(ctx, req)
 		if connect.CodeOf(err) != connect.CodeNotFound {
 			errs[i] = err
 		}
@@ -90,11 +93,11 @@ func (l *Link) ListInstances(ctx context.Context, agent string) (all []*skerryv1
 }
 
 // StopAllInstances is StopInstances for all agents in a report.
-func (l *Link) StopAllInstances(ctx context.Context, report *skerryv1.InstanceReport, reason string) error {
+func (l *Link) StopAllInstances(ctx context.Context, report *skerryv1.InstanceReport, cause, reason string) error {
 	errs := make([]error, len(report.GetAgents()))
 	task.Each(report.GetAgents(), MaxConcurrent, func(i int, a *skerryv1.AgentInstances) {
 		if a.GetLive() > 0 {
-			errs[i] = l.StopInstances(ctx, a.GetAgent(), reason)
+			errs[i] = l.StopInstances(ctx, a.GetAgent(), cause, reason)
 		}
 	})
 	return errors.Join(errs...)

@@ -21,6 +21,8 @@ const (
 	groupLevel = 5
 	// handoverLevel is the one from which pilots hand their instances over.
 	handoverLevel = 6
+	// historyLevel is the one from which it reports records for the history, and lists usage.
+	historyLevel = 6
 	// reportLag is how long a runner's report may take to include a new instance.
 	reportLag = 3 * time.Second
 	// refusalLife is longer than a waiting start takes to ask again.
@@ -35,6 +37,9 @@ func (l *Link) KnowsGroups() bool { return l.APILevel >= groupLevel }
 
 // HandsOver reports whether the runner's version moves instances and named volumes between pilots and storage runners.
 func (l *Link) HandsOver() bool { return l.APILevel >= handoverLevel && l.MovesInstances() }
+
+// KeepsHistory reports whether the runner serves RunnerHistoryService.
+func (l *Link) KeepsHistory() bool { return l.APILevel >= historyLevel }
 
 // KnowsBuilds reports whether the runner serves BuildService.
 func (l *Link) KnowsBuilds() bool { return l.APILevel >= buildLevel }

@@ -75,6 +75,7 @@ type Link struct {
 	VolumeMoves   rpc.VolumeMoveServiceClient
 	InstanceMoves rpc.InstanceControlServiceClient
 	ImageSupply   rpc.ImageSupplyServiceClient
+	History       rpc.RunnerHistoryServiceClient
 	Census        *Census
 
 	// Grant keys that it was told, as one text.
@@ -177,6 +178,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		VolumeMoves:   rpc.NewVolumeMoveServiceClient(conn, link.BaseURL, opts...),
 		InstanceMoves: rpc.NewInstanceControlServiceClient(conn, link.BaseURL, opts...),
 		ImageSupply:   rpc.NewImageSupplyServiceClient(conn, link.BaseURL, opts...),
+		History:       rpc.NewRunnerHistoryServiceClient(conn, link.BaseURL, opts...),
 		Census:        &Census{},
 	}
 }

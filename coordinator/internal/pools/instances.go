@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
@@ -151,7 +152,7 @@ func (c *lifecycle) awaitsInstances(ctx context.Context, pilot string, hasCutoff
 	l := c.links.Get(pilot)
 	if hasInstances(l) && !hasCutoff {
 		c.jobs.start(ctx, "instances "+pilot, func() error {
-			err := l.StopAllInstances(ctx, l.Census.Report(), "its pilot ends")
+			err := l.StopAllInstances(ctx, l.Census.Report(), ending.PilotEnded, "its pilot ends")
 			pause.For(ctx, time.Second) // until the pilot's next report
 			return err
 		})

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -185,7 +186,7 @@ func (q *queue) end(ctx context.Context, e *entry, from phase, state string, ver
 	if err != nil || from != changing && !q.take(e, from) {
 		return false, err
 	}
-	_, err = l.Held.EndHeld(context.WithoutCancel(ctx), connect.NewRequest(&skerryv1.EndHeldRequest{ExecutionId: e.GetId(), State: state, Verdict: verdict}))
+	_, err = l.Held.EndHeld(context.WithoutCancel(ctx), connect.NewRequest(&skerryv1.EndHeldRequest{ExecutionId: e.GetId(), State: state, Verdict: ending.Complete(verdict)}))
 	q.mu.update(func() {
 		if err == nil {
 			q.close(e)
@@ -232,6 +233,9 @@ func (q *queue) hasWork(pilot, workspace string) bool {
 // and no execution remains.
 func (q *queue) refuse(ctx context.Context, e *entry, from phase, why error) error {
 	verdict := &skerryv1.Verdict{Kind: skerryv1.VerdictStartFailed, Reason: problem.Of(why).GetReason(), Detail: describeError(why)}
+	if problem.Of(why).GetRetryable() {
+		ending.Mark(verdict, ending.NoCapacity)
+	}
 	q.mu.Lock()
 	if e.attended && e.phase == from {
 		e.refusal, verdict = why, nil

@@ -7,6 +7,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/ending"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -30,7 +31,7 @@ func (s *Stopper) StopArchivedInstances(ctx context.Context) {
 }
 
 func (s *Stopper) stopInstances(ctx context.Context, l *links.Link, agent string) error {
-	err := l.StopInstances(ctx, agent, archivedReason)
+	err := l.StopInstances(ctx, agent, ending.Requested, archivedReason)
 	if err != nil && ctx.Err() == nil {
 		s.Logger.WarnContext(ctx, "instances of an archived agent not stopped", "runner", l.Name, "agent", agent, "error", err)
 	}

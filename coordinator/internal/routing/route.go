@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/internal/telemetry/traceparent"
 	"skerry.internal/proto/ids"
@@ -50,6 +51,9 @@ func (t Target) address(ctx context.Context, h http.Header) {
 	}
 	if t.execution != "" {
 		h.Set(skerryv1.HeaderExecution, t.execution)
+	}
+	if caller := auth.Caller(ctx); caller.Role == skerryv1.RoleAdmin && caller.Subject != t.Workspace.GetAgent() && caller.Subject != t.family {
+		h.Set(ending.Header, ending.Operator)
 	}
 	traceparent.Write(ctx, h)
 	h.Set(skerryv1.HeaderRole, auth.Caller(ctx).Role)

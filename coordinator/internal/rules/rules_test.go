@@ -32,7 +32,7 @@ var expected = map[access]string{
 		GetArtifact GetExecution GetFileProvenance GetOwnToken GetProgress GlobFiles GrepFiles History ListSkills ReadSkill
 		ListAgents ListArtifacts ListBranches ListExecutions ListFiles ListRunners ListTimers
 		ListTokens ListWorkspaces ReadArtifact ReadExecutionLogs ReadFile ReadInbox ReadOutput
-		GetUsage ListQuotas GetAgentDefaults ListVolumes WatchInbox ListRecords GetStorage GetInstance ListInstances ListImages GetBuild ListBuilds ListNamedVolumes`,
+		GetUsage ListQuotas GetAgentDefaults ListVolumes WatchInbox ListRecords GetStorage GetInstance ListInstances ListImages GetBuild ListBuilds ListNamedVolumes ListInstanceHistory`,
 	{"agent admin", "environments", false}: `CancelChange CreateEnvironment DeleteEnvironment InstallPackages PinRevision
 		RebuildEnvironment RollbackEnvironment ShipEnvironment UninstallPackages`,
 	{"agent admin", "environments", true}: `DiffRevisions ExportEnvironment GetRevision ListEnvironments ListRevisions`,
@@ -40,11 +40,11 @@ var expected = map[access]string{
 	{"agent admin", "npu", true}:          `GetDeviceUsage GetJob GetJobResult ListDevices ListJobs ListWorkloads`,
 	{"agent admin", "shell", false}: `CancelWork CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput
 		AwaitPilot RestoreInstance StartInstance UpdateInstance PauseInstance ResumeInstance StopInstance DeleteInstance SnapshotInstance ForkInstance
-		ChangeInstanceFile WriteInstanceFile UploadInstanceFile PullImage UploadImage TagImage DeleteImage CreateBuild UpdateBuild DeleteBuild DeleteNamedVolume`,
+		ChangeInstanceFile WriteInstanceFile UploadInstanceFile PullImage UploadImage TagImage DeleteImage CreateBuild UpdateBuild DeleteBuild DeleteNamedVolume ReportInstanceFault`,
 	{"agent admin", "shell", true}:     `ListInstanceFiles GrepInstanceFiles DownloadInstanceFile WatchInstanceFiles`,
 	{"agent admin", "transfer", false}: `CancelTransfer StartTransfer`,
 	{"agent admin", "transfer", true}:  `GetTransfer ListTransferWorkspaces ListTransfers`,
-	{"coordinator", "", true}:          `ReadMemberAudit VerifyMemberAudit GetMemberStats`,
+	{"coordinator", "", true}:          `ReadMemberAudit ReadMemberHistory VerifyMemberAudit GetMemberStats`,
 	{"coordinator", "", false}:         `ReportDaemon`,
 	{"open", "", false}:                `AnnounceMember Join Renew`,
 	{"runner", "", true}:               `Fetch`,

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"skerry.internal/internal/api/ending"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -30,7 +31,7 @@ func (d *Drainer) awaitInstances(ctx context.Context, r *raftlogv1.Runner, drain
 	case err == nil && drain.GetLeaveRunning():
 		return fmt.Sprintf("%d instances continue; ", live), true
 	case err == nil:
-		if err = l.StopAllInstances(ctx, report, "the runner is drained"); err == nil {
+		if err = l.StopAllInstances(ctx, report, ending.Drain, "the runner is drained"); err == nil {
 			drain.Detail = fmt.Sprintf("the deadline stopped %d instances; ", live)
 			d.commitDrain(ctx, r, skerryv1.RunnerDraining, drain)
 			return drain.GetDetail(), true

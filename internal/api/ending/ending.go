@@ -41,6 +41,7 @@ const (
 	NoCapacity       = "no_capacity"
 	Unreachable      = "unreachable"
 	FilesLost        = "files_lost"
+	Fenced           = "fenced"
 	Operator         = "operator"
 )
 
@@ -49,7 +50,7 @@ var owners = map[string]string{
 	Timeout: Limit, Memory: Limit, Disk: Limit,
 	Requested: Caller,
 	Drain:     Cluster, PilotEnded: Cluster, RunnerLost: Cluster, Reboot: Cluster, Lost: Cluster, HostMemory: Cluster, HostDisk: Cluster,
-	ImageUnavailable: Cluster, ImageDamaged: Cluster, RunnerError: Cluster, NoCapacity: Cluster, Unreachable: Cluster, FilesLost: Cluster, Operator: Cluster,
+	ImageUnavailable: Cluster, ImageDamaged: Cluster, RunnerError: Cluster, NoCapacity: Cluster, Unreachable: Cluster, FilesLost: Cluster, Fenced: Cluster, Operator: Cluster,
 }
 
 // Owner returns "" for an unknown cause.

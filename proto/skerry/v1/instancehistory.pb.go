@@ -46,7 +46,7 @@ type InstanceRecord struct {
 	Detail         string                 `protobuf:"bytes,14,opt,name=detail,proto3" json:"detail,omitempty"`
 	Fault          *InstanceFault         `protobuf:"bytes,15,opt,name=fault,proto3" json:"fault,omitempty"`
 	StartTimes     *StartTimes            `protobuf:"bytes,16,opt,name=start_times,json=startTimes,proto3" json:"start_times,omitempty"`
-	// When its runner last changed it.
+	// Orders the versions of the record.
 	Changed *timestamppb.Timestamp `protobuf:"bytes,17,opt,name=changed,proto3" json:"changed,omitempty"`
 	// Another instance took the place of this failed start. Lists leave it out.
 	Replaced bool `protobuf:"varint,18,opt,name=replaced,proto3" json:"replaced,omitempty"`
@@ -741,10 +741,8 @@ func (x *ReadMemberHistoryResponse) GetPage() *HistoryPage {
 }
 
 type TakeInstanceRecordsRequest struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	After *HistoryCursor         `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
-	// Wait for a change, up to 30 seconds.
-	Wait          bool `protobuf:"varint,2,opt,name=wait,proto3" json:"wait,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	After         *HistoryCursor         `protobuf:"bytes,1,opt,name=after,proto3" json:"after,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -784,13 +782,6 @@ func (x *TakeInstanceRecordsRequest) GetAfter() *HistoryCursor {
 		return x.After
 	}
 	return nil
-}
-
-func (x *TakeInstanceRecordsRequest) GetWait() bool {
-	if x != nil {
-		return x.Wait
-	}
-	return false
 }
 
 type TakeInstanceRecordsResponse struct {
@@ -914,10 +905,9 @@ const file_skerry_v1_instancehistory_proto_rawDesc = "" +
 	"\x18ReadMemberHistoryRequest\x12.\n" +
 	"\x05after\x18\x01 \x01(\v2\x18.skerry.v1.HistoryCursorR\x05after\"G\n" +
 	"\x19ReadMemberHistoryResponse\x12*\n" +
-	"\x04page\x18\x01 \x01(\v2\x16.skerry.v1.HistoryPageR\x04page\"`\n" +
+	"\x04page\x18\x01 \x01(\v2\x16.skerry.v1.HistoryPageR\x04page\"L\n" +
 	"\x1aTakeInstanceRecordsRequest\x12.\n" +
-	"\x05after\x18\x01 \x01(\v2\x18.skerry.v1.HistoryCursorR\x05after\x12\x12\n" +
-	"\x04wait\x18\x02 \x01(\bR\x04wait\"I\n" +
+	"\x05after\x18\x01 \x01(\v2\x18.skerry.v1.HistoryCursorR\x05after\"I\n" +
 	"\x1bTakeInstanceRecordsResponse\x12*\n" +
 	"\x04page\x18\x01 \x01(\v2\x16.skerry.v1.HistoryPageR\x04page2\x83\x02\n" +
 	"\x16InstanceHistoryService\x12p\n" +

@@ -59,6 +59,9 @@ func (x *Instance) remove() error {
 
 // forget deletes the record of an instance that has no files any more.
 func (m *Manager) forget(ctx context.Context, x *Instance) error {
+	if err := m.history.Retire(x.id); err != nil {
+		m.cfg.Log.WarnContext(ctx, "record of a deleted instance is only in memory", "instance", x.id, "err", err)
+	}
 	x.saving.Lock()
 	err := m.cfg.Records.Delete(ctx, x.id)
 	x.removed.Store(err == nil)
@@ -84,6 +87,9 @@ func (m *Manager) Erase(ctx context.Context, agent string) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if err := m.history.Erase(agent); err != nil {
+		m.cfg.Log.WarnContext(ctx, "records of deleted instances are only in memory", "err", err)
 	}
 	return m.volumes.Erase(ctx, agent)
 }

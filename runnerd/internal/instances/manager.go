@@ -9,11 +9,13 @@ import (
 
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/linux/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/groups"
 	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/layeruse"
 	"skerry.internal/runnerd/internal/occupancy"
+	"skerry.internal/runnerd/internal/outbox"
 	"skerry.internal/runnerd/internal/volumes"
 )
 
@@ -31,6 +33,7 @@ type Manager struct {
 	volumes  *volumes.Store
 	layers   *layeruse.Tracker
 	offers   chan *Run
+	history *outbox.Outbox
 
 	// mu is also held from the admission of a run until it counts as live.
 	mu    sync.Mutex
@@ -47,6 +50,7 @@ func New(cfg Config) *Manager {
 	m := &Manager{cfg: cfg, tasks: newTasks(), groups: groups.New(cfg.Dir), offers: make(chan *Run),
 		byID: map[string]*Instance{}, byKey: map[agentKey]*Instance{}}
 	m.capacity.gate = occupancy.NewGate()
+	m.history = outbox.Open(cfg.Dir + ".outbox")
 	m.volumes = volumes.New(m.tasks.ctx, cfg.VolumeDir, cfg.Volumes, cfg.Log)
 	m.layers = layeruse.New(layeruse.Config{Disk: cfg.Disk, Volumes: m.volumes, Executions: cfg.Executions, Log: cfg.Log,
 		Limit: func() instancestate.Size {
@@ -150,8 +154,13 @@ func (m *Manager) Uses(id string) bool {
 
 // StopEach asks the instances that match to stop, and counts them.
 func (m *Manager) StopEach(match func(agent, workspace string) bool, reason string) int {
+	return m.StopWhere(match, ending.Requested, reason)
+}
+
+// StopWhere is StopEach with a cause.
+func (m *Manager) StopWhere(match func(agent, workspace string) bool, cause, reason string) int {
 	found := m.where(func(r *instancestate.Record) bool { return r.Continues() && match(r.Status.Agent, r.Status.Workspace) })
-	stop := instancestate.Stop{Cause: ending.Requested, Reason: cmp.Or(reason, "the runner's work was cancelled")}
+	stop := instancestate.Stop{Cause: exitcause.Cause(cause), Reason: cmp.Or(reason, "the runner's work was cancelled")}
 	var requests sync.WaitGroup
 	for _, x := range found {
 		requests.Go(func() { x.Note(stop) })

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/internal/linux/sandboxnet"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -143,6 +144,9 @@ func (m *Manager) checkRejoin(status *skerryv1.Instance) error {
 func (m *Manager) stopJoined(exited *instancestate.Record) {
 	stop := instancestate.Stop{Cause: ending.Joined, Reason: "the instance that it joins has stopped: " + exited.Run.End.Detail,
 		Kill: exited.Run.Stop != nil && exited.Run.Stop.Kill}
+	if cause := exited.Run.End.Cause; ending.IsFault(cause) {
+		stop.Cause = exitcause.Cause(cause)
+	}
 	var stops sync.WaitGroup
 	for _, joined := range m.where(func(r *instancestate.Record) bool { return r.Status.Spec.Join == exited.Status.Id }) {
 		stops.Go(func() { _ = joined.Stop(m.tasks.ctx, stop) }) // it fails only if the Manager closes

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"skerry.internal/internal/api/ending"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instancecmd"
 	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -84,6 +84,9 @@ func (r *Run) awaitEnd(ctx context.Context) error {
 
 func (r *Run) watch() {
 	if exit, ok := r.sandbox.Wait(r.Instance.m.tasks.ctx); ok {
+		if why := r.cutBy(exit); why != nil {
+			r.Instance.Note(instancestate.Stop{Cause: ending.PilotEnded, Reason: live.CutOffReason + " (" + why.Reason + ")", Kill: true})
+		}
 		r.Instance.Note(instancestate.Exited{Exit: r.Instance.m.cfg.Kills.Explain(exit)})
 	}
 }
@@ -105,24 +108,18 @@ func (r *Run) finish(exited *instancestate.Record) {
 	r.sandbox.Release()
 	m.usage.countEnd(x.agent, r, end.Exit)
 	r.noteSize(exited)
-	oomKilled := r.mainOOMKilled(ctx)
+	main := r.awaitVerdicts(ctx, end.Cause)
 	r.leaveWorkspace(ctx)
 	if end.FilesLost || end.Exit.Kind == supervisor.KindLost {
 		x.mounts.NewEpoch()
 	}
-	m.metrics.stops.WithLabelValues(end.Cause).Inc()
-	m.cfg.Log.Info("instance stopped", "instance", x.id, "agent", x.agent, "cause", end.Cause, "detail", end.Detail)
-	// If this is not saved, the next daemon finds the supervisor's verdict.
-	x.Note(instancestate.Ended{MainOOMKilled: oomKilled, Keep: m.cfg.Limits().KeepStopped})
-	close(r.done)
-}
-
-func (r *Run) mainOOMKilled(ctx context.Context) bool {
-	cfg, id := &r.Instance.m.cfg, r.Instance.Record().Status.MainExecution
-	if id == "" {
-		return false
+	cause := end.Cause
+	if cause == ending.Exited && main.GetOwner() == ending.Cluster {
+		cause = main.Cause
 	}
-	ctx, cancel := context.WithTimeout(ctx, recordWait)
-	defer cancel()
-	return instancecmd.Final(ctx, cfg.Executions, cfg.Journal, id).GetVerdict().GetKind() == skerryv1.VerdictOOMKilled
+	m.metrics.stops.WithLabelValues(cause).Inc()
+	m.cfg.Log.Info("instance stopped", "instance", x.id, "agent", x.agent, "cause", cause, "detail", end.Detail)
+	// If this is not saved, the next daemon finds the supervisor's verdict.
+	x.Note(instancestate.Ended{Main: main, Keep: m.cfg.Limits().KeepStopped})
+	close(r.done)
 }

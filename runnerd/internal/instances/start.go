@@ -33,6 +33,7 @@ type Request struct {
 	// HoldMounts delays the sandbox until a Resume.
 	HoldMounts bool
 	Profile    supervisor.Profile
+	Waited     instancerecord.Waits
 }
 
 // Known returns the instance that an earlier request with this key started, or nil.
@@ -81,7 +82,7 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	start := instancestate.Start{ProxyOnly: m.proxyOnly(r)}
+	start := instancestate.Start{ProxyOnly: m.proxyOnly(r), Waited: req.Waited}
 	room := m.cfg.room()
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -94,19 +94,32 @@ func (c *measured) advance(total time.Duration) time.Duration {
 	return more
 }
 
-// Usage measures the instance's processes for a moment. It returns nil if there are none.
-func (x *Instance) Usage(ctx context.Context) *skerryv1.InstanceUsage {
-	init := x.Init(ctx)
-	if init == 0 || x.Record().CheckActive() != nil {
+// Usage measures the processes of instances for a moment. It leaves out those that have none.
+func (m *Manager) Usage(ctx context.Context, all ...*Instance) map[*Instance]*skerryv1.InstanceUsage {
+	ctx, cancel := context.WithTimeout(ctx, statusWait)
+	defer cancel()
+	inits := map[*Instance]int{}
+	for _, x := range all {
+		if init := x.Init(ctx); init != 0 && x.Record().CheckActive() == nil {
+			inits[x] = init
+		}
+	}
+	if len(inits) == 0 {
 		return nil
 	}
-	began := time.Now()
-	before, _ := meter.ScanProcesses().Below(init)
+	began, first := time.Now(), meter.ScanProcesses()
 	pause.For(ctx, 200*time.Millisecond)
-	after, memory := meter.ScanProcesses().Below(init)
-	r := x.Record()
-	own := r.Launch.Instance.Sandbox.Limits
-	disk := min(x.m.layers.Limit(r).Bytes, int64(r.Status.DiskBytes)+x.m.cfg.Disk.Free().Bytes)
-	return &skerryv1.InstanceUsage{Cpus: max(after-before, 0).Seconds() / time.Since(began).Seconds(), MemoryBytes: memory,
-		CpuLimit: own.CPUs, MemoryLimitBytes: uint64(own.Memory), DiskLimitBytes: uint64(disk)}
+	last := meter.ScanProcesses()
+	took, free := time.Since(began), m.cfg.Disk.Free().Bytes
+	used := map[*Instance]*skerryv1.InstanceUsage{}
+	for x, init := range inits {
+		before, _ := first.Below(init)
+		after, memory := last.Below(init)
+		r := x.Record()
+		own := r.Launch.Instance.Sandbox.Limits
+		disk := min(m.layers.Limit(r).Bytes, int64(r.Status.DiskBytes)+free)
+		used[x] = &skerryv1.InstanceUsage{Cpus: max(after-before, 0).Seconds() / took.Seconds(), MemoryBytes: memory,
+			CpuLimit: own.CPUs, MemoryLimitBytes: uint64(own.Memory), DiskLimitBytes: uint64(disk)}
+	}
+	return used
 }

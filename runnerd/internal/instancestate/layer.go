@@ -3,6 +3,7 @@ package instancestate
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/internal/linux/layer"
@@ -36,6 +37,8 @@ type Planned struct {
 	Check    *healthcheck.Check
 	Argv     []string
 	Stop     supervisor.MainStop
+	// Unpacking is a part of the time that the plan took.
+	Unpacking time.Duration
 	// These are for the status.
 	ImageID, User, RootMode, Layer string
 }
@@ -43,6 +46,8 @@ type Planned struct {
 func (e Planned) apply(t *transition) error {
 	t.Launch.Instance, t.Launch.Cwd = e.Instance, e.Cwd
 	t.Check = e.Check
+	t.lap(&t.Run.watch.pull)
+	t.Run.watch.unpack = e.Unpacking
 	t.Main.Argv, t.Main.Stop = e.Argv, e.Stop
 	s := t.Status
 	s.ImageId, s.Workdir, s.User = e.ImageID, e.Cwd, e.User
@@ -55,6 +60,7 @@ type LayerCreated struct{ Copied Size }
 
 func (e LayerCreated) apply(t *transition) error {
 	t.Created, t.Copied = true, e.Copied
+	t.lap(&t.Run.watch.boot)
 	return nil
 }
 

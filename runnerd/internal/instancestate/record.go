@@ -70,7 +70,8 @@ type Run struct {
 	// Fault is the cause of this run's first fault, or "".
 	Fault string
 	// Stop is the first request to stop, or nil.
-	Stop *supervised.Stop
+	Stop  *supervised.Stop
+	watch stopwatch
 	// End is nil until the sandbox has exited.
 	End *End
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"skerry.internal/internal/api/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -12,6 +13,7 @@ import (
 type Start struct {
 	// ProxyOnly says why the runner cannot give the sandbox a router, or is "".
 	ProxyOnly string
+	Waited    instancerecord.Waits
 }
 
 func (e Start) apply(t *transition) error {
@@ -19,6 +21,7 @@ func (e Start) apply(t *transition) error {
 		return t.NotRunning()
 	}
 	t.begin(e.ProxyOnly)
+	t.Run.watch.queue, t.Run.watch.pull = e.Waited.Queue, e.Waited.Pull
 	return nil
 }
 
@@ -57,6 +60,7 @@ func (t *transition) begin(proxyOnly string) {
 	s.Started, s.Stopped, s.Expires = nil, nil, nil
 	s.MainExecution, s.ExitCode, s.OomKilled, s.Health = "", nil, false, nil
 	s.EndOwner, s.EndCause, t.StoppedBy = "", "", ""
+	t.Run.watch = stopwatch{since: t.now}
 	t.do(Boot)
 }
 
@@ -84,6 +88,7 @@ func (e Launching) apply(t *transition) error {
 	}
 	t.Status.Detail = ""
 	t.Status.Started, t.Status.Expires = t.after(0), t.after(t.Launch.Timeout)
+	t.lap(&t.Run.watch.queue)
 	t.Copies.Unsaved = e.WritesCopies
 	t.prepareService(e.Execution)
 	return nil
@@ -108,6 +113,7 @@ func (Accepting) apply(t *transition) error {
 		return nil
 	}
 	t.Run.Accepting = true
+	t.recordStartTimes()
 	t.runUnlessMainIsDue()
 	if t.Status.Spec.Main != nil || t.Check != nil {
 		t.do(Offer)

@@ -101,8 +101,9 @@ func (e Exited) explain(r *Record) (cause, detail string) {
 
 // Ended reports that an exited run holds nothing any more.
 type Ended struct {
-	// MainOOMKilled is the engine's verdict. Only the engine notices a kill in a cgroup that the whole runner shares.
-	MainOOMKilled bool
+	// Main is the engine's verdict of the main process, or nil. Only the engine notices a kill in a cgroup
+	// that the whole runner shares, or by a pilot's scheduler.
+	Main *skerryv1.Verdict
 	// Keep is how long a stopped instance stays. 0 means until it is deleted.
 	Keep time.Duration
 }
@@ -123,7 +124,8 @@ func (e Ended) apply(t *transition) error {
 	if e.Keep > 0 {
 		s.Expires = t.after(e.Keep)
 	}
-	t.endService(end.Exit, e.MainOOMKilled)
+	t.endService(end.Exit, e.Main.GetKind() == skerryv1.VerdictOOMKilled)
+	t.attribute(e.Main)
 	t.Copies.used = t.now
 	t.Run = Run{}
 	t.do(Save)

@@ -23,6 +23,9 @@ var reasons = map[exitcause.Cause]string{exitcause.InstanceStopped: problem.Inst
 func Outcome(exit supervisor.Exit) (string, *skerryv1.Verdict) {
 	v := &skerryv1.Verdict{Kind: string(exit.Kind), Reason: reasons[exit.Cause], Signal: exit.Signal, Detail: Detail(exit), Limit: exit.Limit, LeftoverProcesses: exit.LeftoverProcesses}
 	v.UnknownUser, v.UnknownGroup = exit.Unknown.User, exit.Unknown.Group
+	if cause := string(exit.Cause); ending.Owner(cause) != "" {
+		ending.Mark(v, cause)
+	}
 	if exit.HostMemory {
 		ending.Mark(v, ending.HostMemory)
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -24,6 +25,9 @@ type Set struct {
 	byID   map[string]*Execution
 	closed bool
 	cutOff *skerryv1.PoolProblem
+	// terminated says that the cutoff came with a signal to all processes.
+	signalled  time.Time
+	terminated bool
 }
 
 // NewSet returns an empty set. That of a storage runner accepts nothing.
@@ -109,11 +113,15 @@ func (s *Set) Close() {
 	s.closed = true
 }
 
+// CutOffReason begins the detail of the work that a pilot's end has stopped.
+const CutOffReason = "the pilot's allocation ended"
+
 // CutOff refuses new work because a pilot's allocation ends.
 func (s *Set) CutOff(why *skerryv1.PoolProblem) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.cutOff = why
+	s.terminated = s.terminated || time.Since(s.signalled) < noticeTime
 	select {
 	case <-s.cut:
 	default:

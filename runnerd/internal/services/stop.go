@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/linux/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/instancestate"
@@ -15,17 +16,17 @@ import (
 )
 
 // Stop returns when no process of the instance is left, unless the validated request is only for a signal.
-func Stop(ctx context.Context, all *live.Set, x *instances.Instance, req *skerryv1.StopInstanceRequest) error {
+func Stop(ctx context.Context, all *live.Set, x *instances.Instance, req *skerryv1.StopInstanceRequest, cause string) error {
 	if req.OnlySignal {
 		return x.Explain(signal(ctx, all, x, req))
 	}
 	if h, stop, found := target(all, x.Record().Status, req); found {
-		stop.Planned = req.Reason == "" // a drain or a cancellation gives one
+		stop.Planned = req.Reason == "" && cause == ending.Requested // a drain or a cancellation gives one
 		if err := h.StopWith(ctx, stop); err != nil && !errors.Is(err, supervisor.ErrNotRunning) {
 			return err
 		}
 	}
-	return x.Stop(ctx, instancestate.Stop{Cause: ending.Requested, Reason: cmp.Or(req.Reason, "it was stopped on request")})
+	return x.Stop(ctx, instancestate.Stop{Cause: exitcause.Cause(cause), Reason: cmp.Or(req.Reason, "it was stopped on request")})
 }
 
 // target returns the main process, and its settings with those of the request.

@@ -59,6 +59,7 @@ type Process struct {
 	mu     sync.Mutex
 	handle *supervisor.Handle
 	stop   *Stop
+	blamed exitcause.Cause
 }
 
 // New returns a process that has no supervisor yet.

@@ -24,11 +24,19 @@ func (p *Process) Mark(stop Stop) (first bool) {
 	return first
 }
 
+// Blame gives the first request a cause, if it is yet to come and has none.
+func (p *Process) Blame(cause exitcause.Cause) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.blamed = cause
+}
+
 func (p *Process) mark(stop Stop) (started, first bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	first = p.stop == nil
 	if first {
+		stop.Cause = cmp.Or(stop.Cause, p.blamed)
 		p.stop = &stop
 		close(p.stopping)
 	}

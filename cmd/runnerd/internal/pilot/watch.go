@@ -71,12 +71,27 @@ func (w *Watcher) Run(ctx context.Context, d *runnerd.Daemon) error {
 			}
 		}
 	})
-	select {
-	case <-w.terminated:
-		w.refresh(ctx, d, false)
-	case <-ctx.Done():
-	}
+	w.awaitTermination(ctx, d)
 	return nil
+}
+
+// awaitTermination takes SIGCONT as a notice: Slurm sends it to all processes before it sends SIGTERM to any.
+func (w *Watcher) awaitTermination(ctx context.Context, d *runnerd.Daemon) {
+	notices := make(chan os.Signal, 1)
+	signal.Notify(notices, syscall.SIGCONT)
+	defer signal.Stop(notices)
+	for {
+		select {
+		case <-notices:
+			d.SetAllocation(runnerd.Allocation{Signalled: true})
+		case <-w.terminated:
+			d.SetAllocation(runnerd.Allocation{Signalled: true})
+			w.refresh(ctx, d, false)
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 // Confirm is runnerd.Deps.ConfirmAllocation. It asks twice, because a request times out

@@ -2288,7 +2288,7 @@ class InstanceRecord(Message):
     start_times: StartTimes = unset(StartTimes)
 
     changed: datetime.datetime | None = None
-    """When its runner last changed it."""
+    """Orders the versions of the record."""
 
     replaced: bool = False
     """Another instance took the place of this failed start. Lists leave it out."""

@@ -1,0 +1,22 @@
+package instancerecord
+
+import (
+	"fmt"
+	"net/http"
+	"time"
+)
+
+// waitsHeader has Waits as two numbers of nanoseconds.
+const waitsHeader = "Skerry-Start-Waits"
+
+// Waits is how long a start has waited before it reaches its runner.
+type Waits struct{ Queue, Pull time.Duration }
+
+// Write sets the header of a coordinator's call.
+func (w Waits) Write(h http.Header) { h.Set(waitsHeader, fmt.Sprintf("%d %d", w.Queue, w.Pull)) }
+
+// ReadWaits reverses Write.
+func ReadWaits(h http.Header) (w Waits) {
+	_, _ = fmt.Sscan(h.Get(waitsHeader), &w.Queue, &w.Pull) // an older coordinator sends none
+	return w
+}

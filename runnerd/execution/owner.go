@@ -1,0 +1,32 @@
+package execution
+
+import (
+	"context"
+
+	"skerry.internal/internal/api/ending"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/live"
+)
+
+// causes is what the daemon's Instances add to that released interface.
+type causes interface {
+	StopWhere(match func(agent, workspace string) bool, cause, reason string) int
+	Attribute(ctx context.Context, instance string, v *skerryv1.Verdict)
+}
+
+func (w *InstanceWork) stopWhere(match func(agent, workspace string) bool, cause, reason string) int {
+	if all, ok := w.Instances.(causes); ok {
+		return all.StopWhere(match, cause, reason)
+	}
+	return w.StopEach(match, reason)
+}
+
+// attribute gives a result its owner. One that the cluster owns is never a success (I12).
+func (w *InstanceWork) attribute(ctx context.Context, x *live.Execution, result *skerryv1.Execution) {
+	if all, ok := w.Instances.(causes); ok && x.Launch.Instance != nil {
+		all.Attribute(ctx, x.Launch.Instance.ID, result.Verdict)
+	}
+	if ending.Complete(result.Verdict).Owner == ending.Cluster && result.State == skerryv1.StateCompleted {
+		result.State = skerryv1.StateFailed
+	}
+}
