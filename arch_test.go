@@ -139,6 +139,7 @@ var coordinatorParts = map[string][]string{
 	"pools":       {"audit", "auth", "links", "routing"},
 	"gangs":       {"auth", "links", "routing"},
 	"instances":   {"auth", "images", "links", "routing"},
+	"history":     {"auth", "links"},
 	"reclaim":     {"auth", "links"},
 	"records":     {"auth"},
 	"toolservice": {"audit", "auth", "records", "routing"},

@@ -23,8 +23,8 @@ func (w *InstanceWork) stopWhere(match func(agent, workspace string) bool, cause
 
 // attribute gives a result its owner. One that the cluster owns is never a success (I12).
 func (w *InstanceWork) attribute(ctx context.Context, x *live.Execution, result *skerryv1.Execution) {
-	if all, ok := w.Instances.(causes); ok && x.Launch.Instance != nil {
-		all.Attribute(ctx, x.Launch.Instance.ID, result.Verdict)
+	if all, ok := w.Instances.(causes); ok && x.Plan.RunsIn != "" {
+		all.Attribute(ctx, x.Plan.RunsIn, result.Verdict)
 	}
 	if ending.Complete(result.Verdict).Owner == ending.Cluster && result.State == skerryv1.StateCompleted {
 		result.State = skerryv1.StateFailed

@@ -16,7 +16,7 @@ type instanceHistory struct{ instances *instances.Manager }
 func (s instanceHistory) TakeInstanceRecords(_ context.Context, req *connect.Request[skerryv1.TakeInstanceRecordsRequest]) (*connect.Response[skerryv1.TakeInstanceRecordsResponse], error) {
 	out := &skerryv1.TakeInstanceRecordsResponse{}
 	if s.instances != nil {
-		out.Page = s.instances.History().Take(req.Msg.After)
+		out.Page = s.instances.History.Take(req.Msg.After)
 	}
 	return connect.NewResponse(out), nil
 }

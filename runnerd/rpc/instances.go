@@ -59,7 +59,7 @@ func (s instanceCalls) GetInstance(ctx context.Context, req *connect.Request[ske
 			s.submitter.instances.Layers().MeasureIfOld(ctx, x.ID())
 		}
 		if req.Msg.Usage {
-			usage = s.submitter.instances.Usage(ctx, x)[x]
+			usage = instances.Usage(ctx, x)[x]
 		}
 		_, err := instances.Wait{Limit: d, Healthy: req.Msg.WaitHealthy, Stopped: req.Msg.WaitStopped}.For(ctx, x)
 		return err
@@ -92,7 +92,7 @@ func (s instanceCalls) ListInstances(ctx context.Context, req *connect.Request[s
 	}
 	var used map[*instances.Instance]*skerryv1.InstanceUsage
 	if q.Usage {
-		used = s.submitter.instances.Usage(ctx, found...)
+		used = instances.Usage(ctx, found...)
 	}
 	for _, x := range found {
 		in := x.Status()

@@ -20,6 +20,7 @@ type api struct {
 	executions   rpc.ExecutionServiceClient
 	files        rpc.FileServiceClient
 	images       rpc.ImageServiceClient
+	history      rpc.InstanceHistoryServiceClient
 	instances    rpc.InstanceServiceClient
 	npu          rpc.NPUServiceClient
 	pools        rpc.PoolServiceClient
@@ -44,6 +45,7 @@ func newAPI(calls http.Handler) *api {
 		executions:   rpc.NewExecutionServiceClient(h, base),
 		files:        rpc.NewFileServiceClient(h, base),
 		images:       rpc.NewImageServiceClient(h, base),
+		history:      rpc.NewInstanceHistoryServiceClient(h, base),
 		instances:    rpc.NewInstanceServiceClient(h, base),
 		npu:          rpc.NewNPUServiceClient(h, base),
 		pools:        rpc.NewPoolServiceClient(h, base),

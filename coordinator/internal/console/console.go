@@ -46,6 +46,7 @@ func New(calls http.Handler, log *slog.Logger) http.Handler {
 		"pools":             {"pools", poolsPage},
 		"queue":             {"queue", queuePage},
 		"queue/{id}":        {"queued", queuedPage},
+		"faults":            {"faults", faultsPage},
 		"instances":         {"instances", instancesPage},
 		"images":            {"images", imagesPage},
 		"agents":            {"agents", agentsPage},

@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/api/outcome"
 	"skerry.internal/internal/api/rootmode"
 	"skerry.internal/internal/format/termtext"
@@ -25,6 +26,8 @@ var functions = template.FuncMap{
 	"stamp": stamp, "ago": ago, "elapsed": elapsed, "verdict": verdict, "reading": reading, "hours": hours, "buildStep": isBuildStep,
 	"agentState": agentState, "tokenState": tokenState, "cause": cause, "labels": labels, "imageName": imageName, "blocker": executionID.FindString,
 	"gang": outcome.Gang, "holder": outcome.Holder, "rankChanges": outcome.RankChanges, "rootModeNotice": rootmode.OfPool,
+	"nameOf": instancerecord.Name, "imageOf": instancerecord.Image, "userLabels": instancerecord.UserLabels, "startText": instancerecord.StartText,
+	"percent": func(part float64) string { return fmt.Sprintf("%.0f%%", 100*part) },
 	"list":    func(items ...any) []any { return items },
 	"command": func(c *skerryv1.Command) string { return mask.Command(c) },
 	"words":   func(s string) string { return strings.ReplaceAll(s, "_", " ") },

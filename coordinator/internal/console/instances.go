@@ -4,14 +4,22 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
+	"google.golang.org/protobuf/types/known/timestamppb"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // instancesPage lists all agents' instances for an admin, and otherwise the visitor's.
 func instancesPage(v *visit) (any, error) {
 	return call(v, v.api.instances.ListInstances, &skerryv1.ListInstancesRequest{Everybody: v.Admin(), Agent: strings.TrimSpace(v.Query("agent")),
-		State: v.Query("state"), Runner: strings.TrimSpace(v.Query("runner")), Limit: rowsPerPage, PageToken: v.Query("page")})
+		State: v.Query("state"), Runner: strings.TrimSpace(v.Query("runner")), Usage: true, Limit: rowsPerPage, PageToken: v.Query("page")})
+}
+
+// faultsPage lists the instances that the cluster has hit in the last week.
+func faultsPage(v *visit) (any, error) {
+	return call(v, v.api.history.ListInstanceHistory, &skerryv1.ListInstanceHistoryRequest{Everybody: v.Admin(), OnlyFaults: true,
+		Since: timestamppb.New(time.Now().AddDate(0, 0, -7)), Limit: rowsPerPage, PageToken: v.Query("page")})
 }
 
 // labels returns KEY=VALUE pairs, sorted by key.
@@ -33,7 +41,7 @@ func imageName(image string) string {
 
 // newestInstances returns a few of an agent's instances, or nil. A page is useful without them.
 func newestInstances(v *visit, agent string) *skerryv1.ListInstancesResponse {
-	req := &skerryv1.ListInstancesRequest{Limit: 10}
+	req := &skerryv1.ListInstancesRequest{Limit: 10, Usage: true}
 	if v.Admin() {
 		req.Everybody, req.Agent = true, agent
 	} else if agent != v.Token.GetSubject() {

@@ -201,6 +201,15 @@ groups:
           summary: Instances on {{ $labels.instance }} stopped unexpectedly
           description: About {{ $value | humanize }} in 15 minutes, with the cause {{ $labels.cause }}.
           runbook: docs/monitoring.md#skerryinstanceslost
+      - alert: SkerryInstancesHit
+        expr: |
+          (sum by (cluster, runner, cause) (increase(skerry_coordinator_instance_faults_total[1h])) >= 3)
+            / on (cluster, runner) group_left clamp_min(sum by (cluster, runner) (increase(skerry_coordinator_instances_total[1h])), 1) > 0.01
+        labels: {severity: warning}
+        annotations:
+          summary: Faults of the cluster spoil results on {{ $labels.runner }}
+          description: The cause {{ $labels.cause }} hit {{ $value | humanizePercentage }} of the last hour's instances.
+          runbook: docs/monitoring.md#skerryinstanceshit
       - alert: SkerryInstancesNearLimit
         expr: sum without (state) (skerry_runner_instances{state=~"starting|running|paused"}) >= 0.9 * (skerry_runner_instances_limit > 0)
         for: 30m

@@ -210,6 +210,9 @@ func instanceText(in *skerryv1.Instance) string {
 		health.Output = lastLine(health.Output)
 	}
 	text := "instance " + in.GetId() + " is " + in.GetState()
+	if fault := in.GetFault(); fault != nil {
+		text += ", hit by the cluster: " + fault.Cause
+	}
 	if in.GetDetail() != "" {
 		text += " (" + pathText(clipText(inToolTerms(in.Detail), 300)) + ")"
 	}

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/outcome"
 	"skerry.internal/internal/telemetry/mask"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -110,6 +111,9 @@ func verdictText(v *skerryv1.Verdict) string {
 	}
 	if v.Detail != "" {
 		out += ", " + clipText(v.Detail, 1000)
+	}
+	if notice := ending.Notice(v); notice != "" {
+		out += "; it was " + notice + ", so this is not the command's own result"
 	}
 	return out
 }

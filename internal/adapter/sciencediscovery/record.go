@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -42,7 +43,7 @@ func exitCode(v *skerryv1.Verdict) int {
 // failure is empty if the command ended by itself.
 func failure(v *skerryv1.Verdict) string {
 	if v == nil || v.Kind == skerryv1.VerdictExited || v.Kind == skerryv1.VerdictSignaled {
-		return ""
+		return ending.Notice(v)
 	}
 	return strings.TrimSuffix("execution "+strings.ReplaceAll(v.Kind, "_", " ")+": "+cmp.Or(v.Detail, v.Limit), ": ")
 }

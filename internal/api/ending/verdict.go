@@ -41,3 +41,11 @@ func OfVerdict(v *skerryv1.Verdict) (owner, cause string) {
 	}
 	return Owner(cause), cause
 }
+
+// Notice returns the words for a verdict that the cluster owns, and otherwise "".
+func Notice(v *skerryv1.Verdict) string {
+	if v.GetOwner() != Cluster {
+		return ""
+	}
+	return "hit by the cluster (" + v.Cause + ")"
+}

@@ -2,9 +2,11 @@ package instancerecord
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -55,4 +57,29 @@ func keptLabels(all map[string]string) map[string]string {
 		}
 	}
 	return kept
+}
+
+// UserLabels leaves out the labels that Skerry and its listeners add.
+func UserLabels(all map[string]string) map[string]string {
+	all = maps.Clone(all)
+	maps.DeleteFunc(all, func(key, _ string) bool {
+		return strings.HasPrefix(key, "e2b.") || slices.Contains(ownLabels, key)
+	})
+	return all
+}
+
+var ownLabels = []string{ending.LabelName, ending.LabelImage, ending.LabelRun, "docker.name", "docker.container", "docker.listener"}
+
+// StartText describes how long a start took. It returns "" for nil.
+func StartText(t *skerryv1.StartTimes) string {
+	if t == nil {
+		return ""
+	}
+	d := func(ms uint32) time.Duration { return time.Duration(ms) * time.Millisecond }
+	return fmt.Sprintf("queue %s, pull %s, unpacking %s, boot %s", d(t.QueueMs), d(t.PullMs), d(t.UnpackMs), d(t.BootMs))
+}
+
+// FaultText returns a fault's cause and detail, or "" for nil.
+func FaultText(f *skerryv1.InstanceFault) string {
+	return strings.TrimSuffix(f.GetCause()+": "+f.GetDetail(), ": ")
 }

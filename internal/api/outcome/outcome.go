@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -16,7 +17,7 @@ import (
 // details that are set.
 func Verdict(v *skerryv1.Verdict, label string, details ...string) string {
 	if v != nil && v.ExitCode != nil {
-		return fmt.Sprintf("%s %d", label, *v.ExitCode)
+		return strings.TrimSuffix(fmt.Sprintf("%s %d, %s", label, *v.ExitCode, ending.Notice(v)), ", ")
 	}
 	return strings.Join(strings.Fields(strings.Join(details, " ")), " ")
 }

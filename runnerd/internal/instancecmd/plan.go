@@ -22,7 +22,7 @@ const pidLimit = 1 << 22
 
 // Plan turns the ordinary plan of x, which has queue and files, into that of a command in an instance.
 func Plan(x *live.Execution, p live.Plan, queue *live.Queue, files live.WorkspaceFiles, before BeforeCommit) live.Plan {
-	p.Gate = gate{queue}
+	p.Gate, p.RunsIn = gate{queue}, x.Launch.Instance.ID
 	p.Files = mountedFiles{files, before}
 	if x.Workspace == nil {
 		p.Files = noFiles{}

@@ -54,12 +54,13 @@ func (x *Instance) remove() error {
 	}
 	m.cfg.Images.Release(x.id)
 	m.cfg.Images.Release(x.id + exportSuffix)
-	return m.forget(ctx, x)
+	return x.forget(ctx)
 }
 
 // forget deletes the record of an instance that has no files any more.
-func (m *Manager) forget(ctx context.Context, x *Instance) error {
-	if err := m.history.Retire(x.id); err != nil {
+func (x *Instance) forget(ctx context.Context) error {
+	m := x.m
+	if err := m.History.Retire(x.id); err != nil {
 		m.cfg.Log.WarnContext(ctx, "record of a deleted instance is only in memory", "instance", x.id, "err", err)
 	}
 	x.saving.Lock()
@@ -88,7 +89,7 @@ func (m *Manager) Erase(ctx context.Context, agent string) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := m.history.Erase(agent); err != nil {
+	if err := m.History.Erase(agent); err != nil {
 		m.cfg.Log.WarnContext(ctx, "records of deleted instances are only in memory", "err", err)
 	}
 	return m.volumes.Erase(ctx, agent)

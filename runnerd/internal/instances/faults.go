@@ -13,18 +13,14 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instancecmd"
 	"skerry.internal/runnerd/internal/instancestate"
-	"skerry.internal/runnerd/internal/outbox"
 	"skerry.internal/sandbox/supervisor"
 )
 
-// History has the records for the coordinators' history.
-func (m *Manager) History() *outbox.Outbox { return m.history }
-
 // publish passes on what the history shows. A run for file calls does not replace the task's end.
-func (m *Manager) publish(before, r *instancestate.Record) {
+func (x *Instance) publish(before, r *instancestate.Record) {
 	same := before != nil && before.Status.State == r.Status.State && proto.Equal(before.Status.Fault, r.Status.Fault)
 	if !same && !r.Main.FilesOnly {
-		m.history.Put(instancerecord.ForHistory(r.Status))
+		x.m.History.Put(instancerecord.ForHistory(r.Status))
 	}
 }
 

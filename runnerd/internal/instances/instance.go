@@ -110,7 +110,7 @@ func (x *Instance) step(e instancestate.Event) (step, error) {
 		x.run = newRun(x)
 	}
 	x.m.groups.Update(x.id, memberState(next))
-	x.m.publish(before, next)
+	x.publish(before, next)
 	x.record.Store(next)
 	return step{next, x.run, effects}, nil
 }

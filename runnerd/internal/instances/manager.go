@@ -24,6 +24,9 @@ const tickEvery = time.Second
 
 // Manager is safe for concurrent use.
 type Manager struct {
+	// History has the records for the coordinators.
+	History *outbox.Outbox
+
 	cfg      Config
 	metrics  metrics
 	usage    usage
@@ -33,7 +36,6 @@ type Manager struct {
 	volumes  *volumes.Store
 	layers   *layeruse.Tracker
 	offers   chan *Run
-	history *outbox.Outbox
 
 	// mu is also held from the admission of a run until it counts as live.
 	mu    sync.Mutex
@@ -50,7 +52,7 @@ func New(cfg Config) *Manager {
 	m := &Manager{cfg: cfg, tasks: newTasks(), groups: groups.New(cfg.Dir), offers: make(chan *Run),
 		byID: map[string]*Instance{}, byKey: map[agentKey]*Instance{}}
 	m.capacity.gate = occupancy.NewGate()
-	m.history = outbox.Open(cfg.Dir + ".outbox")
+	m.History = outbox.Open(cfg.Dir + ".outbox")
 	m.volumes = volumes.New(m.tasks.ctx, cfg.VolumeDir, cfg.Volumes, cfg.Log)
 	m.layers = layeruse.New(layeruse.Config{Disk: cfg.Disk, Volumes: m.volumes, Executions: cfg.Executions, Log: cfg.Log,
 		Limit: func() instancestate.Size {

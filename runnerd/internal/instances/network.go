@@ -141,7 +141,8 @@ func (m *Manager) checkRejoin(status *skerryv1.Instance) error {
 }
 
 // stopJoined returns when no other instance is left in the network namespace of one that has exited.
-func (m *Manager) stopJoined(exited *instancestate.Record) {
+func (r *Run) stopJoined(exited *instancestate.Record) {
+	m := r.Instance.m
 	stop := instancestate.Stop{Cause: ending.Joined, Reason: "the instance that it joins has stopped: " + exited.Run.End.Detail,
 		Kill: exited.Run.Stop != nil && exited.Run.Stop.Kill}
 	if cause := exited.Run.End.Cause; ending.IsFault(cause) {

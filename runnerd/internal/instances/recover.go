@@ -74,7 +74,7 @@ func (m *Manager) load(ctx context.Context, workspaces map[string]*workspace.Wor
 			return nil, err
 		}
 		x.saved.Store(true)
-		m.publish(nil, r)
+		x.publish(nil, r)
 		all = append(all, x)
 	}
 	return all, os.MkdirAll(m.cfg.Dir, 0o700)

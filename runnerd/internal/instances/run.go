@@ -101,7 +101,7 @@ func (r *Run) finish(exited *instancestate.Record) {
 	if end.Cause == ending.Exited {
 		instancecmd.KillSecondSandboxes(ctx, m.cfg.Executions, x.id, end.Detail)
 	}
-	m.stopJoined(exited)
+	r.stopJoined(exited)
 	if ctx.Err() != nil || instancecmd.End(ctx, m.cfg.Executions, x.id, end.Detail) != nil {
 		return
 	}

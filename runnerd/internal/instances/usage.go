@@ -95,7 +95,7 @@ func (c *measured) advance(total time.Duration) time.Duration {
 }
 
 // Usage measures the processes of instances for a moment. It leaves out those that have none.
-func (m *Manager) Usage(ctx context.Context, all ...*Instance) map[*Instance]*skerryv1.InstanceUsage {
+func Usage(ctx context.Context, all ...*Instance) map[*Instance]*skerryv1.InstanceUsage {
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
 	inits := map[*Instance]int{}
@@ -110,6 +110,7 @@ func (m *Manager) Usage(ctx context.Context, all ...*Instance) map[*Instance]*sk
 	began, first := time.Now(), meter.ScanProcesses()
 	pause.For(ctx, 200*time.Millisecond)
 	last := meter.ScanProcesses()
+	m := all[0].m
 	took, free := time.Since(began), m.cfg.Disk.Free().Bytes
 	used := map[*Instance]*skerryv1.InstanceUsage{}
 	for x, init := range inits {

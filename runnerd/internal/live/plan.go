@@ -20,6 +20,8 @@ type Plan struct {
 	Hint func(context.Context, Ending) string
 	// Mounts is a revision or a directory that it needs besides its environment, or "".
 	Mounts string
+	// RunsIn is the id of its instance, or "".
+	RunsIn string
 	// PID is the pid that its record shows, unless its supervisor reports one.
 	PID uint32
 	// Served is set if it has no sandbox of its own. It then takes no slot, its usage is not

@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/outcome"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -71,6 +72,9 @@ func exitCode(e *skerryv1.Execution) (int, string) {
 	detail := ""
 	if v.GetDetail() != "" {
 		detail = ": " + display.OneLine(display.WithUnits(v.Detail))
+	}
+	if notice := ending.Notice(v); notice != "" && !slices.Contains([]string{skerryv1.VerdictCancelled, skerryv1.VerdictLost, skerryv1.VerdictStartFailed}, v.Kind) {
+		return exitOwnError, "was " + notice + detail
 	}
 	switch v.GetKind() {
 	case skerryv1.VerdictExited:

@@ -17,13 +17,14 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func instanceCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "instance", Short: "Manage long-lived sandboxes with their own root file system",
 		Example: "  id=$(skerry instance start --image registry.example/debian:12 --timeout 2h)\n  skerry sh --instance $id 'cat /etc/os-release'\n  skerry instance delete $id"}
-	group(c, instanceStart(a), instanceList(a), instanceShow(a), instanceRenew(a), instanceNetwork(a), instancePause(a), instanceResume(a),
+	group(c, instanceStart(a), instanceList(a), instanceHistory(a), instanceShow(a), instanceRenew(a), instanceNetwork(a), instancePause(a), instanceResume(a),
 		instanceSnapshot(a), instanceFork(a), instanceStop(a), instanceDelete(a), instanceCopy(a), instanceLs(a), instanceLogs(a), instanceWait(a), instanceSignal(a))
 	unknown := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
@@ -69,57 +70,6 @@ func pairsText(m map[string]string) string {
 	return strings.Join(all, ",")
 }
 
-func instanceList(a *app) *cobra.Command {
-	req := &skerryv1.ListInstancesRequest{}
-	c := &cobra.Command{
-		Use: "list", Short: "List the agent's instances, newest first", Example: "  skerry instance list --label run=7 --state running", Args: cobra.NoArgs,
-		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			return call(cmd, a, c.Instances.ListInstances, req, func(res *skerryv1.ListInstancesResponse) error {
-				defer a.warnUnreachable(res.UnreachableRunners)
-				rows := [][]string{{"ID", "STATE", "AGENT", "RUNNER", "IMAGE", "EXPIRES", "LABELS", "DISK", "GROUP"}}
-				for _, in := range res.Instances {
-					expires := display.Stamp(in.Expires)
-					if instanceio.AwaitsDeletion(in) {
-						expires += " (deletion)"
-					}
-					maps.DeleteFunc(in.GetSpec().GetLabels(), func(key, _ string) bool { return strings.HasPrefix(key, "e2b.") }) // the listener's own
-					rows = append(rows, []string{in.Id, stateText(in), in.Agent, in.Runner, imageText(in.GetSpec().GetImage()), expires, display.OrDash(clip(pairsText(in.GetSpec().GetLabels()))),
-						display.Size(in.DiskBytes), groupText(in.GetSpec())})
-				}
-				if !slices.ContainsFunc(res.Instances, func(in *skerryv1.Instance) bool { return in.GetSpec().GetGroup() != "" }) {
-					for i, row := range rows {
-						rows[i] = row[:len(row)-1]
-					}
-				}
-				return a.page(rows, res.NextPageToken)
-			})
-		}),
-	}
-	pairsFlag(c, &req.Labels, "label", "filter by label")
-	c.Flags().Var(nonEmpty{&req.Group}, "group", "filter by group")
-	c.Flags().StringVar(&req.State, "state", "", "filter by state: starting, running, paused, stopped or failed")
-	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
-	c.Flags().BoolVar(&req.Everybody, "everybody", false, "list the instances of all agents (admin only)")
-	c.Flags().StringVar(&req.Agent, "agent", "", "with --everybody, filter by agent")
-	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 100, at most 1000)")
-	pageFlag(c, &req.PageToken)
-	choices(c, "state", skerryv1.InstanceStarting, skerryv1.InstanceRunning, skerryv1.InstancePaused, skerryv1.InstanceStopped, skerryv1.InstanceFailed)
-	return c
-}
-
-// groupText is the group, followed by the aliases.
-func groupText(s *skerryv1.InstanceSpec) string {
-	return display.OrDash(clip(strings.TrimSuffix(s.GetGroup()+":"+strings.Join(s.GetAliases(), ","), ":")))
-}
-
-// imageText shortens an image's ID, but not its name.
-func imageText(image string) string {
-	if strings.HasPrefix(image, "sha256:") {
-		return short(image)
-	}
-	return display.OrDash(image)
-}
-
 func instanceShow(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "show ID", Short: "Show one instance", Example: "  skerry instance show in_01...", Args: cobra.ExactArgs(1),
@@ -155,14 +105,16 @@ func instanceRows(in *skerryv1.Instance, command string) [][]string {
 		cpus = fmt.Sprint(s.GetCpus())
 	}
 	return slices.DeleteFunc([][]string{
-		{"id", in.Id}, {"state", in.State}, {"detail", in.Detail}, {"agent", in.Agent}, {"runner", in.Runner},
-		{"image", s.GetImage()}, {"image id", in.ImageId}, {"root mode", in.RootMode}, {"layer", in.Layer}, {"user", in.User}, {"workdir", in.Workdir},
+		{"id", in.Id}, {"name", instancerecord.Name(in)}, {"state", in.State}, {"detail", in.Detail},
+		{"ended by", endText(in.EndOwner, in.EndCause)}, {"fault", instancerecord.FaultText(in.Fault)}, {"agent", in.Agent}, {"runner", in.Runner},
+		{"image", instancerecord.Image(in)}, {"image id", in.ImageId}, {"root mode", in.RootMode}, {"layer", in.Layer}, {"user", in.User}, {"workdir", in.Workdir},
 		{"labels", pairsText(s.GetLabels())}, {"variables", strings.Join(slices.Sorted(maps.Keys(s.GetEnv())), ",")}, {"network", networkText(s)},
 		{"proxy only", in.ProxyOnly}, {"group", s.GetGroup()}, {"aliases", strings.Join(s.GetAliases(), ",")}, {"host name", in.Hostname}, {"address", in.Address},
 		{"hosts", strings.Join(s.GetHosts(), ",")}, {"joined", s.GetJoin()}, {"scratch", strings.Join(s.GetScratch(), ",")}, {"mounts", mountFlag{s}.String()},
 		{"command", command}, {"main process", in.MainExecution}, {"exit code", instanceio.ExitText(in)}, {"health", instanceio.Health(in)}, {"last check", lastCheckText(in.Health)},
 		{"workspace", in.Workspace}, {"environment", s.GetEnvironmentId()}, {"volumes", strings.Join(s.GetVolumes(), ",")},
 		{"cpus", cpus}, {"memory", s.GetMemory()}, {"shm", s.GetShm()}, {"disk limit", s.GetDisk()}, {"disk used", display.Size(in.DiskBytes)},
+		{"start took", instancerecord.StartText(in.StartTimes)},
 		{"created", display.Stamp(in.Created)}, {"started", display.Stamp(in.Started)}, {"stopped", display.Stamp(in.Stopped)}, {instanceio.ExpiryLabel(in), display.Stamp(in.Expires)},
 	}, func(row []string) bool { return row[1] == "" || row[1] == "-" })
 }

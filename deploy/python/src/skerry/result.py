@@ -51,9 +51,16 @@ class ExecResult(NamedTuple):
         return "; ".join(filter(None, (verdict.detail, verdict.hint)))
 
 
+def cluster_fault(subject: str, cause: str, detail: str) -> SkerryError:
+    """The error for a result that says nothing about its task."""
+    return SkerryError(f"{subject} was hit by the cluster ({cause}): {detail}", reason="CLUSTER_FAULT", remedy="run the task again")
+
+
 def exit_code(execution: m.Execution) -> int:
-    """The code that a shell would report. Raises if the command did not start, or its outcome is unknown."""
+    """The code that a shell would report. Raises if the command did not start, its outcome is unknown, or the cluster spoiled it."""
     verdict = execution.verdict
+    if verdict.owner == "cluster" and verdict.kind not in ("start_failed", "lost"):
+        raise cluster_fault(f"execution {execution.id}", verdict.cause, verdict.detail)
     if verdict.kind == "signaled":
         names, name = _SIGNALS.split(), verdict.signal.removeprefix("SIG")
         return 129 + names.index(name) if name in names else _KILLED
