@@ -68,7 +68,7 @@ func UserLabels(all map[string]string) map[string]string {
 	return all
 }
 
-var ownLabels = []string{ending.LabelName, ending.LabelImage, ending.LabelRun, "docker.name", "docker.container", "docker.listener"}
+var ownLabels = []string{ending.LabelName, ending.LabelImage, ending.LabelRun, "docker.name", "docker.id", "docker.listener"}
 
 // StartText describes how long a start took. It returns "" for nil.
 func StartText(t *skerryv1.StartTimes) string {

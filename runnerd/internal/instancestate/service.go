@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"time"
 
-	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/supervisor"
@@ -32,9 +31,6 @@ func (t *transition) endService(exit supervisor.Exit, oomKilled bool) {
 	case s.Spec.Main == nil:
 	case exit.Main != nil:
 		s.ExitCode, s.OomKilled = new(int32(exit.Main.Code)), oomKilled || exit.Main.OOMKilled || exit.HostMemory
-		if oomKilled && exit.HostMemory && s.EndCause == ending.Exited {
-			s.EndOwner, s.EndCause = ending.Cluster, ending.HostMemory
-		}
 	case s.MainExecution != "" && exit.Kind == supervisor.KindLost:
 		s.ExitCode, s.OomKilled = new(int32(supervisor.CodeLost)), oomKilled
 	default:

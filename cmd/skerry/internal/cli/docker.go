@@ -21,7 +21,7 @@ import (
 
 func dockerCommand(a *app) *cobra.Command {
 	var cfg docker.Config
-	w := newWrapper("containers")
+	w := newWrapper("container", "containers")
 	c := &cobra.Command{
 		Use: "docker [-- COMMAND...]", Short: "Run a program that expects Docker on the cluster",
 		Long: "Serve Docker's API on a Unix socket that only you can open. Containers are instances on the cluster.\n" +
@@ -55,6 +55,7 @@ func dockerCommand(a *app) *cobra.Command {
 	}
 	flags := c.Flags()
 	flags.SetInterspersed(false)
+	w.summaryFlag(c)
 	flags.StringVar(&cfg.Runner, "runner", "", "runner or pool for the containers (default: each is placed on any runner)")
 	flags.StringVar(&cfg.Network, "network", "", "network policy of containers and builds (default: the runner's)")
 	flags.StringVar(&cfg.Name, "name", "", "name of the listener, by which a later one finds its containers (default: none with a command, otherwise \"default\")")

@@ -15,7 +15,7 @@ import (
 
 func e2bCommand(a *app) *cobra.Command {
 	var file, listen, runner, network string
-	w := newWrapper("sandboxes")
+	w := newWrapper("sandbox", "sandboxes")
 	c := &cobra.Command{
 		Use: "e2b [-- COMMAND...]", Short: "Serve the cluster to programs that use E2B's SDKs",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -56,6 +56,7 @@ func e2bCommand(a *app) *cobra.Command {
 			return l.Serve(cmd.Context())
 		},
 	}
+	w.summaryFlag(c)
 	c.Flags().StringVar(&file, "config", "", "configuration file, in the format of e2b.yaml")
 	c.Flags().StringVar(&listen, "listen", "", "HOST:PORT to listen on (default: a free port with a command, otherwise that of the file, or 127.0.0.1:7430)")
 	c.Flags().StringVar(&runner, "runner", "", "runner or pool for the sandboxes (default: that of the file, or any)")

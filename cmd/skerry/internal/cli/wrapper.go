@@ -32,8 +32,9 @@ const cleanUpPatience = 3 * time.Minute
 type wrapper struct {
 	// run is the label ending.LabelRun of its instances.
 	run string
-	// noun is what the command calls them, in the plural.
-	noun string
+	// singular and noun are what the command calls one of them, and several.
+	singular, noun string
+	failOnFault    bool
 	// runner and network are the listener's.
 	runner, network string
 	variables       map[string]string
@@ -41,8 +42,8 @@ type wrapper struct {
 	cleanUp func(context.Context) error
 }
 
-func newWrapper(noun string) *wrapper {
-	return &wrapper{run: strings.ToLower(rand.Text()[:12]), noun: noun}
+func newWrapper(singular, noun string) *wrapper {
+	return &wrapper{run: strings.ToLower(rand.Text()[:12]), singular: singular, noun: noun}
 }
 
 // wrap returns the command's result. It serves through an interrupt, because harnesses then remove their instances themselves.
@@ -73,7 +74,11 @@ func (w *wrapper) wrap(ctx context.Context, a *app, args []string) error {
 	}
 	ctx, stop := signal.NotifyContext(context.WithoutCancel(ctx), os.Interrupt)
 	defer stop()
-	return w.finish(ctx, a, result)
+	result = w.finish(ctx, a, result)
+	if child.Process != nil && !w.summarize(ctx, a, api) && w.failOnFault && result == nil {
+		return &exitError{code: exitClusterFault}
+	}
+	return result
 }
 
 func (w *wrapper) command(a *app, args []string) *exec.Cmd {

@@ -22,7 +22,7 @@ from .._collector import Collector
 from .._services import ENDED, failure, health_is_known
 from ..errors import SkerryError
 from ..patience import PAUSE_S, Patience
-from ..result import ExecResult, complete, exit_code
+from ..result import ExecResult, cluster_fault, complete, exit_code
 from .link import Link
 
 if TYPE_CHECKING:
@@ -225,6 +225,8 @@ class Instance:
         self._wait(timeout, healthy=False)
         if self.record.state == "failed" or self.record.exit_code is None:
             raise self._failure()
+        if self.record.end_owner == "cluster":
+            raise cluster_fault(f"instance {self.record.id}", self.record.end_cause, self.record.detail)
         return self.record.exit_code
 
     def _wait(self, timeout: float | None, *, healthy: bool) -> None:
