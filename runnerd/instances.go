@@ -61,12 +61,11 @@ func (i Instances) reserve() int {
 func instanceConfig(d *Daemon) instances.Config {
 	workspaces, shared, log := d.workspaceConfig(), d.engine.Runtime, d.deps.Logger
 	dir := filepath.Join(d.cfg.DataDir, "instances")
-	total, _ := d.engine.Capacity()
 	return instances.Config{Dir: dir, VolumeDir: filepath.Join(d.cfg.DataDir, "named-volumes"), Shim: d.shim,
 		Open: shared.Open, Executions: shared.Executions, IDs: shared.IDs, Workspaces: shared.Workspaces, Admit: shared.Admit,
 		Records: journal.Instances{Journal: d.journal}, Journal: d.journal, Images: d.imageStore, Launcher: d.launcher,
 		ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits, Log: log, Metrics: d.deps.Metrics,
-		Memory: hostmemory.NewGauge(hostmemory.FindAllocation(), total.Memory, d.host.MemoryCgroup()), Kills: shared.Kills, Cutoff: d.allocation.Cutoff,
+		Memory: memoryGauge(d), Kills: shared.Kills, Cutoff: d.allocation.Cutoff,
 		Roots:      instancehost.Roots{Images: d.imageStore, Launcher: d.launcher, Shim: d.shim, Log: log},
 		Volumes:    volumeDirs(d),
 		Disk:       instancehost.Disk{Dir: dir},
@@ -83,6 +82,16 @@ func instanceConfig(d *Daemon) instances.Config {
 			uid, err := d.journal.AgentUID(ctx, agent, workspaces.FirstUID, workspaces.UIDs)
 			return int(uid), err
 		}}
+}
+
+// memoryGauge leaves out a default reserve that nothing enforces. The measured use already includes the daemon's.
+func memoryGauge(d *Daemon) *hostmemory.Gauge {
+	all, pool := hostmemory.FindAllocation(), d.host.MemoryCgroup()
+	total, _ := d.engine.Capacity()
+	if usual, err := (Resources{}).capacity(all.Size); err == nil && pool == "" && total.Memory >= usual.Memory {
+		total.Memory = all.Size
+	}
+	return hostmemory.NewGauge(all, total.Memory, pool)
 }
 
 // logRootMode explains at startup what instances lack with one id.

@@ -11,6 +11,9 @@ import (
 // scanLife is how long Free uses a sum of processes.
 const scanLife = 3 * time.Second
 
+// codeBytes is the page cache that the daemon and the supervisors need, where no reserve covers it.
+const codeBytes = 32 << 20
+
 // Allocation is the host's memory, within the limits of the cgroups that enclose the daemon.
 type Allocation struct {
 	Size   int64
@@ -41,11 +44,13 @@ func (a Allocation) Free() int64 {
 	return max(free, 0)
 }
 
-// Gauge measures the sandboxes. It is safe for concurrent use.
+// Gauge measures the sandboxes. Only one goroutine may call Sizes.
 type Gauge struct {
 	allocation Allocation
 	total      int64
 	pool       cgroup
+	// groups has the cgroup of each init.
+	groups map[int]cgroup
 
 	mu sync.Mutex
 	// These are from the last scan of the processes.
@@ -62,6 +67,9 @@ func NewGauge(a Allocation, total int64, pool string) *Gauge {
 // Room returns the sandboxes' bytes in total, and those that they can still get.
 func (g *Gauge) Room() (total, free int64) {
 	free = g.allocation.Free()
+	if g.total >= g.allocation.Size {
+		return g.total, max(free-codeBytes, 0)
+	}
 	used := min(g.usedBySandboxes(), g.allocation.Size-free) // a sum of processes repeats their shared pages
 	return g.total, max(min(free, g.total-used), 0)
 }
@@ -86,12 +94,21 @@ func (g *Gauge) Sizes(inits []int) map[int]int64 {
 		g.inits = inits
 		return g.scan()
 	}
-	sizes := map[int]int64{}
+	sizes, groups := map[int]int64{}, map[int]cgroup{}
 	for _, init := range inits {
-		if chain := g.allocation.system.cgroupsOf(strconv.Itoa(init)); slices.Index(chain, g.pool) > 0 {
-			sizes[init] = chain[0].used()
+		c, known := g.groups[init]
+		if !known {
+			chain := g.allocation.system.cgroupsOf(strconv.Itoa(init))
+			if slices.Index(chain, g.pool) <= 0 {
+				continue
+			}
+			c = chain[0]
+		}
+		if sizes[init] = c.used(); sizes[init] > 0 { // otherwise the pid may be another instance's by now
+			groups[init] = c
 		}
 	}
+	g.groups = groups
 	return sizes
 }
 

@@ -62,6 +62,9 @@ func TestFreeMemoryIsTheJobs(t *testing.T) {
 		if a := j.allocation(); a.Size != 1000*mib || a.Free() != 100*mib {
 			t.Errorf("%d of %d", a.Free(), a.Size)
 		}
+		if _, free := NewGauge(j.allocation(), 1000*mib, "").Room(); free != 100*mib-codeBytes {
+			t.Errorf("with the whole job: %d free", free)
+		}
 		j.write("proc/self/cgroup", "")
 		g := NewGauge(j.allocation(), 750*mib, "")
 		sizes := g.Sizes([]int{10, 20})

@@ -40,7 +40,7 @@ func watchSizes(ctx context.Context, m *Manager) {
 			r.size.peak.Store(max(r.size.peak.Load(), sizes[init]))
 			r.size.measured.Store(&now)
 		}
-		delay = min(max(20*time.Since(now), busySizes), 2*time.Second)
+		delay = min(max(8*time.Since(now), busySizes), 3*busySizes)
 	}
 }
 
