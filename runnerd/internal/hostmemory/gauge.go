@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// scanLife is how long Free uses a sum of processes.
-const scanLife = 3 * time.Second
+// Room uses a sum of processes for scanLife, and the kernel's sum of all cgroups for poolLife.
+const scanLife, poolLife = 3 * time.Second, 100 * time.Millisecond
 
 // codeBytes is the page cache that the daemon and the supervisors need, where no reserve covers it.
 const codeBytes = 32 << 20
@@ -52,11 +52,10 @@ type Gauge struct {
 	// groups has the cgroup of each init.
 	groups map[int]cgroup
 
-	mu sync.Mutex
-	// These are from the last scan of the processes.
-	inits   []int
-	used    int64
-	scanned time.Time
+	mu       sync.Mutex
+	inits    []int
+	used     int64
+	measured time.Time
 }
 
 // NewGauge takes the memory of all sandboxes together, and the cgroup that enforces it, or "".
@@ -75,12 +74,12 @@ func (g *Gauge) Room() (total, free int64) {
 }
 
 func (g *Gauge) usedBySandboxes() int64 {
-	if g.pool != "" {
-		return g.pool.used()
-	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if time.Since(g.scanned) > scanLife {
+	switch age := time.Since(g.measured); {
+	case g.pool != "" && age > poolLife:
+		g.used, g.measured = g.pool.used(), time.Now()
+	case age > scanLife:
 		g.scan()
 	}
 	return g.used
@@ -108,7 +107,9 @@ func (g *Gauge) Sizes(inits []int) map[int]int64 {
 			groups[init] = c
 		}
 	}
-	g.groups = groups
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.groups, g.measured = groups, time.Time{} // the total must include this growth
 	return sizes
 }
 
@@ -117,7 +118,7 @@ func (g *Gauge) scan() map[int]int64 {
 	all, self := g.allocation.system.scanAll(), os.Getpid()
 	delete(all, self)
 	sizes := all.sizes(append([]int{self}, g.inits...))
-	g.used, g.scanned = 0, time.Now()
+	g.used, g.measured = 0, time.Now()
 	for _, size := range sizes {
 		g.used += size
 	}

@@ -16,6 +16,8 @@ type capacity struct {
 	gate *occupancy.Gate
 	// asked is the Unix time of the latest request.
 	asked atomic.Int64
+	// kills is the host's latest count, or 0 during recovery.
+	kills atomic.Int64
 }
 
 // room returns the limits and the free memory. It reads files, so it precedes the Manager's lock.

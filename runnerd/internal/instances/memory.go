@@ -61,6 +61,7 @@ func accepting(ctx context.Context, m *Manager) map[*Run]int {
 func watchKills(ctx context.Context, m *Manager) {
 	for pause.For(ctx, tickEvery) {
 		kills := m.cfg.Memory.HostKills()
+		m.capacity.kills.Store(kills)
 		for _, x := range m.where(func(r *instancestate.Record) bool { return r.Run.Accepting && r.Status.Fault == nil }) {
 			if _, r := x.current(); r.killsChecked != kills && r.checkKills(ctx) == nil {
 				r.killsChecked = kills

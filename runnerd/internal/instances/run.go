@@ -37,6 +37,7 @@ type Run struct {
 
 func newRun(x *Instance) *Run {
 	r := &Run{Instance: x, sandbox: x.m.cfg.NewSandbox(x), done: make(chan struct{})}
+	r.killsChecked = x.m.capacity.kills.Load()
 	r.ctx, r.cancel = context.WithCancel(x.m.tasks.ctx)
 	return r
 }

@@ -100,15 +100,21 @@ func (f *forecast) growth(live []Instance) int64 {
 	allIdle := !slices.ContainsFunc(live, func(in Instance) bool { return in.growing() && in.Peak >= small }) && f.typical < small
 	recent := slices.DeleteFunc(slices.Clone(live), func(in Instance) bool { return !in.growing() })
 	slices.SortFunc(recent, func(a, b Instance) int { return cmp.Compare(a.Observed, b.Observed) })
-	var active, idle int64
+	var active, unseen, idle int64
 	for _, in := range recent {
-		if rest := max(f.expect(in)-in.Peak, 0); allIdle && in.Request == 0 && in.Observed >= idleTime {
-			idle += rest
-		} else {
+		switch rest := max(f.expect(in)-in.Peak, 0); {
+		case !allIdle || in.Request > 0:
 			active += rest
+		case in.Observed < idleTime:
+			unseen += rest
+		default:
+			idle += rest
 		}
 	}
-	return active + min(idle, idleKeep)
+	if idle > idleKeep { // the burst has proved idle so far
+		idle, unseen = idleKeep, unseen/4
+	}
+	return active + unseen + idle
 }
 
 // need does not let a generous limit wait for ever: outside a burst, it counts like none.
