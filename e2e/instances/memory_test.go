@@ -85,6 +85,16 @@ func wantCause(t *testing.T, e *skerryv1.Execution, kind, cause string) {
 	}
 }
 
+// wantLostChild runs a script that survives the kill of its child.
+func wantLostChild(m devtest.Machines, o *skerryv1.RunOptions, script string) {
+	m.T.Helper()
+	e := m.Client().Wait(m.T, m.Client().Start(m.T, script, o).Id)
+	wantCause(m.T, e, "exited", ending.HostMemory)
+	if e.State != skerryv1.StateFailed || e.Verdict.GetExitCode() != 0 || e.Stdout.GetText() != "reward=0\n" {
+		m.T.Errorf("want a failure with the script's own result: %v", e)
+	}
+}
+
 func TestI12AKillForTheHostsMemoryIsMarked(t *testing.T) {
 	t.Parallel()
 	text, _ := os.ReadFile("/proc/self/oom_score_adj")
@@ -100,7 +110,7 @@ func TestI12AKillForTheHostsMemoryIsMarked(t *testing.T) {
 	// It has the largest process at each of the following kills.
 	within := m.Start(&skerryv1.InstanceSpec{Memory: "300M"})
 	within.Prints(holdMemory(230), "")
-	wantCause(t, m.Client().Prints(t, &skerryv1.RunOptions{}, hog, "reward=0\n"), "exited", ending.HostMemory)
+	wantLostChild(m, &skerryv1.RunOptions{}, hog)
 	main := startMain(m, &skerryv1.InstanceSpec{Main: &skerryv1.MainProcess{Entrypoint: []string{"sh", "-c", hog}}})
 	main.AwaitState(skerryv1.InstanceStopped, "")
 	if in := main.Get(); !in.OomKilled || in.Fault.GetCause() != ending.HostMemory {
@@ -121,7 +131,7 @@ func TestI12AKillForAJobsMemoryIsMarked(t *testing.T) {
 	m := inJob(t, 768, noCgroups+"instances: {memory_percent: 0}")
 	within, victim := m.Start(&skerryv1.InstanceSpec{Memory: "200M"}), m.Start(nil)
 	within.Prints(holdMemory(100), "")
-	wantCause(t, victim.Prints("dd if=/dev/zero of=/dev/null bs=768M count=1 || echo reward=0", "reward=0\n"), "exited", ending.HostMemory)
+	wantLostChild(m, victim.Options(), "dd if=/dev/zero of=/dev/null bs=768M count=1 || echo reward=0")
 	m.D.Eventually("the instance is marked", func() bool { return victim.Get().Fault.GetCause() == ending.HostMemory })
 	if within.Prints(stillHolds, "dd\n"); within.Get().Fault != nil {
 		t.Errorf("its neighbour: %v", within.Get())
