@@ -1,7 +1,7 @@
 version: "2"
 run:
   timeout: 10m
-  build-tags: [grpcnotrace, long, bench, vm, model, harness, docker, services]
+  build-tags: [grpcnotrace, long, bench, vm, model, harness, docker, services, campaign]
 linters:
   default: none
   enable: [govet, staticcheck, errcheck, ineffassign, unused, errorlint, depguard, forbidigo, revive, misspell, unconvert, bodyclose, nilerr, gocritic]

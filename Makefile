@@ -142,7 +142,7 @@ quick: $(if $(DRY),build-testrun,build-tests bin/tools/golangci-lint) ## Lint an
 		-quick -base '$(BASE)' -commit '$(COMMIT)' $(if $(DRY),-n) -lint deploy/scripts/lint-files.sh ./...
 
 # The suite NAME is the target test-NAME. CI runs CI_SUITES, so make test-long omits them by default.
-LONG_SUITES := fresh sample load newest harness services docker docker-tools slurm slurm-vm stack model vm old-kernel nfs packages
+LONG_SUITES := fresh sample load newest harness services docker docker-tools campaign slurm slurm-vm stack model vm old-kernel nfs packages
 CI_SUITES := tools install hosts
 SUITES := $(LONG_SUITES) $(CI_SUITES) podman
 UNKNOWN_SUITES = $(filter-out $(SUITES),$(SUITE))
@@ -195,6 +195,9 @@ test-podman: test-docker
 test-docker-tools: build-tests #: Run cwltool, a devcontainer, testcontainers and OpenHands (as root; installs them)
 	@deploy/scripts/setup.sh docker-tools
 	@$(RUN_TESTS) -tags harness -run '^TestToolsThatMountDirectories$$' ./e2e/docker
+
+test-campaign: setup build #: Run 2,000 episodes through faults of the cluster (as root; ARGS='-seed N')
+	@SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -tags campaign -count=1 -timeout 90m -v -run '^TestCampaign$$' ./e2e/slurm $(ARGS)
 
 test-slurm: setup build-tests #: Run pilots through Slurm's faults (as root)
 	@$(RUN_TESTS) -tags long ./e2e/slurm

@@ -2,11 +2,9 @@ package instances
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -20,48 +18,9 @@ import (
 
 const noCgroups = "sandbox: {no_cgroups: true}\n"
 
-// jobCgroup makes a memory cgroup without swap below the test's own.
-func jobCgroup(t *testing.T, mibs int) string {
-	own, _ := os.ReadFile("/proc/self/cgroup")
-	size, parent := fmt.Sprint(mibs<<20), ""
-	settings := [][2]string{{"memory.max", size}, {"memory.swap.max", "0"}}
-	if m := regexp.MustCompile(`(?m):memory:(.*)$`).FindSubmatch(own); m != nil {
-		parent, settings = "memory"+string(m[1]), [][2]string{{"memory.limit_in_bytes", size}, {"memory.swappiness", "0"}}
-	} else if m := regexp.MustCompile(`(?m)^0::(.*)$`).FindSubmatch(own); m != nil {
-		parent = string(m[1])
-	}
-	dir, err := os.MkdirTemp(filepath.Join("/sys/fs/cgroup", parent), "job")
-	if err != nil {
-		t.Skip("cannot make a memory cgroup:", err)
-	}
-	t.Cleanup(func() {
-		(&devtest.Dev{T: t}).Eventually("the job's cgroup is empty", func() bool { return removeCgroups(dir) == nil })
-	})
-	for _, s := range settings {
-		if err := os.WriteFile(filepath.Join(dir, s[0]), []byte(s[1]), 0); err != nil {
-			t.Skip("cannot limit a memory cgroup:", err)
-		}
-	}
-	return dir
-}
-
-func removeCgroups(root string) (err error) {
-	var dirs []string
-	_ = filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
-		if err == nil && e.IsDir() {
-			dirs = append(dirs, path)
-		}
-		return nil
-	})
-	for _, dir := range slices.Backward(dirs) {
-		err = os.Remove(dir)
-	}
-	return err
-}
-
 // inJob starts a daemon that has only so much memory, like a pilot.
 func inJob(t *testing.T, mibs int, config string) devtest.Machines {
-	dir := jobCgroup(t, mibs)
+	dir := devtest.JobCgroup(t, mibs)
 	d := devtest.NewUnder(t, []string{"sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, dir},
 		[]string{"--runner-config", devtest.WriteFile(t, filepath.Join(t.TempDir(), "runnerd.yaml"), config)})
 	if now, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", d.Ready.PID)); !strings.Contains(string(now), filepath.Base(dir)) {

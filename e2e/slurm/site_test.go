@@ -22,10 +22,12 @@ import (
 // shell, skerry acts as the admin and ann as an agent.
 type site struct {
 	*cluster
-	api                        client.Config
-	pools                      skerryv1connect.PoolServiceClient
-	scratch, topKeys           string
-	killProvisioner, killStore func()
+	api                                         client.Config
+	pools                                       skerryv1connect.PoolServiceClient
+	scratch, topKeys                            string
+	killProvisioner, killStore, killCoordinator func()
+	// join registers a runner.
+	join string
 }
 
 func newSite(t *testing.T, slurmConf string) *site { return siteOf(newCluster(t, slurmConf)) }
@@ -35,9 +37,9 @@ func siteOf(c *cluster) *site {
 	s.scratch = s.home + "/scratch"
 	t.Cleanup(s.killJobs)
 	_, port, _ := net.SplitHostPort(suitetest.FreeAddress(t))
-	join := s.run("coordinator init --name head --data-dir head --config head.yaml --advertise " + net.JoinHostPort(c.address, port))
-	s.start("coordinator", s.command("exec coordinator --config head.yaml --metrics-listen 127.0.0.1:0"))
-	s.run("echo 'storage_only: true' >store.yaml; " + join + " --name store --data-dir store --config store.yaml")
+	s.join = s.run("coordinator init --name head --data-dir head --config head.yaml --advertise " + net.JoinHostPort(c.address, port))
+	s.startCoordinator()
+	s.run("echo 'storage_only: true' >store.yaml; " + s.join + " --name store --data-dir store --config store.yaml")
 	s.startStore()
 	s.write(s.home+"/bin/ann", "#!/bin/sh\nSKERRY_TOKEN="+s.run("skerry token create --agent ann")+` exec skerry "$@"`)
 	s.write(s.home+"/pilot.yaml", "npu: {drivers: [fake], fake: 2}\nenvironments: {offline: true}\n")
@@ -57,6 +59,10 @@ func siteOf(c *cluster) *site {
 	t.Cleanup(admin.Close)
 	s.pools = skerryv1connect.NewPoolServiceClient(admin.Connection())
 	return s
+}
+
+func (s *site) startCoordinator() {
+	s.killCoordinator = s.start("coordinator", s.command("exec coordinator --config head.yaml --metrics-listen 127.0.0.1:0"))
 }
 
 func (s *site) startStore() {

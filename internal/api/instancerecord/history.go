@@ -41,7 +41,7 @@ func ForHistory(in *skerryv1.Instance) *skerryv1.InstanceRecord {
 // Clip shortens a text for the history.
 func Clip(text string) string { return strings.ToValidUTF8(text[:min(len(text), maxText)], "") }
 
-// keptLabels prefers the run's label, and then the short ones.
+// keptLabels prefers the run's label, and then the short ones. Those of E2B's listener include a sealed token.
 func keptLabels(all map[string]string) map[string]string {
 	rank := func(key string) int {
 		if key == ending.LabelRun {
@@ -51,7 +51,7 @@ func keptLabels(all map[string]string) map[string]string {
 	}
 	kept, left := map[string]string{}, maxLabels
 	for _, key := range slices.SortedFunc(maps.Keys(all), func(a, b string) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a, b)) }) {
-		if size := len(key) + len(all[key]); size <= left {
+		if size := len(key) + len(all[key]); size <= left && !strings.HasPrefix(key, "e2b.") {
 			kept[key] = all[key]
 			left -= size
 		}
