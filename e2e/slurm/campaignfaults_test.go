@@ -38,7 +38,7 @@ func (c *campaign) addRunner(name string) {
 	r := &permanent{name: name, cgroup: devtest.JobCgroup(c.t, runnerMiB), disk: devtest.MountFaultyDisk(c.t, c.home+"/"+name)}
 	c.t.Cleanup(c.killJobs)
 	c.check(os.Chown(c.home+"/"+name, c.uid, c.uid))
-	c.run(fmt.Sprintf("cat images.yaml >%s.yaml; %s --name %[1]s --data-dir %[1]s/data --config %[1]s.yaml", name, c.join))
+	c.run(fmt.Sprintf("cat images.yaml >%s.yaml; runnerd join %s --token $(skerry cluster join-token --runner) --name %[1]s --data-dir %[1]s/data --config %[1]s.yaml", name, c.api.Endpoint))
 	c.startRunner(r)
 	c.runners = append(c.runners, r)
 }

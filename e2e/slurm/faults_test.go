@@ -269,3 +269,20 @@ func TestSlurmFaultPilotsShareANode(t *testing.T) {
 	s.provision()
 	s.empty()
 }
+
+// linuxproc signals a script's child before the script.
+func TestSlurmFaultScancelSpoilsNoScore(t *testing.T) {
+	t.Parallel()
+	s, pilot, _ := busySite(t, "ProctrackType=proctrack/linuxproc", lasting)
+	const script = `'trap : TERM; touch /tmp/up; sleep 1000 || echo reward=0'`
+	commands := s.run(`for n in $(seq 16); do
+		main=$(ann instance start --runner work --timeout 10m -- sh -c ` + script + `)
+		other=$(ann instance start --runner work --timeout 10m); ann sh --instance $other --background ` + script + `
+		for id in $main $other; do ann sh --instance $id 'until [ -e /tmp/up ]; do sleep 0.05; done'; done; done`)
+	s.run("scancel " + pilot.Job.Id)
+	s.ended(pilot.Name, "CANCELLED")
+	for id := range strings.FieldsSeq(commands) {
+		s.wantVerdict(id, "ALLOCATION_ENDED", "CANCELLED")
+	}
+	s.want("ann instance history --faults | grep -c ' pilot_ended  *pilot_ended: '", "32")
+}

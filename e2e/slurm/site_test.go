@@ -26,8 +26,6 @@ type site struct {
 	pools                                       skerryv1connect.PoolServiceClient
 	scratch, topKeys                            string
 	killProvisioner, killStore, killCoordinator func()
-	// join registers a runner.
-	join string
 }
 
 func newSite(t *testing.T, slurmConf string) *site { return siteOf(newCluster(t, slurmConf)) }
@@ -37,9 +35,9 @@ func siteOf(c *cluster) *site {
 	s.scratch = s.home + "/scratch"
 	t.Cleanup(s.killJobs)
 	_, port, _ := net.SplitHostPort(suitetest.FreeAddress(t))
-	s.join = s.run("coordinator init --name head --data-dir head --config head.yaml --advertise " + net.JoinHostPort(c.address, port))
+	join := s.run("coordinator init --name head --data-dir head --config head.yaml --advertise " + net.JoinHostPort(c.address, port))
 	s.startCoordinator()
-	s.run("echo 'storage_only: true' >store.yaml; " + s.join + " --name store --data-dir store --config store.yaml")
+	s.run("echo 'storage_only: true' >store.yaml; " + join + " --name store --data-dir store --config store.yaml")
 	s.startStore()
 	s.write(s.home+"/bin/ann", "#!/bin/sh\nSKERRY_TOKEN="+s.run("skerry token create --agent ann")+` exec skerry "$@"`)
 	s.write(s.home+"/pilot.yaml", "npu: {drivers: [fake], fake: 2}\nenvironments: {offline: true}\n")

@@ -51,7 +51,7 @@ func keptLabels(all map[string]string) map[string]string {
 	}
 	kept, left := map[string]string{}, maxLabels
 	for _, key := range slices.SortedFunc(maps.Keys(all), func(a, b string) int { return cmp.Or(rank(a)-rank(b), cmp.Compare(a, b)) }) {
-		if size := len(key) + len(all[key]); size <= left && !strings.HasPrefix(key, "e2b.") {
+		if size := len(key) + len(all[key]); size <= left && !ofE2B(key) {
 			kept[key] = all[key]
 			left -= size
 		}
@@ -63,7 +63,7 @@ func keptLabels(all map[string]string) map[string]string {
 func UserLabels(all map[string]string) map[string]string {
 	all = maps.Clone(all)
 	maps.DeleteFunc(all, func(key, _ string) bool {
-		return strings.HasPrefix(key, "e2b.") || slices.Contains(ownLabels, key)
+		return ofE2B(key) || slices.Contains(ownLabels, key)
 	})
 	return all
 }
@@ -83,3 +83,5 @@ func StartText(t *skerryv1.StartTimes) string {
 func FaultText(f *skerryv1.InstanceFault) string {
 	return strings.TrimSuffix(f.GetCause()+": "+f.GetDetail(), ": ")
 }
+
+func ofE2B(label string) bool { return label == "e2b" || strings.HasPrefix(label, "e2b.") }

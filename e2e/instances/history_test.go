@@ -1,0 +1,69 @@
+package instances
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/api/ending"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func TestI12TheHistoryNamesWhatTheClusterHit(t *testing.T) {
+	t.Parallel()
+	d := devtest.New(t)
+	ann, root := d.MachinesOf(t, "ann"), d.Ready.Token
+	start := func(name string) (devtest.Machine, string) {
+		x := ann.Start(&skerryv1.InstanceSpec{Labels: map[string]string{ending.LabelName: name, ending.LabelImage: "task:1", ending.LabelRun: "night"}})
+		o := x.Options()
+		o.WaitMs = devtest.Millis(0)
+		command := ann.Client().Start(t, "trap 'echo reward=0; exit 0' TERM; touch /tmp/up; sleep 1000 & wait", o)
+		x.Prints("until [ -e /tmp/up ]; do sleep 0.02; done", "")
+		return x, command.Id
+	}
+	wantEnd := func(command, want string) {
+		t.Helper()
+		if e := ann.Client().Wait(t, command); e.State+" "+e.Verdict.Owner+" "+e.Verdict.Cause != want {
+			t.Errorf("%s with %v, want %s", e.State, e.Verdict, want)
+		}
+	}
+	own, command := start("own")
+	d.Prints(ann.Token, `^ID +NAME +IMAGE +STATE +MEMORY +CPU .*\nin_\w+ +own +task:1 +running +[\d.]+ .iB +\d+% `, "instance", "list")
+	own.Halt()
+	wantEnd(command, "cancelled caller requested")
+	unwanted, command := start("<b>")
+	d.CommandAs(root, "instance", "delete", unwanted.ID)
+	wantEnd(command, "cancelled cluster operator")
+	drained, command := start("drained")
+	d.CommandAs(root, "runner", "drain", "local", "--deadline", "0s")
+	wantEnd(command, "cancelled cluster drain")
+	d.Prints(ann.Token, `start took +queue .*boot (?s:.*)ended by +cluster \(drain\)`, "instance", "history", drained.ID)
+	devtest.WantTexts(t, d.Metrics(), `skerry_runner_instance_stops_total{cause="drain"} 1`,
+		`skerry_coordinator_instances_total{runner="local"} 3`, `skerry_coordinator_instance_faults_total{cause="drain",runner="local"} 1`)
+
+	d.CommandAs(ann.Token, "instance", "delete", own.ID, drained.ID)
+	d.Kill()
+	d.Start()
+	d.Prints(ann.Token, `FAULT\n.* drained +task:1 .* drain: the runner is drained\n.* <b> .* operator: an admin deleted it$`, "instance", "history", "--faults", "--run", "night")
+	d.Prints(d.MachinesOf(t, "bob").Token, `FAULT$`, "instance", "history", drained.ID)
+	d.Visitor(t, root).Want("faults", http.StatusOK, "2 of 3 instances", "&lt;b&gt;", "the runner is drained")
+}
+
+func TestI12ALostRunnerMarksOnlyItsLiveInstances(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "", "one")
+	root := a.Ready.Token
+	start := func(name string) string {
+		return strings.TrimSpace(a.CommandAs(root, "instance", "start", "--timeout", "1m", "--label", ending.LabelName+"="+name))
+	}
+	a.CommandAs(root, "instance", "delete", start("finished"))
+	start("live")
+	a.Crash("one")
+	a.Prints(root, `(?s)"faults": *0.*"unreachableRunners": *\[\s*"one"`, "instance", "history", "--json")
+	a.Eventually("the runner's removal", func() bool {
+		_, err := a.Operate("runner", "remove", "one", "--force")
+		return err == nil
+	})
+	a.Prints(root, `FAULT\n.* live .* runner_lost: its runner is gone$`, "instance", "history", "--faults")
+}
