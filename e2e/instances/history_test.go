@@ -2,7 +2,7 @@ package instances
 
 import (
 	"net/http"
-	"strings"
+	"regexp"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -53,17 +53,28 @@ func TestI12TheHistoryNamesWhatTheClusterHit(t *testing.T) {
 func TestI12ALostRunnerMarksOnlyItsLiveInstances(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one")
-	root := a.Ready.Token
 	start := func(name string) string {
-		return strings.TrimSpace(a.CommandAs(root, "instance", "start", "--timeout", "1m", "--label", ending.LabelName+"="+name))
+		out, err := a.Operate("instance", "start", "--timeout", "5m", "--label", ending.LabelName+"="+name)
+		if err != nil {
+			t.Fatal(out)
+		}
+		return regexp.MustCompile(`in_\w+`).FindString(out)
 	}
-	a.CommandAs(root, "instance", "delete", start("finished"))
+	faults := func() *skerryv1.ListInstanceHistoryResponse {
+		return devtest.OperateJSON[skerryv1.ListInstanceHistoryResponse](a, "instance", "history", "--faults")
+	}
+	if out, err := a.Operate("instance", "delete", start("finished")); err != nil {
+		t.Fatal(out)
+	}
 	start("live")
 	a.Crash("one")
-	a.Prints(root, `(?s)"faults": *0.*"unreachableRunners": *\[\s*"one"`, "instance", "history", "--json")
+	out, _ := a.Operate("instance", "history")
+	devtest.WantTexts(t, out, "2 instances; none was hit", "may be incomplete")
 	a.Eventually("the runner's removal", func() bool {
 		_, err := a.Operate("runner", "remove", "one", "--force")
 		return err == nil
 	})
-	a.Prints(root, `FAULT\n.* live .* runner_lost: its runner is gone$`, "instance", "history", "--faults")
+	if got := faults().Records; len(got) != 1 || got[0].Name != "live" || got[0].Fault.Cause != ending.RunnerLost {
+		t.Error(got)
+	}
 }

@@ -101,7 +101,9 @@ func TestABurstFillsTheMemoryAndNoMore(t *testing.T) {
 		{4 * gib, 900 * mib, gib, 5 * time.Second},
 		{4 * gib, 200 * mib, 2 * gib, 5 * time.Second},
 		{24 * gib, 300 * mib, 0, step},
+		{24 * gib, 300 * mib, 0, 5 * time.Second},
 		{128 * gib, 2 * gib, 0, step},
+		{128 * gib, 2 * gib, 0, 5 * time.Second},
 		{128 * gib, 2 * gib, 4 * gib, 5 * time.Second},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
@@ -118,14 +120,14 @@ func TestABurstFillsTheMemoryAndNoMore(t *testing.T) {
 	}
 }
 
-func TestIdleInstancesStartQuicklyOnALargeHost(t *testing.T) {
+func TestABurstOfIdleInstancesPausesOnce(t *testing.T) {
 	s := newSite(Runner{Max: 1152, Memory: 22 * gib}, 2*mib, 0)
-	for range 5 * time.Second / step {
+	for range settleTime/step + 1 {
 		s.fill(Instance{})
 		s.pass(t, step)
 	}
 	if len(s.Live) < 400 {
-		t.Errorf("%d after five seconds", len(s.Live))
+		t.Errorf("%d after the first have settled", len(s.Live))
 	}
 }
 

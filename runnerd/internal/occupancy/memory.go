@@ -17,9 +17,6 @@ const (
 	// guess is the size of an unknown instance, unless an empty runner would then take fewer than minBurst or more than maxBurst.
 	guess              = 256 << 20
 	minBurst, maxBurst = 4, 64
-	// While all of an agent's instances are idle, at most idleKeep is kept for those that have no limit and are older than idleTime.
-	idleTime = 500 * time.Millisecond
-	idleKeep = 4 << 30
 	// outlierTime is how long a single large instance raises the expectation.
 	outlierTime = time.Minute
 )
@@ -97,24 +94,13 @@ func (f *forecast) expect(in Instance) int64 {
 
 // growth returns what the recent starts have yet to take.
 func (f *forecast) growth(live []Instance) int64 {
-	allIdle := !slices.ContainsFunc(live, func(in Instance) bool { return in.growing() && in.Peak >= small }) && f.typical < small
 	recent := slices.DeleteFunc(slices.Clone(live), func(in Instance) bool { return !in.growing() })
 	slices.SortFunc(recent, func(a, b Instance) int { return cmp.Compare(a.Observed, b.Observed) })
-	var active, unseen, idle int64
+	var rest int64
 	for _, in := range recent {
-		switch rest := max(f.expect(in)-in.Peak, 0); {
-		case !allIdle || in.Request > 0:
-			active += rest
-		case in.Observed < idleTime:
-			unseen += rest
-		default:
-			idle += rest
-		}
+		rest += max(f.expect(in)-in.Peak, 0)
 	}
-	if idle > idleKeep { // the burst has proved idle so far
-		idle, unseen = idleKeep, unseen/4
-	}
-	return active + unseen + idle
+	return rest
 }
 
 // need does not let a generous limit wait for ever: outside a burst, it counts like none.
