@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -91,6 +92,7 @@ type parts struct {
 	locator       *instances.Locator
 	imageReplicas *images.Replicas
 	holdings      instances.Holdings
+	handover      instances.Handover
 }
 
 // wireCluster builds the parts that manage coordinators and callers.
@@ -151,7 +153,7 @@ func (c *Coordinator) wireRunners() {
 	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies,
 		Instances: c.holdings.Mover, Names: c.holdings.Index, Images: c.imageReplicas, Holdings: c.holdings.Last}
 	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,
-		Handover:      instances.Handover{Mover: c.holdings.Mover},
+		Handover:      c.handover,
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.history.collectLast(c.collector), CheckQuota: c.guard.Check, Holdings: c.holdings})
 	c.executions = routing.ExecutionRouter{Router: c.router, Held: c.pools.Executions}
 	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
@@ -176,6 +178,8 @@ func wireImages(c *Coordinator) {
 	c.imageReplicas = &images.Replicas{Store: c.node, Links: c.links, Index: index, Copier: c.locator.Copier, Placer: c.placer, Logger: c.logger,
 		Policy: c.cfg.Replication.Policy, Forget: c.locator.Forget, Behind: c.metrics.imagesBehind.Set}
 	mover := &instances.Mover{Store: c.node, Links: c.links, Router: router, Grants: c.grants, Logger: c.logger}
+	c.handover = instances.Handover{Mover: mover,
+		Volumes: &instances.PilotVolumes{Store: c.node, Links: c.links, File: filepath.Join(c.cfg.DataDir, "pilot-volumes.json"), Logger: c.logger}}
 	c.holdings = instances.Holdings{Store: c.node, Links: c.links, Index: index, Mover: mover, Logger: c.logger}
 }
 
@@ -185,7 +189,7 @@ func wireInstances(c *Coordinator) {
 	lister := instances.Lister{Store: c.node, Links: c.links, Router: router}
 	scheduler := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Router: router, Pools: c.pools.Submitter, Images: c.locator}
 	c.instances = &instances.Service{Router: router, Lister: lister, Images: c.locator,
-		Starter: &instances.Starter{Mover: c.holdings.Mover, Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard}}
+		Starter: &instances.Starter{Handover: c.handover, Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard}}
 }
 
 // wireLeader lists what a leader does.
@@ -200,7 +204,7 @@ func (c *Coordinator) wireLeader() {
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.replicator.RepairDamage, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
 		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.pools.Run, c.gangs.Run,
-		c.imageReplicas.Run, c.holdings.Mover.Sweep, c.history.collector.Run,
+		c.imageReplicas.Run, c.holdings.Mover.Sweep, c.handover.Volumes.Run, c.history.collector.Run,
 	}
 }
 

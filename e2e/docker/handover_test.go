@@ -2,6 +2,8 @@ package docker
 
 import (
 	"fmt"
+	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -41,6 +43,7 @@ done`)
 docker inspect -f '{{.State.Error}}' db; skerry instance list | grep -c store; docker volume ls -q`,
 		"(pilot_ended)", "db log\ndb cut\ndb bind\n", "(pilot_ended)", "app log\napp cut\napp bind\n3\nearly log\n", "(pilot_ended)", "\n3\ndata\nunused\n")
 
+	l.Expect(`fails skerry instance resume $(docker inspect -f '{{.NetworkSettings.SandboxID}}' db)`, "use docker start")
 	next := startJob(l, `docker run --rm -v data:/data own cat /data/db /data/app; echo passed`)
 	s.AwaitDemand("cpu", 0, 1)
 	second := s.Pilot("cpu", "")
@@ -53,8 +56,15 @@ docker start db app; until_ok docker exec db ls /dev/shm/up; docker exec app sh 
 	third := s.Pilot("cpu", "")
 	l.Expect(`docker rm -f app; docker run --name last -v data:/data own cat /data/db`, "app\ndb\ndb\n")
 
-	// I11: a pilot that is killed saves nothing.
+	// I11: a pilot saves nothing while the coordinator is down.
+	s.Eventually("the coordinator has noted the volume", func() bool {
+		noted, _ := os.ReadFile(s.Dir + "/head/pilot-volumes.json")
+		return strings.Contains(string(noted), third)
+	})
+	s.Head.Kill()
 	s.Nodes[third].Kill()
+	s.Head.Start()
+	s.Eventually("the coordinator is back", func() bool { return s.Pool("cpu") != nil })
 	s.EndPilot(third, "NODE_FAIL", true)
 	s.AwaitEnd(third, "NODE_FAIL")
 	l.Expect(`fails docker logs last; fails docker cp last:/data/db .; fails docker run --rm -v data:/data own true`,

@@ -37,7 +37,7 @@ func (s *Service) ForkInstance(ctx context.Context, req *connect.Request[skerryv
 	case req.Msg.GetCount() > maxForks:
 		return nil, problem.Limit("count", "256 forks", "fork several times, or start instances from a snapshot")
 	}
-	if err := (Placement{s.Starter}).restore(ctx, req.Msg.GetInstanceId()); err != nil {
+	if err := (Placement{s.Starter}).restore(ctx, req.Msg.GetInstanceId(), false); err != nil {
 		return nil, err
 	}
 	start, image, err := s.forkTemplate(ctx, req.Msg)

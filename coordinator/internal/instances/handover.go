@@ -28,7 +28,10 @@ const (
 )
 
 // Handover moves the instances and named volumes of a pilot that is ending to storage runners.
-type Handover struct{ Mover *Mover }
+type Handover struct {
+	Mover   *Mover
+	Volumes *PilotVolumes
+}
 
 // Save returns an error if it should be repeated. What cannot be saved stays on the pilot.
 // Logs come first, then named volumes, and then the instances' own files, smallest first.
@@ -79,14 +82,15 @@ func (h Handover) Save(ctx context.Context, pilot string, saveExecution func(ctx
 // MarkLost records the named volumes that were not saved, so that no later start gets an empty one instead.
 func (h Handover) MarkLost(ctx context.Context, pilot string, lost *raftlogv1.Holdings) error {
 	var volumes []pilotVolume
+	complete := !h.Mover.Store.Read().Pilot(pilot).GetGone()
 	for _, held := range lost.GetAgents() {
 		for _, name := range held.GetVolumeNames() {
 			volumes = append(volumes, pilotVolume{held.GetAgent(), name})
 		}
-		if len(held.GetVolumeNames()) < int(held.GetVolumes()) { // those are only examples
-			reported := volumesOf(h.Mover.Links.Census(pilot).Report())
-			volumes = append(volumes, slices.DeleteFunc(reported, func(v pilotVolume) bool { return v.agent != held.GetAgent() })...)
-		}
+		complete = complete && len(held.GetVolumeNames()) == int(held.GetVolumes())
+	}
+	if !complete {
+		volumes = append(volumes, h.Volumes.of(pilot)...)
 	}
 	return saveEach(ctx, h, volumes, func(v pilotVolume, to routing.Target) error {
 		if h.isElsewhere(v, pilot) { // the pilot's last report is out of date

@@ -3,6 +3,7 @@ package instances
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -45,14 +46,17 @@ func (p Placement) summon(ctx context.Context, q *search) error {
 // RestoreInstance implements InstancePlacementServiceHandler.
 func (p Placement) RestoreInstance(ctx context.Context, req *connect.Request[skerryv1.RestoreInstanceRequest]) (*connect.Response[skerryv1.RestoreInstanceResponse], error) {
 	id := req.Msg.GetInstanceId()
-	if err := p.restore(ctx, id); err != nil {
+	if err := p.restore(ctx, id, false); err != nil {
 		return nil, err
 	}
 	at, err := p.Starter.Router.Route(ctx, "instanceId", id)
 	if err != nil {
 		return nil, err
 	}
-	_, err = recordAt(ctx, at, id)
+	i, err := recordAt(ctx, at, id)
+	if view := p.Starter.Store.Read(); i.GetState() == skerryv1.InstanceStopped && view.Pilot(at.Link.Name).GetReason() != "" {
+		err = awaitHandover(view, at, refuseStart(view, at.Link.Name))
+	}
 	return connect.NewResponse(&skerryv1.RestoreInstanceResponse{}), err
 }
 
@@ -60,8 +64,9 @@ func (p Placement) RestoreInstance(ctx context.Context, req *connect.Request[ske
 const restoreWait = time.Second
 
 // restore places an instance that is on a storage runner like a new one. It must precede Route, because
-// a move waits for the calls that have passed there. Route also reports a wrong id.
-func (p Placement) restore(ctx context.Context, id string) error {
+// a move waits for the calls that have passed there. Route also reports a wrong id. resumes says that
+// the instance starts next, so its client cannot fill its copies first.
+func (p Placement) restore(ctx context.Context, id string, resumes bool) error {
 	s, view, caller := p.Starter, p.Starter.Store.Read(), auth.Caller(ctx)
 	storage := view.InstanceRunner(id)
 	if !storage.GetStorageOnly() || !caller.Allows(storage.GetName()) {
@@ -76,6 +81,10 @@ func (p Placement) restore(ctx context.Context, id string) error {
 		return nil
 	} else if err != nil {
 		return err
+	}
+	if resumes && slices.ContainsFunc(i.GetSpec().GetMounts(), (*skerryv1.InstanceMount).GetCopy) {
+		return problem.New(connect.CodeFailedPrecondition, problem.AllocationEnded, "use docker start, which copies them again",
+			"the instance's copies of its client's files have ended with its pilot")
 	}
 	req := &skerryv1.StartInstanceRequest{Spec: proto.CloneOf(i.GetSpec())}
 	if view.Pool(i.GetFromPool()) != nil && !req.Spec.GetWorkspace() && req.Spec.GetEnvironmentId() == "" {
@@ -101,7 +110,7 @@ func (p Placement) moveTo(ctx context.Context, i *skerryv1.Instance, to routing.
 	}
 	end := to.Link.Census.BeginStart(i.GetAgent())
 	defer end(true)
-	return s.Mover.move(ctx, i, to.Link.Name, func(req *skerryv1.ImportInstanceRequest) error {
+	return s.Handover.Mover.move(ctx, i, to.Link.Name, func(req *skerryv1.ImportInstanceRequest) error {
 		req.Handover = true
 		return nil
 	})

@@ -45,7 +45,7 @@ func (s *Service) ListInstances(ctx context.Context, req *connect.Request[skerry
 // ResumeInstance implements InstanceServiceHandler. For drains and quotas, resuming a
 // stopped instance is a start, but a drain allows one for file calls.
 func (s *Service) ResumeInstance(ctx context.Context, req *connect.Request[skerryv1.ResumeInstanceRequest]) (res *connect.Response[skerryv1.ResumeInstanceResponse], err error) {
-	if err := (Placement{s.Starter}).restore(ctx, req.Msg.GetInstanceId()); err != nil {
+	if err := (Placement{s.Starter}).restore(ctx, req.Msg.GetInstanceId(), true); err != nil {
 		return nil, err
 	}
 	to, instance, err := s.get(ctx, req.Msg.GetInstanceId())
@@ -61,7 +61,17 @@ func (s *Service) ResumeInstance(ctx context.Context, req *connect.Request[skerr
 			return known, nil
 		}
 	}
-	return res, err
+	return res, awaitHandover(s.Starter.Store.Read(), to, err)
+}
+
+// awaitHandover replaces the refusal of a pilot that is ending, because another one can soon resume the instance.
+func awaitHandover(view state.Reader, to routing.Target, err error) error {
+	reason := problem.Of(err).GetReason()
+	leaving := reason == problem.AllocationEnded || reason == problem.RunnerDraining && view.Pilot(to.Link.Name).GetReason() != ""
+	if !leaving || !to.Link.HandsOver() || len(view.StorageRunners()) == 0 {
+		return err
+	}
+	return problem.New(connect.CodeUnavailable, problem.WaitingForPilot, "repeat the call later", "the instance waits until its pilot, which is ending, has handed it over").Retry()
 }
 
 func (s *Service) resume(ctx context.Context, to routing.Target, instance *skerryv1.Instance, req *connect.Request[skerryv1.ResumeInstanceRequest]) (res *connect.Response[skerryv1.ResumeInstanceResponse], err error) {
@@ -124,7 +134,7 @@ func (s *Service) get(ctx context.Context, id string) (routing.Target, *skerryv1
 
 // SnapshotInstance implements InstanceServiceHandler.
 func (s *Service) SnapshotInstance(ctx context.Context, req *connect.Request[skerryv1.SnapshotInstanceRequest]) (*connect.Response[skerryv1.SnapshotInstanceResponse], error) {
-	if err := (Placement{s.Starter}).restore(ctx, req.Msg.GetInstanceId()); err != nil {
+	if err := (Placement{s.Starter}).restore(ctx, req.Msg.GetInstanceId(), false); err != nil {
 		return nil, err
 	}
 	to, err := s.Router.Route(ctx, "instanceId", req.Msg.GetInstanceId())

@@ -43,7 +43,7 @@ type Starter struct {
 	Router    routing.InstanceRouter
 	Launcher  *routing.Launcher
 	Scheduler *Scheduler
-	Mover     *Mover
+	Handover  Handover
 	Lister    Lister
 	Quotas    quotas
 
@@ -224,6 +224,7 @@ func (s *Starter) send(ctx context.Context, to routing.Target, req *skerryv1.Sta
 		s.volumes.note(agentKey{auth.Caller(ctx).Subject, name}, to.Link.Name, err)
 	}
 	if err == nil {
+		s.Handover.Volumes.note(to.Link.Name, auth.Caller(ctx).Subject, instancerecord.NamedVolumes(req.GetSpec())...)
 		return res.Msg.GetInstance(), nil
 	}
 	if key != "" && len(key) <= maxKey && inDoubt(err) {

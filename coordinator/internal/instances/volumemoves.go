@@ -97,9 +97,10 @@ func (v *storedVolume) bring(ctx context.Context, s *Starter, to routing.Target)
 			"%s has moved to runner %q, which did not take the instance", volumeKind{}.content(v.name), v.sentTo).Retry()
 	}
 	s.volumes.note(v.agentKey, v.sentTo, nil)
-	if err := s.Mover.copyVolume(ctx, v.name, v.storage, to); err != nil {
+	if err := s.Handover.Mover.copyVolume(ctx, v.name, v.storage, to); err != nil {
 		return err
 	}
+	s.Handover.Volumes.note(v.sentTo, v.agent, v.name)
 	return dropVolume(ctx, s.Router, v.agentKey, v.storage)
 }
 

@@ -35,6 +35,8 @@ func FaultOfStart(err error) *Fault {
 	switch reason := problem.Of(err).GetReason(); {
 	case LacksCapacity(err), reason == problem.RunnerDraining, reason == problem.RunnerCordoned, reason == problem.NoRunner && apiretry.Temporary(err):
 		return &Fault{ending.NoCapacity, "the start was given up: " + err.Error()}
+	case reason == problem.AllocationEnded:
+		return &Fault{ending.PilotEnded, err.Error()}
 	case reason == problem.PilotLost:
 		return &Fault{ending.FilesLost, err.Error()}
 	case IsOutage(err):

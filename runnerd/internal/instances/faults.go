@@ -19,7 +19,7 @@ import (
 // publish passes on what the history shows. A run for file calls does not replace the task's end.
 func (x *Instance) publish(before, r *instancestate.Record) {
 	same := before != nil && before.Status.State == r.Status.State && proto.Equal(before.Status.Fault, r.Status.Fault)
-	if !same && !r.Main.FilesOnly {
+	if !same && !r.Stored() && !r.Main.FilesOnly {
 		x.m.History.Put(instancerecord.ForHistory(r.Status))
 	}
 }

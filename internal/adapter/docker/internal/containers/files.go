@@ -75,7 +75,7 @@ func commit(b *box, w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	case !now.live() && !b.t.copies.InLayer(b.id):
-		if err := (instance{b}).restore(forClient(b.ctx, r)); err != nil {
+		if err := (instance{b}).restore(forClient(b.ctx, r), forFiles); err != nil {
 			return err
 		}
 	case b.t.copies.InLayer(b.id):

@@ -69,7 +69,7 @@ func (i instance) boot(ctx context.Context, why purpose) (*skerryv1.Instance, er
 			return i.settle(ctx, in)
 		}
 	} else if len(i.b.get().Binds) > 0 { // its copies are filled before it resumes
-		if err := i.restore(ctx); err != nil {
+		if err := i.restore(ctx, why); err != nil {
 			return nil, err
 		}
 	}
@@ -170,6 +170,9 @@ func (i instance) create(ctx context.Context, holdMain bool) (bootCall, error) {
 			return instanceio.Attempt(ctx, i.api(), req, waited)
 		})
 		req.FirstUse = req.FirstUse && instanceio.LacksCapacity(err) // no runner has it
+		if p := problem.Of(err); p.GetReason() == problem.RunnerDraining || p.GetReason() == problem.WaitingForPilot {
+			req.Runner = cfg.Runner // placeGroup may have named a pilot that is ending
+		}
 		return in, err
 	}}, i.b.save()
 }

@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -59,16 +60,22 @@ func (i instance) queue(ctx context.Context, line string, call func(waited bool)
 	return err
 }
 
-// restore brings an instance that a pilot has handed over to another pilot.
-func (i instance) restore(ctx context.Context) error {
+// restore brings an instance that a pilot has handed over to another pilot. It also waits for
+// a handover in progress, unless the pilot can still serve the purpose.
+func (i instance) restore(ctx context.Context, why purpose) error {
 	id := i.b.get().Instance
 	res, err := protocol.Call(ctx, i.api().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: id})
-	if err != nil || res.Instance.FromPool == "" {
+	in := res.GetInstance()
+	waits := i.b.get().Uncopied == nil && (why != forFiles || in.GetEndCause() == ending.PilotEnded)
+	if err != nil || in.FromPool == "" && !waits {
 		return err
 	}
 	api := skerryv1connect.NewInstancePlacementServiceClient(i.b.t.cfg.API.Connection())
 	return i.queue(ctx, id, func(bool) error {
 		_, err := api.RestoreInstance(ctx, connect.NewRequest(&skerryv1.RestoreInstanceRequest{InstanceId: id}))
+		if connect.CodeOf(err) == connect.CodeUnimplemented { // an older coordinator hands nothing over
+			return nil
+		}
 		return err
 	})
 }
