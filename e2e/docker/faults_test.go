@@ -151,6 +151,7 @@ func TestDockerClientsAndE2BDropAnAbandonedStart(t *testing.T) {
 	s.AwaitDemand("cpu", 0, 0)
 	l.Shell("skerry instance delete " + occupant + "; touch free")
 	for _, j := range jobs {
+		j.await("no_capacity") // in the summary
 		j.finish()
 	}
 }

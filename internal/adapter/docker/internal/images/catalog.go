@@ -9,9 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/moby/moby/api/types/events"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -46,7 +48,13 @@ func (c *catalog) isHidden(name string) bool {
 func (c *catalog) list(ctx context.Context, req *skerryv1.ListImagesRequest) (*skerryv1.ListImagesResponse, error) {
 	isLookup := req.Image != "" || len(req.IdPrefix) > len(idPrefix)+maxSplits
 	for {
-		res, err := protocol.Call(ctx, c.cluster.API.Images.ListImages, req)
+		res, err := instanceio.Retry(ctx, func(bool) (*skerryv1.ListImagesResponse, error) {
+			res, err := c.cluster.API.Images.ListImages(ctx, connect.NewRequest(req))
+			if err != nil {
+				return nil, err
+			}
+			return res.Msg, c.outages.checkLookup(req.Image, res.Msg)
+		})
 		if err != nil {
 			return nil, err
 		}

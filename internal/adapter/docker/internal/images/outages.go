@@ -2,8 +2,14 @@ package images
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // reconnectTime covers an election or the restart of a runner.
@@ -13,6 +19,8 @@ const reconnectTime = 45 * time.Second
 type outages struct {
 	mu    sync.Mutex
 	since map[string]time.Time
+	// holders has the runners on which each of the agent's own images was last found.
+	holders map[string][]string
 }
 
 // anyNew takes all runners that are unreachable now, and reports whether one of them may be about to reconnect.
@@ -26,4 +34,26 @@ func (o *outages) anyNew(runners []string) (found bool) {
 	}
 	o.since = since
 	return found
+}
+
+// checkLookup returns an error if an image that cannot be pulled is missing because its runners are unreachable.
+func (o *outages) checkLookup(name string, res *skerryv1.ListImagesResponse) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	last := o.holders[name]
+	responded := func(runner string) bool { return !slices.Contains(res.UnreachableRunners, runner) }
+	if len(res.Images) == 0 && len(last) > 0 && !slices.ContainsFunc(last, responded) {
+		return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "wait until it is up, or build or load the image again",
+			"the image %.200q is on runner %q, which is unreachable", name, last[0]).Retry()
+	}
+	if o.holders == nil {
+		o.holders = map[string][]string{}
+	}
+	delete(o.holders, name)
+	for _, m := range res.Images {
+		if name != "" && m.Agent != "" {
+			o.holders[name] = append(o.holders[name], m.Runners...)
+		}
+	}
+	return nil
 }

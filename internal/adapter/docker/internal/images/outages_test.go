@@ -6,6 +6,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"skerry.internal/internal/adapter/instanceio"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func TestARunnerThatStaysDownIsWaitedForOnce(t *testing.T) {
@@ -20,4 +23,17 @@ func TestARunnerThatStaysDownIsWaitedForOnce(t *testing.T) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	})
+}
+
+func TestAnOwnImageOnAnUnreachableRunnerIsNotMissing(t *testing.T) {
+	for _, c := range []struct {
+		agent, down string
+		waits       bool
+	}{{"ann", "a", true}, {"ann", "b", false}, {"", "a", false}} {
+		var o outages
+		o.checkLookup("own", &skerryv1.ListImagesResponse{Images: []*skerryv1.Image{{Agent: c.agent, Runners: []string{"a"}}}})
+		if err := o.checkLookup("own", &skerryv1.ListImagesResponse{UnreachableRunners: []string{c.down}}); instanceio.IsOutage(err) != c.waits {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
 }
