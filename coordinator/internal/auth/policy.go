@@ -97,7 +97,7 @@ func shapesInstance(rule rules.Rule) bool {
 		return false
 	}
 	switch rule.Method.Parent().Name() {
-	case "InstanceService", "InstanceFileService", "InstanceSearchService", "ImageService", "BuildService":
+	case "InstanceService", "InstancePlacementService", "InstanceFileService", "InstanceSearchService", "ImageService", "BuildService":
 		return rule.GetPermission() == skerryv1.PermissionShell
 	}
 	return false
