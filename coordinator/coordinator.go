@@ -194,6 +194,7 @@ func (c *Coordinator) start() {
 	c.work.Go(func() { c.history.replica.Run(c.background) })
 	c.serveAdminSocket(c.background)
 	c.work.Go(func() { c.leadership.FollowLeadership(c.background) })
+	c.work.Go(func() { c.node.GuardVersion(c.background, c.cfg.DataDir) })
 	if !c.node.Lone {
 		c.work.Go(func() { c.members.AnnounceSelf(c.background) })
 		c.work.Go(func() { c.proxy.FollowLeader(c.background) })

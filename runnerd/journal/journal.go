@@ -27,7 +27,10 @@ var ErrFull = errors.New("journal: disk is full")
 // ErrSchema is returned for a file written by a newer version.
 var ErrSchema = errors.New("journal: schema of a newer version")
 
-const schemaVersion = 1
+// schemaVersion stands for the whole data directory, because every release checks it before it touches
+// workspaces, images or instances. Raise it when the last release would damage anything there.
+// Version 2 has the tables of version 1.
+const schemaVersion = 2
 
 const schema = `
 CREATE TABLE IF NOT EXISTS meta (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;

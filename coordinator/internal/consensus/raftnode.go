@@ -83,6 +83,8 @@ type Node struct {
 	changes chan bool
 	// restart begins a new tenure.
 	restart chan struct{}
+	// versionChanged wakes GuardVersion.
+	versionChanged chan struct{}
 	// Removed is closed when this coordinator must stop, for the reason GoneFor.
 	Removed chan struct{}
 	gone    sync.Once
@@ -175,7 +177,8 @@ func (n *Node) start(cfg Config, logger *slog.Logger) error {
 	if cfg.WrapLog != nil {
 		entries = cfg.WrapLog(entries)
 	}
-	n.Raft, err = raft.NewRaft(conf, fsm{n.state, n.Diverged}, watchedLog{n.Disk.Log(entries), n.Stall}, n.Disk.Stable(n.Store), n.snapshots, n.transport)
+	n.versionChanged = make(chan struct{}, 1)
+	n.Raft, err = raft.NewRaft(conf, versionedFSM{fsm{n.state, n.Diverged}, n.versionChanged}, watchedLog{n.Disk.Log(entries), n.Stall}, n.Disk.Stable(n.Store), n.snapshots, n.transport)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
