@@ -192,11 +192,12 @@ func writeExtents(fd int, content *File, x *Entry) (written int64, err error) {
 	return written, nil
 }
 
-// setTimeAt sets the entry's mtime, and its atime likewise, on the file name
-// in the directory fd, or on fd itself when name is "".
+// setTimeAt sets the entry's mtime on the file name
+// in the directory fd, or on fd itself when name is "". An old atime
+// would invite a scratch cleaner.
 func setTimeAt(fd int, name string, x *Entry) error {
 	ts := unix.Timespec{Sec: x.MTime.Unix(), Nsec: int64(x.MTime.Nanosecond())}
-	both := [2]unix.Timespec{ts, ts}
+	both := [2]unix.Timespec{{Nsec: unix.UTIME_NOW}, ts}
 	var path unsafe.Pointer
 	flags := 0
 	if name != "" {

@@ -361,6 +361,9 @@ func (s *Store) Sync(ctx context.Context) error {
 	return s.meta.Update(func(tx *metadb.Tx) error { return s.settle(tx, pos) })
 }
 
+// Failed returns ErrFailed if the store must be reopened, and otherwise nil.
+func (s *Store) Failed() error { return errors.Join(s.writer.Failed(), s.index.Failed()) }
+
 // Stats says how large the store is.
 type Stats struct {
 	UUID      string

@@ -28,6 +28,8 @@ type Images struct {
 	CredentialsFile string `yaml:"credentials_file"`
 	// Settings of registries and mirrors, by HOST or HOST:PORT.
 	Registries map[string]Registry `yaml:"registries"`
+	// How long a pull retries while its registry refuses connections, fails or limits the rate. 0 gives up after a few seconds.
+	RetryFor config.Duration `yaml:"retry_for"`
 	// Maximum size of an image, compressed or unpacked, and of a snapshot's changes. 0 means the default.
 	MaxBytes config.Bytes `yaml:"max_bytes"`
 	// Maximum number of files and directories in one layer. 0 means the default.
@@ -74,7 +76,7 @@ var registryPattern = regexp.MustCompile(`^([a-zA-Z0-9][a-zA-Z0-9.-]*|\[[0-9a-fA
 
 func defaultImages() Images {
 	return Images{Allow: []string{}, Registries: map[string]Registry{}, MaxBytes: 128 << 30, MaxEntries: 5_000_000, CacheBytes: 200 << 30,
-		EvictAfter: config.Duration(7 * 24 * time.Hour), Layer: imagesAuto, Sharing: imagesAuto, IDs: imagesAuto}
+		RetryFor: config.Duration(5 * time.Minute), EvictAfter: config.Duration(7 * 24 * time.Hour), Layer: imagesAuto, Sharing: imagesAuto, IDs: imagesAuto}
 }
 
 func (c Config) validateImages() error {
@@ -86,6 +88,8 @@ func (c Config) validateImages() error {
 		return &config.FieldError{Field: "images.sharing", Problem: "is not auto, metacopy, reflink or none", Remedy: "use the default, auto"}
 	case !slices.Contains([]string{"", imagesAuto, imagesSingle}, i.IDs):
 		return &config.FieldError{Field: "images.ids", Problem: "is neither auto nor single", Remedy: "use the default, auto"}
+	case i.RetryFor < 0:
+		return &config.FieldError{Field: "images.retry_for", Problem: "is negative", Remedy: "use the default, 5m"}
 	case i.EvictAfter < 0:
 		return &config.FieldError{Field: "images.evict_after", Problem: "is negative", Remedy: "use 0 to never evict by age"}
 	case i.CredentialsFile != "" && !filepath.IsAbs(i.CredentialsFile):
@@ -151,7 +155,7 @@ func (c Config) imageSettings() (imagestore.Settings, error) {
 	i, defaults := c.Images, defaultImages()
 	s := imagestore.Settings{CredentialsFile: i.CredentialsFile, Registries: map[string]imagestore.Registry{}, EvictAfter: i.EvictAfter.D(),
 		MaxBytes: int64(min(cmp.Or(i.MaxBytes, defaults.MaxBytes), math.MaxInt64)), MaxEntries: int64(cmp.Or(i.MaxEntries, defaults.MaxEntries)),
-		CacheBytes: int64(min(i.CacheBytes, math.MaxInt64))}
+		RetryFor: i.RetryFor.D(), CacheBytes: int64(min(i.CacheBytes, math.MaxInt64))}
 	for host, r := range i.Registries {
 		s.Registries[host] = imagestore.Registry(r)
 	}

@@ -111,6 +111,7 @@ type Daemon struct {
 	membership   *membership
 	owner        owner.Owner
 	health       *health.Monitor
+	disk         *health.Disk
 	allocation   *allocation.Clock
 	tracer       *tracing.Tracer // nil: tracing is off
 	suspect      atomic.Bool     // see rpc.Config
@@ -207,6 +208,8 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	d.engine.Runtime.Disk, d.disk.Recovering = d.disk, d.imageStore.DropUnsynced
+	d.engine.Runtime.HostFails = d.health.Fails
 	d.engine.SetTracer(d.tracer)
 	d.engine.SetStrictSlots(cfg.Slots > 0 && !cfg.Resources.LendSlots)
 	d.releaseQueue = d.engine.HoldRecovered()
@@ -250,7 +253,9 @@ func (d *Daemon) openState(ctx context.Context) (err error) {
 	}
 	registerStore(d.deps.Metrics, d.store)
 	d.keeper = upkeep.New(d.store, d.journal, dir, d.cfg.Store.upkeep(), d.deps.Logger, d.deps.Metrics)
+	d.disk = newDisk(dir, d.deps)
 	d.diskGuard = diskuse.NewGuard(d.keeper, d.deps.Logger)
+	d.diskGuard.Disk = d.disk
 	d.workspaces, err = workspace.NewManager(filepath.Join(dir, "workspaces"), d.store, d.journal, d.workspaceConfig(), d.deps.Logger, d.deps.Metrics)
 	return err
 }
@@ -339,6 +344,7 @@ func (d *Daemon) recover(ctx context.Context) error {
 	d.instances = instances.New(ofInstances)
 	d.stopServices = services.Start(d.instances, services.Engine{Engine: d.engine, Journal: d.journal}, d.deps.Logger)
 	d.engine.Instances.Instances = d.instances
+	d.engine.Runtime.Mounts = mounts{d.imageStore, d.prefixes, d.instances, d.launcher.Backend() == sandbox.Bubblewrap}
 	resumeInstances, err := d.instances.Recover(ctx, recorded)
 	if err == nil {
 		err = d.engine.Recover(ctx, recorded)

@@ -41,6 +41,7 @@ func (d *Daemon) watchDisk(results *outputs.Store) *diskuse.Service {
 		return d.keeper.Reclaim(ctx, head, keep, d.transfers.ForgetServed)
 	}
 	d.diskTasks.Go(func() { d.diskGuard.Run(ctx, meter.Measure) })
+	d.diskTasks.Go(func() { protectFromCleaners(ctx, d) })
 	d.diskTasks.Go(func() { brake.Run(ctx) })
 	d.diskTasks.Go(func() { d.rankCopies.Run(ctx) })
 	low := func(ctx context.Context) bool { return lowOnSpace(ctx, d.keeper) }

@@ -38,6 +38,9 @@ func (c Config) trial(ctx context.Context, host *sandbox.Host) (int, error) {
 // launchProblem returns why new work cannot start, or "". Agents see the text, so
 // it names no host path.
 func (d *Daemon) launchProblem() string {
+	if why := d.disk.Problem(); why != "" {
+		return why
+	}
 	if d.health.Failing() {
 		return "cannot start sandboxes; the runner's log has the cause"
 	}

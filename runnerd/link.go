@@ -83,9 +83,10 @@ func (d *Daemon) Ready() bool {
 // Run serves the coordinators until ctx ends. Calls that wait are answered then,
 // so that the link can close in order. token is for a runner without a certificate.
 // A pilot also returns at the end of its handover; see SetAllocation.
+// After an error that matches cas.ErrFailed, the disk works again, and a new Daemon can continue.
 func (d *Daemon) Run(ctx context.Context, token func() (string, error)) error {
 	ctx, cancel := context.WithCancel(ctx)
-	ended := make(chan error, 1)
+	ended := make(chan error, 2)
 	confirm := func(ctx context.Context) {
 		if d.deps.ConfirmAllocation != nil {
 			d.deps.ConfirmAllocation(ctx, d)
@@ -95,9 +96,13 @@ func (d *Daemon) Run(ctx context.Context, token func() (string, error)) error {
 		ended <- d.allocation.Run(ctx, confirm, cutOff(d.engine, d.allocation))
 		cancel()
 	}()
+	go func() {
+		ended <- superviseDisk(ctx, d)
+		cancel()
+	}()
 	err := d.serve(ctx, token)
 	cancel()
-	return errors.Join(err, <-ended)
+	return errors.Join(err, <-ended, <-ended)
 }
 
 func (d *Daemon) serve(ctx context.Context, token func() (string, error)) error {
@@ -122,6 +127,7 @@ func (d *Daemon) serve(ctx context.Context, token func() (string, error)) error 
 	defer cancel()
 	kept.Go(func() { keep(ctx) })
 	kept.Go(func() { d.health.Run(ctx) })
+	kept.Go(func() { d.disk.Run(ctx, d.instances.MarkDiskTrouble) })
 	return link.Run(ctx, cfg, d.handler, d.deps.Logger)
 }
 

@@ -11,13 +11,16 @@ import (
 	"os/signal"
 	"runtime"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"skerry.internal/cas"
 	"skerry.internal/cmd/runnerd/internal/pilot"
 	"skerry.internal/config"
 	"skerry.internal/daemon"
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/format/cliflag"
 	"skerry.internal/internal/linux/hostbind"
 	"skerry.internal/proto/link"
@@ -87,7 +90,21 @@ func command() *cobra.Command {
 }
 
 // serve runs the daemon, and beside it a pilot's job, which may be nil. The daemon stops when that fails.
+// A permanent runner starts again if an error of its disk has left the store unusable.
 func serve(ctx context.Context, cfg runnerd.Config, src config.Source, job *pilot.Watcher) error {
+	for {
+		err := serveOnce(ctx, cfg, src, job)
+		if job != nil || !errors.Is(err, cas.ErrFailed) || !pause.For(ctx, time.Second) {
+			return err
+		}
+		slog.WarnContext(ctx, "restarting after a disk error", "err", err)
+		if next := runnerd.DefaultConfig(); config.Load(&next, src) == nil { // it may have been reloaded
+			cfg = next
+		}
+	}
+}
+
+func serveOnce(ctx context.Context, cfg runnerd.Config, src config.Source, job *pilot.Watcher) error {
 	process := daemon.NewProcess("runnerd", version, cfg.Log, os.Stderr)
 	slog.SetDefault(process.Logger)
 	if len(cfg.Coordinators) == 0 {

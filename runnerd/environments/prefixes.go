@@ -14,6 +14,7 @@ import (
 	"skerry.internal/envmgr"
 	"skerry.internal/proto/ids"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/cleaners"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/workspace"
 )
@@ -40,6 +41,9 @@ type Prefixes struct {
 	// prepared has the IDs of the unfinished revisions whose private tree this daemon
 	// made. A power loss may have damaged the others.
 	prepared sync.Map
+	// shown has a *shownTree by revision.
+	shown   sync.Map
+	watcher cleaners.Watcher
 
 	mu    sync.Mutex
 	locks map[string]*sync.Mutex
@@ -85,6 +89,7 @@ func (p *Prefixes) Close() {
 	p.interims.stop()
 	p.background.Wait()
 	p.trash.close()
+	p.watcher.Close()
 }
 
 // lock is held while a revision's directory is made or removed.
@@ -150,6 +155,7 @@ func (p *Prefixes) ShowByID(ctx context.Context, id string) error {
 	unlock := p.lock(id) // waits for a Hide that has not seen this launch
 	var err error
 	if !p.interims.shown(id, true) {
+		p.dropIncomplete(ctx, id)
 		_, err = os.Lstat(p.treePath(id))
 	}
 	unlock()
@@ -175,7 +181,7 @@ func (p *Prefixes) Hide(ctx context.Context, rev envmgr.Revision) error {
 	if env, err := (Records{p.journal}).Environment(ctx, rev.Environment); err == nil && env.Head == rev.ID {
 		return nil // a rollback came after the caller's check
 	}
-	return errors.Join(p.dropInterim(rev.ID), p.trash.take(p.treePath(rev.ID)), p.builds.drop(rev.ID))
+	return errors.Join(p.dropInterim(rev.ID), p.dropTree(rev.ID), p.builds.drop(rev.ID))
 }
 
 // Remove implements envmgr.Prefixes.
@@ -187,7 +193,7 @@ func (p *Prefixes) Remove(ctx context.Context, id string) error {
 	if p.engine.Uses(id) {
 		return nil
 	}
-	if err := errors.Join(p.dropInterim(id), p.trash.take(p.treePath(id)), p.builds.drop(id), p.workspaces.Remove(ctx, id), letGo(ctx, p.store, id)); err != nil {
+	if err := errors.Join(p.dropInterim(id), p.dropTree(id), p.builds.drop(id), p.workspaces.Remove(ctx, id), letGo(ctx, p.store, id)); err != nil {
 		return err
 	}
 	p.mu.Lock()

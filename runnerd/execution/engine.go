@@ -169,6 +169,9 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if first, err := e.Queries.known(ctx, record, hash); err != nil || first != "" {
 		return first, err
 	}
+	if err := e.Runtime.Disk.Refusal(); err != nil {
+		return "", err
+	}
 	if err := e.Runtime.AdmitWrites(ctx, w, record.Agent); err != nil && (!l.Cleanup || w != nil && w.Writable() != nil) {
 		return "", err
 	}

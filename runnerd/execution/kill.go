@@ -3,6 +3,7 @@ package execution
 import (
 	"time"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/sandbox/supervisor"
@@ -11,7 +12,7 @@ import (
 // KillWorkspace cancels the executions of a workspace, and gives them no grace time.
 func (e *Engine) KillWorkspace(workspace, reason string) {
 	all := e.live.Where(func(x *live.Execution) bool { return x.WorkspaceID() == workspace })
-	live.StopEach(e.ctx, all, supervised.Stop{Reason: reason, Kill: true})
+	live.StopEach(e.ctx, all, supervised.Stop{Cause: ending.HostDisk, Reason: reason, Kill: true})
 }
 
 // LimitGrace kills the cancelled executions that still run after a time, which is at least the

@@ -3,8 +3,12 @@ package execution
 import (
 	"cmp"
 	"context"
+	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/retry"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
@@ -15,7 +19,8 @@ import (
 // What the execution left in its workspace is already committed (I1).
 func (e *Engine) finish(x *live.Execution, end finished, committed workspace.Committed) {
 	record := e.finalRecord(x, end, committed)
-	if !e.record(record) {
+	release := sync.OnceFunc(func() { close(x.Done) })
+	if !e.record(x, record, release) {
 		return
 	}
 	e.metrics.ended(record) // a waiter may read them immediately
@@ -26,7 +31,7 @@ func (e *Engine) finish(x *live.Execution, end finished, committed workspace.Com
 	}
 	x.Plan.Starter.Recorded(e.ctx)
 	x.Plan.Gate.Close()
-	close(x.Done)
+	release()
 	e.trace(x, record, end.launching)
 	e.forgetInputs(x)
 	e.step("forgotten")
@@ -40,28 +45,46 @@ func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspac
 	if e.markCutOff(x, result.Verdict) {
 		result.State = skerryv1.StateCancelled
 	}
+	end.fault.Mark(result.Verdict)
 	x.Plan.Group.Conclude(result)
 	e.Instances.attribute(e.ctx, x, result)
 	result.Verdict.Hint = x.Plan.Hint(e.ctx, live.Ending{Verdict: result.Verdict, Cause: end.Cause, Stdout: stdout.GetText(), Stderr: stderr.GetText()})
-	x.Update(func(r *skerryv1.Execution) {
-		r.State, r.Verdict, r.Ranks = result.State, result.Verdict, result.Ranks
-		r.Stdout, r.Stderr = stdout, stderr
-		r.Snapshot, r.Changes = committed.Snapshot, committed.Changes
-		r.Usage = live.Usage(end.Exit)
-		r.InputAccepted, r.Pid = end.InputBytes, cmp.Or(r.Pid, end.PID)
-		r.Problem = ""
-		live.SetTimes(r.Times, end.Exit, e.cfg.Now())
-	})
-	return x.Record()
+	r := x.Record()
+	r.State, r.Verdict, r.Ranks = result.State, result.Verdict, result.Ranks
+	r.Stdout, r.Stderr = stdout, stderr
+	r.Snapshot, r.Changes = committed.Snapshot, committed.Changes
+	r.Usage = live.Usage(end.Exit)
+	r.InputAccepted, r.Pid = end.InputBytes, cmp.Or(r.Pid, end.PID)
+	r.Problem = ""
+	live.SetTimes(r.Times, end.Exit, e.cfg.Now())
+	return r
 }
 
-// record retries: an execution must not be terminal before that is durable.
-func (e *Engine) record(r *skerryv1.Execution) bool {
+// publish gives readers the fields that finalRecord has set.
+func publish(x *live.Execution, final *skerryv1.Execution) {
+	x.Update(func(r *skerryv1.Execution) {
+		r.State, r.Verdict, r.Ranks = final.State, proto.CloneOf(final.Verdict), final.Ranks
+		r.Stdout, r.Stderr, r.Snapshot, r.Changes = final.Stdout, final.Stderr, final.Snapshot, final.Changes
+		r.Usage, r.InputAccepted, r.Pid, r.Problem, r.Times = final.Usage, final.InputAccepted, final.Pid, final.Problem, final.Times
+	})
+}
+
+// record retries: an execution must not be terminal before that is durable. The write also tests the disk.
+// If that has failed, the result is void, and waiters are released to learn so.
+func (e *Engine) record(x *live.Execution, r *skerryv1.Execution, release func()) bool {
 	delays := retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
 	for failures := 1; ; failures++ {
 		err := e.journal.Finish(context.WithoutCancel(e.ctx), r)
+		void := err != nil && e.Runtime.Disk.Check(e.ctx) != nil
+		if void {
+			live.Fault{Cause: ending.HostDisk, Detail: e.Runtime.Disk.TroubleSince(time.Time{})}.Mark(r.Verdict)
+		}
+		publish(x, r)
 		if err == nil {
 			return true
+		}
+		if void {
+			release()
 		}
 		e.log.Error("end of execution not recorded", "execution", r.Id, "err", err)
 		select {

@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"cmp"
 	"time"
 
 	"skerry.internal/runnerd/internal/live"
@@ -13,6 +14,9 @@ import (
 func (e *Engine) run(x *live.Execution) {
 	gate := x.Plan.Gate
 	defer gate.Close()
+	if mounts := e.Runtime.Mounts; mounts != nil {
+		mounts.Keep(x)
+	}
 	gate.Enter()
 	if !gate.Wait(e.ctx) {
 		e.skip(x)
@@ -35,6 +39,8 @@ func (e *Engine) run(x *live.Execution) {
 // finished is how a command ended. The other fields are zero unless this daemon launched it.
 type finished struct {
 	supervisor.Exit
+	// fault is zero unless the host has spoiled the result.
+	fault live.Fault
 	// launching is when its launch began.
 	launching time.Time
 }
@@ -69,6 +75,9 @@ func (e *Engine) supervise(x *live.Execution) (end finished, ok bool) {
 	}
 	if end.Kind == supervisor.KindStartFailed {
 		end.Exit = x.Plan.Starter.StartFailed(end.Exit)
+	}
+	if ok {
+		end.fault = e.Runtime.FaultOf(x, end.Exit, err, cmp.Or(end.launching, end.Started))
 	}
 	return end, ok
 }

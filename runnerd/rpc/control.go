@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/internal/api/options"
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -59,6 +60,7 @@ func (s control) WatchWorkspaces(ctx context.Context, _ *connect.Request[skerryv
 	defer telling.Wait()
 	defer cancel()
 	telling.Go(func() { told.run(ctx) })
+	telling.Go(func() { told.reportDisk(ctx) })
 	return s.workspaces.Watch(ctx, func(changed []*workspace.Workspace) error {
 		out := &skerryv1.WatchWorkspacesResponse{}
 		for _, w := range changed {
@@ -80,9 +82,12 @@ type loadTeller struct {
 
 	mu              sync.Mutex
 	running, queued uint32
+	room            hostRoom
+
+	// sending guards the stream and inventory, and is never held during disk I/O. A change of the load needs both locks.
+	sending sync.Mutex
 	// inventory as it was told last: a message with nothing else; nil: not yet.
 	inventory *skerryv1.WatchWorkspacesResponse
-	room      hostRoom
 }
 
 // send sends out, unless it would tell nothing new.
@@ -93,6 +98,8 @@ func (t *loadTeller) send(out *skerryv1.WatchWorkspacesResponse, always bool) er
 	out.Running, out.Queued = uint32(running), uint32(queued)
 	now := t.runner.get()
 	now.Room = t.room.get(t.runner.data)
+	t.sending.Lock()
+	defer t.sending.Unlock()
 	news := !proto.Equal(now, t.inventory)
 	if !always && !news && out.GetRunning() == t.running && out.GetQueued() == t.queued {
 		return nil
@@ -103,6 +110,20 @@ func (t *loadTeller) send(out *skerryv1.WatchWorkspacesResponse, always bool) er
 	}
 	t.running, t.queued = out.GetRunning(), out.GetQueued()
 	return t.stream.Send(out)
+}
+
+// reportDisk repeats the last inventory with the disk's problem, because a hung disk can block a new one.
+func (t *loadTeller) reportDisk(ctx context.Context) {
+	for pause.For(ctx, loadEvery) {
+		t.sending.Lock()
+		if why := t.runner.engine.Runtime.Disk.Problem(); why != "" && t.inventory != nil && t.inventory.LaunchProblem != why {
+			t.inventory.LaunchProblem = why
+			out := proto.CloneOf(t.inventory)
+			out.Running, out.Queued = t.running, t.queued
+			_ = t.stream.Send(out) // the watch itself finds that the stream has ended
+		}
+		t.sending.Unlock()
+	}
 }
 
 func (t *loadTeller) run(ctx context.Context) {

@@ -104,7 +104,7 @@ func (s imageCalls) ListStoredImages(_ context.Context, req *connect.Request[ske
 		s.here(image.GetImage())
 	}
 	return answer(&skerryv1.ListStoredImagesResponse{Images: stored, Truncated: truncated, Allowed: s.images.Allows(req.Msg.GetImage()),
-		Architecture: runtime.GOARCH, Peer: s.transfers.Address()}, err)
+		Architecture: runtime.GOARCH, Peer: s.transfers.Address(), PullWaitingFor: s.images.WaitingFor(req.Msg.GetImage())}, err)
 }
 
 // CopyImage implements ImageControlService.

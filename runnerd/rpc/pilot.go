@@ -13,11 +13,15 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/allocation"
+	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/journal"
 )
 
 // pollPage is small, because the coordinator copies a page before it polls again.
 const pollPage = 32
+
+// diskFailed is the reason of a pilot that leaves because of its disk.
+const diskFailed = "DISK_FAILED"
 
 // pilot is PilotControlService.
 type pilot struct {
@@ -25,6 +29,7 @@ type pilot struct {
 	records    *execution.HeldRecords
 	stopped    <-chan struct{}
 	journal    *journal.Journal
+	disk       *health.Disk
 	// polled: a coordinator has addressed this runner as a pilot.
 	polled *atomic.Bool
 	log    *slog.Logger
@@ -36,8 +41,15 @@ func (s pilot) PollPilot(ctx context.Context, req *connect.Request[skerryv1.Poll
 	s.allocation.Set(time.Time{}, req.Msg.GetLeave().GetReason(), req.Msg.GetLeave().GetMessage())
 	limit := time.After(min(time.Duration(req.Msg.GetWaitMs())*time.Millisecond, MaxWait))
 	for {
+		broken := s.disk.Problem()
+		if broken != "" {
+			s.allocation.Set(time.Time{}, diskFailed, broken)
+		}
 		more := s.journal.Ended()
 		allocation, changed := s.allocation.Status()
+		if broken != "" && req.Msg.GetKnown().GetLeaving() == nil { // the journal may be unreadable
+			return answer(&skerryv1.PollPilotResponse{Allocation: allocation, Cursor: req.Msg.GetAfter()}, nil)
+		}
 		ends, err := s.journal.EndsAfter(ctx, req.Msg.GetAfter(), pollPage)
 		out := &skerryv1.PollPilotResponse{Allocation: allocation, Cursor: req.Msg.GetAfter()}
 		for _, end := range ends {
@@ -52,6 +64,7 @@ func (s pilot) PollPilot(ctx context.Context, req *connect.Request[skerryv1.Poll
 		select {
 		case <-more:
 		case <-changed:
+		case <-time.After(loadEvery): // for the disk
 		case <-limit:
 			return answer(out, nil)
 		case <-s.stopped:

@@ -30,6 +30,7 @@ import (
 	"skerry.internal/runnerd/internal/damage"
 	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/internal/erase"
+	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/move"
@@ -149,7 +150,7 @@ func New(cfg Config, engine *execution.Engine, workspaces *workspace.Manager, st
 func (s *Services) Handler() http.Handler {
 	mux := http.NewServeMux()
 	options := append([]connect.HandlerOption{
-		connect.WithInterceptors(errorMapper{s.log}),
+		connect.WithInterceptors(errorMapper{s.log, s.engine.Runtime.Disk}),
 		connect.WithRecover(s.recovered),
 	}, wire.HandlerOptions(s.cfg.MaxRequestBytes)...)
 	c, submit, kept := &s.cfg, s.submitter(), keeper.New(s.store, s.workspaces)
@@ -179,7 +180,7 @@ func (s *Services) Handler() http.Handler {
 		mux.Handle(skerryv1connect.NewRepairControlServiceHandler(damage.Service{Monitor: c.Damage, Transfers: c.Transfers}, options...))
 	}
 	if c.Allocation != nil {
-		mux.Handle(skerryv1connect.NewPilotControlServiceHandler(pilot{c.Allocation, s.engine.Held, s.engine.Done(), c.Journal, &s.polled, s.log}, options...))
+		mux.Handle(skerryv1connect.NewPilotControlServiceHandler(pilot{c.Allocation, s.engine.Held, s.engine.Done(), c.Journal, s.engine.Runtime.Disk, &s.polled, s.log}, options...))
 	}
 	if c.StorageOnly {
 		mux.Handle(skerryv1connect.NewHoldControlServiceHandler(held{c.Name, submit, s.engine.Queries, s.engine.Held, c.Journal}, options...))
@@ -297,15 +298,21 @@ func routedTo(ctx context.Context, h http.Header, open func(ctx context.Context,
 
 // errorMapper turns domain errors into wire errors, and logs those that are
 // nobody's mistake.
-type errorMapper struct{ log *slog.Logger }
+type errorMapper struct {
+	log  *slog.Logger
+	disk *health.Disk
+}
 
-func (m errorMapper) mapped(err error, procedure string) error {
+func (m errorMapper) mapped(ctx context.Context, err error, procedure string) error {
 	if err == nil {
 		return nil
 	}
 	out := problem.Connect(damaged(noRoom(environmentProblem(err))))
 	if code := connect.CodeOf(out); code == connect.CodeInternal || code == connect.CodeUnknown || code == connect.CodeDataLoss {
 		m.log.Error("call failed", "procedure", procedure, "err", err)
+		if refusal := m.disk.Check(ctx); refusal != nil {
+			return problem.Connect(refusal)
+		}
 	}
 	return out
 }
@@ -337,7 +344,7 @@ func noRoom(err error) error {
 func (m errorMapper) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 	return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
 		res, err := next(ctx, req)
-		return res, m.mapped(err, req.Spec().Procedure)
+		return res, m.mapped(ctx, err, req.Spec().Procedure)
 	}
 }
 
@@ -349,6 +356,6 @@ func (m errorMapper) WrapStreamingClient(next connect.StreamingClientFunc) conne
 // WrapStreamingHandler implements connect.Interceptor.
 func (m errorMapper) WrapStreamingHandler(next connect.StreamingHandlerFunc) connect.StreamingHandlerFunc {
 	return func(ctx context.Context, conn connect.StreamingHandlerConn) error {
-		return m.mapped(next(ctx, conn), conn.Spec().Procedure)
+		return m.mapped(ctx, next(ctx, conn), conn.Spec().Procedure)
 	}
 }

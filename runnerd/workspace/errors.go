@@ -116,7 +116,7 @@ func CommitCause(err error) string {
 	case errors.Is(err, cas.ErrCorrupt):
 		return "the runner's store has a damaged object"
 	case errors.Is(err, cas.ErrFailed):
-		return "the runner's store could not reach the disk; the runner must be restarted"
+		return "the runner's store could not reach the disk; the runner restarts when the disk works"
 	case errors.Is(err, fs.ErrPermission):
 		return "the runner may not read the workspace's directory"
 	}

@@ -2,6 +2,7 @@ package packfile
 
 import (
 	"fmt"
+	"os"
 
 	"golang.org/x/sys/unix"
 
@@ -101,7 +102,16 @@ func (w *Writer) finishSync() error {
 	return nil
 }
 
+// Failed returns the error of an fsync after which nothing can be written.
+func (w *Writer) Failed() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.failed
+}
+
 func (w *Writer) fail(err error) error {
+	// The kernel now takes the unwritten pages for clean. Recovery must read what the disk has.
+	_ = unix.Fadvise(int(w.f.Fd()), w.durable&^int64(os.Getpagesize()-1), 0, unix.FADV_DONTNEED)
 	w.failed = fmt.Errorf("fsync %s: %w: %w", Name(w.Seq), err, object.ErrFailed)
 	return w.failed
 }

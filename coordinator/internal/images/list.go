@@ -38,6 +38,10 @@ func (s Service) ListImages(ctx context.Context, req *connect.Request[skerryv1.L
 	if err != nil {
 		return nil, err
 	}
+	var waiting string
+	for _, l := range listings {
+		waiting = cmp.Or(waiting, l.GetPullWaitingFor())
+	}
 	if m.GetImage() != "" && !m.GetEverybody() {
 		holders := locationOf(m.GetImage(), listings).Holders
 		listings = slices.DeleteFunc(listings, func(l listing) bool { return !in(holders)(l.runner) })
@@ -46,7 +50,7 @@ func (s Service) ListImages(ctx context.Context, req *connect.Request[skerryv1.L
 		return m.GetRunner() == "" && s.Finder.Index.hasMoved(image, name, caller.Allows)
 	})
 	images = slices.DeleteFunc(images, func(image *skerryv1.Image) bool { return !strings.HasPrefix(image.GetId(), m.GetIdPrefix()) })
-	out := &skerryv1.ListImagesResponse{Images: images[:min(len(images), int(ask.GetLimit()))], UnreachableRunners: missing,
+	out := &skerryv1.ListImagesResponse{Images: images[:min(len(images), int(ask.GetLimit()))], UnreachableRunners: missing, PullWaitingFor: waiting,
 		Truncated: len(images) > int(ask.GetLimit()) || slices.ContainsFunc(listings, listing.GetTruncated)}
 	for _, image := range out.Images {
 		if image.GetAgent() != "" && image.GetAgent() != caller.Subject {

@@ -42,7 +42,7 @@ func (s Service) pullTarget(ctx context.Context, m *skerryv1.PullImageRequest, a
 	pulls := func(name string) bool { return s.Finder.Index.mayPull(at, name) }
 	permanent := func(name string) bool { return view.Pilot(name) == nil }
 	done := func(name string) bool { return m.GetIfMissing() && permanent(name) && in(at.Holders)(name) }
-	tests := []func(string) bool{done, pulls, permanent, in(at.Holders), s.usable}
+	tests := []func(string) bool{done, pulls, s.healthy, permanent, in(at.Holders), s.usable}
 	switch {
 	case m.GetPool() == "":
 		return s.choose(ctx, m.GetRunner(), tests...)

@@ -66,6 +66,12 @@ func (s Service) usable(runner string) bool {
 	return s.Store.Read().Runner(runner).GetStorageOnly() || s.Finder.Links.Census(runner).Report().GetSummary().GetProblem() == ""
 }
 
+// healthy is false for a runner that reports a failed or full disk.
+func (s Service) healthy(runner string) bool {
+	l := s.Finder.Links.Get(runner)
+	return l != nil && l.Inventory().LaunchProblem == ""
+}
+
 func in(runners map[string]string) func(string) bool {
 	return func(name string) bool {
 		_, ok := runners[name]
@@ -83,7 +89,7 @@ func (s Service) UploadImage(ctx context.Context, stream *connect.ClientStream[s
 	if !stream.Receive() && stream.Err() != nil {
 		return nil, stream.Err()
 	}
-	to, err := s.choose(ctx, stream.Msg().GetRunner(), s.usable)
+	to, err := s.choose(ctx, stream.Msg().GetRunner(), s.healthy, s.usable)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +103,7 @@ func (s Service) UploadImage(ctx context.Context, stream *connect.ClientStream[s
 
 // TagImage implements ImageServiceHandler.
 func (s Service) TagImage(ctx context.Context, req *connect.Request[skerryv1.TagImageRequest]) (*connect.Response[skerryv1.TagImageResponse], error) {
-	to, err := s.choose(ctx, "", in(s.locate(ctx, auth.Caller(ctx).Subject, req.Msg.GetImage()).Holders))
+	to, err := s.choose(ctx, "", in(s.locate(ctx, auth.Caller(ctx).Subject, req.Msg.GetImage()).Holders), s.healthy)
 	if err != nil {
 		return nil, err
 	}

@@ -39,6 +39,8 @@ type host struct {
 type need struct {
 	fit.Work
 	image Location
+	// failed has the runners on which this start has failed. They come last.
+	failed []string
 }
 
 // decision names each runner once.
@@ -69,7 +71,9 @@ func place(hosts []host, n need) (d decision) {
 	}
 	markCrowded(d.able)
 	markOld(d.able)
-	slices.SortFunc(d.able, n.prefer)
+	slices.SortFunc(d.able, func(a, b host) int {
+		return cmp.Or(trueFirst(!slices.Contains(n.failed, a.Name), !slices.Contains(n.failed, b.Name)), n.prefer(a, b))
+	})
 	slices.SortFunc(d.unable, func(a, b host) int { return cmp.Or(trueFirst(a.Instances != nil, b.Instances != nil), n.prefer(a, b)) })
 	slices.SortFunc(d.rejected, func(a, b fit.Rejection) int { return cmp.Compare(a.Runner, b.Runner) })
 	return d

@@ -197,7 +197,7 @@ func declined(err error) bool {
 	switch problem.Of(err).GetReason() {
 	case problem.RunnerDraining, problem.RunnerUnreachable, problem.Unsupported, problem.TierUnavailable:
 		return true
-	case problem.QuotaExceeded:
+	case problem.QuotaExceeded, problem.StoreFailed:
 		return connect.IsWireError(err)
 	}
 	return connect.CodeOf(err) == connect.CodeResourceExhausted

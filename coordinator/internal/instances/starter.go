@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -77,14 +78,15 @@ func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest)
 	if err != nil {
 		return nil, err
 	}
+	var known *skerryv1.Instance
 	if key := req.GetIdempotencyKey(); key != "" {
 		unlock, err := s.keys.Lock(ctx, auth.Caller(ctx).Subject+" "+key)
 		if err != nil {
 			return nil, err
 		}
 		defer unlock()
-		if instance, err := s.repeat(ctx, req, q); instance != nil || err != nil {
-			return instance, err
+		if known, err = s.repeat(ctx, req, q); err != nil || known != nil && !ending.Replaceable(known) {
+			return known, err
 		}
 	}
 	if why := routing.WhyOnlyKnown(ctx); why != "" {
@@ -93,7 +95,7 @@ func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest)
 	if err := s.admitDevices(ctx, req.GetSpec()); err != nil {
 		return nil, err
 	}
-	return s.startWithAffinity(ctx, req, q)
+	return s.startReplacing(ctx, req, q, known)
 }
 
 // admitDevices applies the rules for a command with devices to a main process that has some.

@@ -158,6 +158,20 @@ groups:
           summary: Runner {{ $labels.instance }} refuses work for want of room
           description: Calls that write get LIMIT_EXCEEDED until there is more room than store.min_free and its like say.
           runbook: docs/monitoring.md#skerrystorerefuses
+      - alert: SkerryRunnerDiskFailed
+        expr: max_over_time(skerry_runner_disk_failed[5m]) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of runner {{ $labels.instance }} has failed
+          description: It returns errors, hangs or is read-only. The runner takes no new work meanwhile, and skerry runner list shows the cause.
+          runbook: docs/monitoring.md#skerryrunnerdiskfailed
+      - alert: SkerryImageFilesDeleted
+        expr: increase(skerry_runner_image_damaged_trees_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Unpacked images on runner {{ $labels.instance }} have lost files
+          description: A scratch cleaner probably deletes files in data_dir. Images are unpacked again, but running instances and workspaces lose files.
+          runbook: docs/monitoring.md#skerryimagefilesdeleted
       - alert: SkerryStoreDamaged
         expr: increase(skerry_runner_store_damaged_records_total[1h]) > 0 or increase(skerry_runner_cache_mismatches_total[1h]) > 0
         labels: {severity: critical}

@@ -472,6 +472,32 @@ tests:
           - {labels: '{alertname="SkerryDamageNotRepaired"}', value: 1}
           - {labels: '{alertname="SkerryRestoreBlocked"}', value: 1}
 
+  - name: a runner's disk fails and is repaired
+    interval: 1m
+    input_series:
+      - {series: 'skerry_runner_disk_failed{cluster="m", instance="r1", job="skerry-runnerd"}', values: '0 0 1 0x20'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="SkerryRunnerDiskFailed"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+
+  - name: a cleaner deletes unpacked files
+    interval: 1m
+    input_series:
+      - {series: 'skerry_runner_image_damaged_trees_total{cluster="m", instance="r1", job="skerry-runnerd"}', values: '0 0 3x90'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="SkerryImageFilesDeleted"}', value: 1}
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: []
+
   - name: replication that lags but succeeds
     interval: 1m
     input_series:

@@ -98,6 +98,7 @@ func (b *Builder) base(ctx context.Context, name string) (*skerryv1.Image, error
 		return nil, err
 	}
 	b.Report("pulling " + name)
+	defer instanceio.WatchPull(ctx, b.images(), name, b.Report)()
 	res, err := b.images().PullImage(ctx, connect.NewRequest(&skerryv1.PullImageRequest{Reference: name, Runner: runner}))
 	if err != nil {
 		return nil, err

@@ -1,10 +1,17 @@
 package instanceio
 
 import (
+	"context"
 	"slices"
 	"strings"
+	"sync"
+	"time"
 
+	"connectrpc.com/connect"
+
+	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // CachePrefix begins the names under which builds cache their steps.
@@ -17,4 +24,36 @@ func WithoutCache(images []*skerryv1.Image) []*skerryv1.Image {
 		m.Names = slices.DeleteFunc(m.Names, func(name string) bool { return strings.HasPrefix(name, CachePrefix) })
 		return named && len(m.Names) == 0
 	})
+}
+
+// pullPoll is how often WatchPull asks, which costs a call to every runner.
+const pullPoll = 4 * time.Second
+
+// PullWait returns why a pull of an image waits for its registry, or "".
+func PullWait(ctx context.Context, api skerryv1connect.ImageServiceClient, image string) string {
+	ctx, cancel := context.WithTimeout(ctx, pullPoll)
+	defer cancel()
+	res, err := api.ListImages(ctx, connect.NewRequest(&skerryv1.ListImagesRequest{Image: image, Limit: 1}))
+	if err != nil {
+		return ""
+	}
+	return res.Msg.GetPullWaitingFor()
+}
+
+// WatchPull reports each new PullWait from another goroutine, until stop returns.
+func WatchPull(ctx context.Context, api skerryv1connect.ImageServiceClient, image string, report func(string)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() {
+		for last := ""; image != "" && pause.For(ctx, pullPoll); {
+			if why := PullWait(ctx, api, image); why != "" && why != last {
+				last = why
+				report(why)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		watching.Wait()
+	}
 }

@@ -21,6 +21,8 @@ const (
 	ChdirFailed Cause = "chdir_failed"
 	// NoSupervisor is a command whose supervisor did not start.
 	NoSupervisor Cause = "no_supervisor"
+	// RootNotMounted is an instance whose writable root the host could not mount.
+	RootNotMounted Cause = "root_not_mounted"
 	// HostRestarted is a command that was lost in a reboot.
 	HostRestarted Cause = "host_restarted"
 	// InstanceStopped is a command that the end of its instance cut off.

@@ -151,8 +151,9 @@ func (o owners) file(dir int, name string, a attributes, fill func(fd int) error
 
 func setTime(name string, t unix.Timespec) error { return setTimeAt(unix.AT_FDCWD, name, t) }
 
+// setTimeAt sets the modification time. An old access time would invite a scratch cleaner.
 func setTimeAt(dir int, name string, t unix.Timespec) error {
-	return unix.UtimesNanoAt(dir, name, []unix.Timespec{t, t}, unix.AT_SYMLINK_NOFOLLOW)
+	return unix.UtimesNanoAt(dir, name, []unix.Timespec{{Nsec: unix.UTIME_NOW}, t}, unix.AT_SYMLINK_NOFOLLOW)
 }
 
 // read returns the attributes of a file. fd is -1 for one that cannot have extended attributes.

@@ -25,6 +25,8 @@ const (
 	opUsage   = "usage"
 	opEmpty   = "empty"
 	opProbe   = "probe"
+	opTouch   = "touch"
+	opAccess  = "access"
 )
 
 const bufferSize = 256 << 10
@@ -154,6 +156,8 @@ func (j job) do() (Size, error) {
 		return j.usage()
 	case opEmpty:
 		return Size{}, j.empty()
+	case opTouch, opAccess:
+		return Size{}, j.renew()
 	case opProbe:
 		return Size{}, j.probe()
 	case string(ListCopy), string(FetchCopy), string(ApplyCopy):

@@ -58,6 +58,8 @@ type Root struct {
 	Dir string `json:"dir"`
 	// Lower has the image's unpacked layers, the top one first.
 	Lower []string `json:"lower"`
+	// Canary says that Create plants one in Dir.
+	Canary bool `json:"canary,omitempty"`
 }
 
 // Path is where the root is visible after Mount.
@@ -77,6 +79,9 @@ func (r Root) work() string { return filepath.Join(r.Dir, "work") }
 // The parent of Dir must exist. After a failure, call Remove.
 func (r Root) Create(ctx context.Context) (copied Size, err error) {
 	err = errors.Join(r.mkdir(r.Dir, 0o700), r.mkdir(r.Path(), 0o755))
+	if err == nil && r.Canary {
+		err = PlantCanary(r.Dir)
+	}
 	switch {
 	case err != nil:
 		return copied, err

@@ -62,6 +62,11 @@ func (h Host) MakePool(p Pool) error {
 	return marker(p.mask()+reserved, unix.S_IFCHR)
 }
 
+// HasPool reports whether all that MakePool creates is there.
+func (h Host) HasPool(p Pool) bool {
+	return unix.Access(p.Dir(), unix.F_OK) == nil && (h.Sharing != Metacopy || unix.Access(p.mask()+reserved, unix.F_OK) == nil)
+}
+
 // attach records that a layer's stubs lead to p. The link is relative, so both can be moved together.
 func (p Pool) attach(layer string) error {
 	target, err := filepath.Rel(filepath.Dir(layer), string(p))

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/upkeep"
 )
 
@@ -26,6 +27,9 @@ type Space interface {
 
 // Guard admits agents' new work. It measures only when an agent may be near its margin.
 type Guard struct {
+	// Disk refuses everything while it fails. Set it before the first call.
+	Disk *health.Disk
+
 	space    Space
 	log      *slog.Logger
 	requests chan struct{}
@@ -82,6 +86,9 @@ func leftOf(limits []upkeep.Limit) map[string]int64 {
 
 // Admit refuses an agent's new work if the runner has too little space for that agent.
 func (g *Guard) Admit(ctx context.Context, agent string) error {
+	if err := g.Disk.Refusal(); err != nil {
+		return err
+	}
 	limits, err := g.space.Limits(ctx)
 	if err != nil {
 		return err

@@ -5,8 +5,11 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
+	"strconv"
 
 	"skerry.internal/internal/linux/layer"
 )
@@ -78,4 +81,30 @@ func (p *Pool) Release(list string) error {
 		return err
 	}
 	return p.release(files)
+}
+
+// Complete reports whether the pool has all files of a list. It reads its directories with read.
+func (p *Pool) Complete(list string, read func(dir string) ([]fs.DirEntry, error)) (bool, error) {
+	files, err := readList(list)
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, errBadList) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	wanted := map[uint64]uint64{} // a bit for each file, by directory
+	for _, f := range files {
+		wanted[f.number/layer.PoolDirFiles] |= 1 << (f.number % layer.PoolDirFiles)
+	}
+	for dir, missing := range wanted {
+		entries, err := read(filepath.Dir(p.Dir.File(dir * layer.PoolDirFiles)))
+		for _, e := range entries {
+			if n, err := strconv.ParseUint(e.Name(), 16, 8); err == nil {
+				missing &^= 1 << n
+			}
+		}
+		if missing != 0 {
+			return false, err
+		}
+	}
+	return true, nil
 }

@@ -65,28 +65,28 @@ func (u *User) Open(e cas.Entry) (*os.File, error) {
 
 // Add returns the number of a file. It reads content, which the store has verified, if the pool lacks it.
 func (u *User) Add(e cas.Entry, content io.Reader) (uint64, error) {
-	if number := u.keep(e, 0); number != 0 && !u.Repair {
-		return number, nil
+	p, known := u.pool, u.keep(e, 0)
+	if known != 0 && !u.Repair && unix.Access(p.Dir.File(known), unix.F_OK) == nil { // a cleaner may have deleted it
+		return known, nil
 	}
-	p := u.pool
 	p.mu.Lock()
 	written := p.next
 	p.next++
 	p.mu.Unlock()
-	if err := u.write(p.Dir.File(written), content, e.Size); err != nil {
+	if err := u.write(p.Dir.File(written), content, e.Size, u.Repair || known != 0); err != nil {
 		return 0, errors.Join(err, p.remove(written))
 	}
 	switch number := u.keep(e, written); {
 	case number == written:
 		return number, nil
-	case u.Repair:
+	case u.Repair, known != 0:
 		return number, inDirectory(p.Dir.File(number), func(name string) error { return unix.Rename(p.Dir.File(written), name) })
 	default: // another layer was faster
 		return number, p.remove(written)
 	}
 }
 
-func (u *User) write(name string, content io.Reader, size int64) error {
+func (u *User) write(name string, content io.Reader, size int64, replaces bool) error {
 	var fd int
 	err := inDirectory(name, func(name string) (err error) {
 		fd, err = unix.Open(name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, 0o600)
@@ -101,7 +101,7 @@ func (u *User) write(name string, content io.Reader, size int64) error {
 	err = layer.WriteSparse(fd, content, size, u.buf)
 	switch {
 	case err != nil:
-	case u.Repair: // it may replace the file of a layer that is synced
+	case replaces: // it may replace the file of a layer that is synced
 		err = unix.Fdatasync(fd)
 	case u.Flush, size >= flushFrom:
 		_ = unix.SyncFileRange(fd, 0, 0, unix.SYNC_FILE_RANGE_WRITE) // only for speed

@@ -1,9 +1,12 @@
-// Package health tracks whether a runner can start commands.
+// Package health tracks whether a runner can start commands, and whether its disk works.
+//
+// A slow disk is not a failed one. A probe counts as hung only while the block device completes no write at all.
 package health
 
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -22,6 +25,10 @@ type Monitor struct {
 	log     *slog.Logger
 	wake    chan struct{}
 	failing atomic.Bool
+
+	// probing is held during a probe. began is the start of the latest.
+	probing sync.Mutex
+	began   time.Time
 }
 
 // New returns a monitor that considers the host healthy.
@@ -61,7 +68,22 @@ func (m *Monitor) Run(ctx context.Context) {
 	}
 }
 
+// Fails is Failing after a new probe, which concurrent callers share.
+func (m *Monitor) Fails(ctx context.Context) bool {
+	if !m.Failing() && !m.check(ctx) {
+		m.Suspect()
+	}
+	return m.Failing()
+}
+
 func (m *Monitor) check(ctx context.Context) (healthy bool) {
+	asked := time.Now()
+	m.probing.Lock()
+	defer m.probing.Unlock()
+	if m.began.After(asked) {
+		return !m.Failing()
+	}
+	m.began = time.Now()
 	err := m.probe(ctx)
 	switch failing := err != nil; {
 	case ctx.Err() != nil || m.failing.Swap(failing) == failing:

@@ -29,6 +29,10 @@ type area struct {
 	pool *filepool.Pool
 }
 
+func (a area) complete() bool {
+	return unix.Access(filepath.Join(a.dir, hostFile), unix.F_OK) == nil && (!a.host.Sharing.Pools() || a.host.HasPool(a.pool.Dir))
+}
+
 func expectsRange(o layer.Options) bool {
 	if o.Single || os.Geteuid() == 0 {
 		return !o.Single
@@ -37,11 +41,11 @@ func expectsRange(o layer.Options) bool {
 	return ok
 }
 
-// area probes the host until that succeeds once.
+// area probes the host until that succeeds, and again if a cleaner has deleted the area's own files.
 func (t *trees) area(ctx context.Context) (area, error) {
 	t.probing.Lock()
 	defer t.probing.Unlock()
-	if t.current.dir != "" {
+	if t.current.dir != "" && t.current.complete() {
 		return t.current, nil
 	}
 	a, err := t.probe(ctx)

@@ -42,6 +42,13 @@ func (s *Store) Commit(ctx context.Context, agent, parentID string, root layer.R
 		} else if d, err = s.draftOf(ctx, s.catalog.byID(parentID, j.holder), parentID); err != nil {
 			return nil, err
 		}
+		if s.Lost(root.Lower, time.Now()) { // the comparison needs all of the image's files
+			parent, err := s.hold(ctx, agent, parentID, j.holder)
+			if err != nil {
+				return nil, err
+			}
+			root.Lower = parent.Lower
+		}
 		changes, err := j.diff(ctx, root, topDirs(root, d.squash()))
 		if err != nil {
 			return nil, err

@@ -39,4 +39,7 @@
 //
 // Each layer has a file with extended attributes beside it, which shows whether a backup has
 // dropped them. An unpacked layer is then unpacked again, and a writable one is refused.
+//
+// Each use of a tree checks that it still has its files (package cleaners). One that has lost some
+// is renamed, and unpacked again under its name. A mount from before that time is damaged.
 package imagestore

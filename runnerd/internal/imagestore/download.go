@@ -64,15 +64,13 @@ func (d *download) read(ctx context.Context, p []byte) (int, error) {
 		if n > 0 || err == nil {
 			d.offset += int64(n)
 			d.failures = 0
-			d.repo.patient.Store(true)
+			if n > 0 && d.repo.progress != nil {
+				d.repo.progress()
+			}
 			return n, nil
 		}
 		d.failures++
-		attempts := fewAttempts
-		if d.repo.patient.Load() {
-			attempts = manyAttempts
-		}
-		if d.failures >= attempts || !isTemporary(err) || !d.repo.pause(ctx, d.failures, err) {
+		if !d.repo.again(ctx, d.failures, err) {
 			return 0, err
 		}
 	}

@@ -31,6 +31,8 @@ func newMetrics(reg prometheus.Registerer, s *Store) *metrics {
 	}
 	if reg != nil {
 		reg.MustRegister(m.pulls, m.seconds, m.bytes, m.evictions,
+			prometheus.NewCounterFunc(prometheus.CounterOpts{Name: prefix + "damaged_trees_total", Help: "Unpacked layers that have lost files, usually to a scratch cleaner."},
+				func() float64 { return float64(s.trees.damaged.Load()) }),
 			gauge("records", "Stored images, including snapshots.", func() int64 { return int64(len(s.catalog.all())) }),
 			gauge("archive_layers", "Layers of stored images that are archives, and so share no files with others.", func() (n int64) {
 				for _, img := range s.catalog.all() {

@@ -3,13 +3,10 @@ package imagestore
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
-	"github.com/distribution/reference"
 	"github.com/opencontainers/go-digest"
 
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -65,31 +62,6 @@ func (s *Store) pull(ctx context.Context, agent string, r ref, field string, res
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-}
-
-// eachSource tries the mirrors and then the registry. It reports the last failure that is more
-// than an unreachable host, because a site with mirrors often cannot reach the registry.
-func (j *job) eachSource(ctx context.Context, r ref, try func(*repository) error) (failure error) {
-	host := reference.Domain(r.named)
-	for _, source := range append(slices.Clone(j.limits.Registries[host].Mirrors), host) {
-		repo, err := openRepository(j.limits, source, r.named)
-		if err == nil {
-			err = try(repo)
-			repo.transport.CloseIdleConnections()
-		}
-		var typed *problem.Error
-		if errors.As(err, &typed); err == nil || ctx.Err() != nil || typed != nil && typed.Reason == problem.LimitExceeded {
-			return err
-		}
-		if source != host {
-			j.store.log.InfoContext(ctx, "image pull from a mirror failed", "image", r.text, "mirror", source, "err", err)
-		}
-		if failure == nil || typed == nil || !typed.Retryable {
-			failure = err
-		}
-		j.bytes.Store(0)
-	}
-	return failure
 }
 
 func (j *job) pullFrom(ctx context.Context, repo *repository, r ref, resolved *contents) (_ *image, err error) {

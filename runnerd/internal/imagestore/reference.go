@@ -104,3 +104,13 @@ func (a Allowlist) check(r ref, field string) error {
 	e.Field = field
 	return e
 }
+
+// origin returns a reference with which a registry's image, found as r, can be pulled again.
+func (img *image) origin(r ref) ref {
+	for text := range img.Names {
+		if named, err := parseRef(text, ""); r.id != "" && err == nil {
+			r, _ = parseRef(named.named.Name()+"@"+img.id, "") // both parts are valid
+		}
+	}
+	return r
+}

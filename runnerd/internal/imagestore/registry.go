@@ -41,8 +41,10 @@ type repository struct {
 	transport  *http.Transport
 	login      login
 	firstPause time.Duration
-	// patient: an outage is worth waiting for, because this is the last source or has sent data.
-	patient atomic.Bool
+	// served is set by a successful response.
+	served atomic.Bool
+	// progress is called when new bytes of a layer arrive. It may be nil.
+	progress func()
 }
 
 // openRepository prepares to read named from source, which is HOST or HOST/PREFIX.
@@ -62,9 +64,7 @@ func openRepository(s Settings, source string, named reference.Named) (*reposito
 	if settings.PlainHTTP {
 		r.base.Scheme = "http"
 	}
-	if origin := reference.Domain(named); source == origin {
-		r.patient.Store(true)
-	} else { // a mirror of several registries needs to know which
+	if origin := reference.Domain(named); source != origin { // a mirror of several registries needs to know which
 		r.base.RawQuery = url.Values{"ns": {origin}}.Encode()
 	}
 	r.client = &http.Client{Transport: &authorizer{next: transport, origin: originOf(r.base), login: r.login, scope: "repository:" + name + ":pull",
@@ -86,8 +86,12 @@ func (r *repository) get(ctx context.Context, name, accept string, offset int64)
 		req.Header.Set("Range", fmt.Sprintf("bytes=%d-", offset))
 	}
 	res, err := r.client.Do(req)
-	if err != nil || res.StatusCode < http.StatusMultipleChoices {
-		return res, err
+	if err != nil {
+		return nil, err
+	}
+	if res.StatusCode < http.StatusMultipleChoices {
+		r.served.Store(true)
+		return res, nil
 	}
 	defer res.Body.Close()
 	return nil, statusOf(res)
@@ -112,13 +116,12 @@ func (r *repository) contents(ctx context.Context, named reference.Named) (conte
 	return selectImage(raw, fetch)
 }
 
-// document gives up early, because a mistake in the configuration shows here first.
 func (r *repository) document(ctx context.Context, version, what string) ([]byte, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, progressTimeout, errTooSlow)
 	defer cancel()
 	for failures := 1; ; failures++ {
 		data, err := r.readDocument(ctx, version, what)
-		if err == nil || failures == fewAttempts || !isTemporary(err) || isAbsent(err) || !r.pause(ctx, failures, err) {
+		if err == nil || !r.again(ctx, failures, err) {
 			return data, r.failure(ctx, err)
 		}
 	}

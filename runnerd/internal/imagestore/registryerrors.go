@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"regexp"
 	"strconv"
 	"syscall"
@@ -17,17 +18,16 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/base/retry"
 	"skerry.internal/proto/problem"
 )
 
-// Pauses double, so fewAttempts take about 8 seconds and manyAttempts about 5 minutes.
+// A request gets a few attempts within about 2 seconds. After those, eachSource continues with the next source.
 const (
 	defaultFirstPause = 250 * time.Millisecond
-	maxDoublings      = 7
-	maxRetryAfter     = time.Minute
-	fewAttempts       = 6
-	manyAttempts      = 16
+	maxPause          = time.Second
+	attempts          = 4
 )
 
 // statusError is a response that reports a failure.
@@ -50,6 +50,8 @@ func statusOf(res *http.Response) *statusError {
 	}
 	if seconds, err := strconv.ParseUint(res.Header.Get("Retry-After"), 10, 32); err == nil {
 		e.retryAfter = time.Duration(seconds) * time.Second
+	} else if at, err := http.ParseTime(res.Header.Get("Retry-After")); err == nil {
+		e.retryAfter = max(time.Until(at), 0)
 	}
 	return e
 }
@@ -59,41 +61,45 @@ var urlPattern = regexp.MustCompile(`[^\s"]*(://|\?\w)[^\s"]*`)
 // withoutURLs hides what can carry a signature.
 func withoutURLs(text string) string { return urlPattern.ReplaceAllString(text, "URL") }
 
-// isTemporary reports whether another attempt may succeed soon.
-func isTemporary(err error) bool {
-	var status *statusError
-	if errors.As(err, &status) {
-		busy := status.code == http.StatusRequestTimeout || status.code == http.StatusTooManyRequests || status.code >= http.StatusInternalServerError
-		return busy && status.retryAfter <= maxRetryAfter
+// outageOf returns nil unless a later attempt may succeed.
+func outageOf(err error) *outageError {
+	if status, ok := errors.AsType[*statusError](err); ok {
+		if status.code == http.StatusRequestTimeout || status.code == http.StatusTooManyRequests || status.code >= http.StatusInternalServerError {
+			return &outageError{retryAfter: status.retryAfter}
+		}
+		return nil
 	}
 	var content invalid
 	var certificate *tls.CertificateVerificationError
-	return problem.Of(err) == nil && !errors.As(err, &content) && !errors.As(err, &certificate) && !errors.Is(err, http.ErrSchemeMismatch)
-}
-
-// isAbsent reports whether there is no server at an address.
-func isAbsent(err error) bool {
-	var dns *net.DNSError
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENETUNREACH) || errors.Is(err, syscall.EHOSTUNREACH) || errors.As(err, &dns) && !dns.IsTimeout
-}
-
-// pause waits before another attempt. It returns false if ctx ends.
-func (r *repository) pause(ctx context.Context, failures int, err error) bool {
-	delay := retry.Backoff{First: r.firstPause, Max: r.firstPause << maxDoublings}.Delay(failures)
-	var status *statusError
-	if errors.As(err, &status) {
-		delay = max(delay, status.retryAfter)
+	if problem.Of(err) != nil || errors.As(err, &content) || errors.As(err, &certificate) || errors.Is(err, http.ErrSchemeMismatch) {
+		return nil
 	}
-	select {
-	case <-time.After(delay):
-		return true
-	case <-ctx.Done():
+	var op *net.OpError
+	absent := errors.As(err, &op) && (op.Op == "dial" || op.Op == "proxyconnect")
+	return &outageError{absent: absent, unroutable: absent && !errors.Is(err, syscall.ECONNREFUSED) && !errors.Is(err, syscall.ECONNRESET)}
+}
+
+// again waits before another attempt at a request. It returns false if there is none.
+func (r *repository) again(ctx context.Context, failures int, err error) bool {
+	outage := outageOf(err)
+	if failures >= attempts || outage == nil || outage.absent || outage.retryAfter > maxPause || errors.Is(err, os.ErrDeadlineExceeded) {
 		return false
 	}
+	return pause.For(ctx, max(retry.Backoff{First: r.firstPause, Max: maxPause}.Delay(failures), outage.retryAfter))
 }
 
 // failure describes an error for the caller. It wraps no io.EOF, which a reader would take for the end.
 func (r *repository) failure(ctx context.Context, err error) error {
+	described := r.describe(ctx, err)
+	if typed, ok := errors.AsType[*problem.Error](described); ok && ctx.Err() == nil {
+		if outage := outageOf(err); outage != nil {
+			return typed.Because(outage)
+		}
+	}
+	return described
+}
+
+func (r *repository) describe(ctx context.Context, err error) error {
 	var typed *problem.Error
 	var content invalid
 	var token *tokenError

@@ -36,6 +36,8 @@ type Settings struct {
 	// CacheBytes limits what could be evicted, and EvictAfter its idle time. 0: no limit.
 	CacheBytes int64
 	EvictAfter time.Duration
+	// RetryFor is how long a pull waits for a registry that sends no data.
+	RetryFor time.Duration
 	// firstPause replaces defaultFirstPause in tests.
 	firstPause time.Duration
 }
@@ -71,6 +73,9 @@ type Store struct {
 	metrics *metrics
 	pulls   singleflight.Group
 	evictor *evictor
+	outages outages
+	// flats has a flatUse for each holder.
+	flats sync.Map
 
 	// life ends with Close. Pulls run under it, so that they outlast an impatient caller.
 	life  context.Context //nolint:containedctx // as long as the store
@@ -94,7 +99,7 @@ func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, r
 	if s.catalog, err = loadCatalog(ctx, store, s.holds, log); err != nil {
 		return nil, fmt.Errorf("load images: %w", err)
 	}
-	if s.trees, err = loadTrees(cfg.Probe, s.holds); err != nil {
+	if s.trees, err = loadTrees(cfg.Probe, s.holds, log); err != nil {
 		return nil, fmt.Errorf("load unpacked images: %w", err)
 	}
 	if s.spools, err = loadSpools(filepath.Join(cfg.Probe.Dir, spoolDir)); err != nil {
@@ -114,6 +119,7 @@ func (s *Store) Close() {
 	s.stop()
 	s.mu.Unlock()
 	s.tasks.Wait()
+	s.trees.watcher.Close()
 }
 
 // begin registers a task that Close waits for. The task calls s.tasks.Done.
@@ -172,7 +178,10 @@ func (s *Store) Use(ctx context.Context, agent, ref, holder string) (Unpacked, e
 	}
 	if img := s.catalog.find(agent, r, holder); img != nil {
 		u, err := s.unpacked(ctx, agent, img, holder)
-		if !errors.Is(err, cas.ErrCorrupt) || img.Agent != "" || !s.Allows(ref) {
+		if !errors.Is(err, cas.ErrCorrupt) && !errors.Is(err, cas.ErrNotFound) || img.Agent != "" {
+			return u, err
+		}
+		if r = img.origin(r); !s.Allows(r.text) {
 			return u, err
 		}
 	}
@@ -181,6 +190,13 @@ func (s *Store) Use(ctx context.Context, agent, ref, holder string) (Unpacked, e
 		return Unpacked{}, err
 	}
 	return s.hold(ctx, agent, img.id, holder)
+}
+
+// Keep prevents the eviction of an image until Release(holder), if it is stored.
+func (s *Store) Keep(agent, ref, holder string) {
+	if r, err := parseRef(ref, ""); err == nil {
+		s.catalog.find(agent, r, holder)
+	}
 }
 
 // Hold is Use for the image of a running or stopped instance, even if its owner has deleted it.
@@ -215,6 +231,7 @@ func (s *Store) Hide(ctx context.Context, agent, id, holder string) (*skerryv1.S
 func (s *Store) Release(holder string) {
 	deleted := s.catalog.touch(s.holds.names(holder))
 	s.holds.release(holder)
+	s.flats.Delete(holder)
 	if deleted {
 		s.Maintain()
 	}

@@ -6,16 +6,19 @@ import (
 	"encoding/json"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/linux/layer"
+	"skerry.internal/runnerd/internal/cleaners"
 	"skerry.internal/runnerd/internal/filepool"
 )
 
@@ -38,6 +41,8 @@ type treeInfo struct {
 	Size layer.Size `json:"size"`
 	// Pooled is the part of Size.Bytes that is in the pool.
 	Pooled int64 `json:"pooled,omitempty"`
+	// Entries counts its files, so that a loss shows. It is 0 in the trees of releases.
+	Entries int64 `json:"entries,omitempty"`
 	// Boot is when the tree was written. It is complete in a later boot only if it was synced.
 	Boot string `json:"boot"`
 }
@@ -48,6 +53,9 @@ type tree struct {
 	area   area
 	name   string
 	synced bool
+	// made is zero if an earlier daemon made it.
+	made  time.Time
+	files *cleaners.Tree
 }
 
 // subject is the digest of the layer or image that the tree was made of.
@@ -62,6 +70,10 @@ type trees struct {
 	options layer.Options
 	holds   *holds
 	boot    string
+	log     *slog.Logger
+	watcher cleaners.Watcher
+	// damaged counts the trees that have lost files.
+	damaged atomic.Int64
 
 	probing sync.Mutex
 	current area
@@ -81,18 +93,23 @@ type trashed struct {
 	dir  string
 	// listed: the pool counts the files in its list.
 	listed bool
+	// files is nil if it was never ready.
+	files *cleaners.Tree
 }
 
 func (t trashed) remove(ctx context.Context) (err error) {
+	if t.files != nil {
+		t.files.Rest()
+	}
 	if t.listed {
 		err = t.area.pool.Release(filepath.Join(t.dir, listFile))
 	}
 	return errors.Join(err, layer.Root{Host: t.area.host, Dir: t.dir}.Remove(ctx))
 }
 
-func loadTrees(o layer.Options, holds *holds) (*trees, error) {
+func loadTrees(o layer.Options, holds *holds, log *slog.Logger) (*trees, error) {
 	boot, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	t := &trees{options: o, holds: holds, boot: string(boot), ready: map[string]tree{}, making: map[string]chan struct{}{}, pools: map[string]*filepool.Pool{}}
+	t := &trees{options: o, holds: holds, log: log, boot: string(boot), ready: map[string]tree{}, making: map[string]chan struct{}{}, pools: map[string]*filepool.Pool{}}
 	t.ranged.Store(expectsRange(o))
 	areas, err := os.ReadDir(o.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -132,7 +149,7 @@ func (t *trees) load(a area) error {
 		if !e.IsDir() || e.Name() == poolDir {
 			continue
 		}
-		dir, found := filepath.Join(a.dir, e.Name()), tree{area: a, name: e.Name()}
+		dir, found := filepath.Join(a.dir, e.Name()), tree{area: a, name: e.Name(), files: new(cleaners.Tree)}
 		found.synced = unix.Access(filepath.Join(dir, syncedFile), unix.F_OK) == nil
 		switch {
 		case strings.HasPrefix(found.name, tempPrefix):
@@ -147,15 +164,15 @@ func (t *trees) load(a area) error {
 	return err
 }
 
-// find returns the root of a tree that is ready, or "".
+// find returns the root of a tree that is ready and complete, or "".
 func (t *trees) find(a area, name string) string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
 	dir := filepath.Join(a.dir, name)
-	if _, ok := t.ready[dir]; !ok && a.host.Sharing == layer.Metacopy {
+	_, ok := t.intact(dir)
+	if !ok && a.host.Sharing == layer.Metacopy {
 		dir += stubsSuffix
+		_, ok = t.intact(dir)
 	}
-	if _, ok := t.ready[dir]; !ok {
+	if !ok {
 		return ""
 	}
 	return filepath.Join(dir, rootDir)
@@ -224,18 +241,29 @@ func (t *trees) create(ctx context.Context, fill filler) (string, error) {
 		return "", err
 	}
 	defer func() { _ = temp.remove(context.WithoutCancel(ctx)) }() // else the next start removes it
+	if err := layer.PlantCanary(temp.dir); err != nil {
+		return "", err
+	}
 	made, err := t.fill(a, temp.dir, fill)
+	temp.listed = err == nil && made.Pooled > 0
+	if layer.CanaryGone(temp.dir) {
+		return "", errCleaned()
+	}
 	if err != nil {
 		return "", err
 	}
-	temp.listed = made.Pooled > 0
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	dir := filepath.Join(a.dir, made.name)
 	if _, ok := t.ready[dir]; !ok {
-		if err := os.Rename(temp.dir, dir); err != nil {
+		err := os.Rename(temp.dir, dir)
+		if errors.Is(err, fs.ErrExist) && t.discard(trashed{area: a, dir: dir}) == nil {
+			err = os.Rename(temp.dir, dir)
+		}
+		if err != nil {
 			return "", err
 		}
+		made.made, made.files = time.Now(), new(cleaners.Tree)
 		t.ready[dir] = made
 		temp.listed = false
 	}
@@ -251,6 +279,9 @@ func (t *trees) fill(a area, dir string, fill filler) (made tree, err error) {
 		to.pool = a.pool.Dir
 	}
 	if made.name, made.Size, err = fill(to); err != nil {
+		return made, err
+	}
+	if made.Entries, err = countNew(dir); err != nil {
 		return made, err
 	}
 	made.area, made.Boot, made.Pooled = a, t.boot, to.pooled
@@ -278,7 +309,7 @@ func (t *trees) evict(dir string) (bool, error) {
 	if !ok || t.holds.has(old.subject()) {
 		return false, nil
 	}
-	if err := t.discard(trashed{old.area, dir, old.Pooled > 0}); err != nil {
+	if err := t.discard(trashed{old.area, dir, old.Pooled > 0, old.files}); err != nil {
 		return false, err
 	}
 	delete(t.ready, dir)
@@ -322,8 +353,8 @@ func (t *trees) sync() error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for dir := range fresh {
-		if e, ok := t.ready[dir]; ok {
+	for dir, was := range fresh {
+		if e := t.ready[dir]; e.files == was.files {
 			e.synced = os.WriteFile(filepath.Join(dir, syncedFile), nil, 0o600) == nil
 			t.ready[dir] = e
 		}

@@ -31,6 +31,7 @@ func (s *Store) Start() {
 		for pause.For(s.life, maintainEvery) {
 			s.evictor.report("images not measured", s.evictor.measure(s.life))
 			s.Maintain()
+			s.trees.restUnused()
 			s.evictor.report("unpacked layers not synced", s.trees.sync())
 			s.evictor.report("old builds not removed", s.Builds.Sweep())
 		}

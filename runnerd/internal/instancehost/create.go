@@ -6,10 +6,15 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"time"
+
+	"connectrpc.com/connect"
 
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/userns"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/internal/groupspec"
 	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/instances"
@@ -25,6 +30,7 @@ import (
 type Roots struct {
 	Images   *imagestore.Store
 	Launcher *launch.Launcher
+	Prefixes *environments.Prefixes
 	Shim     string
 	Log      *slog.Logger
 }
@@ -50,7 +56,7 @@ func (s Roots) Plan(ctx context.Context, r *instancestate.Record, w *workspace.W
 	if err != nil {
 		return p, err
 	}
-	own.Root, own.ImageEnv = layer.Root{Host: host, Dir: dir, Lower: image.Lower}, config.GetEnv()
+	own.Root, own.ImageEnv = layer.Root{Host: host, Dir: dir, Lower: image.Lower, Canary: true}, config.GetEnv()
 	in.User = cmp.Or(spec.User, config.GetUser())
 	if spec.Workspace && host.IDs.Ranged() { // no other user can enter it
 		in.User = spec.User
@@ -100,8 +106,12 @@ func (s Roots) hostWithoutImage(w *workspace.Workspace, l live.Launch) layer.Hos
 }
 
 // Create implements instances.Roots.
-func (Roots) Create(ctx context.Context, r *instancestate.Record) (instancestate.Size, error) {
-	copied, err := makeLayer(ctx, r.Root(), r.Launch.Instance.HostSystem)
+func (s Roots) Create(ctx context.Context, r *instancestate.Record) (instancestate.Size, error) {
+	began, root := time.Now(), r.Root()
+	copied, err := makeLayer(ctx, root, r.Launch.Instance.HostSystem)
+	if root.Method == layer.Copy && s.Images.Lost(root.Lower, began) {
+		err = problem.New(connect.CodeDataLoss, problem.StoreFailed, "start another instance", "%s", live.ImageLost)
+	}
 	return instancestate.Size{Bytes: copied.Bytes, Entries: copied.Inodes}, err
 }
 

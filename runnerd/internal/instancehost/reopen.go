@@ -5,12 +5,15 @@ import (
 	"errors"
 	"os"
 	"reflect"
+	"time"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/internal/live"
 )
 
 // Reopen implements instances.Roots.
@@ -86,4 +89,17 @@ func (s Roots) Recover(ctx context.Context, r *instancestate.Record) bool {
 		s.Log.ErrorContext(ctx, "an instance cannot be resumed; see docs/backup.md", "instance", r.Status.Id, "err", err)
 	}
 	return exists(root)
+}
+
+// Lost implements instances.Roots.
+func (s Roots) Lost(ctx context.Context, r *instancestate.Record, since time.Time) instancestate.Fault {
+	switch root, revision := r.Root(), r.Launch.Environment; {
+	case root.Method != layer.Copy && s.Images.Lost(root.Lower, since):
+		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: live.ImageLost}
+	case revision != "" && s.Prefixes.Lost(ctx, revision, since):
+		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: live.EnvironmentLost}
+	case root.Canary && layer.CanaryGone(root.Dir):
+		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: "a scratch cleaner on the runner has deleted the old files of its writable layer"}
+	}
+	return instancestate.Fault{}
 }

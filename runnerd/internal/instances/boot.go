@@ -16,6 +16,8 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
+const pullingDetail = "pulling and unpacking the image"
+
 // boot starts the sandbox, and returns when the run has ended.
 func (r *Run) boot() {
 	x, began := r.Instance, time.Now()
@@ -38,7 +40,7 @@ func (r *Run) start(ctx context.Context) error {
 	if first {
 		prepare = x.create
 	}
-	for _, step := range []func(context.Context) error{prepare, r.awaitCopies, r.enterWorkspace} {
+	for _, step := range []func(context.Context) error{prepare, r.awaitCopies, r.enterWorkspace, r.repairImage} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -55,7 +57,7 @@ func (r *Run) start(ctx context.Context) error {
 func (x *Instance) create(ctx context.Context) error {
 	m, r := x.m, x.Record()
 	if r.Status.Spec.Image != "" {
-		x.Note(instancestate.Waiting{Detail: "pulling and unpacking the image"})
+		x.Note(instancestate.Waiting{Detail: pullingDetail})
 	}
 	plan, err := m.cfg.Roots.Plan(ctx, r, x.Workspace(), m.dir(x.id, "layer"))
 	if err != nil {
@@ -103,8 +105,17 @@ func (r *Run) awaitCopies(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// StartProblem is what an agent learns of a start that failed. Other errors may name host paths.
+// StartProblem is what an agent learns of a start that failed. It marks the instance if that is the cluster's fault.
 func (r *Run) StartProblem(err error) string {
+	detail := r.describe(err)
+	if errors.Is(err, instancestate.ErrFilesLost) || r.ctx.Err() != nil {
+		return detail
+	}
+	return r.blame(live.CauseOf(err), detail)
+}
+
+// describe hides errors that may name host paths.
+func (r *Run) describe(err error) string {
 	x := r.Instance
 	if p, ok := errors.AsType[*problem.Error](err); ok {
 		return strings.TrimSuffix(p.Message+"; "+p.Remedy, "; ")

@@ -11,6 +11,7 @@ import (
 	"skerry.internal/internal/linux/layer"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/binds"
+	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/hostmemory"
 	"skerry.internal/runnerd/internal/instancecmd"
 	"skerry.internal/runnerd/internal/instancestate"
@@ -62,6 +63,9 @@ type Config struct {
 	Kills *hostmemory.Kills
 	// Cutoff returns when a pilot stops all work, or nil.
 	Cutoff func() *timestamppb.Timestamp
+	// Health is that of the disk. HostFails probes whether no sandbox can start. Both may be nil.
+	Health    *health.Disk
+	HostFails func(context.Context) bool
 	// NewSandbox returns that of an instance's next run. It does not block.
 	NewSandbox func(*Instance) Sandbox
 
@@ -96,6 +100,7 @@ type Images interface {
 	Release(holder string)
 	Host(ctx context.Context) (layer.Host, error)
 	StoredBytes() map[string]uint64
+	WaitingFor(image string) string
 }
 
 // Launcher is a part of launch.Launcher.
@@ -115,6 +120,8 @@ type Roots interface {
 	Reopen(context.Context, *instancestate.Record) (layer.Root, error)
 	// Recover reports whether the root of an earlier daemon's instance exists.
 	Recover(context.Context, *instancestate.Record) bool
+	// Lost returns the zero value unless the host has deleted files of a root that was mounted at a time.
+	Lost(ctx context.Context, r *instancestate.Record, since time.Time) instancestate.Fault
 	// Remove deletes an instance's directory. root is the zero value if no record describes it.
 	Remove(ctx context.Context, dir string, root layer.Root) error
 }

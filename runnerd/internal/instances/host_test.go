@@ -15,6 +15,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/groupspec"
 	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/services"
 	"skerry.internal/runnerd/workspace"
@@ -182,4 +183,10 @@ func (h *host) write(x *instances.Instance, to string, size int64) {
 			h.files[to] += size
 		}
 	})
+}
+
+func (images) WaitingFor(string) string { return "" }
+
+func (roots) Lost(context.Context, *instancestate.Record, time.Time) instancestate.Fault {
+	return instancestate.Fault{}
 }

@@ -34,6 +34,8 @@ type Instance struct {
 	// saving orders the journal's writes.
 	saving         sync.Mutex
 	saved, removed atomic.Bool
+	// stale is set while the journal lacks a change because its write failed.
+	stale atomic.Bool
 
 	// mu orders the events. Reading the record does not need it.
 	mu     sync.Mutex
@@ -55,6 +57,9 @@ func (x *Instance) Record() *instancestate.Record { return x.record.Load() }
 func (x *Instance) Status() *skerryv1.Instance {
 	r, cutoff := x.Record(), x.m.cfg.Cutoff()
 	status := r.Public()
+	if status.Detail == pullingDetail {
+		status.Detail = cmp.Or(x.m.cfg.Images.WaitingFor(status.Spec.Image), pullingDetail)
+	}
 	if r.Live() && cutoff != nil && status.Expires.AsTime().After(cutoff.AsTime()) {
 		status.Expires, status.PilotEnds = cutoff, cutoff
 	}
@@ -171,6 +176,7 @@ func (x *Instance) save(ctx context.Context) error {
 		return err
 	}
 	if err := x.m.cfg.Records.Put(context.WithoutCancel(ctx), x.id, body); err != nil {
+		x.stale.Store(x.saved.Load())
 		return err
 	}
 	x.saved.Store(true)

@@ -88,7 +88,7 @@ func (r *Run) watch() {
 		if why := r.cutBy(exit); why != nil {
 			r.Instance.Note(instancestate.Stop{Cause: ending.PilotEnded, Reason: live.CutOffReason + " (" + why.Reason + ")", Kill: true})
 		}
-		r.Instance.Note(instancestate.Exited{Exit: r.Instance.m.cfg.Kills.Explain(exit)})
+		r.Instance.Note(instancestate.Exited{Exit: r.Instance.m.cfg.Kills.Explain(r.examine(exit))})
 	}
 }
 

@@ -74,6 +74,9 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 	if err := m.checkGroups(status.Spec); err != nil {
 		return nil, err
 	}
+	if err := m.cfg.Health.Admit(ctx); err != nil {
+		return nil, err
+	}
 	if err := m.cfg.Admit(ctx, req.Workspace, status.Agent); err != nil {
 		return nil, err
 	}

@@ -35,8 +35,7 @@ func (x *Instance) Await(ctx context.Context, d time.Duration) (*skerryv1.Instan
 	x.Until(ctx, func(r *instancestate.Record) bool { return !r.Is(skerryv1.InstanceStarting) })
 	if !x.saved.Load() {
 		if err := x.save(ctx); err != nil {
-			x.m.tasks.spawn(x.discard)
-			return nil, err
+			return nil, abandon(x, err)
 		}
 	}
 	return x.Status(), nil

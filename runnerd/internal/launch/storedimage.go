@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -33,7 +34,7 @@ func storedImageHook(store *imagestore.Store) hook {
 		},
 		waitingFor: func(id string) string {
 			if name, ok := pulling.Load(id); ok {
-				return "image: pulling " + name.(string)
+				return "image: " + cmp.Or(store.WaitingFor(name.(string)), "pulling "+name.(string))
 			}
 			return ""
 		},
@@ -75,7 +76,7 @@ func storedImageHook(store *imagestore.Store) hook {
 
 func refuseImage(err error) error {
 	if p, ok := errors.AsType[*problem.Error](err); ok {
-		return refuse("%s; %s", p.Message, p.Remedy)
+		return errors.Join(refuse("%s; %s", p.Message, p.Remedy), p)
 	}
 	return err
 }

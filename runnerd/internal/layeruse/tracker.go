@@ -207,7 +207,7 @@ func (t *Tracker) Kill(id, reason string) {
 		}
 	}
 	for _, s := range t.where(func(s state) bool { return slices.Contains(writers, s.record.Status.Id) }) {
-		_ = s.entry.Apply(context.Background(), kill(reason)) // no state refuses it
+		_ = s.entry.Apply(context.Background(), instancestate.Stop{Cause: ending.HostDisk, Reason: reason, Kill: true}) // no state refuses it
 	}
 }
 

@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 
+	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/hostmemory"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -18,6 +19,10 @@ type Runtime struct {
 	Workspaces *workspace.Manager
 	// Kills is nil if each sandbox has a memory cgroup.
 	Kills *hostmemory.Kills
+	Disk  *health.Disk
+	// HostFails probes whether no sandbox can start. It and Mounts may be nil.
+	HostFails func(context.Context) bool
+	Mounts    Mounts
 }
 
 // Admit returns an error if the runner accepts no new work, or the agent may not write. w may be nil.

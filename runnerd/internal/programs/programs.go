@@ -3,6 +3,7 @@
 package programs
 
 import (
+	"bytes"
 	"context"
 	"debug/elf"
 	"errors"
@@ -81,7 +82,7 @@ func copyProgram(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
-	if old, err := os.Stat(to); err == nil && old.Size() == source.Size() && old.ModTime().Equal(source.ModTime()) {
+	if old, err := os.Stat(to); err == nil && old.Size() == source.Size() && sameContent(from, to) {
 		return nil
 	}
 	binary, err := elf.Open(from)
@@ -100,7 +101,14 @@ func copyProgram(ctx context.Context, from, to string) error {
 	if err := tryProgram(ctx, to); err != nil {
 		return errors.Join(fmt.Errorf("does not run outside its installation: %w", err), os.Remove(to))
 	}
-	return os.Chtimes(to, time.Time{}, source.ModTime())
+	return nil
+}
+
+// sameContent does not compare times, because a copy with its source's would look old to a scratch cleaner.
+func sameContent(from, to string) bool {
+	source, err := os.ReadFile(from)
+	copied, copyErr := os.ReadFile(to)
+	return err == nil && copyErr == nil && bytes.Equal(source, copied)
 }
 
 // tryProgram retries while a concurrent fork still has the new file open for writing.

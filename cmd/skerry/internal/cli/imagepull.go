@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -47,6 +49,7 @@ func imagePull(a *app) *cobra.Command {
 		},
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			p.images = c.Images
+			p.waiting = func(why string) { _, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(why)) }
 			if len(args) == 1 && len(files) == 0 {
 				res, err := p.pull(cmd.Context(), args[0])
 				if err != nil {
@@ -122,6 +125,7 @@ type puller struct {
 	runner, pool string
 	ifMissing    bool
 	succeeded    atomic.Bool
+	waiting      func(why string)
 }
 
 // pull repeats a long call that a proxy or a restart has ended, which joins the pull in flight.
@@ -129,6 +133,7 @@ type puller struct {
 func (p *puller) pull(ctx context.Context, reference string) (*skerryv1.PullImageResponse, error) {
 	const longCall = 5 * time.Second
 	req := &skerryv1.PullImageRequest{Reference: reference, Runner: p.runner, Pool: p.pool, IfMissing: p.ifMissing}
+	defer instanceio.WatchPull(ctx, p.images, reference, p.waiting)()
 	retry := patience{answered: p.succeeded.Load()}
 	for {
 		sent := time.Now()

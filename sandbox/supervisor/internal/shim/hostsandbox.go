@@ -74,5 +74,7 @@ func (h *hostSandbox) explainSetup() {
 	h.p.out.broken = fmt.Sprintf("the sandbox could not be set up: %s (%s)", said, describe(h.reaper.hostStatus()))
 	if strings.Contains(said, "Can't chdir to") { // bubblewrap reports only text
 		h.p.out.brokenCause = exitcause.ChdirFailed
+	} else if strings.Contains(said, errRootNotMounted.Error()) {
+		h.p.out.brokenCause = exitcause.RootNotMounted
 	}
 }

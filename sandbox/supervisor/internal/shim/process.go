@@ -1,11 +1,13 @@
 package shim
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"time"
 
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/execlog"
 	"skerry.internal/sandbox/supervisor/internal/wire"
@@ -72,6 +74,9 @@ func (p *process) supervise(choose func() mode) error {
 	p.mode = choose()
 	if err := p.mode.start(); err != nil {
 		p.out.broken = err.Error()
+		if errors.Is(err, errRootNotMounted) {
+			p.out.brokenCause = exitcause.RootNotMounted
+		}
 	} else {
 		p.loop()
 	}

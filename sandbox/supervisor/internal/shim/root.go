@@ -90,7 +90,16 @@ func mountAsRoot(spec *wire.Spec) error {
 	if _, err := enterStage(""); err != nil {
 		return err
 	}
-	return spec.Root.Layer.Mount()
+	return mountLayer(spec.Root.Layer)
+}
+
+var errRootNotMounted = errors.New("the root was not mounted")
+
+func mountLayer(root layer.Root) error {
+	if err := root.Mount(); err != nil {
+		return fmt.Errorf("%w: %w", errRootNotMounted, err)
+	}
+	return nil
 }
 
 // copyMounts gives the thread a copy of the mounts around the instance in dir, without its stage.
@@ -157,7 +166,7 @@ func Mount(args []string) error {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return os.NewSyscallError("unshare", err)
 	}
-	if err := root.Mount(); err != nil {
+	if err := mountLayer(root); err != nil {
 		return err
 	}
 	return unix.Exec(args[1], args[1:], os.Environ())

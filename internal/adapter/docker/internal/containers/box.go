@@ -24,7 +24,9 @@ import (
 // record is what is stored of a container. Its maps and slices are replaced or appended to, never changed.
 type record struct {
 	ID, Name, ImageID string
-	Created           time.Time
+	// ImageSource is the reference with which exactly that image can be pulled again, or "".
+	ImageSource string `json:",omitempty"`
+	Created     time.Time
 	// Config has the image's settings too. Env has only the caller's variables.
 	Config     container.Config
 	Env        map[string]string

@@ -101,7 +101,7 @@ func (d *draft) complete(r *http.Request, endpoints map[string]*network.Endpoint
 	if parts := strings.Split(strings.NewReplacer("x86_64", "amd64", "aarch64", "arm64").Replace(platform), "/"); platform != "" && platform != "linux" && !slices.Contains(parts, image.Architecture) {
 		return protocol.Errorf(http.StatusNotFound, "image %s is for linux/%s, which does not match the specified platform %.64s; use a runner of that architecture", d.Config.Image, image.Architecture, platform)
 	}
-	d.ImageID = image.Id
+	d.ImageID, d.ImageSource = image.Id, images.Source(image)
 	if err := d.mergeImage(images.Config(image.Config)); err != nil {
 		return err
 	}

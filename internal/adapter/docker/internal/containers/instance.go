@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -56,6 +57,17 @@ const (
 
 // boot creates or resumes the instance, and returns it when it is no longer starting.
 func (i instance) boot(ctx context.Context, why purpose) (*skerryv1.Instance, error) {
+	in, err := i.bootOnce(ctx, why)
+	if r := i.b.get(); mustRun(in, err) != nil && len(r.Binds) > 0 && r.Instance != "" && len(r.Runs) == 0 { // its copies must be filled again
+		res, _ := protocol.Call(ctx, i.api().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: r.Instance})
+		if ending.Replaceable(res.GetInstance()) && i.delete(ctx) == nil {
+			return i.bootOnce(ctx, why)
+		}
+	}
+	return in, err
+}
+
+func (i instance) bootOnce(ctx context.Context, why purpose) (*skerryv1.Instance, error) {
 	id, err := i.id(ctx)
 	if err != nil {
 		return nil, err
@@ -89,7 +101,14 @@ func (i instance) first(ctx context.Context, why purpose) (*skerryv1.Instance, e
 		if err != nil {
 			return nil, err
 		}
-		return i.send(ctx, call)
+		in, err := i.send(ctx, call)
+		if err != nil || i.b.get().Held {
+			return in, err
+		}
+		if in, err = i.settle(ctx, in); ending.Replaceable(in) {
+			return i.send(ctx, call)
+		}
+		return in, err
 	})
 }
 
@@ -112,7 +131,10 @@ func (i instance) send(ctx context.Context, call bootCall) (in *skerryv1.Instanc
 			in, err = call.attempt(ctx, waited)
 			return err
 		})
-		if problem.Of(err).GetField() != "spec.image" || lookups == maxLookups || !i.imageReturns(ctx) {
+		if problem.Of(err).GetField() != "spec.image" || lookups == maxLookups {
+			break
+		}
+		if err = i.regainImage(ctx, err); err != nil {
 			break
 		}
 	}
@@ -124,10 +146,28 @@ func (i instance) send(ctx context.Context, call bootCall) (in *skerryv1.Instanc
 
 const maxLookups = 5
 
-// imageReturns waits for an image that the cluster did not find because its runner was reconnecting.
-func (i instance) imageReturns(ctx context.Context) bool {
-	_, err := i.b.t.cfg.Images.Find(ctx, i.b.get().ImageID)
-	return err == nil && pause.For(ctx, retryPause/4)
+// regainImage follows a start that was refused for its image. That may be on a runner that was reconnecting,
+// or it was evicted or has ended with a pilot since the container's creation.
+func (i instance) regainImage(ctx context.Context, refusal error) error {
+	r, cfg := i.b.get(), i.b.t.cfg
+	_, err := cfg.Images.Find(ctx, r.ImageID)
+	switch {
+	case err == nil && pause.For(ctx, retryPause/4):
+		return nil
+	case ctx.Err() != nil:
+		return refusal
+	case r.ImageSource != "":
+		err = cfg.Images.Pull(ctx, r.ImageSource)
+	}
+	if err == nil {
+		return nil
+	}
+	fault := &instanceio.Fault{Cause: ending.ImageUnavailable, Detail: "the cluster no longer has the container's image: " + protocol.Message(err)}
+	if r.ImageSource == "" {
+		fault.Detail = "the cluster no longer has the container's image, which is from no registry; build or load it again, with a name"
+	}
+	REPORT
+	return fault
 }
 
 // bootCall creates or resumes an instance. line is its place in the table's queue.

@@ -31,8 +31,9 @@ type catalog struct {
 	cluster *protocol.Cluster
 	users   func(imageID string) (containerIDs []string)
 	// hidden has the removed names of registries' images, or the ID of one without a name.
-	hidden  sync.Map
-	outages outages
+	hidden      sync.Map
+	outages     outages
+	failedPulls failedPulls
 }
 
 func (c *catalog) event(action events.Action, id, name string) {

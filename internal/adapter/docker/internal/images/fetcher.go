@@ -82,12 +82,13 @@ func (s fetcher) create(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	out := &stream{w: w}
-	stop := showProgress(r.Context(), out, name)
+	stop := showProgress(r.Context(), s.catalog.cluster, out, name)
 	m, err := s.pull(r, name)
 	if err == nil && old.GetAgent() != "" && old.Id != m.Id && !isDigest(name) { // the agent's name comes first
 		err = editor(s).addName(r.Context(), m.Id, name)
 	}
 	stop(err == nil)
+	s.catalog.failedPulls.note(name, err, out.lines != nil)
 	if err != nil {
 		return out.fail(err)
 	}
@@ -103,7 +104,7 @@ func (s fetcher) create(w http.ResponseWriter, r *http.Request) error {
 }
 
 // showProgress reports the time, because PullImage reports no bytes.
-func showProgress(ctx context.Context, out *stream, name string) (stop func(complete bool)) {
+func showProgress(ctx context.Context, c *protocol.Cluster, out *stream, name string) (stop func(complete bool)) {
 	tag := name[len(repository(name))+1:]
 	begin := sync.OnceFunc(func() { out.send(jsonstream.Message{ID: tag, Status: "Pulling from " + repository(name)}) })
 	show := func(status string) {
@@ -114,7 +115,11 @@ func showProgress(ctx context.Context, out *stream, name string) (stop func(comp
 	var showing sync.WaitGroup
 	showing.Go(func() {
 		for began := time.Now(); pause.For(ctx, progressEvery); {
-			show(fmt.Sprintf("Downloading (%s)", time.Since(began).Round(time.Second)))
+			why := instanceio.PullWait(ctx, c.API.Images, name)
+			if why != "" { // the SDK does not show the stream
+				c.Warn("a pull is " + why)
+			}
+			show(fmt.Sprintf("%s (%s)", cmp.Or(why, "Downloading"), time.Since(began).Round(time.Second)))
 		}
 	})
 	return func(complete bool) {
@@ -133,6 +138,10 @@ func (s fetcher) pull(r *http.Request, name string) (*skerryv1.Image, error) {
 	if err := cmp.Or(err, checkPlatform(r, architecture)); err != nil {
 		return nil, err
 	}
+	return pullTo(ctx, cluster, runner, name)
+}
+
+func pullTo(ctx context.Context, cluster *protocol.Cluster, runner, name string) (*skerryv1.Image, error) {
 	req := &skerryv1.PullImageRequest{Reference: name, Runner: runner}
 	if runner == "" {
 		req.Pool = cluster.Runner
@@ -150,7 +159,7 @@ func (s fetcher) pull(r *http.Request, name string) (*skerryv1.Image, error) {
 // pullError uses the words by which the SDK recognizes a missing image.
 func pullError(name string, err error) error {
 	switch code, p := connect.CodeOf(err), problem.Of(err); {
-	case p.GetField() == "pool" || p.GetField() == "runner":
+	case p.GetField() == "pool" || p.GetField() == "runner", p.GetReason() == problem.NoRunner:
 	case code == connect.CodeNotFound || code == connect.CodeFailedPrecondition:
 		return protocol.Errorf(http.StatusNotFound, "pull access denied for %s, repository does not exist or is not allowed: %s", name, protocol.Message(err))
 	case p.GetReason() == problem.UpstreamFailed: // the runner has already retried

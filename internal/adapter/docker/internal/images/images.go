@@ -69,6 +69,23 @@ func (s *Images) Find(ctx context.Context, name string) (*skerryv1.Image, error)
 	return s.catalog.find(ctx, name)
 }
 
+// Source returns the reference with which exactly this image can be pulled again, or "".
+func Source(m *skerryv1.Image) string {
+	if m.Agent != "" || len(m.Names) == 0 {
+		return ""
+	}
+	return repository(m.Names[0]) + "@" + m.Id
+}
+
+// Pull fetches an image for the listener's runner or pool.
+func (s *Images) Pull(ctx context.Context, name string) error {
+	_, runner, err := target(ctx, s.catalog.cluster)
+	if err == nil {
+		_, err = pullTo(ctx, s.catalog.cluster, runner, name)
+	}
+	return err
+}
+
 // Count returns the number of images.
 func (s *Images) Count(ctx context.Context) (int, error) {
 	found, err := s.catalog.all(ctx)

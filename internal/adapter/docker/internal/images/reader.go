@@ -82,7 +82,7 @@ func matchesName(pattern, name string) bool {
 func (s reader) inspect(w http.ResponseWriter, r *http.Request) error {
 	m, err := s.catalog.whole(r.Context(), r.PathValue("name"))
 	if err != nil {
-		return err
+		return s.catalog.failedPulls.explain(r.PathValue("name"), err)
 	}
 	if err := checkPlatform(r, m.Architecture); err != nil {
 		return err

@@ -29,7 +29,9 @@ func key(r *http.Request) (text string, fresh bool) {
 // start outlives its caller, so that boot can delete the instance of one who has left.
 func (s *Service) start(r *http.Request, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
 	ctx := context.WithoutCancel(r.Context())
-	req.IdempotencyKey, req.FirstUse = key(r)
+	if req.IdempotencyKey == "" {
+		req.IdempotencyKey, req.FirstUse = key(r)
+	}
 	ownKey := req.FirstUse
 	var in *skerryv1.Instance
 	fault, err := s.queue(r.Context(), instanceio.LineOf(req), req.Spec.Labels, func(waited bool) (err error) {
@@ -61,14 +63,20 @@ func (s *Service) discardIf(ctx context.Context, in *skerryv1.Instance, err erro
 	return err
 }
 
+// errReplace asks for a repetition of a start, which replaces its failed instance.
+var errReplace = errors.New("the runner could not start the sandbox")
+
 // boot waits until a new instance runs its template's start command and returns its session, or deletes it.
-func (s *Service) boot(ctx context.Context, starting *skerryv1.Instance, t protocol.Template, deadline time.Time) (object, error) {
+func (s *Service) boot(ctx context.Context, starting *skerryv1.Instance, t protocol.Template, deadline time.Time, mayReplace bool) (object, error) {
 	ctx, done := s.monitor.Watch(ctx, starting.Id)
 	defer done()
 	began := time.Now()
 	in, err := instanceio.Await(ctx, s.api.Instances, starting, func(string) {})
 	if ctx.Err() != nil && time.Since(began) > slowStart {
 		s.monitor.Faults.Report(ctx, starting.Id, &instanceio.Fault{Cause: ending.NoCapacity, Detail: "the client left while the sandbox was starting"})
+	}
+	if mayReplace && ending.Replaceable(in) {
+		return nil, errReplace
 	}
 	protocol.Saw(ctx, in)
 	if failed, ok := errors.AsType[*instanceio.NotStartedError](err); ok {
@@ -118,7 +126,7 @@ func explain(err error) error {
 // explainStart adds what the caller of a creation must know about an image that cannot be used.
 func explainStart(err error, t protocol.Template, name string) error {
 	switch p := problem.Of(err); {
-	case p.GetField() != "spec.image":
+	case p.GetField() != "spec.image", p.GetRetryable():
 		return explain(err)
 	case t.Image != name:
 		return protocol.Errorf(http.StatusBadRequest, "the image of template %.200q is not usable, and one that was loaded from an archive belongs to one agent: %v", name, explain(err))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -88,7 +89,13 @@ func (s *Service) create(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return explainStart(err, t, name)
 	}
-	session, err := s.boot(ctx, in, t, deadline)
+	session, err := s.boot(ctx, in, t, deadline, true)
+	if errors.Is(err, errReplace) {
+		if in, err = s.start(r, start); err != nil {
+			return explainStart(err, t, name)
+		}
+		session, err = s.boot(ctx, in, t, deadline, false)
+	}
 	if err != nil {
 		return err
 	}

@@ -177,7 +177,7 @@ func (s *Service) fork(w http.ResponseWriter, r *http.Request, in *skerryv1.Inst
 	var boots sync.WaitGroup
 	for i, fork := range res.Msg.Instances {
 		boots.Go(func() {
-			if session, err := s.boot(ctx, fork, t, deadline); err != nil {
+			if session, err := s.boot(ctx, fork, t, deadline, false); err != nil {
 				out[i] = object{"error": protocol.Describe(err)}
 			} else {
 				out[i] = object{"sandbox": session}

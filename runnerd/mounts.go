@@ -1,0 +1,50 @@
+package runnerd
+
+import (
+	"context"
+	"time"
+
+	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/userns"
+	"skerry.internal/runnerd/environments"
+	"skerry.internal/runnerd/internal/cleaners"
+	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/live"
+)
+
+// mounts implements live.Mounts.
+type mounts struct {
+	images    *imagestore.Store
+	prefixes  *environments.Prefixes
+	instances *instances.Manager
+	// stored is false if the images of commands are containerd's.
+	stored bool
+}
+
+func (m mounts) Keep(x *live.Execution) {
+	if m.stored && x.Launch.Image != "" {
+		m.images.Keep(x.Agent, x.Launch.Image, x.ID)
+	}
+}
+
+func (m mounts) Lost(ctx context.Context, x *live.Execution, since time.Time) string {
+	switch l := &x.Launch; {
+	case l.Instance != nil:
+		return m.instances.MarkLostFiles(ctx, l.Instance.ID).Detail
+	case m.images.FlatLost(x.ID):
+		return live.ImageLost
+	case l.Environment != "" && m.prefixes.Lost(ctx, l.Environment, since):
+		return live.EnvironmentLost
+	}
+	return ""
+}
+
+func protectFromCleaners(ctx context.Context, d *Daemon) {
+	cleaners.Protect(ctx, d.cfg.DataDir, func() layer.Host {
+		if host, err := d.imageStore.Host(ctx); err == nil {
+			return host
+		}
+		return layer.Host{IDs: userns.Single(), Shim: d.shim}
+	}, d.deps.Logger)
+}
