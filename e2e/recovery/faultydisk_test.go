@@ -19,15 +19,16 @@ import (
 // diskSite has the runners a, whose disk can fail, and b. Both have the image.
 type diskSite struct {
 	*devtest.Apart
-	m     devtest.Machines
-	disk  *devtest.FaultyDisk
-	image string
+	m        devtest.Machines
+	disk     *devtest.FaultyDisk
+	image    string
+	registry imagetest.Registry
 }
 
 func newDiskSite(t *testing.T) diskSite {
 	registry := imagetest.StartRegistry(t, false)
 	a := devtest.NewApartWith(t, "", registry.Config(), "b")
-	s := diskSite{a, a.MachinesOf(t, "ann"), devtest.MountFaultyDisk(t, a.Dir+"/a"), registry.Push(t, "app:1", imagetest.Busybox(t))}
+	s := diskSite{a, a.MachinesOf(t, "ann"), devtest.MountFaultyDisk(t, a.Dir+"/a"), registry.Push(t, "app:1", imagetest.Busybox(t)), registry}
 	a.More["a"] = registry.Config()
 	a.Node("a")
 	a.Up("a")
@@ -143,6 +144,15 @@ func TestI3StartThatItsRunnerFailsRunsOnceElsewhere(t *testing.T) {
 	if left := devtest.Succeed(t, s.m.API().ListInstances, &skerryv1.ListInstancesRequest{Runner: "a"}).Instances; len(left) > 0 {
 		t.Errorf("%v remain", left)
 	}
+}
+
+func TestImageThatOnlyAFailedDiskHasIsPulledAgain(t *testing.T) {
+	t.Parallel()
+	s := newDiskSite(t)
+	ref := s.registry.Push(t, "other:1", imagetest.Busybox(t).With(t, imagetest.Text("file", 0o644, "other")))
+	s.image = devtest.OperateJSON[skerryv1.PullImageResponse](s.Apart, "image", "pull", "--runner", "a", ref).Image.Id
+	s.disk.Destroy()
+	s.m.Adopt(s.start("").Id).Prints("cat /file", "other")
 }
 
 func TestPilotWithAFailedDiskIsReplaced(t *testing.T) {

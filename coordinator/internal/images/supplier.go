@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"github.com/distribution/reference"
 	"golang.org/x/sync/singleflight"
 
 	"skerry.internal/coordinator/internal/auth"
@@ -68,6 +69,8 @@ func (s *Supplier) Ensure(ctx context.Context, to routing.Target, ref string, at
 	}
 	changed, err = s.provide(ctx, to, to.Workspace.GetAgent(), ref, at)
 	switch {
+	case err != nil && !at.Pullable && ctx.Err() == nil && s.pullByID(ctx, to, ref, at):
+		return true, nil
 	case err == nil || !pulls || ctx.Err() != nil:
 		return changed, err
 	case alone:
@@ -75,6 +78,22 @@ func (s *Supplier) Ensure(ctx context.Context, to routing.Target, ref string, at
 		return true, err
 	}
 	return true, nil // it may succeed by itself
+}
+
+// pullByID gets a registry's image that its holders cannot send, as after the failure of a disk. It reports success.
+func (s *Supplier) pullByID(ctx context.Context, to routing.Target, id string, at Location) bool {
+	if id != at.Image.GetId() {
+		return false
+	}
+	for holder := range at.Holders {
+		for _, name := range s.finder.Describe(ctx, "", id, holder).GetNames() {
+			if named, err := reference.ParseDockerRef(name); err == nil {
+				_, err = s.Pull(ctx, to, named.Name()+"@"+id)
+				return err == nil
+			}
+		}
+	}
+	return false
 }
 
 // provide copies an agent's image, or a registry's. Another runner pulls it first if none has it.

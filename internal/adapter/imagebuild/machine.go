@@ -4,6 +4,8 @@ import (
 	"archive/tar"
 	"cmp"
 	"context"
+	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -13,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -36,7 +39,18 @@ func (b *Builder) instances() skerryv1connect.InstanceServiceClient {
 
 // inMachine completes spec, calls use with a new instance, and deletes that. If this process
 // dies, the instance is deleted at its timeout.
-func (b *Builder) inMachine(ctx context.Context, spec *skerryv1.InstanceSpec, use func(machine) error) (err error) {
+func (b *Builder) inMachine(ctx context.Context, spec *skerryv1.InstanceSpec, use func(machine) error) error {
+	req := &skerryv1.StartInstanceRequest{Runner: b.Runner, WaitMs: new(uint32(0)), Spec: spec, IdempotencyKey: "build." + rand.Text(), FirstUse: true}
+	err := b.tryMachine(ctx, req, use)
+	if failed, ok := errors.AsType[*instanceio.NotStartedError](err); ok && ending.Replaceable(failed.Instance) && failed.Instance.IdempotencyKey == req.IdempotencyKey {
+		req.WaitMs, req.FirstUse = new(uint32(30_000)), false // the coordinator tries other runners while it waits
+		return b.tryMachine(ctx, req, use)
+	}
+	return err
+}
+
+func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceRequest, use func(machine) error) (err error) {
+	spec := req.Spec
 	shown, began := "", time.Now()
 	report := func(detail string) {
 		if detail != shown && time.Since(began) > time.Second {
@@ -49,7 +63,7 @@ func (b *Builder) inMachine(ctx context.Context, spec *skerryv1.InstanceSpec, us
 	maps.Copy(spec.Labels, b.Labels)
 	optional := instanceio.Optional{"dockerDefaults": "Docker's default variables"}
 	warn := func(text string) { b.Report("warning: " + text) }
-	in, err := optional.Create(ctx, b.instances(), &skerryv1.StartInstanceRequest{Runner: b.Runner, WaitMs: new(uint32(0)), Spec: spec}, report, warn)
+	in, err := optional.Create(ctx, b.instances(), req, report, warn)
 	if err != nil {
 		return err
 	}

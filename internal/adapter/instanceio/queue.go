@@ -39,6 +39,10 @@ func FaultOfStart(err error) *Fault {
 		return &Fault{ending.PilotEnded, err.Error()}
 	case reason == problem.PilotLost:
 		return &Fault{ending.FilesLost, err.Error()}
+	case reason == problem.UpstreamFailed && problem.Of(err).GetRetryable():
+		return &Fault{ending.ImageUnavailable, err.Error()}
+	case reason == problem.StoreFailed:
+		return &Fault{ending.HostDisk, err.Error()}
 	case IsOutage(err):
 		return &Fault{ending.Unreachable, "the start was given up: " + err.Error()}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"connectrpc.com/connect"
@@ -148,7 +149,15 @@ func (w *startWait) firstWait() *uint32 {
 // create repeats a start while the runners are full.
 func (w *startWait) create(ctx context.Context, c *client.Client, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
 	for {
-		in, err := instanceio.Create(ctx, c.Instances, req, w.report)
+		var reporting sync.Mutex
+		report := func(detail string) {
+			reporting.Lock()
+			defer reporting.Unlock()
+			w.report(detail)
+		}
+		stop := instanceio.WatchPull(ctx, c.Images, req.Spec.GetImage(), report) // the call itself waits for a pilot's image
+		in, err := instanceio.Create(ctx, c.Instances, req, report)
+		stop()
 		p := problem.Of(err)
 		if w.background || p.GetReason() != problem.LimitExceeded || !p.GetRetryable() {
 			return in, err

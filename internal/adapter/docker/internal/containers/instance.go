@@ -166,7 +166,7 @@ func (i instance) regainImage(ctx context.Context, refusal error) error {
 	if r.ImageSource == "" {
 		fault.Detail = "the cluster no longer has the container's image, which is from no registry; build or load it again, with a name"
 	}
-	REPORT
+	faults(i).report(fault)
 	return fault
 }
 
