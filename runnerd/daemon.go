@@ -253,7 +253,7 @@ func (d *Daemon) openState(ctx context.Context) (err error) {
 	}
 	registerStore(d.deps.Metrics, d.store)
 	d.keeper = upkeep.New(d.store, d.journal, dir, d.cfg.Store.upkeep(), d.deps.Logger, d.deps.Metrics)
-	d.disk = newDisk(dir, d.deps)
+	d.disk = newDisk(ctx, d)
 	d.diskGuard = diskuse.NewGuard(d.keeper, d.deps.Logger)
 	d.diskGuard.Disk = d.disk
 	d.workspaces, err = workspace.NewManager(filepath.Join(dir, "workspaces"), d.store, d.journal, d.workspaceConfig(), d.deps.Logger, d.deps.Metrics)

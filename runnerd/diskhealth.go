@@ -2,6 +2,7 @@ package runnerd
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"time"
 
@@ -14,9 +15,16 @@ import (
 // pilotPatience is how long a leaving pilot waits for its disk, so that it can hand its data over.
 const pilotPatience = time.Minute
 
-func newDisk(dir string, deps Deps) *health.Disk {
-	disk := health.NewDisk(health.DeviceOf(dir), deps.Logger)
-	deps.Metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_disk_failed",
+const metaDiskTrouble = "disk_trouble"
+
+// newDisk needs the journal.
+func newDisk(ctx context.Context, d *Daemon) *health.Disk {
+	disk := health.NewDisk(health.DeviceOf(d.cfg.DataDir), d.deps.Logger)
+	var last health.Trouble
+	if text, err := d.journal.Meta(ctx, metaDiskTrouble); err == nil && json.Unmarshal([]byte(text), &last) == nil {
+		disk.SetLastTrouble(last)
+	}
+	d.deps.Metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_disk_failed",
 		Help: "1 while the disk of data_dir returns errors, hangs or is read-only. The runner takes no new work then."}, func() float64 {
 		if disk.Problem() != "" {
 			return 1
@@ -30,14 +38,7 @@ func newDisk(dir string, deps Deps) *health.Disk {
 func superviseDisk(ctx context.Context, d *Daemon) error {
 	var failedFor time.Duration
 	storeFailure := make(chan error, 1)
-	go func() { // a hung disk blocks it
-		for pause.For(ctx, time.Second) {
-			if err := d.store.Failed(); err != nil && d.disk.Check(ctx) == nil {
-				storeFailure <- err
-				return
-			}
-		}
-	}()
+	go func() { storeFailure <- awaitStoreFailure(ctx, d) }() // a hung disk blocks it
 	for {
 		select {
 		case <-ctx.Done():
@@ -56,4 +57,27 @@ func superviseDisk(ctx context.Context, d *Daemon) error {
 			return errors.New("the handover is impossible: " + why)
 		}
 	}
+}
+
+// awaitStoreFailure returns the store's error when the disk works again, or nil when ctx ends. Meanwhile it
+// records the disk's troubles, so that the next daemon can mark the work whose marks were not written.
+func awaitStoreFailure(ctx context.Context, d *Daemon) error {
+	for saved := d.disk.LastTrouble(); pause.For(ctx, time.Second); {
+		failure := d.store.Failed()
+		if failure != nil {
+			d.disk.SetLastTrouble(health.Trouble{Detail: "the runner's disk has lost a write", Seen: time.Now()})
+		}
+		if last := d.disk.LastTrouble(); last != saved {
+			text, _ := json.Marshal(last) // it has only a text and a time
+			if d.journal.SetMeta(ctx, map[string]string{metaDiskTrouble: string(text)}) != nil {
+				continue
+			}
+			saved = last
+		}
+		if failure != nil && d.disk.Check(ctx) == nil {
+			d.imageStore.DropUnsynced()
+			return failure
+		}
+	}
+	return nil
 }

@@ -77,7 +77,7 @@ func (e *Engine) supervise(x *live.Execution) (end finished, ok bool) {
 		end.Exit = x.Plan.Starter.StartFailed(end.Exit)
 	}
 	if ok {
-		end.fault = e.Runtime.FaultOf(x, end.Exit, err, cmp.Or(end.launching, end.Started))
+		end.fault = e.Runtime.FaultOf(x, end.Exit, err, cmp.Or(end.launching, end.Started, x.Accepted()))
 	}
 	return end, ok
 }

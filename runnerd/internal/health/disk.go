@@ -53,9 +53,7 @@ type Disk struct {
 	// problem is "" while the disk works, and good counts the successful probes since the last failure.
 	problem string
 	good    int
-	// trouble describes the latest failure or lack of space, which was last seen at troubled.
-	trouble  string
-	troubled time.Time
+	last    Trouble
 	// begun and ended count probes. began is the start of the latest.
 	begun, ended uint64
 	began        time.Time
@@ -157,7 +155,7 @@ func (d *Disk) fail(why string) {
 
 func (d *Disk) note(trouble string) {
 	d.mu.Lock()
-	d.trouble, d.troubled = trouble, time.Now()
+	d.last = Trouble{trouble, time.Now()}
 	mark := d.mark
 	d.mu.Unlock()
 	if mark != nil {
@@ -193,11 +191,27 @@ func (d *Disk) TroubleSince(t time.Time) string {
 	d.lookAtSpace()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.troubled.Before(t) {
+	if d.last.Seen.Before(t) {
 		return ""
 	}
-	return d.trouble
+	return d.last.Detail
 }
+
+// Trouble is a failure or a lack of space, with the time when it was last seen.
+type Trouble struct {
+	Detail string    `json:"detail"`
+	Seen   time.Time `json:"seen"`
+}
+
+// LastTrouble returns the zero value if there was none.
+func (d *Disk) LastTrouble() Trouble {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.last
+}
+
+// SetLastTrouble takes one that no probe of this daemon has seen.
+func (d *Disk) SetLastTrouble(t Trouble) { d.update(func() { d.last = t }) }
 
 // Refusal returns the error for new work while there is a Problem.
 func (d *Disk) Refusal() error {

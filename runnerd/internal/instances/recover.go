@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/layer"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instancestate"
@@ -83,6 +84,11 @@ func (m *Manager) load(ctx context.Context, workspaces map[string]*workspace.Wor
 // recover returns what continues the run. Nothing else uses the instance yet.
 func (r *Run) recover(ctx context.Context, hasFiles bool) func() {
 	x, m, record := r.Instance, r.Instance.m, r.Instance.Record()
+	if started := record.Status.Started; started != nil {
+		if trouble := m.cfg.Health.TroubleSince(started.AsTime()); trouble != "" {
+			x.Note(instancestate.Fault{Cause: ending.HostDisk, Detail: trouble})
+		}
+	}
 	found := instancestate.Recovered{ProxyOnly: m.proxyOnly(record)}
 	if record.Created {
 		found.Supervisor, found.Exited.Exit = r.sandbox.Attach(ctx)
