@@ -189,7 +189,8 @@ func wireInstances(c *Coordinator) {
 	lister := instances.Lister{Store: c.node, Links: c.links, Router: router}
 	scheduler := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Router: router, Pools: c.pools.Submitter, Images: c.locator}
 	c.instances = &instances.Service{Router: router, Lister: lister, Images: c.locator,
-		Starter: &instances.Starter{Handover: c.handover, Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard}}
+		Starter: &instances.Starter{Handover: c.handover, Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard,
+			Replaced: c.history.collector.Recorder.Forget}}
 }
 
 // wireLeader lists what a leader does.

@@ -47,6 +47,7 @@ func (s *Starter) discard(ctx context.Context, failed *skerryv1.Instance) bool {
 	if err != nil {
 		return false
 	}
+	s.Replaced(failed)
 	s.doubts.put(agentKey{failed.GetAgent(), failed.GetIdempotencyKey()}, "", 0)
 	return true
 }

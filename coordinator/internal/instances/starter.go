@@ -47,6 +47,8 @@ type Starter struct {
 	Handover  Handover
 	Lister    Lister
 	Quotas    quotas
+	// Replaced takes a failed start out of the history.
+	Replaced func(*skerryv1.Instance)
 
 	keys task.KeyLock
 	// doubts has the runner of each key whose start may still be on its way.
