@@ -208,7 +208,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	d.engine.Runtime.Disk, d.disk.Recovering = d.disk, d.imageStore.DropUnsynced
+	d.engine.Runtime.Disk, d.disk.Recovering = d.disk, d.imageStore.Guard.DropUnsynced
 	d.engine.Runtime.HostFails = d.health.Fails
 	d.engine.SetTracer(d.tracer)
 	d.engine.SetStrictSlots(cfg.Slots > 0 && !cfg.Resources.LendSlots)

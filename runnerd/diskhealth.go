@@ -75,7 +75,7 @@ func awaitStoreFailure(ctx context.Context, d *Daemon) error {
 			saved = last
 		}
 		if failure != nil && d.disk.Check(ctx) == nil {
-			d.imageStore.DropUnsynced()
+			d.imageStore.Guard.DropUnsynced()
 			return failure
 		}
 	}

@@ -17,6 +17,7 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
+	"skerry.internal/runnerd/internal/instances"
 )
 
 // attach is called by the coordinator before any other call of a link. A runner
@@ -127,7 +128,7 @@ func (d *Daemon) serve(ctx context.Context, token func() (string, error)) error 
 	defer cancel()
 	kept.Go(func() { keep(ctx) })
 	kept.Go(func() { d.health.Run(ctx) })
-	kept.Go(func() { d.disk.Run(ctx, d.instances.MarkDiskTrouble) })
+	kept.Go(func() { d.disk.Run(ctx, func(detail string) { instances.MarkDiskTrouble(d.instances, detail) }) })
 	return link.Run(ctx, cfg, d.handler, d.deps.Logger)
 }
 

@@ -24,15 +24,15 @@ type mounts struct {
 
 func (m mounts) Keep(x *live.Execution) {
 	if m.stored && x.Launch.Image != "" {
-		m.images.Keep(x.Agent, x.Launch.Image, x.ID)
+		m.images.Guard.Keep(x.Agent, x.Launch.Image, x.ID)
 	}
 }
 
 func (m mounts) Lost(ctx context.Context, x *live.Execution, since time.Time) string {
 	switch l := &x.Launch; {
 	case l.Instance != nil:
-		return m.instances.MarkLostFiles(ctx, l.Instance.ID).Detail
-	case m.images.FlatLost(x.ID):
+		return instances.MarkLostFiles(ctx, m.instances, l.Instance.ID).Detail
+	case m.images.Guard.FlatLost(x.ID):
 		return live.ImageLost
 	case l.Environment != "" && m.prefixes.Lost(ctx, l.Environment, since):
 		return live.EnvironmentLost

@@ -117,7 +117,7 @@ func TestPageTokensAreChecked(t *testing.T) {
 }
 
 func TestADamagedObjectIsToldAsSuch(t *testing.T) {
-	err := errorMapper{slog.New(slog.DiscardHandler)}.mapped(fmt.Errorf("read: %w", &cas.CorruptError{Reason: "checksum"}), "p")
+	err := errorMapper{log: slog.New(slog.DiscardHandler)}.mapped(t.Context(), fmt.Errorf("read: %w", &cas.CorruptError{Reason: "checksum"}), "p")
 	if p := problem.Of(err); connect.CodeOf(err) != connect.CodeDataLoss || p.GetReason() != problem.StoreFailed || p.GetRemedy() == "" {
 		t.Fatalf("%v %v", err, p)
 	}

@@ -42,7 +42,7 @@ func (s *Store) Commit(ctx context.Context, agent, parentID string, root layer.R
 		} else if d, err = s.draftOf(ctx, s.catalog.byID(parentID, j.holder), parentID); err != nil {
 			return nil, err
 		}
-		if s.Lost(root.Lower, time.Now()) { // the comparison needs all of the image's files
+		if s.Guard.Lost(root.Lower, time.Now()) { // the comparison needs all of the image's files
 			parent, err := s.hold(ctx, agent, parentID, j.holder)
 			if err != nil {
 				return nil, err

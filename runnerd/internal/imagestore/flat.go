@@ -40,14 +40,14 @@ func (s *Store) Flat(ctx context.Context, agent, ref, holder string, dirs, files
 	}
 	defer func() {
 		if err == nil {
-			s.flats.Store(holder, flatUse{dir, time.Now()})
+			s.Guard.flats.Store(holder, flatUse{dir, time.Now()})
 		}
 	}()
 	began := time.Now()
 	name := strings.TrimPrefix(u.Image.GetId(), "sha256:") + flatSuffix
 	merged, err := s.trees.ensure(ctx, name, func(to *target) (string, layer.Size, error) {
 		size, err := s.merge(ctx, agent, to.host, to.dir, u.Lower)
-		return name, size, s.copiedWhole(u.Lower, began, err)
+		return name, size, s.Guard.copiedWhole(u.Lower, began, err)
 	})
 	if err != nil || len(dirs)+len(files) == 0 {
 		return merged, u.Image, explain(fieldImage, err)
@@ -56,17 +56,9 @@ func (s *Store) Flat(ctx context.Context, agent, ref, holder string, dirs, files
 	name += fmt.Sprintf("-%.8x", sha256.Sum256(fmt.Appendf(nil, "%q %q", dirs, files)))
 	dir, err = s.trees.ensure(ctx, name, func(to *target) (string, layer.Size, error) {
 		err := to.host.Flatten(ctx, to.dir, []string{merged}, dirs, files)
-		return name, layer.Size{}, s.copiedWhole([]string{merged}, began, err)
+		return name, layer.Size{}, s.Guard.copiedWhole([]string{merged}, began, err)
 	})
 	return dir, u.Image, explain(fieldImage, err)
-}
-
-// copiedWhole returns the error of a copy that began at a time, or another if its sources have lost files.
-func (s *Store) copiedWhole(sources []string, began time.Time, err error) error {
-	if s.Lost(sources, began) {
-		return errCleaned()
-	}
-	return err
 }
 
 // merge stops when the disk is nearly full.

@@ -6,9 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
-	"time"
 
 	"connectrpc.com/connect"
 	"github.com/google/renameio/v2"
@@ -132,35 +130,6 @@ func (t *trees) restUnused() {
 	for _, e := range t.all() {
 		if t.watcher.Crowded() && !t.holds.has(e.subject()) {
 			e.files.Rest()
-		}
-	}
-}
-
-// Lost reports whether any of these directories of held images has lost files since it was mounted at a time.
-func (s *Store) Lost(roots []string, since time.Time) bool {
-	return slices.ContainsFunc(roots, func(root string) bool {
-		area, name := filepath.Split(filepath.Dir(root))
-		found, ok := s.trees.intact(filepath.Join(s.cfg.Probe.Dir, filepath.Base(area), name)) // data_dir may have moved
-		return !ok || found.made.After(since)
-	})
-}
-
-// FlatLost is Lost for the last result of Flat for a holder.
-func (s *Store) FlatLost(holder string) bool {
-	use, ok := s.flats.Load(holder)
-	return ok && s.Lost([]string{use.(flatUse).dir}, use.(flatUse).since)
-}
-
-type flatUse struct {
-	dir   string
-	since time.Time
-}
-
-// DropUnsynced follows a failure of the disk, which may have lost the content of new trees.
-func (s *Store) DropUnsynced() {
-	for dir, e := range s.trees.all() {
-		if !e.synced && !e.retired() {
-			s.trees.retire(dir, e)
 		}
 	}
 }

@@ -23,7 +23,7 @@ func TestLostFileIsUnpackedAgain(t *testing.T) {
 		}
 		lower, mounted := f.use("ann", "app", "running").Lower, time.Now()
 		file, info := filepath.Join(lower[0], "usr/bin/tool"), filepath.Join(filepath.Dir(lower[0]), infoFile)
-		if f.Lost(lower, mounted) {
+		if f.Guard.Lost(lower, mounted) {
 			t.Errorf("%s: a complete image counts as lost", how)
 		}
 		if how == "of a release" {
@@ -42,7 +42,7 @@ func TestLostFileIsUnpackedAgain(t *testing.T) {
 		if content, err := os.ReadFile(filepath.Join(lower[0], "usr/bin/tool")); string(content) != "tool" {
 			t.Errorf("%s: the next start has %q, %v", how, content, err)
 		}
-		if !f.Lost(lower, mounted) || f.Lost(lower, time.Now()) {
+		if !f.Guard.Lost(lower, mounted) || f.Guard.Lost(lower, time.Now()) {
 			t.Errorf("%s: only the earlier mount has lost files", how)
 		}
 		f.Release("running")
@@ -59,7 +59,7 @@ func TestQueuedCommandKeepsItsImage(t *testing.T) {
 	f := newFixture(t)
 	f.settings.EvictAfter = time.Minute
 	kept, other := f.upload("ann", "", small(t, "kept")), f.upload("ann", "", small(t, "other"))
-	f.Keep("ann", kept.Id, "queued")
+	f.Guard.Keep("ann", kept.Id, "queued")
 	must(t, f.evict(t.Context(), time.Now().Add(time.Hour)))
 	must(t, f.Check("ann", kept.Id, "image"))
 	f.wantProblem(f.Check("ann", other.Id, "image"), problem.NotFound, "no image")

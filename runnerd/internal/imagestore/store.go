@@ -62,6 +62,7 @@ type Config struct {
 type Store struct {
 	// Builds are swept and erased with the images.
 	Builds *builds.Store
+	Guard  *Guard
 
 	cfg     Config
 	cas     *cas.Store
@@ -74,8 +75,6 @@ type Store struct {
 	pulls   singleflight.Group
 	evictor *evictor
 	outages outages
-	// flats has a flatUse for each holder.
-	flats sync.Map
 
 	// life ends with Close. Pulls run under it, so that they outlast an impatient caller.
 	life  context.Context //nolint:containedctx // as long as the store
@@ -105,6 +104,7 @@ func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, r
 	if s.spools, err = loadSpools(filepath.Join(cfg.Probe.Dir, spoolDir)); err != nil {
 		return nil, fmt.Errorf("load unfinished pulls: %w", err)
 	}
+	s.Guard = &Guard{catalog: s.catalog, trees: s.trees}
 	s.life, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.evictor = &evictor{cfg: &s.cfg, cas: store, catalog: s.catalog, trees: s.trees, spools: s.spools, holds: s.holds, log: log, life: s.life, wake: make(chan struct{}, 1)}
 	s.evictor.footprints.Store(&footprints{})
@@ -192,13 +192,6 @@ func (s *Store) Use(ctx context.Context, agent, ref, holder string) (Unpacked, e
 	return s.hold(ctx, agent, img.id, holder)
 }
 
-// Keep prevents the eviction of an image until Release(holder), if it is stored.
-func (s *Store) Keep(agent, ref, holder string) {
-	if r, err := parseRef(ref, ""); err == nil {
-		s.catalog.find(agent, r, holder)
-	}
-}
-
 // Hold is Use for the image of a running or stopped instance, even if its owner has deleted it.
 func (s *Store) Hold(id, holder string) (Unpacked, error) { return s.hold(s.life, "", id, holder) }
 
@@ -231,7 +224,7 @@ func (s *Store) Hide(ctx context.Context, agent, id, holder string) (*skerryv1.S
 func (s *Store) Release(holder string) {
 	deleted := s.catalog.touch(s.holds.names(holder))
 	s.holds.release(holder)
-	s.flats.Delete(holder)
+	s.Guard.flats.Delete(holder)
 	if deleted {
 		s.Maintain()
 	}

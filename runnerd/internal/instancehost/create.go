@@ -109,7 +109,7 @@ func (s Roots) hostWithoutImage(w *workspace.Workspace, l live.Launch) layer.Hos
 func (s Roots) Create(ctx context.Context, r *instancestate.Record) (instancestate.Size, error) {
 	began, root := time.Now(), r.Root()
 	copied, err := makeLayer(ctx, root, r.Launch.Instance.HostSystem)
-	if root.Method == layer.Copy && s.Images.Lost(root.Lower, began) {
+	if root.Method == layer.Copy && s.Images.Guard.Lost(root.Lower, began) {
 		err = problem.New(connect.CodeDataLoss, problem.StoreFailed, "start another instance", "%s", live.ImageLost)
 	}
 	return instancestate.Size{Bytes: copied.Bytes, Entries: copied.Inodes}, err

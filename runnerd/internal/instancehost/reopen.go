@@ -94,7 +94,7 @@ func (s Roots) Recover(ctx context.Context, r *instancestate.Record) bool {
 // Lost implements instances.Roots.
 func (s Roots) Lost(ctx context.Context, r *instancestate.Record, since time.Time) instancestate.Fault {
 	switch root, revision := r.Root(), r.Launch.Environment; {
-	case root.Method != layer.Copy && s.Images.Lost(root.Lower, since):
+	case root.Method != layer.Copy && s.Images.Guard.Lost(root.Lower, since):
 		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: live.ImageLost}
 	case revision != "" && s.Prefixes.Lost(ctx, revision, since):
 		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: live.EnvironmentLost}

@@ -18,7 +18,7 @@ import (
 const filesEvery = 5 * time.Second
 
 // MarkDiskTrouble marks all live instances. It does not wait for the disk.
-func (m *Manager) MarkDiskTrouble(detail string) {
+func MarkDiskTrouble(m *Manager, detail string) {
 	for _, x := range m.where(func(r *instancestate.Record) bool { return r.Live() && r.Run.Fault == "" }) {
 		s, _ := x.step(instancestate.Fault{Cause: ending.HostDisk, Detail: detail}) // no state refuses it
 		m.tasks.spawn(func() { _ = x.perform(m.tasks.ctx, s) })                     // watchFiles saves it later
@@ -33,7 +33,7 @@ func watchFiles(ctx context.Context, m *Manager) {
 		}
 		for _, x := range m.where(func(r *instancestate.Record) bool { return !r.Deleting }) {
 			if x.Record().Run.Fault == "" {
-				m.MarkLostFiles(ctx, x.id)
+				MarkLostFiles(ctx, m, x.id)
 			}
 			if x.stale.Swap(false) {
 				_ = x.save(ctx) // a failure sets stale again
@@ -43,7 +43,7 @@ func watchFiles(ctx context.Context, m *Manager) {
 }
 
 // MarkLostFiles marks a live instance if the host has deleted some of its files. It returns that fault, or the zero value.
-func (m *Manager) MarkLostFiles(ctx context.Context, id string) (fault instancestate.Fault) {
+func MarkLostFiles(ctx context.Context, m *Manager, id string) (fault instancestate.Fault) {
 	x := m.get(id)
 	if x == nil {
 		return fault
@@ -95,7 +95,7 @@ func (r *Run) blame(cause, detail string) string {
 // the same ways as a host, so a probe decides.
 func (r *Run) examine(exit supervisor.Exit) supervisor.Exit {
 	m := r.Instance.m
-	m.MarkLostFiles(m.tasks.ctx, r.Instance.id)
+	MarkLostFiles(m.tasks.ctx, m, r.Instance.id)
 	hostFails := m.cfg.HostFails
 	switch {
 	case exit.Kind == supervisor.KindLost:
