@@ -1,10 +1,12 @@
 package instances
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/proto/problem"
@@ -141,7 +143,7 @@ func TestOnlyBuildCachesAreEvicted(t *testing.T) {
 	}
 }
 
-func TestANamedVolumeEndsWithItsPilot(t *testing.T) {
+func TestANamedVolumeIsHandedOverOrReportedAsLost(t *testing.T) {
 	t.Parallel()
 	s := devtest.NewPoolSite(t, devtest.CPUPool())
 	pilot := s.Pilot("cpu", "")
@@ -149,5 +151,22 @@ func TestANamedVolumeEndsWithItsPilot(t *testing.T) {
 	refuseSpec(ada, mounting(&mount{Volume: "sets", Path: "/m"}), problem.NoRunner, "its pilots lack a volume")
 	refuseSpec(ada, chipSpec("true"), problem.NoRunner, "no pool can serve")
 	s.Retire(pilot)
-	awaitLossNotice(ada)
+	list := devtest.Succeed(t, rpc.NewNamedVolumeServiceClient(ada.HTTP()).ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{}).Volumes
+	if len(list) != 1 || list[0].Runner != "store" {
+		t.Errorf("after the handover: %v", list)
+	}
+
+	pilot = s.Pilot("cpu", "")
+	bob := leaveVolume(t, s.Dev, "bob", "cpu")
+	s.Eventually("the pilot has reported the volume", func() bool {
+		var sent map[string]map[string]time.Time
+		noted, _ := os.ReadFile(s.Dir + "/head/pilot-volumes.json")
+		json.Unmarshal(noted, &sent)
+		at, known := sent[pilot]["bob/v"]
+		return known && at.IsZero()
+	})
+	s.Nodes[pilot].Kill()
+	s.EndPilot(pilot, "NODE_FAILURE", true)
+	awaitLossNotice(bob)
+	refuseSpec(bob, mounting(&mount{NamedVolume: "v", Path: "/db"}), problem.PilotLost, `"v" was lost`)
 }
