@@ -4,9 +4,12 @@ import (
 	"net/http"
 	"regexp"
 	"testing"
+	"time"
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -76,5 +79,25 @@ func TestI12ALostRunnerMarksOnlyItsLiveInstances(t *testing.T) {
 	})
 	if got := faults().Records; len(got) != 1 || got[0].Name != "live" || got[0].Fault.Cause != ending.RunnerLost {
 		t.Error(got)
+	}
+}
+
+func TestAStartsTimeIsDivided(t *testing.T) {
+	t.Parallel()
+	registry := imagetest.StartRegistry(t, false)
+	m := devtest.NewMachines(t, registry.Config()+"\ninstances: {max: 1}")
+	spec := &skerryv1.InstanceSpec{Image: registry.Push(t, "task:1", imagetest.Busybox(t).With(t, imagetest.Text("new", 0o644, "layer")))}
+	first := m.Start(spec)
+	if took := first.Get().StartTimes; took.PullMs == 0 || took.UnpackMs == 0 || took.BootMs == 0 {
+		t.Errorf("a first start took %v", took)
+	}
+	req := &skerryv1.StartInstanceRequest{Spec: spec, IdempotencyKey: "second", WaitMs: devtest.Millis(0)}
+	devtest.Refuse(t, m.API().StartInstance, req, problem.LimitExceeded, "instances.max")
+	refused := time.Now()
+	first.Halt()
+	waited := time.Since(refused)
+	req.WaitMs = nil
+	if took := devtest.Succeed(t, m.API().StartInstance, req).Instance.StartTimes; int64(took.GetQueueMs()) < waited.Milliseconds() || took.GetUnpackMs() != 0 {
+		t.Errorf("a start that waited for %s took %v", waited, took)
 	}
 }

@@ -38,7 +38,7 @@ func filterOf(caller auth.Identity, req *skerryv1.ListInstanceHistoryRequest) fi
 	f.andIf(req.Since != nil, "created >= ?", req.Since.AsTime().UnixMilli())
 	f.andIf(req.Runner != "", "? IN (runner, pool)", req.Runner)
 	for key, value := range req.Labels {
-		f.andIf(key == ending.LabelRun, "run = ?", value)
+		f.andIf(key == ending.LabelRun, "run = ? AND (hit OR NOT instr(labels, ?))", value, labelLine("build", "step")) // a run's builds are not its tasks
 		f.andIf(true, "instr(labels, ?)", labelLine(key, value))
 	}
 	patterns, _ := json.Marshal(caller.Runners) // strings cannot fail

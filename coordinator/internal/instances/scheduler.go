@@ -62,6 +62,7 @@ type search struct {
 	pooled   *skerryv1.Held
 	poolOnly bool
 	until    time.Time
+	clock    startClock
 	affinity affinity
 	// These are set while it asks for a pilot; see SummonForInstance.
 	pilotWait func() error

@@ -54,6 +54,14 @@ type Starter struct {
 	// doubts has the runner of each key whose start may still be on its way.
 	doubts          cache[string]
 	groups, volumes anchors
+	// waits has the clock of each key whose start was refused.
+	waits cache[startClock]
+}
+
+// startClock times a start across its repetitions.
+type startClock struct {
+	began time.Time
+	pull  time.Duration
 }
 
 // waitUntil returns the end of a call's wait.
@@ -97,7 +105,14 @@ func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest)
 	if err := s.admitDevices(ctx, req.GetSpec()); err != nil {
 		return nil, err
 	}
-	return s.startReplacing(ctx, req, q, known)
+	key := agentKey{auth.Caller(ctx).Subject, req.GetIdempotencyKey()}
+	q.clock, _ = s.waits.get(key)
+	q.clock.began = cmp.Or(q.clock.began, time.Now())
+	instance, err := s.startReplacing(ctx, req, q, known)
+	if err != nil && key.name != "" && len(key.name) <= maxKey {
+		s.waits.put(key, q.clock, time.Minute)
+	}
+	return instance, err
 }
 
 // admitDevices applies the rules for a command with devices to a main process that has some.
@@ -175,7 +190,9 @@ func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.
 		return q.restored, Placement{s}.moveTo(ctx, q.restored, to)
 	}
 	to.Link.Census.AwaitingImage.Add(1)
+	began := time.Now()
 	err = s.Scheduler.Images.Ensure(ctx, to, q.image)
+	q.clock.pull += time.Since(began)
 	to.Link.Census.AwaitingImage.Add(-1)
 	if err != nil {
 		return nil, err
@@ -184,6 +201,7 @@ func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.
 		if req.WaitMs = millisecondsUntil(q.until); limited || q.affinity.founds {
 			req.WaitMs = proto.Uint32(0) // other starts wait for this call
 		}
+		to.Waited = instancerecord.Waits{Queue: time.Since(q.clock.began) - q.clock.pull, Pull: q.clock.pull}
 		instance, err = s.send(ctx, to, req)
 		return err
 	})

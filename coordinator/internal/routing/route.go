@@ -17,6 +17,7 @@ import (
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/internal/telemetry/traceparent"
 	"skerry.internal/proto/ids"
@@ -37,6 +38,8 @@ type Target struct {
 	onlyKnown string
 	// execution, when set, is the id that a storage runner gave to what the call starts.
 	execution string
+	// Waited is set for the start of an instance.
+	Waited instancerecord.Waits
 }
 
 // address sets the headers that the runner trusts. The request is the
@@ -54,6 +57,9 @@ func (t Target) address(ctx context.Context, h http.Header) {
 	}
 	if caller := auth.Caller(ctx); caller.Role == skerryv1.RoleAdmin && caller.Subject != t.Workspace.GetAgent() && caller.Subject != t.family {
 		h.Set(ending.Header, ending.Operator)
+	}
+	if t.Waited != (instancerecord.Waits{}) {
+		t.Waited.Write(h)
 	}
 	traceparent.Write(ctx, h)
 	h.Set(skerryv1.HeaderRole, auth.Caller(ctx).Role)

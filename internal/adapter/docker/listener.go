@@ -133,11 +133,12 @@ func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 }
 
 // CleanUp stops serving, and removes the listener's containers and networks. Images and named volumes stay.
-func (l *Listener) CleanUp(ctx context.Context) error {
+func (l *Listener) CleanUp(ctx context.Context) (err error) {
 	ctx = origin.With(ctx, origin.Origin{Via: origin.Docker})
 	_ = l.server.Close()
-	err := l.table.RemoveAll(ctx)
-	err = errors.Join(err, l.faults.Flush(ctx))
+	err = l.table.RemoveAll(ctx)
+	unreported := l.faults.Flush(ctx)
+	defer func() { err = errors.Join(err, unreported) }()
 	l.stop()
 	if err == nil {
 		return l.state.erase(ctx, l.api)

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -16,10 +17,18 @@ import (
 // starts without such a field if its runner is too old for it.
 type Optional map[string]string
 
-// Create is the package's Create. It passes each field that it leaves out to warn.
+// Create is the package's Create, and also waits for capacity. It passes each field that it leaves out to warn.
 func (o Optional) Create(ctx context.Context, api skerryv1connect.InstanceServiceClient, req *skerryv1.StartInstanceRequest, waiting, warn func(string)) (*skerryv1.Instance, error) {
 	return o.Try(req, warn, func(req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
-		return Create(ctx, api, req, waiting)
+		for {
+			in, err := Create(ctx, api, req, waiting)
+			if !LacksCapacity(err) {
+				return in, err
+			}
+			if waiting("waiting for capacity: " + problem.Of(err).GetLimit()); !pause.For(ctx, askEvery) {
+				return nil, err
+			}
+		}
 	})
 }
 

@@ -8,8 +8,10 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"connectrpc.com/connect"
 	"skerry.internal/internal/api/bearer"
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/pause"
@@ -34,7 +36,11 @@ type Reporter struct {
 
 	mu      sync.Mutex
 	pending map[string]bool
+	dropped atomic.Int64
 }
+
+// ErrUnreported says that a list of faults is incomplete.
+var ErrUnreported = errors.New("the history lacks faults of the cluster")
 
 // NewReporter returns a Reporter that gives its reports up when life ends.
 func NewReporter(life context.Context, api skerryv1connect.InstanceHistoryServiceClient, log *slog.Logger) *Reporter {
@@ -79,6 +85,9 @@ func (r *Reporter) send(ctx context.Context, key string, req *skerryv1.ReportIns
 }
 
 func (r *Reporter) warn(req *skerryv1.ReportInstanceFaultRequest, err error) {
+	if connect.CodeOf(err) != connect.CodeUnimplemented {
+		r.dropped.Add(1)
+	}
 	r.log.Warn("fault of the cluster not added to the history", "instance", cmp.Or(req.InstanceId, req.Labels[ending.LabelName], req.IdempotencyKey), "cause", req.Cause, "err", err)
 }
 
@@ -90,11 +99,14 @@ func (r *Reporter) Flush(ctx context.Context) error {
 		r.mu.Lock()
 		left := len(r.pending)
 		r.mu.Unlock()
+		if n := r.dropped.Load(); left == 0 && n > 0 {
+			return fmt.Errorf("%w: %d reports failed", ErrUnreported, n)
+		}
 		if left == 0 {
 			return nil
 		}
 		if !pause.For(ctx, 10*time.Millisecond) {
-			return fmt.Errorf("the history lacks %d faults of the cluster, because no coordinator responds", left)
+			return fmt.Errorf("%w: %d reports wait for a coordinator", ErrUnreported, left)
 		}
 	}
 }

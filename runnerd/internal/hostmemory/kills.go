@@ -171,7 +171,7 @@ func (k *kill) claim(exit supervisor.Exit, killed bool) bool {
 		return false
 	case k.lineage != nil:
 		return slices.Contains(k.lineage, exit.InitPID) || killed && soon
-	case killed, soon && exit.Usage.MaxRSSBytes > k.spared+k.spared/4+4*leastVictim: // it grew between two samples
+	case soon && killed, soon && exit.Usage.MaxRSSBytes > k.spared+k.spared/4+4*leastVictim: // it grew between two samples
 		k.lineage = []int{exit.InitPID}
 		return true
 	}

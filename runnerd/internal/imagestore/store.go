@@ -88,6 +88,7 @@ type Unpacked struct {
 	Image *skerryv1.Image
 	// Lower has the layers' directories, the top one first.
 	Lower []string
+	trees []tree
 }
 
 // Open loads the images of a store. The caller calls Hold for those in use, Start, and finally Close.

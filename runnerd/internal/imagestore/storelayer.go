@@ -83,7 +83,8 @@ func (j *job) storeLayer(ctx context.Context, l Layer, content, again io.Reader)
 func (j *job) splitAndExtract(ctx context.Context, r io.Reader, want digest.Digest, b *blob) filler {
 	return func(to *target) (string, layer.Size, error) {
 		size, err := j.extract(ctx, to, func(files layertree.Sink, whole io.Writer) (err error) {
-			*b, err = j.split(ctx, r, want, files, whole)
+			to.source.r = r
+			*b, err = j.split(ctx, &to.source, want, files, whole)
 			return err
 		})
 		if err != nil {

@@ -54,7 +54,9 @@ type tree struct {
 	name   string
 	synced bool
 	// made is zero if an earlier daemon made it.
-	made  time.Time
+	made time.Time
+	// took is the time of that, without the waits for a download.
+	took  time.Duration
 	files *cleaners.Tree
 }
 
@@ -187,6 +189,7 @@ type target struct {
 	files *filepool.User
 	// pooled becomes treeInfo.Pooled.
 	pooled int64
+	source timedReader
 }
 
 // filler creates a target's directory and returns the tree's name.
@@ -278,9 +281,11 @@ func (t *trees) fill(a area, dir string, fill filler) (made tree, err error) {
 	if a.host.Sharing.Pools() {
 		to.pool = a.pool.Dir
 	}
+	began := time.Now()
 	if made.name, made.Size, err = fill(to); err != nil {
 		return made, err
 	}
+	made.took = time.Since(began) - time.Duration(to.source.waited.Load())
 	if made.Entries, err = countNew(dir); err != nil {
 		return made, err
 	}

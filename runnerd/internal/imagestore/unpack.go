@@ -189,5 +189,5 @@ func (s *Store) unpacked(ctx context.Context, agent string, img *image, holder s
 	if err != nil {
 		return Unpacked{}, explain(fieldImage, err)
 	}
-	return Unpacked{Image: img.message(), Lower: lower}, nil
+	return Unpacked{Image: img.message(), Lower: lower, trees: s.trees.madeNow(lower)}, nil
 }

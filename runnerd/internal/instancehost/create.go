@@ -67,6 +67,7 @@ func (s Roots) Plan(ctx context.Context, r *instancestate.Record, w *workspace.W
 	if !in.HostSystem {
 		p.User, p.RootMode, p.Layer = cmp.Or(in.User, "root"), instances.RootMode(host), string(host.Method)
 	}
+	p.Unpacking = image.UnpackingSince(r.PullBegan())
 	err = p.MergeImage(spec, config)
 	return p, err
 }

@@ -52,6 +52,9 @@ func occupant(r *instancestate.Record, s *size) occupancy.Instance {
 	if spec.Group != "" {
 		in.Group, in.Grouped = in.Agent+" "+spec.Group, true
 	}
+	if r.Status.Started == nil {
+		in.Delayed = time.Since(r.Status.Created.AsTime())
+	}
 	if at := s.measured.Load(); at != nil && r.Status.Started != nil {
 		in.Observed = max(min(at.Sub(r.Status.Started.AsTime()), at.Sub(r.Main.Released)), 0)
 	}

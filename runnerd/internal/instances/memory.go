@@ -62,7 +62,7 @@ func watchKills(ctx context.Context, m *Manager) {
 	for pause.For(ctx, tickEvery) {
 		kills := m.cfg.Memory.HostKills()
 		m.capacity.kills.Store(kills)
-		for _, x := range m.where(func(r *instancestate.Record) bool { return r.Run.Accepting && r.Status.Fault == nil }) {
+		for _, x := range m.where(func(r *instancestate.Record) bool { return r.Run.Accepting && !r.Hit() }) {
 			if _, r := x.current(); r.killsChecked != kills && r.checkKills(ctx) == nil {
 				r.killsChecked = kills
 			}

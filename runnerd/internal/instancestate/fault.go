@@ -17,17 +17,23 @@ func (e Fault) apply(t *transition) error {
 	if !t.Live() {
 		return nil
 	}
-	if t.Status.Fault == nil {
+	if !t.Hit() {
 		t.do(Save)
 	}
 	t.mark(e.Cause, e.Detail)
 	return nil
 }
 
-// mark keeps the first fault.
+// Hit reports whether the latest run has a fault.
+func (r *Record) Hit() bool {
+	s := r.Status
+	return s.Fault != nil && !s.Fault.Time.AsTime().Before(s.Started.AsTime())
+}
+
+// mark keeps the first fault of a run.
 func (t *transition) mark(cause, detail string) {
 	t.Run.Fault = cmp.Or(t.Run.Fault, cause)
-	if t.Status.Fault == nil {
+	if !t.Hit() {
 		t.Status.Fault = &skerryv1.InstanceFault{Cause: cause, Detail: detail, Time: t.after(0)}
 	}
 }

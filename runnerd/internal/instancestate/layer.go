@@ -37,7 +37,7 @@ type Planned struct {
 	Check    *healthcheck.Check
 	Argv     []string
 	Stop     supervisor.MainStop
-	// Unpacking is a part of the time that the plan took.
+	// Unpacking is a part of the time since PullBegan.
 	Unpacking time.Duration
 	// These are for the status.
 	ImageID, User, RootMode, Layer string

@@ -30,3 +30,6 @@ func (t *transition) recordStartTimes() {
 		t.Status.StartTimes = &skerryv1.StartTimes{QueueMs: ms(w.queue), PullMs: ms(w.pull - w.unpack), UnpackMs: ms(w.unpack), BootMs: ms(w.boot)}
 	}
 }
+
+// PullBegan is valid until Planned. A coordinator may have supplied the image before it sent the start.
+func (r *Record) PullBegan() time.Time { return r.Run.watch.since.Add(-r.Run.watch.pull) }

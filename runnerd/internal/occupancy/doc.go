@@ -7,8 +7,8 @@
 // expectation comes from the agent's other instances. The more of them have settled, the more starts
 // they vouch for, so one idle instance does not admit a hundred large ones.
 //
-// An idle instance cannot be told from one that grows later. A large host trusts a first burst that
-// stays idle and has no limits, because otherwise every such burst would pause for several seconds.
+// An idle instance cannot be told from one that grows later. A large first burst therefore pauses
+// until its first instances have settled.
 //
 // Groups start one member at a time, and do not declare their size. They could all hold one place
 // and wait for another. So a waiting member precedes new work, a new group leaves memory for one

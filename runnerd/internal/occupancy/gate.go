@@ -1,6 +1,7 @@
 package occupancy
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"time"
@@ -23,6 +24,8 @@ type Instance struct {
 	// Peak is the most memory that it had within Observed of its start.
 	Peak     int64
 	Observed time.Duration
+	// Delayed is how long it has been live without a sandbox, for example during a pull.
+	Delayed time.Duration
 }
 
 // Runner is a runner at one time.
@@ -51,6 +54,8 @@ func (r Runner) members(group string) int {
 type Gate struct {
 	// waiting has the groups of which one member is live and another was refused.
 	waiting map[string]wait
+	// refused has the agents whose latest starts all lacked memory.
+	refused map[string]wait
 	// loans are by family.
 	loans map[string]loan
 	ended history
@@ -69,7 +74,7 @@ type loan struct {
 
 // NewGate returns a Gate that knows no earlier instance.
 func NewGate() *Gate {
-	return &Gate{waiting: map[string]wait{}, loans: map[string]loan{}, ended: history{}}
+	return &Gate{waiting: map[string]wait{}, refused: map[string]wait{}, loans: map[string]loan{}, ended: history{}}
 }
 
 // Admit returns a retryable error if an instance must wait.
@@ -96,9 +101,13 @@ func (g *Gate) Admit(r Runner, in Instance, now time.Time) error {
 	if in.Grouped && members == 0 {
 		ahead++
 	}
-	if err := checkMemory(r, in, ahead, g.ended); err != nil && !g.isStuck(r, in.Group, now) {
+	refused := g.refused[in.Agent]
+	refused.first, refused.last = cmp.Or(refused.first, now), now
+	if err := checkMemory(r, in, ahead, g.ended, now.Sub(refused.first) > patience); err != nil && !g.isStuck(r, in.Group, now) {
+		g.refused[in.Agent] = refused
 		return err
 	}
+	delete(g.refused, in.Agent)
 	delete(g.waiting, in.Group)
 	if full == nil {
 		delete(g.loans, in.Family)
@@ -114,6 +123,7 @@ func (g *Gate) Ended(in Instance, now time.Time) { g.ended.add(in, now) }
 func (g *Gate) forget(r Runner, now time.Time) {
 	g.ended.forget(now)
 	maps.DeleteFunc(g.waiting, func(_ string, w wait) bool { return now.Sub(w.last) > waitLife })
+	maps.DeleteFunc(g.refused, func(_ string, w wait) bool { return now.Sub(w.last) > waitLife })
 	for family, l := range g.loans {
 		l.places = min(l.places, r.members(l.group)-1)
 		g.loans[family] = l

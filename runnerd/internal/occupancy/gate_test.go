@@ -200,3 +200,29 @@ func TestI10ALoanIsLimitedAndLeavesTheReserve(t *testing.T) {
 		t.Error("new work took the place of a waiting member")
 	}
 }
+
+func TestADelayedStartHoldsUpOnlyItsOwnAgent(t *testing.T) {
+	s := newSite(Runner{Max: 99, Memory: 24 * gib}, 0, 0)
+	s.start(Instance{Request: 23 * gib})
+	if s.start(Instance{Agent: "other"}) {
+		t.Fatal("its limit was not kept")
+	}
+	s.Live[0].Delayed = growTime
+	if s.start(Instance{}) || !s.start(Instance{Agent: "other"}) {
+		t.Error("want only the other agent's start")
+	}
+}
+
+func TestLargeInstancesDoNotHoldUpAStartForEver(t *testing.T) {
+	s := newSite(Runner{Max: 99, Memory: 20 * gib}, 7*gib, 0)
+	s.start(Instance{})
+	s.start(Instance{})
+	s.pass(t, time.Hour)
+	var waited time.Duration
+	for ; !s.start(Instance{}) && waited < 2*patience; waited += time.Second {
+		s.pass(t, time.Second)
+	}
+	if waited != patience+time.Second {
+		t.Errorf("waited %s", waited)
+	}
+}

@@ -19,14 +19,17 @@ const (
 	minBurst, maxBurst = 4, 64
 	// outlierTime is how long a single large instance raises the expectation.
 	outlierTime = time.Minute
+	// patience is how long an agent's large instances can hold up a start of unknown size.
+	patience = 30 * time.Minute
 )
 
 func (in Instance) growing() bool { return in.Observed < growTime }
 
 func (in Instance) settled() bool { return in.Observed >= settleTime }
 
-// checkMemory also keeps the instance's size free for each of some others.
-func checkMemory(r Runner, in Instance, others int, ended history) error {
+// checkMemory also keeps the instance's size free for each of some others. After a long wait beside
+// instances that neither grow nor end, it no longer assumes that the new one is like them.
+func checkMemory(r Runner, in Instance, others int, ended history, overdue bool) error {
 	if r.Memory == 0 {
 		return nil
 	}
@@ -37,9 +40,13 @@ func checkMemory(r Runner, in Instance, others int, ended history) error {
 	var kept, need int64
 	for agent, live := range byAgent {
 		f := newForecast(r.Memory, live, ended[agent])
-		kept += f.growth(live)
+		kept += f.growth(live, agent == in.Agent)
 		if agent == in.Agent {
-			need = f.need(in, slices.ContainsFunc(live, Instance.growing)) * int64(1+others)
+			burst := slices.ContainsFunc(live, Instance.growing)
+			if overdue && !burst && in.Request == 0 && len(ended[agent]) == 0 {
+				f.typical = min(f.typical, f.unknown)
+			}
+			need = f.need(in, burst) * int64(1+others)
 		}
 	}
 	if need <= r.Free-r.Headroom-kept {
@@ -92,13 +99,13 @@ func (f *forecast) expect(in Instance) int64 {
 	return min(f.typical, cmp.Or(in.Request, f.typical))
 }
 
-// growth returns what the recent starts have yet to take.
-func (f *forecast) growth(live []Instance) int64 {
+// growth returns what the recent starts have yet to take. The limit of one that is delayed holds up only its own agent.
+func (f *forecast) growth(live []Instance, own bool) int64 {
 	recent := slices.DeleteFunc(slices.Clone(live), func(in Instance) bool { return !in.growing() })
 	slices.SortFunc(recent, func(a, b Instance) int { return cmp.Compare(a.Observed, b.Observed) })
 	var rest int64
 	for _, in := range recent {
-		rest += max(f.expect(in)-in.Peak, 0)
+		rest += max(f.need(in, own || in.Delayed < growTime)-in.Peak, 0)
 	}
 	return rest
 }

@@ -35,6 +35,8 @@ type wrapper struct {
 	// singular and noun are what the command calls one of them, and several.
 	singular, noun string
 	failOnFault    bool
+	// unreported says that the history lacks some of its faults.
+	unreported bool
 	// runner and network are the listener's.
 	runner, network string
 	variables       map[string]string
@@ -118,10 +120,12 @@ func (w *wrapper) awaitPilot(ctx context.Context, a *app, api *client.Client) er
 
 // finish cleans up after the command, and returns the wrapper's result.
 func (w *wrapper) finish(ctx context.Context, a *app, result error) error {
-	switch err := w.cleanUp(ctx); {
+	err := w.cleanUp(ctx)
+	w.unreported = errors.Is(err, instanceio.ErrUnreported)
+	switch {
 	case errors.Is(err, docker.ErrKept) && result == nil:
 		result = err
-	case errors.Is(err, docker.ErrKept):
+	case errors.Is(err, docker.ErrKept), w.unreported:
 		fmt.Fprintf(a.stderr, "skerry: %s\n", err)
 	case err != nil:
 		fmt.Fprintf(a.stderr, "skerry: some %s stay until their lease ends: %s\n", w.noun, display.OneLine(display.Message(err)))

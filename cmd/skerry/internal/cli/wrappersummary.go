@@ -53,7 +53,7 @@ func (w *wrapper) summarize(ctx context.Context, a *app, api *client.Client) (cl
 	}
 	_ = table.Flush() // there is no other place to report it
 	a.warnIncompleteHistory(res)
-	clean = res.Faults == 0 && len(res.UnreachableRunners) == 0
+	clean = res.Faults == 0 && len(res.UnreachableRunners) == 0 && !w.unreported
 	if !clean {
 		fmt.Fprintf(a.stderr, "skerry: to list them again: %s\n", later)
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -127,6 +128,8 @@ type box struct {
 	// copying orders the transfers of its copies.
 	copying sync.Mutex
 	saving  sync.Mutex
+	// gaveUp says that the latest wait ended during an outage. A client that polls waits again.
+	gaveUp atomic.Bool
 
 	// The table's lock guards these. changed is closed at the record's next change.
 	record  record

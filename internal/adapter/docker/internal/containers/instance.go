@@ -60,11 +60,17 @@ func (i instance) boot(ctx context.Context, why purpose) (*skerryv1.Instance, er
 	in, err := i.bootOnce(ctx, why)
 	if r := i.b.get(); mustRun(in, err) != nil && len(r.Binds) > 0 && r.Instance != "" && len(r.Runs) == 0 { // its copies must be filled again
 		res, _ := protocol.Call(ctx, i.api().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: r.Instance})
-		if ending.Replaceable(res.GetInstance()) && i.delete(ctx) == nil {
+		if (ending.Replaceable(res.GetInstance()) || cutOffBeforeItRan(res.GetInstance())) && i.delete(ctx) == nil {
 			return i.bootOnce(ctx, why)
 		}
 	}
 	return in, err
+}
+
+// cutOffBeforeItRan also covers an instance that was then resumed on another pilot, without its copies.
+func cutOffBeforeItRan(in *skerryv1.Instance) bool {
+	cause := in.GetFault().GetCause()
+	return in.GetStopped() != nil && in.StartTimes == nil && in.MainExecution == "" && (cause == ending.PilotEnded || cause == ending.Drain)
 }
 
 func (i instance) bootOnce(ctx context.Context, why purpose) (*skerryv1.Instance, error) {

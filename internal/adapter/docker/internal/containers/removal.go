@@ -8,6 +8,8 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 )
 
 // errKept ends the refusal to remove a container with files that the client lacks.
@@ -20,6 +22,9 @@ type removal struct {
 }
 
 func (q removal) apply(ctx context.Context, b *box) error {
+	if b.gaveUp.Swap(false) {
+		faults{b}.report(&instanceio.Fault{Cause: ending.Unreachable, Detail: "the client gave up waiting while the instance was unreachable"})
+	}
 	_ = repeatCopyBack(b) // the record has the failure
 	if q.kill {
 		if _, err := (lifecycle{b}).kill(ctx); err != nil {

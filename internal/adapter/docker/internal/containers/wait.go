@@ -9,8 +9,6 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
-	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/api/ending"
 )
 
 // wait sends its headers first, because docker run starts the container only then. The Python SDK
@@ -39,10 +37,8 @@ func wait(b *box, w http.ResponseWriter, r *http.Request) error {
 		protocol.Lines(w)
 	}
 	end, err := b.await(r.Context(), done)
+	b.gaveUp.Store(err != nil && end.unreachable)
 	if err != nil {
-		if end.unreachable {
-			faults{b}.report(&instanceio.Fault{Cause: ending.Unreachable, Detail: "the client gave up waiting while the instance was unreachable"})
-		}
 		panic(http.ErrAbortHandler)
 	}
 	switch {

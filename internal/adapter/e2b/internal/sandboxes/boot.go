@@ -33,6 +33,9 @@ func (s *Service) start(r *http.Request, req *skerryv1.StartInstanceRequest) (*s
 		req.IdempotencyKey, req.FirstUse = key(r)
 	}
 	ownKey := req.FirstUse
+	if earlier := s.refused.take(ctx, req, ownKey); earlier != "" {
+		req.IdempotencyKey, req.FirstUse = earlier, false
+	}
 	var in *skerryv1.Instance
 	fault, err := s.queue(r.Context(), instanceio.LineOf(req), req.Spec.Labels, func(waited bool) (err error) {
 		in, err = instanceio.Attempt(ctx, s.api.Instances, req, waited)
@@ -47,6 +50,8 @@ func (s *Service) start(r *http.Request, req *skerryv1.StartInstanceRequest) (*s
 		s.monitor.Faults.ReportStart(ctx, req.IdempotencyKey, req.Spec.Labels, fault)
 		if ownKey && !req.FirstUse && r.Context().Err() != nil {
 			s.dropDoubtful(ctx, req.IdempotencyKey)
+		} else if ownKey {
+			s.refused.add(ctx, req)
 		}
 	}
 	if err != nil {

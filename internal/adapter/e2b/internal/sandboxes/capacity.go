@@ -45,7 +45,7 @@ func (s *Service) queue(ctx context.Context, line string, labels map[string]stri
 	case ctx.Err() != nil:
 		return instanceio.FaultOfStart(cmp.Or(err, reason)), err
 	case wanted.Err() != nil && instanceio.FaultOfStart(err) != nil: // the SDK's own repetition would run into its timeout
-		return nil, protocol.Errorf(http.StatusTooManyRequests, "%s%s", atCapacity, protocol.Describe(err).Message)
+		return instanceio.FaultOfStart(err), protocol.Errorf(http.StatusTooManyRequests, "%s%s", atCapacity, protocol.Describe(err).Message)
 	}
 	return instanceio.FaultOfStart(err), err
 }

@@ -36,6 +36,7 @@ type Service struct {
 	tokens  *access.Tokens
 	monitor *protocol.Monitor
 	starts  instanceio.Queue
+	refused refusals
 }
 
 // Mount adds the routes to the control plane, and the health check to a sandbox's port.
