@@ -63,7 +63,10 @@ func TestI12CleanerIsNoticedAndRepaired(t *testing.T) {
 			}
 			if c.config == "" {
 				stopped.Resume()
-				stopped.Prints(read, "42\n1000000000\n")
+				e, err := m.Client().TryShell(t, read, stopped.Options())
+				if layerCleaned := c.cleaner == oldFiles; e.GetStdout().GetText() != "42\n1000000000\n" || (e.Verdict.Owner == ending.Cluster) != layerCleaned {
+					t.Errorf("after a resume: %v, %v", e, err)
+				}
 			}
 		})
 	}
