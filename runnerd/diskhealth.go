@@ -63,6 +63,9 @@ func superviseDisk(ctx context.Context, d *Daemon) error {
 // records the disk's troubles, so that the next daemon can mark the work whose marks were not written.
 func awaitStoreFailure(ctx context.Context, d *Daemon) error {
 	for saved := d.disk.LastTrouble(); pause.For(ctx, time.Second); {
+		if d.disk.Problem() != "" {
+			continue
+		}
 		failure := d.store.Failed()
 		if failure != nil {
 			d.disk.SetLastTrouble(health.Trouble{Detail: "the runner's disk has lost a write", Seen: time.Now()})

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -92,7 +93,9 @@ func TestI10FullDiskCanBeSeenAndLeft(t *testing.T) {
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
-	devtest.WantState(t, b.Wait(t, e.Id), skerryv1.StateCompleted, skerryv1.VerdictExited)
+	if v := b.Wait(t, e.Id).Verdict; v.Kind != skerryv1.VerdictExited || v.GetExitCode() != 0 || v.Cause != ending.HostDisk {
+		t.Errorf("the command that ran on the full disk: %v", v)
+	}
 	b.WantOutput(t, "wc -c < result", nil, "25165824\n")
 	if stuck := scrape(t, d, "skerry_runner_workspaces_stuck"); stuck != "0" {
 		t.Errorf("%q stuck workspaces afterwards", stuck)

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"syscall"
 
 	"modernc.org/sqlite" // also registers the "sqlite" driver
 )
@@ -119,7 +120,7 @@ func Open(ctx context.Context, dir string) (*Journal, error) {
 		return nil, errors.Join(fmt.Errorf("open journal %s: %w", file, err), read.Close(), write.Close())
 	}
 	j.notifyEnded()
-	go j.run()
+	go j.run(file)
 	return j, nil
 }
 
@@ -185,7 +186,11 @@ func (j *Journal) update(ctx context.Context, apply func(tx *sql.Tx) error) erro
 	return <-r.result
 }
 
-func (j *Journal) run() {
+// awaitThaw blocks while the file system is frozen. SQLite would wait in a page fault instead, which stops
+// the whole process at its next garbage collection. The call then fails, because file is no directory.
+func awaitThaw(file string) { _ = syscall.Rmdir(file) }
+
+func (j *Journal) run(file string) {
 	defer close(j.done)
 	for first := range j.requests {
 		group := []*request{first}
@@ -200,7 +205,12 @@ func (j *Journal) run() {
 			}
 			break
 		}
+		awaitThaw(file)
 		j.commit(group)
+		if len(j.requests) == 0 { // the first read after a commit writes to the mapped index too
+			awaitThaw(file)
+			_, _ = j.write.ExecContext(context.Background(), "PRAGMA user_version")
+		}
 	}
 }
 

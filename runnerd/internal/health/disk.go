@@ -25,6 +25,7 @@ const (
 	// goodProbes in a row end a failure, so that a flapping disk stays out.
 	goodProbes = 3
 
+	diskHung = "the runner's disk does not respond"
 	diskFull = "the runner's disk was full"
 )
 
@@ -114,7 +115,7 @@ func (d *Disk) probe(ctx context.Context) {
 			idle, writes = 0, now
 		}
 		if idle >= hangAfter {
-			d.fail("the runner's disk does not respond")
+			d.fail(diskHung)
 		}
 	}
 }
@@ -179,6 +180,14 @@ func (d *Disk) Problem() string {
 	return d.problem
 }
 
+// UnlessHung calls write, or returns an error if that would block.
+func (d *Disk) UnlessHung(write func() error) error {
+	if d.Problem() == diskHung {
+		return refusal(diskHung)
+	}
+	return write()
+}
+
 // TroubleSince returns how the disk has failed or was full since a time, or "". Running work is marked by then.
 func (d *Disk) TroubleSince(t time.Time) string {
 	if d == nil {
@@ -219,6 +228,10 @@ func (d *Disk) Refusal() error {
 	if why == "" {
 		return nil
 	}
+	return refusal(why)
+}
+
+func refusal(why string) error {
 	return problem.New(connect.CodeUnavailable, problem.StoreFailed, "use another runner, or retry when the operator has repaired the disk", "%s", why).Retry()
 }
 

@@ -175,7 +175,7 @@ func (x *Instance) save(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := x.m.cfg.Records.Put(context.WithoutCancel(ctx), x.id, body); err != nil {
+	if err := x.m.cfg.Health.UnlessHung(func() error { return x.m.cfg.Records.Put(context.WithoutCancel(ctx), x.id, body) }); err != nil {
 		x.stale.Store(x.saved.Load())
 		return err
 	}
