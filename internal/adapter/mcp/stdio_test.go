@@ -36,7 +36,7 @@ func TestStdioAnswersBeforeItEnds(t *testing.T) {
 	server := NewServer(Clients{Starter: f, Executions: f, Files: f}, Config{})
 	done := make(chan error, 1)
 	go func() {
-		done <- server.Run(t.Context(), Stdio(&ending{Reader: strings.NewReader(in), ended: read}, out))
+		done <- server.Run(t.Context(), Stdio(&endNotifier{Reader: strings.NewReader(in), ended: read}, out))
 	}()
 	go func() {
 		<-called
@@ -99,13 +99,13 @@ func TestStdioOutlivesWhatIsNoMessage(t *testing.T) {
 	}
 }
 
-// ending tells when its end was read.
-type ending struct {
+// endNotifier tells when its end was read.
+type endNotifier struct {
 	io.Reader
 	ended chan struct{}
 }
 
-func (e *ending) Read(p []byte) (int, error) {
+func (e *endNotifier) Read(p []byte) (int, error) {
 	n, err := e.Reader.Read(p)
 	if err == io.EOF {
 		select {
@@ -117,7 +117,7 @@ func (e *ending) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (e *ending) Close() error { return nil }
+func (e *endNotifier) Close() error { return nil }
 
 type pipe struct {
 	*io.PipeWriter
