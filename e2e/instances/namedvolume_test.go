@@ -165,8 +165,47 @@ func TestANamedVolumeIsHandedOverOrReportedAsLost(t *testing.T) {
 		at, known := sent[pilot]["bob/v"]
 		return known && at.IsZero()
 	})
+	full := s.Dir + "/store/named-volumes/bob"
+	s.OnHost("mkdir " + full)
+	devtest.MountTmpfs(t, full, "64k")
+	devtest.FillDisk(t, full+"/filler")
 	s.Nodes[pilot].Kill()
 	s.EndPilot(pilot, "NODE_FAILURE", true)
+	s.Eventually("the full disk delays the pilot's removal", func() bool { return strings.Contains(s.Head.Log.String(), "cannot record the loss") })
+	refuseSpec(bob, mounting(&mount{NamedVolume: "v", Path: "/db"}), problem.WaitingForPilot, "has handed")
+	s.OnHost("rm " + full + "/filler")
 	awaitLossNotice(bob)
 	refuseSpec(bob, mounting(&mount{NamedVolume: "v", Path: "/db"}), problem.PilotLost, `"v" was lost`)
+}
+
+func TestInterruptedMoveDoesNotRevertANamedVolume(t *testing.T) {
+	t.Parallel()
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
+	pilot, store := s.Pilot("cpu", ""), s.Nodes["store"]
+	ada, spec := leaveVolume(t, s.Dev, "ada", "cpu"), mounting(&mount{NamedVolume: "v", Path: "/db"})
+	run := func(script, want string) {
+		x := ada.Start(spec)
+		x.Prints(script, want)
+		remove(x)
+	}
+	s.Retire(pilot)
+	pilot = s.Pilot("cpu", "")
+	remove(ada.Start(mounting()))
+	// A mount point cannot be renamed, so the move fails after the copy.
+	stored := s.Dir + "/store/named-volumes/ada/v"
+	s.OnHost("cp -a " + stored + " kept")
+	devtest.MountTmpfs(t, stored, "64k")
+	s.OnHost("cp -a kept/. " + stored)
+	refuseSpec(ada, spec, problem.Internal, "")
+	store.Kill()
+	refuseSpec(ada, spec, problem.RunnerUnreachable, `may have named volume "v"`)
+	s.OnHost("umount -l " + stored)
+	store.Start()
+	s.Eventually("the storage runner is back", func() bool {
+		return len(devtest.Succeed(t, namedAPI(ada).ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{}).UnreachableRunners) == 0
+	})
+	run("echo new >/db/f", "")
+	s.Retire(pilot)
+	s.Pilot("cpu", "")
+	run("cat /db/f", "new\n")
 }

@@ -27,6 +27,8 @@ type sentMember struct {
 	runner string
 	// doubtful says that the call broke off, so the runner may yet start it.
 	doubtful bool
+	// from is the storage runner that may still have a copy of the volume, or "".
+	from string
 }
 
 // find returns the anchor's runner, which may be unreachable, or "" if the anchor does not exist.
@@ -51,13 +53,38 @@ func (f anchorFinder) find(ctx context.Context) (string, error) {
 	case len(found) > 0:
 		return f.only(ctx, found)
 	}
+	return "", f.checkSilent(view, silent)
+}
+
+// checkSilent returns an error if a runner that did not respond may have the anchor.
+func (f anchorFinder) checkSilent(view state.Reader, silent []string) error {
 	for _, name := range silent {
-		if f.mayHave(view.Runner(name)) {
-			return "", problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "retry after the runner reconnects or an admin removes it",
+		if name == f.last.from || f.mayHave(view.Runner(name)) {
+			return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "retry after the runner reconnects or an admin removes it",
 				"runner %q is unreachable and may have %s", name, f.kind.content(f.key.name)).Retry()
 		}
 	}
-	return "", nil
+	return nil
+}
+
+// otherCopies finds what an interrupted move has left. A volume must not change while such a copy
+// may exist, because that would later take its place.
+func (f anchorFinder) otherCopies(ctx context.Context, view state.Reader, holder string) ([]string, error) {
+	var suspects []string
+	for _, r := range view.Runners() {
+		name := r.GetName()
+		if r.GetStorageOnly() == view.Runner(holder).GetStorageOnly() || view.Pilot(name).GetGone() {
+			continue
+		}
+		if name == f.last.from || f.mayHave(r) || r.GetStorageOnly() && f.lister.Links.Census(name).Report() == nil {
+			suspects = append(suspects, name)
+		}
+	}
+	found, silent, err := f.ask(ctx, suspects)
+	if err != nil {
+		return nil, err
+	}
+	return found, f.checkSilent(view, silent)
 }
 
 // candidates returns the runners that are known to have had the anchor, and the others that the agent may use.
@@ -92,10 +119,17 @@ func (f anchorFinder) ask(ctx context.Context, runners []string) (found, silent 
 
 // only refuses an anchor that was made again while its runner was given up.
 func (f anchorFinder) only(ctx context.Context, found []string) (string, error) {
+	view := f.lister.Store.Read()
+	if len(found) == 1 && f.kind.outlivesPilot() {
+		copies, err := f.otherCopies(ctx, view, found[0])
+		if err != nil {
+			return "", err
+		}
+		found = append(found, copies...)
+	}
 	if len(found) == 1 {
 		return found[0], nil
 	}
-	view := f.lister.Store.Read()
 	switch storage, other, moving := inTransit(view, found); {
 	case !moving:
 		return "", f.kind.split(f.key.name, found)

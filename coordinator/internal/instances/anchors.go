@@ -71,7 +71,7 @@ func (g *anchors) count(key agentKey, runner string, change int) {
 // note remembers a start that the runner has not refused. err is the call's.
 func (g *anchors) note(key agentKey, runner string, err error) {
 	if key.name != "" && len(key.name) <= maxAnchorName && (err == nil || inDoubt(err)) {
-		g.sent.put(key, sentMember{runner, err != nil}, doubtLife)
+		g.sent.put(key, sentMember{runner: runner, doubtful: err != nil}, doubtLife)
 	}
 }
 

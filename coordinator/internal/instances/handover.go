@@ -52,8 +52,11 @@ func (h Handover) Save(ctx context.Context, pilot string, saveExecution func(ctx
 		return err
 	}
 	slices.SortFunc(all, func(a, b *skerryv1.Instance) int { return cmp.Compare(a.GetDiskBytes(), b.GetDiskBytes()) })
+	var logSettled sync.Map
 	logsErr := saveEach(ctx, h, all, func(i *skerryv1.Instance, _ routing.Target) error {
-		return saveExecution(ctx, l, i.GetAgent(), i.GetMainExecution())
+		err := saveExecution(ctx, l, i.GetAgent(), i.GetMainExecution())
+		logSettled.Store(i, !willPass(err))
+		return err
 	})
 	volumes := volumesOf(report)
 	var saved sync.Map
@@ -63,7 +66,7 @@ func (h Handover) Save(ctx context.Context, pilot string, saveExecution func(ctx
 		return err
 	})
 	err = saveEach(ctx, h, all, func(i *skerryv1.Instance, to routing.Target) error {
-		if i.GetState() != skerryv1.InstanceStopped || logsErr != nil {
+		if settled, _ := logSettled.Load(i); i.GetState() != skerryv1.InstanceStopped || settled != true {
 			return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "wait", "an instance has not stopped yet, or its log is not saved").Retry()
 		}
 		return m.move(ctx, i, to.Link.Name, func(req *skerryv1.ImportInstanceRequest) error {
@@ -80,6 +83,7 @@ func (h Handover) Save(ctx context.Context, pilot string, saveExecution func(ctx
 }
 
 // MarkLost records the named volumes that were not saved, so that no later start gets an empty one instead.
+// After an error the pilot must stay registered, which makes those starts wait.
 func (h Handover) MarkLost(ctx context.Context, pilot string, lost *raftlogv1.Holdings) error {
 	var volumes []pilotVolume
 	complete := !h.Mover.Store.Read().Pilot(pilot).GetGone()
@@ -96,7 +100,12 @@ func (h Handover) MarkLost(ctx context.Context, pilot string, lost *raftlogv1.Ho
 		if h.isElsewhere(v, pilot) { // the pilot's last report is out of date
 			return nil
 		}
-		return importVolume(ctx, to, &skerryv1.ImportVolumeRequest{Name: v.name})
+		err := importVolume(ctx, to, &skerryv1.ImportVolumeRequest{Name: v.name})
+		if code := connect.CodeOf(err); err != nil && (code == connect.CodeResourceExhausted || code == connect.CodeInternal || code == connect.CodeUnknown) {
+			return problem.New(connect.CodeUnavailable, problem.StoreFailed, "free space on it, or repair its disk",
+				"storage runner %q cannot record the loss of %s: %v", to.Link.Name, volumeKind{}.content(v.name), err).Retry()
+		}
+		return err
 	})
 }
 
@@ -134,10 +143,10 @@ func saveEach[T possession](ctx context.Context, h Handover, items []T, save fun
 		var err error
 		for range saveAttempts {
 			err = h.withStorage(item.GetAgent(), func(to routing.Target) error { return save(item, to) })
-			switch code := connect.CodeOf(err); {
-			case err == nil, code == connect.CodeNotFound: // its owner has deleted it
+			switch {
+			case err == nil, connect.CodeOf(err) == connect.CodeNotFound: // its owner has deleted it
 				return
-			case apiretry.Repeatable(err) && code != connect.CodeResourceExhausted:
+			case willPass(err):
 				errs[n] = err
 				return
 			}
@@ -145,6 +154,10 @@ func saveEach[T possession](ctx context.Context, h Handover, items []T, save fun
 		h.Mover.Logger.WarnContext(ctx, "instance or named volume not handed over", "agent", item.GetAgent(), "id", item.GetId(), "error", err)
 	})
 	return cmp.Or(ctx.Err(), cmp.Or(errs...))
+}
+
+func willPass(err error) bool {
+	return err != nil && apiretry.Repeatable(err) && connect.CodeOf(err) != connect.CodeResourceExhausted
 }
 
 func (h Handover) withStorage(agent string, use func(routing.Target) error) error {

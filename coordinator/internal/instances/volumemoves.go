@@ -96,7 +96,7 @@ func (v *storedVolume) bring(ctx context.Context, s *Starter, to routing.Target)
 		return problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, "repeat the call",
 			"%s has moved to runner %q, which did not take the instance", volumeKind{}.content(v.name), v.sentTo).Retry()
 	}
-	s.volumes.note(v.agentKey, v.sentTo, nil)
+	s.volumes.sent.put(v.agentKey, sentMember{runner: v.sentTo, from: v.storage}, doubtLife)
 	if err := s.Handover.Mover.copyVolume(ctx, v.name, v.storage, to); err != nil {
 		return err
 	}
