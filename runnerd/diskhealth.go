@@ -47,7 +47,7 @@ func superviseDisk(ctx context.Context, d *Daemon) error {
 			return err
 		case <-time.After(time.Second):
 		}
-		why := d.disk.Problem()
+		why := d.disk.LastingProblem()
 		if why == "" {
 			failedFor = 0
 			continue

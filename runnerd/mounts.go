@@ -40,6 +40,11 @@ func (m mounts) Lost(ctx context.Context, x *live.Execution, since time.Time) st
 	return ""
 }
 
+func (m mounts) Unmarked(x *live.Execution) bool {
+	in, err := m.instances.Find(x.Agent, x.Plan.RunsIn)
+	return err == nil && in.Record().Live() && in.Record().Run.Fault == ""
+}
+
 func protectFromCleaners(ctx context.Context, d *Daemon) {
 	cleaners.Protect(ctx, d.cfg.DataDir, func() layer.Host {
 		if host, err := d.imageStore.Host(ctx); err == nil {

@@ -67,6 +67,9 @@ func TestI12CleanerIsNoticedAndRepaired(t *testing.T) {
 				if layerCleaned := c.cleaner == oldFiles; e.GetStdout().GetText() != "42\n1000000000\n" || (e.Verdict.Owner == ending.Cluster) != layerCleaned {
 					t.Errorf("after a resume: %v, %v", e, err)
 				}
+				stopped.Halt()
+				stopped.Resume()
+				stopped.Prints(read, "42\n1000000000\n")
 			}
 		})
 	}

@@ -5,8 +5,6 @@ package recovery
 import (
 	"testing"
 	"time"
-
-	"skerry.internal/internal/api/ending"
 )
 
 func TestHungDiskTakesNoWork(t *testing.T) {
@@ -19,7 +17,7 @@ func TestHungDiskTakesNoWork(t *testing.T) {
 	s.Eventually("the runner reports it", func() bool { return s.RunnerNamed("a").LaunchProblem != "" })
 	t.Log("reported after", time.Since(began))
 	s.startsAvoidA("the runner's disk does not respond")
-	if in := x.Get(); in.Fault.GetCause() != ending.HostDisk {
+	if in := x.Get(); in.Fault != nil {
 		t.Errorf("%v", in)
 	}
 	s.repair()

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/sandbox/supervisor"
@@ -11,8 +12,13 @@ import (
 
 // KillWorkspace cancels the executions of a workspace, and gives them no grace time.
 func (e *Engine) KillWorkspace(workspace, reason string) {
+	KillWriters(e, workspace, ending.HostDisk, reason)
+}
+
+// KillWriters is KillWorkspace with the cause for the verdicts.
+func KillWriters(e *Engine, workspace string, cause exitcause.Cause, reason string) {
 	all := e.live.Where(func(x *live.Execution) bool { return x.WorkspaceID() == workspace })
-	live.StopEach(e.ctx, all, supervised.Stop{Cause: ending.HostDisk, Reason: reason, Kill: true})
+	live.StopEach(e.ctx, all, supervised.Stop{Cause: cause, Reason: reason, Kill: true})
 }
 
 // LimitGrace kills the cancelled executions that still run after a time, which is at least the

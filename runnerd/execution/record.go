@@ -11,6 +11,7 @@ import (
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/retry"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/workspace"
 )
@@ -75,10 +76,7 @@ func (e *Engine) record(x *live.Execution, r *skerryv1.Execution, release func()
 	delays := retry.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
 	for failures := 1; ; failures++ {
 		err := e.journal.Finish(context.WithoutCancel(e.ctx), r)
-		void := err != nil && e.Runtime.Disk.Check(e.ctx) != nil
-		if void {
-			live.Fault{Cause: ending.HostDisk, Detail: e.Runtime.Disk.TroubleSince(time.Time{})}.Mark(r.Verdict)
-		}
+		void := err != nil && voidOnDiskError(e.ctx, e.Runtime.Disk, r)
 		publish(x, r)
 		if err == nil {
 			return true
@@ -93,4 +91,20 @@ func (e *Engine) record(x *live.Execution, r *skerryv1.Execution, release func()
 		case <-time.After(delays.Delay(failures)):
 		}
 	}
+}
+
+// voidOnDiskError gives a result to the cluster if the disk returns errors, and reports whether it does.
+func voidOnDiskError(ctx context.Context, disk *health.Disk, r *skerryv1.Execution) bool {
+	if disk.Check(ctx) == nil {
+		return false
+	}
+	trouble := disk.TroubleSince(time.Now())
+	if trouble == "" { // it only stalls
+		return false
+	}
+	live.Fault{Cause: ending.HostDisk, Detail: trouble}.Mark(r.Verdict)
+	if r.State == skerryv1.StateCompleted {
+		r.State = skerryv1.StateFailed
+	}
+	return true
 }

@@ -41,24 +41,17 @@ func (s pilot) PollPilot(ctx context.Context, req *connect.Request[skerryv1.Poll
 	s.allocation.Set(time.Time{}, req.Msg.GetLeave().GetReason(), req.Msg.GetLeave().GetMessage())
 	limit := time.After(min(time.Duration(req.Msg.GetWaitMs())*time.Millisecond, MaxWait))
 	for {
-		broken := s.disk.Problem()
-		if broken != "" {
+		if broken := s.disk.LastingProblem(); broken != "" {
 			s.allocation.Set(time.Time{}, diskFailed, broken)
 		}
 		more := s.journal.Ended()
 		allocation, changed := s.allocation.Status()
-		if broken != "" && req.Msg.GetKnown().GetLeaving() == nil { // the journal may be unreadable
-			return answer(&skerryv1.PollPilotResponse{Allocation: allocation, Cursor: req.Msg.GetAfter()}, nil)
-		}
-		ends, err := s.journal.EndsAfter(ctx, req.Msg.GetAfter(), pollPage)
 		out := &skerryv1.PollPilotResponse{Allocation: allocation, Cursor: req.Msg.GetAfter()}
-		for _, end := range ends {
-			out.Cursor = end.Seq
-			if _, err := ids.Parse(ids.Execution, end.Record.GetId()); err == nil {
-				out.Ended = append(out.Ended, &skerryv1.EndedExecution{Id: end.Record.GetId(), Agent: end.Record.GetAgent()})
-			}
+		var err error
+		if s.disk.Problem() == "" || req.Msg.GetKnown().GetLeaving() != nil { // otherwise the journal may be unreadable
+			err = s.addEnds(ctx, out)
 		}
-		if err != nil || len(ends) > 0 || !proto.Equal(allocation, req.Msg.GetKnown()) {
+		if err != nil || out.Cursor != req.Msg.GetAfter() || !proto.Equal(allocation, req.Msg.GetKnown()) {
 			return answer(out, err)
 		}
 		select {
@@ -73,6 +66,18 @@ func (s pilot) PollPilot(ctx context.Context, req *connect.Request[skerryv1.Poll
 			return nil, ctx.Err()
 		}
 	}
+}
+
+// addEnds adds the page after out's cursor, and advances that.
+func (s pilot) addEnds(ctx context.Context, out *skerryv1.PollPilotResponse) error {
+	ends, err := s.journal.EndsAfter(ctx, out.Cursor, pollPage)
+	for _, end := range ends {
+		out.Cursor = end.Seq
+		if _, err := ids.Parse(ids.Execution, end.Record.GetId()); err == nil {
+			out.Ended = append(out.Ended, &skerryv1.EndedExecution{Id: end.Record.GetId(), Agent: end.Record.GetAgent()})
+		}
+	}
+	return err
 }
 
 // DismissPilot implements PilotControlService.

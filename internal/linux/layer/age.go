@@ -14,6 +14,8 @@ const (
 	// CanaryFile is beside a layer, and has the oldest possible modification time. A cleaner that deletes
 	// any of the layer's files for their age deletes it too.
 	CanaryFile = "canary"
+	// reportedFile says that a run was marked for the loss of the CanaryFile.
+	reportedFile = "canary-reported"
 	// staleAfter is the age from which a time is renewed.
 	staleAfter = 12 * time.Hour
 )
@@ -33,6 +35,18 @@ func TouchCanary(dir string) { touch(filepath.Join(dir, CanaryFile)) }
 // CanaryGone reports whether dir lacks its CanaryFile.
 func CanaryGone(dir string) bool {
 	return errors.Is(unix.Access(filepath.Join(dir, CanaryFile), unix.F_OK), fs.ErrNotExist)
+}
+
+// CanaryReported lets ReplantCanary act. If it fails, the loss is reported once more.
+func CanaryReported(dir string) {
+	_ = unix.Mknod(filepath.Join(dir, reportedFile), unix.S_IFREG|0o600, 0)
+}
+
+// ReplantCanary replaces a CanaryFile whose loss was reported. If it fails, that is reported once more.
+func ReplantCanary(dir string) {
+	if unix.Unlink(filepath.Join(dir, reportedFile)) == nil {
+		_ = PlantCanary(dir)
+	}
 }
 
 // Touch renews the access and change times of the old files below dir. Their modification times stay.

@@ -7,7 +7,9 @@ import (
 	"slices"
 	"time"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/runnerd/upkeep"
 )
 
@@ -27,7 +29,7 @@ type Writer struct {
 	// Measured is the time of those figures.
 	Measured time.Time
 	// Kill ends the code that writes there. Its files stay.
-	Kill func()
+	Kill func(exitcause.Cause)
 }
 
 // Brake stops the writers that are about to fill the disk.
@@ -35,6 +37,13 @@ type Brake struct {
 	Space   Space
 	Writers func(context.Context) []Writer
 	Log     *slog.Logger
+}
+
+func (w Writer) size(l upkeep.Limit) int64 {
+	if l.Counts {
+		return w.Entries
+	}
+	return w.Bytes
 }
 
 // sample is the state of the disk at one time.
@@ -87,7 +96,7 @@ func (b Brake) look(ctx context.Context, last sample) sample {
 		if fastest := culprits(now.writers, l, fall); len(fastest) > 0 && b.stillFalling(ctx, i) {
 			for _, w := range fastest {
 				b.Log.WarnContext(ctx, "writer stopped: it was filling the disk", "agent", w.Agent, "writer", w.ID, "limit", l.Text)
-				w.Kill()
+				w.Kill(causeOf(w, fastest, now.writers, l))
 			}
 			return sample{} // the fall so far says nothing about the others
 		}
@@ -135,6 +144,24 @@ func culprits(writers map[string]growth, l upkeep.Limit, fall float64) (stop []W
 		stop = append(stop, worst.Writer)
 	}
 	return stop
+}
+
+// causeOf blames a writer whose own size explains the shortage: it exceeds the reserve, its
+// share of the stopped writers is at least a quarter, and no writer that continues is larger.
+func causeOf(w Writer, stopped []Writer, writers map[string]growth, l upkeep.Limit) exitcause.Cause {
+	var total int64
+	least := l.Reserve
+	for _, other := range writers {
+		if slices.ContainsFunc(stopped, func(s Writer) bool { return s.ID == other.ID }) {
+			total += other.size(l)
+		} else {
+			least = max(least, other.size(l))
+		}
+	}
+	if w.size(l) >= max(least, total/4) {
+		return ending.Disk
+	}
+	return ending.HostDisk
 }
 
 // stillFalling spares writers that have finished, because stopping them frees nothing. A trickle,

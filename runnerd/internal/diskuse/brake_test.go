@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/runnerd/upkeep"
 )
 
@@ -21,6 +23,7 @@ type flow struct {
 	rate      float64
 	total     float64
 	killed    time.Time
+	cause     exitcause.Cause
 }
 
 // simulatedDisk has 2 GiB and keeps 256 MiB free.
@@ -53,7 +56,7 @@ func (d *simulatedDisk) Limits(context.Context) ([]upkeep.Limit, error) {
 func (d *simulatedDisk) writers(context.Context) (all []Writer) {
 	for i, f := range d.flows {
 		if f.agent != "" && f.killed.IsZero() {
-			all = append(all, Writer{ID: f.id, Agent: f.agent, Bytes: d.written(f), Measured: time.Now(), Kill: func() { d.flows[i].killed = time.Now() }})
+			all = append(all, Writer{ID: f.id, Agent: f.agent, Bytes: d.written(f), Measured: time.Now(), Kill: func(cause exitcause.Cause) { d.flows[i].killed, d.flows[i].cause = time.Now(), cause }})
 		}
 	}
 	return all
@@ -94,6 +97,28 @@ func TestI10BrakeStopsOnlyTheWritersThatFillTheDisk(t *testing.T) {
 					t.Errorf("stopped %q, want %q; %d MiB are free", stopped, c.stopped, d.free()/mib)
 				}
 			})
+		})
+	}
+}
+
+func TestI12BrakeBlamesAWriterOnlyForItsOwnSize(t *testing.T) {
+	for name, c := range map[string]struct {
+		other flow
+		want  exitcause.Cause
+	}{
+		"alone":            {flow{}, ending.Disk},
+		"two runaways":     {flow{id: "2", agent: "b", rate: 25}, ending.Disk},
+		"nearly full host": {flow{rate: 1e6, total: 1750}, ending.HostDisk},
+		"larger neighbour": {flow{id: "2", agent: "b", rate: 1e6, total: 1400}, ending.HostDisk},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d := &simulatedDisk{began: time.Now(), flows: []flow{{id: "1", agent: "a", rate: 20}, c.other}}
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			defer cancel()
+			Brake{Space: d, Writers: d.writers, Log: slog.New(slog.DiscardHandler)}.Run(ctx)
+			if got := d.flows[0].cause; got != c.want {
+				t.Errorf("%s: %q, want %q", name, got, c.want)
+			}
 		})
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"skerry.internal/internal/linux/exitcause"
+	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -16,7 +18,7 @@ func (m Meter) Writers(ctx context.Context) (all []Writer) {
 	for _, l := range layers {
 		if l.Live {
 			all = append(all, Writer{ID: l.Instance, Agent: l.Agent, Bytes: l.Bytes, Entries: l.Entries, Measured: l.Measured,
-				Kill: func() { m.Layers.Kill(l.Instance, "it was "+aboutToFill) }})
+				Kill: func(cause exitcause.Cause) { m.Layers.Kill(l.Instance, cause, "it was "+aboutToFill) }})
 		}
 	}
 	for _, w := range slices.Concat(m.Workspaces.All(), m.Copies(), m.Revisions()) {
@@ -25,17 +27,19 @@ func (m Meter) Writers(ctx context.Context) (all []Writer) {
 		}
 		began, count := time.Now(), countWorkspace(w)
 		all = append(all, Writer{ID: w.ID, Agent: w.Agent, Bytes: count.Bytes, Entries: count.Entries, Measured: began,
-			Kill: func() { m.killIn(w, "the agent's commands were "+aboutToFill+"; delete files, or use another runner") }})
+			Kill: func(cause exitcause.Cause) {
+				m.killIn(w, cause, "the agent's commands were "+aboutToFill+"; delete files, or use another runner")
+			}})
 	}
 	return all
 }
 
 // killIn ends the executions and instances that can write to a workspace.
-func (m Meter) killIn(w *workspace.Workspace, reason string) {
-	m.Engine.KillWorkspace(w.ID, reason)
+func (m Meter) killIn(w *workspace.Workspace, cause exitcause.Cause, reason string) {
+	execution.KillWriters(m.Engine, w.ID, cause, reason)
 	for _, l := range m.Layers.List() {
 		if l.Live && l.Workspace == w.ID {
-			m.Layers.Kill(l.Instance, reason)
+			m.Layers.Kill(l.Instance, cause, reason)
 		}
 	}
 }

@@ -20,14 +20,20 @@ const (
 	lookEvery  = 250 * time.Millisecond
 	// hangAfter is how long a probe may wait while its device completes no write.
 	hangAfter = 12 * time.Second
+	// blindHangAfter replaces it without counters, where a busy disk looks like a hung one.
+	blindHangAfter = time.Minute
+	// Errors and stalls are lasting once they have been seen for this long.
+	lastingErrors, lastingStall = 8 * time.Second, 5 * time.Minute
 	// doubtAfter is the age from which a start waits for the probe in flight.
 	doubtAfter = time.Second
 	// goodProbes in a row end a failure, so that a flapping disk stays out.
 	goodProbes = 3
 
 	diskHung = "the runner's disk does not respond"
-	diskFull = "the runner's disk was full"
 )
+
+// Full is the trouble that affects only the work that writes meanwhile.
+const Full = "the runner's disk was full"
 
 // Device is the disk of a data directory.
 type Device interface {
@@ -35,7 +41,7 @@ type Device interface {
 	Probe() error
 	// Full is cheap enough for the end of each command.
 	Full() bool
-	// Writes counts those that the device has completed for anybody. It is constant if that is unknown.
+	// Writes counts those that the device has completed for anybody. It is 0 if that is unknown.
 	Writes() uint64
 }
 
@@ -55,6 +61,8 @@ type Disk struct {
 	problem string
 	good    int
 	last    Trouble
+	// firstFailed and lastFailed span the problem. stalled is when the disk was last seen to hang.
+	firstFailed, lastFailed, stalled time.Time
 	// begun and ended count probes. began is the start of the latest.
 	begun, ended uint64
 	began        time.Time
@@ -69,7 +77,8 @@ func NewDisk(device Device, log *slog.Logger) *Disk {
 	return &Disk{device: device, log: log, Recovering: func() {}, wake: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
-// Run probes until ctx ends. It calls mark, which must not wait for the disk, whenever that fails or is full.
+// Run probes until ctx ends. It calls mark, which must not wait for the disk, whenever that returns
+// an error or is full. A stall loses no data, and only stops new work.
 func (d *Disk) Run(ctx context.Context, mark func(detail string)) {
 	d.update(func() { d.mark = mark })
 	defer d.update(func() { d.mark = nil })
@@ -114,7 +123,7 @@ func (d *Disk) probe(ctx context.Context) {
 		if now := d.device.Writes(); now != writes {
 			idle, writes = 0, now
 		}
-		if idle >= hangAfter {
+		if idle >= blindHangAfter || idle >= hangAfter && writes > 0 {
 			d.fail(diskHung)
 		}
 	}
@@ -123,10 +132,10 @@ func (d *Disk) probe(ctx context.Context) {
 func (d *Disk) judge(err error) {
 	errno, _ := errors.AsType[unix.Errno](err)
 	switch {
-	case errno == unix.EMFILE, errno == unix.ENFILE: // these say nothing about the disk
+	case errno == unix.EMFILE, errno == unix.ENFILE, errno == unix.ENOMEM: // these say nothing about the disk
 		return
 	case errno == unix.ENOSPC, errno == unix.EDQUOT: // admission has its own rules, which let agents free space
-		d.note(diskFull)
+		d.note(Full)
 	case err != nil:
 		d.erred = true
 		d.fail("the runner's disk fails: " + cmp.Or(errno, unix.EIO).Error())
@@ -147,8 +156,18 @@ func (d *Disk) judge(err error) {
 
 func (d *Disk) fail(why string) {
 	var before string
-	d.update(func() { before, d.problem, d.good = d.problem, why, 0 })
-	d.note(why)
+	d.update(func() {
+		before, d.problem, d.good, d.lastFailed = d.problem, why, 0, time.Now()
+		if before == "" {
+			d.firstFailed = d.lastFailed
+		}
+		if why == diskHung {
+			d.stalled = d.lastFailed
+		}
+	})
+	if why != diskHung {
+		d.note(why)
+	}
 	if before != why {
 		d.log.Error("this runner takes no new work", "cause", why)
 	}
@@ -166,7 +185,7 @@ func (d *Disk) note(trouble string) {
 
 func (d *Disk) lookAtSpace() {
 	if d.device.Full() {
-		d.note(diskFull)
+		d.note(Full)
 	}
 }
 
@@ -187,40 +206,6 @@ func (d *Disk) UnlessHung(write func() error) error {
 	}
 	return write()
 }
-
-// TroubleSince returns how the disk has failed or was full since a time, or "". Running work is marked by then.
-func (d *Disk) TroubleSince(t time.Time) string {
-	if d == nil {
-		return ""
-	}
-	if why := d.Problem(); why != "" {
-		d.note(why)
-		return why
-	}
-	d.lookAtSpace()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.last.Seen.Before(t) {
-		return ""
-	}
-	return d.last.Detail
-}
-
-// Trouble is a failure or a lack of space, with the time when it was last seen.
-type Trouble struct {
-	Detail string    `json:"detail"`
-	Seen   time.Time `json:"seen"`
-}
-
-// LastTrouble returns the zero value if there was none.
-func (d *Disk) LastTrouble() Trouble {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.last
-}
-
-// SetLastTrouble takes one that no probe of this daemon has seen.
-func (d *Disk) SetLastTrouble(t Trouble) { d.update(func() { d.last = t }) }
 
 // Refusal returns the error for new work while there is a Problem.
 func (d *Disk) Refusal() error {

@@ -36,6 +36,7 @@ func (f *fakeDevice) Writes() uint64 {
 
 func runDisk(t *testing.T) (*Disk, *fakeDevice) {
 	f := &fakeDevice{}
+	f.writes.Store(1)
 	d := NewDisk(f, slog.New(slog.DiscardHandler))
 	go d.Run(t.Context(), func(string) { f.marks.Add(1) })
 	synctest.Wait()
@@ -51,11 +52,12 @@ func TestDiskFailsWithinSecondsAndReturns(t *testing.T) {
 	}{
 		"EIO":            {errno: syscall.EIO, marked: true, problem: "the runner's disk fails: input/output error"},
 		"read-only":      {errno: syscall.EROFS, marked: true, problem: "the runner's disk fails: read-only file system"},
-		"hung":           {delay: time.Minute, marked: true, problem: "the runner's disk does not respond"},
+		"hung":           {delay: time.Minute, problem: "the runner's disk does not respond"},
 		"slow":           {delay: 10 * time.Second},
 		"slow and busy":  {delay: time.Minute, busy: true},
 		"full":           {full: true, marked: true},
 		"user's quota":   {errno: syscall.EDQUOT, marked: true},
+		"no memory":      {errno: syscall.ENOMEM},
 		"no descriptors": {errno: syscall.EMFILE},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -101,5 +103,35 @@ func TestStartStaysOffADiskThatIsAboutToCountAsHung(t *testing.T) {
 			t.Error("the start was refused too early, or admitted")
 		}
 		time.Sleep(time.Minute)
+	})
+}
+
+func TestStallWithoutCountersEscalatesSlowly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, f := runDisk(t)
+		f.writes.Store(0)
+		f.delay.Store(int64(10 * time.Minute))
+		for _, c := range []struct {
+			wait             time.Duration
+			stalled, lasting bool
+		}{{50 * time.Second, false, false}, {time.Minute, true, false}, {5 * time.Minute, true, true}, {5 * time.Minute, false, false}} {
+			time.Sleep(c.wait)
+			stall, trouble := d.StallSince(time.Now()), d.TroubleSince(time.Time{})
+			if (stall != "") != c.stalled || (d.LastingProblem() != "") != c.lasting || trouble != "" {
+				t.Errorf("%v: stall %q, lasting %q, trouble %q", c, stall, d.LastingProblem(), trouble)
+			}
+		}
+	})
+}
+
+func TestOneErrorIsNotLasting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d, f := runDisk(t)
+		f.errno.Store(int64(syscall.EIO))
+		err, first := d.Check(t.Context()), d.LastingProblem()
+		time.Sleep(15 * time.Second)
+		if err == nil || first != "" || d.LastingProblem() == "" {
+			t.Errorf("%v; lasting: %q, then %q", err, first, d.LastingProblem())
+		}
 	})
 }

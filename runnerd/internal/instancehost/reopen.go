@@ -12,6 +12,7 @@ import (
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/live"
 )
@@ -25,6 +26,7 @@ func (s Roots) Reopen(ctx context.Context, r *instancestate.Record) (layer.Root,
 	if !exists(root) {
 		return root, instancestate.ErrFilesLost
 	}
+	layer.ReplantCanary(root.Dir)
 	if id := r.ImageID(); id != "" {
 		image, err := s.Images.Hold(id, r.Status.Id)
 		if err != nil {
@@ -93,12 +95,17 @@ func (s Roots) Recover(ctx context.Context, r *instancestate.Record) bool {
 
 // Lost implements instances.Roots.
 func (s Roots) Lost(ctx context.Context, r *instancestate.Record, since time.Time) instancestate.Fault {
-	switch root, revision := r.Root(), r.Launch.Environment; {
+	root := r.Root()
+	cleaned := root.Canary && layer.CanaryGone(root.Dir)
+	if cleaned && !r.Is(skerryv1.InstanceStarting) && !r.Main.FilesOnly && root.Method != layer.Copy { // nothing repairs a copy of the image
+		layer.CanaryReported(root.Dir)
+	}
+	switch revision := r.Launch.Environment; {
 	case root.Method != layer.Copy && s.Images.Guard.Lost(root.Lower, since):
 		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: live.ImageLost}
 	case revision != "" && s.Prefixes.Lost(ctx, revision, since):
 		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: live.EnvironmentLost}
-	case root.Canary && layer.CanaryGone(root.Dir):
+	case cleaned:
 		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: "a scratch cleaner on the runner has deleted the old files of its writable layer"}
 	}
 	return instancestate.Fault{}

@@ -9,6 +9,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/diskuse"
 	"skerry.internal/runnerd/internal/groupspec"
+	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/workspace"
 )
@@ -72,6 +73,23 @@ func TestOnlyLayersThatMayHaveChangedAreWalked(t *testing.T) {
 		h.pass(time.Minute)
 		if size := x.Status().DiskBytes; h.walks != 2 || size != 160*mib {
 			h.t.Errorf("%d walks found %d MiB", h.walks, size/mib)
+		}
+	})
+}
+
+func TestI12FullDiskSparesIdleInstances(t *testing.T) {
+	simulate(t, func(h *host) {
+		idle, busy := h.start(request(&skerryv1.InstanceSpec{})), h.start(request(&skerryv1.InstanceSpec{}))
+		h.write(idle, idle.ID(), mib)
+		h.pass(time.Minute)
+		h.write(busy, busy.ID(), 0)
+		instances.MarkDiskTrouble(h.Manager, health.Full)
+		if idle.Status().Fault != nil || busy.Status().Fault == nil {
+			h.t.Errorf("idle: %v; busy: %v", idle.Status().Fault, busy.Status().Fault)
+		}
+		instances.MarkDiskTrouble(h.Manager, "input/output error")
+		if idle.Status().Fault == nil {
+			h.t.Error("an error spared the idle instance")
 		}
 	})
 }

@@ -1,7 +1,9 @@
 package instances
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -10,6 +12,7 @@ import (
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/proto/problem"
+	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -17,9 +20,18 @@ import (
 // filesEvery is how often the files of idle instances are checked.
 const filesEvery = 5 * time.Second
 
-// MarkDiskTrouble marks all live instances. It does not wait for the disk.
+// fullUnnoticed is how long a disk can be full before a probe finds that.
+const fullUnnoticed = 3 * time.Second
+
+// MarkDiskTrouble marks the live instances. A full disk spares the idle ones, but an error can lose
+// their earlier writes. It does not wait for the disk.
 func MarkDiskTrouble(m *Manager, detail string) {
-	for _, x := range m.where(func(r *instancestate.Record) bool { return r.Live() && r.Run.Fault == "" }) {
+	hit := m.where(func(r *instancestate.Record) bool { return r.Live() && r.Run.Fault == "" })
+	if detail == health.Full && len(hit) > 0 {
+		idle := m.layers.IdleSince(m.tasks.ctx, time.Now().Add(-fullUnnoticed))
+		hit = slices.DeleteFunc(hit, func(x *Instance) bool { return idle[x.id] })
+	}
+	for _, x := range hit {
 		s, _ := x.step(instancestate.Fault{Cause: ending.HostDisk, Detail: detail}) // no state refuses it
 		m.tasks.spawn(func() { _ = x.perform(m.tasks.ctx, s) })                     // watchFiles saves it later
 	}
@@ -82,7 +94,7 @@ func abandon(x *Instance, err error) error {
 func (r *Run) blame(cause, detail string) string {
 	disk, now := r.Instance.m.cfg.Health, time.Now()
 	_ = disk.Check(r.ctx) // TroubleSince has the result
-	if trouble := disk.TroubleSince(now); trouble != "" && cause != ending.HostDisk {
+	if trouble := cmp.Or(disk.TroubleSince(now), disk.StallSince(now)); trouble != "" && cause != ending.HostDisk {
 		cause, detail = ending.HostDisk, trouble+"; "+detail
 	}
 	if cause != "" {

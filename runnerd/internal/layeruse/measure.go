@@ -51,7 +51,10 @@ func (t *Tracker) noteWork(ctx context.Context) {
 			e.init, e.activity = init, 0
 		}
 		e.last.worked += (now - e.activity).Abs()
-		e.activity = now
+		if now != e.activity || withDevices[e.Record().Status.Id] {
+			e.active = time.Now()
+		}
+		e.activity, e.scanned = now, time.Now()
 		if withDevices[e.Record().Status.Id] { // the second sandbox has its own init
 			e.last.worked += watchEvery
 		}
@@ -60,6 +63,16 @@ func (t *Tracker) noteWork(ctx context.Context) {
 		}
 		t.mu.Unlock()
 	}
+}
+
+// IdleSince returns the instances whose processes are known not to have run since a time.
+func (t *Tracker) IdleSince(ctx context.Context, since time.Time) map[string]bool {
+	began, idle := time.Now(), map[string]bool{}
+	t.noteWork(ctx)
+	for _, s := range t.where(func(s state) bool { return !s.entry.scanned.Before(began) && s.entry.active.Before(since) }) {
+		idle[s.record.Status.Id] = true
+	}
+	return idle
 }
 
 // urgency is 0 for a layer that cannot have changed. It favours those that have worked most,

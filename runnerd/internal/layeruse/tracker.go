@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/volumes"
@@ -67,6 +68,8 @@ type entry struct {
 	last     measurement
 	init     int
 	activity time.Duration
+	// scanned is when activity was last read, and active when it was last found changed.
+	scanned, active time.Time
 	// asked is when a caller last had the layer measured.
 	asked time.Time
 }
@@ -199,7 +202,7 @@ func volumeLayer(v volumes.Use, idleUntil map[string]time.Time) Layer {
 }
 
 // Kill stops an instance, or the writers of a volume, for their disk use, without a grace time.
-func (t *Tracker) Kill(id, reason string) {
+func (t *Tracker) Kill(id string, cause exitcause.Cause, reason string) {
 	writers := []string{id}
 	for _, v := range t.cfg.Volumes.All() {
 		if v.ID == id {
@@ -207,7 +210,7 @@ func (t *Tracker) Kill(id, reason string) {
 		}
 	}
 	for _, s := range t.where(func(s state) bool { return slices.Contains(writers, s.record.Status.Id) }) {
-		_ = s.entry.Apply(context.Background(), instancestate.Stop{Cause: ending.HostDisk, Reason: reason, Kill: true}) // no state refuses it
+		_ = s.entry.Apply(context.Background(), instancestate.Stop{Cause: cause, Reason: reason, Kill: true}) // no state refuses it
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/sandbox"
@@ -68,6 +69,8 @@ type Mounts interface {
 	Keep(x *Execution)
 	// Lost says which files the host has deleted since x started at a time, or returns "". Call it before that release.
 	Lost(ctx context.Context, x *Execution, since time.Time) string
+	// Unmarked reports whether x runs in a live instance that no fault has hit.
+	Unmarked(x *Execution) bool
 }
 
 // Fault is one of the host's. The zero value is none.
@@ -91,7 +94,7 @@ func (r Runtime) FaultOf(x *Execution, exit supervisor.Exit, startErr error, sin
 	if notSetUp || exit.Kind == supervisor.KindLost {
 		_ = r.Disk.Check(r.Open) // TroubleSince has the result
 	}
-	if trouble := r.Disk.TroubleSince(since); trouble != "" && !x.Launch.Cleanup {
+	if trouble := r.diskTrouble(x, since, notSetUp || exit.Kind == supervisor.KindTimedOut); trouble != "" && !x.Launch.Cleanup {
 		return Fault{ending.HostDisk, trouble}
 	}
 	if r.Mounts != nil && !exit.Started.IsZero() {
@@ -107,4 +110,17 @@ func (r Runtime) FaultOf(x *Execution, exit supervisor.Exit, startErr error, sin
 		return Fault{Cause: ending.RunnerError}
 	}
 	return Fault{}
+}
+
+// diskTrouble returns what the disk has done to a command, or "". late says that a stall can explain its end.
+func (r Runtime) diskTrouble(x *Execution, since time.Time, late bool) string {
+	recently := time.Now().Add(-5 * time.Second)
+	trouble := r.Disk.TroubleSince(since)
+	if trouble == health.Full && r.Disk.TroubleSince(recently) == "" && r.Mounts != nil && r.Mounts.Unmarked(x) {
+		trouble = "" // its instance was idle then
+	}
+	if trouble == "" && late {
+		return r.Disk.StallSince(recently)
+	}
+	return trouble
 }
