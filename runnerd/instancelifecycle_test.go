@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -28,7 +29,7 @@ func TestI2InstanceTransitions(t *testing.T) {
 		running: func() error { return instances.Resume{}.Apply(t.Context(), h.instance()) },
 		paused:  func() error { return h.instance().Pause(t.Context()) },
 		stopped: func() error {
-			return services.Stop(t.Context(), h.engine.Runtime.Executions, h.instance(), &skerryv1.StopInstanceRequest{Reason: "enough"})
+			return services.Stop(t.Context(), h.engine.Runtime.Executions, h.instance(), &skerryv1.StopInstanceRequest{Reason: "enough"}, ending.Requested)
 		},
 	}
 	state, server, marks := running, "", ""

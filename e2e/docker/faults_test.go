@@ -155,3 +155,22 @@ func TestDockerClientsAndE2BDropAnAbandonedStart(t *testing.T) {
 		j.finish()
 	}
 }
+
+func TestDockerClientsBuildThroughAnOutageAndListASpoiledBuild(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "", "one")
+	l := ordinaryUser(t, a)
+	devtest.WriteFile(t, l.Dir+"/task", `mkdir image; printf 'FROM own\nRUN true\n' >image/Dockerfile
+		echo ready; until [ -e away ]; do sleep 0.05; done
+		echo building; docker build -t good image
+		SKERRY_TOKEN=$ADMIN skerry runner drain one; docker build --no-cache -t spoiled image || true`)
+	j := startJob(l, `skerry docker --fail-on-fault -- sh -e task || echo "exit $?"; echo passed`)
+	j.await("ready")
+	a.Head.Kill()
+	devtest.WriteFile(t, l.Dir+"/away", "")
+	j.await("building")
+	time.Sleep(time.Second) // the outage
+	a.Head.Start()
+	j.finish()
+	devtest.WantInOrder(t, "the summary", j.out.String(), "1 was hit by the cluster\n  build spoiled", "no_capacity", "exit 75")
+}

@@ -49,7 +49,7 @@ func TestI12TheHistoryNamesWhatTheClusterHit(t *testing.T) {
 	d.Kill()
 	d.Start()
 	d.Prints(ann.Token, `FAULT\n.* drained +task:1 .* drain: the runner is drained\n.* <b> .* operator: an admin deleted it$`, "instance", "history", "--faults", "--run", "night")
-	d.Prints(d.MachinesOf(t, "bob").Token, `FAULT$`, "instance", "history", drained.ID)
+	d.Prints(d.MachinesOf(t, "bob").Token, `no record of`, "instance", "history", drained.ID)
 	d.Visitor(t, root).Want("faults", http.StatusOK, "2 of 3 instances", "&lt;b&gt;", "the runner is drained")
 }
 

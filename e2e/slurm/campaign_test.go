@@ -217,7 +217,7 @@ func (c *campaign) checkEpisode(e episode, mark *skerryv1.InstanceRecord) {
 
 func (c *campaign) checkLeaks() {
 	c.want("skerry instance list --everybody | tail -n +2", "")
-	const left = "find r?/data store -maxdepth 3 -regex '.*/\\(instances\\|named-volumes\\)/[^.].*'"
+	const left = "find r?/data store -maxdepth 3 -path '*/instances/*' -o -path '*/named-volumes/*/*'"
 	c.want(`for _ in $(seq 90); do test -z "$(`+left+`)" || sleep 1; done; `+left, "")
 	for _, r := range c.runners {
 		r.kill()

@@ -31,9 +31,9 @@ type Recorder struct {
 func NewRecorder(db *Database, metrics promauto.Factory) *Recorder {
 	r := &Recorder{db: db,
 		instances: metrics.NewCounterVec(prometheus.CounterOpts{Name: "instances_total",
-			Help: "Instances in the history, by runner or pool. A start that no runner accepted has the runner (none)."}, []string{"runner"}),
+			Help: "Instances that were added to the history, by runner or pool. A start that no runner accepted has the runner (none)."}, []string{"runner"}),
 		faults: metrics.NewCounterVec(prometheus.CounterOpts{Name: "instance_faults_total",
-			Help: "Those of them that a fault of the cluster has hit, by their first fault's cause and by runner or pool."}, []string{"cause", "runner"})}
+			Help: "Instances that a fault of the cluster has hit, by their first fault's cause and by runner or pool."}, []string{"cause", "runner"})}
 	r.expect(noRunner)
 	return r
 }

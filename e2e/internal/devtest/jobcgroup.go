@@ -27,6 +27,9 @@ func JobCgroup(t *testing.T, mibs int) string {
 	t.Cleanup(func() {
 		(&Dev{T: t}).Eventually("the job's cgroup is empty", func() bool { return removeCgroups(dir) == nil })
 	})
+	if err := os.Chmod(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
 	for _, s := range settings {
 		if err := os.WriteFile(filepath.Join(dir, s[0]), []byte(s[1]), 0); err != nil {
 			t.Skip("cannot limit a memory cgroup:", err)

@@ -37,7 +37,9 @@ type API interface {
 
 // Builder runs the steps of one build, one at a time.
 type Builder struct {
-	API API
+	// Patient makes it wait through outages, for as long as the context's instanceio.Patience allows.
+	Patient bool
+	API     API
 	// Output gets the commands' untrusted output.
 	Output io.Writer
 	// Report gets a line about what a step waits for, or that it was cached.
@@ -99,7 +101,7 @@ func (b *Builder) base(ctx context.Context, name string) (*skerryv1.Image, error
 	}
 	b.Report("pulling " + name)
 	defer instanceio.WatchPull(ctx, b.images(), name, b.Report)()
-	res, err := b.images().PullImage(ctx, connect.NewRequest(&skerryv1.PullImageRequest{Reference: name, Runner: runner}))
+	res, err := call(ctx, b, b.images().PullImage, &skerryv1.PullImageRequest{Reference: name, Runner: runner})
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +110,7 @@ func (b *Builder) base(ctx context.Context, name string) (*skerryv1.Image, error
 
 // Find returns a stored image, or nil.
 func (b *Builder) Find(ctx context.Context, name string) (*skerryv1.Image, error) {
-	res, err := b.images().ListImages(ctx, connect.NewRequest(&skerryv1.ListImagesRequest{Image: name}))
+	res, err := call(ctx, b, b.images().ListImages, &skerryv1.ListImagesRequest{Image: name})
 	if connect.CodeOf(err) == connect.CodeNotFound || err == nil && len(res.Msg.Images) == 0 {
 		return nil, nil //nolint:nilnil // a miss is no error
 	} else if err != nil {
@@ -137,7 +139,7 @@ func (b *Builder) Architecture(ctx context.Context) (string, error) {
 // Target returns Runner's architecture, and its name unless it is a pool, which stores no images
 // itself. A pool without pilots is taken to have the architecture of the runners that pull for it.
 func (b *Builder) Target(ctx context.Context) (architecture, runner string, _ error) {
-	res, err := skerryv1connect.NewRunnerServiceClient(b.API.Connection()).ListRunners(ctx, connect.NewRequest(&skerryv1.ListRunnersRequest{}))
+	res, err := call(ctx, b, skerryv1connect.NewRunnerServiceClient(b.API.Connection()).ListRunners, &skerryv1.ListRunnersRequest{})
 	if err != nil {
 		return "", "", err
 	}
@@ -191,7 +193,7 @@ func (b *Builder) scratch(ctx context.Context) (*skerryv1.Image, error) {
 }
 
 func (b *Builder) tag(ctx context.Context, req *skerryv1.TagImageRequest) (*skerryv1.Image, error) {
-	res, err := b.images().TagImage(ctx, connect.NewRequest(req))
+	res, err := call(ctx, b, b.images().TagImage, req)
 	if err != nil {
 		return nil, err
 	}

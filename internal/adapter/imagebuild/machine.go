@@ -63,7 +63,10 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 	maps.Copy(spec.Labels, b.Labels)
 	optional := instanceio.Optional{"dockerDefaults": "Docker's default variables"}
 	warn := func(text string) { b.Report("warning: " + text) }
-	in, err := optional.Create(ctx, b.instances(), req, report, warn)
+	in, err := outlast(ctx, b, func() (*skerryv1.Instance, error) {
+		defer func() { req.FirstUse = false }()
+		return optional.Create(ctx, b.instances(), req, report, warn)
+	})
 	if err != nil {
 		return err
 	}

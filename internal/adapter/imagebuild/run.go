@@ -3,14 +3,14 @@ package imagebuild
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
-
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/base/lazyre"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -78,7 +78,7 @@ func (s *Stage) Run(ctx context.Context, c Command) error {
 				return err
 			}
 		}
-		options.Instance = m.Instance
+		options.Instance, options.IdempotencyKey = m.Instance, "build."+rand.Text()
 		var said tail
 		err := s.builder.run(ctx, &skerryv1.RunCommandRequest{Program: c.Argv[0], Args: c.Argv[1:], Options: options}, &said)
 		if err == nil || ctx.Err() != nil || m.network != skerryv1.NetworkNone || !networkFailure().Match(said) {
@@ -106,7 +106,7 @@ func (t *tail) add(data []byte) {
 }
 
 func (b *Builder) run(ctx context.Context, req *skerryv1.RunCommandRequest, said *tail) error {
-	res, err := skerryv1connect.NewExecutionServiceClient(b.API.Connection()).RunCommand(ctx, connect.NewRequest(req))
+	res, err := call(ctx, b, skerryv1connect.NewExecutionServiceClient(b.API.Connection()).RunCommand, req)
 	if err != nil {
 		return err
 	}
@@ -127,6 +127,9 @@ func (b *Builder) run(ctx context.Context, req *skerryv1.RunCommandRequest, said
 	}
 	v := e.GetVerdict()
 	if v.GetKind() == skerryv1.VerdictExited {
+		if fault := instanceio.FaultOfVerdict(v); fault != nil {
+			return fault
+		}
 		return &ExitError{e}
 	}
 	return fmt.Errorf("the command ended as %s (execution %s)", strings.TrimSuffix(v.GetKind()+": "+cmp.Or(v.GetDetail(), v.GetSignal()), ": "), e.GetId())

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/internal/adapter/instanceio"
@@ -195,7 +194,7 @@ func (s *Stage) snapshot(ctx context.Context, spec *skerryv1.InstanceSpec, chang
 		if err := change(ctx, m); err != nil {
 			return err
 		}
-		res, err := b.instances().SnapshotInstance(ctx, connect.NewRequest(&skerryv1.SnapshotInstanceRequest{InstanceId: m.Instance, Config: s.Config}))
+		res, err := call(ctx, b, b.instances().SnapshotInstance, &skerryv1.SnapshotInstanceRequest{InstanceId: m.Instance, Config: s.Config})
 		if err == nil {
 			snapshot = res.Msg.Image
 		}

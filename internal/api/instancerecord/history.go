@@ -59,11 +59,11 @@ func keptLabels(all map[string]string) map[string]string {
 	return kept
 }
 
-// UserLabels leaves out the labels that Skerry and its listeners add.
+// UserLabels leaves out the labels that Skerry and its listeners add, and Compose's except for the project.
 func UserLabels(all map[string]string) map[string]string {
 	all = maps.Clone(all)
 	maps.DeleteFunc(all, func(key, _ string) bool {
-		return ofE2B(key) || slices.Contains(ownLabels, key)
+		return ofE2B(key) || slices.Contains(ownLabels, key) || strings.HasPrefix(key, "com.docker.compose.") && key != "com.docker.compose.project"
 	})
 	return all
 }

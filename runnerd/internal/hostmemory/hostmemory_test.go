@@ -110,9 +110,12 @@ func TestI12OnlyTheVictimsSandboxIsMarked(t *testing.T) {
 		}
 		j.count(4) // of a process that no sample has
 		time.Sleep(2 * dyingTime)
-		for _, size := range []int64{300, 700} {
+		if k.Hit(20, began) {
+			t.Error("running work is marked while the victim may still show")
+		}
+		for i, size := range []int64{300, 700, 300} { // the first ends while the victim is unknown
 			exit := supervisor.Exit{Kind: supervisor.KindExited, Code: new(0), InitPID: int(size), Started: began, Ended: time.Now(), Usage: supervisor.Usage{MaxRSSBytes: size * mib}}
-			if got := k.Explain(exit); got.HostMemory != (size == 700) || got.Kind != exit.Kind {
+			if got := k.Explain(exit); got.HostMemory != (i < 2) || got.Kind != exit.Kind {
 				t.Errorf("%d MiB: %+v", size, got)
 			}
 		}

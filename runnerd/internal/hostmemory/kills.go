@@ -160,6 +160,9 @@ func (k *Kills) Explain(exit supervisor.Exit) supervisor.Exit {
 			return marked(exit, killed)
 		}
 	}
+	if slices.ContainsFunc(k.kills, func(k kill) bool { return k.mayHaveHit(exit) }) {
+		return marked(exit, false)
+	}
 	return exit
 }
 
@@ -167,7 +170,7 @@ func (k *Kills) Explain(exit supervisor.Exit) supervisor.Exit {
 func (k *kill) claim(exit supervisor.Exit, killed bool) bool {
 	soon := exit.Ended.Sub(k.before) < exitTime
 	switch {
-	case k.before.Before(exit.Started), k.after.After(exit.Ended):
+	case !k.during(exit):
 		return false
 	case k.lineage != nil:
 		return slices.Contains(k.lineage, exit.InitPID) || killed && soon
@@ -176,6 +179,16 @@ func (k *kill) claim(exit supervisor.Exit, killed bool) bool {
 		return true
 	}
 	return false
+}
+
+func (k *kill) during(exit supervisor.Exit) bool {
+	return !k.before.Before(exit.Started) && !k.after.After(exit.Ended)
+}
+
+// mayHaveHit holds for all work during a kill whose victim is unknown, because a needless mark costs less
+// than a wrong result (I12). Work that still runs has no Kind, and waits for the victim's command to end.
+func (k *kill) mayHaveHit(exit supervisor.Exit) bool {
+	return k.lineage == nil && k.during(exit) && (exit.Kind != "" || exit.Ended.Sub(k.before) >= exitTime)
 }
 
 func marked(exit supervisor.Exit, killed bool) supervisor.Exit {

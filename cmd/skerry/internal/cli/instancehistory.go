@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,6 +22,7 @@ import (
 func instanceHistory(a *app) *cobra.Command {
 	req := &skerryv1.ListInstanceHistoryRequest{Labels: map[string]string{}}
 	var run, since string
+	var failOnFault bool
 	c := &cobra.Command{Use: "history [ID]", Short: "List past and present instances, and those that a fault of the cluster has hit", Args: cobra.MaximumNArgs(1),
 		Example: "  skerry instance history --faults --since 24h\n  skerry instance history --faults --run RUN --json"}
 	flags := c.Flags()
@@ -31,6 +33,7 @@ func instanceHistory(a *app) *cobra.Command {
 	flags.StringVar(&req.Runner, "runner", "", "filter by runner or pool")
 	flags.BoolVar(&req.Everybody, "everybody", false, "list the instances of all agents (admin only)")
 	flags.Uint32Var(&req.Limit, "limit", 0, "maximum number of results, at most 1000 (default: all with --faults or --run, otherwise 100)")
+	flags.BoolVar(&failOnFault, "fail-on-fault", false, "exit with 75 if a fault of the cluster may have hit any of them")
 	pageFlag(c, &req.PageToken)
 	c.RunE = a.connected(func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
 		if req.Since, err = pastTime("since", since); err != nil {
@@ -43,7 +46,19 @@ func instanceHistory(a *app) *cobra.Command {
 		if req.Limit == 0 && (req.OnlyFaults || run != "") {
 			list = wholeHistory(c)
 		}
-		return call(cmd, a, list, req, func(res *skerryv1.ListInstanceHistoryResponse) error {
+		var found *skerryv1.ListInstanceHistoryResponse
+		checked := func(ctx context.Context, q *connect.Request[skerryv1.ListInstanceHistoryRequest]) (*connect.Response[skerryv1.ListInstanceHistoryResponse], error) {
+			res, err := list(ctx, q)
+			if err != nil {
+				return nil, err
+			}
+			found = res.Msg
+			if name := cmp.Or(req.InstanceId, run); name != "" && req.PageToken == "" && found.Total == 0 {
+				return nil, fmt.Errorf("no record of %.64q matches; check the id and the filters, or as an admin add --everybody", name)
+			}
+			return res, nil
+		}
+		err = call(cmd, a, checked, req, func(res *skerryv1.ListInstanceHistoryResponse) error {
 			defer a.warnIncompleteHistory(res)
 			if len(args) > 0 && len(res.Records) == 1 {
 				return a.table(recordRows(res.Records[0]))
@@ -53,6 +68,10 @@ func instanceHistory(a *app) *cobra.Command {
 			}
 			return a.page(historyRows(res.Records, req.Everybody), res.NextPageToken)
 		})
+		if err == nil && failOnFault && (found.Faults > 0 || len(found.UnreachableRunners) > 0) {
+			return &exitError{code: exitClusterFault}
+		}
+		return err
 	})
 	return c
 }
@@ -101,7 +120,7 @@ func (a *app) warnIncompleteHistory(res *skerryv1.ListInstanceHistoryResponse) {
 }
 
 func historyRows(records []*skerryv1.InstanceRecord, withAgent bool) [][]string {
-	rows := [][]string{{"ID", "NAME", "IMAGE", "AGENT", "RUNNER", "CREATED", "END", "LABELS", "FAULT"}}
+	rows := [][]string{{"ID", "NAME", "IMAGE", "AGENT", "RUNNER", "RUN", "CREATED", "END", "LABELS", "FAULT"}}
 	for _, r := range records {
 		agent, end := "-", display.OrDash(r.EndCause)
 		if withAgent {
@@ -110,10 +129,10 @@ func historyRows(records []*skerryv1.InstanceRecord, withAgent bool) [][]string 
 		if r.ExitCode != nil && r.EndCause == ending.Exited {
 			end = fmt.Sprintf("%s(%d)", end, *r.ExitCode)
 		}
-		rows = append(rows, []string{r.Id, display.OrDash(clip(r.Name)), imageText(r.Image), agent, display.OrDash(r.Runner), display.Stamp(r.Created), end,
+		rows = append(rows, []string{r.Id, display.OrDash(clip(r.Name)), imageText(r.Image), agent, display.OrDash(r.Runner), display.OrDash(clip(r.Labels[ending.LabelRun])), display.Stamp(r.Created), end,
 			labelsText(r.Labels), display.OrDash(clip(instancerecord.FaultText(r.Fault)))})
 	}
-	return withoutEmpty(rows, "NAME", "AGENT", "LABELS")
+	return withoutEmpty(rows, "NAME", "AGENT", "RUN", "LABELS")
 }
 
 func recordRows(r *skerryv1.InstanceRecord) [][]string {

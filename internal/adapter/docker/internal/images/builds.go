@@ -21,6 +21,8 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/imagebuild/dockerfile"
+	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -130,7 +132,7 @@ func (s builds) newJob(r *http.Request) (*job, error) {
 	query, c := r.URL.Query(), s.catalog.cluster
 	j := &job{catalog: s.catalog, quiet: protocol.Bool(r, "q"),
 		options: dockerfile.Options{Target: query.Get("target"), Platform: query.Get("platform"), Args: map[string]string{}},
-		builder: imagebuild.Builder{API: c.API, Runner: c.Runner, Network: c.Network, Labels: c.InstanceLabels(), Lease: stepLease, Shared: s.steps,
+		builder: imagebuild.Builder{API: c.API, Runner: c.Runner, Network: c.Network, Labels: c.LabelsFor(strings.TrimSpace("build " + query.Get("t"))), Patient: true, Lease: stepLease, Shared: s.steps,
 			DockerDefaults: true, NoCache: protocol.Bool(r, "nocache"), Pull: protocol.Bool(r, "pull")}}
 	if query.Get("networkmode") == "none" {
 		j.builder.Network = skerryv1.NetworkNone
@@ -176,6 +178,9 @@ func (j *job) serve(ctx context.Context, out *stream) error {
 	finish := record.Track(ctx, &j.builder, j.names, protocol.Message)
 	m, err := j.build(ctx)
 	finish(m, err)
+	if instanceio.PatienceOf(ctx).Outage() == nil { // the route reports that
+		j.catalog.cluster.ReportFailure(ctx, j.builder.Labels[ending.LabelName], err)
+	}
 	if exit, ok := errors.AsType[*imagebuild.ExitError](err); ok { // clients look for Docker's words
 		e := exit.Execution
 		err = fmt.Errorf("%w\nThe command '%.1000s' returned a non-zero code: %d", err, strings.Join(e.Command.GetArgv(), " "), e.Verdict.GetExitCode())

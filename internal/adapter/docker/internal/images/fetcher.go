@@ -26,7 +26,6 @@ import (
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/internal/api/ending"
 )
 
 // progressEvery is also how long a pull can still fail with a status code.
@@ -149,9 +148,8 @@ func pullTo(ctx context.Context, cluster *protocol.Cluster, runner, name string)
 	}
 	res, err := instanceio.Retry(ctx, func(bool) (*connect.Response[skerryv1.PullImageResponse], error) {
 		res, err := cluster.API.Images.PullImage(ctx, connect.NewRequest(req))
-		if fault := instanceio.FaultOfStart(err); fault != nil && fault.Cause == ending.ImageUnavailable { // its task gets no container
-			labels := instanceio.FitLabels(cluster.InstanceLabels(), map[string]string{ending.LabelName: "pull " + name, ending.LabelImage: name})
-			cluster.Faults.ReportStart(ctx, "pull:"+protocol.NewID(), labels, fault)
+		if problem.Of(err).GetReason() == problem.UpstreamFailed {
+			cluster.ReportFailure(ctx, "pull "+name, err)
 		}
 		return res, pullError(name, err)
 	})

@@ -31,7 +31,7 @@ func (s *Images) Routes() protocol.Routes {
 	read, fetch, change := reader{s.catalog}, fetcher{s.catalog}, editor{s.catalog}
 	build := builds{s.catalog, &imagebuild.Steps{}}
 	save := refuse("docker save", "copy files out of a container with docker cp")
-	return protocol.Routes{
+	return s.catalog.cluster.ReportOutages(protocol.Routes{
 		"GET /images/json":            read.list,
 		"GET /images/get":             save,
 		"GET /images/search":          refuse("docker search", "use the registry's own search"),
@@ -45,7 +45,7 @@ func (s *Images) Routes() protocol.Routes {
 		"POST /build":                 build.classic,
 		"POST " + LocalBuildPath:      build.local,
 		"POST /build/prune":           change.pruneSteps,
-	}
+	})
 }
 
 // byAction serves NAME/ACTION, in which the name can have slashes.

@@ -11,6 +11,7 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/telemetry/panics"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -54,9 +55,26 @@ func (j *job) attempt(ctx context.Context, own settings) (result *skerryv1.Build
 	}()
 	image, err := j.build(ctx, own)
 	if err != nil {
+		j.reportFault(ctx, err)
 		return &skerryv1.BuildResult{Error: explain(err), Step: j.step}
 	}
 	return &skerryv1.BuildResult{ImageId: image.Id}
+}
+
+func (j *job) labels() map[string]string {
+	return instanceio.FitLabels(instanceio.RunLabels(j.server.cfg.Run), map[string]string{ending.LabelName: "build " + string(j.name)})
+}
+
+// reportFault adds a build that the cluster kept from running to the history. Its task gets no sandbox to mark.
+func (j *job) reportFault(ctx context.Context, cause error) {
+	fault := instanceio.FaultOfStart(cause)
+	if fault == nil || ctx.Err() != nil {
+		return
+	}
+	req := &skerryv1.ReportInstanceFaultRequest{IdempotencyKey: "build." + j.record.ID, Labels: j.labels(), Cause: fault.Cause, Detail: fault.Detail}
+	if _, err := instanceio.Call(ctx, j.server.api.History.ReportInstanceFault, req); err != nil {
+		j.server.log.WarnContext(ctx, "fault of the cluster not added to the history", "template", j.name, "err", err)
+	}
 }
 
 // explain replaces imagebuild's advice about flags.
@@ -67,6 +85,7 @@ func explain(err error) string {
 func (j *job) build(ctx context.Context, own settings) (*skerryv1.Image, error) {
 	b := j.server.builder(&j.record.Log)
 	b.Shared, b.NoCache, b.Pull = j.server.stepsOf(j.agent), j.recipe.Force, j.recipe.Force
+	b.Labels = j.labels()
 	j.step = "base"
 	j.record.Info("FROM " + j.recipe.FromImage + j.recipe.FromTemplate)
 	s, err := instanceio.Retry(ctx, func(bool) (stage, error) { return j.base(ctx, b, &own) })
