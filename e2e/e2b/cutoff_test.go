@@ -2,7 +2,6 @@ package e2b
 
 import (
 	"io"
-	"strings"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -59,9 +58,7 @@ func TestE2BCommandThatIsCutOffFails(t *testing.T) {
 	end := create(a, "{}").interrupted(command, func(int) {
 		devtest.Succeed(t, rpc.NewRunnerServiceClient(a.HTTP()).DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "local", DeadlineS: new(uint32(0))})
 	})
-	if !strings.HasPrefix(end, "signal: ") { // a drain cancels both the command and its instance
-		devtest.WantTexts(t, end, gone, "drained")
-	}
+	devtest.WantTexts(t, end, "fault of the cluster (drain)", "drained")
 }
 
 func TestCommandsAreCancelledWithTheirInstance(t *testing.T) {

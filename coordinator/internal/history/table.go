@@ -43,7 +43,7 @@ func (t table) each(ctx context.Context, dest []any, f func(), query string, arg
 	if err != nil {
 		return err
 	}
-	defer rows.Close()
+	defer func() { _ = rows.Close() }()
 	for rows.Next() {
 		if err := rows.Scan(dest...); err != nil {
 			return err

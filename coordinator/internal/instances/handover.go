@@ -125,7 +125,7 @@ type possession interface {
 type pilotVolume agentKey
 
 func (v pilotVolume) GetAgent() string { return v.agent }
-func (v pilotVolume) GetId() string    { return v.name }
+func (v pilotVolume) GetId() string    { return v.name } //nolint:staticcheck // the name is that of the generated messages
 
 func volumesOf(report *skerryv1.InstanceReport) (all []pilotVolume) {
 	for _, a := range report.GetAgents() {

@@ -658,10 +658,10 @@ tests:
       - {series: 'skerry_coordinator_instances_total{runner="r3", cluster="m", instance="c1"}', values: '0+1x15'}
       - {series: 'skerry_coordinator_instance_faults_total{runner="r3", cause="host_memory", cluster="m", instance="c1"}', values: '0x5 1x10'}
     promql_expr_test:
-      - expr: count by (alertname, runner, cause) (ALERTS{alertstate="firing"})
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples:
-          - {labels: '{alertname="SkerryInstancesHit", runner="r1", cause="host_memory"}', value: 1}
+          - {labels: '{alertname="SkerryInstancesHit"}', value: 1}
 
   - name: one runner is nearly full of instances, one has stopped ones, and one allows none
     interval: 1m

@@ -17,7 +17,7 @@ class Container:
     """It keeps the SDK's default timeout."""
 
     def __init__(self, **options):
-        import docker
+        import docker  # noqa: PLC0415 (each SDK has its own environment)
 
         self.error = docker.errors.APIError
         self.box = docker.from_env(**options).containers.run("own", "sleep 1000", detach=True, labels={"task": "7"})
@@ -53,7 +53,7 @@ class Sandbox:
     """This SDK's timeouts limit a whole call, so they must cover an outage."""
 
     def __init__(self, timeout=600):
-        import e2b
+        import e2b  # noqa: PLC0415 (each SDK has its own environment)
 
         self.error, self.exited = e2b.SandboxException, e2b.CommandExitException
         self.box = e2b.Sandbox.create("own", timeout=900, request_timeout=timeout, metadata={"task": "7"})

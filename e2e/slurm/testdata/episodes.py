@@ -20,7 +20,7 @@ then echo reward=1; else echo reward=0; fi; exit $CODE"""
 
 
 def by_exec(name, image, code):
-    import docker
+    import docker  # noqa: PLC0415 (each SDK has its own environment)
 
     client = docker.from_env(timeout=PATIENCE)
     try:
@@ -38,7 +38,7 @@ def by_exec(name, image, code):
 
 
 def by_main_process(name, image, code):
-    import docker
+    import docker  # noqa: PLC0415 (each SDK has its own environment)
 
     client, files = docker.from_env(timeout=PATIENCE), Path("binds", name).absolute()
     files.mkdir(parents=True)
@@ -52,7 +52,7 @@ def by_main_process(name, image, code):
 
 
 def in_sandbox(name, image, code):
-    import e2b
+    import e2b  # noqa: PLC0415 (each SDK has its own environment)
 
     with e2b.Sandbox.create(image, timeout=PATIENCE, request_timeout=PATIENCE, metadata={"episode": name}) as box:
         box.files.write("/tmp/in", name)

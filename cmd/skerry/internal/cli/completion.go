@@ -43,7 +43,7 @@ var argumentSources = map[string][]source{
 	"workspace delete": {workspaceIDs}, "workspace delete-branch": {nothing}, "deletion undo": {deletionIDs}, "agent purge": {agentNames}, "agent cancel": {agentNames},
 	"instance show": {instanceIDs}, "instance renew": {instanceIDs}, "instance network": {instanceIDs}, "instance pause": {instanceIDs}, "instance resume": {instanceIDs},
 	"instance snapshot": {instanceIDs}, "instance fork": {instanceIDs}, "instance stop": {instanceIDs}, "instance delete": {instanceIDs}, "instance ls": {instanceIDs},
-	"instance logs": {instanceIDs}, "instance wait": {instanceIDs}, "instance signal": {instanceIDs},
+	"instance logs": {instanceIDs}, "instance wait": {instanceIDs}, "instance signal": {instanceIDs}, "instance history": {instanceIDs},
 	"image list": {imageNames}, "image tag": {imageNames}, "image delete": {imageNames}, "image builds logs": {buildIDs}, "image builds delete": {buildIDs},
 	"timer cancel": {timerIDs}, "volume delete": {nothing},
 	"agent archive": {agentNames}, "agent defaults": {agentNames}, "agent fork": {nothing},

@@ -107,7 +107,7 @@ func (s *slowPulls) PullImage(ctx context.Context, req *pullRequest) (*pullRespo
 }
 
 func (s *slowPulls) ListImages(context.Context, *connect.Request[skerryv1.ListImagesRequest]) (*connect.Response[skerryv1.ListImagesResponse], error) {
-	return nil, s.listErr
+	return connect.NewResponse(&skerryv1.ListImagesResponse{}), s.listErr
 }
 
 func TestLongPullOutlastsAProxy(t *testing.T) {
