@@ -106,7 +106,7 @@ func TestAStartWaitsForMemory(t *testing.T) {
 			large.Prints(holdMemory(160), "")
 			m.D.Eventually("its size is measured", func() bool {
 				err := devtest.CallErr(m.API().StartInstance, &skerryv1.StartInstanceRequest{WaitMs: new(uint32(0)), Spec: &skerryv1.InstanceSpec{Memory: "200M", TimeoutS: 1}})
-				return regexp.MustCompile(`: \d\d? MiB are free`).MatchString(fmt.Sprint(err))
+				return regexp.MustCompile(`: [1-4]?\d MiB are free`).MatchString(fmt.Sprint(err))
 			})
 			began := time.Now()
 			devtest.Refuse(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{WaitMs: new(uint32(300))}, problem.LimitExceeded, "instances.memory_percent")

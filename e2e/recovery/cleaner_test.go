@@ -28,13 +28,13 @@ func withData(t *testing.T) imagetest.Image {
 
 func TestI12CleanerIsNoticedAndRepaired(t *testing.T) {
 	t.Parallel()
-	const oldFiles, read = "find . ! -type d -mtime +30 ! -path '*/bin/*' ! -path '*/lib*' -delete", "head -1 /data/answer; stat -c %Y /data/answer; true"
+	const oldFiles, read = "find . -ignore_readdir_race ! -type d -mtime +30 ! -path '*/bin/*' ! -path '*/lib*' -delete", "head -1 /data/answer; stat -c %Y /data/answer; true"
 	for name, c := range map[string]struct{ config, cleaner string }{
 		"old files":  {"", oldFiles},
 		"copy":       {"images: {layer: copy}", oldFiles},
 		"one id":     {"", oldFiles},
 		"content":    {"", `f=$(find images/*/pool -size 30000c || true); rm ${f:-$(find images -name answer)}`},
-		"all images": {"", "find images ! -type d -delete"},
+		"all images": {"", "find images -ignore_readdir_race ! -type d -delete"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -120,7 +120,7 @@ func TestImageWhosePacksWereDeletedIsPulledAgain(t *testing.T) {
 	registry := imagetest.StartRegistry(t, false)
 	m, spec := devtest.NewMachines(t, registry.Config()), &skerryv1.InstanceSpec{Image: registry.Push(t, "app:1", withData(t))}
 	m.Start(spec).Halt()
-	onHost(t, m.D.Dir+"/data/runner", "find images cas/packs -type f -delete")
+	onHost(t, m.D.Dir+"/data/runner", "find images cas/packs -ignore_readdir_race -type f -delete")
 	m.Start(spec).Prints("head -1 /data/answer", "42\n")
 	m.D.Stop()
 	m.D.Start()

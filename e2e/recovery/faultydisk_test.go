@@ -121,6 +121,9 @@ func TestRunnerReopensAStoreWhoseSyncFailed(t *testing.T) {
 func TestI3StartThatItsRunnerFailsRunsOnceElsewhere(t *testing.T) {
 	t.Parallel()
 	s := newDiskSite(t)
+	for range 3 { // a stays the emptier one, although its deleted instances count for some seconds
+		s.m.Adopt(s.start("b").Id)
+	}
 	devtest.Succeed(t, s.m.API().DeleteInstance, &skerryv1.DeleteInstanceRequest{InstanceId: s.start("a").Id})
 	bad := devtest.Succeed(t, s.m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Image: s.image, User: "absent"}}).Instance
 	if bad.Runner != "a" || bad.EndOwner != ending.Task || bad.Fault != nil {

@@ -93,8 +93,8 @@ func TestI10FullDiskCanBeSeenAndLeft(t *testing.T) {
 	if err := os.Remove(filler); err != nil {
 		t.Fatal(err)
 	}
-	if v := b.Wait(t, e.Id).Verdict; v.Kind != skerryv1.VerdictExited || v.GetExitCode() != 0 || v.Cause != ending.HostDisk {
-		t.Errorf("the command that ran on the full disk: %v", v)
+	if done := b.Wait(t, e.Id); !outlastedFullDisk(done) {
+		t.Errorf("the command that ran on the full disk: %v", done)
 	}
 	b.WantOutput(t, "wc -c < result", nil, "25165824\n")
 	if stuck := scrape(t, d, "skerry_runner_workspaces_stuck"); stuck != "0" {
@@ -171,4 +171,11 @@ func TestACommandCanBeCancelledOnAFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	devtest.WantState(t, b.Wait(t, e.Id), skerryv1.StateCancelled, skerryv1.VerdictCancelled)
+}
+
+// outlastedFullDisk reports whether a command exited with 0, and failed only if it is marked. It has
+// no mark if a garbage collection has freed some space before the runner looked.
+func outlastedFullDisk(e *skerryv1.Execution) bool {
+	states := map[string]string{ending.Exited: skerryv1.StateCompleted, ending.HostDisk: skerryv1.StateFailed}
+	return e.Verdict.Kind == skerryv1.VerdictExited && e.Verdict.GetExitCode() == 0 && e.State == states[e.Verdict.Cause]
 }

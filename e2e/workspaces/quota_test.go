@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/api/ending"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -128,7 +127,7 @@ func TestAFullDiskIsMendedByItsAgent(t *testing.T) {
 		_, err = c.Workspaces.RepairWorkspace(t.Context(), connect.NewRequest(&skerryv1.RepairWorkspaceRequest{}))
 		return err == nil
 	})
-	if e := c.Wait(t, ex.Id); e.Verdict.Kind != skerryv1.VerdictExited || e.Verdict.GetExitCode() != 0 || e.Verdict.Cause != ending.HostDisk {
+	if e := c.Wait(t, ex.Id); !outlastedFullDisk(e) {
 		t.Fatalf("the command that filled the disk: %s %v", e.State, e.Verdict)
 	}
 	if e := c.Sh(t, "cat kept; ls"); e.Stdout.Text != "kept\nkept\n" {

@@ -96,7 +96,7 @@ def labels():
 
 
 def abandon():
-    assert pool.submit(Box, timeout=3).exception()
+    assert pool.submit(Box, timeout=15).exception()
     print("gave up")
     while not os.path.exists("free"):
         time.sleep(0.05)

@@ -39,7 +39,9 @@ type API interface {
 type Builder struct {
 	// Patient makes it wait through outages, for as long as the context's instanceio.Patience allows.
 	Patient bool
-	API     API
+	// AwaitBase, if set, waits for the reconnecting runners that may have a base image.
+	AwaitBase func(ctx context.Context, name string)
+	API       API
 	// Output gets the commands' untrusted output.
 	Output io.Writer
 	// Report gets a line about what a step waits for, or that it was cached.
@@ -90,6 +92,9 @@ func (b *Builder) From(ctx context.Context, name string) (*Stage, error) {
 func (b *Builder) base(ctx context.Context, name string) (*skerryv1.Image, error) {
 	if name == Scratch {
 		return b.scratch(ctx)
+	}
+	if b.AwaitBase != nil {
+		b.AwaitBase(ctx, name)
 	}
 	image, err := b.Find(ctx, name)
 	if err != nil || image != nil && (!b.Pull || image.Agent != "" || name == image.Id) {

@@ -134,6 +134,9 @@ func (s builds) newJob(r *http.Request) (*job, error) {
 		options: dockerfile.Options{Target: query.Get("target"), Platform: query.Get("platform"), Args: map[string]string{}},
 		builder: imagebuild.Builder{API: c.API, Runner: c.Runner, Network: c.Network, Labels: c.LabelsFor(strings.TrimSpace("build " + query.Get("t"))), Patient: true, Lease: stepLease, Shared: s.steps,
 			DockerDefaults: true, NoCache: protocol.Bool(r, "nocache"), Pull: protocol.Bool(r, "pull")}}
+	j.builder.AwaitBase = func(ctx context.Context, name string) {
+		_, _ = s.catalog.list(ctx, &skerryv1.ListImagesRequest{Image: name}) // the builder's own lookup reports an error
+	}
 	if query.Get("networkmode") == "none" {
 		j.builder.Network = skerryv1.NetworkNone
 	}
