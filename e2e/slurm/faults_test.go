@@ -273,7 +273,7 @@ func TestSlurmFaultPilotsShareANode(t *testing.T) {
 // linuxproc signals a script's child before the script.
 func TestSlurmFaultScancelSpoilsNoScore(t *testing.T) {
 	t.Parallel()
-	s, pilot, _ := busySite(t, "ProctrackType=proctrack/linuxproc", lasting)
+	s, pilot, _ := busySite(t, "ProctrackType=proctrack/linuxproc", lasting+", memory: 4G")
 	const script = `'trap : TERM; touch /tmp/up; sleep 1000 || echo reward=0'`
 	commands := s.run(`for n in $(seq 16); do
 		main=$(ann instance start --runner work --timeout 10m -- sh -c ` + script + `)

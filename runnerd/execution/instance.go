@@ -31,7 +31,7 @@ func (noInstances) BeforeCommit(context.Context, string) error     { return nil 
 // packages that the instances use directly.
 type InstanceWork struct {
 	Instances
-	runtime live.Runtime
+	runtime *live.Runtime
 }
 
 // Open returns an error if the runner accepts no new work.
