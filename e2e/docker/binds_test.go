@@ -102,5 +102,5 @@ func TestDockerClientsCopyADirectoryOfAnotherHost(t *testing.T) {
 	s.Expect(`mkdir d; echo node >d/f
 		unshare -rm sh -ec 'mount -t tmpfs none d; echo login >d/f
 			skerry docker -- docker run -q --rm -v $PWD/d:/d $IMAGE sh -c "cat /d/f; echo result >/d/f" 2>&1; cat d/f'
-		cat d/f`, "bind mounts are copied", "login\nresult\nnode\n")
+		cat d/f`, "bind mounts are copied", "login\nskerry: 1 container; none was hit by the cluster\nresult\nnode\n")
 }

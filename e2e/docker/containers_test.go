@@ -114,7 +114,7 @@ func TestDockerClientsPythonSDK(t *testing.T) {
 func TestDockerClientsAsACommand(t *testing.T) {
 	t.Parallel()
 	s := dockertest.New(t, "", nil)
-	s.Expect(`docker pull -q $IMAGE; fails skerry docker -- sh -c 'docker run -d $IMAGE sleep 1000 >/dev/null; exit 7'; fails skerry docker --name test`, "7 \n125 ", "already running")
+	s.Expect(`docker pull -q $IMAGE; fails skerry docker -- sh -c 'docker run -d $IMAGE sleep 1000 >/dev/null; exit 7'; fails skerry docker --name test`, "7 skerry: 1 container; none was hit by the cluster\n125 ", "already running")
 	wantNoInstance(s)
 	// The next listener cleans up after one that was killed.
 	s.Expect(`fails skerry docker -- sh -c 'docker run -d $IMAGE sleep 1000; kill -9 $PPID'; skerry instance list; skerry docker -- true`, "137 ", "running")

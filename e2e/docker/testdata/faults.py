@@ -16,11 +16,11 @@ UNTIL_GO = "touch /tmp/up; until [ -e /tmp/go ]; do sleep 0.1; done; echo result
 class Container:
     """It keeps the SDK's default timeout."""
 
-    def __init__(self, **options):
+    def __init__(self, task="7", **options):
         import docker  # noqa: PLC0415 (each SDK has its own environment)
 
         self.error = docker.errors.APIError
-        self.box = docker.from_env(**options).containers.run("own", "sleep 1000", detach=True, labels={"task": "7"})
+        self.box = docker.from_env(**options).containers.run("own", "sleep 1000", detach=True, labels={"task": task})
 
     def labels(self):
         return self.box.labels
@@ -52,11 +52,11 @@ class Container:
 class Sandbox:
     """This SDK's timeouts limit a whole call, so they must cover an outage."""
 
-    def __init__(self, timeout=600):
+    def __init__(self, timeout=600, task="7"):
         import e2b  # noqa: PLC0415 (each SDK has its own environment)
 
         self.error, self.exited = e2b.SandboxException, e2b.CommandExitException
-        self.box = e2b.Sandbox.create("own", timeout=900, request_timeout=timeout, metadata={"task": "7"})
+        self.box = e2b.Sandbox.create("own", timeout=900, request_timeout=timeout, metadata={"task": task})
 
     def labels(self):
         return self.box.get_info().metadata
@@ -96,7 +96,7 @@ def labels():
 
 
 def abandon():
-    assert pool.submit(Box, timeout=15).exception()
+    assert pool.submit(Box, timeout=15, task="other").exception()
     print("gave up")
     while not os.path.exists("free"):
         time.sleep(0.05)
