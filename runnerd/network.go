@@ -28,6 +28,9 @@ type Network struct {
 	DenyAddresses []netip.Prefix `yaml:"deny_addresses"`
 	// The site's NAT64 prefixes, besides 64:ff9b::/96 and 64:ff9b:1::/48.
 	NAT64Prefixes []netip.Prefix `yaml:"nat64_prefixes"`
+	// What to do on a host that cannot create network namespaces. refuse: do not start. deny-sockets: sandboxes cannot create sockets.
+	// host: work that names no policy gets the host's whole network. Allowlists and groups are refused there. Other hosts ignore this key.
+	WithoutNamespaces string `yaml:"without_namespaces"`
 }
 
 // NetworkPolicy is an allowlist with its limits, which hold for each execution, or the host's network.
@@ -91,6 +94,9 @@ func (n Network) validate() error {
 		if err := egress.CheckNAT64(p); err != nil {
 			return &config.FieldError{Field: fmt.Sprintf("network.nat64_prefixes[%d]", i), Problem: err.Error(), Remedy: "give the prefix of the site's DNS64, such as 2001:db8:64::/96"}
 		}
+	}
+	if err := n.validateFallback(); err != nil {
+		return err
 	}
 	return n.UpstreamProxy.validate()
 }

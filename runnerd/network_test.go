@@ -107,6 +107,7 @@ func TestNetworkConfigIsChecked(t *testing.T) {
 		"network.policies.h.interface":                      "{policies: {h: {host: true, interface: 'eth0,eth1'}}}",
 		"network.policies.h.secrets[0]":                     "{policies: {h: {host: true, secrets: [{value_file: /f}]}}}",
 		"network.policies.p.interface":                      "{policies: {p: {allow: [a.example], interface: eth0}}}",
+		"network.without_namespaces":                        "{without_namespaces: yes}",
 		"network.nat64_prefixes[0]":                         "{nat64_prefixes: [10.0.0.0/8]}",
 		"network.upstream_proxy.url":                        "{upstream_proxy: {no_proxy: [a.example]}}",
 		"network.upstream_proxy":                            "{upstream_proxy: {url: 'http://u:p@proxy:3128', accept_unchecked_addresses: true}}",
