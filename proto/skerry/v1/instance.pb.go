@@ -806,9 +806,11 @@ type Instance struct {
 	// The pool of the pilot that handed it over. It is set only while a storage runner has the instance.
 	FromPool string `protobuf:"bytes,40,opt,name=from_pool,json=fromPool,proto3" json:"from_pool,omitempty"`
 	// When its pilot stops all work. Set only if that precedes its timeout; expires then has the same time.
-	PilotEnds     *timestamppb.Timestamp `protobuf:"bytes,35,opt,name=pilot_ends,json=pilotEnds,proto3" json:"pilot_ends,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PilotEnds *timestamppb.Timestamp `protobuf:"bytes,35,opt,name=pilot_ends,json=pilotEnds,proto3" json:"pilot_ends,omitempty"`
+	// What its latest run had in place of a network namespace: "no-sockets" or "host-network". Empty if it had one.
+	NetworkFallback string `protobuf:"bytes,41,opt,name=network_fallback,json=networkFallback,proto3" json:"network_fallback,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Instance) Reset() {
@@ -1063,6 +1065,13 @@ func (x *Instance) GetPilotEnds() *timestamppb.Timestamp {
 		return x.PilotEnds
 	}
 	return nil
+}
+
+func (x *Instance) GetNetworkFallback() string {
+	if x != nil {
+		return x.NetworkFallback
+	}
+	return ""
 }
 
 // InstanceFault says that an instance's results may not be its task's.
@@ -3845,7 +3854,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\bfailures\x18\x02 \x01(\rR\bfailures\x12\x1b\n" +
 	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12\x16\n" +
 	"\x06output\x18\x04 \x01(\tR\x06output\x124\n" +
-	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\x85\t\n" +
+	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xb0\t\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -3884,7 +3893,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x05usage\x18\x1e \x01(\v2\x18.skerry.v1.InstanceUsageR\x05usage\x12\x1b\n" +
 	"\tfrom_pool\x18( \x01(\tR\bfromPool\x129\n" +
 	"\n" +
-	"pilot_ends\x18# \x01(\v2\x1a.google.protobuf.TimestampR\tpilotEndsB\f\n" +
+	"pilot_ends\x18# \x01(\v2\x1a.google.protobuf.TimestampR\tpilotEnds\x12)\n" +
+	"\x10network_fallback\x18) \x01(\tR\x0fnetworkFallbackB\f\n" +
 	"\n" +
 	"_exit_code\"m\n" +
 	"\rInstanceFault\x12\x14\n" +

@@ -2649,6 +2649,9 @@ class Instance(Message):
     pilot_ends: datetime.datetime | None = None
     """When its pilot stops all work. Set only if that precedes its timeout; expires then has the same time."""
 
+    network_fallback: str = ""
+    """What its latest run had in place of a network namespace: "no-sockets" or "host-network". Empty if it had one."""
+
 
 class StartInstanceResponse(Message):
     """StartInstanceResponse."""
