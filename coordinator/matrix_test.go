@@ -163,6 +163,7 @@ var matrix = map[string]cell{
 	"InstanceService/GetInstance":                {body: byInstance, want: problem.NotFound},
 	"InstanceService/PauseInstance":              {body: byInstance, want: problem.NotFound},
 	"InstancePlacementService/AwaitPilot":        {body: `{}`, named: `{"runner":"$RUNNER"}`},
+	"InstancePlacementService/ListWaitingStarts": {body: `{}`},
 	"InstancePlacementService/RestoreInstance":   {body: byInstance, want: problem.NotFound},
 	"InstanceService/ResumeInstance":             {body: byInstance, want: problem.NotFound},
 	"InstanceService/SnapshotInstance":           {body: byInstance, want: problem.NotFound},

@@ -34,6 +34,8 @@ type pools interface {
 	Pilots(ctx context.Context, need *skerryv1.Held, among []string) map[string]time.Duration
 	// SummonForInstance requests a pilot with capacity. waiting returns nil once one seems to have it.
 	SummonForInstance(ctx context.Context, need *skerryv1.Held, start string) (waiting func() error, done func(served bool), _ error)
+	// WaitingCalls lists the calls that wait for their workspace to be on a pilot.
+	WaitingCalls(visible func(agent string, scope []string) bool) []*skerryv1.WaitingStart
 }
 
 // Scheduler finds the runner for a new instance.
@@ -45,7 +47,8 @@ type Scheduler struct {
 	Pools  pools
 	Images *Locator
 
-	waiters waiters
+	waiters  waiters
+	waitlist waitlist
 }
 
 // search is one start's way through the runners.
@@ -111,13 +114,19 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 
 // run calls try until a runner takes the instance. While all are full, it waits for as long as the search allows.
 func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) error) (err error) {
+	note, done := s.waitlist.track(auth.Caller(ctx), q.key)
 	defer func() {
+		done(err)
 		if q.pilotDone != nil {
 			q.pilotDone(!mustWait(err))
 			q.pilotWait, q.pilotDone = nil, nil
 		}
 	}()
-	return s.waiters.repeat(ctx, q.until, func() error { return s.runOnce(ctx, q, s.noteRefusals(try)) })
+	return s.waiters.repeat(ctx, q.until, func() error {
+		err := s.runOnce(ctx, q, s.noteRefusals(try))
+		note(err)
+		return err
+	})
 }
 
 // runOnce calls try for the runners in order of preference.

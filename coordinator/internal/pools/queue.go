@@ -59,7 +59,8 @@ type entry struct {
 // wish is the demand of a call that cannot be held.
 type wish struct {
 	entry
-	asked time.Time
+	// since is the first call of Summon, and asked the last call.
+	since, asked time.Time
 	// waiters counts the starts of instances whose calls wait for it now. starts has when each last
 	// asked, because a client may wait between its calls.
 	waiters int

@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/auth"
@@ -96,7 +97,7 @@ func (s *Submitter) attend(ctx context.Context, e *entry, until time.Time) (refu
 // Summon implements routing.Pools.
 func (s *Submitter) Summon(ctx context.Context, ws *raftlogv1.Workspace) error {
 	id := auth.Caller(ctx)
-	w := &wish{entry: entry{Held: &skerryv1.Held{Agent: ws.GetAgent(), Workspace: ws.GetId(), TokenId: id.TokenID}}, asked: time.Now()}
+	w := &wish{entry: entry{Held: &skerryv1.Held{Agent: ws.GetAgent(), Workspace: ws.GetId(), TokenId: id.TokenID}}, since: time.Now()}
 	ready := func() bool {
 		view := s.store.Read()
 		now := view.Workspace(ws.GetId())
@@ -132,6 +133,18 @@ func (s *Submitter) Summon(ctx context.Context, ws *raftlogv1.Workspace) error {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
 	return problem.New(connect.CodeUnavailable, problem.WaitingForPilot, "repeat the call later", "the call needs a pilot, and waits for %s", s.fleet.waitingFor(&w.entry)).Retry()
+}
+
+// WaitingCalls lists what Summon has requested for the agents and token scopes that are visible.
+func (s *Submitter) WaitingCalls(visible func(agent string, scope []string) bool) (calls []*skerryv1.WaitingStart) {
+	s.queue.mu.Lock()
+	defer s.queue.mu.Unlock()
+	for _, w := range s.queue.wishes {
+		if visible(w.GetAgent(), s.store.Read().Token(w.GetTokenId()).GetRunners()) {
+			calls = append(calls, &skerryv1.WaitingStart{Agent: w.GetAgent(), Kind: "workspace", Count: 1, Since: timestamppb.New(w.since), WaitingFor: s.fleet.waitingFor(&w.entry)})
+		}
+	}
+	return calls
 }
 
 // unservable returns an error if no pool could start a pilot for n.

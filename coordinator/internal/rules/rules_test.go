@@ -32,7 +32,7 @@ var expected = map[access]string{
 		GetArtifact GetExecution GetFileProvenance GetOwnToken GetProgress GlobFiles GrepFiles History ListSkills ReadSkill
 		ListAgents ListArtifacts ListBranches ListExecutions ListFiles ListRunners ListTimers
 		ListTokens ListWorkspaces ReadArtifact ReadExecutionLogs ReadFile ReadInbox ReadOutput
-		GetUsage ListQuotas GetAgentDefaults ListVolumes WatchInbox ListRecords GetStorage GetInstance ListInstances ListImages GetBuild ListBuilds ListNamedVolumes ListInstanceHistory`,
+		GetUsage ListQuotas GetAgentDefaults ListVolumes WatchInbox ListRecords GetStorage GetInstance ListInstances ListImages GetBuild ListBuilds ListNamedVolumes ListInstanceHistory ListWaitingStarts`,
 	{"agent admin", "environments", false}: `CancelChange CreateEnvironment DeleteEnvironment InstallPackages PinRevision
 		RebuildEnvironment RollbackEnvironment ShipEnvironment UninstallPackages`,
 	{"agent admin", "environments", true}: `DiffRevisions ExportEnvironment GetRevision ListEnvironments ListRevisions`,

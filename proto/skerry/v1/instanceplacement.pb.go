@@ -9,6 +9,7 @@ package skerryv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -191,11 +192,182 @@ func (*RestoreInstanceResponse) Descriptor() ([]byte, []int) {
 	return file_skerry_v1_instanceplacement_proto_rawDescGZIP(), []int{3}
 }
 
+type ListWaitingStartsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Those of all agents. For admins.
+	Everybody     bool `protobuf:"varint,1,opt,name=everybody,proto3" json:"everybody,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListWaitingStartsRequest) Reset() {
+	*x = ListWaitingStartsRequest{}
+	mi := &file_skerry_v1_instanceplacement_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListWaitingStartsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListWaitingStartsRequest) ProtoMessage() {}
+
+func (x *ListWaitingStartsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instanceplacement_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListWaitingStartsRequest.ProtoReflect.Descriptor instead.
+func (*ListWaitingStartsRequest) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instanceplacement_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ListWaitingStartsRequest) GetEverybody() bool {
+	if x != nil {
+		return x.Everybody
+	}
+	return false
+}
+
+type ListWaitingStartsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Oldest first.
+	Starts        []*WaitingStart `protobuf:"bytes,1,rep,name=starts,proto3" json:"starts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListWaitingStartsResponse) Reset() {
+	*x = ListWaitingStartsResponse{}
+	mi := &file_skerry_v1_instanceplacement_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListWaitingStartsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListWaitingStartsResponse) ProtoMessage() {}
+
+func (x *ListWaitingStartsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instanceplacement_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListWaitingStartsResponse.ProtoReflect.Descriptor instead.
+func (*ListWaitingStartsResponse) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instanceplacement_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ListWaitingStartsResponse) GetStarts() []*WaitingStart {
+	if x != nil {
+		return x.Starts
+	}
+	return nil
+}
+
+// WaitingStart describes an agent's starts that wait for the same thing.
+type WaitingStart struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Agent string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	// "instance", or "workspace" for a call that needs the agent's workspace on a pilot,
+	// such as a change of an environment.
+	Kind  string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Count uint32 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// When the oldest began to wait.
+	Since *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
+	// For a pool, this includes the scheduler's reason.
+	WaitingFor    string `protobuf:"bytes,5,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WaitingStart) Reset() {
+	*x = WaitingStart{}
+	mi := &file_skerry_v1_instanceplacement_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WaitingStart) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WaitingStart) ProtoMessage() {}
+
+func (x *WaitingStart) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instanceplacement_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WaitingStart.ProtoReflect.Descriptor instead.
+func (*WaitingStart) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instanceplacement_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *WaitingStart) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *WaitingStart) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *WaitingStart) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *WaitingStart) GetSince() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Since
+	}
+	return nil
+}
+
+func (x *WaitingStart) GetWaitingFor() string {
+	if x != nil {
+		return x.WaitingFor
+	}
+	return ""
+}
+
 var File_skerry_v1_instanceplacement_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instanceplacement_proto_rawDesc = "" +
 	"\n" +
-	"!skerry/v1/instanceplacement.proto\x12\tskerry.v1\x1a\x14skerry/v1/rule.proto\"U\n" +
+	"!skerry/v1/instanceplacement.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"U\n" +
 	"\x11AwaitPilotRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x1c\n" +
 	"\await_ms\x18\x02 \x01(\rH\x00R\x06waitMs\x88\x01\x01B\n" +
@@ -205,11 +377,24 @@ const file_skerry_v1_instanceplacement_proto_rawDesc = "" +
 	"\x16RestoreInstanceRequest\x12'\n" +
 	"\vinstance_id\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\n" +
 	"instanceId\"\x19\n" +
-	"\x17RestoreInstanceResponse2\xe5\x01\n" +
+	"\x17RestoreInstanceResponse\"8\n" +
+	"\x18ListWaitingStartsRequest\x12\x1c\n" +
+	"\teverybody\x18\x01 \x01(\bR\teverybody\"L\n" +
+	"\x19ListWaitingStartsResponse\x12/\n" +
+	"\x06starts\x18\x01 \x03(\v2\x17.skerry.v1.WaitingStartR\x06starts\"\xa1\x01\n" +
+	"\fWaitingStart\x12\x14\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\x120\n" +
+	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1f\n" +
+	"\vwaiting_for\x18\x05 \x01(\tR\n" +
+	"waitingFor2\xd1\x02\n" +
 	"\x18InstancePlacementService\x12\\\n" +
 	"\n" +
 	"AwaitPilot\x12\x1c.skerry.v1.AwaitPilotRequest\x1a\x1d.skerry.v1.AwaitPilotResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \x01\x12k\n" +
-	"\x0fRestoreInstance\x12!.skerry.v1.RestoreInstanceRequest\x1a\".skerry.v1.RestoreInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \x03B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\x0fRestoreInstance\x12!.skerry.v1.RestoreInstanceRequest\x1a\".skerry.v1.RestoreInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \x03\x12j\n" +
+	"\x11ListWaitingStarts\x12#.skerry.v1.ListWaitingStartsRequest\x1a$.skerry.v1.ListWaitingStartsResponse\"\n" +
+	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x01B*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_instanceplacement_proto_rawDescOnce sync.Once
@@ -223,23 +408,31 @@ func file_skerry_v1_instanceplacement_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_instanceplacement_proto_rawDescData
 }
 
-var file_skerry_v1_instanceplacement_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_skerry_v1_instanceplacement_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_skerry_v1_instanceplacement_proto_goTypes = []any{
-	(*AwaitPilotRequest)(nil),       // 0: skerry.v1.AwaitPilotRequest
-	(*AwaitPilotResponse)(nil),      // 1: skerry.v1.AwaitPilotResponse
-	(*RestoreInstanceRequest)(nil),  // 2: skerry.v1.RestoreInstanceRequest
-	(*RestoreInstanceResponse)(nil), // 3: skerry.v1.RestoreInstanceResponse
+	(*AwaitPilotRequest)(nil),         // 0: skerry.v1.AwaitPilotRequest
+	(*AwaitPilotResponse)(nil),        // 1: skerry.v1.AwaitPilotResponse
+	(*RestoreInstanceRequest)(nil),    // 2: skerry.v1.RestoreInstanceRequest
+	(*RestoreInstanceResponse)(nil),   // 3: skerry.v1.RestoreInstanceResponse
+	(*ListWaitingStartsRequest)(nil),  // 4: skerry.v1.ListWaitingStartsRequest
+	(*ListWaitingStartsResponse)(nil), // 5: skerry.v1.ListWaitingStartsResponse
+	(*WaitingStart)(nil),              // 6: skerry.v1.WaitingStart
+	(*timestamppb.Timestamp)(nil),     // 7: google.protobuf.Timestamp
 }
 var file_skerry_v1_instanceplacement_proto_depIdxs = []int32{
-	0, // 0: skerry.v1.InstancePlacementService.AwaitPilot:input_type -> skerry.v1.AwaitPilotRequest
-	2, // 1: skerry.v1.InstancePlacementService.RestoreInstance:input_type -> skerry.v1.RestoreInstanceRequest
-	1, // 2: skerry.v1.InstancePlacementService.AwaitPilot:output_type -> skerry.v1.AwaitPilotResponse
-	3, // 3: skerry.v1.InstancePlacementService.RestoreInstance:output_type -> skerry.v1.RestoreInstanceResponse
-	2, // [2:4] is the sub-list for method output_type
-	0, // [0:2] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	6, // 0: skerry.v1.ListWaitingStartsResponse.starts:type_name -> skerry.v1.WaitingStart
+	7, // 1: skerry.v1.WaitingStart.since:type_name -> google.protobuf.Timestamp
+	0, // 2: skerry.v1.InstancePlacementService.AwaitPilot:input_type -> skerry.v1.AwaitPilotRequest
+	2, // 3: skerry.v1.InstancePlacementService.RestoreInstance:input_type -> skerry.v1.RestoreInstanceRequest
+	4, // 4: skerry.v1.InstancePlacementService.ListWaitingStarts:input_type -> skerry.v1.ListWaitingStartsRequest
+	1, // 5: skerry.v1.InstancePlacementService.AwaitPilot:output_type -> skerry.v1.AwaitPilotResponse
+	3, // 6: skerry.v1.InstancePlacementService.RestoreInstance:output_type -> skerry.v1.RestoreInstanceResponse
+	5, // 7: skerry.v1.InstancePlacementService.ListWaitingStarts:output_type -> skerry.v1.ListWaitingStartsResponse
+	5, // [5:8] is the sub-list for method output_type
+	2, // [2:5] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instanceplacement_proto_init() }
@@ -255,7 +448,7 @@ func file_skerry_v1_instanceplacement_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_instanceplacement_proto_rawDesc), len(file_skerry_v1_instanceplacement_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -41,7 +41,10 @@ type PoolSpec struct {
 	MinPilots   uint32 `protobuf:"varint,9,opt,name=min_pilots,json=minPilots,proto3" json:"min_pilots,omitempty"`
 	MaxPilots   uint32 `protobuf:"varint,10,opt,name=max_pilots,json=maxPilots,proto3" json:"max_pilots,omitempty"`
 	// The most nodes of one job, and so of a gang. 0 means 1.
-	MaxNodes      uint32 `protobuf:"varint,11,opt,name=max_nodes,json=maxNodes,proto3" json:"max_nodes,omitempty"`
+	MaxNodes uint32 `protobuf:"varint,11,opt,name=max_nodes,json=maxNodes,proto3" json:"max_nodes,omitempty"`
+	// The projects whose agents may use the pool. Empty means all agents. Set it only if
+	// ListPools reports enforces_projects, because an older coordinator ignores it.
+	Projects      []string `protobuf:"bytes,12,rep,name=projects,proto3" json:"projects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -151,6 +154,13 @@ func (x *PoolSpec) GetMaxNodes() uint32 {
 		return x.MaxNodes
 	}
 	return 0
+}
+
+func (x *PoolSpec) GetProjects() []string {
+	if x != nil {
+		return x.Projects
+	}
+	return nil
 }
 
 type Pool struct {
@@ -553,10 +563,12 @@ func (*ListPoolsRequest) Descriptor() ([]byte, []int) {
 }
 
 type ListPoolsResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Pools         []*Pool                `protobuf:"bytes,1,rep,name=pools,proto3" json:"pools,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Pools []*Pool                `protobuf:"bytes,1,rep,name=pools,proto3" json:"pools,omitempty"`
+	// Every coordinator enforces PoolSpec.projects.
+	EnforcesProjects bool `protobuf:"varint,2,opt,name=enforces_projects,json=enforcesProjects,proto3" json:"enforces_projects,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ListPoolsResponse) Reset() {
@@ -596,6 +608,13 @@ func (x *ListPoolsResponse) GetPools() []*Pool {
 	return nil
 }
 
+func (x *ListPoolsResponse) GetEnforcesProjects() bool {
+	if x != nil {
+		return x.EnforcesProjects
+	}
+	return false
+}
+
 type UpdatePoolRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Spec  *PoolSpec              `protobuf:"bytes,1,opt,name=spec,proto3" json:"spec,omitempty"`
@@ -604,9 +623,11 @@ type UpdatePoolRequest struct {
 	// By pilot name, also for pilots that have ended.
 	Jobs map[string]*PilotJob `protobuf:"bytes,3,rep,name=jobs,proto3" json:"jobs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Unset clears it.
-	Problem       *PoolProblem `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Problem *PoolProblem `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`
+	// Lets a spec without projects open a pool that has some. An older provisioner never sets it.
+	MayClearProjects bool `protobuf:"varint,5,opt,name=may_clear_projects,json=mayClearProjects,proto3" json:"may_clear_projects,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *UpdatePoolRequest) Reset() {
@@ -665,6 +686,13 @@ func (x *UpdatePoolRequest) GetProblem() *PoolProblem {
 		return x.Problem
 	}
 	return nil
+}
+
+func (x *UpdatePoolRequest) GetMayClearProjects() bool {
+	if x != nil {
+		return x.MayClearProjects
+	}
+	return false
 }
 
 type UpdatePoolResponse struct {
@@ -1006,7 +1034,7 @@ var File_skerry_v1_pool_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_pool_proto_rawDesc = "" +
 	"\n" +
-	"\x14skerry/v1/pool.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\x81\x03\n" +
+	"\x14skerry/v1/pool.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\x9d\x03\n" +
 	"\bPoolSpec\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x127\n" +
 	"\x06labels\x18\x02 \x03(\v2\x1f.skerry.v1.PoolSpec.LabelsEntryR\x06labels\x12\x12\n" +
@@ -1021,7 +1049,8 @@ const file_skerry_v1_pool_proto_rawDesc = "" +
 	"\n" +
 	"max_pilots\x18\n" +
 	" \x01(\rR\tmaxPilots\x12\x1b\n" +
-	"\tmax_nodes\x18\v \x01(\rR\bmaxNodes\x1a9\n" +
+	"\tmax_nodes\x18\v \x01(\rR\bmaxNodes\x12\x1a\n" +
+	"\bprojects\x18\f \x03(\tR\bprojects\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcd\x02\n" +
@@ -1059,14 +1088,16 @@ const file_skerry_v1_pool_proto_rawDesc = "" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\tR\x04node\"\x12\n" +
-	"\x10ListPoolsRequest\":\n" +
+	"\x10ListPoolsRequest\"g\n" +
 	"\x11ListPoolsResponse\x12%\n" +
-	"\x05pools\x18\x01 \x03(\v2\x0f.skerry.v1.PoolR\x05pools\"\x9a\x02\n" +
+	"\x05pools\x18\x01 \x03(\v2\x0f.skerry.v1.PoolR\x05pools\x12+\n" +
+	"\x11enforces_projects\x18\x02 \x01(\bR\x10enforcesProjects\"\xc8\x02\n" +
 	"\x11UpdatePoolRequest\x12'\n" +
 	"\x04spec\x18\x01 \x01(\v2\x13.skerry.v1.PoolSpecR\x04spec\x12 \n" +
 	"\vprovisioner\x18\x02 \x01(\tR\vprovisioner\x12:\n" +
 	"\x04jobs\x18\x03 \x03(\v2&.skerry.v1.UpdatePoolRequest.JobsEntryR\x04jobs\x120\n" +
-	"\aproblem\x18\x04 \x01(\v2\x16.skerry.v1.PoolProblemR\aproblem\x1aL\n" +
+	"\aproblem\x18\x04 \x01(\v2\x16.skerry.v1.PoolProblemR\aproblem\x12,\n" +
+	"\x12may_clear_projects\x18\x05 \x01(\bR\x10mayClearProjects\x1aL\n" +
 	"\tJobsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12)\n" +
 	"\x05value\x18\x02 \x01(\v2\x13.skerry.v1.PilotJobR\x05value:\x028\x01\"9\n" +

@@ -2328,6 +2328,31 @@ class RestoreInstanceResponse(Message):
     """RestoreInstanceResponse."""
 
 
+class WaitingStart(Message):
+    """WaitingStart describes an agent's starts that wait for the same thing."""
+
+    agent: str = ""
+
+    kind: str = ""
+    """"instance", or "workspace" for a call that needs the agent's workspace on a pilot,
+    such as a change of an environment."""
+
+    count: int = 0
+
+    since: datetime.datetime | None = None
+    """When the oldest began to wait."""
+
+    waiting_for: str = ""
+    """For a pool, this includes the scheduler's reason."""
+
+
+class ListWaitingStartsResponse(Message):
+    """ListWaitingStartsResponse."""
+
+    starts: Sequence[WaitingStart] = ()
+    """Oldest first."""
+
+
 class GrepInstanceFilesResponse(Message):
     """GrepInstanceFilesResponse."""
 

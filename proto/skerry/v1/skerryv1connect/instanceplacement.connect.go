@@ -39,6 +39,9 @@ const (
 	// InstancePlacementServiceRestoreInstanceProcedure is the fully-qualified name of the
 	// InstancePlacementService's RestoreInstance RPC.
 	InstancePlacementServiceRestoreInstanceProcedure = "/skerry.v1.InstancePlacementService/RestoreInstance"
+	// InstancePlacementServiceListWaitingStartsProcedure is the fully-qualified name of the
+	// InstancePlacementService's ListWaitingStarts RPC.
+	InstancePlacementServiceListWaitingStartsProcedure = "/skerry.v1.InstancePlacementService/ListWaitingStarts"
 )
 
 // InstancePlacementServiceClient is a client for the skerry.v1.InstancePlacementService service.
@@ -48,6 +51,9 @@ type InstancePlacementServiceClient interface {
 	// RestoreInstance moves a stopped instance from a storage runner to a pilot, as ResumeInstance does first.
 	// It does nothing for any other instance.
 	RestoreInstance(context.Context, *connect.Request[v1.RestoreInstanceRequest]) (*connect.Response[v1.RestoreInstanceResponse], error)
+	// ListWaitingStarts lists the caller's starts that no runner has accepted yet, and what they wait for.
+	// They have no instance, so ListInstances does not show them.
+	ListWaitingStarts(context.Context, *connect.Request[v1.ListWaitingStartsRequest]) (*connect.Response[v1.ListWaitingStartsResponse], error)
 }
 
 // NewInstancePlacementServiceClient constructs a client for the skerry.v1.InstancePlacementService
@@ -73,13 +79,20 @@ func NewInstancePlacementServiceClient(httpClient connect.HTTPClient, baseURL st
 			connect.WithSchema(instancePlacementServiceMethods.ByName("RestoreInstance")),
 			connect.WithClientOptions(opts...),
 		),
+		listWaitingStarts: connect.NewClient[v1.ListWaitingStartsRequest, v1.ListWaitingStartsResponse](
+			httpClient,
+			baseURL+InstancePlacementServiceListWaitingStartsProcedure,
+			connect.WithSchema(instancePlacementServiceMethods.ByName("ListWaitingStarts")),
+			connect.WithClientOptions(opts...),
+		),
 	}
 }
 
 // instancePlacementServiceClient implements InstancePlacementServiceClient.
 type instancePlacementServiceClient struct {
-	awaitPilot      *connect.Client[v1.AwaitPilotRequest, v1.AwaitPilotResponse]
-	restoreInstance *connect.Client[v1.RestoreInstanceRequest, v1.RestoreInstanceResponse]
+	awaitPilot        *connect.Client[v1.AwaitPilotRequest, v1.AwaitPilotResponse]
+	restoreInstance   *connect.Client[v1.RestoreInstanceRequest, v1.RestoreInstanceResponse]
+	listWaitingStarts *connect.Client[v1.ListWaitingStartsRequest, v1.ListWaitingStartsResponse]
 }
 
 // AwaitPilot calls skerry.v1.InstancePlacementService.AwaitPilot.
@@ -92,6 +105,11 @@ func (c *instancePlacementServiceClient) RestoreInstance(ctx context.Context, re
 	return c.restoreInstance.CallUnary(ctx, req)
 }
 
+// ListWaitingStarts calls skerry.v1.InstancePlacementService.ListWaitingStarts.
+func (c *instancePlacementServiceClient) ListWaitingStarts(ctx context.Context, req *connect.Request[v1.ListWaitingStartsRequest]) (*connect.Response[v1.ListWaitingStartsResponse], error) {
+	return c.listWaitingStarts.CallUnary(ctx, req)
+}
+
 // InstancePlacementServiceHandler is an implementation of the skerry.v1.InstancePlacementService
 // service.
 type InstancePlacementServiceHandler interface {
@@ -100,6 +118,9 @@ type InstancePlacementServiceHandler interface {
 	// RestoreInstance moves a stopped instance from a storage runner to a pilot, as ResumeInstance does first.
 	// It does nothing for any other instance.
 	RestoreInstance(context.Context, *connect.Request[v1.RestoreInstanceRequest]) (*connect.Response[v1.RestoreInstanceResponse], error)
+	// ListWaitingStarts lists the caller's starts that no runner has accepted yet, and what they wait for.
+	// They have no instance, so ListInstances does not show them.
+	ListWaitingStarts(context.Context, *connect.Request[v1.ListWaitingStartsRequest]) (*connect.Response[v1.ListWaitingStartsResponse], error)
 }
 
 // NewInstancePlacementServiceHandler builds an HTTP handler from the service implementation. It
@@ -121,12 +142,20 @@ func NewInstancePlacementServiceHandler(svc InstancePlacementServiceHandler, opt
 		connect.WithSchema(instancePlacementServiceMethods.ByName("RestoreInstance")),
 		connect.WithHandlerOptions(opts...),
 	)
+	instancePlacementServiceListWaitingStartsHandler := connect.NewUnaryHandler(
+		InstancePlacementServiceListWaitingStartsProcedure,
+		svc.ListWaitingStarts,
+		connect.WithSchema(instancePlacementServiceMethods.ByName("ListWaitingStarts")),
+		connect.WithHandlerOptions(opts...),
+	)
 	return "/skerry.v1.InstancePlacementService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case InstancePlacementServiceAwaitPilotProcedure:
 			instancePlacementServiceAwaitPilotHandler.ServeHTTP(w, r)
 		case InstancePlacementServiceRestoreInstanceProcedure:
 			instancePlacementServiceRestoreInstanceHandler.ServeHTTP(w, r)
+		case InstancePlacementServiceListWaitingStartsProcedure:
+			instancePlacementServiceListWaitingStartsHandler.ServeHTTP(w, r)
 		default:
 			http.NotFound(w, r)
 		}
@@ -142,4 +171,8 @@ func (UnimplementedInstancePlacementServiceHandler) AwaitPilot(context.Context, 
 
 func (UnimplementedInstancePlacementServiceHandler) RestoreInstance(context.Context, *connect.Request[v1.RestoreInstanceRequest]) (*connect.Response[v1.RestoreInstanceResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.InstancePlacementService.RestoreInstance is not implemented"))
+}
+
+func (UnimplementedInstancePlacementServiceHandler) ListWaitingStarts(context.Context, *connect.Request[v1.ListWaitingStartsRequest]) (*connect.Response[v1.ListWaitingStartsResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.InstancePlacementService.ListWaitingStarts is not implemented"))
 }

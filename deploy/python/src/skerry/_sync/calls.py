@@ -1855,6 +1855,24 @@ class InstancePlacementService:
             m.RestoreInstanceResponse,
         )
 
+    def list_waiting_starts(
+        self,
+        *,
+        everybody: bool = False,
+    ) -> m.ListWaitingStartsResponse:
+        """ListWaitingStarts lists the caller's starts that no runner has accepted yet, and what they wait for.
+        They have no instance, so ListInstances does not show them.
+
+        everybody: Those of all agents. For admins.
+        """
+        return self._link.call(
+            "skerry.v1.InstancePlacementService/ListWaitingStarts",
+            {
+                "everybody": everybody or None,
+            },
+            m.ListWaitingStartsResponse,
+        )
+
 
 class InstanceSearchService:
     """InstanceSearchService searches a running instance's files on its runner. Paths resolve as in
