@@ -100,12 +100,12 @@ func TestManyExecutionsLeaveNothing(t *testing.T) {
 	}
 	d.AwaitPrepared(prepared)
 	var after traces
+	defer func() { t.Logf("before %+v, after %+v", before, after) }()
 	d.Eventually("all is gone", func() bool {
 		after = count(d, ids)
 		return after.cgroups <= prepared && after.egress == 0 && after.standIns <= prepared && after.processes <= before.processes && after.sockets <= before.sockets &&
 			after.mounts <= before.mounts && after.descriptors <= before.descriptors+2
 	})
-	t.Logf("before %+v, after %+v", before, after)
 }
 
 // runShort runs n short commands, shared among the agents, each of which runs
