@@ -83,16 +83,17 @@ func TestManyExecutionsLeaveNothing(t *testing.T) {
 	file := devtest.WriteFile(t, filepath.Join(t.TempDir(), "runnerd.yaml"),
 		fmt.Sprintf("network: {policies: {web: {allow: [%q], public: true}}}\nlimits: {memory: 256MiB, cpus: 2}\n", address))
 	d := devtest.NewWith(t, []string{"--runner-config", file})
+	stale := countCgroups(d.Ready.PID, nil) // of a killed daemon that had the same process id
 	agents := make([]*devtest.Client, 4)
 	for i := range agents {
 		agents[i], _ = d.Agent(fmt.Sprint("agent", i))
 	}
 	runShort(d, agents, 40) // what is opened once is not a leak
-	d.FillJournalPool(agents[0])
 	runShort(d, agents, 8)
+	d.FillJournalPool(agents[0])
 	prepared := len(agents)
 	d.AwaitPrepared(prepared)
-	before := count(d, nil)
+	before := devtest.Settled(d, func() traces { return count(d, nil) })
 	n := suitetest.Size(60, 1000)
 	ids := runShort(d, agents, n)
 	if len(ids) != n {
@@ -103,7 +104,7 @@ func TestManyExecutionsLeaveNothing(t *testing.T) {
 	defer func() { t.Logf("before %+v, after %+v", before, after) }()
 	d.Eventually("all is gone", func() bool {
 		after = count(d, ids)
-		return after.cgroups <= prepared && after.egress == 0 && after.standIns <= prepared && after.processes <= before.processes && after.sockets <= before.sockets &&
+		return after.cgroups <= stale+prepared && after.egress == 0 && after.standIns <= prepared && after.processes <= before.processes && after.sockets <= before.sockets &&
 			after.mounts <= before.mounts && after.descriptors <= before.descriptors+2
 	})
 }

@@ -196,7 +196,7 @@ func TestNetworkLeavesNothing(t *testing.T) {
 	d.FillJournalPool(c)
 	run()
 	d.AwaitPrepared(1)
-	before := fds()
+	before := devtest.Settled(d, fds)
 	for range suitetest.Size(15, 50) {
 		run()
 	}

@@ -144,3 +144,17 @@ func (d *Dev) FillJournalPool(c *Client) {
 		return open == 5 || d.T.Failed()
 	})
 }
+
+// Settled returns a measurement once it has stayed the same for a second. A runner refills its
+// waiting shims and connections in the background, so a single sample can be too low for a baseline.
+func Settled[T comparable](d *Dev, measure func() T) T {
+	d.T.Helper()
+	last, since := measure(), time.Now()
+	d.Eventually("a steady state", func() bool {
+		if now := measure(); now != last {
+			last, since = now, time.Now()
+		}
+		return time.Since(since) >= time.Second
+	})
+	return last
+}
