@@ -21,6 +21,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/membership"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/base/dirlock"
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/enroll"
@@ -96,6 +97,7 @@ type Coordinator struct {
 	clock    func() time.Time
 	version  string
 	hooks    hooks
+	lock     *dirlock.Lock
 	state    *state.State
 	node     *consensus.Node
 	links    *links.Set
@@ -117,7 +119,7 @@ type Coordinator struct {
 // and has applied everything that was committed, so that it answers calls at
 // once. A member of a cluster does not wait for a leader: Serve says NOT_LEADER
 // until there is one. The caller must Close it.
-func New(ctx context.Context, cfg Config, deps Deps) (*Coordinator, error) {
+func New(ctx context.Context, cfg Config, deps Deps) (_ *Coordinator, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
 	}
@@ -126,7 +128,20 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Coordinator, error) {
 	c.state.WatchRunners(c.events.Changed)
 	c.settings.cfg.Store(&cfg)
 	c.reporter = reporter{report: deps.Report, settings: &c.settings}
-	var err error
+	c.lock, err = dirlock.Acquire(cfg.DataDir)
+	if _, held := errors.AsType[*dirlock.HeldError](err); held {
+		return nil, fmt.Errorf("%w: %w", ErrDataDirInUse, err)
+	} else if err != nil {
+		return nil, fmt.Errorf("data_dir: %w", err)
+	}
+	defer func() {
+		if err != nil {
+			_ = c.lock.Close()
+		}
+	}()
+	if err := c.lock.ReplaceFileLocks(); err != nil {
+		return nil, fmt.Errorf("data_dir: %w", err)
+	}
 	if c.identity, err = pki.Open(filepath.Join(cfg.DataDir, membership.IdentityDir)); err != nil {
 		return nil, err
 	}
@@ -241,7 +256,7 @@ func (c *Coordinator) shut(ctx context.Context) error {
 	err := c.links.Close(ctx)
 	c.work.Wait()
 	c.tracer.Close()
-	err = errors.Join(err, c.history.close(ctx), c.node.Close())
+	err = errors.Join(err, c.history.close(ctx), c.node.Close(), c.lock.Close())
 	c.peers.CloseIdleConnections()
 	c.peersHTTP1.CloseIdleConnections()
 	return err

@@ -43,7 +43,7 @@ type historyParts struct {
 
 func newHistory(c *Coordinator) historyParts {
 	cfg, defaults := c.cfg.History, defaultHistory()
-	db := &history.Database{Path: filepath.Join(c.cfg.DataDir, "history", "instances-1.db"), Logger: c.logger}
+	db := &history.Database{Path: filepath.Join(c.cfg.DataDir, "history", "instances-1.db"), Options: c.lock.SQLiteOptions(), Logger: c.logger}
 	return historyParts{
 		replica: &history.Replica{Store: c.node, Database: db, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name, Logger: c.logger,
 			Retention: history.Retention{MaxAge: cmp.Or(cfg.MaxAge, defaults.MaxAge).D(), MaxRecords: cmp.Or(cfg.MaxRecords, defaults.MaxRecords)}},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"skerry.internal/internal/base/dirlock"
 	"skerry.internal/runnerd/internal/owner"
 	"skerry.internal/runnerd/journal"
 )
@@ -14,6 +15,7 @@ func (d *Daemon) claim(ctx context.Context) (err error) {
 	if d.owner, err = owner.Self(d.cfg.DataDir); err != nil {
 		return err
 	}
+	d.owner.Portable = d.cfg.StorageOnly && dirlock.Shared(d.cfg.DataDir)
 	copied, err := d.owner.Check(ctx, d.journal)
 	if err != nil {
 		return err

@@ -23,6 +23,7 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/cas/reapi"
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/base/dirlock"
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/telemetry/tracing"
 	"skerry.internal/proto/identity"
@@ -110,6 +111,7 @@ type Daemon struct {
 	identity     *identity.Identity
 	membership   *membership
 	owner        owner.Owner
+	lock         *dirlock.Lock
 	health       *health.Monitor
 	disk         *health.Disk
 	allocation   *allocation.Clock
@@ -164,7 +166,7 @@ func New(ctx context.Context, cfg Config, deps Deps) (*Daemon, error) {
 
 func (d *Daemon) open(ctx context.Context) (err error) {
 	cfg := d.cfg
-	if err := os.MkdirAll(cfg.DataDir, 0o711); err != nil {
+	if d.lock, err = lockDataDir(cfg); err != nil {
 		return fmt.Errorf("data_dir: %w", err)
 	}
 	for _, warning := range cfg.warnings() {
@@ -248,7 +250,11 @@ func (d *Daemon) openState(ctx context.Context) (err error) {
 	if d.store, err = cas.Open(ctx, filepath.Join(dir, "cas"), cas.Config{Logger: d.deps.Logger, Tracking: cas.Tracking(d.cfg.Store.ChangeTracking)}); err != nil {
 		return fmt.Errorf("open store: %w", err)
 	}
-	if d.journal, err = journal.Open(ctx, dir); err != nil {
+	var options string
+	if d.cfg.StorageOnly { // the doctor reads the journal of a runner with devices
+		options = d.lock.SQLiteOptions()
+	}
+	if d.journal, err = journal.OpenWith(ctx, dir, options); err != nil {
 		return err
 	}
 	registerStore(d.deps.Metrics, d.store)
@@ -407,5 +413,5 @@ func (d *Daemon) Close() error {
 	if d.store != nil {
 		errs = append(errs, d.store.Close())
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, d.lock.Close())...)
 }

@@ -20,6 +20,7 @@ import (
 	"skerry.internal/cmd/internal/setup"
 	"skerry.internal/coordinator"
 	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/internal/base/dirlock"
 )
 
 // serviceUser is the user of coordinator.service.
@@ -110,7 +111,9 @@ func (h *hostSetup) configure(ctx context.Context, keys setup.Keys, create func(
 			return fmt.Errorf("data_dir: %w", err)
 		}
 		defer lock.Close()
-		if err := create(cfg); err != nil {
+		if err := create(cfg); errors.Is(err, coordinator.ErrDataDirInUse) {
+			return err // another host came first
+		} else if err != nil {
 			// Nothing has used this state yet. Without it, the command can be repeated.
 			for _, name := range stateFiles(cfg.DataDir) {
 				err = errors.Join(err, os.RemoveAll(filepath.Join(cfg.DataDir, name)))
@@ -141,11 +144,13 @@ func claimDataDir(dir string) (*os.File, error) {
 	return lock, nil
 }
 
-// stateFiles lists dir, except for the key that a repeated join must reuse.
+// stateFiles lists dir, except for the lock and the key that a repeated join must reuse.
 func stateFiles(dir string) []string {
 	top, _ := fs.Glob(os.DirFS(dir), "*") // fails only for a bad pattern
 	tls, _ := fs.Glob(os.DirFS(dir), "tls/*")
-	return slices.DeleteFunc(append(top, tls...), func(name string) bool { return name == "lost+found" || name == "tls" || name == "tls/key.pem" })
+	return slices.DeleteFunc(append(top, tls...), func(name string) bool {
+		return slices.Contains([]string{"lost+found", "tls", "tls/key.pem", dirlock.TokenDir, dirlock.LockFile}, name)
+	})
 }
 
 // grantToService lets the unit's user read the configuration and write dataDir.

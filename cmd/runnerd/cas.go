@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/base/dirlock"
 )
 
 // casFlags are what all store commands share.
@@ -62,6 +63,11 @@ func (f *casFlags) withStore(ctx context.Context, create bool, fn func(*cas.Stor
 			return fmt.Errorf("%s holds no store; make one with: runnerd cas snapshot DIR --store %s", f.store, f.store)
 		}
 	}
+	lock, err := lockSharedDataDir(f.store + "/..")
+	defer func() { _ = lock.Close() }()
+	if err != nil {
+		return err
+	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	s, err := cas.Open(ctx, f.store, cas.Config{Logger: log, RecoverMeta: f.recoverMeta})
 	if _, damaged := errors.AsType[*cas.MetaError](err); damaged || errors.Is(err, cas.ErrMetaLost) {
@@ -72,6 +78,19 @@ func (f *casFlags) withStore(ctx context.Context, create bool, fn func(*cas.Stor
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
 	return fn(s)
+}
+
+// lockSharedDataDir takes dir if it belongs to a runner that may be on another host, which the store's own lock may not reach.
+func lockSharedDataDir(dir string) (*dirlock.Lock, error) {
+	tokens, _ := filepath.EvalSymlinks(dir + "/" + dirlock.TokenDir)
+	if tokens == "" || !dirlock.Shared(tokens) {
+		return nil, nil
+	}
+	lock, err := dirlock.Acquire(filepath.Dir(tokens))
+	if err != nil {
+		return nil, err
+	}
+	return lock, lock.ReplaceFileLocks()
 }
 
 // onStore makes the RunE of a command that does all its work on the open store.

@@ -99,19 +99,22 @@ func keepPrivate(file string) error {
 }
 
 // Open opens or creates the file journal.db in dir.
-func Open(ctx context.Context, dir string) (*Journal, error) {
+func Open(ctx context.Context, dir string) (*Journal, error) { return OpenWith(ctx, dir, "") }
+
+// OpenWith is Open with SQLite's URI parameters, each in the form "&name=value".
+func OpenWith(ctx context.Context, dir, options string) (*Journal, error) {
 	file := filepath.Join(dir, "journal.db")
 	if err := keepPrivate(file); err != nil {
 		return nil, fmt.Errorf("open journal: %w", err)
 	}
-	write, err := open(file, 1, "&_txlock=immediate")
+	write, err := open(file, 1, "&_txlock=immediate"+options)
 	if err != nil {
 		return nil, fmt.Errorf("open journal %s: %w", file, err)
 	}
 	if err := migrate(ctx, write); err != nil {
 		return nil, errors.Join(fmt.Errorf("open journal %s: %w", file, err), write.Close())
 	}
-	read, err := open(file, 4, "&_pragma=query_only(1)")
+	read, err := open(file, 4, "&_pragma=query_only(1)"+options)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open journal %s: %w", file, err), write.Close())
 	}

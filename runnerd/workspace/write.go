@@ -115,7 +115,7 @@ func (s *Staged) Write(p []byte) (int, error) {
 	}
 	s.Bytes += int64(n)
 	s.sum.Write(p[:n])
-	if errors.Is(err, unix.ENOSPC) {
+	if diskFull(err) {
 		err = problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, "free space on the runner", "the runner's disk is full").Because(err)
 	}
 	return n, err

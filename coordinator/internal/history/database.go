@@ -31,6 +31,8 @@ INSERT OR IGNORE INTO cursors VALUES ('', hex(randomblob(8)), 0);
 type Database struct {
 	Path   string
 	Logger *slog.Logger
+	// Options are further URI parameters.
+	Options string
 
 	mu     sync.Mutex
 	db     *sql.DB
@@ -87,7 +89,7 @@ func (d *Database) open(ctx context.Context) (*sql.DB, error) {
 	if err := os.MkdirAll(filepath.Dir(d.Path), 0o700); err != nil {
 		return nil, err
 	}
-	db, err := sql.Open("sqlite", "file:"+(&url.URL{Path: d.Path}).EscapedPath()+"?_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)")
+	db, err := sql.Open("sqlite", "file:"+(&url.URL{Path: d.Path}).EscapedPath()+"?_pragma=busy_timeout(5000)&_pragma=journal_mode(WAL)&_pragma=synchronous(FULL)"+d.Options)
 	if err != nil {
 		return nil, err
 	}

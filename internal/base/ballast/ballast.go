@@ -2,10 +2,13 @@
 package ballast
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/base/dirlock"
 )
 
 const (
@@ -34,9 +37,10 @@ func (f File) space() (free int64, low bool) {
 // Released is what Keep takes back. The zero value means that no file was removed.
 type Released struct{ bytes int64 }
 
-// Release removes the file if the disk is nearly full.
+// Release removes the file if the disk is nearly full, or a shared one is at a quota.
 func (f File) Release() (low bool, _ Released) {
-	if _, low = f.space(); !low {
+	dir := filepath.Dir(f.Path)
+	if _, low = f.space(); !low && !(dirlock.Shared(dir) && Exhausted(dir)) {
 		return false, Released{}
 	}
 	info, err := os.Stat(f.Path)
@@ -64,10 +68,14 @@ func (f File) Keep(r Released) {
 		return
 	}
 	defer file.Close()
-	if info, err := file.Stat(); err != nil || info.Size() >= size {
+	info, err := file.Stat()
+	if err != nil || info.Size() >= size {
 		return
 	}
-	if unix.Fallocate(int(file.Fd()), 0, 0, size) != nil {
+	if err = unix.Fallocate(int(file.Fd()), 0, 0, size); errors.Is(err, errors.ErrUnsupported) { // as before NFS 4.2
+		err = fill(file, info.Size(), size)
+	}
+	if err != nil {
 		_ = file.Truncate(0) // the empty file is released, and so taken back, next time
 	}
 }

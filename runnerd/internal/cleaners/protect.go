@@ -24,7 +24,7 @@ const (
 
 var (
 	// ownFiles are those whose times mean nothing to the daemon or to a sandbox.
-	ownFiles = []string{"cas", "tls", "programs", "journal.db*", "start-reserve", "images/*/host.json", "images/*/pool"}
+	ownFiles = []string{".owner*", "cas", "tls", "programs", "journal.db*", "start-reserve", "images/*/host.json", "images/*/pool"}
 	// touched may get a new change time. Elsewhere that shows which files of a workspace or a copy were written.
 	touched = []string{"images", "environments", "executions", "instances/*/layer/upper", "instances/*/run"}
 )

@@ -10,6 +10,8 @@ import (
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/base/ballast"
 )
 
 const (
@@ -63,7 +65,7 @@ func (d directory) Probe() error {
 	}
 	unnamed, err := os.OpenFile(d.path, os.O_WRONLY|unix.O_TMPFILE, 0o600)
 	if errors.Is(err, unix.EOPNOTSUPP) {
-		return nil
+		return ballast.Probe(d.path, int64(len(block)))
 	} else if err != nil {
 		return err
 	}

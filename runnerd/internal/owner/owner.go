@@ -30,6 +30,8 @@ type Owner struct {
 	// not. Born is 0 if the file system has no birth times.
 	Inode uint64 `json:"inode"`
 	Born  int64  `json:"born"`
+	// Portable means that it ran nothing on its host, and that other hosts mount Dir.
+	Portable bool `json:"portable,omitempty"`
 }
 
 // Self describes this process as the owner of dir, whose journal must exist.
@@ -84,6 +86,9 @@ func (o Owner) Check(ctx context.Context, j *journal.Journal) (copied bool, err 
 	}
 	// A cloned disk image keeps inodes, but boots as another host.
 	copied = last.Inode != o.Inode || last.Born != o.Born || (last.Host != o.Host && last.Boot != o.Boot)
+	if last.Portable && o.Portable { // only some NFS clients report birth times
+		copied = last.Inode != o.Inode || last.Born != o.Born && last.Born != 0 && o.Born != 0
+	}
 	running := last.Boot == o.Boot && last.PID != o.PID && last.Started != 0 && startTime(last.PID) == last.Started
 	if running && (copied || last.Dir != o.Dir) {
 		return true, fmt.Errorf("%w: data_dir %s is a copy, and the original is in use by %s; stop that daemon first, or give this one its own name and an empty data_dir",
