@@ -237,6 +237,8 @@ func (p processor) refusePilotName(name string) *raftlogv1.Answer {
 func (p processor) mayEnterPool(w *raftlogv1.Workspace, to string) *raftlogv1.Answer {
 	switch homed, pilot := p.Homed(w.GetAgent()), p.Pilot(to); {
 	case !p.PoolRunner(to):
+	case p.EnforcesProjects() && !p.RunnerAdmits(to, w.GetAgent()):
+		return refuse(problem.PermissionDenied, "to", "pool %s is not open to the workspace's project", pilot.GetPool())
 	case homed != nil && homed.GetId() != w.GetId():
 		return refuse(problem.AlreadyExists, "to", "the agent has another workspace with a storage runner, %s", homed.GetId())
 	case pilot != nil && (pilot.GetReason() != "" || w.GetRunner() != w.GetHome()):

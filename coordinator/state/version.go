@@ -9,7 +9,7 @@ import (
 )
 
 // HighestCommand is the highest command version that this program can apply.
-const HighestCommand = 8
+const HighestCommand = 9
 
 // Versions of the cluster from which on commands mean more than before.
 const (
@@ -39,6 +39,8 @@ const (
 	groupVersion = 7
 	// movedInstanceVersion has instances that move, and the holdings of runners that are down.
 	movedInstanceVersion = 8
+	// poolProjectVersion has pools for some projects. An older leader would let everybody use them.
+	poolProjectVersion = 9
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -66,6 +68,9 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	}
 	if len(cmd.GetCreatePilot().GetOthers()) > 0 {
 		return groupVersion
+	}
+	if pool := cmd.GetPutPool(); pool != nil && len(PoolSpec(pool).GetProjects()) > 0 {
+		return poolProjectVersion
 	}
 	if c, op := commandOf(cmd); op != nil {
 		return c.version

@@ -15,6 +15,7 @@ pools:
   npu:
     partition: ascend
     account: genomics
+    projects: [genomics, default] # who may use the pool; default: all projects
     qos: normal
     gres: npu:8
     devices: 8 # default: the count of a GRES named npu, gpu or ascend*

@@ -13,7 +13,7 @@ import (
 )
 
 // firstWithCurrentCommands is the index of the first release that knows every command of the Raft log.
-const firstWithCurrentCommands = 3
+const firstWithCurrentCommands = 4
 
 func TestReleasesRefuseNewerData(t *testing.T) {
 	t.Parallel()

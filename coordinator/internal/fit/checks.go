@@ -33,6 +33,9 @@ var (
 	inScope = Check{OutOfScope,
 		func(h *Host, w *Work) bool { return !state.AllowsRunner(w.Scope, h.Name) },
 		func(_ *Host, w *Work) string { return "the token allows only " + strings.Join(w.Scope, ", ") }}
+	inProject = Check{Project,
+		func(h *Host, w *Work) bool { return !state.AllowsProject(h.Projects, w.Project) },
+		func(_ *Host, w *Work) string { return fmt.Sprintf("it is not open to project %q", w.Project) }}
 	connected = Check{Down,
 		func(h *Host, _ *Work) bool { return !h.Up },
 		text("it is not connected")}

@@ -16,6 +16,8 @@ type Host struct {
 	Gangs     *skerryv1.GangReport
 	// Pooled marks a pilot whose pool accepts the work.
 	Pooled bool
+	// Projects may use its pool. Empty means all.
+	Projects []string
 	// Nodes is how many its job has, or can have.
 	Nodes uint32
 	// Longest is the longest time limit that it accepts; 0: any.
@@ -43,6 +45,8 @@ func (h *Host) npus() uint32 { return h.Devices[skerryv1.DeviceNPU].Count }
 // Work is what a workspace, an instance, a rank or a pooled command needs.
 type Work struct {
 	Request
+	// Project is the agent's. Only pools read it.
+	Project string
 	// Network is the policy. Granted says that it need not be public.
 	Network string
 	Granted bool

@@ -32,6 +32,7 @@ var (
 	Pool = List{
 		inScope.saying(text("the token does not allow its pilots")),
 		hasLabels.saying(text("its labels do not match")),
+		inProject,
 		hasNodes,
 		hasNPUs.saying(pilotNPUs),
 		withinLimits("").saying(pilotLimits),

@@ -35,6 +35,8 @@ func TestLists(t *testing.T) {
 		"fits": {func(*Host, *Work) {}, "", nil},
 		"scope": {func(h *Host, _ *Work) { h.Name = "b" }, OutOfScope,
 			rejects{"Workspace Instance Rank": "the token allows only a", "Pool": "the token does not allow its pilots"}},
+		"project":      {func(h *Host, w *Work) { h.Projects, w.Project = []string{"bio"}, "phys" }, Project, rejects{"Pool": "it is not open to project"}},
+		"all projects": {func(h *Host, w *Work) { h.Projects, w.Project = []string{"*"}, "phys" }, "", nil},
 		"down": {func(h *Host, _ *Work) { h.Up = false }, Down,
 			rejects{"Workspace Instance": "it is not connected", "RankStart": "it has not reported"}},
 		"no inventory": {func(h *Host, _ *Work) { h.Capacity = nil }, Down, rejects{"RankStart": "it has not reported"}},

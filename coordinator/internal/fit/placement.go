@@ -89,6 +89,7 @@ const (
 	Volume       Reason = "volume"
 	Network      Reason = "network"
 	Architecture Reason = "architecture"
+	Project      Reason = "project"
 	Nodes        Reason = "nodes"
 	Time         Reason = "time"
 )

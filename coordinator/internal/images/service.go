@@ -47,9 +47,12 @@ func (s Service) choose(ctx context.Context, named string, tests ...func(runner 
 		if err := routing.CheckRunner(view, caller, named, "runner"); err != nil {
 			return routing.Target{}, err
 		}
+		if err := routing.CheckProject(view, caller.Subject, named); err != nil {
+			return routing.Target{}, err
+		}
 		return s.Finder.Router.Reach(caller.Subject, named, "runner")
 	}
-	runners := s.connected(ctx)
+	runners := slices.DeleteFunc(s.connected(ctx), func(name string) bool { return !view.RunnerAdmits(name, caller.Subject) })
 	for _, test := range tests {
 		if passed := slices.DeleteFunc(slices.Clone(runners), func(name string) bool { return !test(name) }); len(passed) > 0 {
 			runners = passed

@@ -87,7 +87,7 @@ func (p Placement) restore(ctx context.Context, id string, resumes bool) error {
 			"the instance's copies of its client's files have ended with its pilot")
 	}
 	req := &skerryv1.StartInstanceRequest{Spec: proto.CloneOf(i.GetSpec())}
-	if view.Pool(i.GetFromPool()) != nil && !req.Spec.GetWorkspace() && req.Spec.GetEnvironmentId() == "" {
+	if view.Pool(i.GetFromPool()) != nil && view.PoolAdmits(i.GetFromPool(), caller.Subject) && !req.Spec.GetWorkspace() && req.Spec.GetEnvironmentId() == "" {
 		req.Runner = i.GetFromPool()
 	}
 	q, err := s.Scheduler.newSearch(ctx, req, time.Now().Add(restoreWait))

@@ -104,6 +104,8 @@ func (s *Service) resume(ctx context.Context, to routing.Target, instance *skerr
 	refuse := refuseStart
 	if req.Msg.GetFilesOnly() {
 		refuse = s.refuseFiles
+	} else if err := routing.CheckProject(s.Starter.Store.Read(), instance.GetAgent(), to.Link.Name); err != nil {
+		return nil, err
 	}
 	err = s.Starter.admit(ctx, to, instance.GetSpec(), refuse, resume)
 	return res, err

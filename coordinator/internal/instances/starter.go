@@ -181,6 +181,9 @@ func (s *Starter) startNew(ctx context.Context, req *skerryv1.StartInstanceReque
 
 // startOn starts an instance on one runner.
 func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest, q *search) (instance *skerryv1.Instance, err error) {
+	if err := routing.CheckProject(s.Store.Read(), auth.Caller(ctx).Subject, to.Link.Name); err != nil {
+		return nil, err
+	}
 	for _, v := range q.affinity.stored {
 		if err := v.bring(ctx, s, to); err != nil {
 			return nil, err

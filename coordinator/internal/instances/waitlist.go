@@ -3,6 +3,7 @@ package instances
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -14,7 +15,6 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/input"
-	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -67,7 +67,9 @@ func (l *waitlist) track(caller auth.Identity, key string) (note, done func(erro
 }
 
 func waitReason(err error) string {
-	message := input.Clip(rpcerr.From(err).Message, input.MaxDetail)
+	var wire *connect.Error
+	errors.As(problem.Connect(err), &wire)
+	message := input.Clip(strings.TrimSuffix(wire.Message(), "; "+problem.Of(err).GetRemedy()), input.MaxDetail)
 	if isFull(err) {
 		return "capacity: " + message
 	}

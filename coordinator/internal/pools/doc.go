@@ -18,6 +18,10 @@
 // onto pilots that a pool could start. Their number is the demand. An ordered request stays
 // held until its turn.
 //
+// Projects. A pool's projects are one check of the plan, so other projects create no demand.
+// Calls that reach a pilot without a plan pass routing.CheckProject. Only the leader enforces
+// them, so they need a command version that keeps older coordinators out.
+//
 // Groups. One command records all pilots of a job, and the end of one makes all leave. The
 // plan sends a gang's rank 0 to a group with room and counts it on one pilot per rank. A gang
 // that finds none gets vacancies for a whole job or nothing, so two cannot hold half each. In

@@ -133,6 +133,7 @@ func (f *fleet) accepting(view state.Reader, name string) *machine {
 		out.size.npus += d.GetCount()
 	}
 	out.Runner = fit.Runner{Name: name, Labels: runner.GetLabels(), Devices: out.size.devices(), Capacity: told.Capacity}
+	out.Projects = state.PoolSpec(view.Pool(out.pool)).GetProjects()
 	for _, v := range told.Volumes {
 		out.Volumes = append(out.Volumes, v.GetName())
 	}

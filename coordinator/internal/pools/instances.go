@@ -42,7 +42,7 @@ func (s *Submitter) Pilots(ctx context.Context, h *skerryv1.Held, among []string
 	left := map[string]time.Duration{}
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
-	view, n := s.store.Read(), needOf(h, auth.Caller(ctx).Runners)
+	view, n := s.store.Read(), callerNeed(ctx, h)
 	for _, name := range among {
 		if m := s.fleet.accepting(view, name); m != nil && m.lacks(n) == "" {
 			left[name] = m.Longest
@@ -74,7 +74,7 @@ func (s *Submitter) SummonForInstance(ctx context.Context, h *skerryv1.Held, sta
 	if err != nil || len(key) > maxNeed {
 		return nil, nil, problem.Limit("spec.volumes", "20 KiB with the runner selector", "name fewer")
 	}
-	w, n, record := &wish{entry: entry{Held: h}, starts: map[string]time.Time{}}, needOf(h, caller.Runners), func() {}
+	w, n, record := &wish{entry: entry{Held: h}, starts: map[string]time.Time{}}, callerNeed(ctx, h), func() {}
 	s.queue.mu.update(func() {
 		wishes := s.queue.instanceWishes
 		if wishes[string(key)] != nil { // the caller repeats its call until a pilot is up

@@ -51,7 +51,7 @@ func machineOf(spec *skerryv1.PoolSpec) machine {
 	labels[skerryv1.LabelPool] = spec.GetName()
 	runner := fit.Runner{Name: pilotName(spec.GetName(), "0000000000"), Labels: labels, Volumes: spec.GetVolumes(), Devices: size.devices(),
 		Capacity: &skerryv1.Capacity{MaxCpus: size.cpus, MaxMemory: size.memory}}
-	host := fit.Host{Runner: runner, Nodes: min(spec.GetMaxNodes(), spec.GetMaxPilots()), Longest: time.Duration(spec.GetMaxTimeoutS()) * time.Second}
+	host := fit.Host{Runner: runner, Projects: spec.GetProjects(), Nodes: min(spec.GetMaxNodes(), spec.GetMaxPilots()), Longest: time.Duration(spec.GetMaxTimeoutS()) * time.Second}
 	return machine{Host: host, pool: spec.GetName(), size: size}
 }
 
@@ -62,6 +62,12 @@ type need struct {
 }
 
 func needOf(h *skerryv1.Held, scope []string) need { return need{h, fit.WorkOf(h, scope)} }
+
+// of sets the project whose request it is.
+func (n need) of(project string) need {
+	n.work.Project = project
+	return n
+}
 
 // lacks returns why m could not serve n even if it were idle, or "".
 func (m *machine) lacks(n need) fit.Reason { return fit.Pool.Failed(&m.Host, n.work).Reason }

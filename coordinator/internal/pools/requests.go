@@ -42,7 +42,12 @@ type Submitter struct {
 
 // Check implements routing.Pools.
 func (s *Submitter) Check(ctx context.Context, h *skerryv1.Held) error {
-	return unservable(s.store.Read(), needOf(h, auth.Caller(ctx).Runners))
+	return unservable(s.store.Read(), callerNeed(ctx, h))
+}
+
+func callerNeed(ctx context.Context, h *skerryv1.Held) need {
+	caller := auth.Caller(ctx)
+	return needOf(h, caller.Runners).of(caller.Agent.GetProject())
 }
 
 // Submit implements routing.Pools.
@@ -101,7 +106,7 @@ func (s *Submitter) Summon(ctx context.Context, ws *raftlogv1.Workspace) error {
 	ready := func() bool {
 		view := s.store.Read()
 		now := view.Workspace(ws.GetId())
-		if now.GetRestore() != nil || s.fleet.accepting(view, now.GetRunner()) == nil {
+		if now.GetRestore() != nil || s.fleet.accepting(view, now.GetRunner()) == nil || !view.RunnerAdmits(now.GetRunner(), ws.GetAgent()) {
 			return false
 		}
 		s.fleet.pilots[now.GetRunner()].idleSince = time.Time{}
@@ -151,10 +156,14 @@ func (s *Submitter) WaitingCalls(visible func(agent string, scope []string) bool
 func unservable(view state.Reader, n need) error {
 	var reasons []string
 	var longest uint32
+	var closed string // a pool that only the project keeps from serving n
 	remedy := "relax the requirements, or ask an admin for a pool that meets them"
 	for _, pool := range view.Pools() {
 		spec := state.PoolSpec(pool)
 		fresh := machineOf(spec)
+		if closed == "" && spec.GetMaxPilots() > 0 && fresh.lacks(n) == fit.Project && fit.Pool.Without(fit.Project).Fits(&fresh.Host, n.work) {
+			closed = spec.GetName()
+		}
 		switch why := fresh.lacks(n); {
 		case spec.GetMaxPilots() == 0 || why == fit.OutOfScope:
 		case why == "":
@@ -171,6 +180,9 @@ func unservable(view state.Reader, n need) error {
 	if longest > 0 {
 		return problem.Limit("options.timeoutS", fmt.Sprintf("%d seconds, the most that a pool allows", longest),
 			"use a shorter time limit, split the work, or ask an admin to raise the pool's time_limit; a command gets that less the pilot's handover and start-up margin")
+	}
+	if closed != "" {
+		return routing.ClosedPool(closed, n.work.Project)
 	}
 	return problem.New(connect.CodeUnavailable, problem.NoRunner, remedy,
 		"no pool can serve the request: %s", cmp.Or(input.Clip(strings.Join(reasons, "; "), input.MaxDetail), "the token allows none"))

@@ -169,7 +169,8 @@ func (s *scheduler) revoked(e *entry) string {
 func (s *scheduler) addWishes() {
 	for _, id := range slices.Sorted(maps.Keys(s.queue.wishes)) {
 		w, ws := s.queue.wishes[id], s.view.Workspace(id)
-		if time.Since(w.asked) > wishLife || s.revoked(&w.entry) != "" || s.machines[ws.GetRunner()] != nil && ws.GetRestore() == nil {
+		served := s.machines[ws.GetRunner()] != nil && ws.GetRestore() == nil && s.view.RunnerAdmits(ws.GetRunner(), w.GetAgent())
+		if time.Since(w.asked) > wishLife || s.revoked(&w.entry) != "" || served {
 			delete(s.queue.wishes, id)
 		} else {
 			s.enqueue(&w.entry)
@@ -178,7 +179,7 @@ func (s *scheduler) addWishes() {
 }
 
 func (s *scheduler) needOf(e *entry) need {
-	return needOf(e.Held, s.view.Token(e.GetTokenId()).GetRunners())
+	return needOf(e.Held, s.view.Token(e.GetTokenId()).GetRunners()).of(s.view.Agent(e.GetAgent()).GetProject())
 }
 
 // next returns the request of a line to plan for, or nil. An ordered one stays held

@@ -59,6 +59,7 @@ func (m *Manager) Service(tokens JoinTokens) *Service {
 // ListPools implements PoolServiceHandler.
 func (s *Service) ListPools(context.Context, *connect.Request[skerryv1.ListPoolsRequest]) (*connect.Response[skerryv1.ListPoolsResponse], error) {
 	out, view := &skerryv1.ListPoolsResponse{}, s.store.Read()
+	out.EnforcesProjects = view.EnforcesProjects()
 	for _, pool := range view.Pools() {
 		out.Pools = append(out.Pools, s.apiPool(view, pool))
 	}
@@ -81,6 +82,9 @@ func (s *Service) UpdatePool(ctx context.Context, req *connect.Request[skerryv1.
 		return nil, err
 	}
 	old := s.store.Read().Pool(name)
+	if len(spec.GetProjects()) == 0 && len(state.PoolSpec(old).GetProjects()) > 0 && !req.Msg.GetMayClearProjects() {
+		return nil, problem.Invalid("spec.projects", "upgrade the provisioner, or set mayClearProjects", "is empty, which would open pool %s to all projects", name)
+	}
 	changed := old == nil || !proto.Equal(state.PoolSpec(old), spec)
 	if changed {
 		encoded, err := proto.Marshal(spec)
@@ -118,8 +122,10 @@ func checkSpec(spec *skerryv1.PoolSpec) error {
 		return problem.Limit("spec.maxNodes", fmt.Sprint(skerryv1.MaxNodes, " nodes"), "lower it")
 	case len(spec.GetLabels()) > maxLabels:
 		return problem.Limit("spec.labels", "32 labels", "use fewer")
+	case slices.ContainsFunc(spec.GetProjects(), func(p string) bool { return p != skerryv1.AllProjects && !input.NamePattern.MatchString(p) }):
+		return problem.Invalid("spec.projects", input.NameRemedy, "has an invalid name")
 	case proto.Size(spec) > maxSpec:
-		return problem.Limit("spec", "16 KiB", "use fewer or shorter labels and volumes")
+		return problem.Limit("spec", "16 KiB", "use fewer or shorter labels, volumes and projects")
 	}
 	for key, value := range spec.GetLabels() {
 		if len(key) > input.MaxLabelText || len(value) > input.MaxLabelText {

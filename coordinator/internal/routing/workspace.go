@@ -169,6 +169,9 @@ func (c *Router) beginStart(to *Target, keyed bool) (end func(), err error) {
 	if err := refuseStart(c.Store.Read(), name); err != nil {
 		return nil, err
 	}
+	if err := CheckProject(c.Store.Read(), to.Workspace.GetAgent(), name); err != nil {
+		return nil, err
+	}
 	to.Link.Starting.Add(1)
 	end = func() { to.Link.Starting.Add(-1) }
 	runner := c.Store.Read().Runner(name)

@@ -87,7 +87,7 @@ func (m *manager) step(ctx context.Context, all []slurm.Job, listErr error) erro
 func (m *manager) report(ctx context.Context, jobs map[string]slurm.Job, listErr error) error {
 	req := &skerryv1.UpdatePoolRequest{Spec: m.cfg.spec(), Provisioner: m.parent.id, Jobs: map[string]*skerryv1.PilotJob{}}
 	if m.pool == nil { // learn the pilots first
-		res, err := m.parent.api.UpdatePool(ctx, connect.NewRequest(req))
+		res, err := m.parent.update(ctx, req)
 		if err != nil {
 			return err
 		}
@@ -100,7 +100,7 @@ func (m *manager) report(ctx context.Context, jobs map[string]slurm.Job, listErr
 			req.Jobs[p.Name] = &skerryv1.PilotJob{Id: job.ID, State: job.State, Reason: job.Reason, Node: job.Node}
 		}
 	}
-	res, err := m.parent.api.UpdatePool(ctx, connect.NewRequest(req))
+	res, err := m.parent.update(ctx, req)
 	if err != nil {
 		return err
 	}

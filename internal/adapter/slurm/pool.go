@@ -20,6 +20,7 @@ type Pool struct {
 
 	Partition     string            `yaml:"partition"`
 	Account       string            `yaml:"account"`
+	Projects      []string          `yaml:"projects"`
 	QOS           string            `yaml:"qos"`
 	GRES          string            `yaml:"gres"`
 	Devices       *uint32           `yaml:"devices"`
@@ -96,7 +97,7 @@ func (p *Pool) complete(name string) *config.FieldError {
 	case hasPoolLabel:
 		return invalid("labels.pool", "remove it", "is always the pool's name")
 	}
-	return p.checkTexts()
+	return cmp.Or(p.checkTexts(), p.checkProjects())
 }
 
 func (p *Pool) checkTexts() *config.FieldError {
@@ -145,5 +146,5 @@ func (p *Pool) mebibytes() int64 { return int64((p.Memory + 1<<20 - 1) >> 20) }
 func (p *Pool) spec() *skerryv1.PoolSpec {
 	return &skerryv1.PoolSpec{Name: p.name, Labels: p.Labels, Cpus: float64(p.CPUs), Memory: uint64(slurm.SandboxMemory(p.mebibytes() << 20)),
 		Npus: *p.Devices, Volumes: p.Volumes, Slots: cmp.Or(p.Slots, max(8, 4*p.CPUs)), MaxTimeoutS: uint32(p.maxTimeout() / time.Second),
-		MinPilots: p.Min, MaxPilots: *p.Max, MaxNodes: p.MaxNodes}
+		MinPilots: p.Min, MaxPilots: *p.Max, MaxNodes: p.MaxNodes, Projects: p.Projects}
 }

@@ -10,8 +10,6 @@ import (
 	"os"
 	"time"
 
-	"connectrpc.com/connect"
-
 	"skerry.internal/client"
 	"skerry.internal/internal/format/slurm"
 	"skerry.internal/internal/linux/hostbind"
@@ -62,6 +60,7 @@ func (p *Provisioner) Run(ctx context.Context) error {
 	if u, err := url.Parse(p.cfg.Coordinators[0]); err == nil && (u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback()) {
 		p.log.Warn("pilots on other nodes cannot reach a loopback address; set coordinators in the configuration", "coordinator", u)
 	}
+	p.warnOfOpenPools()
 	var pools []*manager
 	for _, name := range p.cfg.Names() {
 		pools = append(pools, p.newManager(name))
@@ -91,9 +90,10 @@ func (p *Provisioner) Prepare(ctx context.Context, pool string, nodes uint32) (p
 	if os.Geteuid() == 0 {
 		return "", "", errRoot
 	}
+	p.warnOfOpenPools()
 	m := p.newManager(pool)
 	update := &skerryv1.UpdatePoolRequest{Spec: m.cfg.spec(), Provisioner: p.id}
-	if _, err := p.api.UpdatePool(ctx, connect.NewRequest(update)); err != nil && problem.Of(err).GetReason() != problem.AlreadyExists {
+	if _, err := p.update(ctx, update); err != nil && problem.Of(err).GetReason() != problem.AlreadyExists {
 		return "", "", err
 	}
 	pilots, err := m.create(ctx, nodes)

@@ -1,0 +1,182 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// shownWork is how many rows a table of work has. --json has all.
+const shownWork = 20
+
+// workStatus is what runs and waits: everybody's work for an admin, and otherwise the token's own.
+type workStatus struct {
+	Running []workItem `json:"running"`
+	Waiting []workItem `json:"waiting"`
+	// UnreachableRunners may have further work.
+	UnreachableRunners []string `json:"unreachableRunners,omitempty"`
+	// StartsUnknown is set if the coordinator is too old to list waiting starts.
+	StartsUnknown bool `json:"startsUnknown,omitempty"`
+}
+
+type workItem struct {
+	// Kind is "command", "instance" or "workspace". Starts that no runner has accepted have no ID.
+	Kind       string    `json:"kind"`
+	ID         string    `json:"id,omitempty"`
+	Count      uint32    `json:"count"`
+	Agent      string    `json:"agent"`
+	Runner     string    `json:"runner,omitempty"`
+	Since      time.Time `json:"since"`
+	Detail     string    `json:"detail,omitempty"`
+	WaitingFor string    `json:"waitingFor,omitempty"`
+}
+
+// fetchWork returns a value for printWork, or for --json.
+func fetchWork(ctx context.Context, c *client.Client) (*workStatus, error) {
+	own, err := c.Tokens.GetOwnToken(ctx, connect.NewRequest(&skerryv1.GetOwnTokenRequest{}))
+	if err != nil {
+		return nil, err
+	}
+	w := &workStatus{Running: []workItem{}, Waiting: []workItem{}}
+	for _, add := range []func(context.Context, *client.Client, bool) error{w.addCommands, w.addStarts, w.addInstances} {
+		if err := add(ctx, c, own.Msg.GetToken().GetRole() == skerryv1.RoleAdmin); err != nil {
+			return nil, err
+		}
+	}
+	running := map[string]bool{}
+	for _, item := range w.Running {
+		running[item.ID] = true
+	}
+	w.Waiting = slices.DeleteFunc(w.Waiting, func(item workItem) bool { return running[item.ID] }) // it started between two calls
+	for _, items := range [][]workItem{w.Running, w.Waiting} {
+		slices.SortStableFunc(items, func(a, b workItem) int { return a.Since.Compare(b.Since) })
+	}
+	w.UnreachableRunners = slices.Compact(slices.Sorted(slices.Values(w.UnreachableRunners)))
+	return w, nil
+}
+
+func (w *workStatus) add(item workItem) {
+	if item.WaitingFor == "" {
+		w.Running = append(w.Running, item)
+	} else {
+		w.Waiting = append(w.Waiting, item)
+	}
+}
+
+func (w *workStatus) addCommands(ctx context.Context, c *client.Client, everybody bool) error {
+	for _, state := range []string{skerryv1.StateQueued, skerryv1.StateRunning} {
+		req := &skerryv1.ListExecutionsRequest{State: state, Everybody: everybody, AllowPartial: true, Limit: 200}
+		for more := true; more; more = req.PageToken != "" {
+			res, err := c.Executions.ListExecutions(ctx, connect.NewRequest(req))
+			if err != nil {
+				return err
+			}
+			for _, e := range res.Msg.Executions {
+				item := workItem{Kind: "command", ID: e.Id, Count: 1, Agent: e.Agent, Runner: e.Runner,
+					Since: cmp.Or(e.Times.GetStarted(), e.Times.GetAccepted()).AsTime(), Detail: commandText(e.Command)}
+				if e.State == skerryv1.StateQueued {
+					item.WaitingFor = awaited(e)
+				}
+				w.add(item)
+			}
+			w.UnreachableRunners, req.PageToken = append(w.UnreachableRunners, res.Msg.UnreachableRunners...), res.Msg.NextPageToken
+		}
+	}
+	return nil
+}
+
+func (w *workStatus) addStarts(ctx context.Context, c *client.Client, everybody bool) error {
+	api := skerryv1connect.NewInstancePlacementServiceClient(c.Connection())
+	res, err := api.ListWaitingStarts(ctx, connect.NewRequest(&skerryv1.ListWaitingStartsRequest{Everybody: everybody}))
+	if w.StartsUnknown = unknownCall(err); w.StartsUnknown {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, s := range res.Msg.Starts {
+		w.add(workItem{Kind: s.Kind, Count: s.Count, Agent: s.Agent, Since: s.Since.AsTime(), WaitingFor: s.WaitingFor})
+	}
+	return nil
+}
+
+// unknownCall reports whether a coordinator is too old for a list.
+func unknownCall(err error) bool {
+	return connect.CodeOf(err) == connect.CodeUnimplemented || connect.CodeOf(err) == connect.CodeNotFound
+}
+
+func (w *workStatus) addInstances(ctx context.Context, c *client.Client, everybody bool) error {
+	for _, state := range []string{skerryv1.InstanceStarting, skerryv1.InstanceRunning, skerryv1.InstancePaused} {
+		req := &skerryv1.ListInstancesRequest{State: state, Everybody: everybody, Limit: 1000}
+		for more := true; more; more = req.PageToken != "" {
+			res, err := c.Instances.ListInstances(ctx, connect.NewRequest(req))
+			if unknownCall(err) {
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+			for _, i := range res.Msg.Instances {
+				w.add(instanceItem(i))
+			}
+			w.UnreachableRunners, req.PageToken = append(w.UnreachableRunners, res.Msg.UnreachableRunners...), res.Msg.NextPageToken
+		}
+	}
+	return nil
+}
+
+func instanceItem(i *skerryv1.Instance) workItem {
+	item := workItem{Kind: "instance", ID: i.Id, Count: 1, Agent: i.Agent, Runner: i.Runner, Since: cmp.Or(i.Started, i.Created).AsTime(), Detail: i.Spec.GetImage()}
+	switch i.State {
+	case skerryv1.InstanceStarting:
+		item.WaitingFor = cmp.Or(i.Detail, "its sandbox to start")
+	case skerryv1.InstancePaused:
+		item.Detail = "(paused) " + item.Detail
+	}
+	return item
+}
+
+func (a *app) printWork(w *workStatus) error {
+	a.warnUnreachable(w.UnreachableRunners)
+	if w.StartsUnknown {
+		_, _ = fmt.Fprintln(a.stderr, "skerry: the coordinator is too old to list instances that wait for a runner")
+	}
+	if len(w.Running)+len(w.Waiting) == 0 {
+		return a.println("\nNo work is running or waiting.")
+	}
+	err := a.workTable([]string{"RUNNING", "AGENT", "TIME", "RUNNER", "DETAIL"}, w.Running, func(item workItem) []string {
+		return []string{item.Runner, display.OrDash(item.Detail)}
+	})
+	if err != nil {
+		return err
+	}
+	return a.workTable([]string{"WAITING", "AGENT", "TIME", "WAITS FOR"}, w.Waiting, func(item workItem) []string { return []string{item.WaitingFor} })
+}
+
+func (a *app) workTable(header []string, items []workItem, rest func(workItem) []string) error {
+	if len(items) == 0 {
+		return nil
+	}
+	rows := [][]string{header}
+	for _, item := range items[:min(len(items), shownWork)] {
+		name := cmp.Or(item.ID, "1 "+item.Kind)
+		if item.Count > 1 {
+			name = fmt.Sprintf("%d %ss", item.Count, item.Kind)
+		}
+		rows = append(rows, append([]string{name, item.Agent, display.Elapsed(max(time.Since(item.Since), 0))}, rest(item)...))
+	}
+	_ = a.println()
+	if err := a.table(rows); err != nil || len(items) <= shownWork {
+		return err
+	}
+	return a.printf("and %d more; --json lists all\n", len(items)-shownWork)
+}
