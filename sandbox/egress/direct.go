@@ -3,7 +3,6 @@ package egress
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"io"
 	"net"
@@ -11,8 +10,6 @@ import (
 	"os"
 	"slices"
 	"time"
-
-	"golang.org/x/time/rate"
 
 	"skerry.internal/internal/linux/sandboxnet"
 )
@@ -63,8 +60,6 @@ func (g *Gateway) ServeRouter(execution string, sockets func(context.Context) ([
 type router struct {
 	s     *session
 	peers func() []sandboxnet.Peer
-	// ports have listeners.
-	ports []uint16
 }
 
 // start takes the sockets of a sandboxnet.Router.
@@ -84,7 +79,6 @@ func (r *router) start(files []*os.File) error {
 		}
 		keep(l)
 		f.Close()
-		r.ports = append(r.ports, addressOf(l.Addr()).Port())
 		s.handlers.Go(func() { s.accept(l, r.entrance()) })
 	}
 	dns, err := net.FilePacketConn(files[sandboxnet.DNSSocket])
@@ -94,7 +88,7 @@ func (r *router) start(files []*os.File) error {
 	keep(dns)
 	files[sandboxnet.DNSSocket].Close()
 	s.handlers.Go(func() { r.serveDNS(dns) })
-	s.handlers.Go(func() { r.recordRefused(files[sandboxnet.SYNSocket]) })
+	files[sandboxnet.UnusedSocket].Close()
 	return nil
 }
 
@@ -115,36 +109,6 @@ func (r *router) target(to netip.AddrPort) target {
 		return target{host: name, port: to.Port()}
 	}
 	return target{addr: to.Addr(), port: to.Port()}
-}
-
-// recordRefused logs and counts the connections that the kernel refuses, because no rule has their port.
-func (r *router) recordRefused(packets io.Reader) {
-	pace := rate.NewLimiter(acceptRate, acceptBurst)
-	for packet := make([]byte, 64); pace.Wait(r.s.ctx) == nil; {
-		n, _ := packets.Read(packet)
-		to, ok := destination(packet[:n])
-		if !ok || slices.Contains(r.ports, to.Port()) {
-			continue
-		}
-		t := r.target(to)
-		x := r.s.newExchange()
-		x.method, x.target = methodTCP, t.String()
-		x.ended(cmp.Or(judge(x.policy, t), deny(reasonNewPort, "the policy did not have this port when the sandbox started")))
-		x.audit()
-	}
-}
-
-// destination reads the start of a TCP packet with its IPv4 header.
-func destination(packet []byte) (netip.AddrPort, bool) {
-	const addressOffset, minHeader = 16, 20
-	if len(packet) < minHeader {
-		return netip.AddrPort{}, false
-	}
-	header := int(packet[0]&0xf) * 4
-	if len(packet) < header+4 {
-		return netip.AddrPort{}, false
-	}
-	return netip.AddrPortFrom(netip.AddrFrom4([4]byte(packet[addressOffset:])), binary.BigEndian.Uint16(packet[header+2:])), true
 }
 
 // linger lets a TCP client read the response, which a Close with unread data would discard.

@@ -2,6 +2,7 @@ package egress
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -328,7 +329,7 @@ func TestToolsInASandboxWithARouter(t *testing.T) {
 	b.link = f.cfg.Policies["test"].Link()
 	b.link.Routed = true
 	b.started = func(h *supervisor.Handle) {
-		f.ServeRouter("ex_box", h.RouterSockets, func() []sandboxnet.Peer { return nil })
+		f.ServeRouter("ex_box", withoutRawSockets(t, h), func() []sandboxnet.Peer { return nil })
 	}
 	_, closedPort, _ := net.SplitHostPort(closed)
 	stdout, stderr := b.run(t, f.openBox(t, "ex_box"), nil, "python3", "-c", `
@@ -346,6 +347,18 @@ print([name for _, name in socket.if_nameindex()])
 	if stdout != want {
 		t.Fatalf("got:\n%s\nwant:\n%s\n%s\n%s", stdout, want, stderr, f.log)
 	}
-	f.log.await(t, "method=tcp", "target=a.example:25", "reason="+reasonNotAllowed)
 	f.log.await(t, "method=dns", "target=b.example", "reason="+reasonNotAllowed)
+}
+
+// withoutRawSockets checks the router's. Older kernels visit a raw socket for each TCP packet of the host.
+func withoutRawSockets(t *testing.T, h *supervisor.Handle) func(context.Context) ([]*os.File, error) {
+	return func(ctx context.Context) ([]*os.File, error) {
+		sockets, err := h.RouterSockets(ctx)
+		for i, socket := range sockets {
+			if kind, err := syscall.GetsockoptInt(int(socket.Fd()), syscall.SOL_SOCKET, syscall.SO_TYPE); err != nil || kind == syscall.SOCK_RAW {
+				t.Errorf("socket %d has the type %d, %v", i, kind, err)
+			}
+		}
+		return sockets, err
+	}
 }

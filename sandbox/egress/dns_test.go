@@ -105,7 +105,6 @@ func FuzzRouterInput(f *testing.F) {
 	f.Add([]byte("GET /x HTTP/1.1\r\nHost: a.example\r\n\r\n"))
 	g := newFixture(f, nil, nil, nil, "a.example")
 	f.Fuzz(func(t *testing.T, data []byte) {
-		destination(data)
 		if response := g.router().respond(data); len(response) > 512 || len(g.names.asked) > 0 {
 			t.Errorf("a response of %d bytes, after lookups of %v", len(response), g.names.asked)
 		}

@@ -30,7 +30,6 @@ const (
 	reasonSNI         = "sni_mismatch"
 	reasonHost        = "host_mismatch"
 	reasonCertificate = "server_certificate"
-	reasonNewPort     = "port_added_later"
 	reasonNotTLS      = "not_tls"
 	reasonMalformed   = "malformed"
 	reasonConns       = "max_connections"

@@ -17,6 +17,9 @@
 // a sandbox's raw packets in the daemon, need /dev/net/tun, and interrupt a group's traffic
 // whenever the daemon restarts. Netfilter's redirection needs modules that many sites disable.
 //
+// The kernel refuses a connection to any other port, and nothing logs it. That would take a raw
+// socket, and older kernels visit those of all namespaces for each TCP packet of the host.
+//
 // Members share one router, which forwards between them. Each member's sockets are bound to its
 // own link, so the link identifies it, whatever source address it forges.
 //

@@ -15,8 +15,8 @@ import (
 const (
 	// DNSSocket is a UDP socket at the Resolver's address.
 	DNSSocket = iota
-	// SYNSocket is a raw socket that sees each attempt to connect, also to a port without a listener.
-	SYNSocket
+	// UnusedSocket keeps the positions that daemons and supervisors of other releases expect. It receives nothing.
+	UnusedSocket
 	// FirstListener is followed by the other listeners, one for each port.
 	FirstListener
 )
@@ -48,7 +48,7 @@ type Router struct {
 
 // OpenRouter joins the router in a namespace, or creates one if that is nil.
 func OpenRouter(namespace *os.File, link Link) (*Router, error) {
-	kinds := []socketKind{{unix.AF_NETLINK, unix.SOCK_RAW, unix.NETLINK_ROUTE}, {unix.AF_INET, unix.SOCK_DGRAM}, {unix.AF_INET, unix.SOCK_RAW, unix.IPPROTO_TCP}}
+	kinds := []socketKind{{unix.AF_NETLINK, unix.SOCK_RAW, unix.NETLINK_ROUTE}, {unix.AF_INET, unix.SOCK_DGRAM}, {unix.AF_INET, unix.SOCK_DGRAM}}
 	for range link.Ports {
 		kinds = append(kinds, socketKind{unix.AF_INET, unix.SOCK_STREAM})
 	}
@@ -161,26 +161,5 @@ func (r *Router) listen() error {
 			return err
 		}
 	}
-	return keepOnlySYN(r.Sockets[SYNSocket])
-}
-
-// keepOnlySYN also discards what the socket has seen of other members.
-func keepOnlySYN(fd int) error {
-	const flagsOffset, syn, ack, headers = 13, 0x02, 0x10, 64
-	filter := []unix.SockFilter{
-		{Code: unix.BPF_LDX | unix.BPF_B | unix.BPF_MSH}, // the length of the IP header
-		{Code: unix.BPF_LD | unix.BPF_B | unix.BPF_IND, K: flagsOffset},
-		{Code: unix.BPF_ALU | unix.BPF_AND | unix.BPF_K, K: syn | ack},
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: syn, Jf: 1},
-		{Code: unix.BPF_RET | unix.BPF_K, K: headers},
-		{Code: unix.BPF_RET | unix.BPF_K},
-	}
-	err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
-	for buf := make([]byte, 1); err == nil; {
-		_, err = unix.Read(fd, buf)
-	}
-	if errors.Is(err, unix.EAGAIN) {
-		return nil
-	}
-	return err
+	return nil
 }
