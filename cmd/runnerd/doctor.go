@@ -15,7 +15,7 @@ import (
 )
 
 func doctor() *cobra.Command {
-	var asJSON, all bool
+	var asJSON, all, appArmor bool
 	var path string
 	var npu npuDoctor
 	c := &cobra.Command{
@@ -25,6 +25,9 @@ func doctor() *cobra.Command {
 			cfg, err := doctorConfig(cmd, path)
 			if err != nil {
 				return err
+			}
+			if appArmor {
+				return printAppArmor(cmd.OutOrStdout(), cfg)
 			}
 			if npu.requested() {
 				return npu.run(cmd, cfg, asJSON)
@@ -43,6 +46,8 @@ func doctor() *cobra.Command {
 	c.Flags().BoolVar(&asJSON, "json", false, "print the report as JSON")
 	c.Flags().BoolVar(&all, "all", false, "also probe the backends that are not in sandbox.backends")
 	c.Flags().StringVar(&path, "config", defaultConfig, "YAML configuration file; SKERRY_RUNNERD_<KEY> variables override it")
+	c.Flags().BoolVar(&appArmor, "apparmor", false, "print an AppArmor profile for the installed programs instead")
+	c.MarkFlagsMutuallyExclusive("apparmor", "json")
 	npu.register(c)
 	return c
 }
@@ -58,6 +63,19 @@ func doctorConfig(cmd *cobra.Command, path string) (runnerd.Config, error) {
 	cfg := runnerd.DefaultConfig()
 	err := config.Load(&cfg, config.Source{Path: path, Optional: optional, EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ()})
 	return cfg, err
+}
+
+func printAppArmor(w io.Writer, cfg runnerd.Config) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	profile, err := runnerd.AppArmorProfile(cfg, self)
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(w, profile)
+	return err
 }
 
 func printDiagnosis(w io.Writer, d runnerd.Diagnosis, asJSON bool) error {
