@@ -68,6 +68,7 @@ const (
 	PlaceFile           = wire.PlaceFile
 	FilterFile          = wire.FilterFile
 	JoinedFlag          = wire.JoinedFlag
+	ScopedFlag          = wire.ScopedFlag
 	MarkEnv             = execdir.MarkEnv
 	DefaultGrace        = wire.DefaultGrace
 	DefaultDrain        = wire.DefaultDrain

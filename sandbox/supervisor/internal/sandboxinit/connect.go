@@ -14,7 +14,11 @@ import (
 
 // answerConnect does in init what the shim asks for, without holding up
 // anything else there.
-func answerConnect(control int, q wire.ConnectRequest) {
+func answerConnect(control int, q wire.ConnectRequest, onlyOwnPorts bool) {
+	if onlyOwnPorts && !ownsPort(q.Port) {
+		_ = wire.Send(control, wire.ConnectAnswer{ID: q.ID, Errno: unix.ECONNREFUSED}.Encode())
+		return
+	}
 	f, err := dialLoopback(q.Port)
 	if err == nil {
 		defer f.Close()

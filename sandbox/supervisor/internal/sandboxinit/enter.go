@@ -53,6 +53,21 @@ func Enter(args []string) error {
 			return fmt.Errorf("make the image read-only: %w", err)
 		}
 	}
+	if i := slices.Index(args[:slices.Index(args, "--")], wire.ScopedFlag); i > 0 {
+		if err := scopeSockets(); err != nil {
+			return err
+		}
+		args = slices.Delete(args, i, i+1)
+	}
+	if err := confine(&e); err != nil {
+		return err
+	}
+	args[0] = os.Args[0]
+	return unix.Exec("./"+path.Base(args[0]), args, os.Environ()) // its absolute path may lead elsewhere by now
+}
+
+// confine leaves the calling thread with the privileges and the filter of init.
+func confine(e *wire.Entry) error {
 	if err := keepCapabilities(e.Capabilities); err != nil {
 		return fmt.Errorf("drop capabilities: %w", err)
 	}
@@ -61,15 +76,12 @@ func Enter(args []string) error {
 			return os.NewSyscallError("prctl", err)
 		}
 	}
-	if err := loadFilter(e.Filter); err != nil {
-		return err
-	}
-	args[0] = os.Args[0]
-	return unix.Exec(args[0], args, os.Environ())
+	return loadFilter(e.Filter)
 }
 
 // changeRoot keeps the working directory at the old root, so that relative paths name its
-// mounts while absolute ones resolve in the image. own is the directory of this program.
+// mounts while absolute ones resolve in the image. own is the directory of this program, and
+// the working directory afterwards.
 func changeRoot(e *wire.Entry, own string) error {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil { // bubblewrap's may belong to an outer user namespace
 		return os.NewSyscallError("unshare", err)
@@ -87,13 +99,18 @@ func changeRoot(e *wire.Entry, own string) error {
 			return fmt.Errorf("mount %s in the image: %w", m.Path, err)
 		}
 	}
+	programs, err := openBind("."+own, own)
+	if err != nil {
+		return fmt.Errorf("mount %s in the image: %w", own, err)
+	}
+	defer programs.Close()
 	flags := uintptr(unix.MS_REMOUNT | unix.MS_BIND | unix.MS_RDONLY | unix.MS_NODEV)
 	if !e.SetID {
 		flags |= unix.MS_NOSUID
 	}
-	err := errors.Join(unix.Mount("", own, "", flags, ""), unix.Chroot("."), unix.Chdir(e.Image))
+	err = errors.Join(unix.Mount("", descriptorPath(programs), "", flags, ""), unix.Chroot("."), unix.Chdir(e.Image))
 	if err == nil {
-		err = errors.Join(unix.PivotRoot(".", "."), unix.Unmount(".", unix.MNT_DETACH), unix.Chdir("/"))
+		err = errors.Join(unix.PivotRoot(".", "."), unix.Unmount(".", unix.MNT_DETACH), programs.Chdir())
 	}
 	return os.NewSyscallError("pivot_root", err)
 }
@@ -103,7 +120,7 @@ func mountInto(m wire.EntryMount) error {
 		if err := makeMountPoint(m.Path, true); err != nil {
 			return err
 		}
-		return unix.Mount("tmpfs", m.Path, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, m.Tmpfs)
+		return mountAt("tmpfs", m.Path, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, m.Tmpfs)
 	}
 	source, err := os.Stat("." + m.Path)
 	if err == nil {
@@ -112,7 +129,7 @@ func mountInto(m wire.EntryMount) error {
 	if err != nil {
 		return err
 	}
-	return unix.Mount("."+m.Path, m.Path, "", unix.MS_BIND|unix.MS_REC, "")
+	return mountAt("."+m.Path, m.Path, "", unix.MS_BIND|unix.MS_REC, "")
 }
 
 // makeMountPoint replaces a link, so that init finds itself and /proc where it expects them.

@@ -31,22 +31,36 @@ func (s scratch) mountHostFile() error {
 // hide covers a path in dir. Its parents become mount points, so that the sandbox cannot rename
 // them and find the files under another name at its next start.
 func hide(dir, name string, pinned map[string]bool) error {
-	first, rest, isParent := strings.Cut(name, "/")
-	at := dir + "/" + first
-	switch info, err := os.Lstat(at); {
-	case err != nil:
-		return err
-	case info.Mode()&os.ModeSymlink != 0:
-		return errReplaced
-	case !isParent && info.IsDir():
-		return unix.Mount("tmpfs", at, "tmpfs", unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV, "mode=755")
-	case !isParent:
-		return unix.Mount("./dev/null", at, "", unix.MS_BIND, "")
-	case !pinned[at]:
-		if err := unix.Mount(at, at, "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+	parents, walked := strings.Split(name, "/"), ""
+	for _, parent := range parents[:len(parents)-1] {
+		walked += "/" + parent
+		next, err := pin(dir+"/"+parent, pinned[walked])
+		if err != nil {
 			return err
 		}
-		pinned[at] = true
+		defer next.Close()
+		dir, pinned[walked] = descriptorPath(next), true
 	}
-	return hide(at, rest, pinned)
+	target, info, err := openUnlessLink(dir + "/" + parents[len(parents)-1])
+	if err != nil {
+		return err
+	}
+	defer target.Close()
+	if info.IsDir() {
+		return unix.Mount("tmpfs", descriptorPath(target), "tmpfs", unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV, "mode=755")
+	}
+	return unix.Mount("./dev/null", descriptorPath(target), "", unix.MS_BIND, "")
+}
+
+// pin opens a directory, and first makes it a mount point unless that is done.
+func pin(name string, done bool) (*os.File, error) {
+	dir, _, err := openUnlessLink(name)
+	if err != nil || done {
+		return dir, err
+	}
+	defer dir.Close()
+	if err := unix.Mount(descriptorPath(dir), descriptorPath(dir), "", unix.MS_BIND|unix.MS_REC, ""); err != nil {
+		return nil, err
+	}
+	return openBind(descriptorPath(dir), name)
 }

@@ -30,6 +30,9 @@ import (
 // killed all the same, the shim sees an end without a report, which is never a
 // success. Init returns only when it could not do its work.
 func Init(args []string) error {
+	if len(args) > 0 && args[0] == wire.ScopedFlag {
+		return restartScoped(args[1:])
+	}
 	m, err := meetShim(args)
 	if err != nil {
 		return err
@@ -76,6 +79,9 @@ func (m *meeting) prepare() error {
 		return err
 	}
 	if m.config.Command > 0 {
+		if err := os.Chdir("/"); err != nil { // Enter starts init in its directory
+			return err
+		}
 		os.Clearenv()
 		if err := wire.ReadJSON(m.config.Command, &m.command); err != nil {
 			return err
@@ -99,7 +105,7 @@ func (m *meeting) prepare() error {
 		}
 		go f.run()
 	}
-	if m.config.Scope {
+	if m.config.Scope && !m.config.Serve {
 		return scopeSockets()
 	}
 	return nil
@@ -202,12 +208,12 @@ func (c *command) obey() {
 		case buf[0] > wire.MsgSignal:
 			signalEach([]int{c.leader}, unix.Signal(buf[0]-wire.MsgSignal))
 		default:
-			obeyMessage(c.control, buf[:n])
+			obeyMessage(c.control, buf[:n], false)
 		}
 	}
 }
 
-func obeyMessage(control int, msg []byte) {
+func obeyMessage(control int, msg []byte, onlyOwnPorts bool) {
 	switch msg[0] {
 	case wire.MsgTerm:
 		signalAll(unix.SIGTERM)
@@ -218,7 +224,7 @@ func obeyMessage(control int, msg []byte) {
 		go repeatHangUp(others)
 	case wire.MsgConnect:
 		if q, ok := wire.ParseConnectRequest(msg); ok {
-			go answerConnect(control, q)
+			go answerConnect(control, q, onlyOwnPorts)
 		}
 	}
 }

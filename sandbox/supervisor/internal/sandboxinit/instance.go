@@ -107,7 +107,7 @@ func (in *instance) obey() {
 			in.wake()
 			fallthrough
 		default:
-			obeyMessage(in.control, buf[:n])
+			obeyMessage(in.control, buf[:n], in.config.Scope)
 		}
 	}
 }

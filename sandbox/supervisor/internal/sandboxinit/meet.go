@@ -47,6 +47,7 @@ func meetShim(args []string) (meeting, error) {
 	if err != nil {
 		return meeting{}, err
 	}
+	unix.CloseOnExec(control) // before Linux 5.11, sealInit relies on /proc, which a shared root can replace
 	score := openOOMScore()
 	if err := sealInit(); err != nil {
 		return meeting{}, err

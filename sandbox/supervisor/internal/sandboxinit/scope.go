@@ -1,6 +1,7 @@
 package sandboxinit
 
 import (
+	"os"
 	"runtime"
 	"unsafe"
 
@@ -30,4 +31,12 @@ func scopeSockets() error {
 		return &wire.StartFailure{Errno: errno, What: "restrict abstract sockets"}
 	}
 	return nil
+}
+
+// restartScoped starts init again, so that all of its threads share one restriction.
+func restartScoped(args []string) error {
+	if err := scopeSockets(); err != nil {
+		return err
+	}
+	return unix.Exec(os.Args[0], append([]string{os.Args[0], "init"}, args...), os.Environ())
 }

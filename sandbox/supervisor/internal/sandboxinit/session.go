@@ -24,11 +24,13 @@ type session struct {
 	orders   <-chan byte
 	// inGrace: the command's other processes may outlive the leader.
 	inGrace bool
+	// onlyOwnPorts: the instance has the host's network.
+	onlyOwnPorts bool
 }
 
 func (in *instance) runSession(control int) {
 	_ = unix.SetNonblock(control, true) // the descriptor is valid
-	s := &session{control: control, socket: os.NewFile(uintptr(control), "session"), freezer: &in.freezer}
+	s := &session{control: control, socket: os.NewFile(uintptr(control), "session"), freezer: &in.freezer, onlyOwnPorts: in.config.Scope}
 	defer s.socket.Close()
 	m, err := s.receive()
 	var c wire.Command
@@ -185,7 +187,7 @@ func (s *session) connect(q wire.ConnectRequest) {
 		if control, err := unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0); err == nil {
 			go func() {
 				defer unix.Close(control)
-				answerConnect(control, q)
+				answerConnect(control, q, s.onlyOwnPorts)
 			}()
 		}
 	})

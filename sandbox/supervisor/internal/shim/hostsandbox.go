@@ -71,6 +71,9 @@ func (h *hostSandbox) explainSetup() {
 	defer f.Close()
 	b, _ := io.ReadAll(io.LimitReader(f, 4<<10))
 	said := strings.TrimSpace(string(b))
+	if strings.Contains(said, "Creating new namespace failed") && (strings.Contains(said, "ENOSPC") || strings.Contains(said, "No space left")) {
+		said = errNamespaceLimit.Error()
+	}
 	h.p.out.broken = fmt.Sprintf("the sandbox could not be set up: %s (%s)", said, describe(h.reaper.hostStatus()))
 	if strings.Contains(said, "Can't chdir to") { // bubblewrap reports only text
 		h.p.out.brokenCause = exitcause.ChdirFailed

@@ -7,6 +7,7 @@ import (
 	"runtime"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -20,8 +21,8 @@ import (
 // It runs as root of the sandbox's user namespace, and starts itself again as the sandbox's pid 1.
 func Isolate(args []string) error {
 	runtime.LockOSThread() // the signal at a parent's death belongs to a thread, and follows one
-	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
-		return os.NewSyscallError("prctl", err)
+	if err := dieWithParent(); err != nil {
+		return err
 	}
 	fd, err := strconv.Atoi(args[0])
 	end := slices.Index(args, "--")
@@ -39,6 +40,32 @@ func Isolate(args []string) error {
 		return err
 	}
 	return unix.Exec(args[end+1], args[end+1:], layout.Env)
+}
+
+// lifelineEnv tells pid 1 its end of a pipe that only its parent reads.
+const lifelineEnv = "SKERRY_LIFELINE"
+
+var errOrphaned = errors.New("its parent has ended")
+
+// dieWithParent also notices a parent that has died already, for which no signal comes. Pid 1 cannot
+// ask getppid, so it checks that a pipe still has its reader. The shim reads the standard error.
+func dieWithParent() error {
+	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGKILL), 0, 0, 0); err != nil {
+		return os.NewSyscallError("prctl", err)
+	}
+	pipes := []unix.PollFd{{Fd: int32(unix.Stderr)}}
+	if fd, err := strconv.ParseInt(os.Getenv(lifelineEnv), 10, 32); err == nil {
+		pipes = append(pipes, unix.PollFd{Fd: int32(fd)})
+	}
+	for {
+		broken, err := unix.Poll(pipes, 0)
+		if broken > 0 {
+			return errOrphaned
+		}
+		if !errors.Is(err, unix.EINTR) {
+			return os.NewSyscallError("poll", err)
+		}
+	}
 }
 
 // readLayout leaves fd open for the second reader.
@@ -62,10 +89,11 @@ func startIsolated(namespaces uintptr) error {
 		return os.NewSyscallError("pipe", err)
 	}
 	unix.CloseOnExec(lifeline[0])
-	_, err := syscall.ForkExec("/proc/self/exe", os.Args, &syscall.ProcAttr{Env: os.Environ(), Files: []uintptr{0, 1, 2},
+	env := append(os.Environ(), fmt.Sprint(lifelineEnv, "=", lifeline[1]))
+	_, err := syscall.ForkExec("/proc/self/exe", os.Args, &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2},
 		Sys: &syscall.SysProcAttr{Cloneflags: namespaces, Setsid: true}})
 	if err != nil {
-		return fmt.Errorf("make namespaces: %w", err)
+		return fmt.Errorf("make namespaces: %w", nameLimits(err))
 	}
 	fds, err := proc.Numbers("/proc/self/fd")
 	if err != nil {
@@ -100,7 +128,9 @@ func furnish(layout *wire.Layout, sources []string) error {
 		return err
 	}
 	for name, value := range layout.Sysctls {
-		_ = os.WriteFile("/proc/sys/"+name, []byte(value), 0) // see Layout
+		if err := os.WriteFile("/proc/sys/"+name, []byte(value), 0); err != nil {
+			return fmt.Errorf("set the sysctl %s: %w", strings.ReplaceAll(name, "/", "."), errors.Unwrap(err))
+		}
 	}
 	for _, name := range layout.ReadOnly {
 		if err := protect(name); err != nil && !errors.Is(err, unix.ENOENT) {

@@ -42,6 +42,10 @@ func joinNetwork(table *fdTable, spec *wire.Spec) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	if checkJoined(os.Getpid(), spec.Join) == nil { // the host has no network namespaces
+		ns.Close()
+		return joinRootOnly(table, spec)
+	}
 	if os.Geteuid() == 0 {
 		defer ns.Close()
 		return spec.Argv, os.NewSyscallError("join: setns", unix.Setns(int(ns.Fd()), unix.CLONE_NEWNET))
@@ -66,6 +70,18 @@ func joinNetwork(table *fdTable, spec *wire.Spec) ([]string, error) {
 	}
 	paths := table.resolve([]string{"{path:userns}", "{path:netns}"})
 	return slices.Concat([]string{spec.Nsenter, "--preserve-credentials", "--user=" + paths[0], "--net=" + paths[1], "--"}, spec.Argv), nil
+}
+
+// joinRootOnly is joinNetwork for an instance in the shim's own network namespace.
+func joinRootOnly(table *fdTable, spec *wire.Spec) ([]string, error) {
+	if os.Geteuid() == 0 || spec.Root == nil {
+		return spec.Argv, nil
+	}
+	if spec.Nsenter == "" {
+		return nil, errNoNsenter
+	}
+	enter, err := enterRoot(table, spec)
+	return append(enter, spec.Argv...), err
 }
 
 // allowSibling makes space for another sandbox below the user namespace outer.

@@ -64,6 +64,9 @@ func launch(dir string, spec *wire.Spec) (l launched, err error) {
 	}
 	argv, attr := append(root.prefix, table.resolve(argv)...), procAttr(dir, spec, table)
 	root.apply(attr.Sys)
+	if err := leaveSessionKeyring(); err != nil {
+		return l, err
+	}
 	restore := raiseScore(spec)
 	l.pid, err = syscall.ForkExec(argv[0], argv, attr)
 	restore()
@@ -71,7 +74,7 @@ func launch(dir string, spec *wire.Spec) (l launched, err error) {
 		err = root.ids.Map(context.Background(), l.pid, root.gate)
 	}
 	if err != nil {
-		return l, fmt.Errorf("start %s: %w", argv[0], err)
+		return l, fmt.Errorf("start %s: %w", argv[0], nameLimits(err))
 	}
 	return l, nil
 }

@@ -164,7 +164,7 @@ func Mount(args []string) error {
 		return err
 	}
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		return os.NewSyscallError("unshare", err)
+		return os.NewSyscallError("unshare", nameLimits(err))
 	}
 	if err := mountLayer(root); err != nil {
 		return err

@@ -30,7 +30,7 @@ func launchIn(t *fdTable, spec *wire.Spec, namespace *os.File) rootLaunch {
 func mountBelow(t *fdTable, spec *wire.Spec, parent *os.File) (rootLaunch, error) {
 	own, err := namespaceBelow(parent, spec.Root.IDs)
 	if err != nil {
-		return rootLaunch{}, fmt.Errorf("make a user namespace: %w", err)
+		return rootLaunch{}, fmt.Errorf("make a user namespace: %w", nameLimits(err))
 	}
 	return launchIn(t, spec, own).withMount(t, spec)
 }
@@ -71,7 +71,7 @@ func openMapped(spec *wire.Spec) (map[string]*os.File, error) {
 	}
 	namespace, err := namespaceBelow(nil, *spec.Root.MountIDs)
 	if err != nil {
-		return mounts, fmt.Errorf("map the owners of mounts: %w", err)
+		return mounts, fmt.Errorf("map the owners of mounts: %w", nameLimits(err))
 	}
 	defer namespace.Close()
 	for _, f := range spec.Files {
@@ -91,4 +91,14 @@ func openMapped(spec *wire.Spec) (map[string]*os.File, error) {
 		}
 	}
 	return mounts, nil
+}
+
+var errNamespaceLimit = errors.New("the host has reached user.max_net_namespaces or another user.max_*_namespaces limit, which runnerd doctor names")
+
+// nameLimits explains the ENOSPC of clone and unshare, which reads like a full disk.
+func nameLimits(err error) error {
+	if errors.Is(err, unix.ENOSPC) {
+		return errNamespaceLimit
+	}
+	return err
 }

@@ -146,6 +146,9 @@ var DefaultOOMScores = OOMScores{Command: 1000, Init: 500}
 // network namespace. A shim that would ignore Join rejects it.
 const JoinedFlag = "--joined"
 
+// ScopedFlag precedes init's other arguments to apply Spec.ScopeSockets to all of its threads.
+const ScopedFlag = "--scoped"
+
 // EncodeUsage gives the payload of MsgUsage.
 func EncodeUsage(u Usage) []byte {
 	b := append(make([]byte, 0, 48), MsgUsage)

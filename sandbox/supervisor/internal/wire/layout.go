@@ -10,7 +10,7 @@ type Layout struct {
 	Files  []LayoutFile  `json:"files,omitempty"`
 	// Links maps symbolic links to their targets.
 	Links map[string]string `json:"links,omitempty"`
-	// Sysctls has values for files in /proc/sys. The host may refuse them.
+	// Sysctls has values for files in /proc/sys. A failure to set one fails the start.
 	Sysctls map[string]string `json:"sysctls,omitempty"`
 	// ReadOnly are the paths in /proc that become read-only afterwards, if they exist.
 	ReadOnly []string `json:"readOnly,omitempty"`

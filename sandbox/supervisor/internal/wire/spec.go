@@ -85,6 +85,7 @@ type Spec struct {
 	// sandbox shares. That execution's init serves Forward.
 	Join string `json:"join,omitempty"`
 	// ScopeSockets denies the command abstract Unix sockets other than its own, if the kernel can.
+	// An instance needs ScopedFlag for that, and then forwards only to the ports on which it listens itself.
 	ScopeSockets bool `json:"scopeSockets,omitempty"`
 	// UserNamespace is the path of a user namespace of an ordinary user, below which the sandbox starts.
 	UserNamespace string `json:"userNamespace,omitempty"`
