@@ -186,7 +186,7 @@ test-services: build-tests #: Run real network clients, PostgreSQL and Redis in 
 	@$(RUN_TESTS) -tags services -run '^TestServices$$' ./e2e/slurm
 
 test-docker: setup build-tests #: Compare builds, instances and many generated scripts with Docker's own daemon (as root)
-	@$(RUN_TESTS) -tags docker -run '^TestSameResultsAsDocker$$' ./e2e/builds
+	@$(RUN_TESTS) -tags docker -run '^Test(SameResultsAsDocker|DoctorsAdviceWorksInDocker)$$' ./e2e/builds
 	@SKERRY_LONG=1 $(RUN_TESTS) ./e2e/dockerdiff
 
 # The former name of test-docker.

@@ -65,6 +65,8 @@ type Outcome struct {
 	// Detail says how it ended, for people; Tail has the last of its output.
 	Detail string
 	Tail   string
+	// Note, if not empty, is a likely cause of a failure, with its remedy.
+	Note string
 	// Result is its ResultFile; nil when there is none.
 	Result []byte
 }

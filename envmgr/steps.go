@@ -116,7 +116,9 @@ func (s *Service) step(ctx context.Context, rev *Revision, step Step) (StepResul
 // resultLimits fits MaxLockPackages packages, each listed as installed and as fetched.
 var resultLimits = decodelimit.Limits{Depth: 100, Items: 25 * MaxLockPackages}
 
-func logRemedy(out Outcome) string { return "see skerry exec logs " + out.Execution }
+func logRemedy(out Outcome) string {
+	return strings.TrimSuffix("see skerry exec logs "+out.Execution+"; "+out.Note, "; ")
+}
 
 // maxTold bounds the problems that a failure tells, and the output with it.
 const (
@@ -149,6 +151,8 @@ func problems(step Step, result StepResult, out Outcome) error {
 	}
 	if remedy == "" {
 		remedy = logRemedy(out)
+	} else if out.Note != "" {
+		remedy += "; " + out.Note
 	}
 	return fail(step.Name, reason, remedy, "%s", strings.Join(told, "; "))
 }

@@ -26,6 +26,9 @@ type InstanceDiagnosis struct {
 
 // diagnoseInstances probes the file system of data_dir, where writable layers will be.
 func diagnoseInstances(ctx context.Context, cfg Config, shim, backend string) *InstanceDiagnosis {
+	if backend == "" && cfg.Sandbox.uses(sandbox.Bubblewrap) {
+		return &InstanceDiagnosis{Problem: "they need a sandbox", Remedy: "fix the MISSING checks first"}
+	}
 	if backend != sandbox.Bubblewrap {
 		return &InstanceDiagnosis{Problem: "they need the bubblewrap backend", Remedy: "install bubblewrap, and put it first in sandbox.backends"}
 	}
@@ -42,7 +45,7 @@ func diagnoseInstances(ctx context.Context, cfg Config, shim, backend string) *I
 		return &InstanceDiagnosis{Problem: err.Error(), Remedy: "check the host's load, free space and limits, then try again"}
 	}
 	if err != nil {
-		return &InstanceDiagnosis{Problem: err.Error(), Remedy: "set images.layer and images.sharing to auto, and let runnerd create user namespaces; on Ubuntu, install the AppArmor profile (docs/install.md)"}
+		return &InstanceDiagnosis{Problem: err.Error(), Remedy: "set images.layer and images.sharing to auto, and let runnerd create user namespaces; on Ubuntu, load the AppArmor profile that runnerd doctor --apparmor prints"}
 	}
 	d := &InstanceDiagnosis{RootMode: instances.RootMode(host), Layer: string(host.Method), Sharing: string(host.Sharing)}
 	switch {

@@ -3,6 +3,7 @@ package runnerd
 import (
 	"context"
 	"path/filepath"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -45,7 +46,8 @@ func (d *Daemon) openEnvironments(ctx context.Context) (err error) {
 	if d.wheels, err = environments.NewWheels(filepath.Join(d.cfg.DataDir, "wheels")); err != nil {
 		return err
 	}
-	steps := &environments.Steps{Runner: d.cfg.Name, Prefixes: d.prefixes, Engine: d.engine, Wheels: d.wheels}
+	steps := &environments.Steps{Runner: d.cfg.Name, Prefixes: d.prefixes, Engine: d.engine, Wheels: d.wheels,
+		NetworkFallback: networkFallback(d.host.Report()), Proxy: d.cfg.Network.UpstreamProxy.URL, NoProxy: strings.Join(d.cfg.Network.UpstreamProxy.NoProxy, ",")}
 	managers := d.deps.managers
 	if managers == nil {
 		uv, condaTool, err := d.packageTools(ctx)

@@ -65,7 +65,7 @@ func instanceConfig(d *Daemon) instances.Config {
 		Open: shared.Open, Executions: shared.Executions, IDs: shared.IDs, Workspaces: shared.Workspaces, Admit: shared.Admit,
 		Records: journal.Instances{Journal: d.journal}, Journal: d.journal, Images: d.imageStore, Launcher: d.launcher,
 		ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits, Health: d.disk, HostFails: shared.HostFails, Log: log, Metrics: d.deps.Metrics,
-		Memory: memoryGauge(d), Kills: shared.Kills, Cutoff: d.allocation.Cutoff,
+		Memory: memoryGauge(d), Kills: shared.Kills, Cutoff: d.allocation.Cutoff, Tier: d.launcher.Tier(),
 		Roots:      instancehost.Roots{Images: d.imageStore, Prefixes: d.prefixes, Launcher: d.launcher, Shim: d.shim, Log: log},
 		Volumes:    volumeDirs(d),
 		Disk:       instancehost.Disk{Dir: dir},

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/internal/linux/sandboxnet"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/internal/binds"
@@ -51,8 +52,14 @@ func (d *Daemon) openLauncher() error {
 		return err
 	}
 	build := d.cfg.Environments.Limits
+	hostFallback := networkFallback(d.host.Report()) == netfallback.Host
+	settings := func() launch.Settings {
+		s := d.settings.Load().launch
+		s.HostFallback = hostFallback
+		return s
+	}
 	d.launcher = launch.New(launch.Config{DataDir: d.cfg.DataDir, Shim: d.shim, ToolProgram: d.toolProgram, ExecutionDir: d.cfg.executionDir,
-		Settings: func() launch.Settings { return d.settings.Load().launch }, Prefixes: func() *environments.Prefixes { return d.prefixes },
+		Settings: settings, Prefixes: func() *environments.Prefixes { return d.prefixes },
 		BuildLimits: sandbox.Limits{CPUs: build.CPUs, MemoryBytes: int64(build.Memory)}, Accounts: d.accounts,
 		Binds: binds.New(filepath.Join(d.cfg.DataDir, "bind-users.json")),
 		Peers: func(instance string) []sandboxnet.Peer { return d.instances.Groups().Peers(instance) },

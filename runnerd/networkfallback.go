@@ -3,7 +3,15 @@ package runnerd
 import (
 	"fmt"
 
+	"connectrpc.com/connect"
+
 	"skerry.internal/config"
+	"skerry.internal/internal/base/netfallback"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/toolhost"
+	"skerry.internal/runnerd/rpc"
+	"skerry.internal/sandbox"
 )
 
 // The values of Network.WithoutNamespaces.
@@ -14,9 +22,51 @@ const (
 )
 
 func (n Network) validateFallback() error {
+	if _, taken := n.Policies[netfallback.Host]; taken && n.WithoutNamespaces == withoutHost {
+		return &config.FieldError{Field: "network.policies." + netfallback.Host, Problem: "is the policy that network.without_namespaces adds", Remedy: "choose another name"}
+	}
 	switch n.WithoutNamespaces {
 	case "", withoutRefuse, withoutDenySockets, withoutHost:
 		return nil
 	}
 	return &config.FieldError{Field: "network.without_namespaces", Problem: fmt.Sprintf("is %.64q", n.WithoutNamespaces), Remedy: "use refuse, deny-sockets or host"}
+}
+
+// fallback returns the value of sandbox.Config.NetworkFallback.
+func (n Network) fallback() sandbox.Network {
+	return map[string]sandbox.Network{withoutDenySockets: sandbox.NetworkNone, withoutHost: sandbox.NetworkHost}[n.WithoutNamespaces]
+}
+
+// networkFallback returns the fallback that applies on a host, or "".
+func networkFallback(report sandbox.Report) string {
+	_, fallback := netfallback.Split(string(report.Tier))
+	return fallback
+}
+
+// withFallback adds the policy that gives the host's network. A default allowlist stays, and is refused.
+func withFallback(n rpc.Networks, fallback string) rpc.Networks {
+	if n.Fallback = fallback; fallback != netfallback.Host {
+		return n
+	}
+	n.All, n.Public, n.Host = append(n.All, fallback), append(n.Public, fallback), append(n.Host, fallback)
+	if n.Default == skerryv1.NetworkNone {
+		n.Default = fallback
+	}
+	return n
+}
+
+// fallbackWarnings describes what a fallback means for the other settings.
+func (n Network) fallbackWarnings(fallback string) (out []string) {
+	if fallback != "" && n.Default != skerryv1.NetworkNone {
+		out = append(out, "network.default: this host cannot enforce an allowlist, so work that names no policy is refused; set it to none")
+	}
+	if fallback == netfallback.Host {
+		out = append(out, "network.without_namespaces: every token can reach this host's network, its loopback services and other agents' servers")
+	}
+	return out
+}
+
+// refuseWorker is Config.grant on a host with a fallback. A worker has an allowlist and serves on its own loopback.
+func refuseWorker(string) (toolhost.Grant, error) {
+	return toolhost.Grant{}, problem.New(connect.CodeFailedPrecondition, problem.ToolUnavailable, netfallback.Remedy, "the tool needs a network namespace, and %s", netfallback.Cause)
 }

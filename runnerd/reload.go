@@ -134,6 +134,7 @@ func (d *Daemon) applySettings(c *rpc.Config) {
 	c.MaxResources, c.Volumes = d.maxResources(), s.volumeList()
 	c.Networks = rpc.Networks{Default: s.Network.Default, All: slices.Sorted(maps.Keys(s.Network.Policies)), Public: s.Network.public(),
 		Host: s.Network.host(), Missing: d.host.Report().Require(sandbox.NetworkAllowed)}
+	c.Networks = withFallback(c.Networks, networkFallback(d.host.Report()))
 	if d.host.Report().Has(sandbox.NetworkDirect) {
 		c.Networks.Direct = s.Network.direct()
 	}

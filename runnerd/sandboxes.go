@@ -176,6 +176,7 @@ func (c Config) sandboxConfig(base sandbox.Config, backend string) sandbox.Confi
 		base.MountPoints = append(base.MountPoints, sandbox.DataDir)
 	}
 	base.DenyPtrace, base.NoCgroups = c.Sandbox.DenyPtrace, base.NoCgroups || c.Sandbox.NoCgroups
+	base.NetworkFallback = c.Network.fallback()
 	ctrd := c.Sandbox.Containerd
 	base.Containerd = sandbox.ContainerdConfig{Address: ctrd.Address, Namespace: ctrd.Namespace, Runtime: ctrd.Runtime, Snapshotter: ctrd.Snapshotter}
 	if ctrd.Rootfs == rootfsImage {
@@ -211,8 +212,14 @@ func openSandbox(ctx context.Context, cfg Config, base sandbox.Config, log *slog
 		report := host.Report()
 		if report.Tier.AtLeast(required) {
 			tellMissing(log, report, cfg.Pilot.Expires != "")
+			for _, warning := range cfg.Network.fallbackWarnings(networkFallback(report)) {
+				log.Warn("doubtful configuration", "detail", warning)
+			}
 			log.Info("sandbox", "backend", backend, "tier", report.Tier)
 			return host, nil
+		}
+		if g, lacking := report.Get(sandbox.NetworkNamespaces); lacking {
+			log.Error("no network namespaces", "why", g.Why, "remedy", g.Remedy)
 		}
 		refusals = append(refusals, fmt.Errorf("this host's sandbox tier with %s is %s, but %s is required (sandbox.require_tier):\n%s", backend, report.Tier, required, report))
 		if i+1 < len(cfg.Sandbox.Backends) {

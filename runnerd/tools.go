@@ -68,8 +68,12 @@ func (d *Daemon) toolProgram() string {
 
 func (d *Daemon) openWorkers(ctx context.Context) (err error) {
 	if d.toolProgram() != "" && !d.cfg.StorageOnly {
+		grant := d.cfg.grant
+		if networkFallback(d.host.Report()) != "" {
+			grant = refuseWorker
+		}
 		d.workers, err = toolhost.Open(ctx, toolhost.Config{Dir: filepath.Join(d.cfg.DataDir, "workers"),
-			Max: cmp.Or(int(d.cfg.Tools.MaxWorkers), 256), Grant: d.cfg.grant, Launcher: d.launcher, API: &d.relay, Log: d.deps.Logger})
+			Max: cmp.Or(int(d.cfg.Tools.MaxWorkers), 256), Grant: grant, Launcher: d.launcher, API: &d.relay, Log: d.deps.Logger})
 	}
 	return err
 }

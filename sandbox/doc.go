@@ -32,4 +32,7 @@
 // The kernel charges inotify to the user who made a namespace. A daemon that is not root
 // therefore starts each family's sandboxes below one user namespace with lower limits. Its own
 // waits share one inotify instance.
+//
+// Where the host cannot create network namespaces, Config.NetworkFallback lets a seccomp filter
+// provide NetworkNone. Whatever else needs such a namespace is refused, and the tier says so.
 package sandbox

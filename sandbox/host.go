@@ -15,6 +15,7 @@ import (
 	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/sandbox/cgroup"
 	"skerry.internal/sandbox/internal/sysfs"
+	"skerry.internal/sandbox/seccomp"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -43,6 +44,9 @@ type Config struct {
 
 	// DenyPtrace sets Policy.DenyPtrace for every sandbox.
 	DenyPtrace bool
+	// NetworkFallback lets sandboxes run on a host that cannot create network namespaces. NetworkNone
+	// then denies sockets. The value is the network that the tier names: NetworkNone or NetworkHost.
+	NetworkFallback Network
 
 	hostRoot string // for tests; "/", whose /etc and /sys are copied
 	sysctls  string // for tests; "/proc/sys"
@@ -66,6 +70,8 @@ type Host struct {
 	processesByRlimit bool
 	// userThreads is how many threads the daemon's user can have.
 	userThreads uint64
+	// sharesNetwork: Config.NetworkFallback applies.
+	sharesNetwork bool
 }
 
 // Open probes the machine with throwaway sandboxes, which takes a fraction of a
@@ -157,6 +163,7 @@ func (h *Host) document(p Policy) (*specs.Spec, error) {
 	p.Rootfs, p.System, p.Init = h.places.root(), h.system.Dirs, h.config.Shim
 	p.CgroupNamespace = h.report.Has(CgroupNamespace)
 	p.DenyPtrace = p.DenyPtrace || h.config.DenyPtrace
+	p.sharesNetwork = h.sharesNetwork
 	sys, err := h.sysBinds(p)
 	if err != nil {
 		return nil, err
@@ -164,6 +171,9 @@ func (h *Host) document(p Policy) (*specs.Spec, error) {
 	p.ReadOnly = slices.Concat(sys, p.ReadOnly)
 	h.followLinks(p.ReadOnly)
 	doc, err := h.backendSpec(p)
+	if err == nil && p.sharesNetwork && p.Network != NetworkHost {
+		doc.Linux.Seccomp = seccomp.WithoutSockets(doc.Linux.Seccomp)
+	}
 	if err == nil && p.Join != "" {
 		err = h.joinDocument(doc, p.Join)
 	}
@@ -184,6 +194,7 @@ func (h *Host) followLinks(binds []Bind) {
 }
 
 func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
+	p.sharesNetwork = h.sharesNetwork
 	doc, err := h.document(p)
 	if err != nil {
 		return supervisor.Spec{}, err
@@ -206,11 +217,12 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	if len(p.Devices) > 0 || command != nil {
 		spec.Parts = nil // no sandbox may have a device beyond its lease (I8)
 	}
-	if p.Network == NetworkHost {
-		spec.Parts, spec.ScopeSockets = nil, true // no prepared sandbox waits in the host's network
-	}
 	if p.Join != "" {
 		h.joinSpec(&spec, p.Join)
+	}
+	if p.Network == NetworkHost {
+		spec.Parts = nil // no prepared sandbox waits in the host's network
+		p.scopeSockets(&spec)
 	}
 	if spec.Credential != nil {
 		for _, g := range slices.Concat(p.DeviceGroups, p.Groups) {

@@ -57,7 +57,7 @@ func (h *Host) backendSpec(p Policy) (*specs.Spec, error) {
 		groups = append(groups, strconv.Itoa(gid))
 	}
 	doc.Annotations = map[string]string{containerd.ImageAnnotation: p.Image, containerd.GroupsAnnotation: strings.Join(groups, " ")}
-	if p.Network == NetworkHost {
+	if !p.ownsNetwork() {
 		doc.Annotations[containerd.NetworkAnnotation] = containerd.HostNetwork
 	}
 	return doc, nil

@@ -14,7 +14,7 @@ var resolvConf = "nameserver " + sandboxnet.Resolver.String() + "\noptions attem
 
 // link returns what the supervisor sets up, or nil.
 func (p Policy) link() *sandboxnet.Link {
-	if p.Join != "" || p.Network == NetworkHost || !p.Link.Routed && !p.Serve {
+	if p.Join != "" || !p.ownsNetwork() || !p.Link.Routed && !p.Serve {
 		return nil
 	}
 	if !p.Serve { // only an instance's init uses loopback addresses, and more policies can share a prepared sandbox without them

@@ -193,6 +193,9 @@ type Policy struct {
 	// DenyPtrace blocks ptrace and process_vm_readv/writev among the command's own
 	// processes. Init is out of their reach either way.
 	DenyPtrace bool
+
+	// sharesNetwork: the host cannot create network namespaces.
+	sharesNetwork bool
 }
 
 // SecretDir is where secrets in files are seen.
@@ -267,7 +270,7 @@ func (p Policy) validate() error {
 	if p.Network != NetworkNone && p.Network != NetworkAllowlist && p.Network != NetworkHost {
 		return &PolicyError{"Network", fmt.Sprintf("%q is not supported; use %q, %q or %q", p.Network, NetworkNone, NetworkAllowlist, NetworkHost), nil}
 	}
-	if p.Network == NetworkHost && (p.Join != "" || p.Serve) {
+	if p.Network == NetworkHost && !p.sharesNetwork && (p.Join != "" || p.Serve) {
 		return &PolicyError{"Network", "an instance or a joined sandbox cannot have the host's network", nil}
 	}
 	if (p.Network == NetworkAllowlist) != (p.Egress != "") {
@@ -279,7 +282,7 @@ func (p Policy) validate() error {
 	if !(p.Limits.CPUs >= 0) || p.Limits.MemoryBytes < 0 || p.Limits.MaxProcs < 0 || p.TmpBytes < 0 || p.ShmBytes < 0 || p.HomeBytes < 0 {
 		return &PolicyError{"Limits", "sizes and limits must not be negative", nil}
 	}
-	return errors.Join(p.validatePaths(), p.validateText(), p.validateSecrets(), p.validateDevices(), p.validateAttachments())
+	return errors.Join(p.validatePaths(), p.validateText(), p.validateSecrets(), p.validateDevices(), p.validateAttachments(), p.validateFallback())
 }
 
 func (p Policy) validateSecrets() error {

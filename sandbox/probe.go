@@ -48,12 +48,12 @@ func (p *prober) run(ctx context.Context) error {
 	if p.config.Backend == Containerd {
 		return p.runContainerd(ctx)
 	}
-	if !p.findBwrap(ctx) || !p.tryUserns(ctx) || !p.tryProc(ctx) {
+	if !p.findBwrap(ctx) || !p.tryUserns(ctx) || !p.tryProc(ctx) || !p.tryNetwork(ctx) {
 		p.host.report.Tier = TierNone
 		return ctx.Err()
 	}
 	disable := p.tryOption(ctx, "--disable-userns")
-	p.add(Guarantee{Name: CgroupNamespace, Available: p.tryOption(ctx, "--unshare-cgroup"), Remedy: "a kernel with CONFIG_CGROUPS and cgroup namespaces"})
+	p.tryCgroupNamespace(ctx)
 	p.cgroups()
 	p.quotas()
 	p.host.backend = bwrapBackend{bubblewrap.New(bubblewrap.Config{
@@ -69,7 +69,7 @@ func (p *prober) run(ctx context.Context) error {
 	if err := p.tryComplete(ctx, choose(disable, "by bubblewrap and seccomp", "by seccomp")); err != nil {
 		return err
 	}
-	p.host.report.Tier = p.host.report.tier()
+	p.host.report.Tier = p.tier()
 	return ctx.Err()
 }
 
@@ -193,10 +193,19 @@ func (p *prober) tryProc(ctx context.Context) bool {
 	g := Guarantee{Name: ProcMount, Available: err == nil}
 	if err != nil {
 		g.Why = err.Error()
-		g.Remedy = "this looks like a container that masks /proc: run it with unmasked system paths (docker: --security-opt systempaths=unmasked; Kubernetes: procMount: Unmasked), or run the daemon on the host"
+		g.Remedy = "parts of /proc are masked; " + containerRemedy
 	}
 	p.add(g)
 	return err == nil
+}
+
+func (p *prober) tryCgroupNamespace(ctx context.Context) {
+	err := p.try(ctx, p.base("--unshare-cgroup"))
+	g := Guarantee{Name: CgroupNamespace, Available: err == nil, Remedy: "a kernel with CONFIG_CGROUPS and cgroup namespaces"}
+	if err != nil && reachedLimit(err) {
+		g.Why, g.Remedy = explainLimits(p.config.sysctls, "cgroup")
+	}
+	p.add(g)
 }
 
 func (p *prober) cgroups() {
@@ -238,23 +247,4 @@ func choose(cond bool, yes, no string) string {
 		return yes
 	}
 	return no
-}
-
-// explainUserns names the cause of a failure to make a user name space, and the
-// cure (F15).
-func explainUserns(sysctls string, failure error) (why, remedy string) {
-	read := func(name string) string {
-		b, _ := os.ReadFile(filepath.Join(sysctls, name)) // not every kernel has it
-		return strings.TrimSpace(string(b))
-	}
-	switch {
-	case read("kernel/unprivileged_userns_clone") == "0":
-		return "user namespaces are switched off (kernel.unprivileged_userns_clone is 0)", "sysctl -w kernel.unprivileged_userns_clone=1, and a file in /etc/sysctl.d to keep it"
-	case read("user/max_user_namespaces") == "0":
-		return "user namespaces are switched off (user.max_user_namespaces is 0)", "sysctl -w user.max_user_namespaces=63000, and a file in /etc/sysctl.d to keep it"
-	case read("kernel/apparmor_restrict_unprivileged_userns") == "1":
-		return "AppArmor lets only confined programs make user namespaces (kernel.apparmor_restrict_unprivileged_userns is 1)",
-			"load an AppArmor profile that grants bwrap 'userns' (see deploy/apparmor), or sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
-	}
-	return failure.Error(), "if this is a container, its runtime must allow user namespaces (docker: --security-opt seccomp=unconfined or a profile that allows clone with CLONE_NEWUSER)"
 }

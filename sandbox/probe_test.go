@@ -92,7 +92,7 @@ func TestF16ProcMasked(t *testing.T) {
 	bwrap := brokenBwrap(t, "--proc /proc", "cannot mount proc on /newroot/proc: Operation not permitted")
 	h := openHost(t, func(c *Config) { c.Bwrap = bwrap })
 	g, _ := h.Report().Get(ProcMount)
-	if h.Report().Tier != TierNone || g.Available || !strings.Contains(g.Remedy, "systempaths=unmasked") {
+	if h.Report().Tier != TierNone || g.Available || !strings.Contains(g.Remedy, "systempaths=unconfined") {
 		t.Errorf("tier %s, %+v", h.Report().Tier, g)
 	}
 }

@@ -33,8 +33,7 @@ func (p *prober) tryComplete(ctx context.Context, nested string) error {
 	if err != nil {
 		return err
 	}
-	p.addMade(Guarantee{Name: Launch, Available: failure == "", Why: failure,
-		Remedy: "fix the cause above; sandboxes need bash, and a runnerd-shim of this version that every user can execute"})
+	p.addMade(Guarantee{Name: Launch, Available: failure == "", Why: failure, Remedy: launchRemedy(failure)})
 	if failure != "" && p.notMade == nil {
 		return nil // nothing else could be checked
 	}
@@ -46,6 +45,10 @@ func (p *prober) tryComplete(ctx context.Context, nested string) error {
 	judge(Seccomp, has("Seccomp: 2"), "", needsFilter)
 	judge(NoPrivileges, has("NoNewPrivs: 1") && has("CapEff: 0000000000000000") && has("CapBnd: 0000000000000000"), "",
 		"use the runnerd-shim of this version, and the distribution's "+p.config.Backend)
+	if p.host.sharesNetwork {
+		judge(NestedUserns, has("nested no"), nested, needsFilter)
+		return p.tryNoSockets(ctx)
+	}
 	judge(NetworkNoneG, onlyLoopback(seen), "", "tunnel modules add interfaces to every namespace: sysctl -w net.core.fb_tunnels_only_for_init_net=1")
 	judge(NestedUserns, has("nested no"), nested, needsFilter)
 	return p.tryEgress(ctx)

@@ -23,6 +23,9 @@ func (p *prober) runContainerd(ctx context.Context) error {
 		p.note(err)
 		return ctx.Err() //nolint:nilerr // the report says it
 	}
+	if !p.tryNetwork(ctx) {
+		return ctx.Err()
+	}
 	_, err = os.Stat("/proc/self/ns/cgroup")
 	p.add(Guarantee{Name: CgroupNamespace, Available: err == nil, Remedy: "a kernel with CONFIG_CGROUPS and cgroup namespaces"})
 	p.cgroups()
@@ -32,7 +35,7 @@ func (p *prober) runContainerd(ctx context.Context) error {
 	if p.notMade != nil { // it answers, but makes no sandbox
 		p.host.report.Guarantees[0] = p.explainContainerd(p.notMade)
 	}
-	p.host.report.Tier = p.host.report.tier()
+	p.host.report.Tier = p.tier()
 	return ctx.Err()
 }
 

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"skerry.internal/internal/base/netfallback"
 )
 
 // Tier names how strong the sandbox of a host is, weakest first. Each contains
@@ -23,6 +25,9 @@ import (
 //
 // With containerd the names begin with containerd- and mean the same: the tiers
 // of both that have the same guarantees are equally strong.
+//
+// On a host without network namespaces, the name ends in +no-sockets or +host-network.
+// AtLeast ignores that.
 //
 // The tier is part of every execution's record.
 type Tier string
@@ -44,6 +49,8 @@ const (
 
 // rank is the tier's place, -1 for an unknown one.
 func (t Tier) rank() int {
+	base, _ := netfallback.Split(string(t))
+	t = Tier(base)
 	if rest, ok := strings.CutPrefix(string(t), containerdPrefix); ok {
 		t = Tier(bwrapPrefix + rest)
 	}
@@ -83,6 +90,8 @@ const (
 	ProjectQuota = "project-quota"
 	// NetworkDirect: a sandbox can have a routed Policy.Link.
 	NetworkDirect = "network-direct"
+	// NetworkNamespaces is reported only if it is missing; see Config.NetworkFallback.
+	NetworkNamespaces = "network-namespaces"
 	// Launch: a complete sandbox starts and runs a command.
 	Launch = "launch"
 	// NoPrivileges: a command has no capabilities and cannot gain any.

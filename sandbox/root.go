@@ -134,7 +134,7 @@ func (p Policy) rootSysctls() map[string]string {
 	if p.hasAliases() {
 		sysctls["user/max_user_namespaces"] = "1024"
 	}
-	if p.Network == NetworkHost || p.Join != "" {
+	if !p.ownsNetwork() || p.Join != "" {
 		return sysctls
 	}
 	groups := p.Root.Layer.AllIDs().GIDs

@@ -9,6 +9,7 @@ import (
 
 	"github.com/opencontainers/runtime-spec/specs-go"
 
+	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/sandbox/seccomp"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -107,6 +108,9 @@ func (p Policy) environment() []string {
 	maps.Copy(env, p.proxyEnvironment())
 	maps.Copy(env, p.trustEnvironment())
 	maps.Copy(env, p.Env)
+	if p.sharesNetwork {
+		env[netfallback.Variable] = fallbackOf(p.Network)
+	}
 	for name, dirs := range p.Paths {
 		list := strings.Join(dirs, ":")
 		switch have := env[name]; {
@@ -236,7 +240,7 @@ func (p Policy) namespaces() []specs.LinuxNamespace {
 		{Type: specs.UserNamespace}, {Type: specs.PIDNamespace}, {Type: specs.MountNamespace},
 		{Type: specs.IPCNamespace}, {Type: specs.UTSNamespace},
 	}
-	if p.Network != NetworkHost {
+	if p.ownsNetwork() {
 		namespaces = append(namespaces, specs.LinuxNamespace{Type: specs.NetworkNamespace})
 	}
 	if p.CgroupNamespace {

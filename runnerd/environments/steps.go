@@ -27,6 +27,10 @@ type Steps struct {
 	Prefixes *Prefixes
 	Engine   *execution.Engine
 	Wheels   *Wheels
+	// NetworkFallback is "no-sockets" or "host-network" on a host without network namespaces.
+	NetworkFallback string
+	// Proxy and NoProxy are the site's, for steps on the host's network.
+	Proxy, NoProxy string
 }
 
 // slice is how long one wait lasts before it is seen whether the workspace needs
@@ -57,6 +61,7 @@ func (s *Steps) Run(ctx context.Context, rev envmgr.Revision, step envmgr.Step, 
 			return envmgr.Outcome{}, fmt.Errorf("prepare step %s: %w", step.Name, err)
 		}
 		l := execution.Launch{Argv: step.Argv, Env: stepVariables(step), Timeout: step.Timeout, Build: &execution.Build{Writes: step.WritesPrefix, Cache: prefixCache, Tools: step.Tools, Hosts: step.Hosts, SiteHosts: rev.Change.Sources.SiteHosts}}
+		s.applyFallback(&l, record.Command)
 		if id, err = s.Engine.Submit(ctx, w, record, l, same); err != nil {
 			return envmgr.Outcome{}, err
 		}
@@ -71,6 +76,7 @@ func (s *Steps) Run(ctx context.Context, rev envmgr.Revision, step envmgr.Step, 
 	}
 	out := envmgr.Outcome{Execution: id, Completed: e.State == skerryv1.StateCompleted, Cancelled: e.State == skerryv1.StateCancelled,
 		Lost: e.State == skerryv1.StateUnknown, Detail: ending(e), Tail: e.GetStderr().GetText()}
+	out.Note = s.fallbackNote(step)
 	out.Result, err = s.result(w, step)
 	return out, err
 }

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/internal/telemetry/traceparent"
 	"skerry.internal/internal/telemetry/tracing"
 	"skerry.internal/proto/ids"
@@ -226,10 +227,7 @@ func (e *Engine) accepted(w *workspace.Workspace, record *skerryv1.Execution, l 
 		record.Id = e.NewID(ids.Execution)
 	}
 	record.State, record.Times = skerryv1.StateQueued, &skerryv1.Times{Accepted: timestamppb.New(at)}
-	record.Tier, record.Backend = e.launcher.Tier(), e.launcher.Backend()
-	if l.HostNetwork {
-		record.Tier += HostNetworkTier
-	}
+	record.Tier, record.Backend = netfallback.Tier(e.launcher.Tier(), l.HostNetwork), e.launcher.Backend()
 	if w != nil {
 		record.Workspace, record.Epoch = w.ID, w.Epoch()
 	}

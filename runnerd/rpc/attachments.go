@@ -91,6 +91,9 @@ func (s *submitter) checkJoin(ctx context.Context, sub submission) error {
 		return nil
 	}
 	field := sub.prefix + "join"
+	if err := s.current().Networks.needNamespaces(field, "a join"); err != nil {
+		return err
+	}
 	target, err := s.joinTarget(ctx, sub.workspace.Agent, sub.join)
 	if err != nil && connect.CodeOf(problem.Connect(err)) != connect.CodeNotFound {
 		return err

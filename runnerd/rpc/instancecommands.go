@@ -75,6 +75,9 @@ func (s *submitter) useInstance(ctx context.Context, h http.Header, o *skerryv1.
 	if err == nil {
 		w, err = x.Command(ctx, l, o.User, command.Shell != "" && command.ShellMode == skerryv1.ShellPlain)
 	}
+	if err == nil {
+		err = s.checkTier(o.RequireTier, l.HostNetwork)
+	}
 	if p, ok := errors.AsType[*problem.Error](err); ok && p.Field == "instanceId" {
 		p.Field = "options.instance"
 	}

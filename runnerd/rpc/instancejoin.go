@@ -12,6 +12,9 @@ func (s instanceCalls) applyJoin(h http.Header, spec *skerryv1.InstanceSpec) err
 	if spec.Join == "" {
 		return nil
 	}
+	if err := s.submitter.current().Networks.needNamespaces("spec.join", "a join"); err != nil {
+		return err
+	}
 	target, err := s.submitter.instance(h, spec.Join)
 	if err != nil {
 		return inField("spec.join", err)

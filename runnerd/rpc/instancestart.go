@@ -132,7 +132,7 @@ func (s *submitter) instanceLaunch(ctx context.Context, h http.Header, spec *ske
 		return l, err
 	}
 	l.Env = spec.Env
-	if l.HostNetwork {
+	if l.HostNetwork && !s.current().Networks.isFallback(l.Network) {
 		return l, unsupported("spec.network", "policy "+l.Network+" gives the host's network, which an instance cannot have", "use a policy with an allowlist, or run a command with image")
 	}
 	spec.Network, spec.TimeoutS = l.Network, uint32(l.Timeout/time.Second)

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/base/netfallback"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
@@ -69,6 +70,8 @@ func (s inventory) instances() *skerryv1.InstanceReport {
 	}
 	if n := s.current().Networks; n.Missing == nil {
 		report.Networks, report.PublicNetworks = n.withoutHost(n.All), n.withoutHost(n.Public)
+	} else if n.Fallback == netfallback.Host {
+		report.Networks, report.PublicNetworks = []string{n.Fallback}, []string{n.Fallback}
 	}
 	return report
 }

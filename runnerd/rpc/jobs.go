@@ -17,6 +17,7 @@ import (
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/pip"
 	"skerry.internal/internal/api/wspath"
+	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/npu/manifest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -142,6 +143,9 @@ func (s npuCalls) unavailable(work *manifest.Workload) string {
 	}
 	if name := work.Nodes.Network; name != "" && !slices.Contains(s.current().Networks.Host, name) {
 		return "the runner has no network policy " + name + " with host: true"
+	}
+	if len(work.Network.Allow) > 0 && s.current().Networks.Fallback != "" {
+		return "it has an allowlist, and " + netfallback.Cause
 	}
 	if err := work.CheckAssets(); err != nil {
 		return err.Error()

@@ -28,6 +28,8 @@ type Networks struct {
 	Direct []string
 	// Missing says why this host can't serve any that uses the gateway, and what to do; nil: it can.
 	Missing error
+	// Fallback is "no-sockets" or "host-network" on a host without network namespaces.
+	Fallback string
 }
 
 // network gives the policy that a call runs under. One that exists but that the
@@ -63,6 +65,12 @@ func (s *submitter) applyNetwork(h http.Header, name string, o *skerryv1.RunOpti
 	n := s.current().Networks
 	if l.Network, err = n.resolve(h, name); err != nil {
 		return err
+	}
+	if n.isFallback(l.Network) && declinesFallback(o) {
+		l.Network = skerryv1.NetworkNone
+	}
+	if n.isFallback(l.Network) && o.GetNetworkFilter() != nil {
+		return n.needNamespaces("options.networkFilter", "a filter")
 	}
 	if n.Missing == nil {
 		l.Networks = n.withoutHost(n.of(h.Get(skerryv1.HeaderNetworks)))

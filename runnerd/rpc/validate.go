@@ -15,6 +15,7 @@ import (
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -229,18 +230,22 @@ func (s *submitter) image(agent, name string) (string, error) {
 	return s.resolveImage(name)
 }
 
-// checkTier treats the host's network as weaker than every tier that does not name it.
+// checkTier treats the host's network, and denied sockets, as weaker than every tier that does not name them.
 func (s *submitter) checkTier(want string, hostNetwork bool) error {
-	base, accepted := strings.CutSuffix(want, execution.HostNetworkTier)
+	base, accepted := netfallback.Split(want)
+	have := netfallback.Of(s.tier, hostNetwork)
 	met := want != "" && s.tierAtLeast(base)
-	if want == "" || met && (accepted || !hostNetwork || want == string(sandbox.TierNone)) {
+	if want == "" || met && (netfallback.Accepts(accepted, have) || want == string(sandbox.TierNone)) {
 		return nil
 	}
 	e := problem.New(connect.CodeFailedPrecondition, problem.TierUnavailable, "ask for less, or for another runner; skerry doctor shows how to raise the tier",
 		"this runner's sandbox tier is %s, not at least %.64q", s.tier, want)
-	if e.Field = "options.requireTier"; met {
+	if e.Field = "options.requireTier"; met && !hostNetwork {
+		e.Message = fmt.Sprintf("the tier %s includes a network namespace, and %s", want, netfallback.Cause)
+		e.Remedy = "require " + base + "+" + have + ", or use another runner"
+	} else if met {
 		e.Message = fmt.Sprintf("the tier %s includes a network namespace, and the policy gives the host's network", want)
-		e.Remedy = "require " + want + execution.HostNetworkTier + ", or use another network policy"
+		e.Remedy = "require " + base + execution.HostNetworkTier + ", or use another network policy"
 	}
 	return e
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"skerry.internal/internal/api/resources"
+	"skerry.internal/internal/base/netfallback"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // Needs are the resources and data that a command requests. Sizes are in bytes.
@@ -18,6 +20,8 @@ type Needs struct {
 	APILevel uint32
 	// HostNetwork is the network policy of a gang, or "".
 	HostNetwork string
+	// Network is the policy that any other command names, or "".
+	Network string
 }
 
 // Check returns an error if a runner's maximums are too low. prefix precedes the
@@ -31,6 +35,10 @@ func (n Needs) missingVolumes(r Runner) []string {
 }
 
 func (n Needs) lacksNetwork(r Runner) bool {
+	_, fallback := netfallback.Split(r.Tier)
+	if n.Network == netfallback.Host || fallback != "" && n.Network != "" && n.Network != skerryv1.NetworkNone {
+		return !slices.Contains(r.HostNetworks, n.Network)
+	}
 	return n.HostNetwork != "" && !slices.Contains(r.HostNetworks, n.HostNetwork)
 }
 

@@ -108,6 +108,8 @@ func needsOf(ctx context.Context, prefix string, options startOptions) (fit.Need
 	needs := fit.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: options.GetVolumes()}
 	if run, ok := options.(*skerryv1.RunOptions); ok && run.GetNodes() > 1 {
 		needs.HostNetwork = run.GetNetwork()
+	} else if ok {
+		needs.Network = run.GetNetwork()
 	}
 	for declared.Unsupported(options, needs.APILevel) != nil {
 		needs.APILevel++

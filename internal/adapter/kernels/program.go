@@ -14,6 +14,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -40,6 +41,7 @@ var program = sync.OnceValue(func() []byte {
 // launcher runs the main function of the module $1. It leaves the working directory, whose files
 // could shadow modules, and keeps the program in a file without a name, which no snapshot has.
 const launcher = `module=$1 dir=$PWD; shift; cd /
+[ -z "$` + netfallback.Variable + `" ] || { echo "kernels need a private loopback interface, and ` + netfallback.Cause + `; run the code as a command, or use another runner" >&2; exit 69; }
 for python in /opt/env/bin/python3 python3 python /usr/bin/python3; do
   "$python" -c 'import importlib.util as u, sys; sys.exit(not u.find_spec("jupyter_client"))' </dev/null 2>/dev/null &&
   exec "$python" -c 'import sys, tempfile; f = tempfile.TemporaryFile(buffering=0); f.write(sys.stdin.buffer.read()); sys.path[0] = f"/proc/self/fd/{f.fileno()}"

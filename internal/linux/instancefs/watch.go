@@ -30,6 +30,9 @@ func (r Request) watchAddress() *unix.SockaddrUnix {
 // startWatch returns when the new process watches, or with its failure.
 func (r Request) startWatch(out io.Writer) error {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if errors.Is(err, unix.EAFNOSUPPORT) {
+		return &Failure{Errno: unix.EINVAL, Message: "a watch needs a socket, which this runner denies to an instance without a network", Remedy: "list the directory instead, or use another runner"}
+	}
 	if err != nil {
 		return err
 	}

@@ -5,16 +5,21 @@
 package hint
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
+
+	"skerry.internal/internal/base/netfallback"
 )
 
 // Run is what is known about a finished command.
 type Run struct {
 	// HostNetwork: Network gives the host's network.
 	HostNetwork bool
+	// NoSockets: it could not create any.
+	NoSockets bool
 	// Direct: it had DNS. Without a Network, that is its group's.
 	Direct bool
 	// SharesVolumes: it is a gang of several ranks that mount a volume.
@@ -77,7 +82,7 @@ func (r Run) portHint() string {
 
 // Of returns the hint for a run, or "".
 func Of(r Run) string {
-	causes := []func() string{r.install, r.localhost, r.network, r.identity, r.packages, r.space, r.sandbox}
+	causes := []func() string{r.install, r.sockets, r.localhost, r.network, r.identity, r.packages, r.space, r.sandbox}
 	if !r.Failed { // a pipe or plain bash can hide these failures
 		causes = []func() string{r.install, r.home}
 	}
@@ -91,7 +96,7 @@ func Of(r Run) string {
 
 // InInstance is Of for a command in an instance, which has no image if hostSystem is set.
 func InInstance(r Run, hostSystem bool) string {
-	if hint := r.oneID(); hint != "" {
+	if hint := cmp.Or(r.oneID(), r.sockets()); hint != "" {
 		return hint
 	}
 	noNetwork := r.cannotResolve() || r.says("Temporary failure resolving", "(from versions: none)")
@@ -102,6 +107,8 @@ func InInstance(r Run, hostSystem bool) string {
 		return "an instance without an image has no root user, and its system is read-only; start an instance from an image"
 	case r.sudoIsPowerless():
 		return "sudo could not raise the user's privileges; run the command with user root; or stop and resume the instance, if an older version of Skerry started it"
+	case r.HostNetwork && noNetwork:
+		return ""
 	case r.Network == "" && noNetwork && r.Direct:
 		return "no running member of the instance's group has that name, and the instance has no network policy"
 	case r.Network == "" && noNetwork && len(r.Networks) > 0:
@@ -148,6 +155,14 @@ func (r Run) install() string {
 		return "the command had no network; " + r.addPackages()
 	}
 	return ""
+}
+
+func (r Run) sockets() string {
+	unreached := r.cannotResolve() || r.says("Address family not supported", "address family not supported", "Couldn't connect to server", "Could not connect to server", "Temporary failure resolving")
+	if !r.NoSockets || !r.Failed || !unreached {
+		return ""
+	}
+	return "the command could create no socket, not even a local one, because " + netfallback.Cause + "; use another runner; or use the network policy host-network, if the runner offers it"
 }
 
 func (r Run) localhost() string {

@@ -59,6 +59,8 @@ type Config struct {
 	Volumes  volumes.Dirs
 	Disk     layeruse.Disk
 	Memory   Memory
+	// Tier is that of the runner's sandboxes.
+	Tier string
 	// Kills may be nil.
 	Kills *hostmemory.Kills
 	// Cutoff returns when a pilot stops all work, or nil.

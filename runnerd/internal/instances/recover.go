@@ -89,7 +89,7 @@ func (r *Run) recover(ctx context.Context, hasFiles bool) func() {
 			x.Note(instancestate.Fault{Cause: ending.HostDisk, Detail: trouble})
 		}
 	}
-	found := instancestate.Recovered{ProxyOnly: m.proxyOnly(record)}
+	found := instancestate.Recovered{Tier: m.cfg.Tier, ProxyOnly: m.proxyOnly(record)}
 	if record.Created {
 		found.Supervisor, found.Exited.Exit = r.sandbox.Attach(ctx)
 	}

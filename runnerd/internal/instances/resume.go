@@ -96,7 +96,7 @@ func (q Resume) restart(ctx context.Context, x *Instance) error {
 	}
 	x.exported = ""
 	m.cfg.Images.Release(x.id + exportSuffix)
-	restart := instancestate.Restart{ProxyOnly: m.proxyOnly(r), Timeout: q.Timeout, HoldMain: q.HoldMain, FilesOnly: q.FilesOnly, Key: q.Key}
+	restart := instancestate.Restart{Tier: m.cfg.Tier, ProxyOnly: m.proxyOnly(r), Timeout: q.Timeout, HoldMain: q.HoldMain, FilesOnly: q.FilesOnly, Key: q.Key}
 	room := m.cfg.room()
 	if q.FilesOnly { // it runs no process
 		room.Memory = 0

@@ -85,7 +85,7 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	start := instancestate.Start{ProxyOnly: m.proxyOnly(r), Waited: req.Waited}
+	start := instancestate.Start{Tier: m.cfg.Tier, ProxyOnly: m.proxyOnly(r), Waited: req.Waited}
 	room := m.cfg.room()
 	m.mu.Lock()
 	defer m.mu.Unlock()

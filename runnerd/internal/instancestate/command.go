@@ -18,7 +18,7 @@ func (r *Record) Command(l *live.Launch, user string) {
 	in.User = RealUser(&in, cmp.Or(user, in.User))
 	in.OneID = r.Status.RootMode == rootmode.Single
 	l.Instance, l.Concurrent = &in, true
-	l.Network, l.Direct = own.Network, own.Direct
+	l.Network, l.Direct, l.HostNetwork = own.Network, own.Direct, own.HostNetwork
 	if l.Devices == nil {
 		in.Sandbox = nil
 		return

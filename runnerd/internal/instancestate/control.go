@@ -1,6 +1,7 @@
 package instancestate
 
 import (
+	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
@@ -85,6 +86,8 @@ func (e Filter) apply(t *transition) error {
 		return t.NotRunning()
 	case target != "":
 		return problem.Invalid("networkFilter", "change the filter of "+target, "the instance has the network of the instance that it joins")
+	case t.Launch.HostNetwork && e.Rules != nil:
+		return problem.Invalid("networkFilter", "start an instance with the network none, or on another runner", "the instance has the host's network, which cannot be filtered: %s", netfallback.Cause)
 	case t.Launch.Network == skerryv1.NetworkNone:
 		return problem.Invalid("networkFilter", "start the instance with a network policy, and a filter without hosts", "the instance has no network to filter")
 	}

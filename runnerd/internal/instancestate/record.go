@@ -125,9 +125,9 @@ func (r *Record) Continues() bool { return r.Live() && r.Run.Stop == nil }
 // Stored reports whether a storage runner keeps it. It then has no layer, mounts or group, and its files are in Base.
 func (r *Record) Stored() bool { return r.Status.FromPool != "" }
 
-// HasPolicy reports whether it has a network policy.
+// HasPolicy reports whether it has a network policy that uses the gateway.
 func (r *Record) HasPolicy() bool {
-	return r.Launch.Network != "" && r.Launch.Network != skerryv1.NetworkNone
+	return r.Launch.Network != "" && r.Launch.Network != skerryv1.NetworkNone && !r.Launch.HostNetwork
 }
 
 // ImageID returns the image below the writable layer, or "".

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/base/netfallback"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -13,14 +14,16 @@ import (
 type Start struct {
 	// ProxyOnly says why the runner cannot give the sandbox a router, or is "".
 	ProxyOnly string
-	Waited    instancerecord.Waits
+	// Tier is the runner's.
+	Tier   string
+	Waited instancerecord.Waits
 }
 
 func (e Start) apply(t *transition) error {
 	if !t.Is("") {
 		return t.NotRunning()
 	}
-	t.begin(e.ProxyOnly)
+	t.begin(e.ProxyOnly, e.Tier)
 	t.Run.watch.queue, t.Run.watch.pull = e.Waited.Queue, e.Waited.Pull
 	return nil
 }
@@ -28,6 +31,8 @@ func (e Start) apply(t *transition) error {
 // Restart begins another run of a stopped instance.
 type Restart struct {
 	ProxyOnly string
+	// Tier is the runner's.
+	Tier string
 	// Timeout is 0 for the original one.
 	Timeout             time.Duration
 	HoldMain, FilesOnly bool
@@ -41,14 +46,14 @@ func (e Restart) apply(t *transition) error {
 	t.Main.Held, t.Main.FilesOnly = e.HoldMain, e.FilesOnly
 	t.ResumeKey = cmp.Or(e.Key, t.ResumeKey)
 	t.Launch.Timeout = cmp.Or(e.Timeout, time.Duration(t.Status.Spec.TimeoutS)*time.Second)
-	t.begin(e.ProxyOnly)
+	t.begin(e.ProxyOnly, e.Tier)
 	return nil
 }
 
 // begin forgets the previous run.
-func (t *transition) begin(proxyOnly string) {
+func (t *transition) begin(proxyOnly, tier string) {
 	s := t.Status
-	s.ProxyOnly = ""
+	s.ProxyOnly, s.NetworkFallback = "", netfallback.Of(tier, t.Launch.HostNetwork)
 	if t.HasPolicy() {
 		s.ProxyOnly = proxyOnly
 	}
@@ -142,6 +147,8 @@ type Recovered struct {
 	// Exited applies unless the supervisor runs, or the start is repeated.
 	Exited    Exited
 	ProxyOnly string
+	// Tier is the runner's.
+	Tier string
 }
 
 func (e Recovered) apply(t *transition) error {
@@ -155,7 +162,7 @@ func (e Recovered) apply(t *transition) error {
 	neverRan := (!t.Created || e.Supervisor == supervisor.StateNeverStarted) && t.Status.MainExecution == ""
 	switch {
 	case neverRan && t.Is(skerryv1.InstanceStarting) && !t.Deleting:
-		t.begin(e.ProxyOnly)
+		t.begin(e.ProxyOnly, e.Tier)
 	case e.Supervisor != supervisor.StateRunning:
 		return e.Exited.apply(t)
 	case t.Deleting:

@@ -41,10 +41,12 @@ type Config struct {
 
 // Settings are what a reload can change. A launch reads them once.
 type Settings struct {
-	Base  sandbox.Policy
-	Grace time.Duration
-	Log   supervisor.LogLimits
-	Binds binds.Settings
+	// HostFallback adds the policy netfallback.Host to Networks.
+	HostFallback bool
+	Base         sandbox.Policy
+	Grace        time.Duration
+	Log          supervisor.LogLimits
+	Binds        binds.Settings
 	// MaxTmpfs limits each tmpfs that an instance requests, in bytes, unless it is 0.
 	MaxTmpfs uint64
 	// Networks and Volumes are indexed by name.

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"skerry.internal/internal/base/netfallback"
 )
 
 // Link is a network interface of the host with the address that other hosts use.
@@ -100,6 +102,9 @@ func interfaceWith(address string) (string, error) {
 // hostPolicy returns the policy of a sandbox with the host's network. A reload may have changed
 // it since the request was accepted.
 func (r *request) hostPolicy() (Network, error) {
+	if r.settings.HostFallback && r.Network == netfallback.Host {
+		return Network{Host: true}, nil
+	}
 	n := r.settings.Networks[r.Network]
 	if !n.Host {
 		return n, refuse("the network policy %q no longer gives the host's network", r.Network)

@@ -131,7 +131,7 @@ func refusal(err error) error {
 	if errors.Is(err, supervisor.ErrJoinEnded) {
 		return refuse("%v", supervisor.ErrJoinEnded)
 	}
-	if p, ok := errors.AsType[*sandbox.PolicyError](err); ok && (p.Field == "Volumes" || p.Field == "Home") {
+	if p, ok := errors.AsType[*sandbox.PolicyError](err); ok && (p.Field == "Volumes" || p.Field == "Home" || p.Field == "Network") {
 		return refuse("%s", p.Problem)
 	}
 	return err

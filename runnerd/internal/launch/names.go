@@ -52,13 +52,16 @@ func rankFiles(r *request) []generatedFile {
 	return files
 }
 
-func instanceFiles(r *request) []generatedFile {
-	files, box := commandFiles(r), r.Instance.Sandbox
-	if !r.Instance.HostSystem || box.Hostname == "" { // an image's own files are changed instead
-		return files
+func instanceFiles(r *request) (files []generatedFile) {
+	box := r.Instance.Sandbox
+	named := r.Instance.HostSystem && box.Hostname != "" // an image's own files are changed instead
+	if named {
+		files = append(files, hostnameFile(box.Hostname))
 	}
-	files = append(files, hostnameFile(box.Hostname))
-	if box.Member.Number == 0 {
+	if r.HostNetwork { // as mounts, so that no snapshot has the host's names
+		files = append(files, hostResolver)
+	}
+	if r.HostNetwork || named && box.Member.Number == 0 {
 		files = append(files, generatedFile{"/etc/hosts", instanceHostsFile})
 	}
 	return files
@@ -120,7 +123,14 @@ func rankHostsFile(r *request) ([]byte, error) { return hostsFile(r, r.Rank.Host
 
 func instanceHostsFile(r *request) ([]byte, error) {
 	text, err := hostsFile(r, nil)
-	return fmt.Appendln(text, "127.0.1.1", r.Instance.Sandbox.Hostname), err
+	box := r.Instance.Sandbox
+	if r.HostNetwork { // the host's file may lack its last newline
+		text = fmt.Append(text, "\n", strings.Join(box.Hosts, "\n"), "\n")
+	}
+	if box.Hostname != "" {
+		text = fmt.Appendln(text, "127.0.1.1", box.Hostname)
+	}
+	return text, err
 }
 
 // hostsFile puts the ranks before the host's entries, which may map a runner's name to loopback.

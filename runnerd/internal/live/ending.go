@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/internal/linux/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/hint"
@@ -41,6 +42,7 @@ func (e Ending) Run(x *Execution) hint.Run {
 	run := hint.Run{Command: cmp.Or(c.GetShell(), strings.Join(c.GetArgv(), " ")), Output: tail(e.Stdout) + "\n" + tail(e.Stderr), Failed: e.Verdict.GetExitCode() != 0,
 		Networks: l.Networks, HostNetwork: l.HostNetwork, Direct: l.Direct, Joined: l.Attachments.Join != "", Environment: l.Environment != "",
 		PersistentHome: l.Attachments.PersistentHome, HasDevices: l.Devices != nil, MayStartInstance: l.MayStartInstance}
+	run.NoSockets = strings.HasSuffix(x.record.GetTier(), netfallback.NoSockets)
 	if l.Network != skerryv1.NetworkNone {
 		run.Network = l.Network
 	}

@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/sandbox/supervisor"
@@ -113,6 +114,11 @@ func connectProblem(err error, port uint16) error {
 		return live.NotRunning()
 	case errors.Is(err, supervisor.ErrGatewayPort):
 		return problem.Invalid("port", "forward a port on which the command listens", "%d is the sandbox's proxy, which only its command can use", port)
+	case errors.Is(err, syscall.EAFNOSUPPORT):
+		p := problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner, or the policy host-network if the operator has set network.without_namespaces to host",
+			"the sandbox has no sockets, because %s", netfallback.Cause)
+		p.Field = "port"
+		return p
 	case errors.As(err, &errno):
 		text := "nothing listens on port %d of the sandbox"
 		if errno == syscall.ETIMEDOUT {
