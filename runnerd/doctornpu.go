@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/user"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
 
 	"skerry.internal/internal/linux/mountns"
+	"skerry.internal/internal/telemetry/redact"
 	"skerry.internal/npu"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/internal/acceptance"
@@ -124,16 +124,8 @@ func acceptNPU(ctx context.Context, cfg Config, run acceptance.Run, image string
 }
 
 // siteRedactor knows the names and secrets that this process can find.
-func siteRedactor(cfg Config, image string) *acceptance.Redactor {
-	r := &acceptance.Redactor{}
-	host, _ := os.Hostname()
-	names := append([]string{host, cfg.Name}, cfg.Coordinators...)
-	for _, variable := range []string{"USER", "SUDO_USER", "SLURM_CLUSTER_NAME", "SLURM_SUBMIT_HOST", "SLURMD_NODENAME", "SLURM_JOB_ACCOUNT"} {
-		names = append(names, os.Getenv(variable))
-	}
-	if me, err := user.Current(); err == nil {
-		names = append(names, me.Username)
-	}
+func siteRedactor(cfg Config, image string) *redact.Redactor {
+	r, names := redact.ForProcess(), append([]string{cfg.Name}, cfg.Coordinators...)
 	for _, name := range append([]string{image, cfg.Sandbox.Containerd.Image}, cfg.Sandbox.Images...) {
 		if registry, _, ok := strings.Cut(name, "/"); ok && strings.ContainsAny(registry, ".:") {
 			names = append(names, registry)
@@ -141,10 +133,6 @@ func siteRedactor(cfg Config, image string) *acceptance.Redactor {
 	}
 	for _, name := range names {
 		r.Name(name)
-	}
-	for _, pair := range os.Environ() {
-		name, value, _ := strings.Cut(pair, "=")
-		r.Variable(name, value)
 	}
 	return r
 }

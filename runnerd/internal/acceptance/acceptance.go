@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"time"
 
+	"skerry.internal/internal/telemetry/redact"
 	"skerry.internal/npu"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/journal"
@@ -35,7 +36,7 @@ type Run struct {
 	// Bwrap, if set, keeps commands outside the sandbox from locking Ascend chips.
 	Bwrap string
 	// Redactor learns the secrets among the drivers' variables.
-	Redactor *Redactor
+	Redactor *redact.Redactor
 	// Dir holds temporary files.
 	Dir string
 	// Report receives the outcome of each check.

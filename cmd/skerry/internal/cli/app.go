@@ -128,7 +128,7 @@ func (a *app) command() *cobra.Command {
 	root.AddCommand(instanceCommand(a), imageCommand(a))
 	root.AddCommand(slurmCommand(a), skillCommand(a), scienceDiscoveryCommand(a), e2bCommand(a), dockerCommand(a))
 	root.AddCommand(daemonCommand(a), debugCommand(a), deletionCommand(a))
-	root.AddCommand(auditCommand(a), usageCommand(a), quotaCommand(a))
+	root.AddCommand(auditCommand(a), usageCommand(a), quotaCommand(a), checkCommand(a))
 	completeFrom(a, root)
 	return group(root)
 }

@@ -1,12 +1,16 @@
-package acceptance
+// Package redact prepares a report for people outside a site.
+package redact
 
 import (
 	"cmp"
 	"net/netip"
+	"os"
+	"os/user"
 	"regexp"
 	"slices"
 	"strings"
 
+	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/internal/telemetry/mask"
 )
 
@@ -19,20 +23,38 @@ type Redactor struct {
 const hidden = "[hidden]"
 
 var (
-	secretName = regexp.MustCompile(`(?i)pass|secret|token|key|credential|auth|licen[sc]e`)
+	secretName = lazyre.New(`(?i)pass|secret|token|key|credential|auth|licen[sc]e`)
 	// Each hides its second group.
-	identifiers = []*regexp.Regexp{
-		regexp.MustCompile(`(://)([^\s"'<>]+)`),
-		regexp.MustCompile(`(/(?:home|[uU]sers?)/)([^/\s"':]+)`),
-		regexp.MustCompile(`(?i)()([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})`),
-		regexp.MustCompile(`(?i)()(\b[0-9a-f]{2}(?::[0-9a-f]{2}){5}\b)`),
-		regexp.MustCompile(`(?i)(serial(?:[ _]number)?["']?\s*[:=>]\s*["']?)([\w-]+)`),
-		regexp.MustCompile(`(?i)()([\w.+-]+@[a-z0-9-]+(?:\.[a-z0-9-]+)+)`),
-		regexp.MustCompile(`(?i)()((?:[a-z0-9-]+\.)+(?:com|org|net|edu|gov|cn|lan|local|internal|cluster))($|[\s"',):])`),
+	identifiers = []lazyre.Regexp{
+		lazyre.New(`(://)([^\s"'<>]+)`),
+		lazyre.New(`(/(?:home|[uU]sers?)/)([^/\s"':]+)`),
+		lazyre.New(`(?i)()([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})`),
+		lazyre.New(`(?i)()(\b[0-9a-f]{2}(?::[0-9a-f]{2}){5}\b)`),
+		lazyre.New(`(?i)(serial(?:[ _]number)?["']?\s*[:=>]\s*["']?)([\w-]+)`),
+		lazyre.New(`(?i)()([\w.+-]+@[a-z0-9-]+(?:\.[a-z0-9-]+)+)`),
+		lazyre.New(`(?i)()((?:[a-z0-9-]+\.)+(?:com|org|net|edu|gov|cn|lan|local|internal|cluster))($|[\s"',):])`),
 	}
 	// The vendors' versions, such as 23.0.2.1, look like addresses.
-	address = regexp.MustCompile(`(?i)((?:version\W{0,4}|npu-smi |\.so\.)?)(\b[0-9a-f]{1,4}(?::[0-9a-f]{0,4}){1,6}:[0-9a-f]{1,4}\b|[0-9]+(?:\.[0-9]+){3,})`)
+	address = lazyre.New(`(?i)((?:version\W{0,4}|npu-smi |\.so\.)?)(\b[0-9a-f]{1,4}(?::[0-9a-f]{0,4}){1,6}:[0-9a-f]{1,4}\b|[0-9]+(?:\.[0-9]+){3,})`)
 )
+
+// ForProcess returns a Redactor that knows this process's host, user, Slurm job and secret variables.
+func ForProcess() *Redactor {
+	r := &Redactor{}
+	host, _ := os.Hostname()
+	r.Name(host)
+	for _, variable := range []string{"USER", "SUDO_USER", "SLURM_CLUSTER_NAME", "SLURM_SUBMIT_HOST", "SLURMD_NODENAME", "SLURM_JOB_ACCOUNT"} {
+		r.Name(os.Getenv(variable))
+	}
+	if me, err := user.Current(); err == nil {
+		r.Name(me.Username)
+	}
+	for _, pair := range os.Environ() {
+		name, value, _ := strings.Cut(pair, "=")
+		r.Variable(name, value)
+	}
+	return r
+}
 
 // Name hides the name of a host, user or cluster. For a host it also hides the short
 // name and the other hosts of its domain. A port is ignored.
@@ -73,7 +95,7 @@ func (r *Redactor) Text(s string) string {
 	for _, pattern := range identifiers {
 		s = pattern.ReplaceAllString(s, "${1}"+hidden+"${3}")
 	}
-	s = address.ReplaceAllStringFunc(s, func(text string) string {
+	s = address().ReplaceAllStringFunc(s, func(text string) string {
 		if addr, err := netip.ParseAddr(text); err != nil || addr.IsLoopback() || addr.IsUnspecified() {
 			return text
 		}
