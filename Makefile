@@ -93,7 +93,7 @@ RUN_TESTS = $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_BIN=
 	bin/testrun -label $@ $(ISOLATE) -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout 45m
 # make test-all runs these last. They need Slurm, Chromium, Node, other
 # projects' SDKs or R, or they spend their time in pip, uv and conda.
-CLIENT_TESTS := DockerClients\w*|E2BSDKs|NginxWith\w+|Clients|PythonClient|ConsoleInABrowser|MCPRunCode|E2BInterpreter|ScaleFromZero|ScriptByHand|OfficialMCPServerAsSource|OfficialServersRestart|FindDownloadAndExtractAPaper|EvolveRaisesAHeldOutScore|GangsWithPyTorch
+CLIENT_TESTS := DockerClients\w*|E2BSDKs|NginxWith\w+|Clients|PythonClient|ConsoleInABrowser|MCPRunCode|E2BInterpreter|ScaleFromZero|ScriptByHand|UpOnSlurm|UpOverSSH|OfficialMCPServerAsSource|OfficialServersRestart|FindDownloadAndExtractAPaper|EvolveRaisesAHeldOutScore|GangsWithPyTorch
 INSTALLER_TESTS := (Pip|OldestPip|Conda[A-Z]|RealConda|F40Conda|Rattler|UV|REnvironment|Renv|InstallScripts)\w*|LockWithSomeDigests|SameLockIsBuiltOnce|BuildTreeIsReused|ReadOnlyPrefixCanBeChanged|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision|AptInAnInstance
 TOOL_TESTS := Test($(CLIENT_TESTS)|$(INSTALLER_TESTS))
 TOOL_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' '^func $(TOOL_TESTS)\b' .)))

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"skerry.internal/internal/base/clientfile"
+	"skerry.internal/internal/base/rendezvous"
 	"skerry.internal/internal/format/textfile"
 )
 
@@ -30,6 +31,10 @@ type Config struct {
 	// MembersFile is the coordinators.json of a coordinator on this host. Save records
 	// it, and LoadConfig adds its endpoints to those of the context file.
 	MembersFile string
+	// ClusterDir is the directory of a cluster from skerry up. Each connection then goes to the
+	// address that it currently records, without a proxy. SSHHost is the ssh destination that has
+	// the directory, or empty for this host. Both are part of the context file.
+	ClusterDir, SSHHost string
 }
 
 // savedContext is the content of the context file.
@@ -38,6 +43,7 @@ type savedContext struct {
 	Token       string `json:"token"`
 	CAFile      string `json:"ca_file,omitempty"`
 	MembersFile string `json:"members_file,omitempty"`
+	rendezvous.Place
 }
 
 // LoadConfig fills the empty fields of c as the skerry command does: from
@@ -97,6 +103,9 @@ func (c Config) filled() (Config, error) {
 	known := saved.endpoints()
 	if within(c.Endpoint, known) {
 		c.Token, c.CAFile, c.MembersFile = cmp.Or(c.Token, saved.Token), cmp.Or(c.CAFile, saved.CAFile), cmp.Or(c.MembersFile, saved.MembersFile)
+		if c.ClusterDir == "" {
+			c.ClusterDir, c.SSHHost = saved.Dir, saved.Host
+		}
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, known)
 	c = c.completed()
@@ -105,7 +114,7 @@ func (c Config) filled() (Config, error) {
 
 // Save replaces the context file with c's endpoint, token and CA file, and returns
 // its path. The file has mode 0600. An earlier https context with another endpoint
-// or token is kept in PATH.previous.
+// or token is kept in PATH.previous, unless skerry up can write it again.
 func (c Config) Save() (path string, err error) {
 	if path, err = c.path(); err != nil {
 		return "", err
@@ -113,13 +122,15 @@ func (c Config) Save() (path string, err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", fmt.Errorf("write context: %w", err)
 	}
-	if old, err := c.read(); err == nil && (old.Endpoint != c.Endpoint || old.Token != c.Token) && strings.HasPrefix(old.Endpoint, "https://") {
+	if old, err := c.read(); err == nil && old.Dir == "" && (old.Endpoint != c.Endpoint || old.Token != c.Token) && strings.HasPrefix(old.Endpoint, "https://") {
 		if err := old.write(path + clientfile.PreviousSuffix); err != nil {
 			return "", err
 		}
 	}
-	return path, savedContext{c.Endpoint, c.Token, c.CAFile, c.MembersFile}.write(path)
+	return path, savedContext{c.Endpoint, c.Token, c.CAFile, c.MembersFile, c.place()}.write(path)
 }
+
+func (c Config) place() rendezvous.Place { return rendezvous.Place{Dir: c.ClusterDir, Host: c.SSHHost} }
 
 func (s savedContext) write(path string) error {
 	return clientfile.WriteSecret(path, func(w io.Writer) error { return json.NewEncoder(w).Encode(s) })

@@ -1,11 +1,9 @@
 package client
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -57,11 +55,10 @@ func (s savedContext) endpoints() string {
 	if dataDir, ok := strings.CutSuffix(s.CAFile, "/tls/identity.pem"); ok && file == "" {
 		file = filepath.Join(dataDir, endpoint.MembersFile)
 	}
-	var members []string
-	if text, err := os.ReadFile(file); err != nil || json.Unmarshal(text, &members) != nil {
+	members := endpoint.Listed(file)
+	if members == nil {
 		return s.Endpoint
 	}
-	members = slices.DeleteFunc(members, func(member string) bool { return !strings.HasPrefix(member, "https://") })
 	first, rest := splitEndpoints(s.Endpoint), members
 	if !slices.ContainsFunc(first, func(saved string) bool { return slices.Contains(members, saved) || endpoint.OnLoopback(saved) }) {
 		first, rest = rest, first

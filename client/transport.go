@@ -46,6 +46,11 @@ func newTransport(cfg Config) (*transport, error) {
 		}
 		calls.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
 	}
+	if cfg.ClusterDir != "" && cfg.CAFile != "" {
+		// The certificate has this name on whichever host the coordinator runs.
+		calls.Proxy, calls.DialContext, calls.TLSClientConfig.ServerName = nil, cfg.place().Dialer(), "localhost"
+		calls.MaxConnsPerHost = 8 // otherwise a burst of first calls starts one ssh each
+	}
 	duplex := calls.Clone()
 	duplex.Protocols = new(http.Protocols)
 	duplex.Protocols.SetHTTP2(true)

@@ -37,6 +37,8 @@ type Config struct {
 	Pilot       Pilot `yaml:"pilot"`
 	// Coordinator URLs, tried in turn. At least one is required.
 	Coordinators []string `yaml:"coordinators"`
+	// JSON list of further coordinator URLs, which is read before each reconnection. It lets a runner follow a coordinator to another host.
+	CoordinatorsFile string `yaml:"coordinators_file"`
 	// File with a join token, which the runner exchanges for a certificate; the file can then be deleted. With a join token or
 	// certificate, coordinators must use https and token_file is ignored.
 	JoinTokenFile string `yaml:"join_token_file"`

@@ -15,6 +15,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/enroll"
 	"skerry.internal/proto/identity"
@@ -56,10 +57,8 @@ func (d *Daemon) newMembership() (*membership, error) {
 func (m *membership) path() string { return filepath.Join(m.d.cfg.DataDir, coordinatorsFile) }
 
 func (m *membership) endpoints() []string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	out := slices.Clone(m.d.cfg.Coordinators)
-	for _, endpoint := range m.learned {
+	for _, endpoint := range m.told() {
 		if !slices.Contains(out, endpoint) {
 			out = append(out, endpoint)
 		}
@@ -69,9 +68,10 @@ func (m *membership) endpoints() []string {
 
 // told gives the endpoints beside the configured ones.
 func (m *membership) told() []string {
+	listed := endpoint.Listed(m.d.cfg.CoordinatorsFile)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return slices.Clone(m.learned)
+	return append(listed, m.learned...)
 }
 
 // learn keeps what a coordinator told of the others.

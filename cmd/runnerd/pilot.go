@@ -14,6 +14,7 @@ import (
 	"skerry.internal/cmd/internal/setup"
 	"skerry.internal/cmd/runnerd/internal/pilot"
 	"skerry.internal/config"
+	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/enroll"
 	"skerry.internal/proto/identity"
@@ -113,7 +114,7 @@ func (o *pilotOptions) join(ctx context.Context, cfg runnerd.Config) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, pilotJoinTimeout)
 	defer cancel()
-	err = enroll.Join(ctx, id, token, enroll.Config{Name: cfg.Name, Endpoints: func() []string { return cfg.Coordinators },
+	err = enroll.Join(ctx, id, token, enroll.Config{Name: cfg.Name, Endpoints: func() []string { return append(endpoint.Listed(cfg.CoordinatorsFile), cfg.Coordinators...) },
 		Proxy: joinProxy(cfg.Proxy), Logger: cfg.Log.New(os.Stderr)})
 	if err != nil {
 		return fmt.Errorf("join %s: %w", strings.Join(cfg.Coordinators, ","), err)

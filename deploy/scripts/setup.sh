@@ -59,6 +59,7 @@ for_tools() {
 	command -v chromium >/dev/null || need+=(chromium)
 	[ -x /usr/sbin/slurmctld ] && [ -x /usr/sbin/slurmd ] && command -v sbatch >/dev/null || programs+=(slurmctld slurmd slurm-client)
 	[ -x /usr/sbin/nginx ] && [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] || programs+=(nginx libnginx-mod-stream)
+	[ -x /usr/sbin/sshd ] || programs+=(openssh-server)
 	[ -x /usr/sbin/munged ] || programs+=(munge)
 	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
 	# The comparison with Docker, whose daemon needs this library.
@@ -141,7 +142,7 @@ quietly() {
 	local rc=0
 	install "$@" || rc=$?
 	[ -z "$made" ] || "${sudo[@]}" rm -f $policy
-	! command -v systemctl >/dev/null || "${sudo[@]}" systemctl disable --quiet "$@" 2>/dev/null || true
+	! command -v systemctl >/dev/null || "${sudo[@]}" systemctl disable --quiet "${@/openssh-server/ssh}" 2>/dev/null || true
 	return $rc
 }
 

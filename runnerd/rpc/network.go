@@ -46,7 +46,7 @@ func (n Networks) resolve(h http.Header, name string) (string, error) {
 	allowed := n.of(h.Get(skerryv1.HeaderNetworks))
 	if !slices.Contains(allowed, name) {
 		e := problem.New(connect.CodeFailedPrecondition, problem.Unsupported,
-			"use one of: "+strings.Join(append([]string{skerryv1.NetworkNone}, allowed...), ", ")+"; the operator can define more in the runner's network.policies, and allow them for a token (skerry token create --network)",
+			"use one of: "+strings.Join(append([]string{skerryv1.NetworkNone}, allowed...), ", ")+"; the operator can define more in the runner's network.policies, and allow them for a token (skerry token create --network); skerry up --allow-host defines the policy default",
 			"this runner has no network policy %.64q for your token", name)
 		e.Field = "options.network"
 		return "", e

@@ -3,20 +3,16 @@
 package setup
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/google/renameio/v2"
-	"go.yaml.in/yaml/v3"
 
+	"skerry.internal/cmd/internal/yamlkeys"
 	"skerry.internal/config"
 	"skerry.internal/internal/format/textfile"
 )
@@ -48,7 +44,7 @@ func Edit(path string, keys Keys, cfg any, apply func() error) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if text, err = withKeys(text, keys); err != nil {
+	if text, err = yamlkeys.Set(text, keys); err != nil {
 		return fmt.Errorf("configuration %s: %w", path, err)
 	}
 	draft, err := newDraft(path)
@@ -86,44 +82,4 @@ func newDraft(path string) (*renameio.PendingFile, error) {
 		}
 	}
 	return draft, nil
-}
-
-func withKeys(text []byte, keys Keys) ([]byte, error) {
-	var doc yaml.Node
-	if err := yaml.Unmarshal(text, &doc); err != nil {
-		return nil, err
-	}
-	if len(doc.Content) == 0 { // nothing but comments
-		doc = yaml.Node{Kind: yaml.DocumentNode, HeadComment: string(bytes.TrimSpace(text)), Content: []*yaml.Node{{}}}
-	}
-	for _, key := range slices.Sorted(maps.Keys(keys)) {
-		node := doc.Content[0]
-		for name := range strings.SplitSeq(key, ".") {
-			node = child(node, name)
-		}
-		old := *node
-		if err := node.Encode(keys[key]); err != nil {
-			return nil, err
-		}
-		node.LineComment, node.Anchor = old.LineComment, old.Anchor
-		if node.Kind == yaml.SequenceNode {
-			node.Style = yaml.FlowStyle
-		}
-	}
-	var out bytes.Buffer
-	err := config.Print(&out, &doc)
-	return out.Bytes(), err
-}
-
-// child returns the value of name in a mapping, adding it if it is missing.
-func child(parent *yaml.Node, name string) *yaml.Node {
-	parent.Kind, parent.Tag = yaml.MappingNode, ""
-	for pair := range slices.Chunk(parent.Content, 2) {
-		if pair[0].Value == name {
-			return pair[1]
-		}
-	}
-	value := &yaml.Node{}
-	parent.Content = append(parent.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: name}, value)
-	return value
 }

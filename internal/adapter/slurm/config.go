@@ -21,6 +21,9 @@ type Config struct {
 	Interval       config.Duration  `yaml:"interval"`
 	CommandTimeout config.Duration  `yaml:"command_timeout"`
 	Pools          map[string]*Pool `yaml:"pools"`
+
+	// inJob makes pilots a step of the caller's job.
+	inJob bool
 }
 
 // Load reads a configuration and applies the defaults. Paths are relative to its file.

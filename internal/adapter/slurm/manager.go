@@ -34,6 +34,13 @@ type manager struct {
 	// unconfirmed has the errors of submissions that may have succeeded, by pilot.
 	unconfirmed map[string]*skerryv1.PoolProblem
 	pruned      time.Time
+	// reported is the problem of the last report.
+	reported *skerryv1.PoolProblem
+	// grew says that the last step submitted a job.
+	grew bool
+	// closing ends all pilots instead of scaling, and lost then lists those that still had workspaces.
+	closing bool
+	lost    []string
 }
 
 // sighting says since when a pilot and its job have had their states.
@@ -51,6 +58,7 @@ func (p *Provisioner) newManager(name string) *manager {
 
 // step reports the scheduler's jobs and acts on the response. Without a list of jobs it only reports.
 func (m *manager) step(ctx context.Context, all []slurm.Job, listErr error) error {
+	m.grew = false
 	// The directory is read first: a pilot that somebody prepares meanwhile must not look like a stray.
 	submitted := m.files.submitted()
 	jobs := map[string]slurm.Job{}
@@ -66,6 +74,9 @@ func (m *manager) step(ctx context.Context, all []slurm.Job, listErr error) erro
 	m.cancelStrays(ctx, jobs, submitted)
 	if ended, err := m.endLost(ctx, jobs); ended || err != nil {
 		return err // the next step plans with the new state
+	}
+	if m.closing {
+		return m.endAll(ctx, jobs)
 	}
 	if ended, err := m.endOutdated(ctx, jobs); ended || err != nil {
 		return err
@@ -95,6 +106,7 @@ func (m *manager) report(ctx context.Context, jobs map[string]slurm.Job, listErr
 		m.log.Info("managing pool", "pilots", len(m.pool.Pilots))
 	}
 	req.Problem = m.problem(jobs, listErr)
+	m.reported = req.Problem
 	for _, p := range slices.Concat(m.pool.Pilots, m.pool.Ended) {
 		if job, ok := jobs[jobName(p)]; ok {
 			req.Jobs[p.Name] = &skerryv1.PilotJob{Id: job.ID, State: job.State, Reason: job.Reason, Node: job.Node}
@@ -194,6 +206,9 @@ func (m *manager) endLost(ctx context.Context, jobs map[string]slurm.Job) (ended
 				end.Reason.Message += ": " + words
 			}
 		}
+		if m.closing && end.Gone && p.Workspaces > 0 {
+			m.lost = append(m.lost, p.Name)
+		}
 		if p.End != nil {
 			end.Reason = p.End
 		}
@@ -251,6 +266,7 @@ func (m *manager) submit(ctx context.Context, sizes []uint32) error {
 			}
 			return m.end(ctx, pilots[0], true, problemOf(err))
 		}
+		m.grew = true
 		m.log.Info("submitted pilot", "pilot", pilots[0], "job", id, "nodes", nodes)
 	}
 	return nil

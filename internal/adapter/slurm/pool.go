@@ -17,6 +17,8 @@ import (
 // Pool describes the jobs of one pool.
 type Pool struct {
 	name string
+	// end is set if the pool has only one job, which already runs.
+	end time.Time
 
 	Partition     string            `yaml:"partition"`
 	Account       string            `yaml:"account"`
@@ -137,6 +139,9 @@ func countDevices(gres string) (total uint32) {
 }
 
 func (p *Pool) maxTimeout() time.Duration {
+	if !p.end.IsZero() { // a longer limit would make the coordinator replace the pilots
+		return max(time.Second, (time.Until(p.end)-p.Handover.D()).Truncate(startAllowance/2)-startAllowance/2)
+	}
 	return time.Duration(p.TimeLimit) - p.Handover.D() - startAllowance
 }
 

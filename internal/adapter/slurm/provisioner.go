@@ -61,13 +61,10 @@ func (p *Provisioner) Run(ctx context.Context) error {
 		p.log.Warn("pilots on other nodes cannot reach a loopback address; set coordinators in the configuration", "coordinator", u)
 	}
 	p.warnOfOpenPools()
-	var pools []*manager
-	for _, name := range p.cfg.Names() {
-		pools = append(pools, p.newManager(name))
-	}
+	pools := p.managers()
 	for {
 		jobs, listErr := p.scheduler.Jobs(ctx)
-		next := time.After(p.cfg.Interval.D())
+		next := time.Now().Add(p.cfg.Interval.D())
 		for _, m := range pools {
 			switch err := m.step(ctx, jobs, listErr); {
 			case err == nil || ctx.Err() != nil:
@@ -77,12 +74,17 @@ func (p *Provisioner) Run(ctx context.Context) error {
 				m.log.Warn("pool not updated", "error", err)
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !awaitStep(ctx, pools, next) {
 			return nil
-		case <-next:
 		}
 	}
+}
+
+func (p *Provisioner) managers() (pools []*manager) {
+	for _, name := range p.cfg.Names() {
+		pools = append(pools, p.newManager(name))
+	}
+	return pools
 }
 
 // Prepare records the pilots of a job for submission by hand, and returns its name and script.

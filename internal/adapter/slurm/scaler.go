@@ -123,7 +123,7 @@ func (s scaler) retire(c census, least, most int, now time.Time) (out []*skerryv
 
 // ordinaryEnds do not suggest that the next pilot will fail.
 var ordinaryEnds = []string{reasonIdle, reasonNotNeeded, reasonOutdated, slurm.TimeLimit, slurm.Cancelled, slurm.Preempted, slurm.Requeued, slurm.NodeFailure,
-	skerryv1.PilotReplaced, skerryv1.PilotRemoved}
+	skerryv1.PilotReplaced, skerryv1.PilotRemoved, skerryv1.PilotShutdown}
 
 // failures returns the pilots that failed in a row, newest first. A later pilot that
 // came up, or a quiet period, clears them.

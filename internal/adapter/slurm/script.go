@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/base/shellword"
 	"skerry.internal/internal/format/slurm"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -21,15 +22,19 @@ func (c *Config) Script(pool, pilot string, others ...string) string {
 	for _, option := range p.options(pilot, files, 1+len(others)) {
 		fmt.Fprintf(&b, "#SBATCH %s\n", directiveWord(option))
 	}
-	if len(others) == 0 {
-		return b.String() + c.start(p, "exec ", shellWord("--name="+pilot), shellWord("--token-file="+files.path(pilot, tokenFile)))
+	if len(others) == 0 && !c.inJob {
+		return b.String() + c.start(p, "exec ", shellword.Quote("--name="+pilot), shellword.Quote("--token-file="+files.path(pilot, tokenFile)))
 	}
 	// The options override a site's defaults, by which the end of one pilot could kill the others before their handover.
 	b.WriteString("unset SLURM_CPUS_PER_TASK SLURM_TRES_PER_TASK\n") // they would override --whole
-	fmt.Fprintf(&b, "exec srun --ntasks-per-node=1 --whole --cpu-bind=none --mpi=none --kill-on-bad-exit=0 --wait=0 --export=ALL \\\n  %s -c %s",
-		p.shell(), shellWord(taskPrologue+c.start(p, "", `--name="${skerry_files##*/}"`, `--token-file="$skerry_files`+tokenFile+`"`)))
+	b.WriteString("exec srun ")
+	if c.inJob { // the job has its own task count, and may already run a step
+		fmt.Fprintf(&b, "--nodes=%[1]d --ntasks=%[1]d --overlap --job-name=%s ", 1+len(others), shellword.Quote(pilot))
+	}
+	fmt.Fprintf(&b, "--ntasks-per-node=1 --whole --cpu-bind=none --mpi=none --kill-on-bad-exit=0 --wait=0 --export=ALL \\\n  %s -c %s",
+		p.shell(), shellword.Quote(taskPrologue+c.start(p, "", `--name="${skerry_files##*/}"`, `--token-file="$skerry_files`+tokenFile+`"`)))
 	for _, arg := range slices.Concat([]string{"pilot", string(files), pilot}, slices.Sorted(slices.Values(others))) {
-		b.WriteString(" \\\n  " + shellWord(arg))
+		b.WriteString(" \\\n  " + shellword.Quote(arg))
 	}
 	return b.String() + "\n"
 }
@@ -60,13 +65,13 @@ func (c *Config) start(p *Pool, exec string, identity ...string) string {
 	if p.Setup != "" {
 		text += strings.TrimSpace(p.Setup) + "\n"
 	}
-	words := []string{"unset SKERRY_TOKEN\n" + exec + shellWord(p.Runnerd) + " pilot"}
+	words := []string{"unset SKERRY_TOKEN\n" + exec + shellword.Quote(p.Runnerd) + " pilot"}
 	for _, endpoint := range slices.Sorted(slices.Values(c.Coordinators)) {
-		words = append(words, shellWord(endpoint))
+		words = append(words, shellword.Quote(endpoint))
 	}
 	words = append(words, identity...)
 	for _, flag := range p.flags() {
-		words = append(words, shellWord(flag))
+		words = append(words, shellword.Quote(flag))
 	}
 	return text + strings.Join(words, " \\\n  ") + "\n"
 }
@@ -107,13 +112,6 @@ func given(pairs ...any) (words []string) {
 }
 
 var plainWord = lazyre.New(`^[\w@+=:,./-]+$`)
-
-func shellWord(word string) string {
-	if plainWord.MatchString(word) {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-}
 
 // directiveWord quotes for sbatch, which expands nothing and honors backslashes inside quotes.
 func directiveWord(word string) string {

@@ -2,8 +2,11 @@
 package endpoint
 
 import (
+	"encoding/json"
 	"net"
 	"net/url"
+	"os"
+	"slices"
 	"strings"
 )
 
@@ -12,6 +15,14 @@ const defaultPort = "7420"
 // MembersFile is a JSON list of all members' endpoints, in the data directory of each
 // coordinator of a cluster.
 const MembersFile = "coordinators.json"
+
+// Listed returns the https endpoints in a file like MembersFile. A file that cannot be read has none.
+func Listed(file string) (members []string) {
+	if text, err := os.ReadFile(file); err != nil || json.Unmarshal(text, &members) != nil {
+		return nil
+	}
+	return slices.DeleteFunc(members, func(member string) bool { return !strings.HasPrefix(member, "https://") })
+}
 
 // Complete turns HOST or HOST:PORT into an https URL. A loopback host gets http,
 // which skerry dev serves, unless tls is set. The caller validates the result.

@@ -16,6 +16,8 @@ const (
 	PilotReplaced = "REPLACED"
 	// PilotRemoved follows the removal of the pilot's runner by an admin.
 	PilotRemoved = "REMOVED"
+	// PilotShutdown cancels the pilot's work at once, and leaves the rest of its job for the handover.
+	PilotShutdown = "SHUTDOWN"
 )
 
 // LabelPool is the label that names a pilot's pool.

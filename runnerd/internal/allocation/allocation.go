@@ -26,7 +26,9 @@ type Clock struct {
 	mu      sync.Mutex
 	expires time.Time
 	leaving *skerryv1.PoolProblem
-	changed chan struct{}
+	// shutdown is when work was ordered to stop, or zero.
+	shutdown time.Time
+	changed  chan struct{}
 }
 
 // New returns a Clock that reserves the time handover before expires, which may be zero.
@@ -41,6 +43,9 @@ func (c *Clock) Set(expires time.Time, reason, message string) {
 	leave := reason != "" && c.leaving == nil
 	if leave {
 		c.leaving = &skerryv1.PoolProblem{Reason: reason, Message: message}
+		if reason == skerryv1.PilotShutdown {
+			c.shutdown = time.Now()
+		}
 	}
 	moved := !expires.IsZero() && !expires.Equal(c.expires)
 	if moved {
@@ -59,6 +64,9 @@ func (c *Clock) Status() (*skerryv1.Allocation, <-chan struct{}) {
 	out := &skerryv1.Allocation{Leaving: c.leaving}
 	if !c.expires.IsZero() {
 		out.Expires, out.Cutoff = timestamppb.New(c.expires), timestamppb.New(c.expires.Add(-c.handover))
+		if !c.shutdown.IsZero() && c.shutdown.Before(out.Cutoff.AsTime()) {
+			out.Cutoff = timestamppb.New(c.shutdown)
+		}
 	}
 	return out, c.changed
 }

@@ -125,6 +125,7 @@ func (a *app) command() *cobra.Command {
 	flags.StringVar(&a.config.CAFile, "ca-file", "", "PEM file of CAs to trust for https (default: $SKERRY_CA_FILE, then the system's CAs)")
 	root.AddCommand(shCommand(a), runCommand(a), execCommand(a), topCommand(a), portForwardCommand(a), fileCommand(a), workspaceCommand(a), transferCommand(a), artifactCommand(a),
 		runnerCommand(a), tokenCommand(a), approvalCommand(a), agentCommand(a), volumeCommand(a), envCommand(a), npuCommand(a), timerCommand(a), inboxCommand(a), clusterCommand(a), devCommand(a), outputCommand(a), mcpCommand(a), doctorCommand(a), versionCommand(a))
+	root.AddCommand(upCommand(a), statusCommand(a), downCommand(a), dialCommand(a))
 	root.AddCommand(instanceCommand(a), imageCommand(a))
 	root.AddCommand(slurmCommand(a), skillCommand(a), scienceDiscoveryCommand(a), e2bCommand(a), dockerCommand(a))
 	root.AddCommand(daemonCommand(a), debugCommand(a), deletionCommand(a))

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +16,7 @@ import (
 	"skerry.internal/internal/adapter/docker"
 	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/base/clientfile"
+	"skerry.internal/internal/base/shellword"
 )
 
 func dockerCommand(a *app) *cobra.Command {
@@ -46,7 +46,7 @@ func dockerCommand(a *app) *cobra.Command {
 			}
 			line := "export"
 			for _, name := range slices.Sorted(maps.Keys(l.Variables)) {
-				line += " " + name + "=" + shellWord(l.Variables[name])
+				line += " " + name + "=" + shellword.Quote(l.Variables[name])
 			}
 			_ = a.report(l.Variables, "%s\n", line)
 			<-cmd.Context().Done()
@@ -62,13 +62,6 @@ func dockerCommand(a *app) *cobra.Command {
 	flags.StringVar(&cfg.Binds, "binds", "", "mount, copy, or auto, which copies a bind only if the runner cannot mount it (default: $SKERRY_DOCKER_BINDS, or auto)")
 	flags.DurationVar(&cfg.Lease, "lease", 30*time.Minute, "how long containers run on while the listener is down or cannot reach them")
 	return c
-}
-
-func shellWord(text string) string {
-	if strings.Trim(strings.ToLower(text), "abcdefghijklmnopqrstuvwxyz0123456789/:._+-") == "" {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 func (a *app) listenDocker(ctx context.Context, cfg docker.Config) (*docker.Listener, error) {

@@ -53,7 +53,7 @@ func devCommand(a *app) *cobra.Command {
 			return a.Host.Dev(cmd.Context(), f)
 		},
 	}
-	c.Flags().StringVar(&f.Data, "data", defaultData(), "directory for all state (default: /var/lib/skerry/dev for root, otherwise skerry/dev in $XDG_DATA_HOME or ~/.local/share)")
+	c.Flags().StringVar(&f.Data, "data", defaultData("dev"), "directory for all state (default: /var/lib/skerry/dev for root, otherwise skerry/dev in $XDG_DATA_HOME or ~/.local/share)")
 	c.Flag("data").DefValue = "" // the help is the same for every user
 	c.Flags().StringVar(&f.Listen, "listen", "127.0.0.1:7420", "loopback address of the API; port 0 picks a free port")
 	c.Flags().StringVar(&f.MetricsListen, "metrics-listen", "127.0.0.1:0", "address of /metrics, /healthz and /readyz")
@@ -70,18 +70,18 @@ func devCommand(a *app) *cobra.Command {
 // defaultData lies apart from where people work: a workspace within a source
 // tree would be found, and what agents wrote there be built and run, by the
 // tools that walk that tree.
-func defaultData() string {
+func defaultData(name string) string {
 	if os.Geteuid() == 0 {
-		return "/var/lib/skerry/dev"
+		return "/var/lib/skerry/" + name
 	}
 	if dir := os.Getenv("XDG_DATA_HOME"); filepath.IsAbs(dir) {
-		return filepath.Join(dir, "skerry", "dev")
+		return filepath.Join(dir, "skerry", name)
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return filepath.Join(os.TempDir(), fmt.Sprintf("skerry-dev-%d", os.Getuid()))
+		return filepath.Join(os.TempDir(), fmt.Sprintf("skerry-%s-%d", name, os.Getuid()))
 	}
-	return filepath.Join(home, ".local", "share", "skerry", "dev")
+	return filepath.Join(home, ".local", "share", "skerry", name)
 }
 
 func doctorCommand(a *app) *cobra.Command {

@@ -33,7 +33,7 @@ func (a *app) fail(err error) {
 		text = inTypedTerms(a.running, text, p.Field)
 	}
 	if p != nil {
-		text += " (" + p.Reason + ")"
+		text += a.upRemedy(p, text) + " (" + p.Reason + ")"
 	}
 	var output string
 	if errors.As(err, new(*client.InstanceError)) {

@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/internal/api/outcome"
 	"skerry.internal/internal/base/endpoint"
+	"skerry.internal/internal/base/rendezvous"
 	"skerry.internal/internal/telemetry/mask"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -25,7 +26,9 @@ func Message(err error) string {
 		return err.Error()
 	}
 	text := wireError.Message()
-	if wireError.Code() == connect.CodeUnavailable && problem.Of(err) == nil {
+	if unreachable, ok := errors.AsType[*rendezvous.Error](err); ok {
+		text = unreachable.Error()
+	} else if wireError.Code() == connect.CodeUnavailable && problem.Of(err) == nil {
 		text = "the coordinator cannot be reached: " + text + "; " + unreachableRemedy(err)
 	} else if problem.Of(err) == nil && connectionLost(wireError) {
 		text += "; " + lostRemedy

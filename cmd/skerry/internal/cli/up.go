@@ -1,0 +1,233 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/cmd/skerry/internal/personal"
+	"skerry.internal/cmd/skerry/internal/remote"
+	"skerry.internal/internal/base/clientfile"
+	"skerry.internal/internal/base/shellword"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+type upFlags struct {
+	placeFlags
+	personal.Options
+	poolKeys, runnerKeys []string
+	withoutNamespaces    string
+}
+
+func upCommand(a *app) *cobra.Command {
+	var f upFlags
+	c := &cobra.Command{
+		Use: "up [-- COMMAND...]", Short: "Start, change or resume a cluster of your own, without root",
+		Long: "Start a coordinator and a runner in the background, with TLS, and save a context for the other commands.\n" +
+			"With --slurm, that runner only stores data, and work runs in jobs that are submitted on demand and charged to you.\n" +
+			"Flags are saved in the cluster's configuration files, so skerry up alone resumes it, also on another login node.\n" +
+			"With a command, inside a Slurm job: use that job's nodes, run the command, stop the cluster and exit with the command's code.",
+		Example: "  skerry up --slurm --partition ascend --account lab --gres npu:8\n  skerry up --registry registry.example --allow-host '*.example.org'\n" +
+			"  skerry up --ssh login.example --slurm\n  skerry up --slurm -- skerry sh hostname",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := f.complete(cmd, a, args); err != nil {
+				return err
+			}
+			if len(args) > 0 {
+				return a.upInJob(cmd.Context(), &f, args)
+			}
+			return a.up(cmd, &f)
+		},
+	}
+	f.register(c)
+	flags := c.Flags()
+	flags.BoolVar(&f.Slurm, "slurm", false, "run commands in Slurm jobs")
+	flags.BoolVar(&f.Local, "local", false, "run commands on the cluster's own host, even if it has Slurm")
+	for _, flag := range personal.PoolFlags {
+		if flag.Number {
+			flags.Int(flag.Name, 0, flag.Usage)
+		} else {
+			flags.String(flag.Name, "", flag.Usage)
+		}
+	}
+	flags.StringVar(&f.Pool, "pool", "", "pool that the flags for jobs create or change (default: the only one, named slurm)")
+	flags.StringArrayVar(&f.poolKeys, "pool-key", nil, "KEY=VALUE for the pool in pools.yaml, such as scratch=/local; can be repeated")
+	flags.StringArrayVar(&f.runnerKeys, "runner-key", nil, "KEY=VALUE for the runners' configuration, such as npu.fake=8; can be repeated")
+	flags.StringSliceVar(&f.Registries, "registry", nil, "also allow images from this registry or repository; can be repeated")
+	flags.StringSliceVar(&f.Hosts, "allow-host", nil, "also let sandboxes reach this HOST[:PORT], *.SUFFIX, or * for all public hosts; can be repeated")
+	flags.StringVar(&f.withoutNamespaces, "without-net-namespaces", "", "what to do on nodes that forbid network namespaces: refuse (default), deny-sockets or host")
+	flags.StringVar(&f.Advertise, "advertise", "", "HOST[:PORT] at which compute nodes reach this host (default: its name, and a free port)")
+	flags.StringVar(&f.archive, "archive", "", "with --ssh, the release archive to install there (default: the programs or archive beside skerry)")
+	choices(c, "without-net-namespaces", "refuse", "deny-sockets", "host")
+	c.MarkFlagsMutuallyExclusive("slurm", "local")
+	return c
+}
+
+// complete turns the flags into keys.
+func (f *upFlags) complete(cmd *cobra.Command, a *app, args []string) error {
+	switch {
+	case len(args) > 0 && cmd.ArgsLenAtDash() != 0:
+		return usage(cmd, fmt.Errorf("unexpected argument %q; put -- before a command", args[0]))
+	case len(args) > 0 && (!f.Slurm || f.ssh != ""):
+		return usage(cmd, errors.New("a command runs inside a Slurm job; use it there, with --slurm and without --ssh"))
+	case f.archive != "" && a.place(&f.placeFlags).Host == "":
+		return usage(cmd, errors.New("--archive is for another host; add --ssh HOST"))
+	}
+	f.PoolKeys, f.RunnerKeys = map[string]any{}, map[string]any{}
+	for _, flag := range personal.PoolFlags {
+		if given := cmd.Flag(flag.Name); given.Changed {
+			text := given.Value.String()
+			f.PoolKeys[flag.Key] = text
+			if n, err := strconv.Atoi(text); flag.Number {
+				f.PoolKeys[flag.Key] = n
+			} else if flag.Name == "mem" && err == nil { // sbatch's unit
+				f.PoolKeys[flag.Key] = text + "MiB"
+			}
+		}
+	}
+	if f.withoutNamespaces != "" {
+		f.RunnerKeys["network.without_namespaces"] = f.withoutNamespaces
+	}
+	return cmp.Or(personal.ParseKeys(f.PoolKeys, "pool-key", f.poolKeys), personal.ParseKeys(f.RunnerKeys, "runner-key", f.runnerKeys))
+}
+
+func (a *app) up(cmd *cobra.Command, f *upFlags) error {
+	access, err := onCluster(cmd, a, &f.placeFlags, func(c *personal.Cluster) (*personal.Access, error) { return c.Up(cmd.Context(), f.Options) })
+	if err != nil {
+		return err
+	}
+	if f.hops > 0 {
+		return remote.Respond(a.stdout, access)
+	}
+	file, err := clientfile.ContextPath(a.config.ContextFile)
+	if err == nil {
+		file, err = filepath.Abs(file)
+	}
+	if err != nil {
+		return err
+	}
+	previous := file + clientfile.PreviousSuffix
+	before, _ := os.Stat(previous)
+	agentContext, err := access.Save(file, a.place(&f.placeFlags).Host)
+	if err != nil {
+		return err
+	}
+	if after, err := os.Stat(previous); err == nil && !os.SameFile(before, after) {
+		fmt.Fprintf(a.stderr, "skerry: this replaced your context; to call the earlier cluster, set SKERRY_CONTEXT=%s\n", shellword.Quote(previous))
+	}
+	for _, name := range []string{"SKERRY_ENDPOINT", "SKERRY_TOKEN", "SKERRY_CA_FILE"} {
+		if os.Getenv(name) != "" {
+			fmt.Fprintf(a.stderr, "skerry: warning: %s overrides the saved context; unset it to use this cluster\n", name)
+		}
+	}
+	return a.printUp(access.Summary, agentContext)
+}
+
+func (a *app) printUp(s personal.Summary, agentContext string) error {
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	servers := map[string]any{"skerry": map[string]any{"command": self, "args": []string{"mcp", "--context", agentContext}}}
+	if a.json {
+		return a.printJSON(map[string]any{"cluster": s, "agentContext": agentContext, "mcpServers": servers})
+	}
+	_ = a.printf("The cluster is up on %s.\n", display.OneLine(s.Host))
+	line := func(name, value string) { _ = a.printf("  %-12s %s\n", display.OneLine(name), display.OneLine(value)) }
+	line("directory", s.Dir)
+	line("endpoint", s.Endpoint)
+	for _, name := range slices.Sorted(maps.Keys(s.Pools)) {
+		line("pool "+name, s.Pools[name])
+	}
+	if s.Slurm && len(s.Pools) == 0 {
+		line("pool", "none, so only files can be used; add --slurm")
+	}
+	line("registries", cmp.Or(strings.Join(s.Registries, ", "), "none; add --registry HOST"))
+	line("network", cmp.Or(strings.Join(s.Hosts, ", "), "none; add --allow-host HOST"))
+	if s.Problem != "" {
+		line("problem", s.Problem)
+	}
+	entry, _ := json.Marshal(map[string]any{"mcpServers": servers}) // strings always encode
+	return a.printf("\nThis MCP entry uses an agent's token:\n  %s\n\nNext: skerry sh 'echo hello', skerry status or skerry down\n", entry)
+}
+
+func (a *app) upInJob(ctx context.Context, f *upFlags, args []string) error {
+	child := exec.Command(args[0], args[1:]...)
+	if child.Err != nil {
+		return &exitError{code: 127, err: child.Err}
+	}
+	var result error
+	run := func(dir string) error {
+		c, err := personal.Open(dir, a.stderr)
+		if err != nil {
+			return err
+		}
+		return c.RunInJob(ctx, f.Options, func(environ []string) {
+			signals := make(chan os.Signal, 4)
+			signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+			defer signal.Stop(signals)
+			child.Stdin, child.Stdout, child.Stderr, child.Env = a.stdin, a.stdout, a.stderr, environ
+			result = a.superviseChild(child, signals)
+		})
+	}
+	p := a.place(&f.placeFlags)
+	if p.Host != "" {
+		p.Dir = defaultData("up")
+	}
+	err := run(p.Dir)
+	if errors.Is(err, personal.ErrInUse) && f.dir == "" { // a job that waited in the queue should not fail for this
+		own := p.Dir + "-job-" + filepath.Base(os.Getenv("SLURM_JOB_ID"))
+		fmt.Fprintf(a.stderr, "skerry: the cluster in %s is in use, so this job gets a new one in %s\n", p.Dir, own)
+		err = run(own)
+	}
+	return cmp.Or(err, result)
+}
+
+func downCommand(a *app) *cobra.Command {
+	var f placeFlags
+	c := &cobra.Command{
+		Use: "down", Short: "Stop the cluster that skerry up started, and keep its data", Example: "  skerry down", Args: cobra.NoArgs,
+		Long: "Cancel running commands and stop instances, wait until their data is in the cluster's directory and all its jobs have ended,\n" +
+			"and stop the daemons. skerry up resumes the cluster.",
+	}
+	f.register(c)
+	force := c.Flags().Bool("force", false, "cancel the jobs and stop the daemons without waiting; what is not handed over is lost")
+	c.RunE = func(cmd *cobra.Command, _ []string) error {
+		dir, err := onCluster(cmd, a, &f, func(c *personal.Cluster) (string, error) { return c.Dir, c.Down(cmd.Context(), *force) })
+		if err != nil {
+			return err
+		}
+		if f.hops > 0 {
+			return remote.Respond(a.stdout, dir)
+		}
+		return a.report(map[string]string{"dir": dir}, "The cluster is down. Its data is in %s, and skerry up resumes it.\n", display.OneLine(dir))
+	}
+	return c
+}
+
+// upRemedy names the flags of skerry up that would lift a refusal, if the cluster is a personal one.
+func (a *app) upRemedy(p *skerryv1.Problem, text string) string {
+	if cfg, _, _ := client.Resolve(a.config); cfg.ClusterDir == "" || !strings.Contains(text, "pool") {
+		return ""
+	}
+	return map[string]string{
+		problem.NoRunner:      "; to request larger jobs, run skerry up with --gres, --cpus or --mem",
+		problem.LimitExceeded: "; to request longer jobs, run skerry up with --time",
+	}[p.GetReason()]
+}

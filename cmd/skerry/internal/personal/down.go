@@ -1,0 +1,144 @@
+package personal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	provisioner "skerry.internal/internal/adapter/slurm"
+	"skerry.internal/internal/base/endpoint"
+	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/format/slurm"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const drainReason = "skerry down"
+
+// Down cancels the cluster's work, waits until its data is handed over and its jobs have ended,
+// and stops the daemons. With force it does not wait for the data.
+func (c *Cluster) Down(ctx context.Context, force bool) error {
+	if _, err := c.Processes(); err != nil {
+		return err
+	}
+	unlock, err := c.lock()
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	if err := c.checkHost(); err != nil {
+		return err
+	}
+	if err := c.stop(ctx, c.provisioner()); err != nil {
+		return err
+	}
+	if force {
+		return errors.Join(c.cancelJobs(ctx), c.stopAll(ctx))
+	}
+	lost, err := c.endWork(ctx)
+	if err != nil {
+		return fmt.Errorf("the cluster is not down: %s; repeat skerry down, or add --force to give up what is not handed over", display.Message(err))
+	}
+	return errors.Join(c.stopAll(ctx), lossOf(lost))
+}
+
+func lossOf(pilots []string) error {
+	if len(pilots) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the cluster is down, but %s ended without a handover, so workspaces have only their last copied snapshot; "+
+		"see docs/slurm-pilots.md#recover-files-after-a-failed-handover", strings.Join(pilots, ", "))
+}
+
+func (c *Cluster) activeJobs(ctx context.Context) ([]slurm.Job, error) {
+	return provisioner.ActiveJobs(ctx, scheduler(), c.path(poolsDir))
+}
+
+// endWork first starts the daemons that were killed, because the work outlives them.
+func (c *Cluster) endWork(ctx context.Context) (lost []string, _ error) {
+	jobs, err := c.activeJobs(ctx)
+	if err != nil || len(jobs) == 0 && !c.has(endpoint.MembersFile) {
+		return nil, err
+	}
+	api, err := c.connect(ctx)
+	if err == nil && !c.runs(c.runner()) {
+		api.Close()
+		api = nil
+	}
+	if api == nil {
+		if api, err = c.bringUp(ctx, Options{}); err != nil {
+			return nil, err
+		}
+	}
+	defer api.Close()
+	if !c.state.Slurm {
+		return nil, c.drain(ctx, api)
+	}
+	if c.has(poolsFile) {
+		cfg, err := provisioner.Load(c.path(poolsFile))
+		if err == nil {
+			lost, err = c.shutDown(ctx, provisioner.New(cfg, poolService(api), scheduler(), c.logger()))
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if jobs, err = c.activeJobs(ctx); len(jobs) > 0 {
+		err = fmt.Errorf("the pool of job %s is not in %s", jobs[0].ID, c.path(poolsFile))
+	}
+	return lost, err
+}
+
+func (c *Cluster) shutDown(ctx context.Context, p *provisioner.Provisioner) (lost []string, _ error) {
+	next := time.Now().Add(3 * time.Second)
+	return p.Shutdown(ctx, func(names []string) {
+		if time.Now().After(next) {
+			c.notef("waiting for the handover and the end of %s", display.Clip(strings.Join(names, ", "), 200))
+			next = time.Now().Add(time.Minute)
+		}
+	})
+}
+
+// drain ends the commands and instances of a cluster without Slurm, which would outlive its runner.
+func (c *Cluster) drain(ctx context.Context, api *client.Client) error {
+	req := &skerryv1.DrainRunnerRequest{Runner: c.runner().name, Reason: drainReason, DeadlineS: new(uint32(0))}
+	if _, err := api.Runners.DrainRunner(ctx, connect.NewRequest(req)); err != nil {
+		return err
+	}
+	for pause.For(ctx, pollEvery) {
+		r, err := c.ownRunner(ctx, api)
+		if err == nil && r.GetState() != skerryv1.RunnerUp {
+			err = errors.New("its runner is not connected")
+		}
+		if err != nil || r.GetDrain().GetEnded() != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+func (c *Cluster) cancelJobs(ctx context.Context) error {
+	jobs, err := c.activeJobs(ctx)
+	for _, job := range jobs {
+		err = errors.Join(err, scheduler().Cancel(ctx, job.ID))
+	}
+	if err != nil {
+		return fmt.Errorf("jobs may be left: %w; repeat the command when Slurm responds", err)
+	}
+	return nil
+}
+
+func (c *Cluster) stopAll(ctx context.Context) error {
+	for _, d := range []daemon{c.provisioner(), c.runner(), c.coordinator()} {
+		if err := c.stop(ctx, d); err != nil {
+			return err
+		}
+	}
+	return os.RemoveAll(c.path(endpoint.MembersFile))
+}

@@ -1,0 +1,194 @@
+package personal
+
+import (
+	"context"
+	"errors"
+	"os"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/client"
+	provisioner "skerry.internal/internal/adapter/slurm"
+	"skerry.internal/internal/base/endpoint"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// agentName is the agent of the token in the MCP entry.
+const agentName = "agent"
+
+// Up creates, changes or resumes the cluster, and returns when it accepts work.
+func (c *Cluster) Up(ctx context.Context, o Options) (*Access, error) {
+	unlock, err := c.lock()
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	if err := c.checkHost(); err != nil {
+		return c.attach(ctx, o, err)
+	}
+	wasDown := !c.has(endpoint.MembersFile)
+	api, err := c.bringUp(ctx, o)
+	if err == nil {
+		defer api.Close()
+		err = c.startProvisioner(ctx, api)
+	}
+	if err != nil {
+		if wasDown { // a failed start leaves nothing running
+			err = errors.Join(err, c.stopAll(context.WithoutCancel(ctx)))
+		}
+		return nil, err
+	}
+	return c.access(ctx, api)
+}
+
+// attach returns access to a cluster on another host, if nothing there must start or change.
+func (c *Cluster) attach(ctx context.Context, o Options, elsewhere error) (*Access, error) {
+	all, err := c.Processes()
+	changes := len(o.Registries)+len(o.Hosts)+len(o.PoolKeys)+len(o.RunnerKeys)+len(o.Advertise)+len(o.Pool) > 0 || c.chooseKind(ctx, o) != nil
+	for _, d := range []daemon{c.coordinator(), c.runner(), c.provisioner(), c.pilots()} {
+		started, ever := c.state.Started[d.name]
+		changes = changes || ever && started != c.digest(d.config, d.argv[0])
+	}
+	if err != nil || changes || slices.ContainsFunc(all, func(p Process) bool { return p.PID == 0 }) {
+		return nil, elsewhere
+	}
+	api, err := c.connect(ctx)
+	if err != nil {
+		return nil, elsewhere
+	}
+	defer api.Close()
+	return c.access(ctx, api)
+}
+
+// bringUp starts the coordinator and the runner that has the data.
+func (c *Cluster) bringUp(ctx context.Context, o Options) (api *client.Client, err error) {
+	if err := c.chooseKind(ctx, o); err != nil {
+		return nil, err
+	}
+	if err := c.configure(ctx, o); err != nil {
+		return nil, err
+	}
+	// A runner that starts with the coordinator connects at once, and not after its pause between attempts.
+	err = c.ensure(ctx, c.coordinator(), func(ctx context.Context) error { return c.stop(ctx, c.runner()) },
+		func(ctx context.Context) (err error) { api, err = c.connect(ctx); return err })
+	if err != nil {
+		return nil, err
+	}
+	if err = c.startRunner(ctx, api); err == nil {
+		err = c.saveContexts(ctx, api)
+	}
+	if err != nil {
+		api.Close()
+		return nil, err
+	}
+	return api, nil
+}
+
+func (c *Cluster) startRunner(ctx context.Context, api *client.Client) error {
+	d := c.runner()
+	// The runner needs a token at its first start, and after its certificate has expired.
+	invite := func(ctx context.Context) error {
+		if info, err := os.Stat(c.path(d.data, "tls", "identity.pem")); err == nil && time.Since(info.ModTime()).Abs() < 24*time.Hour {
+			return nil
+		}
+		res, err := api.Joins.CreateJoinToken(ctx, connect.NewRequest(&skerryv1.CreateJoinTokenRequest{Role: skerryv1.RoleRunner, Name: d.name}))
+		if err != nil {
+			return err
+		}
+		return c.write(joinFile, []byte(res.Msg.Secret))
+	}
+	return c.ensure(ctx, d, invite, func(ctx context.Context) error {
+		r, err := c.ownRunner(ctx, api)
+		switch {
+		case err != nil:
+		case r.GetState() != skerryv1.RunnerUp || r.GetRoom() == nil || !c.runs(d):
+			err = errors.New("it has not connected")
+		case r.ScheduleReason == drainReason:
+			_, err = api.Runners.UncordonRunner(ctx, connect.NewRequest(&skerryv1.UncordonRunnerRequest{Runner: d.name}))
+		}
+		return err
+	})
+}
+
+// ownRunner returns nil if it has not joined.
+func (c *Cluster) ownRunner(ctx context.Context, api *client.Client) (*skerryv1.Runner, error) {
+	res, err := api.Runners.ListRunners(ctx, connect.NewRequest(&skerryv1.ListRunnersRequest{}))
+	if err != nil {
+		return nil, err
+	}
+	for _, r := range res.Msg.Runners {
+		if r.Name == c.runner().name {
+			return r, nil
+		}
+	}
+	return nil, nil
+}
+
+func poolService(api *client.Client) skerryv1connect.PoolServiceClient {
+	return skerryv1connect.NewPoolServiceClient(api.Connection())
+}
+
+func listPools(ctx context.Context, api *client.Client) ([]*skerryv1.Pool, error) {
+	res, err := poolService(api).ListPools(ctx, connect.NewRequest(&skerryv1.ListPoolsRequest{}))
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg.Pools, nil
+}
+
+func (c *Cluster) startProvisioner(ctx context.Context, api *client.Client) error {
+	if !c.has(poolsFile) {
+		return nil
+	}
+	cfg, err := provisioner.Load(c.path(poolsFile))
+	if err != nil {
+		return err
+	}
+	var started time.Time
+	var pools []*skerryv1.Pool
+	err = c.ensure(ctx, c.provisioner(), func(context.Context) error { started = time.Now(); return nil }, func(ctx context.Context) (err error) {
+		pools, err = listPools(ctx, api)
+		pools = slices.DeleteFunc(pools, func(p *skerryv1.Pool) bool {
+			return cfg.Pools[p.Spec.GetName()] == nil || p.ProvisionerSeen == nil || p.ProvisionerSeen.AsTime().Before(started)
+		})
+		if err == nil && len(pools) < len(cfg.Pools) {
+			err = errors.New("it has not reported its pools")
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return c.retireOutdated(ctx, api, pools)
+}
+
+// pilots has no program in its digest, so that an upgrade does not give up running jobs.
+func (c *Cluster) pilots() daemon {
+	return daemon{name: "pilots", config: runnerFile, argv: []string{""}}
+}
+
+// retireOutdated ends the pilots that read an earlier runnerFile, once they have finished their work.
+func (c *Cluster) retireOutdated(ctx context.Context, api *client.Client, pools []*skerryv1.Pool) error {
+	d := c.pilots()
+	digest := c.digest(d.config, d.argv[0])
+	if c.state.Started[d.name] == digest {
+		return nil
+	}
+	why := &skerryv1.PoolProblem{Reason: "OUTDATED", Message: runnerFile + " has changed"}
+	for _, pool := range pools {
+		for _, p := range pool.Pilots {
+			if p.State == skerryv1.PilotPending || p.End != nil {
+				continue
+			}
+			if _, err := poolService(api).EndPilot(ctx, connect.NewRequest(&skerryv1.EndPilotRequest{Pilot: p.Name, Reason: why})); err != nil {
+				return err
+			}
+			c.notef("%s has the old settings, and ends after its current work", p.Name)
+		}
+	}
+	c.state.Started[d.name] = digest
+	return c.writeJSON(stateFile, c.state)
+}
