@@ -36,10 +36,10 @@ for n in 1 2; do
 	ip -n $id-$n link set lo up
 done`
 
-// newTwoNodeSite has the nodes node1 and node2, at the addresses 1 and 2 of its subnet.
+// newTwoNodeCluster has the nodes node1 and node2, at the addresses 1 and 2 of its subnet.
 // The controller and the coordinator are at 254.
-func newTwoNodeSite(t *testing.T, moreConf string) (s *site, subnet string) {
-	c := configureCluster(t, moreConf)
+func newTwoNodeCluster(t *testing.T, moreConf string) (c *cluster, subnet string) {
+	c = configureCluster(t, moreConf)
 	id, subnet := fmt.Sprint("site", c.uid), fmt.Sprint("10.0.", c.uid-firstUID)
 	conf, err := os.ReadFile(c.dir + "/slurm.conf")
 	c.check(err)
@@ -53,6 +53,11 @@ func newTwoNodeSite(t *testing.T, moreConf string) (s *site, subnet string) {
 	c.boot()
 	c.start("slurmd2", c.rootCommand("exec "+node("2")))
 	c.await("sinfo --noheader --format=%T%D | grep -x idle2")
+	return c, subnet
+}
+
+func newTwoNodeSite(t *testing.T, moreConf string) (s *site, subnet string) {
+	c, subnet := newTwoNodeCluster(t, moreConf)
 	s = siteOf(c)
 	s.topKeys = "coordinators: [" + strings.Replace(s.api.Endpoint, "127.0.0.1", c.address, 1) + "]\n"
 	s.write(s.home+"/pilot.yaml", "npu: {drivers: [fake], fake: 2}\nenvironments: {offline: true}\nnetwork: {policies: {fabric: {host: true, public: true}}}\n")

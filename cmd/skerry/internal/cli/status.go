@@ -20,8 +20,8 @@ import (
 // exitNotRunning is the code of skerry status if a personal cluster lacks a daemon, as with systemctl.
 const exitNotRunning = 3
 
-// clusterStatus is the result of skerry status.
-type clusterStatus struct {
+// statusReport is the result of skerry status.
+type statusReport struct {
 	// Processes are those of a personal cluster.
 	Processes []personal.Process `json:"processes,omitempty"`
 	// Pools are visible to an admin.
@@ -45,7 +45,7 @@ func statusCommand(a *app) *cobra.Command {
 }
 
 func (a *app) status(cmd *cobra.Command, f *placeFlags) (err error) {
-	var s clusterStatus
+	var s statusReport
 	if cfg, _, _ := client.Resolve(a.config); f.given() || cfg.ClusterDir != "" {
 		s.Processes, err = onCluster(cmd, a, f, func(c *personal.Cluster) ([]personal.Process, error) {
 			if f.given() {
@@ -74,7 +74,7 @@ func (a *app) status(cmd *cobra.Command, f *placeFlags) (err error) {
 	return cmp.Or(a.print(s, func() error { return a.printStatus(&s) }), err)
 }
 
-func (s *clusterStatus) fetch(ctx context.Context, c *client.Client) (err error) {
+func (s *statusReport) fetch(ctx context.Context, c *client.Client) (err error) {
 	if s.Work, err = fetchWork(ctx, c); err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func (s *clusterStatus) fetch(ctx context.Context, c *client.Client) (err error)
 	return nil
 }
 
-func (a *app) printStatus(s *clusterStatus) error {
+func (a *app) printStatus(s *statusReport) error {
 	processes := [][]string{{"PROCESS", "STATE", "HOST", "PID", "LOG"}}
 	for _, p := range s.Processes {
 		row := []string{p.Name, "running", p.Host, fmt.Sprint(p.PID), p.Log}
