@@ -42,7 +42,7 @@ func TestUpResumesOnAnotherLoginNode(t *testing.T) {
 	defer taken.Close()
 	h.output(h.onOtherNode("skerry up"))
 	h.await("skerry sh --concurrent 'touch go'")
-	h.run("skerry exec wait " + id)
+	h.run("skerry exec logs --follow " + id)
 	h.want("squeue --noheader --format=%i", job)
 
 	// The handover needs the daemons, so skerry down starts them.
@@ -61,7 +61,7 @@ func TestUpShowsAndCancelsAQueuedJob(t *testing.T) {
 	id := h.run("skerry sh --background 'echo ran >note'")
 	h.await("skerry status | grep '" + id + ".*PENDING (Resources)'")
 	h.want("skerry down >&2; squeue --noheader --format=%i", other)
-	h.run("scancel " + other + "; skerry up; skerry exec wait " + id)
+	h.run("scancel " + other + "; skerry up; skerry exec logs --follow " + id)
 	h.want("skerry file cat note", "ran")
 
 	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "page") }))
@@ -121,4 +121,16 @@ func TestUpInstallsAnArchiveOnALoginNode(t *testing.T) {
 	login.contains("cat "+upDir+"/pools.yaml", `it's $HOME\!`)
 	laptop.want("skerry sh 'echo kept >note'; skerry down >&2; skerry up --ssh login >&2; skerry file cat note; skerry down >&2", "kept")
 	login.want("squeue --noheader", "")
+}
+
+func TestUpResumesWithExpiredCertificates(t *testing.T) {
+	t.Parallel()
+	h := newCluster(t, "").withUp()
+	h.run(h.upLine() + "; skerry down; cd " + upDir + "; rm -r coordinator storage agent.json; echo -720h >~/clock")
+	kill := h.start("coordinator", h.command("SKERRY_TEST_CLOCK=clock exec coordinator --config "+upDir+"/coordinator.yaml"))
+	h.await("grep serving " + h.dir + "/coordinator.log")
+	kill()
+	h.refused("openssl x509 -checkend 0 -in "+upDir+"/coordinator/tls/identity.pem", "will expire")
+	h.run("skerry up; skerry sh 'echo kept >note'; skerry down; touch -d '30 days ago' " + upDir + "/storage/tls/identity.pem; mv " + upDir + " moved")
+	h.want("skerry up --dir moved >&2; skerry sh 'cat note'; skerry down >&2", "kept")
 }

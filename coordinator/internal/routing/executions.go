@@ -149,7 +149,9 @@ func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Requ
 	}
 	out := mergePages(pages, int(ask.GetLimit()))
 	// Whether a held execution is still queued is for its pilot to say.
-	out.Executions = slices.DeleteFunc(out.Executions, func(e *skerryv1.Execution) bool { return s.Executions.describe(ctx, e) && ask.GetState() != "" })
+	out.Executions = slices.DeleteFunc(out.Executions, func(e *skerryv1.Execution) bool {
+		return s.Executions.describe(ctx, e) && ask.GetState() == skerryv1.StateQueued && s.Store.Read().Pilot(e.GetRunner()) == nil
+	})
 	out.UnreachableRunners = missing
 	return connect.NewResponse(out), nil
 }

@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/base/clientfile"
+	"skerry.internal/internal/base/lazyre"
 )
 
 // The extensions of a pilot's files. Its script marks its job as one of this provisioner.
@@ -78,6 +80,9 @@ func (f files) prune(pilot string, now time.Time) {
 	}
 }
 
+// taskExit is what srun adds after the real error.
+var taskExit = lazyre.New(`\nsrun: error: .*Exited with exit code.*`)
+
 // lastWords returns the end of a pilot's log as one line, from runnerd's error if it has one.
 func (f files) lastWords(pilot string) string {
 	log, err := os.Open(f.path(pilot, logFile))
@@ -89,6 +94,7 @@ func (f files) lastWords(pilot string) string {
 	size, _ := log.Seek(0, io.SeekEnd)
 	n, _ := log.ReadAt(tail, max(0, size-int64(len(tail))))
 	text := "\n" + strings.TrimSpace(string(tail[:n]))
+	text = cmp.Or(taskExit.ReplaceAllString(text, ""), text)
 	start := strings.LastIndex(text, "\nrunnerd: ")
 	if start < 0 {
 		start = strings.LastIndex(text, "\n")

@@ -52,6 +52,9 @@ func fetchWork(ctx context.Context, c *client.Client) (*workStatus, error) {
 			return nil, err
 		}
 	}
+	if own.Msg.GetToken().GetRole() == skerryv1.RoleAdmin {
+		w.describeOwn(ctx, c)
+	}
 	running := map[string]bool{}
 	for _, item := range w.Running {
 		running[item.ID] = true
@@ -62,6 +65,19 @@ func fetchWork(ctx context.Context, c *client.Client) (*workStatus, error) {
 	}
 	w.UnreachableRunners = slices.Compact(slices.Sorted(slices.Values(w.UnreachableRunners)))
 	return w, nil
+}
+
+// describeOwn adds the text of an admin's own commands, which the list of everybody's lacks.
+func (w *workStatus) describeOwn(ctx context.Context, c *client.Client) {
+	var own workStatus
+	_ = own.addCommands(ctx, c, false) // they are listed without it
+	texts := map[string]string{}
+	for _, item := range own.Running {
+		texts[item.ID] = item.Detail
+	}
+	for i, item := range w.Running {
+		w.Running[i].Detail = cmp.Or(texts[item.ID], item.Detail)
+	}
 }
 
 func (w *workStatus) add(item workItem) {

@@ -89,16 +89,20 @@ func (c *Cluster) bringUp(ctx context.Context, o Options) (api *client.Client, e
 
 func (c *Cluster) startRunner(ctx context.Context, api *client.Client) error {
 	d := c.runner()
-	// The runner needs a token at its first start, and after its certificate has expired.
+	// The runner joins at its first start, and again once its certificate has expired, however long ago.
+	certificate := c.path(d.data, "tls", "identity.pem")
 	invite := func(ctx context.Context) error {
-		if info, err := os.Stat(c.path(d.data, "tls", "identity.pem")); err == nil && time.Since(info.ModTime()).Abs() < 24*time.Hour {
+		if info, err := os.Stat(certificate); err == nil && time.Since(info.ModTime()).Abs() < 24*time.Hour {
 			return nil
 		}
 		res, err := api.Joins.CreateJoinToken(ctx, connect.NewRequest(&skerryv1.CreateJoinTokenRequest{Role: skerryv1.RoleRunner, Name: d.name}))
 		if err != nil {
 			return err
 		}
-		return c.write(joinFile, []byte(res.Msg.Secret))
+		if err := c.write(joinFile, []byte(res.Msg.Secret)); err != nil {
+			return err
+		}
+		return os.RemoveAll(certificate)
 	}
 	return c.ensure(ctx, d, invite, func(ctx context.Context) error {
 		r, err := c.ownRunner(ctx, api)
