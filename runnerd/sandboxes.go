@@ -218,10 +218,7 @@ func openSandbox(ctx context.Context, cfg Config, base sandbox.Config, log *slog
 			log.Info("sandbox", "backend", backend, "tier", report.Tier)
 			return host, nil
 		}
-		if g, lacking := report.Get(sandbox.NetworkNamespaces); lacking {
-			log.Error("no network namespaces", "why", g.Why, "remedy", g.Remedy)
-		}
-		refusals = append(refusals, fmt.Errorf("this host's sandbox tier with %s is %s, but %s is required (sandbox.require_tier):\n%s", backend, report.Tier, required, report))
+		refusals = append(refusals, missingNamespaces(report), fmt.Errorf("this host's sandbox tier with %s is %s, but %s is required (sandbox.require_tier):\n%s", backend, report.Tier, required, report))
 		if i+1 < len(cfg.Sandbox.Backends) {
 			log.Warn("sandbox backend passed over for the next of sandbox.backends", "backend", backend, "next", cfg.Sandbox.Backends[i+1], "tier", report.Tier, "required", required, "missing", missing(report))
 		}
@@ -230,6 +227,16 @@ func openSandbox(ctx context.Context, cfg Config, base sandbox.Config, log *slog
 		}
 	}
 	return nil, errors.Join(refusals...)
+}
+
+// missingNamespaces precedes the whole report, because a pool shows only the start of a pilot's error.
+func missingNamespaces(report sandbox.Report) error {
+	for _, name := range []string{sandbox.UserNamespaces, sandbox.NetworkNamespaces} {
+		if g, probed := report.Get(name); probed && !g.Available && report.Tier == sandbox.TierNone {
+			return report.Require(name)
+		}
+	}
+	return nil
 }
 
 // notForPilots are the guarantees that need root or cgroups, which a batch job does not have.

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -147,6 +148,9 @@ func TestNoNetworkNamespacesAreRefusedByDefault(t *testing.T) {
 		out, err := exec.CommandContext(t.Context(), wrapper[0], append(wrapper[1:], args...)...).CombinedOutput()
 		if err == nil || strings.Contains(string(out), "install bubblewrap") {
 			t.Errorf("%v: %s", err, out)
+		}
+		if args[1] == "dev" { // a pool shows this much of a pilot's error
+			out = regexp.MustCompile(`(?m)^skerry.{0,394}`).Find(out)
 		}
 		devtest.WantTexts(t, string(out), setting+" is 0", "network.without_namespaces")
 	}
