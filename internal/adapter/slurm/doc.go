@@ -18,4 +18,7 @@
 //
 // A pilot's script on disk records the configuration that it was submitted with. A queued job
 // with a different script is outdated.
+//
+// squeue is costly for a site, so between its calls only the coordinator is asked for new demand.
+// Inside an allocation, a Step stands in for Slurm, and the same manager follows its pilots.
 package slurm

@@ -207,7 +207,7 @@ func downCommand(a *app) *cobra.Command {
 			"and stop the daemons. skerry up resumes the cluster.",
 	}
 	f.register(c)
-	force := c.Flags().Bool("force", false, "cancel the jobs and stop the daemons without waiting; what is not handed over is lost")
+	force := c.Flags().Bool("force", false, "cancel the jobs, and stop the daemons after at most 15 s; what is not handed over by then is lost")
 	c.RunE = func(cmd *cobra.Command, _ []string) error {
 		dir, err := onCluster(cmd, a, &f, func(c *personal.Cluster) (string, error) { return c.Dir, c.Down(cmd.Context(), *force) })
 		if err != nil {

@@ -19,10 +19,13 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-const drainReason = "skerry down"
+const (
+	drainReason = "skerry down"
+	forcedWait  = 15 * time.Second
+)
 
 // Down cancels the cluster's work, waits until its data is handed over and its jobs have ended,
-// and stops the daemons. With force it does not wait for the data.
+// and stops the daemons. With force it cancels the jobs first, and waits only for forcedWait.
 func (c *Cluster) Down(ctx context.Context, force bool) error {
 	if _, err := c.Processes(); err != nil {
 		return err
@@ -39,7 +42,13 @@ func (c *Cluster) Down(ctx context.Context, force bool) error {
 		return err
 	}
 	if force {
-		return errors.Join(c.cancelJobs(ctx), c.stopAll(ctx))
+		err := c.cancelJobs(ctx)
+		brief, cancel := context.WithTimeout(ctx, forcedWait)
+		defer cancel()
+		if _, cause := c.endWork(brief); cause != nil {
+			c.notef("not all work has ended and been saved: %s", display.Message(cause))
+		}
+		return errors.Join(err, c.stopAll(ctx))
 	}
 	lost, err := c.endWork(ctx)
 	if err != nil {

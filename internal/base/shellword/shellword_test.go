@@ -1,0 +1,20 @@
+package shellword
+
+import (
+	"os/exec"
+	"strings"
+	"testing"
+)
+
+func FuzzShellReadsTheSameWord(f *testing.F) {
+	for _, seed := range []string{"", "a b", "it's", "$HOME `id` \\ !! \"\n*", "~"} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		text = strings.ReplaceAll(text, "\x00", "")
+		out, err := exec.Command("sh", "-c", ForLogin("printf", "<%s>", text)+" "+Quote(text)).Output()
+		if want := strings.Repeat("<"+text+">", 2); err != nil || string(out) != want {
+			t.Errorf("got %q, %v; want %q", out, err, want)
+		}
+	})
+}
