@@ -72,7 +72,9 @@ func (r *run) has(status, checks, text string) *run {
 	r.t.Helper()
 	results := map[string]result{}
 	for _, got := range r.report.Targets[0].Results {
-		results[got.Check] = got
+		if results[got.Check] = got; status == "failed" && got.Status == status {
+			r.t.Logf("%+v", got)
+		}
 	}
 	for name := range strings.FieldsSeq(checks) {
 		if got := results[name]; got.Status != status || !strings.Contains(got.Detail, text) || (got.Remedy == "") != (status == "passed") {

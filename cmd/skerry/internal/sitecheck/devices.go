@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/bearer"
+	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -121,6 +122,9 @@ func (t *trial) gangNetwork() (string, error) {
 		if t.config.Network.Policies[name].Host {
 			return name, nil
 		}
+	}
+	if _, fallback := netfallback.Split(t.host.Tier); fallback == netfallback.Host {
+		return netfallback.Host, nil
 	}
 	status := Skipped
 	if t.target.pool != nil { // its max_nodes promises gangs

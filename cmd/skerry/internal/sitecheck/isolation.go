@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/base/netfallback"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -81,7 +82,7 @@ func (t *trial) isolation(ctx context.Context) (string, error) {
 }
 
 func (t *trial) network(ctx context.Context) (string, error) {
-	if strings.Contains(t.host.Tier, "+host-network") {
+	if _, fallback := netfallback.Split(t.host.Tier); fallback == netfallback.Host {
 		return "", Skipped.because("allow network namespaces, or change network.without_namespaces", "sandboxes have the host's network, as configured")
 	}
 	state, err := t.beside(ctx, listen, findListener, skerryv1.NetworkNone)
