@@ -59,7 +59,7 @@ func TestCheckFindsBrokenSandboxes(t *testing.T) {
 		"shared ipc":     {onlyCommands, `options=("${options[@]/--unshare-ipc/--unshare-uts}")`, "isolation", "ipc namespace"},
 		"shared network": {onlyCommands, `options=("${options[@]/--unshare-net/--unshare-uts}")`, "network", "reaches a listener"},
 		"unlimited shm":  {onlyCommands, `options+=(--tmpfs /dev/shm)`, "limits", "instead of"},
-		"no sandbox":     {onlyCommands, `echo "bwrap: No permissions to create new namespace" >&2; exit 1`, "command doctor", ""},
+		"no sandbox":     {onlyCommands, `echo "bwrap: No permissions to create new namespace" >&2; exit 1`, "command doctor", "sandbox"},
 		"no device node": {onlyCommands + twoChips, `options=("${options[@]/fakenpu1/other}")`, "devices", "smoke test failed"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -72,9 +72,9 @@ func TestCheckFindsBrokenRunners(t *testing.T) {
 	chips := publicDir(t)
 	devtest.WriteFile(t, chips+"/chip1", "fault DEVICE_USED by another program")
 	for name, c := range map[string]struct{ config, text string }{
-		"environment": {"environments: {python: /usr/bin/false}\n", ""},
-		"transfer":    {onlyCommands + "limits: {workspace_bytes: 128KiB}\n", "the transfer from b to a"},
-		"instance":    {noEnvironments + "images: {max_bytes: 64KiB}\n", ""},
+		"environment": {"environments: {python: /usr/bin/false}\n", "no usable pip"},
+		"transfer":    {onlyCommands + "limits: {workspace_bytes: 128KiB}\n", "131072"},
+		"instance":    {noEnvironments + "images: {max_bytes: 64KiB}\n", "images.max_bytes"},
 		"bind":        {noEnvironments + "binds: {trees: [" + chips + "]}\n", "binds.trees"},
 		"devices":     {onlyCommands + "npu: {drivers: [fake], fake: 2, fake_state: " + chips + "}\n", "withdrawn"},
 		"gang":        {onlyCommands + "network: {policies: {fabric: {host: true, interface: absent0}}}\n", "absent0"},

@@ -57,7 +57,7 @@ func (t *trial) environment(ctx context.Context) (string, error) {
 		revision = res.Revision
 	}
 	if f := revision.Failure; revision.State != "ready" {
-		return "", Failed.because("", "the build with %s is %s at step %q: %s", revision.Manager, revision.State, f.GetStep(), f.GetDetail())
+		return "", Failed.because("", "the build with %s ended as %s at step %q: %s", revision.Manager, revision.State, f.GetStep(), f.GetDetail())
 	}
 	return revision.Manager + " installed a wheel, and a command imported it",
 		t.expect(ctx, "python -m skerry_check", &skerryv1.RunOptions{EnvironmentId: made.Environment.Id}, t.name)
@@ -119,7 +119,11 @@ func (t *trial) copy(ctx context.Context, from, to, path string) (route string, 
 		case x.State == skerryv1.StateCompleted:
 			return x.Route, nil
 		case x.State != skerryv1.StateQueued && x.State != skerryv1.StateRunning:
-			return "", Failed.because("", "the transfer from %s to %s is %s: %s", x.Source.GetRunner(), x.Target.GetRunner(), x.State, x.Problem.GetMessage())
+			why := x.Problem
+			for _, file := range res.Files {
+				why = cmp.Or(why, file.Problem)
+			}
+			return "", Failed.because("", "the transfer from %s to %s ended as %s: %s", x.Source.GetRunner(), x.Target.GetRunner(), x.State, why.GetMessage())
 		}
 	}
 }
