@@ -13,6 +13,8 @@ import (
 	"syscall"
 
 	"modernc.org/sqlite" // also registers the "sqlite" driver
+
+	"skerry.internal/internal/base/ballast"
 )
 
 // ErrNotFound is returned for a record that does not exist.
@@ -209,7 +211,7 @@ func (j *Journal) run(file string) {
 			break
 		}
 		awaitThaw(file)
-		j.commit(group)
+		j.commit(filepath.Dir(file), group)
 		if len(j.requests) == 0 { // the first read after a commit writes to the mapped index too
 			awaitThaw(file)
 			_, _ = j.write.ExecContext(context.Background(), "PRAGMA user_version")
@@ -219,7 +221,7 @@ func (j *Journal) run(file string) {
 
 // commit applies a group in one transaction. A request that fails is undone
 // alone, by its savepoint; a failed commit fails the whole group.
-func (j *Journal) commit(group []*request) {
+func (j *Journal) commit(dir string, group []*request) {
 	results := make([]error, len(group))
 	err := func() error {
 		tx, err := j.write.Begin()
@@ -236,20 +238,22 @@ func (j *Journal) commit(group []*request) {
 		}
 		return tx.Commit()
 	}()
+	err = named(dir, err)
 	for i, r := range group {
 		if err != nil {
-			r.result <- fmt.Errorf("journal commit: %w", named(err))
+			r.result <- fmt.Errorf("journal commit: %w", err)
 			continue
 		}
-		r.result <- named(results[i])
+		r.result <- named(dir, results[i])
 	}
 }
 
 // named adds our own error to one of the driver's that callers act on.
-func named(err error) error {
-	const sqliteFull = 13
+// SQLite reports a quota, and a full NFS server, as an I/O error.
+func named(dir string, err error) error {
+	const sqliteIO, sqliteFull = 10, 13
 	var driver *sqlite.Error
-	if errors.As(err, &driver) && driver.Code()&0xff == sqliteFull {
+	if errors.As(err, &driver) && (driver.Code()&0xff == sqliteFull || driver.Code()&0xff == sqliteIO && ballast.Exhausted(dir)) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}
 	return err
