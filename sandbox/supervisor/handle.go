@@ -38,6 +38,8 @@ func (h *Handle) Dir() string { return h.dir }
 // A daemon that has no descriptor left to look with goes on waiting: its own
 // distress says nothing about the execution.
 func (h *Handle) Wait(ctx context.Context) (Exit, error) {
+	awaited.Add(1)
+	defer awaited.Add(-1)
 	for {
 		exit, err := h.wait(ctx)
 		if !execdir.Scarce(err) {

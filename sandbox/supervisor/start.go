@@ -37,6 +37,7 @@ func startShim(shimPath, dir string, stdin *os.File) (*shimEnd, error) {
 		return nil, fmt.Errorf("start shim: %w", err)
 	}
 	defer theirs.Close()
+	wire.ResizePipe(int(theirs.Fd()), wire.SignalPipe)
 	cmd := exec.Command(shimPath, "supervise", dir)
 	cmd.Env = shimEnv
 	cmd.Stderr = theirs
@@ -75,6 +76,7 @@ func (e *shimEnd) await(cmd *exec.Cmd, stderr *os.File) {
 // prepareDir makes dir ready for a shim.
 func prepareDir(ctx context.Context, dir string, spec Spec) error {
 	spec.Version = SpecVersion
+	spec.SmallPipes = spec.SmallPipes || pipesAreScarce()
 	wire.ApplyDefaults(&spec)
 	if err := spec.Validate(); err != nil {
 		return err

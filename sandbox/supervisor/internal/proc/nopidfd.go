@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // LacksPidfd reports whether pidfd_open failed because the kernel predates 5.3, or
@@ -69,6 +71,7 @@ func (p ID) ExitEvent(conn int) (int, error) {
 	if err := unix.Pipe2(pipe[:], unix.O_CLOEXEC); err != nil {
 		return -1, err
 	}
+	wire.ResizePipe(pipe[0], wire.SignalPipe)
 	go func() {
 		defer unix.Close(pipe[1])
 		for {

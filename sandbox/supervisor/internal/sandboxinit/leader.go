@@ -108,6 +108,7 @@ func (p *leaderPlan) start() (int, error) {
 	if err := unix.Pipe2(pipe[:], unix.O_CLOEXEC); err != nil {
 		return 0, &wire.StartFailure{Errno: errnoOf(err), What: "pipe"}
 	}
+	wire.ResizePipe(pipe[0], wire.SignalPipe)
 	p.reports, p.failures = pipe[0], uintptr(pipe[1])
 	pid, errno := fork(p)
 	runtime.KeepAlive(p)

@@ -100,6 +100,7 @@ func (p *process) startPump(out int) {
 		unix.Close(p.child.out)
 	}
 	p.pump = newPump(p.log, out, p.child.err)
+	p.pump.size = [2]pipeSize{newPipeSize(&p.spec), newPipeSize(&p.spec)}
 	p.child.out, p.child.err = -1, -1
 	p.pump.stop, _ = unix.Eventfd(0, unix.EFD_CLOEXEC) // without one, it waits for the pipes to close
 	go p.pump.run()
@@ -121,6 +122,9 @@ func (p *process) gotInput(file int) {
 	if err != nil {
 		p.breakOff("take over the input: " + err.Error())
 		return
+	}
+	if p.spec.SmallPipes {
+		wire.ResizePipe(file, wire.SmallPipe)
 	}
 	p.input.opened(fd)
 }

@@ -88,6 +88,7 @@ func startIsolated(namespaces uintptr) error {
 	if err := unix.Pipe(lifeline[:]); err != nil {
 		return os.NewSyscallError("pipe", err)
 	}
+	wire.ResizePipe(lifeline[0], wire.SignalPipe)
 	unix.CloseOnExec(lifeline[0])
 	env := append(os.Environ(), fmt.Sprint(lifelineEnv, "=", lifeline[1]))
 	_, err := syscall.ForkExec("/proc/self/exe", os.Args, &syscall.ProcAttr{Env: env, Files: []uintptr{0, 1, 2},

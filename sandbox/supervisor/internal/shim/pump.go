@@ -17,6 +17,7 @@ type pump struct {
 	stop int // eventfd, or -1: return once the pipes are empty
 	done chan struct{}
 	open []int // the read ends that it did not close, once it is done
+	size [2]pipeSize
 }
 
 func newPump(log *execlog.Writer, out, err int) *pump {
@@ -41,7 +42,8 @@ func (p *pump) run() {
 	stopping, rounds := false, 0
 	for open := len(streams); open > 0 && rounds < stopRounds; {
 		p.log.Throttle()
-		if _, err := unix.Poll(fds, -1); err != nil {
+		timeout := max(p.size[0].settle(int(fds[0].Fd)), p.size[1].settle(int(fds[1].Fd)))
+		if _, err := unix.Poll(fds, timeout); err != nil {
 			continue // EINTR: nothing else can go wrong with valid arguments
 		}
 		// Only a poll that began after the stop proves that the pipes are empty.
@@ -52,7 +54,7 @@ func (p *pump) run() {
 			rounds++
 		}
 		for i := range streams {
-			if fds[i].Revents != 0 && !p.forward(int(fds[i].Fd), streams[i]) {
+			if fds[i].Revents != 0 && !p.forward(int(fds[i].Fd), streams[i], &p.size[i]) {
 				unix.Close(int(fds[i].Fd))
 				fds[i].Fd = -1 // poll ignores it from now on
 				open--
@@ -62,7 +64,7 @@ func (p *pump) run() {
 }
 
 // forward moves what one read gives; false at the end of the stream.
-func (p *pump) forward(fd int, stream execlog.Stream) bool {
+func (p *pump) forward(fd int, stream execlog.Stream, size *pipeSize) bool {
 	n, err := unix.Read(fd, p.log.Payload())
 	if err == unix.EINTR || err == unix.EAGAIN {
 		return true
@@ -70,6 +72,7 @@ func (p *pump) forward(fd int, stream execlog.Stream) bool {
 	if err != nil || n <= 0 {
 		return false
 	}
+	size.read(fd, n)
 	p.log.Commit(stream, n, time.Now())
 	return true
 }

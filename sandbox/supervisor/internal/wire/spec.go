@@ -73,6 +73,8 @@ type Spec struct {
 	// SharedProcs, if set, is an RLIMIT_NPROC that the sandbox shares with others. Init then
 	// enforces Limits.MaxProcs by counting.
 	SharedProcs uint64 `json:"sharedProcs,omitempty"`
+	// SmallPipes shrinks the input pipe, and the output pipes while they are quiet. Start sets it if pipes are scarce.
+	SmallPipes bool `json:"smallPipes,omitempty"`
 	// CPUs are the processors that the command starts on; none: the shim's own.
 	CPUs []int `json:"cpus,omitempty"`
 	// Quota, if set, is watched while the command runs.
