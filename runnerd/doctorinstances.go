@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/internal/linux/layer"
+	"skerry.internal/runnerd/internal/hostlimits"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/sandbox"
 )
@@ -22,6 +23,9 @@ type InstanceDiagnosis struct {
 	Remedy string `json:"remedy,omitempty"`
 	// Sharing is the value of images.sharing that applies.
 	Sharing string `json:"sharing,omitempty"`
+	// Fit is how many instances the runner takes if memory suffices. LimitedBy names the setting that decides.
+	Fit       int    `json:"fit,omitempty"`
+	LimitedBy string `json:"limitedBy,omitempty"`
 }
 
 // diagnoseInstances probes the file system of data_dir, where writable layers will be.
@@ -48,6 +52,8 @@ func diagnoseInstances(ctx context.Context, cfg Config, shim, backend string) *I
 		return &InstanceDiagnosis{Problem: err.Error(), Remedy: "set images.layer and images.sharing to auto, and let runnerd create user namespaces; on Ubuntu, load the AppArmor profile that runnerd doctor --apparmor prints"}
 	}
 	d := &InstanceDiagnosis{RootMode: instances.RootMode(host), Layer: string(host.Method), Sharing: string(host.Sharing)}
+	fit, by := cfg.Instances.within(hostlimits.Read())
+	d.Fit, d.LimitedBy = fit.Max, by
 	switch {
 	case !host.IDs.Ranged() && cfg.Images.IDs != imagesSingle:
 		d.Remedy = "for real users and owners, give this user 65536 ids in /etc/subuid and /etc/subgid, and install newuidmap"
@@ -69,6 +75,9 @@ func (d *InstanceDiagnosis) String() string {
 	}
 	if d.Remedy != "" {
 		text += "        " + d.Remedy + "\n"
+	}
+	if d.LimitedBy != "" {
+		text += fmt.Sprintf("        up to %d fit, if memory suffices; the limit is %s\n", d.Fit, d.LimitedBy)
 	}
 	return text
 }

@@ -7,9 +7,11 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/internal/api/rootmode"
+	"skerry.internal/runnerd/internal/hostlimits"
 	"skerry.internal/runnerd/internal/hostmemory"
 	"skerry.internal/runnerd/internal/instancehost"
 	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/occupancy"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/sandbox"
 )
@@ -57,10 +59,23 @@ func (i Instances) reserve() int {
 	return max(i.Max/100*i.ReservePercent+i.Max%100*i.ReservePercent/100, 1)
 }
 
+// within lowers Max to what the host allows, and names the limit that decides.
+func (i Instances) within(host []occupancy.HostLimit) (_ Instances, limitedBy string) {
+	i.Max, limitedBy = occupancy.Fit(i.Max, i.Max != defaultInstances().Max, host)
+	return i, limitedBy
+}
+
 // instanceConfig needs the engine, the launcher and the image store.
 func instanceConfig(d *Daemon) instances.Config {
 	workspaces, shared, log := d.workspaceConfig(), d.engine.Runtime, d.deps.Logger
 	dir := filepath.Join(d.cfg.DataDir, "instances")
+	var host []occupancy.HostLimit
+	if !d.cfg.StorageOnly {
+		host = hostlimits.Read()
+	}
+	if fit, by := d.cfg.Instances.within(host); by != occupancy.MaxKey {
+		log.Info("the host allows fewer instances than instances.max", "instances", fit.Max, "limit", by)
+	}
 	return instances.Config{Dir: dir, VolumeDir: filepath.Join(d.cfg.DataDir, "named-volumes"), Shim: d.shim,
 		Open: shared.Open, Executions: shared.Executions, IDs: shared.IDs, Workspaces: shared.Workspaces, Admit: shared.Admit,
 		Records: journal.Instances{Journal: d.journal}, Journal: d.journal, Images: d.imageStore, Launcher: d.launcher,
@@ -72,7 +87,8 @@ func instanceConfig(d *Daemon) instances.Config {
 		NewSandbox: instancehost.Sandboxes{Launcher: d.launcher, Shims: shared.Shims, Log: log}.New,
 		Limits: func() instances.Limits {
 			s := d.settings.Load()
-			return instances.Limits{Max: s.Instances.Max, Reserve: s.Instances.reserve(), Bytes: int64(s.Instances.Disk), Entries: int64(s.Limits.WorkspaceEntries),
+			fit, by := s.Instances.within(host)
+			return instances.Limits{Max: fit.Max, Reserve: fit.reserve(), LimitedBy: by, Bytes: int64(s.Instances.Disk), Entries: int64(s.Limits.WorkspaceEntries),
 				MemoryPercent: s.Instances.MemoryPercent, KeepStopped: s.Instances.KeepStopped.D(), Hold: s.MaxTimeout.D()}
 		},
 		AgentUID: func(ctx context.Context, agent string) (int, error) {

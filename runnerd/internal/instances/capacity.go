@@ -23,7 +23,7 @@ type capacity struct {
 // room returns the limits and the free memory. It reads files, so it precedes the Manager's lock.
 func (c *Config) room() occupancy.Runner {
 	limits := c.Limits()
-	r := occupancy.Runner{Max: limits.Max, Reserve: limits.Reserve}
+	r := occupancy.Runner{Max: limits.Max, Reserve: limits.Reserve, LimitedBy: limits.LimitedBy}
 	if limits.MemoryPercent > 0 {
 		r.Memory, r.Free = c.Memory.Room()
 		r.Headroom = r.Memory / 100 * int64(100-limits.MemoryPercent)

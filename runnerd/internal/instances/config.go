@@ -28,6 +28,8 @@ import (
 type Limits struct {
 	// Max counts the instances that are not stopped. Reserve is the part of it that a family with many leaves free.
 	Max, Reserve int
+	// LimitedBy names what sets Max.
+	LimitedBy string
 	// MemoryPercent is the part of the memory up to which instances start.
 	MemoryPercent int
 	// Bytes and Entries limit a writable layer.

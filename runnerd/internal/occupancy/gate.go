@@ -33,6 +33,8 @@ type Runner struct {
 	Live []Instance
 	// Max limits Live. Reserve is the part of it that a family with many leaves free.
 	Max, Reserve int
+	// LimitedBy names what sets Max; see Fit.
+	LimitedBy string
 	// Memory is that of all sandboxes, or 0 if it does not matter. Headroom is the part of Free that is kept for growth.
 	Memory, Free, Headroom int64
 }
@@ -44,6 +46,13 @@ func (r Runner) count(match func(Instance) bool) (n int) {
 		}
 	}
 	return n
+}
+
+func (r Runner) places() string {
+	if cmp.Or(r.LimitedBy, MaxKey) == MaxKey {
+		return MaxKey
+	}
+	return fmt.Sprintf("%d (%s)", r.Max, r.LimitedBy)
 }
 
 func (r Runner) members(group string) int {
@@ -145,9 +154,9 @@ func (g *Gate) checkCount(r Runner, family string, ahead int) error {
 	}
 	switch {
 	case free <= 0, len(r.Live) >= instancerecord.GroupCeiling(r.Max):
-		return problem.Limit("", fmt.Sprintf("%d instances on this runner (instances.max)", r.Max), "stop some, or use another runner").Retry()
+		return problem.Limit("", fmt.Sprintf("%d instances on this runner (%s)", r.Max, cmp.Or(r.LimitedBy, MaxKey)), "stop some, or use another runner").Retry()
 	case free <= r.Reserve && own >= free:
-		return problem.Limit("", fmt.Sprintf("%d instances for your family on this runner, which keeps the last %d of instances.max for agents that have fewer (instances.reserve_percent)", own, r.Reserve),
+		return problem.Limit("", fmt.Sprintf("%d instances for your family on this runner, which keeps the last %d of %s for agents that have fewer (instances.reserve_percent)", own, r.Reserve, r.places()),
 			"stop some, or use another runner").Retry()
 	}
 	return nil
