@@ -64,6 +64,9 @@ func (d tokens) path(name string) string { return filepath.Join(string(d), name)
 // list returns one name, except in a new directory or a restored backup.
 func (d tokens) list() (names []string, err error) {
 	entries, err := os.ReadDir(string(d))
+	if err == nil && len(entries) == 0 { // a listing can miss a file that is being renamed
+		entries, err = os.ReadDir(string(d))
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

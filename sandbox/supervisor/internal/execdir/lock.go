@@ -41,6 +41,9 @@ func ProbeLock(dir string) error {
 // shared and no resolver or waiter is ever mistaken for a shim.
 func LockToResolve(dir string) (unlock func(), err error) {
 	ours, err := flock(dir, resolveFile, os.O_RDONLY|os.O_CREATE, unix.LOCK_EX)
+	if errors.Is(err, unix.EBADF) { // NFS gives exclusive locks only to writers
+		ours, err = flock(dir, resolveFile, os.O_RDWR, unix.LOCK_EX)
+	}
 	if err != nil {
 		return nil, err
 	}
