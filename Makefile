@@ -142,7 +142,7 @@ quick: $(if $(DRY),build-testrun,build-tests bin/tools/golangci-lint) ## Lint an
 		-quick -base '$(BASE)' -commit '$(COMMIT)' $(if $(DRY),-n) -lint deploy/scripts/lint-files.sh ./...
 
 # The suite NAME is the target test-NAME. CI runs CI_SUITES, so make test-long omits them by default.
-LONG_SUITES := fresh sample load newest harness services docker docker-tools campaign slurm slurm-vm stack model vm old-kernel nfs packages
+LONG_SUITES := fresh sample load newest harness services docker docker-tools campaign slurm slurm-vm stack model vm old-kernel density nfs packages
 CI_SUITES := tools install hosts
 SUITES := $(LONG_SUITES) $(CI_SUITES) podman
 UNKNOWN_SUITES = $(filter-out $(SUITES),$(SUITE))
@@ -221,7 +221,11 @@ test-old-kernel: #: Run 200 instances as an ordinary user in a VM with Linux 5.1
 	@deploy/scripts/setup.sh vmtest
 	@VMTEST_GUEST=linux5.10 deploy/vmtest/vmtest run
 
-test-nfs: setup #: Bind a home on NFS with each kind of daemon, in a VM (as root)
+test-density: #: Run 500 containers as an ordinary user in a VM with Linux's default limits (as root)
+	@deploy/scripts/setup.sh vmtest
+	@VMTEST_GUEST=density deploy/vmtest/vmtest run
+
+test-nfs: setup #: Bind a home on NFS, and keep the daemons' data there, in a VM (as root)
 	@deploy/scripts/setup.sh vmtest
 	@VMTEST_GUEST=nfs deploy/vmtest/vmtest run
 

@@ -14,7 +14,7 @@ import (
 )
 
 func TestFiveHundredContainersWithinDefaultLimits(t *testing.T) {
-	const containers, workers, softLimit = 500, 4, 16384
+	const containers, workers, softLimit = 500, 2, 16384
 	d := devtest.NewSingleIDDev(t, nil)
 	m := d.Machines(t, d.Ready.Token)
 	spec := &skerryv1.InstanceSpec{Image: m.Load("box", imagetest.Busybox(t)), Main: &skerryv1.MainProcess{Cmd: []string{"sleep", "10000"}}}
