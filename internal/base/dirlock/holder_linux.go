@@ -86,8 +86,9 @@ func (v view) owner(names []string, locked bool) *Owner {
 
 func (v view) judge(t token, locked bool) (remedy string, valid bool) {
 	switch {
-	case v.local(t): // without the lock, this is a copy of a running daemon's directory
-		return "stop it first", (locked || v.leased || t.renewed != 0) && startTime(strconv.Itoa(t.pid)) == t.started
+	case v.local(t):
+		// Without the lock, a local directory is a copy. But an NFS delegation hides a lock from the host's other mounts.
+		return "stop it first", (locked || v.shared || t.renewed != 0) && startTime(strconv.Itoa(t.pid)) == t.started
 	case t.renewed != 0:
 		left := time.Until(time.UnixMilli(t.renewed).Add(leaseTime))
 		return fmt.Sprintf("stop it there, or if it has died, try again in %d s", left/time.Second+1), locked || left > 0

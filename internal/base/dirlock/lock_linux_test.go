@@ -85,6 +85,7 @@ func TestSharedLocksDecideImmediately(t *testing.T) {
 		refused(t, node(dir, "b", false), "a", "stop it there")
 		refused(t, node(dir, "c", true), "a", "remove "+dir)
 		a.file.Close() // the server drops the lock
+		refused(t, node(dir, "a", false), "a", "stop it first")
 		defer must(node(dir, "b", false).acquire(&deadline{})).Close()
 		a.keeping.Wait()
 		if !a.fence.(*deadline).passed() {
