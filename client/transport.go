@@ -49,7 +49,7 @@ func newTransport(cfg Config) (*transport, error) {
 	if cfg.ClusterDir != "" && cfg.CAFile != "" {
 		// The certificate has this name on whichever host the coordinator runs.
 		calls.Proxy, calls.DialContext, calls.TLSClientConfig.ServerName = nil, cfg.place().Dialer(), "localhost"
-		calls.MaxConnsPerHost = 8 // otherwise a burst of first calls starts one ssh each
+		calls.MaxConnsPerHost = 4 // otherwise a burst of first calls starts one ssh each
 	}
 	duplex := calls.Clone()
 	duplex.Protocols = new(http.Protocols)

@@ -26,7 +26,7 @@ func (h *host) withUp() *host {
 
 // upLine is the command for a site whose devices are simulated.
 func (h *host) upLine() string {
-	return "skerry up --slurm --runner-key npu.fake=2 --runner-key 'npu.drivers=[fake]' --pool-key scratch=" + h.home + "/scratch "
+	return "skerry up --slurm --fake-npus 2 --runner-key 'npu.drivers=[fake]' --pool-key scratch=" + h.home + "/scratch "
 }
 
 func (h *host) contains(line string, parts ...string) string {
@@ -109,7 +109,8 @@ func TestUpOnSlurm(t *testing.T) {
 	h.refused("skerry file cat note", "is down; start it with: skerry up")
 	h.want("skerry status >/dev/null || echo $?", "3")
 
-	h.run("skerry up")
+	h.run(strings.Replace(mcp, " mcp ", " up ", 1))
+	h.refused(strings.Replace(mcp, " mcp ", " slurm status ", 1), "admin")
 	h.want("skerry file cat note", "kept")
 	h.contains("skerry exec status --json "+id, "cancelled", "SHUTDOWN")
 	h.run("skerry down; skerry down")

@@ -31,4 +31,7 @@ func TestMeasureUp(t *testing.T) {
 	}
 	t.Logf("medians: sbatch --wait %v; skerry up %v, with the first command %v (at most %v); skerry down %v",
 		median(peer), median(up), median(both), slices.Max(both), median(down))
+	if extra := median(both) - median(peer); extra > 5*time.Second {
+		t.Errorf("%v longer than sbatch, and the target is 5 s", extra)
+	}
 }

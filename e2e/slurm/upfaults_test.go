@@ -10,6 +10,9 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"skerry.internal/e2e/internal/dockertest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 // onOtherNode returns a root command that runs a line as the user, on a login node named 127.0.0.2.
@@ -71,6 +74,7 @@ func TestUpShowsAndCancelsAQueuedJob(t *testing.T) {
 
 	h.run("echo '# mine' >>" + upDir + "/pools.yaml; cat " + upDir + "/*.yaml >before")
 	h.refused("skerry up --registry registry.invalid --cpus 99", "--cpus")
+	h.refused("skerry up --advertise none.invalid", "an address of this host")
 	h.refused("skerry up --cpus 1 --runner-key slotts=1", "slotts")
 	h.run("cat " + upDir + "/*.yaml | cmp - before; skerry up --cpus 1; grep '# mine' " + upDir + "/pools.yaml")
 	h.run("skerry down --force")
@@ -97,12 +101,15 @@ func TestUpInAnAllocation(t *testing.T) {
 	h.want("salloc --quiet --time=20 "+h.upLine()+"--advertise "+c.address+" -- skerry sh 'ls note'", "note")
 	h.want("srun --quiet --time=20 --nodelist=node1 --gres=npu:1 "+h.upLine()+"--advertise 127.0.0.1 -- skerry sh --npu 1 'ls note'", "note")
 
+	h.contains(batch("--mem=0", up+`-- sh -c 'skerry sh --memory 900G true; skerry sh "ls note"'`), "NO_RUNNER", "note\nexit 0")
+	h.contains(batch("--array=3", up+`-- sh -c 'kill -9 $(skerry status | awk "/^coordinator/ {print \$4}"); until skerry sh "ls note"; do sleep 1; done'`), "started again", "note\nexit 0")
+
 	// Lost pilots fail the job, although its command succeeds.
 	h.contains(batch("", up+`-- sh -c 'scancel --signal=KILL $SLURM_JOB_ID.0; until skerry slurm status | grep -q "no pools"; do sleep 0.2; done'`), "pilots ended early", "exit 125")
 	h.contains(batch("", up+"--pool-key 'setup=echo no module; false' -- echo ran"), "START_FAILED", "no module", "exit 125")
 
 	h.run(h.upLine() + "--advertise " + c.address)
-	h.contains(batch("", up+"-- skerry sh 'ls | wc -l'"), "is in use, so this job gets a new one", "0\nexit 0")
+	h.contains(batch("--gres=npu:2", `skerry up --slurm --advertise 127.0.0.1 -- skerry sh --npu 2 'ls | wc -l'`), "is in use, so this job gets a new one", "0\nexit 0")
 	h.want("skerry sh 'ls note'; skerry down >&2", "note")
 	h.nothingRuns()
 }
@@ -133,4 +140,35 @@ func TestUpResumesWithExpiredCertificates(t *testing.T) {
 	h.refused("openssl x509 -checkend 0 -in "+upDir+"/coordinator/tls/identity.pem", "will expire")
 	h.run("skerry up; skerry sh 'echo kept >note'; skerry down; touch -d '30 days ago' " + upDir + "/storage/tls/identity.pem; mv " + upDir + " moved")
 	h.want("skerry up --dir moved >&2; skerry sh 'cat note'; skerry down >&2", "kept")
+}
+
+func TestUpRunsContainersInShortJobs(t *testing.T) {
+	t.Parallel()
+	h, registry := newCluster(t, "").withUp(), imagetest.StartRegistry(t, false)
+	image := registry.Push(t, "bash:1", imagetest.Bash(t))
+	run := "skerry docker -- " + dockertest.Programs + "/docker run --rm " + image + " bash -c 'echo ran'"
+	h.run(h.upLine() + "--time 10 --registry " + registry.Host)
+	h.refused(run, "skerry up --registry http://"+registry.Host)
+	h.want("skerry up --registry http://"+registry.Host+" >&2; "+run, "ran")
+
+	// A pilot that is already leaving would wait for its instance.
+	id := h.run("skerry instance start")
+	h.run("skerry sh --instance " + id + " 'echo kept >/tmp/note'; skerry up --allow-host example.org")
+	h.await("skerry status | grep leaving")
+	h.run("timeout 200 skerry down")
+	h.want("skerry up >&2; skerry instance resume "+id+" >&2; skerry sh --instance "+id+" 'cat /tmp/note'; skerry down >&2", "kept")
+	h.want("salloc --quiet --time=5 skerry up --slurm -- "+run, "ran")
+}
+
+func TestUpOnNodesWithoutNetworkNamespaces(t *testing.T) {
+	t.Parallel()
+	h := newCluster(t, "").withUp()
+	h.write(h.home+"/bin/hardened", `#!/bin/sh
+exec unshare --map-current-user --keep-caps sh -c 'echo 0 >/proc/sys/user/max_net_namespaces && exec setpriv --inh-caps=-all --ambient-caps=-all /run/bin/runnerd "$@"' sh "$@"`)
+	h.run(h.upLine() + "--pool-key runnerd=" + h.home + "/bin/hardened")
+	id := h.run("skerry sh --background 'echo ran'")
+	h.await("skerry status 2>&1 | grep -e --without-net-namespaces")
+	h.contains("skerry up --without-net-namespaces deny-sockets", "no sockets")
+	h.want("skerry exec logs --follow "+id, "ran")
+	h.contains("skerry exec status --json "+id+"; skerry down", "+no-sockets")
 }

@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -46,8 +47,11 @@ func (n Networks) resolve(h http.Header, name string) (string, error) {
 	allowed := n.of(h.Get(skerryv1.HeaderNetworks))
 	if !slices.Contains(allowed, name) {
 		e := problem.New(connect.CodeFailedPrecondition, problem.Unsupported,
-			"use one of: "+strings.Join(append([]string{skerryv1.NetworkNone}, allowed...), ", ")+"; the operator can define more in the runner's network.policies, and allow them for a token (skerry token create --network); skerry up --allow-host defines the policy default",
+			"use one of: "+strings.Join(append([]string{skerryv1.NetworkNone}, allowed...), ", ")+"; the operator can define more in the runner's network.policies, and allow them for a token (skerry token create --network)",
 			"this runner has no network policy %.64q for your token", name)
+		if len(allowed) == 0 {
+			e = e.Suggest("%s; %s --allow-host HOST, and name no policy", e.Remedy, action.ChangeOwnCluster)
+		}
 		e.Field = "options.network"
 		return "", e
 	}

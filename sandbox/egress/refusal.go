@@ -93,8 +93,12 @@ func (r *refusal) advice(p *Policy, runner string) string {
 		if r.why == filteredOut {
 			return "Retrying will not help. If the work needs this host, add it to the filter."
 		}
-		return fmt.Sprintf("Retrying will not help, nor will another way out: there is none.\nPolicy %q allows: %s.\nIf the work needs this host, ask the operator of runner %q to extend network.policies.%s.allow. On a personal cluster, that is skerry up --allow-host.",
-			p.Name, p.describe(), runner, p.Name)
+		var flag string
+		if p.Name == "default" {
+			flag = " The owner of a personal cluster does that with --allow-host."
+		}
+		return fmt.Sprintf("Retrying will not help, nor will another way out: there is none.\nPolicy %q allows: %s.\nIf the work needs this host, ask the operator of runner %q to extend network.policies.%s.allow.%s",
+			p.Name, p.describe(), runner, p.Name, flag)
 	case limited:
 		return "Close connections that are not needed, or wait until others are closed, and try again. If it was a byte limit, retrying will not help: ask the operator to raise it."
 	case failed:

@@ -94,7 +94,8 @@ func (p Placement) restore(ctx context.Context, id string, resumes bool) error {
 	if err != nil {
 		return err
 	}
-	q.image, q.restored = "", i // it brings its own
+	q.image, q.restored = "", i            // it brings its own
+	s.Scheduler.shortenTime(ctx, q.pooled) // its timeout may be a runner's default
 	_, err = s.startWithAffinity(ctx, req, q)
 	return err
 }

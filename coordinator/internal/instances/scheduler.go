@@ -18,6 +18,7 @@ import (
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/api/options"
+	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -109,7 +110,22 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 	if pool {
 		q.pooled.Selector = append(q.pooled.Selector, skerryv1.LabelPool+"="+req.GetRunner())
 	}
+	if origin.Of(ctx).Via == origin.Docker { // a container's timeout is only a lease, which its listener renews
+		s.shortenTime(ctx, q.pooled)
+	}
 	return q, nil
+}
+
+// shortenTime lets an instance start although all pools' jobs are shorter than its timeout.
+// It then asks for at most half of what a new pilot has. need may be nil.
+func (s *Scheduler) shortenTime(ctx context.Context, need *skerryv1.Held) {
+	timeout := need.GetTimeoutS()
+	for need.GetTimeoutS() > 0 && problem.Of(s.Pools.Check(ctx, need)).GetReason() == problem.LimitExceeded {
+		need.TimeoutS /= 2
+	}
+	if need.GetTimeoutS() < timeout {
+		need.TimeoutS /= 2
+	}
 }
 
 // run calls try until a runner takes the instance. While all are full, it waits for as long as the search allows.

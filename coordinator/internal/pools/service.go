@@ -17,6 +17,7 @@ import (
 
 	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
@@ -220,7 +221,14 @@ func (s *Service) EndPilot(ctx context.Context, req *connect.Request[skerryv1.En
 	case !reasonPattern.MatchString(op.GetReason()):
 		return nil, problem.Invalid("reason.reason", "use up to 64 of A-Z 0-9 _, such as IDLE", "is not a valid reason")
 	case known == nil || known.GetReason() != "" && (known.GetGone() || !op.GetGone()):
-		audit.Unchanged(ctx)
+		if l := s.fleet.links.Get(op.GetName()); l != nil && op.GetReason() == skerryv1.PilotShutdown {
+			// The record keeps its first reason, but the pilot must not wait for its work any longer.
+			ctx, cancel := context.WithTimeout(ctx, links.AskTimeout)
+			defer cancel()
+			_, _ = l.Pilot.PollPilot(ctx, connect.NewRequest(&skerryv1.PollPilotRequest{Leave: endOf(op)})) // the caller repeats it
+		} else {
+			audit.Unchanged(ctx)
+		}
 		return connect.NewResponse(&skerryv1.EndPilotResponse{}), nil
 	}
 	return connect.NewResponse(&skerryv1.EndPilotResponse{}), apply(ctx, s.store, &raftlogv1.Command{Op: &raftlogv1.Command_EndPilot{EndPilot: op}})

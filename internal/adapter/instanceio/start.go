@@ -5,6 +5,7 @@ package instanceio
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -37,7 +38,7 @@ func Create(ctx context.Context, api skerryv1connect.InstanceServiceClient, req 
 		if problem.Of(err).GetReason() != problem.WaitingForPilot {
 			return nil, err
 		}
-		if waiting("waiting for a pilot of pool " + req.Runner); !pause.For(ctx, poll) {
+		if waiting(strings.TrimSuffix("waiting for a pilot of pool "+req.Runner, " of pool ")); !pause.For(ctx, poll) {
 			return nil, err
 		}
 	}

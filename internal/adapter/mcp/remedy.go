@@ -29,6 +29,7 @@ var toolWording = action.Wording{
 	action.ReadFile.Name:         "read_file",
 	action.UploadFile.Name:       "write_file with if_exists append",
 	action.RepairWorkspace.Name:  askAdmin + "repair the workspace",
+	action.ChangeOwnCluster.Name: "on a personal cluster, ask its owner to start it with",
 }
 
 // toolRemedy returns a daemon's remedy for an agent that has only tools.

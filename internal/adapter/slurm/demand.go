@@ -12,13 +12,13 @@ import (
 const (
 	// demandPoll is how often the coordinator is asked between two calls of squeue.
 	demandPoll = 500 * time.Millisecond
-	// firstLook is how soon after a submission squeue is asked why the job waits.
+	// firstLook is how soon the step after a change reports its outcome.
 	firstLook = 3 * time.Second
 )
 
 // awaitStep waits until next, or until new work needs a job. It returns false when ctx ends.
 func awaitStep(ctx context.Context, pools []*manager, next time.Time) bool {
-	if time.Until(next) > firstLook && slices.ContainsFunc(pools, func(m *manager) bool { return m.grew }) {
+	if time.Until(next) > firstLook && slices.ContainsFunc(pools, func(m *manager) bool { return m.changed }) {
 		next = time.Now().Add(firstLook)
 	}
 	for wait := demandPoll; time.Until(next) > wait; {

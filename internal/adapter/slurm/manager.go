@@ -36,8 +36,8 @@ type manager struct {
 	pruned      time.Time
 	// reported is the problem of the last report.
 	reported *skerryv1.PoolProblem
-	// grew says that the last step submitted a job.
-	grew bool
+	// changed says that the last step submitted a job, or found one lost.
+	changed bool
 	// closing ends all pilots instead of scaling, and lost then lists those that still had workspaces.
 	closing bool
 	lost    []string
@@ -58,7 +58,7 @@ func (p *Provisioner) newManager(name string) *manager {
 
 // step reports the scheduler's jobs and acts on the response. Without a list of jobs it only reports.
 func (m *manager) step(ctx context.Context, all []slurm.Job, listErr error) error {
-	m.grew = false
+	m.changed = false
 	// The directory is read first: a pilot that somebody prepares meanwhile must not look like a stray.
 	submitted := m.files.submitted()
 	jobs := map[string]slurm.Job{}
@@ -73,6 +73,7 @@ func (m *manager) step(ctx context.Context, all []slurm.Job, listErr error) erro
 	}
 	m.cancelStrays(ctx, jobs, submitted)
 	if ended, err := m.endLost(ctx, jobs); ended || err != nil {
+		m.changed = ended
 		return err // the next step plans with the new state
 	}
 	if m.closing {
@@ -266,7 +267,7 @@ func (m *manager) submit(ctx context.Context, sizes []uint32) error {
 			}
 			return m.end(ctx, pilots[0], true, problemOf(err))
 		}
-		m.grew = true
+		m.changed = true
 		m.log.Info("submitted pilot", "pilot", pilots[0], "job", id, "nodes", nodes)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"skerry.internal/config"
@@ -19,6 +20,8 @@ type Pool struct {
 	name string
 	// end is set if the pool has only one job, which already runs.
 	end time.Time
+	// measured is the memory of that job's pilots, once it is known.
+	measured atomic.Uint64
 
 	Partition     string            `yaml:"partition"`
 	Account       string            `yaml:"account"`
@@ -149,7 +152,7 @@ func (p *Pool) maxTimeout() time.Duration {
 func (p *Pool) mebibytes() int64 { return int64((p.Memory + 1<<20 - 1) >> 20) }
 
 func (p *Pool) spec() *skerryv1.PoolSpec {
-	return &skerryv1.PoolSpec{Name: p.name, Labels: p.Labels, Cpus: float64(p.CPUs), Memory: uint64(slurm.SandboxMemory(p.mebibytes() << 20)),
+	return &skerryv1.PoolSpec{Name: p.name, Labels: p.Labels, Cpus: float64(p.CPUs), Memory: cmp.Or(p.measured.Load(), uint64(slurm.SandboxMemory(p.mebibytes()<<20))),
 		Npus: *p.Devices, Volumes: p.Volumes, Slots: cmp.Or(p.Slots, max(8, 4*p.CPUs)), MaxTimeoutS: uint32(p.maxTimeout() / time.Second),
 		MinPilots: p.Min, MaxPilots: *p.Max, MaxNodes: p.MaxNodes, Projects: p.Projects}
 }

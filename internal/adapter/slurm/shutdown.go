@@ -34,6 +34,11 @@ func ActiveJobs(ctx context.Context, scheduler Scheduler, stateDir string) ([]sl
 // After each round, it calls waiting with the names of the pilots and jobs that are left.
 func (p *Provisioner) Shutdown(ctx context.Context, waiting func(names []string)) (lost []string, _ error) {
 	pools := p.managers()
+	defer func() { // also after an error, because the next call would not know them
+		for _, m := range pools {
+			lost = append(lost, slices.Compact(slices.Sorted(slices.Values(m.lost)))...)
+		}
+	}()
 	for wait := 200 * time.Millisecond; ; wait = min(wait*5/4, 5*time.Second) {
 		jobs, err := p.scheduler.Jobs(ctx)
 		if err != nil {
@@ -48,16 +53,12 @@ func (p *Provisioner) Shutdown(ctx context.Context, waiting func(names []string)
 			left = append(left, m.remaining(jobs)...)
 		}
 		if len(left) == 0 {
-			break
+			return nil, nil
 		}
 		if waiting(slices.Compact(slices.Sorted(slices.Values(left)))); !pause.For(ctx, wait) {
 			return nil, ctx.Err()
 		}
 	}
-	for _, m := range pools {
-		lost = append(lost, m.lost...)
-	}
-	return slices.Compact(slices.Sorted(slices.Values(lost))), nil
 }
 
 func (m *manager) remaining(jobs []slurm.Job) (names []string) {
@@ -76,7 +77,7 @@ func (m *manager) remaining(jobs []slurm.Job) (names []string) {
 func (m *manager) endAll(ctx context.Context, jobs map[string]slurm.Job) (err error) {
 	why := &skerryv1.PoolProblem{Reason: skerryv1.PilotShutdown, Message: "the cluster was shut down"}
 	for _, p := range m.pool.Pilots {
-		if p.End != nil {
+		if p.End.GetReason() == why.Reason {
 			continue
 		}
 		// The coordinator gives up a pilot that has not joined. One that has just joined hands over.

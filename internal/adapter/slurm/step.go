@@ -46,6 +46,10 @@ func (p *Provisioner) StartStep(ctx context.Context, pool string, job slurm.Shap
 	return s, nil
 }
 
+// SetMemory corrects what a pool offers. If a request fits the pool but no pilot, the coordinator
+// replaces a pilot, which a step cannot do.
+func (p *Provisioner) SetMemory(pool string, bytes uint64) { p.cfg.Pools[pool].measured.Store(bytes) }
+
 // taskLayout matches the variables by which srun would repeat the layout of the job's own tasks.
 var taskLayout = lazyre.New(`^(SRUN_|SLURM_(NTASKS|NPROCS|CPU_BIND|MEM_BIND|GPUS_PER_TASK|GPU_BIND|TRES_BIND|DISTRIBUTION|EXACT|EXCLUSIVE|HINT|PTY_))`)
 

@@ -31,6 +31,8 @@ var (
 var (
 	CheckRunners    = problem.Action{Name: "check_runners", Text: "check skerry runner list"}
 	RepairWorkspace = problem.Action{Name: "repair_workspace", Text: "call RepairWorkspace"}
+	// ChangeOwnCluster is followed by a flag.
+	ChangeOwnCluster = problem.Action{Name: "change_own_cluster", Text: "on a personal cluster, run skerry up"}
 )
 
 // Wording maps the names of actions to a front end's own commands or tools.

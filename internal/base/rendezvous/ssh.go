@@ -125,5 +125,8 @@ func (t *tunnel) refusal(stderr string) error {
 	if text, ours := strings.CutPrefix(last, "skerry: "); ours {
 		return failure("on %s, %s", t.Host, text)
 	}
+	if strings.Contains(stderr, "Session open refused") {
+		return failure("your login on %s has reached the server's MaxSessions; end other skerry commands or ssh sessions", t.Host)
+	}
 	return failure("ssh to %s failed (%s); log in again with: skerry up", t.Host, cmp.Or(last, "no response"))
 }

@@ -34,11 +34,12 @@ func (c Client) OwnJob(ctx context.Context) (Shape, error) {
 	if err != nil {
 		return s, err
 	}
-	out, err := c.run(ctx, "squeue", "--jobs="+strconv.Itoa(s.Job), "--noheader", "--Format=tres-per-node:|")
+	out, err := c.run(ctx, "squeue", c.onlyJob(s.Job), "--noheader", "--Format=tres-per-node:|")
 	s.End = term.End
+	total := ParseGRES("gpu:" + cmp.Or(c.getenv("SLURM_GPUS"), "0"))["gpu"]
 	if gres, _, _ := strings.Cut(out, "|"); len(ParseGRES(gres)) > 0 {
 		s.GRES = strings.ReplaceAll(strings.TrimSpace(gres), "=", ":")
-	} else if gpus := number(c.getenv("SLURM_GPUS_ON_NODE")); gpus > 0 { // requested for the job or for each task
+	} else if gpus := cmp.Or(number(c.getenv("SLURM_GPUS_ON_NODE")), total/s.Nodes); gpus > 0 { // requested for the job or for each task
 		s.GRES = "gpu:" + strconv.Itoa(gpus)
 	}
 	return s, err

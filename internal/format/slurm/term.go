@@ -24,11 +24,20 @@ var termRow = lazyre.New(`(?m)^([A-Z_]+)\|([^|\n]+)\|(\d{1,11}|NONE)\|(\d*)[^|\n
 
 // Term asks for the term of a job that has started.
 func (c Client) Term(ctx context.Context, job int) (Term, error) {
-	out, err := c.run(ctx, "squeue", "--jobs="+strconv.Itoa(job), "--states=all", "--noheader", "--Format="+termFormat)
+	out, err := c.run(ctx, "squeue", c.onlyJob(job), "--states=all", "--noheader", "--Format="+termFormat)
 	if err != nil {
 		return Term{}, err
 	}
 	return parseTerm(out, time.Now())
+}
+
+// onlyJob selects a job. One task of an array has the array's own id, which would select all tasks.
+func (c Client) onlyJob(job int) string {
+	id := strconv.Itoa(job)
+	if task := c.getenv("SLURM_ARRAY_TASK_ID"); task != "" && c.getenv("SLURM_ARRAY_JOB_ID") == id {
+		id += "_" + task
+	}
+	return "--jobs=" + id
 }
 
 func parseTerm(out string, now time.Time) (Term, error) {

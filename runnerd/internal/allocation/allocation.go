@@ -43,9 +43,9 @@ func (c *Clock) Set(expires time.Time, reason, message string) {
 	leave := reason != "" && c.leaving == nil
 	if leave {
 		c.leaving = &skerryv1.PoolProblem{Reason: reason, Message: message}
-		if reason == skerryv1.PilotShutdown {
-			c.shutdown = time.Now()
-		}
+	}
+	if reason == skerryv1.PilotShutdown && c.shutdown.IsZero() {
+		c.shutdown, leave = time.Now(), true
 	}
 	moved := !expires.IsZero() && !expires.Equal(c.expires)
 	if moved {

@@ -66,6 +66,9 @@ func (j Job) Select(host []npu.Device) ([]npu.DeviceID, error) {
 	if len(selected) == j.Count || len(selected) > j.Count && source == slurmGPUs {
 		return ids(selected), nil
 	}
+	if len(host) == 0 {
+		return nil, fmt.Errorf("the pool has %d device(s) per pilot, but the job sees none; check the partition and the node's driver, or simulate devices with the runner's npu.fake", j.Count)
+	}
 	if source != "" {
 		return nil, fmt.Errorf("the pool has %d device(s) per pilot, but %s=%s selects %d of the node's %d; correct the pool's gres or devices",
 			j.Count, source, j.Getenv(source), len(selected), len(host))

@@ -10,6 +10,7 @@ import (
 	"github.com/distribution/reference"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 )
 
@@ -100,8 +101,8 @@ func (a Allowlist) check(r ref, field string) error {
 	if len(a.texts) > 0 {
 		remedy += ", which has " + strings.Join(a.texts[:min(len(a.texts), 20)], ", ")
 	}
-	remedy += "; on a cluster of your own, run skerry up --registry " + r.named.Name()
-	e := problem.New(connect.CodeFailedPrecondition, problem.Unsupported, remedy, "this runner does not allow the image %.200q to be pulled, and does not have it", r.text)
+	e := problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "", "this runner does not allow the image %.200q to be pulled, and does not have it", r.text).
+		Suggest("%s; %s --registry %s", remedy, action.ChangeOwnCluster, r.named.Name())
 	e.Field = field
 	return e
 }

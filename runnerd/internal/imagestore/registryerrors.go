@@ -18,6 +18,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/base/retry"
 	"skerry.internal/proto/problem"
@@ -123,7 +124,8 @@ func (r *repository) describe(ctx context.Context, err error) error {
 	case status.code == http.StatusNotFound:
 		return problem.New(connect.CodeNotFound, problem.NotFound, "check the name and the tag", "the registry %s does not have the image%s", r.host, status.detail)
 	case errors.Is(err, http.ErrSchemeMismatch):
-		return r.unavailable("it does not use TLS, and plain_http is not set for it")
+		return r.unavailable("it does not use TLS, and plain_http is not set for it").
+			Suggest("ask the operator to set it in images.registries; %s --registry http://%s", action.ChangeOwnCluster, r.host)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return r.unavailable("the connection ended before the response was complete")
 	case errors.As(err, &request):
@@ -135,7 +137,7 @@ func (r *repository) describe(ctx context.Context, err error) error {
 	return r.unavailable(err.Error())
 }
 
-func (r *repository) unavailable(cause string) error {
+func (r *repository) unavailable(cause string) *problem.Error {
 	return problem.New(connect.CodeUnavailable, problem.UpstreamFailed, "retry, or ask the operator to check images.registries",
 		"pulling from %s failed: %.300s", r.host, withoutURLs(cause)).Retry()
 }

@@ -5,12 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/base/pause"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -31,7 +36,7 @@ func instanceResume(a *app) *cobra.Command {
 				return resumeGroup(cmd.Context(), w, c, name, req.TimeoutS)
 			}
 			req.InstanceId = args[0]
-			res, err := c.Instances.ResumeInstance(cmd.Context(), connect.NewRequest(req))
+			res, err := w.resume(cmd.Context(), c, req)
 			if err != nil {
 				return err
 			}
@@ -47,6 +52,19 @@ func instanceResume(a *app) *cobra.Command {
 	return c
 }
 
+// resume repeats the call while the instance's pool has no pilot.
+func (w *startWait) resume(ctx context.Context, c *client.Client, req *skerryv1.ResumeInstanceRequest) (*connect.Response[skerryv1.ResumeInstanceResponse], error) {
+	for {
+		res, err := c.Instances.ResumeInstance(ctx, connect.NewRequest(req))
+		if problem.Of(err).GetReason() != problem.WaitingForPilot {
+			return res, err
+		}
+		if w.report(strings.TrimSuffix(display.Message(err), "; "+problem.Of(err).GetRemedy())); !pause.For(ctx, time.Second) {
+			return nil, err
+		}
+	}
+}
+
 // resumeGroup begins with the oldest member, so an instance runs before those that join it. It waits
 // for health last, because a check may need a later member. It continues after a failure.
 func resumeGroup(ctx context.Context, w *startWait, c *client.Client, name string, timeoutS uint32) error {
@@ -59,7 +77,7 @@ func resumeGroup(ctx context.Context, w *startWait, c *client.Client, name strin
 	}
 	var begun []*skerryv1.Instance
 	for _, id := range slices.Backward(ids) {
-		res, err := c.Instances.ResumeInstance(ctx, connect.NewRequest(&skerryv1.ResumeInstanceRequest{InstanceId: id, TimeoutS: timeoutS}))
+		res, err := w.resume(ctx, c, &skerryv1.ResumeInstanceRequest{InstanceId: id, TimeoutS: timeoutS})
 		if err != nil {
 			failures = append(failures, fmt.Errorf("%s: %w", id, err))
 			continue

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -46,9 +47,9 @@ func statusCommand(a *app) *cobra.Command {
 
 func (a *app) status(cmd *cobra.Command, f *placeFlags) (err error) {
 	var s statusReport
-	if cfg, _, _ := client.Resolve(a.config); f.given() || cfg.ClusterDir != "" {
+	if cfg, _, _ := client.Resolve(a.config); f.given() || cfg.ClusterDir != "" || cfg.Endpoint == "" {
 		s.Processes, err = onCluster(cmd, a, f, func(c *personal.Cluster) ([]personal.Process, error) {
-			if f.given() {
+			if f.given() || cfg.Endpoint == "" {
 				a.config.ContextFile = c.AdminContext()
 			}
 			return c.Processes()
@@ -113,6 +114,11 @@ func (a *app) printStatus(s *statusReport) error {
 		}
 		if err := a.table(rows); err != nil {
 			return err
+		}
+	}
+	for _, pool := range s.pools {
+		if s.Processes != nil && strings.Contains(pool.Problem.GetMessage(), "network.without_namespaces") {
+			_ = a.printf("\nThe nodes of pool %s forbid network namespaces. Run skerry up --without-net-namespaces with deny-sockets or host.\n", pool.Spec.GetName())
 		}
 	}
 	if s.Work == nil {

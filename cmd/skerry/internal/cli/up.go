@@ -33,6 +33,7 @@ type upFlags struct {
 	personal.Options
 	poolKeys, runnerKeys []string
 	withoutNamespaces    string
+	fakeNPUs             int
 }
 
 func upCommand(a *app) *cobra.Command {
@@ -68,10 +69,11 @@ func upCommand(a *app) *cobra.Command {
 	}
 	flags.StringVar(&f.Pool, "pool", "", "pool that the flags for jobs create or change (default: the only one, named slurm)")
 	flags.StringArrayVar(&f.poolKeys, "pool-key", nil, "KEY=VALUE for the pool in pools.yaml, such as scratch=/local; can be repeated")
-	flags.StringArrayVar(&f.runnerKeys, "runner-key", nil, "KEY=VALUE for the runners' configuration, such as npu.fake=8; can be repeated")
-	flags.StringSliceVar(&f.Registries, "registry", nil, "also allow images from this registry or repository; can be repeated")
+	flags.StringArrayVar(&f.runnerKeys, "runner-key", nil, "KEY=VALUE for the runners' configuration, such as instances.keep_stopped=7d; can be repeated")
+	flags.StringSliceVar(&f.Registries, "registry", nil, "also allow images from this registry or repository, with http:// if it has no TLS; can be repeated")
 	flags.StringSliceVar(&f.Hosts, "allow-host", nil, "also let sandboxes reach this HOST[:PORT], *.SUFFIX, or * for all public hosts; can be repeated")
 	flags.StringVar(&f.withoutNamespaces, "without-net-namespaces", "", "what to do on nodes that forbid network namespaces: refuse (default), deny-sockets or host")
+	flags.IntVar(&f.fakeNPUs, "fake-npus", 0, "number of accelerator devices to simulate on each node")
 	flags.StringVar(&f.Advertise, "advertise", "", "HOST[:PORT] at which compute nodes reach this host (default: its name, and a free port)")
 	flags.StringVar(&f.archive, "archive", "", "with --ssh, the release archive to install there (default: the programs or archive beside skerry)")
 	choices(c, "without-net-namespaces", "refuse", "deny-sockets", "host")
@@ -100,6 +102,9 @@ func (f *upFlags) complete(cmd *cobra.Command, a *app, args []string) error {
 				f.PoolKeys[flag.Key] = text + "MiB"
 			}
 		}
+	}
+	if cmd.Flag("fake-npus").Changed {
+		f.RunnerKeys["npu.fake"] = f.fakeNPUs
 	}
 	if f.withoutNamespaces != "" {
 		f.RunnerKeys["network.without_namespaces"] = f.withoutNamespaces
@@ -159,12 +164,24 @@ func (a *app) printUp(s personal.Summary, agentContext string) error {
 		line("pool", "none, so only files can be used; add --slurm")
 	}
 	line("registries", cmp.Or(strings.Join(s.Registries, ", "), "none; add --registry HOST"))
-	line("network", cmp.Or(strings.Join(s.Hosts, ", "), "none; add --allow-host HOST"))
+	line("network", upNetwork(s))
 	if s.Problem != "" {
 		line("problem", s.Problem)
 	}
 	entry, _ := json.Marshal(map[string]any{"mcpServers": servers}) // strings always encode
 	return a.printf("\nThis MCP entry uses an agent's token:\n  %s\n\nNext: skerry sh 'echo hello', skerry status or skerry down\n", entry)
+}
+
+func upNetwork(s personal.Summary) string {
+	hosts := strings.Join(s.Hosts, ", ")
+	fallback := map[string]string{"host": "the node's whole network", "deny-sockets": "no sockets"}[s.WithoutNamespaces]
+	switch {
+	case fallback == "":
+		return cmp.Or(hosts, "none; add --allow-host HOST")
+	case hosts == "":
+		return "none, or on nodes without network namespaces, " + fallback
+	}
+	return hosts + "; nodes without network namespaces refuse such a list, so for them add --runner-key network.default=none"
 }
 
 func (a *app) upInJob(ctx context.Context, f *upFlags, args []string) error {
@@ -194,6 +211,7 @@ func (a *app) upInJob(ctx context.Context, f *upFlags, args []string) error {
 	if errors.Is(err, personal.ErrInUse) && f.dir == "" { // a job that waited in the queue should not fail for this
 		own := p.Dir + "-job-" + filepath.Base(os.Getenv("SLURM_JOB_ID"))
 		fmt.Fprintf(a.stderr, "skerry: the cluster in %s is in use, so this job gets a new one in %s\n", p.Dir, own)
+		f.Template = p.Dir
 		err = run(own)
 	}
 	return cmp.Or(err, result)

@@ -32,6 +32,8 @@ type Summary struct {
 	Pools      map[string]string `json:"pools,omitempty"`
 	Registries []string          `json:"registries"`
 	Hosts      []string          `json:"allowedHosts"`
+	// WithoutNamespaces is the runners' network.without_namespaces.
+	WithoutNamespaces string `json:"withoutNamespaces,omitempty"`
 	// Problem is why the cluster's only runner cannot start commands.
 	Problem string `json:"problem,omitempty"`
 }
@@ -50,7 +52,7 @@ func contextOf(dir, token, file string) client.Config {
 		CAFile: filepath.Join(dir, "coordinator", "tls", "identity.pem"), ClusterDir: dir, ContextFile: file}
 }
 
-// Save writes the admin's context to file, and returns the path of the agent's.
+// Save writes the admin's context to file unless that is the agent's, and returns the path of the agent's.
 // sshHost is empty if this machine has the cluster's directory.
 func (a *Access) Save(file, sshHost string) (agentContext string, _ error) {
 	admin, agentContext := contextOf(a.Dir, a.AdminToken, file), filepath.Join(a.Dir, agentFile)
@@ -63,6 +65,9 @@ func (a *Access) Save(file, sshHost string) (agentContext string, _ error) {
 		if err := cmp.Or(err, atomicfile.Write(admin.CAFile, a.CA, 0o600)); err != nil {
 			return "", err
 		}
+	}
+	if filepath.Base(file) == agentFile || readContext(file).Token == a.AgentToken { // an agent must not get the admin's token
+		return agentContext, nil
 	}
 	return agentContext, save(admin)
 }
@@ -142,7 +147,8 @@ func (c *Cluster) access(ctx context.Context, api *client.Client) (*Access, erro
 	}
 	a := &Access{AdminToken: c.adminToken(), AgentToken: readContext(c.path(agentFile)).Token, CA: ca.Msg.GetAuthority().GetAuthorities(),
 		Summary: Summary{Dir: c.Dir, Host: c.state.Host, Endpoint: contextOf(c.Dir, "", "").Endpoint, Slurm: c.state.Slurm, Pools: map[string]string{},
-			Registries: pulling.Images.Allow, Hosts: executing.Network.Policies[executing.Network.Default].Allow, Problem: runner.GetLaunchProblem()}}
+			Registries: pulling.Images.Allow, Hosts: executing.Network.Policies[executing.Network.Default].Allow,
+			WithoutNamespaces: executing.Network.WithoutNamespaces, Problem: runner.GetLaunchProblem()}}
 	if cfg, err := provisioner.Load(c.path(poolsFile)); err == nil { // a cluster need not have pools
 		for name, pool := range cfg.Pools {
 			a.Pools[name] = describe(pool)

@@ -26,38 +26,55 @@ func (c *Cluster) address(ctx context.Context, given, old string) (advertise, li
 		return "", "", err
 	}
 	oldHost, oldPort := splitAddress(old)
-	host, port := splitAddress(given)
+	host, port := splitAddress(cmp.Or(given, c.state.Advertised[hostname]))
+	running, candidates := c.runs(c.coordinator()), []string{host}
 	switch {
 	case host != "":
-	case oldHost != "" && hostname == c.state.Host:
-		host = oldHost
+	case running && oldHost != "":
+		candidates[0] = oldHost
 	case c.state.Slurm:
-		host = strings.ToLower(hostname)
+		candidates = append([]string{strings.ToLower(hostname)}, ownAddresses()...)
 	default:
-		host = "127.0.0.1"
+		candidates[0] = "127.0.0.1"
 	}
-	if _, err := net.DefaultResolver.LookupHost(ctx, host); err != nil {
-		return "", "", fmt.Errorf("%w; add --advertise with an address at which the compute nodes reach this host", err)
-	}
-	var bind string
-	if endpoint.OnLoopback("https://" + net.JoinHostPort(host, "1")) {
-		bind = host
+	for _, host = range candidates {
+		if err = probe(ctx, host, "0"); err == nil {
+			break
+		}
 	}
 	usable := func(port string) error {
-		if port == oldPort && c.runs(c.coordinator()) {
+		if port == oldPort && running {
 			return nil
 		}
-		return probe(ctx, host, bind, port)
+		return probe(ctx, host, port)
 	}
-	if port != "" {
+	if err == nil && port != "" {
 		err = usable(port)
-	} else {
+	} else if err == nil {
 		port, err = choosePort(oldPort, usable)
 	}
 	if err != nil {
-		return "", "", fmt.Errorf("%w; give --advertise HOST:PORT with an address of this host and a free port", err)
+		return "", "", fmt.Errorf("%w; give --advertise HOST[:PORT] with an address of this host and a free port", err)
 	}
-	return "https://" + net.JoinHostPort(host, port), net.JoinHostPort(bind, port), nil
+	return "https://" + net.JoinHostPort(host, port), listenAddress(host, port), nil
+}
+
+// ownAddresses serve if the host's name does not lead to it.
+func ownAddresses() (hosts []string) {
+	all, _ := net.InterfaceAddrs() // the name may do
+	for _, address := range all {
+		if n, ok := address.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+			hosts = append(hosts, n.IP.String())
+		}
+	}
+	return hosts
+}
+
+func listenAddress(host, port string) string {
+	if address := net.JoinHostPort(host, port); endpoint.OnLoopback("https://" + address) {
+		return address
+	}
+	return ":" + port
 }
 
 func splitAddress(text string) (host, port string) {
@@ -80,12 +97,13 @@ func choosePort(port string, usable func(string) error) (_ string, err error) {
 }
 
 // probe checks that a port is free, and that host leads to it.
-func probe(ctx context.Context, host, bind, port string) error {
-	ln, err := net.Listen("tcp", net.JoinHostPort(bind, port))
+func probe(ctx context.Context, host, port string) error {
+	ln, err := net.Listen("tcp", listenAddress(host, port))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = ln.Close() }()
+	_, port = splitAddress(ln.Addr().String())
 	conn, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", net.JoinHostPort(host, port))
 	if err != nil {
 		return err

@@ -42,8 +42,10 @@ const stateFormat = 1
 type state struct {
 	Format int  `json:"format"`
 	Slurm  bool `json:"slurm"`
-	// Host is where the advertised address is valid.
+	// Host is where the daemons last started.
 	Host string `json:"host"`
+	// Advertised has the addresses that the user gave, by host name.
+	Advertised map[string]string `json:"advertised"`
 	// Started has a digest of the program and configuration of each daemon, and of the pilots.
 	Started map[string]string `json:"started"`
 }
@@ -85,14 +87,14 @@ func (c *Cluster) notef(format string, args ...any) {
 }
 
 func (c *Cluster) readState() error {
-	c.state = state{Format: stateFormat, Started: map[string]string{}}
+	c.state = state{Format: stateFormat, Started: map[string]string{}, Advertised: map[string]string{}}
 	text, err := os.ReadFile(c.path(stateFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("--dir: %w", err)
 	}
-	if err := json.Unmarshal(text, &c.state); err != nil || c.state.Format != stateFormat || c.state.Started == nil {
+	if err := json.Unmarshal(text, &c.state); err != nil || c.state.Format != stateFormat || c.state.Started == nil || c.state.Advertised == nil {
 		return fmt.Errorf("%s is damaged or from a newer release; use that release, or another --dir", c.path(stateFile))
 	}
 	return nil

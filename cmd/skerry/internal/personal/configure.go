@@ -32,8 +32,9 @@ type settings struct {
 	Binds     struct{ Hide []string }
 	Sandbox   struct{ Bwrap string }
 	Network   struct {
-		Default  string
-		Policies map[string]struct{ Allow []string }
+		Default           string
+		WithoutNamespaces string `yaml:"without_namespaces"`
+		Policies          map[string]struct{ Allow []string }
 	}
 	Pools map[string]keys
 }
@@ -139,6 +140,9 @@ func (c *Cluster) configure(ctx context.Context, o Options) error {
 	if c.state.Host, err = os.Hostname(); err != nil {
 		return err
 	}
+	if o.Advertise != "" && !c.inJob {
+		c.state.Advertised[c.state.Host] = o.Advertise
+	}
 	for _, d := range append(drafts, head) {
 		if err := c.write(d.name, d.text); err != nil {
 			return err
@@ -175,7 +179,7 @@ func (c *Cluster) runnerDrafts(ctx context.Context, o Options, advertise string)
 	}
 	c.allow(o, own, executing)
 	for key, value := range o.RunnerKeys {
-		if executing.changes[key] = value; strings.HasPrefix(key, "images.") { // the storage runner pulls for the pilots
+		if executing.changes[key] = value; strings.HasPrefix(key, "images.") || key == "instances.keep_stopped" { // the storage runner pulls and keeps them
 			own.changes[key] = value
 		}
 	}
@@ -194,6 +198,10 @@ const defaultPolicy = "default"
 // allow sets what the runner that pulls, and the runners that execute, may reach.
 func (c *Cluster) allow(o Options, pulling, executing *draft) {
 	for _, registry := range o.Registries {
+		registry, plain := strings.CutPrefix(registry, "http://")
+		if host, _, _ := strings.Cut(registry, "/"); plain {
+			pulling.changes["images.registries.["+host+"].plain_http"] = true
+		}
 		if registry = strings.TrimSuffix(strings.TrimPrefix(registry, "https://"), "/"); !strings.Contains(registry, "/") {
 			registry += "/*"
 		}

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
 	provisioner "skerry.internal/internal/adapter/slurm"
+	"skerry.internal/internal/base/dirlock"
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/format/slurm"
@@ -45,13 +46,17 @@ func (c *Cluster) Down(ctx context.Context, force bool) error {
 		err := c.cancelJobs(ctx)
 		brief, cancel := context.WithTimeout(ctx, forcedWait)
 		defer cancel()
-		if _, cause := c.endWork(brief); cause != nil {
+		lost, cause := c.endWork(brief)
+		if cause = errors.Join(lossOf(lost), cause); cause != nil {
 			c.notef("not all work has ended and been saved: %s", display.Message(cause))
 		}
 		return errors.Join(err, c.stopAll(ctx))
 	}
 	lost, err := c.endWork(ctx)
 	if err != nil {
+		if len(lost) > 0 {
+			c.notef("%v", lossOf(lost))
+		}
 		return fmt.Errorf("the cluster is not down: %s; repeat skerry down, or add --force to give up what is not handed over", display.Message(err))
 	}
 	return errors.Join(c.stopAll(ctx), lossOf(lost))
@@ -61,7 +66,7 @@ func lossOf(pilots []string) error {
 	if len(pilots) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the cluster is down, but %s ended without a handover, so workspaces have only their last copied snapshot; "+
+	return fmt.Errorf("%s ended without a handover, so workspaces have only their last copied snapshot; "+
 		"see docs/slurm-pilots.md#recover-files-after-a-failed-handover", strings.Join(pilots, ", "))
 }
 
@@ -95,7 +100,7 @@ func (c *Cluster) endWork(ctx context.Context) (lost []string, _ error) {
 			lost, err = c.shutDown(ctx, provisioner.New(cfg, poolService(api), scheduler(), c.logger()))
 		}
 		if err != nil {
-			return nil, err
+			return lost, err
 		}
 	}
 	if jobs, err = c.activeJobs(ctx); len(jobs) > 0 {
@@ -147,6 +152,12 @@ func (c *Cluster) stopAll(ctx context.Context) error {
 	for _, d := range []daemon{c.provisioner(), c.runner(), c.coordinator()} {
 		if err := c.stop(ctx, d); err != nil {
 			return err
+		}
+		if c.has(d.data) { // at a quota, a daemon can hold its lock without having recorded its id
+			lock, err := dirlock.Acquire(c.path(d.data))
+			if err := errors.Join(err, lock.Close()); err != nil {
+				return err
+			}
 		}
 	}
 	return os.RemoveAll(c.path(endpoint.MembersFile))

@@ -1,24 +1,22 @@
 package personal
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
-	"connectrpc.com/connect"
-
-	"skerry.internal/client"
+	"skerry.internal/cmd/internal/yamlkeys"
 	provisioner "skerry.internal/internal/adapter/slurm"
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/lazyre"
-	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/format/slurm"
-	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/internal/format/textfile"
 )
 
 // RunInJob starts the cluster on the nodes of the caller's Slurm job, calls work with the environment
@@ -46,6 +44,9 @@ func (c *Cluster) RunInJob(ctx context.Context, o Options, work func(environ []s
 	if len(jobs) > 0 || slices.ContainsFunc([]daemon{c.coordinator(), c.runner(), c.provisioner()}, c.runs) {
 		return fmt.Errorf("%w; stop it with skerry down, or use another --dir", ErrInUse)
 	}
+	if err := c.copySettings(o.Template); err != nil {
+		return err
+	}
 	c.inJob, o.Slurm = true, true
 	defer func() { err = errors.Join(err, c.stopAll(context.WithoutCancel(ctx))) }()
 	api, err := c.bringUp(ctx, o)
@@ -57,7 +58,8 @@ func (c *Cluster) RunInJob(ctx context.Context, o Options, work func(environ []s
 	if err != nil {
 		return err
 	}
-	return c.withPilots(ctx, api, cfg, job, func() {
+	pilots := jobPilots{cluster: c, options: o, api: api, pool: cfg.Names()[0], provisioner: provisioner.New(cfg, poolService(api), scheduler(), slog.New(slog.DiscardHandler))}
+	return pilots.run(ctx, job, func() {
 		overrides := lazyre.New(`^SKERRY_(ENDPOINT|TOKEN|CA_FILE)=`)
 		work(append(slices.DeleteFunc(os.Environ(), overrides.MatchString), "SKERRY_CONTEXT="+c.AdminContext()))
 	})
@@ -101,95 +103,22 @@ func (c *Cluster) jobPool(o Options, job slurm.Shape) (cfg provisioner.Config, _
 	return cfg, c.write(jobFile, d.text)
 }
 
-// withPilots calls work while the job's pilots are up.
-func (c *Cluster) withPilots(ctx context.Context, api *client.Client, cfg provisioner.Config, job slurm.Shape, work func()) error {
-	name, lasting := cfg.Names()[0], context.WithoutCancel(ctx)
-	p := provisioner.New(cfg, poolService(api), scheduler(), slog.New(slog.DiscardHandler))
-	lost, err := c.shutDown(ctx, p) // the pilots of an earlier job that was killed
-	if err != nil {
-		return err
-	} else if len(lost) > 0 {
-		c.notef("an earlier job ended without a handover, so workspaces continue from their last copied snapshot")
+// copySettings gives a new cluster the files of the one in dir.
+func (c *Cluster) copySettings(dir string) error {
+	if dir == "" || c.Exists() {
+		return nil
 	}
-	step, err := p.StartStep(ctx, name, job, environ())
-	if err != nil {
-		return err
-	}
-	managing, stop := context.WithCancel(lasting)
-	defer stop()
-	ended, up := make(chan error, 1), make(chan struct{})
-	go func() { ended <- watchStep(managing, api, p, name, step.Name(), up) }()
-	select {
-	case <-up:
-		work()
-		stop()
-		err = <-ended
-	case <-ctx.Done():
-		stop()
-		err = cmp.Or(<-ended, ctx.Err())
-	case err = <-ended:
-	}
-	lost, downErr := c.shutDown(lasting, p)
-	if downErr == nil && !c.has(poolsFile) { // nothing could serve it
-		downErr = deletePool(lasting, api, name)
-	}
-	return errors.Join(err, downErr, lossOf(lost))
-}
-
-// watchStep runs the provisioner until ctx ends, and closes up when all pilots are up. If they
-// end meanwhile, it says why. It then deletes the pool, so that work fails instead of waiting.
-func watchStep(ctx context.Context, api *client.Client, p *provisioner.Provisioner, pool, step string, up chan<- struct{}) (ended error) {
-	running, stop := context.WithCancel(ctx)
-	defer stop()
-	result := make(chan error, 1)
-	go func() { result <- p.Run(running); stop() }()
-	for wait, more := pollEvery, true; more; {
-		more = pause.For(running, wait)
-		pools, err := listPools(context.WithoutCancel(ctx), api)
-		if err != nil {
-			continue // the shutdown reports an error that lasts
+	for name, own := range map[string]keys{runnerFile: nil, storageFile: {"data_dir": ""}, poolsFile: {"state_dir": ""}} {
+		text, err := textfile.Read(filepath.Join(dir, name))
+		if err == nil {
+			text, err = yamlkeys.Set(text, own)
 		}
-		live, ready, why := stepState(pools, step)
-		if why != nil {
-			ended = fmt.Errorf("the job's pilots ended early (%s): %s", why.Reason, why.Message)
+		if err == nil {
+			err = c.write(name, text)
 		}
-		if live == 0 {
-			stop()
-			return cmp.Or(ended, <-result, deletePool(ctx, api, pool), errors.New("the job's pilots ended early"))
-		}
-		if ready == live && up != nil && ended == nil {
-			close(up)
-			up, wait = nil, time.Second
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
 		}
 	}
-	return cmp.Or(ended, <-result)
-}
-
-// stepState counts a step's pilots, and returns why one of them ended.
-func stepState(pools []*skerryv1.Pool, step string) (live, ready int, why *skerryv1.PoolProblem) {
-	for _, pool := range pools {
-		for _, p := range slices.Concat(pool.Pilots, pool.Ended) {
-			if cmp.Or(p.Group, p.Name) != step {
-				continue
-			}
-			if why = cmp.Or(p.End, why); p.Ended == nil {
-				live++
-			}
-			if p.State == skerryv1.PilotUp {
-				ready++
-			}
-		}
-	}
-	return live, ready, why
-}
-
-// deletePool waits for a pilot that the provisioner recorded in vain.
-func deletePool(ctx context.Context, api *client.Client, name string) (err error) {
-	for range 50 {
-		_, err = poolService(api).DeletePool(ctx, connect.NewRequest(&skerryv1.DeletePoolRequest{Pool: name}))
-		if err == nil || !pause.For(ctx, 200*time.Millisecond) {
-			break
-		}
-	}
-	return err
+	return nil
 }

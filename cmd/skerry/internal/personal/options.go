@@ -15,6 +15,8 @@ import (
 type Options struct {
 	// Slurm and Local say where a new cluster runs commands.
 	Slurm, Local bool
+	// Template is a cluster whose settings a new one in a job starts with.
+	Template string
 	// Advertise is HOST[:PORT].
 	Advertise string
 	// Registries and Hosts extend the allowed images and the default network policy.

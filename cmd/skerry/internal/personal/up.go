@@ -151,6 +151,9 @@ func (c *Cluster) startProvisioner(ctx context.Context, api *client.Client) erro
 	if err != nil {
 		return err
 	}
+	if d := c.pilots(); c.state.Started[d.name] != c.digest(d.config, d.argv[0]) {
+		delete(c.state.Started, c.provisioner().name) // a restart ends its pause after failures
+	}
 	var started time.Time
 	var pools []*skerryv1.Pool
 	err = c.ensure(ctx, c.provisioner(), func(context.Context) error { started = time.Now(); return nil }, func(ctx context.Context) (err error) {

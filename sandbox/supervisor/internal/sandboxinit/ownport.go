@@ -54,7 +54,7 @@ func (l listener) heldBy(pid int) bool {
 			return true
 		}
 	}
-	if !os.IsPermission(err) || l.uid == unmappedUID {
+	if !os.IsPermission(err) || l.uid == unmappedUID || l.uid == fmt.Sprint(os.Getuid()) { // that user can also own servers of the host
 		return false
 	}
 	status, _ := os.ReadFile(dir + "/status")

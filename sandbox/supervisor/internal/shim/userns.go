@@ -93,7 +93,7 @@ func openMapped(spec *wire.Spec) (map[string]*os.File, error) {
 	return mounts, nil
 }
 
-var errNamespaceLimit = errors.New("the host has reached user.max_net_namespaces or another user.max_*_namespaces limit, which runnerd doctor names")
+var errNamespaceLimit = errors.New("the host has reached user.max_net_namespaces or another user.max_*_namespaces limit")
 
 // nameLimits explains the ENOSPC of clone and unshare, which reads like a full disk.
 func nameLimits(err error) error {
