@@ -324,7 +324,7 @@ func TestAToolPolicyHoldsInInstances(t *testing.T) {
 		if !strings.Contains(procedure, "Instance") && !strings.Contains(procedure, "Image") {
 			continue
 		}
-		harmless := slices.Contains([]string{"GetInstance", "ListInstances", "ListInstanceHistory", "ReportInstanceFault", "ListImages", "PauseInstance", "StopInstance", "DeleteInstance"}, name)
+		harmless := slices.Contains([]string{"GetInstance", "ListInstances", "ListInstanceHistory", "ListWaitingStarts", "ReportInstanceFault", "ListImages", "PauseInstance", "StopInstance", "DeleteInstance"}, name)
 		if reason, answer := e.call(procedure, secret, `{}`, callLimit); (reason == problem.PermissionDenied) == harmless {
 			t.Errorf("%s: %s", name, answer)
 		} else if !harmless {

@@ -18,9 +18,14 @@ var pipeLimit = sync.OnceValue(func() int64 {
 	if os.Geteuid() == 0 {
 		return 0
 	}
-	text, _ := os.ReadFile("/proc/sys/fs/pipe-user-pages-soft") // a container may hide it
-	pages, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
-	return pages
+	var least int64
+	for _, kind := range []string{"soft", "hard"} {
+		text, _ := os.ReadFile("/proc/sys/fs/pipe-user-pages-" + kind) // a container may hide it
+		if pages, _ := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); pages > 0 && (least == 0 || pages < least) {
+			least = pages
+		}
+	}
+	return least
 })
 
 // pipesAreScarce reports whether output pipes may have taken half of the limit. Until then, commands keep

@@ -51,7 +51,9 @@ func crash(l *Lock) {
 func refused(t *testing.T, v view, host, remedy string) {
 	t.Helper()
 	l, err := v.acquire(&deadline{})
-	defer l.Close()
+	if err == nil {
+		defer l.Close()
+	}
 	if held, ok := errors.AsType[*HeldError](err); !ok || held.Host != host || !strings.Contains(held.Remedy, remedy) {
 		t.Fatalf("acquire: %v", err)
 	}

@@ -15,3 +15,6 @@ func (*Lock) Close() error { return nil }
 
 // Holder returns nil, because Acquire never succeeds.
 func Holder(string) (*Owner, error) { return nil, nil }
+
+// Shared returns false.
+func Shared(string) bool { return false }

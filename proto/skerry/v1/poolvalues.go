@@ -16,7 +16,7 @@ const (
 	PilotReplaced = "REPLACED"
 	// PilotRemoved follows the removal of the pilot's runner by an admin.
 	PilotRemoved = "REMOVED"
-	// PilotShutdown cancels the pilot's work at once, and leaves the rest of its job for the handover.
+	// PilotShutdown cancels the work of a pilot with a time limit at once, and leaves the rest of that time for the handover.
 	PilotShutdown = "SHUTDOWN"
 )
 

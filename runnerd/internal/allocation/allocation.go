@@ -104,7 +104,7 @@ func (c *Clock) Run(ctx context.Context, confirm func(context.Context), cut func
 		case now.Expires == nil:
 		case time.Until(now.Cutoff.AsTime()) > 0:
 			next, confirmed = time.After(time.Until(now.Cutoff.AsTime())), false
-		case !confirmed:
+		case !confirmed && !c.isShutDown(): // the coordinator would fence the work meanwhile
 			confirm(ctx)
 			confirmed = true
 			continue
@@ -126,6 +126,12 @@ func (c *Clock) Run(ctx context.Context, confirm func(context.Context), cut func
 			return nil
 		}
 	}
+}
+
+func (c *Clock) isShutDown() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.shutdown.IsZero()
 }
 
 // overtime lets a handover continue past the end, for as long as the scheduler allows.

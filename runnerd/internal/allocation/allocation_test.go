@@ -31,3 +31,18 @@ func TestClockConfirmsEachDeadline(t *testing.T) {
 		}
 	})
 }
+
+func TestShutdownCutsOffALeavingPilotWithoutAskingTheScheduler(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		end := time.Now().Add(time.Hour)
+		c, cuts := New(end, time.Minute), make(chan string, 8)
+		go c.Run(t.Context(), func(context.Context) { t.Error("it asked") }, func(why *skerryv1.PoolProblem) { cuts <- why.Reason })
+		for want, reason := range []string{"OUTDATED", skerryv1.PilotShutdown} {
+			c.Set(time.Time{}, reason, "")
+			synctest.Wait()
+			if now, _ := c.Status(); len(cuts) != want || !now.Expires.AsTime().Equal(end) {
+				t.Errorf("after %s: %d cuts, %v", reason, len(cuts), now)
+			}
+		}
+	})
+}

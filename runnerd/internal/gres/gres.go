@@ -67,7 +67,7 @@ func (j Job) Select(host []npu.Device) ([]npu.DeviceID, error) {
 		return ids(selected), nil
 	}
 	if len(host) == 0 {
-		return nil, fmt.Errorf("the pool has %d device(s) per pilot, but the job sees none; check the partition and the node's driver, or simulate devices with the runner's npu.fake", j.Count)
+		return nil, fmt.Errorf("the pool has %d device(s) per pilot, more than the node's 0; check the partition and the node's driver, or simulate devices with the runner's npu.fake", j.Count)
 	}
 	if source != "" {
 		return nil, fmt.Errorf("the pool has %d device(s) per pilot, but %s=%s selects %d of the node's %d; correct the pool's gres or devices",

@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/client"
 	provisioner "skerry.internal/internal/adapter/slurm"
+	"skerry.internal/internal/base/dirlock"
 	"skerry.internal/internal/base/endpoint"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -67,6 +68,9 @@ func (c *Cluster) attach(ctx context.Context, o Options, elsewhere error) (*Acce
 func (c *Cluster) bringUp(ctx context.Context, o Options) (api *client.Client, err error) {
 	if err := c.chooseKind(ctx, o); err != nil {
 		return nil, err
+	}
+	if !c.Exists() && !c.state.Slurm && dirlock.Shared(c.Dir) {
+		c.notef("warning: %s is on a shared file system, and commands work best on a local disk; choose one with --dir", c.Dir)
 	}
 	if err := c.configure(ctx, o); err != nil {
 		return nil, err

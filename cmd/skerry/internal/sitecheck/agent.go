@@ -74,6 +74,7 @@ func (a *agent) start(ctx context.Context, script string, o *skerryv1.RunOptions
 // await follows an execution until it has ended or, if ready is not nil, is ready. It cancels one that it gives up.
 func (a *agent) await(ctx context.Context, e *skerryv1.Execution, ready func(*skerryv1.Execution) bool) (*skerryv1.Execution, error) {
 	w := a.newWait()
+	defer func() { a.used = append(a.used, e.Runner) }()
 	for !skerryv1.Terminal(e.State) && (ready == nil || !ready(e)) {
 		res, err := instanceio.Call(ctx, a.api.Executions.GetExecution, &skerryv1.GetExecutionRequest{ExecutionId: e.Id, WaitMs: new(uint32(pollMS))})
 		if err == nil && res.Execution.State == skerryv1.StateQueued {
@@ -87,7 +88,6 @@ func (a *agent) await(ctx context.Context, e *skerryv1.Execution, ready func(*sk
 		}
 		e = res.Execution
 	}
-	a.used = append(a.used, e.Runner)
 	if slices.Contains([]string{ending.Drain, ending.PilotEnded, ending.Operator, ending.NoCapacity}, e.Verdict.GetCause()) {
 		return nil, NotRun.because(runAgain, "the command was cut off: %s", outcomeOf(e))
 	}

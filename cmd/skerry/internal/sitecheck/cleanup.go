@@ -43,7 +43,10 @@ func cleanUp(ctx context.Context, api *client.Client, before site, trials []*tri
 		return "", err
 	}
 	started := slices.DeleteFunc(used, func(name string) bool {
-		return slices.ContainsFunc(before.runners, func(r *skerryv1.Runner) bool { return r.Name == name })
+		return slices.ContainsFunc(before.runners, func(r *skerryv1.Runner) bool { return r.Name == name }) ||
+			slices.ContainsFunc(before.pools, func(pool *skerryv1.Pool) bool {
+				return slices.ContainsFunc(pool.Pilots, func(p *skerryv1.Pilot) bool { return p.Name == name })
+			})
 	})
 	for until := time.Now().Add(idleWait); ; pause.For(ctx, cleanupPoll) {
 		if busy, err := endIdle(ctx, api, started); err != nil || !busy || time.Now().After(until) {

@@ -44,7 +44,8 @@ func (w *wait) note(ctx context.Context, reason string) error {
 			}
 		}
 	}
-	if waited > a.options.Wait {
+	// Earlier waits of the same check may have used its time.
+	if end, limited := ctx.Deadline(); waited > a.options.Wait || limited && time.Until(end) < 5*time.Second {
 		return NotRun.because("raise --wait, or run the check when there is capacity", "after %s, %s", a.options.Wait, reason)
 	}
 	return nil
