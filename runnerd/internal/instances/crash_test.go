@@ -147,6 +147,37 @@ func TestAPullContinuesAfterARestartUnlessItIsStopped(t *testing.T) {
 	})
 }
 
+func TestAWaitForFilesContinuesAfterARestart(t *testing.T) {
+	simulate(t, func(h *host) {
+		req := request(&skerryv1.InstanceSpec{}, groupspec.Scratch{Kind: groupspec.Named, Volume: groupspec.CopyPrefix + "c"})
+		req.HoldMounts = true
+		x := h.start(req)
+		_, err := x.Await(h.t.Context(), time.Second)
+		h.must(err)
+		h.restart(false)
+		h.want(x, "starting: waiting for its client's files")
+		x, _ = h.Find("ann", x.ID())
+		h.must(instances.Resume{}.Apply(h.t.Context(), x))
+		if h.want(x, "running"); x.Status().Fault != nil {
+			h.t.Errorf("it has the fault %v", x.Status().Fault)
+		}
+	})
+}
+
+func TestAResumeDoesNotGetTheVerdictOfTheRunBefore(t *testing.T) {
+	simulate(t, func(h *host) {
+		x := h.start(request(&skerryv1.InstanceSpec{Image: "slow"}))
+		h.pass(time.Minute)
+		h.must(stop(x, h.t.Context()))
+		for _, key := range []string{"starts it", "is saved while it starts"} {
+			h.must(instances.Resume{Key: key}.Apply(h.t.Context(), x))
+		}
+		h.restart(false)
+		h.pass(time.Minute)
+		h.want(x, "running")
+	})
+}
+
 func TestConcurrentCallsKeepRecordAndSupervisorAlike(t *testing.T) {
 	for range 20 {
 		simulate(t, func(h *host) {

@@ -94,6 +94,7 @@ func (b *box) Start(_ context.Context, _ bool, record func() error) error {
 			h.t.Error("an instance got a second supervisor")
 		}
 		delete(h.supervisors, b.x.ID())
+		os.Mkdir(r.Launch.Instance.Dir, 0o700)
 	})
 	if err := record(); err != nil {
 		return err
@@ -114,9 +115,12 @@ func (b *box) Attach(context.Context) (supervisor.State, supervisor.Exit) {
 	b.h.mu.Lock()
 	defer b.h.mu.Unlock()
 	b.p = b.h.supervisors[b.x.ID()]
-	switch {
+	lost := supervisor.Exit{Kind: supervisor.KindLost, Cause: exitcause.HostRestarted}
+	switch _, err := os.Stat(b.x.Record().Launch.Instance.Dir); {
+	case err != nil:
+		return "", lost
 	case b.p == nil:
-		return supervisor.StateNeverStarted, supervisor.Exit{Kind: supervisor.KindLost, Cause: exitcause.HostRestarted}
+		return supervisor.StateNeverStarted, lost
 	case b.p.runs():
 		return supervisor.StateRunning, supervisor.Exit{}
 	}
@@ -172,6 +176,9 @@ func (s roots) Create(_ context.Context, r *instancestate.Record) (instancestate
 }
 
 func (s roots) Reopen(ctx context.Context, r *instancestate.Record) (layer.Root, error) {
+	if r.Status.Spec.Image == "slow" && !pause.For(ctx, time.Minute) {
+		return layer.Root{}, ctx.Err()
+	}
 	if !s.Recover(ctx, r) {
 		return layer.Root{}, instancestate.ErrFilesLost
 	}

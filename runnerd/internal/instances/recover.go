@@ -90,7 +90,7 @@ func (r *Run) recover(ctx context.Context, hasFiles bool) func() {
 		}
 	}
 	found := instancestate.Recovered{Tier: m.cfg.Tier, ProxyOnly: m.proxyOnly(record)}
-	if record.Created {
+	if record.MayHaveSupervisor() {
 		found.Supervisor, found.Exited.Exit = r.sandbox.Attach(ctx)
 	}
 	if !hasFiles {

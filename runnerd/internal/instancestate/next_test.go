@@ -102,7 +102,7 @@ func TestEveryEventInEveryState(t *testing.T) {
 	held.Main.Held = true
 	running := booted(t, first)
 	stopped := after(t, running, Exited{}, Ended{Keep: time.Hour})
-	states := []*Record{after(t, first, Start{}, LayerCreated{}, Launching{}), running, booted(t, &held), after(t, running, Paused{}),
+	states := []*Record{after(t, first, Start{}, LayerCreated{}, Launching{}, Spawning{}), running, booted(t, &held), after(t, running, Paused{}),
 		after(t, running, Stop{}), after(t, running, Exited{}), stopped, after(t, first, Start{}, Exited{}, Ended{Keep: time.Hour}), after(t, stopped, Delete{})}
 	for _, c := range transitions {
 		var got []string

@@ -34,6 +34,8 @@ type Record struct {
 	Copies Copies   `json:"copies,omitzero"`
 	// Created is set once the layer exists.
 	Created bool `json:"created,omitempty"`
+	// Preparing is set from the beginning of a run until Spawning. Any files of a supervisor are then an earlier run's.
+	Preparing bool `json:"preparing,omitempty"`
 	// Base is the hidden image with the files that the instance brought from another runner.
 	Base string `json:"base,omitempty"`
 	// Brought is their size. Quotas count it as an image's, so only Public adds it to the layer's.
@@ -118,6 +120,9 @@ func (r *Record) Is(state string) bool { return r.Status.State == state }
 func (r *Record) Live() bool {
 	return r.Is(skerryv1.InstanceStarting) || r.Is(skerryv1.InstanceRunning) || r.Is(skerryv1.InstancePaused)
 }
+
+// MayHaveSupervisor reports whether a new daemon must look for the supervisor of a live instance.
+func (r *Record) MayHaveSupervisor() bool { return r.Created && !r.Preparing }
 
 // Continues reports whether it is live, and no stop was requested.
 func (r *Record) Continues() bool { return r.Live() && r.Run.Stop == nil }

@@ -65,6 +65,7 @@ func (t *transition) begin(proxyOnly, tier string) {
 	s.Started, s.Stopped, s.Expires = nil, nil, nil
 	s.MainExecution, s.ExitCode, s.OomKilled, s.Health = "", nil, false, nil
 	s.EndOwner, s.EndCause, t.StoppedBy = "", "", ""
+	t.Preparing = true
 	t.Run.watch = stopwatch{since: t.now}
 	t.do(Boot)
 }
@@ -104,7 +105,7 @@ type Spawning struct{ First bool }
 
 func (e Spawning) apply(t *transition) error {
 	if t.Is(skerryv1.InstanceStarting) {
-		t.Run.First = e.First
+		t.Run.First, t.Preparing = e.First, false
 		t.do(Save)
 	}
 	return nil
@@ -159,7 +160,7 @@ func (e Recovered) apply(t *transition) error {
 		t.Status.MainExecution = t.Main.Execution
 	}
 	// A reboot may have lost the supervisor's files, and a main process must not run twice.
-	neverRan := (!t.Created || e.Supervisor == supervisor.StateNeverStarted) && t.Status.MainExecution == ""
+	neverRan := (!t.MayHaveSupervisor() || e.Supervisor == supervisor.StateNeverStarted) && t.Status.MainExecution == ""
 	switch {
 	case neverRan && t.Is(skerryv1.InstanceStarting) && !t.Deleting:
 		t.begin(e.ProxyOnly, e.Tier)
