@@ -220,7 +220,9 @@ func (p *prober) cgroups() {
 			g.Why, g.Remedy = "cgroups are switched off", "switch them on in the daemon's configuration"
 		default:
 			g.Why = p.host.layout.Why[c.controller]
-			g.Remedy = "run the daemon as root or as a systemd unit with Delegate=yes; until then limits hold for single processes only"
+			g.Remedy = choose(os.Getenv("SLURM_JOB_ID") != "",
+				"Slurm delegates no cgroup to a job, so only its own limits cover a whole command; use a permanent runner if commands must not affect each other",
+				"run the daemon as root or as a systemd unit with Delegate=yes; until then limits hold for single processes only")
 		}
 		p.add(g)
 	}

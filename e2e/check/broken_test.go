@@ -44,7 +44,7 @@ func withWrapper(t *testing.T, config, change string) *devtest.Dev {
 	t.Helper()
 	bwrap, err := exec.LookPath("bwrap")
 	if err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	dir := publicDir(t)
 	os.Chmod(devtest.WriteFile(t, dir+"/bwrap", fmt.Sprintf(wrapper, bwrap, change)), 0o755)

@@ -29,7 +29,7 @@ func TestMeasureUp(t *testing.T) {
 		both = append(both, up[i]+timed("skerry sh --npu 1 true"))
 		down = append(down, timed("skerry down"))
 	}
-	t.Logf("medians: sbatch --wait %v; skerry up %v, with the first command %v (at most %v); skerry down %v",
+	t.Logf("p50: sbatch --wait %v; skerry up %v, with the first command %v (at most %v); skerry down %v",
 		median(peer), median(up), median(both), slices.Max(both), median(down))
 	if extra := median(both) - median(peer); extra > 5*time.Second {
 		t.Errorf("%v longer than sbatch, and the target is 5 s", extra)
