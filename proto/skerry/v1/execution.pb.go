@@ -2452,12 +2452,18 @@ func (x *RankOf) GetRunner() string {
 // DeviceUse is a chip that an execution was given, in the order in which the
 // sandbox numbers them, from 0.
 type DeviceUse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	Kind          string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
-	Model         string                 `protobuf:"bytes,3,opt,name=model,proto3" json:"model,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	Kind  string                 `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Model string                 `protobuf:"bytes,3,opt,name=model,proto3" json:"model,omitempty"`
+	// Set at the end if the chip had a fault during the lease. The verdict has its owner.
+	Fault string `protobuf:"bytes,4,opt,name=fault,proto3" json:"fault,omitempty"`
+	// The vendor's code of that fault, if known, such as "80E01801" or "Xid 79".
+	FaultCode string `protobuf:"bytes,5,opt,name=fault_code,json=faultCode,proto3" json:"fault_code,omitempty"`
+	// Set at the end if a process outside Skerry used the chip during the lease.
+	OutsideProcess bool `protobuf:"varint,6,opt,name=outside_process,json=outsideProcess,proto3" json:"outside_process,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *DeviceUse) Reset() {
@@ -2509,6 +2515,27 @@ func (x *DeviceUse) GetModel() string {
 		return x.Model
 	}
 	return ""
+}
+
+func (x *DeviceUse) GetFault() string {
+	if x != nil {
+		return x.Fault
+	}
+	return ""
+}
+
+func (x *DeviceUse) GetFaultCode() string {
+	if x != nil {
+		return x.FaultCode
+	}
+	return ""
+}
+
+func (x *DeviceUse) GetOutsideProcess() bool {
+	if x != nil {
+		return x.OutsideProcess
+	}
+	return false
 }
 
 // WorkloadUse is what an execution is of an operator's workload.
@@ -3450,11 +3477,15 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x06RankOf\x12\x12\n" +
 	"\x04gang\x18\x01 \x01(\tR\x04gang\x12\x12\n" +
 	"\x04rank\x18\x02 \x01(\rR\x04rank\x12\x16\n" +
-	"\x06runner\x18\x03 \x01(\tR\x06runner\"E\n" +
+	"\x06runner\x18\x03 \x01(\tR\x06runner\"\xa3\x01\n" +
 	"\tDeviceUse\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
-	"\x05model\x18\x03 \x01(\tR\x05model\"\x8a\x01\n" +
+	"\x05model\x18\x03 \x01(\tR\x05model\x12\x14\n" +
+	"\x05fault\x18\x04 \x01(\tR\x05fault\x12\x1d\n" +
+	"\n" +
+	"fault_code\x18\x05 \x01(\tR\tfaultCode\x12'\n" +
+	"\x0foutside_process\x18\x06 \x01(\bR\x0eoutsideProcess\"\x8a\x01\n" +
 	"\vWorkloadUse\x12\x1f\n" +
 	"\vworkload_id\x18\x01 \x01(\tR\n" +
 	"workloadId\x12\x1f\n" +

@@ -97,7 +97,13 @@ type InstanceSpec struct {
 	// A new named volume gets mode 755 instead of 777, unless the image has its path.
 	DockerDefaults bool `protobuf:"varint,33,opt,name=docker_defaults,json=dockerDefaults,proto3" json:"docker_defaults,omitempty"`
 	// CPU weight among the instances of the agent's family. 0 means 1024. It needs a CPU cgroup.
-	CpuShares     uint32 `protobuf:"varint,34,opt,name=cpu_shares,json=cpuShares,proto3" json:"cpu_shares,omitempty"`
+	CpuShares uint32 `protobuf:"varint,34,opt,name=cpu_shares,json=cpuShares,proto3" json:"cpu_shares,omitempty"`
+	// Its processes may lease up to this many chips together, with the program skerry-lease.
+	LeaseNpu uint32 `protobuf:"varint,35,opt,name=lease_npu,json=leaseNpu,proto3" json:"lease_npu,omitempty"`
+	// Chips that it holds while it runs, and that all of its processes have. It is starting while it waits for them.
+	Npu uint32 `protobuf:"varint,36,opt,name=npu,proto3" json:"npu,omitempty"`
+	// Kind of the chips of npu, lease_npu and main.npu, such as "ascend". Empty: any.
+	NpuKind       string `protobuf:"bytes,37,opt,name=npu_kind,json=npuKind,proto3" json:"npu_kind,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -368,6 +374,27 @@ func (x *InstanceSpec) GetCpuShares() uint32 {
 		return x.CpuShares
 	}
 	return 0
+}
+
+func (x *InstanceSpec) GetLeaseNpu() uint32 {
+	if x != nil {
+		return x.LeaseNpu
+	}
+	return 0
+}
+
+func (x *InstanceSpec) GetNpu() uint32 {
+	if x != nil {
+		return x.Npu
+	}
+	return 0
+}
+
+func (x *InstanceSpec) GetNpuKind() string {
+	if x != nil {
+		return x.NpuKind
+	}
+	return ""
 }
 
 // Ulimit is a resource limit, in the units of setrlimit(2).
@@ -3772,8 +3799,7 @@ var File_skerry_v1_instance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xec\n" +
-	"\n" +
+	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xce\v\n" +
 	"\fInstanceSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.skerry.v1.InstanceSpec.LabelsEntryR\x06labels\x12\x1b\n" +
@@ -3812,7 +3838,10 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\fextra_groups\x18  \x03(\tB\x06\xea\x84\x1c\x02\b\x06R\vextraGroups\x12/\n" +
 	"\x0fdocker_defaults\x18! \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\x0edockerDefaults\x12%\n" +
 	"\n" +
-	"cpu_shares\x18\" \x01(\rB\x06\xea\x84\x1c\x02\b\x06R\tcpuShares\x1a9\n" +
+	"cpu_shares\x18\" \x01(\rB\x06\xea\x84\x1c\x02\b\x06R\tcpuShares\x12#\n" +
+	"\tlease_npu\x18# \x01(\rB\x06\xea\x84\x1c\x02\b\x06R\bleaseNpu\x12\x18\n" +
+	"\x03npu\x18$ \x01(\rB\x06\xea\x84\x1c\x02\b\x06R\x03npu\x12!\n" +
+	"\bnpu_kind\x18% \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\anpuKind\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a6\n" +

@@ -155,7 +155,8 @@ type Device struct {
 	Kind  string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
 	Model string `protobuf:"bytes,3,opt,name=model,proto3" json:"model,omitempty"`
 	// "free", "held", "reclaiming" (its last lease ended and it was not probed yet),
-	// "withdrawn" (a fault keeps it back) or "drained".
+	// "withdrawn" (a fault keeps it back), "drained", "busy" (a process outside Skerry uses it)
+	// or "quarantined" (programs fail on it).
 	State       string `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
 	MemoryBytes uint64 `protobuf:"varint,5,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"`
 	// Why it is not offered; empty: it is.
@@ -420,7 +421,7 @@ type DrainDeviceRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Runner   string                 `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
 	DeviceId string                 `protobuf:"bytes,2,opt,name=device_id,json=deviceId,proto3" json:"device_id,omitempty"`
-	// False: offer it again.
+	// False: offer it again, and lift its quarantine.
 	Drained       bool `protobuf:"varint,3,opt,name=drained,proto3" json:"drained,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

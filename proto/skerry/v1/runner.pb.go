@@ -1959,7 +1959,11 @@ type ExecutionEnd struct {
 	// The result of that change, for the inbox.
 	Outcome string `protobuf:"bytes,11,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	// As in Verdict.
-	Rank          *uint32 `protobuf:"varint,12,opt,name=rank,proto3,oneof" json:"rank,omitempty"`
+	Rank *uint32 `protobuf:"varint,12,opt,name=rank,proto3,oneof" json:"rank,omitempty"`
+	// The cause, if the cluster owns the end.
+	Fault string `protobuf:"bytes,13,opt,name=fault,proto3" json:"fault,omitempty"`
+	// Describes the faults and outside processes of its devices.
+	DeviceNotice  string `protobuf:"bytes,14,opt,name=device_notice,json=deviceNotice,proto3" json:"device_notice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2076,6 +2080,20 @@ func (x *ExecutionEnd) GetRank() uint32 {
 		return *x.Rank
 	}
 	return 0
+}
+
+func (x *ExecutionEnd) GetFault() string {
+	if x != nil {
+		return x.Fault
+	}
+	return ""
+}
+
+func (x *ExecutionEnd) GetDeviceNotice() string {
+	if x != nil {
+		return x.DeviceNotice
+	}
+	return ""
 }
 
 type FindExecutionRequest struct {
@@ -3231,7 +3249,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\"R\n" +
 	"\x11WatchEndsResponse\x12\x10\n" +
 	"\x03log\x18\x01 \x01(\tR\x03log\x12+\n" +
-	"\x04ends\x18\x02 \x03(\v2\x17.skerry.v1.ExecutionEndR\x04ends\"\xf6\x02\n" +
+	"\x04ends\x18\x02 \x03(\v2\x17.skerry.v1.ExecutionEndR\x04ends\"\xb1\x03\n" +
 	"\fExecutionEnd\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12!\n" +
 	"\fexecution_id\x18\x02 \x01(\tR\vexecutionId\x12\x14\n" +
@@ -3246,7 +3264,9 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	" \x01(\tR\n" +
 	"revisionId\x12\x18\n" +
 	"\aoutcome\x18\v \x01(\tR\aoutcome\x12\x17\n" +
-	"\x04rank\x18\f \x01(\rH\x01R\x04rank\x88\x01\x01B\f\n" +
+	"\x04rank\x18\f \x01(\rH\x01R\x04rank\x88\x01\x01\x12\x14\n" +
+	"\x05fault\x18\r \x01(\tR\x05fault\x12#\n" +
+	"\rdevice_notice\x18\x0e \x01(\tR\fdeviceNoticeB\f\n" +
 	"\n" +
 	"_exit_codeB\a\n" +
 	"\x05_rank\"9\n" +

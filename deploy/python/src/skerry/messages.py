@@ -1049,6 +1049,15 @@ class DeviceUse(Message):
 
     model: str = ""
 
+    fault: str = ""
+    """Set at the end if the chip had a fault during the lease. The verdict has its owner."""
+
+    fault_code: str = ""
+    """The vendor's code of that fault, if known, such as "80E01801" or "Xid 79"."""
+
+    outside_process: bool = False
+    """Set at the end if a process outside Skerry used the chip during the lease."""
+
 
 class WorkloadUse(Message):
     """WorkloadUse is what an execution is of an operator's workload."""
@@ -2552,6 +2561,15 @@ class InstanceSpec(Message):
     cpu_shares: int = 0
     """CPU weight among the instances of the agent's family. 0 means 1024. It needs a CPU cgroup."""
 
+    lease_npu: int = 0
+    """Its processes may lease up to this many chips together, with the program skerry-lease."""
+
+    npu: int = 0
+    """Chips that it holds while it runs, and that all of its processes have. It is starting while it waits for them."""
+
+    npu_kind: str = ""
+    """Kind of the chips of npu, lease_npu and main.npu, such as "ascend". Empty: any."""
+
 
 class InstanceHealth(Message):
     """InstanceHealth is the result of an instance's health checks since its last start."""
@@ -2778,7 +2796,8 @@ class Device(Message):
 
     state: str = ""
     """"free", "held", "reclaiming" (its last lease ended and it was not probed yet),
-    "withdrawn" (a fault keeps it back) or "drained"."""
+    "withdrawn" (a fault keeps it back), "drained", "busy" (a process outside Skerry uses it)
+    or "quarantined" (programs fail on it)."""
 
     memory_bytes: int = 0
 

@@ -2264,7 +2264,7 @@ class NPUService:
     ) -> m.DrainDeviceResponse:
         """DrainDevice stops or resumes allocating a device. A current lease continues.
 
-        drained: False: offer it again.
+        drained: False: offer it again, and lift its quarantine.
         """
         return await self._link.call(
             "skerry.v1.NPUService/DrainDevice",
