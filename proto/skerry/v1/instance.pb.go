@@ -103,7 +103,11 @@ type InstanceSpec struct {
 	// Chips that it holds while it runs, and that all of its processes have. It is starting while it waits for them.
 	Npu uint32 `protobuf:"varint,36,opt,name=npu,proto3" json:"npu,omitempty"`
 	// Kind of the chips of npu, lease_npu and main.npu, such as "ascend". Empty: any.
-	NpuKind       string `protobuf:"bytes,37,opt,name=npu_kind,json=npuKind,proto3" json:"npu_kind,omitempty"`
+	NpuKind string `protobuf:"bytes,37,opt,name=npu_kind,json=npuKind,proto3" json:"npu_kind,omitempty"`
+	// Give it the runner's own network, by a host policy that the token has. An empty network selects the first by name.
+	HostNetwork bool `protobuf:"varint,38,opt,name=host_network,json=hostNetwork,proto3" json:"host_network,omitempty"`
+	// Without shm, /dev/shm has half of the largest size that the runner allows, or the default if that is more.
+	LargeShm      bool `protobuf:"varint,39,opt,name=large_shm,json=largeShm,proto3" json:"large_shm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -395,6 +399,20 @@ func (x *InstanceSpec) GetNpuKind() string {
 		return x.NpuKind
 	}
 	return ""
+}
+
+func (x *InstanceSpec) GetHostNetwork() bool {
+	if x != nil {
+		return x.HostNetwork
+	}
+	return false
+}
+
+func (x *InstanceSpec) GetLargeShm() bool {
+	if x != nil {
+		return x.LargeShm
+	}
+	return false
 }
 
 // Ulimit is a resource limit, in the units of setrlimit(2).
@@ -1255,7 +1273,9 @@ type StartInstanceRequest struct {
 	// Run without the main process and the health check until ResumeInstance, so that files can be copied first.
 	HoldMain bool `protobuf:"varint,9,opt,name=hold_main,json=holdMain,proto3" json:"hold_main,omitempty"`
 	// Stay "starting" until ResumeInstance, so that copies can be filled before they are mounted.
-	HoldMounts    bool `protobuf:"varint,10,opt,name=hold_mounts,json=holdMounts,proto3" json:"hold_mounts,omitempty"`
+	HoldMounts bool `protobuf:"varint,10,opt,name=hold_mounts,json=holdMounts,proto3" json:"hold_mounts,omitempty"`
+	// As in ResumeInstanceRequest. Such a run holds no chips.
+	FilesOnly     bool `protobuf:"varint,11,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1356,6 +1376,13 @@ func (x *StartInstanceRequest) GetHoldMain() bool {
 func (x *StartInstanceRequest) GetHoldMounts() bool {
 	if x != nil {
 		return x.HoldMounts
+	}
+	return false
+}
+
+func (x *StartInstanceRequest) GetFilesOnly() bool {
+	if x != nil {
+		return x.FilesOnly
 	}
 	return false
 }
@@ -3799,7 +3826,7 @@ var File_skerry_v1_instance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xce\v\n" +
+	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\x9e\f\n" +
 	"\fInstanceSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.skerry.v1.InstanceSpec.LabelsEntryR\x06labels\x12\x1b\n" +
@@ -3841,7 +3868,9 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"cpu_shares\x18\" \x01(\rB\x06\xea\x84\x1c\x02\b\x06R\tcpuShares\x12#\n" +
 	"\tlease_npu\x18# \x01(\rB\x06\xea\x84\x1c\x02\b\x06R\bleaseNpu\x12\x18\n" +
 	"\x03npu\x18$ \x01(\rB\x06\xea\x84\x1c\x02\b\x06R\x03npu\x12!\n" +
-	"\bnpu_kind\x18% \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\anpuKind\x1a9\n" +
+	"\bnpu_kind\x18% \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\anpuKind\x12)\n" +
+	"\fhost_network\x18& \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\vhostNetwork\x12#\n" +
+	"\tlarge_shm\x18' \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\blargeShm\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a6\n" +
@@ -3935,7 +3964,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\bqueue_ms\x18\x01 \x01(\rR\aqueueMs\x12\x17\n" +
 	"\apull_ms\x18\x02 \x01(\rR\x06pullMs\x12\x1b\n" +
 	"\tunpack_ms\x18\x03 \x01(\rR\bunpackMs\x12\x17\n" +
-	"\aboot_ms\x18\x04 \x01(\rR\x06bootMs\"\xff\x02\n" +
+	"\aboot_ms\x18\x04 \x01(\rR\x06bootMs\"\xa6\x03\n" +
 	"\x14StartInstanceRequest\x12+\n" +
 	"\x04spec\x18\x01 \x01(\v2\x17.skerry.v1.InstanceSpecR\x04spec\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12'\n" +
@@ -3948,7 +3977,9 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\thold_main\x18\t \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\bholdMain\x12'\n" +
 	"\vhold_mounts\x18\n" +
 	" \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\n" +
-	"holdMountsB\n" +
+	"holdMounts\x12%\n" +
+	"\n" +
+	"files_only\x18\v \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\tfilesOnlyB\n" +
 	"\n" +
 	"\b_wait_ms\"H\n" +
 	"\x15StartInstanceResponse\x12/\n" +

@@ -2570,6 +2570,12 @@ class InstanceSpec(Message):
     npu_kind: str = ""
     """Kind of the chips of npu, lease_npu and main.npu, such as "ascend". Empty: any."""
 
+    host_network: bool = False
+    """Give it the runner's own network, by a host policy that the token has. An empty network selects the first by name."""
+
+    large_shm: bool = False
+    """Without shm, /dev/shm has half of the largest size that the runner allows, or the default if that is more."""
+
 
 class InstanceHealth(Message):
     """InstanceHealth is the result of an instance's health checks since its last start."""

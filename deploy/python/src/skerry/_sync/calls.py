@@ -1944,6 +1944,7 @@ class InstanceService:
         wait_healthy: bool = False,
         hold_main: bool = False,
         hold_mounts: bool = False,
+        files_only: bool = False,
     ) -> m.StartInstanceResponse:
         """StartInstance creates an instance and waits up to wait_ms for it to run.
 
@@ -1956,6 +1957,7 @@ class InstanceService:
         wait_healthy: Also wait, within wait_ms, while its health is "starting".
         hold_main: Run without the main process and the health check until ResumeInstance, so that files can be copied first.
         hold_mounts: Stay "starting" until ResumeInstance, so that copies can be filled before they are mounted.
+        files_only: As in ResumeInstanceRequest. Such a run holds no chips.
         """
         return self._link.start(
             "skerry.v1.InstanceService/StartInstance",
@@ -1970,6 +1972,7 @@ class InstanceService:
                 "waitHealthy": wait_healthy or None,
                 "holdMain": hold_main or None,
                 "holdMounts": hold_mounts or None,
+                "filesOnly": files_only or None,
             },
             m.StartInstanceResponse,
         )
