@@ -253,6 +253,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewBuildServiceHandler(images.Builds{Store: c.node, Links: c.locator.Finder.Links, Router: c.locator.Finder.Router}, opts...))
 	calls.Handle(rpc.NewInstanceServiceHandler(c.instances, opts...))
 	calls.Handle(rpc.NewInstancePlacementServiceHandler(instances.Placement{Starter: c.instances.Starter}, opts...))
+	calls.Handle(rpc.NewLeaseServiceHandler(instances.Leases{Store: c.node, CheckQuota: c.guard.Check}, opts...))
 	calls.Handle(rpc.NewNamedVolumeServiceHandler(instances.NamedVolumes{Lister: c.instances.Lister}, opts...))
 	calls.Handle(rpc.NewInstanceFileServiceHandler(c.instances, opts...))
 	calls.Handle(rpc.NewInstanceHistoryServiceHandler(history.NewService(c.history.collector, c.history.replica.Retention.MaxAge), opts...))

@@ -40,6 +40,7 @@ import (
 	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/launch"
+	"skerry.internal/runnerd/internal/leases"
 	"skerry.internal/runnerd/internal/owner"
 	"skerry.internal/runnerd/internal/rankcopy"
 	"skerry.internal/runnerd/internal/services"
@@ -117,7 +118,8 @@ type Daemon struct {
 	allocation   *allocation.Clock
 	tracer       *tracing.Tracer // nil: tracing is off
 	suspect      atomic.Bool     // see rpc.Config
-	releaseQueue func()          // see Engine.HoldRecovered
+	leases       *leases.Server
+	releaseQueue func() // see Engine.HoldRecovered
 	// diskGuard admits new work; see watchDisk for the tasks.
 	diskGuard     *diskuse.Guard
 	diskTasks     sync.WaitGroup
@@ -285,6 +287,7 @@ func (d *Daemon) openCalls() error {
 	}
 	d.applySettings(&calls)
 	d.services = rpc.New(calls, d.engine, d.workspaces, d.store, d.deps.Logger)
+	d.services.ServeLeases(d.leases, d.relay.admitLease)
 	d.handler = d.tracer.Handler(d.services.Handler())
 	return nil
 }
@@ -374,6 +377,9 @@ func (d *Daemon) Close() error {
 		d.diskTasks.Wait()
 	}
 	errs := []error{d.closeTransfers()}
+	if d.leases != nil {
+		d.leases.Close()
+	}
 	if d.engine != nil {
 		d.engine.Stop()
 	}

@@ -12,6 +12,7 @@ import (
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/internal/binds"
 	"skerry.internal/runnerd/internal/launch"
+	"skerry.internal/runnerd/internal/leases"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/egress"
 	"skerry.internal/sandbox/supervisor"
@@ -58,12 +59,13 @@ func (d *Daemon) openLauncher() error {
 		s.HostFallback = hostFallback
 		return s
 	}
+	d.leases = leases.New()
 	d.launcher = launch.New(launch.Config{DataDir: d.cfg.DataDir, Shim: d.shim, ToolProgram: d.toolProgram, ExecutionDir: d.cfg.executionDir,
 		Settings: settings, Prefixes: func() *environments.Prefixes { return d.prefixes },
 		BuildLimits: sandbox.Limits{CPUs: build.CPUs, MemoryBytes: int64(build.Memory)}, Accounts: d.accounts,
 		Binds: binds.New(filepath.Join(d.cfg.DataDir, "bind-users.json")),
 		Peers: func(instance string) []sandboxnet.Peer { return d.instances.Groups().Peers(instance) },
-		Host:  d.host, CPUs: cpus, Images: d.images, ImageStore: d.imageStore, Gateway: d.gateway, Devices: d.devices, Log: d.deps.Logger})
+		Host:  d.host, CPUs: cpus, Images: d.images, ImageStore: d.imageStore, Gateway: d.gateway, Devices: d.devices, Leases: d.leases, Log: d.deps.Logger})
 	return nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"skerry.internal/internal/linux/lease"
 	"skerry.internal/sandbox/internal/sysfs"
 )
 
@@ -92,7 +93,7 @@ type rootfsBuilder struct {
 }
 
 func (b *rootfsBuilder) build(system System, mountPoints, fileMountPoints []string) error {
-	dirs := []string{"/proc", "/dev", "/tmp", "/run", HomeDir, WorkspaceDir, EnvDir, EgressDir, trustDir, ControlDir, "/etc", "/var"}
+	dirs := []string{"/proc", "/dev", "/tmp", "/run", HomeDir, WorkspaceDir, EnvDir, EgressDir, trustDir, ControlDir, lease.Dir, "/etc", "/var"}
 	dirs = append(append(dirs, system.Dirs...), mountPoints...)
 	for _, dir := range dirs {
 		if !filepath.IsAbs(dir) {

@@ -1,6 +1,6 @@
 // Command runnerd-shim supervises one execution ("supervise DIR", started by
 // runnerd) and is pid 1 inside the sandbox ("init FD -- PROGRAM ARGS..."). Its other
-// subcommands mount an image, isolate and enter it, and access its files. Under other names, it is an instance's sudo and su.
+// subcommands mount an image, isolate and enter it, and access its files. Under other names, it is an instance's sudo, su and skerry-lease.
 package main
 
 import (
@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 
 	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/lease"
 	"skerry.internal/internal/linux/sudo"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -18,6 +20,9 @@ import (
 func main() {
 	if sudo.Invoked() {
 		os.Exit(sudo.Main())
+	}
+	if path.Base(os.Args[0]) == lease.Name {
+		lease.Main(os.Args[1:])
 	}
 	if err := run(os.Args[1:]); err != nil {
 		fmt.Fprintln(os.Stderr, "runnerd-shim:", err)
@@ -37,6 +42,8 @@ func run(args []string) error {
 		return supervisor.Mount(args[1:])
 	case len(args) == 2 && args[0] == "files":
 		os.Exit(instancefs.Main(args[1]))
+	case len(args) > 1 && args[0] == lease.ProxyCommand:
+		lease.Proxy(args[1], args[2:])
 	case len(args) > 3 && args[0] == "isolate":
 		return supervisor.Isolate(args[1:])
 	case len(args) == 1 && args[0] == "hold": // keeps its namespaces until its input ends

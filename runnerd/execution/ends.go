@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/telemetry/mask"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -71,7 +73,8 @@ func executionEnds(page []journal.End) []*skerryv1.ExecutionEnd {
 			continue
 		}
 		_, notStep := ids.Parse(ids.Revision, r.Workspace)
-		out = append(out, &skerryv1.ExecutionEnd{Seq: end.Seq, ExecutionId: r.Id, Agent: r.Agent, State: r.State, Step: notStep == nil || r.RankOf != nil, Rank: r.GetVerdict().Rank,
+		reported := instancerecord.IsLease(r) && r.GetVerdict().GetOwner() != ending.Cluster // by skerry-lease
+		out = append(out, &skerryv1.ExecutionEnd{Seq: end.Seq, ExecutionId: r.Id, Agent: r.Agent, State: r.State, Step: notStep == nil || r.RankOf != nil || reported, Rank: r.GetVerdict().Rank,
 			Verdict: cmp.Or(r.GetVerdict().GetReason(), r.GetVerdict().GetKind()), ExitCode: r.GetVerdict().ExitCode, Command: commandText(r.GetCommand()), Ended: r.GetTimes().GetEnded()})
 	}
 	return out

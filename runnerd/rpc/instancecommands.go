@@ -45,14 +45,14 @@ func checkInstanceOptions(o *skerryv1.RunOptions, script string) error {
 	return cmp.Or(checkUser("options.user", o.User), checkInstancePath("options.cwd", o.Cwd))
 }
 
-// checkInstanceNetwork keeps a token from using a policy through an instance that another token started.
-func (s *submitter) checkInstanceNetwork(h http.Header, x *instances.Instance) error {
+// checkInstanceAccess keeps a token from using a policy or devices through an instance that another token started.
+func (s *submitter) checkInstanceAccess(h http.Header, x *instances.Instance) error {
 	name := x.Record().Launch.Network
 	if _, err := s.network(h, name); err != nil {
 		return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "use a token that may use that policy, or start another instance",
 			"the instance has the network policy %q, which the runner does not offer to your token", name)
 	}
-	return nil
+	return checkLeaseToken(h, x.Record().Status.Spec)
 }
 
 // useInstance makes a launch a command of the instance that o names. It returns the workspace, if one is mounted.
@@ -70,7 +70,7 @@ func (s *submitter) useInstance(ctx context.Context, h http.Header, o *skerryv1.
 	l.Resources = execution.Resources{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Family: cmp.Or(h.Get(skerryv1.HeaderFamily), h.Get(skerryv1.HeaderAgent))}
 	x, err := s.instance(h, o.Instance)
 	if err == nil {
-		err = s.checkInstanceNetwork(h, x)
+		err = s.checkInstanceAccess(h, x)
 	}
 	if err == nil {
 		w, err = x.Command(ctx, l, o.User, command.Shell != "" && command.ShellMode == skerryv1.ShellPlain)

@@ -50,7 +50,7 @@ func (s instanceFiles) writeCopy(ctx context.Context, h http.Header, q *skerryv1
 	if err != nil {
 		return 0, err
 	}
-	if err := s.submitter.checkInstanceNetwork(h, x); err != nil {
+	if err := s.submitter.checkInstanceAccess(h, x); err != nil {
 		return 0, err
 	}
 	in := &copyUpload{rest: q.Data, next: next, admit: func() error {

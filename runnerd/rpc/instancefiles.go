@@ -48,7 +48,7 @@ func (s instanceFiles) call(ctx context.Context, h http.Header, q instancePath, 
 	}
 	x, err := s.submitter.instance(h, q.GetInstanceId())
 	if err == nil && writes { // a written file can be a program's input
-		err = s.submitter.checkInstanceNetwork(h, x)
+		err = s.submitter.checkInstanceAccess(h, x)
 	}
 	if err != nil {
 		return "", err

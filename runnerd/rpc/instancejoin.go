@@ -19,7 +19,7 @@ func (s instanceCalls) applyJoin(h http.Header, spec *skerryv1.InstanceSpec) err
 	if err != nil {
 		return inField("spec.join", err)
 	}
-	if err := s.submitter.checkInstanceNetwork(h, target); err != nil {
+	if err := s.submitter.checkInstanceAccess(h, target); err != nil {
 		return inField("spec.join", err)
 	}
 	return groupspec.Join(spec, target.Status().Spec)

@@ -139,7 +139,7 @@ func (s instanceCalls) UpdateInstance(ctx context.Context, req *connect.Request[
 	}
 	in, err := s.change(req.Header(), q.InstanceId, func(x *instances.Instance) (err error) {
 		if filter != nil || q.ClearNetworkFilter {
-			if err = s.submitter.checkInstanceNetwork(req.Header(), x); err == nil {
+			if err = s.submitter.checkInstanceAccess(req.Header(), x); err == nil {
 				err = x.Filter(ctx, filter, q.NetworkFilter)
 			}
 		}
@@ -173,7 +173,7 @@ func (s instanceCalls) ResumeInstance(ctx context.Context, req *connect.Request[
 	}
 	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error {
 		q := instances.Resume{Timeout: timeout, HoldMain: req.Msg.HoldMain || req.Msg.FilesOnly, FilesOnly: req.Msg.FilesOnly, Key: req.Msg.IdempotencyKey,
-			NotAllowed: s.submitter.checkInstanceNetwork(req.Header(), x)}
+			LeaseToken: req.Header().Get(instancerecord.LeaseTokenHeader), NotAllowed: s.submitter.checkInstanceAccess(req.Header(), x)}
 		if why := req.Header().Get(skerryv1.HeaderOnlyKnown); why != "" {
 			q.NotKnown = problem.Draining(s.submitter.name, why)
 		}

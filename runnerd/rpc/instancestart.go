@@ -64,6 +64,9 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 	if why := h.Get(skerryv1.HeaderOnlyKnown); why != "" {
 		return nil, problem.Draining(sub.name, why)
 	}
+	if err := sub.checkLeaseGrant(ctx, h, spec); err != nil {
+		return nil, err
+	}
 	if req.WaitHealthy && spec.Main == nil && spec.HealthCheck == nil {
 		spec.HealthCheck = &skerryv1.HealthCheck{} // selects the image's
 	}
@@ -77,7 +80,7 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 		return nil, err
 	}
 	r.Hash, r.Main.Held, r.HoldMounts = hash[:], req.HoldMain, req.HoldMounts
-	r.Waited = instancerecord.ReadWaits(h)
+	r.Waited, r.LeaseToken = instancerecord.ReadWaits(h), h.Get(instancerecord.LeaseTokenHeader)
 	return sub.instances.Start(ctx, r)
 }
 

@@ -50,7 +50,7 @@ func (s executions) connect(ctx context.Context, h http.Header, id string, port 
 	}
 	x, err := s.submitter.instance(h, id)
 	if err == nil {
-		err = s.submitter.checkInstanceNetwork(h, x)
+		err = s.submitter.checkInstanceAccess(h, x)
 	}
 	if err != nil {
 		return nil, err

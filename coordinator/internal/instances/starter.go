@@ -118,6 +118,8 @@ func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest)
 // admitDevices applies the rules for a command with devices to a main process that has some.
 func (s *Starter) admitDevices(ctx context.Context, spec *skerryv1.InstanceSpec) error {
 	switch {
+	case spec.GetLeaseNpu() > 0 && !auth.Caller(ctx).May(skerryv1.PermissionNPU):
+		return auth.NoPermission(skerryv1.PermissionNPU)
 	case spec.GetMain().GetNpu() == 0:
 		return nil
 	case !auth.Caller(ctx).May(skerryv1.PermissionNPU):

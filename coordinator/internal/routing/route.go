@@ -49,6 +49,9 @@ func (t Target) address(ctx context.Context, h http.Header) {
 	if auth.Caller(ctx).MayStartInstances() {
 		h.Set(toolpolicy.InstancesHeader, "1")
 	}
+	if caller := auth.Caller(ctx); caller.May(skerryv1.PermissionNPU) {
+		h.Set(instancerecord.LeaseTokenHeader, caller.TokenID)
+	}
 	if t.onlyKnown != "" {
 		h.Set(skerryv1.HeaderOnlyKnown, t.onlyKnown)
 	}

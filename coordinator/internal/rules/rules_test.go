@@ -47,7 +47,7 @@ var expected = map[access]string{
 	{"coordinator", "", true}:          `ReadMemberAudit ReadMemberHistory VerifyMemberAudit GetMemberStats`,
 	{"coordinator", "", false}:         `ReportDaemon`,
 	{"open", "", false}:                `AnnounceMember Join Renew`,
-	{"runner", "", true}:               `Fetch`,
+	{"runner", "", true}:               `AdmitLease Fetch`,
 }
 
 func TestRulesGrantTheExpectedAccess(t *testing.T) {

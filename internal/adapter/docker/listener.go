@@ -31,6 +31,8 @@ type Config struct {
 	Client client.Config
 	// Runner is a runner or pool, and Network is a policy. Both may be empty.
 	Runner, Network string
+	// LeaseNPU is how many devices a container may lease from inside.
+	LeaseNPU uint32
 	// Run is the value of the label ending.LabelRun, or "".
 	Run string
 	// Binds is auto, mount or copy. Empty means auto.
@@ -95,7 +97,7 @@ func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
 }
 
 func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
-	cluster := &protocol.Cluster{API: l.api, Runner: cfg.Runner, Network: cfg.Network, Labels: l.state.labels(), Run: cfg.Run,
+	cluster := &protocol.Cluster{API: l.api, Runner: cfg.Runner, Network: cfg.Network, Labels: l.state.labels(), Run: cfg.Run, LeaseNPU: cfg.LeaseNPU,
 		Faults: l.faults, Events: &protocol.Events{}, Log: cfg.Log}
 	parts := containers.Config{Cluster: cluster, Dir: filepath.Join(l.state.dir, "containers"), Lease: cfg.Lease, Binds: &l.binds,
 		Images: images.New(cluster, l.table.ImageUsers), Volumes: volumes.New(cluster, l.state.volumeDir(), l.table.VolumeUsers)}

@@ -170,3 +170,6 @@ func (q *Queue) awaitTurn(ctx context.Context, w *waiter) bool {
 	}
 	return ctx.Err() == nil
 }
+
+// LabelLeaseNPU is a container's label or a sandbox's metadata that replaces its listener's InstanceSpec.lease_npu.
+const LabelLeaseNPU = "skerry.lease_npu"

@@ -76,6 +76,7 @@ func startInstance(ctx context.Context, c Clients, a struct {
 	Environment string   `json:"environment_id,omitempty" jsonschema:"Name or ID from environment_list, to mount at /opt/env."`
 	Memory      string   `json:"memory,omitempty" jsonschema:"Memory limit, such as 32G."`
 	NPU         uint32   `json:"npu,omitempty" max:"1024" jsonschema:"Choose a runner with this many devices. Commands lease them."`
+	LeaseNPU    uint32   `json:"lease_npu,omitempty" max:"1024" jsonschema:"Devices for skerry-lease -- COMMAND inside."`
 	Runner      string   `json:"runner_id,omitempty" jsonschema:"Runner or pool. Default: one is chosen."`
 	Key         string   `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key returns the first instance."`
 	Env         []string `json:"env,omitempty" max:"256" pairs:"true" jsonschema:"Variables of all its processes, each as NAME=value."`
@@ -94,6 +95,7 @@ func startInstance(ctx context.Context, c Clients, a struct {
 	if err := a.apply(spec); err != nil {
 		return nil, err
 	}
+	spec.LeaseNpu = a.LeaseNPU
 	key := keyOrNew(ctx, a.Key)
 	res, err := invoke(ctx, c.instances().StartInstance, &skerryv1.StartInstanceRequest{Runner: a.Runner, Npu: a.NPU, IdempotencyKey: key, FirstUse: a.Key == "",
 		Spec: spec, WaitHealthy: spec.Main != nil || spec.HealthCheck != nil})

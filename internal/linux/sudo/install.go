@@ -48,16 +48,21 @@ var links = map[string]string{"sudo": "/usr/local/bin/sudo", "su": "/usr/local/b
 func (c Config) Link() {
 	for name, link := range links {
 		wanted := name == "sudo" && c.User != "" || (c.OneID || name == "sudo" && c.Owner.InImage()) && original(name) != ""
-		target, _ := os.Readlink(link)
-		if wanted && target == Program || !wanted && target == "" || !layer.SameMount("/", path.Dir(link)) {
-			continue
-		}
-		if strings.HasPrefix(target, ownDir) {
-			_ = unix.Unlink(link)
-		}
-		if wanted && os.MkdirAll(path.Dir(link), 0o755) == nil {
-			_ = os.Symlink(Program, link)
-		}
+		SetLink(link, Program, wanted)
+	}
+}
+
+// SetLink is Link for one of Skerry's programs.
+func SetLink(link, program string, wanted bool) {
+	target, _ := os.Readlink(link)
+	if wanted && target == program || !wanted && target == "" || !layer.SameMount("/", path.Dir(link)) {
+		return
+	}
+	if strings.HasPrefix(target, ownDir) {
+		_ = unix.Unlink(link)
+	}
+	if wanted && os.MkdirAll(path.Dir(link), 0o755) == nil {
+		_ = os.Symlink(program, link)
 	}
 }
 

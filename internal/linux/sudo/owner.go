@@ -26,8 +26,8 @@ func (o *Owner) InImage() bool {
 	return entry != nil
 }
 
-// isCaller reports whether the process is in that namespace. o may be nil.
-func (o *Owner) isCaller() bool {
+// IsCaller reports whether the process is in that namespace. o may be nil.
+func (o *Owner) IsCaller() bool {
 	text, _ := os.ReadFile("/proc/self/uid_map") // without it, the caller is an ordinary user
 	return o != nil && os.Getuid() == int(o.UID) && slices.Contains(userns.ParseMap(string(text)), userns.Range{Inside: int(o.UID), Count: 1})
 }

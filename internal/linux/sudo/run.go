@@ -55,7 +55,7 @@ func (r *request) start(c Config) (int, error) {
 	} else {
 		sys.Credential = &syscall.Credential{Uid: r.user.UID, Gid: r.user.GID, Groups: r.user.Groups, NoSetGroups: c.KeepGroups}
 	}
-	if c.Owner.isCaller() && r.user.UID != c.Owner.UID {
+	if c.Owner.IsCaller() && r.user.UID != c.Owner.UID {
 		userns.Exchange(sys, 0, 0)
 	}
 	attr := &syscall.ProcAttr{Env: r.environ(), Files: []uintptr{0, 1, 2}, Sys: sys}

@@ -88,7 +88,7 @@ func (c Config) sudo(args []string) (*request, error) {
 // admit refuses a call that is not this sudo's to serve.
 func (c Config) admit() error {
 	switch {
-	case c.OneID, c.Owner.isCaller(): // it is root under another number
+	case c.OneID, c.Owner.IsCaller(): // it is root under another number
 		return nil
 	case originalWorks():
 		return errors.New("the image's sudo cannot be executed")

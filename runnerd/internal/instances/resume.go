@@ -18,6 +18,8 @@ type Resume struct {
 	HoldMain, FilesOnly bool
 	// Key, if it is the instance's latest, makes the request do nothing.
 	Key string
+	// LeaseToken, if set, takes over the grant of leases.
+	LeaseToken string
 	// NotKnown, if set, refuses all but such a repetition. NotAllowed refuses to start the instance or its main process.
 	NotKnown, NotAllowed error
 }
@@ -40,6 +42,11 @@ func (q Resume) Apply(ctx context.Context, x *Instance) error {
 		return restricted
 	case release && q.NotAllowed != nil:
 		return q.NotAllowed
+	}
+	if q.LeaseToken != "" && q.NotAllowed == nil {
+		if err := x.Apply(ctx, instancestate.Grant{Token: q.LeaseToken}); err != nil {
+			return err
+		}
 	}
 	if !r.Continues() {
 		if err := run.awaitEnd(ctx); err != nil {

@@ -34,6 +34,7 @@ type Request struct {
 	HoldMounts bool
 	Profile    supervisor.Profile
 	Waited     instancerecord.Waits
+	LeaseToken string
 }
 
 // Known returns the instance that an earlier request with this key started, or nil.
@@ -121,6 +122,9 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (*instancestate.Re
 	box := l.Instance.Sandbox
 	box.Hostname, box.Hosts, box.ReadOnlyRoot = status.Spec.Hostname, req.Group.Hosts, status.Spec.ReadOnlyRoot
 	box.Profile, box.CPUShares = req.Profile, status.Spec.CpuShares
+	if status.Spec.LeaseNpu > 0 {
+		box.Leases, r.LeaseToken = true, req.LeaseToken
+	}
 	for _, s := range req.Group.Scratch {
 		addMount(r, s)
 	}

@@ -74,6 +74,17 @@ func (e KeyUsed) apply(t *transition) error {
 	return nil
 }
 
+// Grant replaces Record.LeaseToken.
+type Grant struct{ Token string }
+
+func (e Grant) apply(t *transition) error {
+	if t.Status.Spec.LeaseNpu > 0 && t.LeaseToken != e.Token {
+		t.LeaseToken = e.Token
+		t.do(Save)
+	}
+	return nil
+}
+
 // Filter replaces the network filter. Both forms are nil for none.
 type Filter struct {
 	Rules *live.NetworkFilter

@@ -56,6 +56,7 @@ var transitions = []struct {
 }{
 	{Start{}, "no no no no no no no no no"},
 	{Restart{}, "no no no no no no starting,boot no no"},
+	{Grant{Token: "tk"}, "save save save save save save save save save"},
 	{Waiting{}, ". . . . . . . . ."},
 	{Planned{Instance: &live.Instance{Sandbox: &live.InstanceSandbox{}}}, ". . . . . . . . ."},
 	{LayerCreated{}, ". . . . . . . . ."},
@@ -96,7 +97,7 @@ var transitions = []struct {
 }
 
 func TestEveryEventInEveryState(t *testing.T) {
-	first := fresh(&skerryv1.InstanceSpec{OnTimeout: skerryv1.OnTimeoutPause})
+	first := fresh(&skerryv1.InstanceSpec{OnTimeout: skerryv1.OnTimeoutPause, LeaseNpu: 1})
 	first.Check = &healthcheck.Check{}
 	held := *first
 	held.Main.Held = true

@@ -26,6 +26,8 @@ type Record struct {
 	Epoch   uint64 `json:"epoch,omitempty"`
 	// ResumeKey is the latest idempotency key of a resume.
 	ResumeKey string `json:"resume_key,omitempty"`
+	// LeaseToken is the id of the token for which its processes lease devices.
+	LeaseToken string `json:"lease_token,omitempty"`
 	// Group is the id of its group, or "". Volumes names the volume of each scratch mount. Neither changes.
 	Group   string   `json:"group,omitempty"`
 	Volumes []string `json:"volumes,omitempty"`

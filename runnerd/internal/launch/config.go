@@ -10,6 +10,7 @@ import (
 	"skerry.internal/runnerd/internal/binds"
 	"skerry.internal/runnerd/internal/images"
 	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/leases"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/egress"
 	"skerry.internal/sandbox/supervisor"
@@ -34,6 +35,7 @@ type Config struct {
 	ImageStore  *imagestore.Store // for bubblewrap
 	Gateway     *egress.Gateway
 	Devices     *devices.Devices // nil if the host has none
+	Leases      *leases.Server
 	Log         *slog.Logger
 	// Peers returns the members of an instance's group, itself included. It is called for each DNS query.
 	Peers func(instance string) []sandboxnet.Peer

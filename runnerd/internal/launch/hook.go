@@ -60,6 +60,8 @@ func hooks(c Config) []listedHook {
 		{everyKind, toolHook(c.ToolProgram)},
 		{toolWorker, grantHook(c.Host)},
 		{everyKind, deviceHook(c.Devices, c.Host)},
+		{instance, leaseSocketHook(c.Leases)},
+		{onInstanceRoot, leaseFilesHook()}, // after the devices, whose PATH it extends
 		{operatorJob, jobHook(c.DataDir, c.Log)},
 		{everyKind, identityHook(c.Accounts)}, // after the environment, which it makes readable
 		{everyKind, volumeHook(c.Accounts, c.Log)},

@@ -142,6 +142,8 @@ type Instance struct {
 	HostSystem bool `json:"host_system,omitempty"`
 	// OneID is set for a command if the root mode is "single". Only hints use it.
 	OneID bool `json:"one_id,omitempty"`
+	// Leased is set for a command of skerry-lease.
+	Leased bool `json:"leased,omitempty"`
 	// Main is set for the instance's main process.
 	Main *supervisor.MainStop `json:"main,omitempty"`
 	// Sandbox is set for the instance itself, and for a command with devices, which needs a second one.
@@ -170,6 +172,8 @@ type InstanceSandbox struct {
 	Scratch []supervisor.Scratch `json:"scratch,omitempty"`
 	Parts   []VolumePart         `json:"parts,omitempty"`
 	Binds   binds.Request        `json:"binds,omitzero"`
+	// Leases gives it skerry-lease.
+	Leases bool `json:"leases,omitempty"`
 	// Virtual are the mounts that have no source: a tmpfs or /dev/null.
 	Virtual      []supervisor.Scratch `json:"virtual,omitempty"`
 	ReadOnlyRoot bool                 `json:"read_only_root,omitempty"`

@@ -60,6 +60,7 @@ func dockerCommand(a *app) *cobra.Command {
 	flags.StringVar(&cfg.Network, "network", "", "network policy of containers and builds (default: the runner's)")
 	flags.StringVar(&cfg.Name, "name", "", "name of the listener, by which a later one finds its containers (default: none with a command, otherwise \"default\")")
 	flags.StringVar(&cfg.Binds, "binds", "", "mount, copy, or auto, which copies a bind only if the runner cannot mount it (default: $SKERRY_DOCKER_BINDS, or auto)")
+	flags.Uint32Var(&cfg.LeaseNPU, "lease-npu", 0, "let each container lease up to this many devices, with the program skerry-lease")
 	flags.DurationVar(&cfg.Lease, "lease", 30*time.Minute, "how long containers run on while the listener is down or cannot reach them")
 	return c
 }

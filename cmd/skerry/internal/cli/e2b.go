@@ -16,6 +16,7 @@ import (
 func e2bCommand(a *app) *cobra.Command {
 	var file, listen, runner, network string
 	w := newWrapper("sandbox", "sandboxes")
+	var leaseNPU uint32
 	c := &cobra.Command{
 		Use: "e2b [-- COMMAND...]", Short: "Serve the cluster to programs that use E2B's SDKs",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -40,6 +41,7 @@ func e2bCommand(a *app) *cobra.Command {
 				cfg.Listen, cfg.Run = "127.0.0.1:0", w.run
 			}
 			cfg.Listen, cfg.Runner, cfg.Network = cmp.Or(listen, cfg.Listen), cmp.Or(runner, cfg.Runner), cmp.Or(network, cfg.Network)
+			cfg.LeaseNPU = cmp.Or(leaseNPU, cfg.LeaseNPU)
 			l, err := a.listenE2B(cfg, log)
 			if err != nil {
 				return err
@@ -61,6 +63,7 @@ func e2bCommand(a *app) *cobra.Command {
 	c.Flags().StringVar(&listen, "listen", "", "HOST:PORT to listen on (default: a free port with a command, otherwise that of the file, or 127.0.0.1:7430)")
 	c.Flags().StringVar(&runner, "runner", "", "runner or pool for the sandboxes (default: that of the file, or any)")
 	c.Flags().StringVar(&network, "network", "", "network policy of sandboxes and builds (default: that of the file, or the runner's)")
+	c.Flags().Uint32Var(&leaseNPU, "lease-npu", 0, "let each sandbox lease up to this many devices, with the program skerry-lease (default: that of the file)")
 	c.AddCommand(&cobra.Command{
 		Use: "key", Short: "Print your token in the form that older E2B SDKs require", Args: cobra.NoArgs,
 		Example: "  skerry e2b key",

@@ -40,6 +40,7 @@ func instanceStart(a *app) *cobra.Command {
 	c.Flags().StringVar(&req.Runner, "runner", "", "runner or pool to use (default: one is chosen)")
 	c.Flags().StringArrayVar(&req.RunnerSelector, "runner-label", nil, "label selector for the runner: k=v, k!=v or \"k in (v, w)\" (repeatable)")
 	c.Flags().Uint32Var(&req.Npu, "npu", 0, "choose a runner with at least this many devices; commands lease them with --npu")
+	c.Flags().Uint32Var(&req.Spec.LeaseNpu, "lease-npu", 0, "let its processes lease up to this many devices, with the program skerry-lease")
 	c.Flags().StringVar(&req.IdempotencyKey, "idempotency-key", "", "start at most one instance for this key")
 	c.RunE = a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) (err error) {
 		if req.Spec.Env, req.Spec.EnvironmentId, err = parseEnv(env); err != nil {

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/lease"
 	"skerry.internal/internal/linux/passwd"
 	"skerry.internal/internal/linux/sudo"
 	"skerry.internal/sandbox/supervisor/internal/wire"
@@ -47,6 +48,7 @@ func Enter(args []string) error {
 	}
 	if e.SudoUser != nil {
 		sudo.ReadConfig().Link()
+		lease.Link()
 	}
 	if e.ReadOnly {
 		if err := remountReadOnly("/"); err != nil {

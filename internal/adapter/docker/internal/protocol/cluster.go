@@ -21,6 +21,8 @@ type Cluster struct {
 	API *client.Client
 	// Runner is a runner or pool, and Network is a policy. Both may be empty.
 	Runner, Network string
+	// LeaseNPU is how many devices a container may lease from inside.
+	LeaseNPU uint32
 	// Labels mark the listener's instances.
 	Labels map[string]string
 	// Run names the wrapped command, if there is one.

@@ -14,6 +14,8 @@ type Config struct {
 	Templates        map[string]Template `yaml:"templates"`
 	// ReadyWait is the default of the metadata skerry.ready_wait, unless it is 0.
 	ReadyWait uint16 `yaml:"ready_wait_seconds"`
+	// LeaseNPU is the default of the metadata skerry.lease_npu.
+	LeaseNPU uint32 `yaml:"lease_npu"`
 	// Run is the value of the label ending.LabelRun, or "".
 	Run string `yaml:"-"`
 }

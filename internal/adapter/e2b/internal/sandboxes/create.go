@@ -128,7 +128,7 @@ func (s *Service) template(ctx context.Context, name string) (protocol.Template,
 }
 
 func (s *Service) startRequest(ctx context.Context, req createRequest, t protocol.Template) (*skerryv1.StartInstanceRequest, error) {
-	spec := &skerryv1.InstanceSpec{Image: t.Image, EnvironmentId: t.Environment, Network: s.cfg.Network, Env: req.EnvVars, TimeoutS: seconds(req.Timeout),
+	spec := &skerryv1.InstanceSpec{Image: t.Image, EnvironmentId: t.Environment, Network: s.cfg.Network, LeaseNpu: s.cfg.LeaseNPU, Env: req.EnvVars, TimeoutS: seconds(req.Timeout),
 		Cpus: cmp.Or(float64(req.CPUCount), t.CPUs), Memory: t.Memory, SudoUser: protocol.DefaultUser, User: t.User, Workdir: t.Workdir, OnTimeout: skerryv1.OnTimeoutDelete,
 		Labels: map[string]string{access.LabelKind: access.KindSandbox, access.LabelTemplate: t.ID, access.LabelOwner: s.tokens.Owner(ctx)}}
 	if t.Workdir == "" {
@@ -177,9 +177,13 @@ func (req createRequest) applyLifecycle(spec *skerryv1.InstanceSpec) error {
 func applyMetadata(start *skerryv1.StartInstanceRequest, metadata map[string]string) error {
 	for key, value := range metadata {
 		switch key {
-		case access.LabelNPU:
+		case access.LabelNPU, instanceio.LabelLeaseNPU:
+			field := &start.Npu
+			if key == instanceio.LabelLeaseNPU {
+				field = &start.Spec.LeaseNpu
+			}
 			n, err := strconv.ParseUint(value, 10, 32)
-			if start.Npu = uint32(n); err != nil {
+			if *field = uint32(n); err != nil {
 				return badParameter("metadata."+key, "use a number of chips, such as 1")
 			}
 		case labelReadyWait, labelCapacityWait:
@@ -197,9 +201,12 @@ func applyMetadata(start *skerryv1.StartInstanceRequest, metadata map[string]str
 			start.Spec.EnvironmentId = value
 		default:
 			if ownLabel(key) || strings.HasPrefix(key, "skerry.") {
-				return protocol.Errorf(http.StatusBadRequest, "metadata: the key %.130q is reserved; rename it, or use skerry.npu, skerry.npu_kind, skerry.runner, skerry.selector, skerry.ready_wait, skerry.capacity_wait, skerry.network or skerry.environment", key)
+				return protocol.Errorf(http.StatusBadRequest, "metadata: the key %.130q is reserved; rename it, or use skerry.npu, skerry.npu_kind, skerry.lease_npu, skerry.runner, skerry.selector, skerry.ready_wait, skerry.capacity_wait, skerry.network or skerry.environment", key)
 			}
 		}
+	}
+	if start.Spec.LeaseNpu > 0 {
+		start.Spec.NpuKind = metadata[access.LabelNPUKind]
 	}
 	maps.Copy(start.Spec.Labels, metadata)
 	return nil

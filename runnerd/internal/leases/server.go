@@ -1,0 +1,98 @@
+package leases
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"skerry.internal/internal/linux/dirsocket"
+	"skerry.internal/internal/linux/lease"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Commands are the executions of one instance's leases. Their errors are shown to the caller.
+type Commands interface {
+	// Find returns the execution that the request has started, or "".
+	Find(context.Context, lease.Request) (string, error)
+	// Held returns the devices of those that have not ended, and the most that they may have.
+	Held() (held, granted uint32)
+	Submit(context.Context, lease.Request) (string, error)
+	// Await returns the record when it is final, or after the limit.
+	Await(ctx context.Context, id string, limit time.Duration) (*skerryv1.Execution, error)
+	Kill(ctx context.Context, id, reason string)
+	Variables(id string) (lease.Variables, error)
+}
+
+// Server has a socket for each running instance that may lease.
+type Server struct {
+	// find is set before started is closed.
+	find    func(instance string) (Commands, error)
+	started chan struct{}
+	tasks   sync.WaitGroup
+
+	mu     sync.Mutex
+	stops  map[string]context.CancelFunc
+	closed bool
+}
+
+// New returns a Server whose callers wait for Start. The caller closes it.
+func New() *Server {
+	return &Server{started: make(chan struct{}), stops: map[string]context.CancelFunc{}}
+}
+
+// Start must follow the recovery of executions.
+func (s *Server) Start(find func(instance string) (Commands, error)) {
+	s.find = find
+	close(s.started)
+}
+
+// Open serves an instance's socket in dir until Release.
+func (s *Server) Open(instance, dir string) error {
+	s.Release(instance)
+	if err := makeFiles(dir); err != nil {
+		return err
+	}
+	listener, err := dirsocket.Listen("unixpacket", dir, lease.SocketFile)
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return listener.Close()
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	s.stops[instance] = stop
+	context.AfterFunc(ctx, func() { _ = listener.Close() })
+	s.tasks.Go(func() {
+		select {
+		case <-ctx.Done():
+		case <-s.started:
+			if commands, err := s.find(instance); err == nil { // or it is being deleted
+				newChannel(commands).accept(ctx, listener)
+			}
+		}
+	})
+	return nil
+}
+
+// Release does nothing for an id without a socket.
+func (s *Server) Release(instance string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if stop := s.stops[instance]; stop != nil {
+		stop()
+		delete(s.stops, instance)
+	}
+}
+
+// Close leaves the leases to the next daemon.
+func (s *Server) Close() {
+	s.mu.Lock()
+	s.closed = true
+	for _, stop := range s.stops {
+		stop()
+	}
+	s.mu.Unlock()
+	s.tasks.Wait()
+}
