@@ -11,6 +11,7 @@ runner: cpu # a runner or pool; default: one is chosen
 domain: sandboxes.example:7430 # previews are at PORT-ID.sandboxes.example:7430; default: none
 public_previews: false # true: previews need no token, unless their sandbox asks for one
 
+lease_npu: 0              # devices that each sandbox may lease from inside, with skerry-lease
 ready_wait_seconds: 50    # how long a creation waits for a ready command; below the clients' request timeout
 image_metadata_key: image # this metadata of a sandbox replaces its template's image
 

@@ -86,6 +86,24 @@ func TestHarnessLeasesChipsOnlyForTheVerifier(t *testing.T) {
 	}
 }
 
+func TestHarnessAgentLeasesFromInside(t *testing.T) {
+	const trials = 4
+	site := harnesstest.NewSite(t)
+	a := harnessDev(t, site, "0")
+	args, env := harborEnvironments(a)
+	harnesstest.Harbor(t, env, site.Copy(t, "../../deploy/examples/kernel-task"), map[string]float64{"kernel-task": 1}, trials,
+		append(args["native"], "--environment-kwarg", "lease_npu=1")...)
+	attempts := 0
+	for _, e := range devtest.Succeed(t, a.Client().Executions.ListExecutions, &skerryv1.ListExecutionsRequest{Limit: 200, State: skerryv1.StateCompleted}).Executions {
+		if strings.Join(e.Command.Argv, " ") == "skerry-lease python3 /app/try_kernel.py" {
+			attempts += len(e.Devices)
+		}
+	}
+	if attempts != trials {
+		t.Errorf("%d agents tried their kernel on a chip, want %d", attempts, trials)
+	}
+}
+
 func TestHarnessClassReturnsOnlyWholeResults(t *testing.T) {
 	a := harnessDev(t, harnesstest.Site{}, "0")
 	devtest.RequireOffline(t)

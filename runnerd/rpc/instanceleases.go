@@ -137,6 +137,7 @@ func (c leaseCommands) Await(ctx context.Context, id string, limit time.Duration
 
 func (c leaseCommands) Kill(ctx context.Context, id, reason string) {
 	c.submitter.engine.Instances.Kill(ctx, c.agent, id, reason)
+	_ = c.submitter.engine.Cancel(ctx, c.agent, id, reason) // its proxy gives up in any case
 }
 
 func (c leaseCommands) Variables(id string) (lease.Variables, error) {
@@ -148,4 +149,9 @@ func (c leaseCommands) Variables(id string) (lease.Variables, error) {
 		needs = *needs.InImage
 	}
 	return lease.Variables{Defaults: needs.Defaults, Env: needs.Env, Paths: needs.Paths}, err
+}
+
+// public hides what a caller of the API would not see.
+func (c leaseCommands) public(ctx context.Context, err error) error {
+	return c.mapper.mapped(ctx, err, lease.Name)
 }

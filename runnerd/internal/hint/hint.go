@@ -123,6 +123,8 @@ func InInstance(r Run, hostSystem bool) string {
 		return r.portHint()
 	case r.Network != "" && noNetwork && r.cannotResolve():
 		return "network policy " + r.Network + " works only through its HTTP proxy here, and the instance's proxy_only says why; use a program or option that follows $https_proxy"
+	case r.says("skerry-lease: command not found", "skerry-lease: not found"):
+		return "only an instance that was started with lease_npu has skerry-lease; start one, or set npu for this command"
 	case !r.HasDevices && r.says("npu-smi: command not found", "nvidia-smi: command not found", "No CUDA GPUs are available", "libascend_hal.so"):
 		return "the command had no accelerator; set npu to the number of devices"
 	}

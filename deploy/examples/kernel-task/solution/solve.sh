@@ -10,3 +10,6 @@ def softmax(device, size):
     for offset, tile in tiles.items():
         device.store(offset, [math.exp(x - peak) / total for x in tile])
 KERNEL
+if command -v skerry-lease >/dev/null; then
+	skerry-lease --wait 10m -- python3 /app/try_kernel.py
+fi

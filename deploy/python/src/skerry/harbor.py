@@ -42,6 +42,7 @@ class SkerryOptions(EnvironmentOptions):
     network: str = Field(default="", description="Network policy of builds and trials. Empty: the agent's default.")
     runner: str = Field(default="", description="Runner or pool. Empty: one is chosen.")
     npu: int | None = Field(default=None, ge=0, description="Devices that the runner must have. Default: SKERRY_NPU in the task's [verifier.env].")
+    lease_npu: int = Field(default=0, ge=0, description="Devices that the agent may lease from inside, with skerry-lease.")
 
 
 class SkerryEnvironment(BaseEnvironment):
@@ -130,6 +131,7 @@ class SkerryEnvironment(BaseEnvironment):
             labels={"harbor.trial": self.session_id},
             runner=self.options.runner,
             npu=self._devices_of_task() if self.options.npu is None else self.options.npu,
+            lease_npu=self.options.lease_npu,
             workdir=self.task_env_config.workdir or "",
             cpus=self._effective_cpus or 0,
             memory=f"{memory}M" if memory else "",
