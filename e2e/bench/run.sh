@@ -10,6 +10,7 @@ go test ./npu ./cas/... ./runnerd/journal ./runnerd/workspace ./sandbox ./sandbo
 
 go test -tags bench -p 1 ./e2e/tools ./e2e/executions ./e2e/admin -run '^TestMeasure(MCPCalls|BesideAJob|SourceCall|MemorySearch|LiveLog)$' -count=1 -v | grep p50
 SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e/instances -run '^TestMeasureInstance(s|Workspace)$' -count=1 -timeout 30m -v | grep -E 'budget|FAIL'
+SKERRY_BIN=$(realpath "$bin") go test -tags bench ./e2e/instances -run '^TestMeasureLease' -count=1 -v | grep -E 'p50|FAIL'
 go test -tags bench ./coordinator -run '^TestMeasureConsole$' -count=1 -v | grep p50
 go test -tags bench ./e2e/workspaces -run '^$' -bench 'Fork$' -benchtime 5x
 go test -tags bench ./e2e/workspaces -run '^TestMeasureChangedFiles$' -count=1 -v | grep p50

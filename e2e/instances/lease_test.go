@@ -37,7 +37,8 @@ func TestALeaseRunsLikeAChild(t *testing.T) {
 
 func checkLease(x devtest.Machine) {
 	x.Prints(`sh -lc "skerry-lease --npu 2 -- ls /dev" | grep npu; ls /dev | grep -c npu; :`, "fakenpu0\nfakenpu1\n0\n")
-	x.Prints(`cd /tmp; umask 027; unset HOME; export A=$(printf 'a\377'); echo 'id; pwd; umask; echo "$A $1 ${HOME-none}"; cat; echo e >&2; echo f >&7; exit 75' >show; chmod +x show
+	// With devices, a root daemon adds the agent's group, 65536.
+	x.Prints(`cd /tmp; umask 027; unset HOME; export A=$(printf 'a\377'); echo 'id | sed s/=65536,/=/; pwd; umask; echo "$A $1 ${HOME-none}"; cat; echo e >&2; echo f >&7; exit 75' >show; chmod +x show
 		echo in | ./show "$A" >direct 2>&1 7>&1; echo in | skerry-lease ./show "$A" >leased 2>&1 7>&1; echo $?; cmp direct leased || cat direct leased`, "75\n")
 	x.Prints(`FAKE_VISIBLE_DEVICES=5 skerry-lease skerry-lease sh -c 'echo $FAKE_VISIBLE_DEVICES; skerry-lease --npu 2 true; echo $?; kill -SEGV $$'; echo $?
 		skerry-lease missing; echo $?; skerry-lease /etc/passwd; echo $?; skerry-lease --npu 3 true; echo $?`, "0\n125\n139\n127\n126\n125\n")
@@ -109,7 +110,7 @@ func TestALeaseStaysWithinItsTokensRights(t *testing.T) {
 	ann.Start(nil).Prints("ls /.skerry/lease; (exec -a skerry-lease /.skerry/init true); echo $?", "125\n")
 
 	const attempt = "(skerry-lease echo ran; echo code $?) 2>&1 | grep -oE '^ran|revoked|device.hours|code .*' | uniq"
-	devtest.Succeed(t, d.Admin().Tokens.RevokeToken, &skerryv1.RevokeTokenRequest{Id: first.Token.Id})
+	devtest.Succeed(t, d.Admin().Tokens.RevokeToken, &skerryv1.RevokeTokenRequest{TokenId: first.Token.Id})
 	x.Prints(attempt, "revoked\ncode 125\n")
 	x.Resume()
 	x.Prints(attempt, "ran\ncode 0\n")

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"skerry.internal/internal/api/instancerecord"
-	"skerry.internal/internal/linux/lease"
+	devicelease "skerry.internal/internal/linux/lease"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -59,11 +59,11 @@ type leaseCommands struct {
 }
 
 // identify ties a key to the instance, so that no other one finds the execution.
-func (c leaseCommands) identify(q lease.Request) (*skerryv1.Execution, proto.Message) {
+func (c leaseCommands) identify(q devicelease.Request) (*skerryv1.Execution, proto.Message) {
 	return &skerryv1.Execution{Agent: c.agent, Runner: c.submitter.name, IdempotencyKey: instancerecord.LeaseKeyPrefix + q.Key}, wrapperspb.String(c.x.ID())
 }
 
-func (c leaseCommands) Find(ctx context.Context, q lease.Request) (string, error) {
+func (c leaseCommands) Find(ctx context.Context, q devicelease.Request) (string, error) {
 	record, identity := c.identify(q)
 	id, err := c.submitter.engine.Known(ctx, record, identity)
 	return id, c.public(ctx, err)
@@ -78,7 +78,7 @@ func (c leaseCommands) Held() (held, granted uint32) {
 	return held, c.x.Record().Status.Spec.LeaseNpu
 }
 
-func (c leaseCommands) Submit(ctx context.Context, q lease.Request) (string, error) {
+func (c leaseCommands) Submit(ctx context.Context, q devicelease.Request) (string, error) {
 	if err := c.admit(ctx, &skerryv1.AdmitLeaseRequest{Agent: c.agent, TokenId: c.x.Record().LeaseToken}); err != nil {
 		return "", err
 	}
@@ -86,10 +86,10 @@ func (c leaseCommands) Submit(ctx context.Context, q lease.Request) (string, err
 	return id, c.public(ctx, renameField(err, "--"))
 }
 
-func (c leaseCommands) submit(ctx context.Context, q lease.Request) (string, error) {
+func (c leaseCommands) submit(ctx context.Context, q devicelease.Request) (string, error) {
 	s, h := c.submitter, c.header()
 	o := &skerryv1.RunOptions{Instance: c.x.ID(), User: q.User, Cwd: "/", Npu: q.Count, NpuKind: c.x.Record().Status.Spec.NpuKind, TimeoutS: q.TimeoutS}
-	l, command, err := s.commandLaunch(h, &skerryv1.RunCommandRequest{Program: lease.Name, Args: q.Args, Options: o})
+	l, command, err := s.commandLaunch(h, &skerryv1.RunCommandRequest{Program: devicelease.Name, Args: q.Args, Options: o})
 	if err != nil {
 		return "", err
 	}
@@ -117,14 +117,14 @@ func (c leaseCommands) header() http.Header {
 }
 
 // runProxy replaces the program, and the instance's extra groups with the caller's.
-func runProxy(l *execution.Launch, q lease.Request) {
+func runProxy(l *execution.Launch, q devicelease.Request) {
 	box := *l.Instance.Sandbox
 	box.Profile.Groups = nil
 	for _, gid := range q.Groups {
 		box.Profile.Groups = append(box.Profile.Groups, fmt.Sprint(gid))
 	}
 	l.Instance.Sandbox, l.Instance.Leased = &box, true
-	l.Argv = append([]string{sandbox.InitPath, lease.ProxyCommand, q.Key}, box.Profile.Groups...)
+	l.Argv = append([]string{sandbox.InitPath, devicelease.ProxyCommand, q.Key}, box.Profile.Groups...)
 }
 
 func (c leaseCommands) Await(ctx context.Context, id string, limit time.Duration) (*skerryv1.Execution, error) {
@@ -140,18 +140,18 @@ func (c leaseCommands) Kill(ctx context.Context, id, reason string) {
 	_ = c.submitter.engine.Cancel(ctx, c.agent, id, reason) // its proxy gives up in any case
 }
 
-func (c leaseCommands) Variables(id string) (lease.Variables, error) {
+func (c leaseCommands) Variables(id string) (devicelease.Variables, error) {
 	if c.submitter.devices == nil {
-		return lease.Variables{}, errors.New("the runner has no devices any more")
+		return devicelease.Variables{}, errors.New("the runner has no devices any more")
 	}
 	needs, err := c.submitter.devices.Needs(id)
 	if needs.InImage != nil && !c.x.Record().Launch.Instance.HostSystem {
 		needs = *needs.InImage
 	}
-	return lease.Variables{Defaults: needs.Defaults, Env: needs.Env, Paths: needs.Paths}, err
+	return devicelease.Variables{Defaults: needs.Defaults, Env: needs.Env, Paths: needs.Paths}, err
 }
 
 // public hides what a caller of the API would not see.
 func (c leaseCommands) public(ctx context.Context, err error) error {
-	return c.mapper.mapped(ctx, err, lease.Name)
+	return c.mapper.mapped(ctx, err, devicelease.Name)
 }
