@@ -64,7 +64,8 @@ func TestDockerClientsStartOnceAfterAnInterruptedCopy(t *testing.T) {
 	s := siteWithCopies(t, dockertest.Root)
 	s.Shell(until + `mkdir d; truncate -s 200M d/large; docker create --name job -v $PWD/d:/d $IMAGE sh -c 'stat -c %s /d/large >>/d/runs'
 		docker start job >/dev/null 2>&1 &
-		until_ok sh -c 'skerry instance list | grep in_'`)
+		until_ok sh -c 'skerry instance list | grep in_'
+		skerry instance show $(skerry instance list | grep -o 'in_[0-9a-z]*')`) // unlike a list, this waits for the record's save
 	s.Kill()
 	s.Machines.D.Kill()
 	s.Machines.D.Start()

@@ -169,9 +169,7 @@ func TestAResumeDoesNotGetTheVerdictOfTheRunBefore(t *testing.T) {
 		x := h.start(request(&skerryv1.InstanceSpec{Image: "slow"}))
 		h.pass(time.Minute)
 		h.must(stop(x, h.t.Context()))
-		for _, key := range []string{"starts it", "is saved while it starts"} {
-			h.must(instances.Resume{Key: key}.Apply(h.t.Context(), x))
-		}
+		h.must(instances.Resume{}.Apply(h.t.Context(), x))
 		h.restart(false)
 		h.pass(time.Minute)
 		h.want(x, "running")

@@ -61,7 +61,11 @@ func (q Resume) Apply(ctx context.Context, x *Instance) error {
 	}
 	switch r := x.Record(); {
 	case r.Is(skerryv1.InstanceStopped):
-		return q.restart(ctx, x)
+		if err := q.restart(ctx, x); err != nil {
+			return err
+		}
+		_ = x.save(ctx) // the caller may get a response before the start's own save, which reports a failure
+		return nil
 	case r.Is(skerryv1.InstanceStarting) && !release, q.FilesOnly:
 		return x.Apply(ctx, instancestate.KeyUsed{Key: q.Key})
 	}
