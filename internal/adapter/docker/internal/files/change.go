@@ -76,12 +76,16 @@ func (c *change) choose() (action, error) {
 		return keep, errDoubted
 	case c.found.Type == bindcopy.Missing:
 		return add, nil
-	case c.source.has(c.name, c.found, c.old):
+	case c.source.has(c.name, c.found, c.old), c.hasArrived():
 		return c.chooseReplacement()
 	case c.old.Writing:
 		return rescue, nil
 	}
 	return keep, errConflict
+}
+
+func (c *change) hasArrived() bool {
+	return c.old.Arriving != "" && c.found.Type == bindcopy.File && c.source.has(c.name, c.found, record{Client: c.found, Digest: c.old.Arriving})
 }
 
 func (c *change) chooseRemoval() (action, error) {

@@ -67,6 +67,14 @@ func (p *plan) mark(c *change) error {
 	return nil
 }
 
+// announce keeps a later pull from taking this version for the client's own.
+func (p *plan) announce(c *change) error {
+	r := c.old
+	r.Arriving = c.digest
+	p.set(c.name, r)
+	return nil
+}
+
 // copyRange writes a part of the staged version to the client's file, and waits for the disk.
 func (c *change) copyRange(flags int, from, to int64) (written int64, _ error) {
 	staged, err := c.stage.open(c.staged, os.O_RDONLY)

@@ -92,6 +92,32 @@ func TestFaultInAPullLosesNothing(t *testing.T) {
 	})
 }
 
+func TestFilesKeepGrowingAfterAnInterruptedPull(t *testing.T) {
+	for _, work := range []string{"echo 1 >out/new; echo 1 >out/newer", "for f in in/a in/b; do echo 1 >in/t; mv in/t $f; done"} {
+		w, installs := newWorld(t, firstFiles), 0
+		w.start("a", "in", "out")
+		w.in("a", work)
+		w.trouble = func(step string) error {
+			if step == "install" {
+				installs++
+			}
+			if installs == 2 {
+				panic(errKilled)
+			}
+			return nil
+		}
+		func() {
+			defer func() { recover() }()
+			t.Fatal("it was not interrupted:", w.finish("a"))
+		}()
+		w.calm()
+		w.restart()
+		w.in("a", "for f in out/new out/newer in/a in/b; do echo 2 >>$f; done")
+		must(t, w.finish("a"))
+		w.want(fmt.Sprint(snapshot(t, w.client)), fmt.Sprint(snapshot(t, w.copyOf("a"))))
+	}
+}
+
 func TestFaultInAPushChangesNothingOnTheClient(t *testing.T) {
 	eachSeed(t, func(t *testing.T, w *world, r *rand.Rand) {
 		w.here(randomWork(r))

@@ -44,6 +44,8 @@ type record struct {
 	Next *record
 	// Writing is set while the client's file is overwritten.
 	Writing bool
+	// Arriving is the digest of a version that an interrupted pull may have given the client.
+	Arriving string
 	// Doubted says that the runner may have damaged it. Spared keeps a deletion from the client.
 	// Both last until the replica is seen to have it.
 	Doubted, Spared bool

@@ -72,6 +72,9 @@ func (t *transaction) grow() error {
 	if err := t.each((*plan).mark, overwrite); err != nil {
 		return err
 	}
+	if err := t.each((*plan).announce, add, replace); err != nil {
+		return err
+	}
 	for _, v := range t.views { // a state that cannot be saved fails now
 		v.unsaved = true
 	}
