@@ -1,6 +1,7 @@
 package npu
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -24,6 +25,27 @@ type chip struct {
 	since   time.Time
 	tries   int
 	probing bool
+
+	*chipHealth
+	use   chipUse
+	reset chipReset
+}
+
+// barred returns the state of a chip that no probe can bring back, and why. Otherwise it returns "".
+func (c *chip) barred() (State, *Fault) {
+	switch {
+	case c.drained:
+		return StateDrained, cmp.Or(c.Quarantine, c.device.Fault)
+	case c.Quarantine != nil:
+		return StateQuarantined, c.Quarantine
+	case c.driver == "" || c.device.Fault != nil:
+		return StateWithdrawn, c.device.Fault
+	case c.reset.awaited || c.resetting():
+		return StateReclaiming, Faultf(ReasonReset, "it is unavailable until another chip has been reset")
+	case c.use.busy != nil && c.use.scanned:
+		return StateBusy, c.use.busy
+	}
+	return "", nil
 }
 
 // settle offers a device as what it is, and sees to it that it is probed where
@@ -33,15 +55,17 @@ func (k *Keeper) settle(c *chip) {
 		k.queue.Offer(c.device, StateHeld)
 		return
 	}
-	state := StateFree
+	state, _ := c.barred()
 	switch {
-	case c.drained:
-		state = StateDrained
-	case c.driver == "" || c.device.Fault != nil:
-		state = StateWithdrawn
-	case c.passed.IsZero():
+	case state != "":
+	case !c.passed.IsZero() && !c.Suspect && !c.probing:
+		state = StateFree
+	default:
 		if state = StateReclaiming; c.tries > 0 && time.Since(c.since) >= k.cfg.ReclaimWithin {
 			state = StateWithdrawn
+		}
+		if c.use.busy != nil || state == StateWithdrawn && inUse(c.fault) {
+			state = StateBusy
 		}
 		if !c.probing {
 			c.probing = true
@@ -64,10 +88,10 @@ func (k *Keeper) prove(c *chip) {
 			return
 		case <-time.After(pause):
 		}
-		k.mu.Lock()
-		driver, device := k.drivers[c.driver], c.device
-		k.mu.Unlock()
-		fault := k.probe(k.ctx, driver, device)
+		fault := k.probeChip(k.ctx, c)
+		if fault == nil {
+			fault = k.clearSuspicion(c)
+		}
 		if k.ctx.Err() != nil || !k.judged(c, fault) {
 			return
 		}
@@ -98,8 +122,8 @@ func (k *Keeper) judged(c *chip, fault *Fault) (again bool) {
 	if c.tries == 1 || time.Since(c.since) >= k.cfg.ReclaimWithin && c.tries < 10 {
 		k.log.Warn("device failed its probe", "device", c.device.ID, "fault", fault, "tries", c.tries)
 	}
-	if c.drained || c.device.Fault != nil {
-		c.probing = false // settle begins anew when that has changed
+	if state, _ := c.barred(); state != "" {
+		c.probing, c.passed = false, time.Time{} // settle begins anew when that has changed
 		return false
 	}
 	k.settle(c)
@@ -109,13 +133,14 @@ func (k *Keeper) judged(c *chip, fault *Fault) (again bool) {
 // confirmed probes those of a grant's devices again whose probe is old. Where one
 // fails, the grant ends, and its request must be queued again.
 func (k *Keeper) confirmed(ctx context.Context, g Grant) bool {
+	if k.cfg.Health.CheckBeforeLease && !k.stillAvailable(ctx, g) {
+		return false
+	}
 	var due []*chip
-	var devices []Device
 	k.mu.Lock()
-	driver := k.drivers[k.chip(g.Devices[0].ID).driver]
 	for _, d := range g.Devices {
-		if c := k.chip(d.ID); time.Since(c.passed) > k.cfg.FreshFor {
-			due, devices = append(due, c), append(devices, d)
+		if c := k.chip(d.ID); time.Since(c.passed) > k.cfg.FreshFor || k.cfg.Health.CheckBeforeLease && !c.use.scanned {
+			due = append(due, c)
 		}
 	}
 	k.mu.Unlock()
@@ -124,8 +149,8 @@ func (k *Keeper) confirmed(ctx context.Context, g Grant) bool {
 	}
 	faults := make([]*Fault, len(due))
 	var probes sync.WaitGroup
-	for i, d := range devices {
-		probes.Go(func() { faults[i] = k.probe(ctx, driver, d) })
+	for i, c := range due {
+		probes.Go(func() { faults[i] = k.probeChip(ctx, c) })
 	}
 	probes.Wait()
 	k.mu.Lock()

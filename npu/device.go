@@ -63,6 +63,11 @@ type Device struct {
 	// Memory is what the device has for models and data (HBM, or on chips without
 	// it the device's DRAM), in bytes; 0: unknown.
 	Memory int64
+	// IdleMemory is the most that an unused chip shows as used, in bytes. 0 means that
+	// its memory does not show whether it is used.
+	IdleMemory int64 `json:",omitempty"`
+	// NextEvent is above the Seq of all events so far, or 0 if they cannot be read.
+	NextEvent uint64 `json:",omitempty"`
 
 	Health Health
 	// Fault says why the device can't be offered though the host has it: it has no
@@ -88,6 +93,13 @@ type Readings struct {
 	Power       *float64 // watts
 	Temperature *float64 // degrees Celsius
 	Processes   []Process
+	Events      []Event `json:"-"`
+}
+
+// Event is a fault that the kernel driver logged. The chip may work again.
+type Event struct {
+	Seq   uint64
+	Fault *Fault
 }
 
 // Process is one that the tool saw on a chip, on the host's side.
@@ -95,6 +107,8 @@ type Process struct {
 	PID    int
 	Name   string // may be empty
 	Memory int64  // bytes; 0: not told
+	// Display is set for one that only draws, such as an X server.
+	Display bool
 }
 
 // Compare orders devices by node number, then id.
@@ -125,6 +139,11 @@ const (
 	ReasonProbe        Reason = "PROBE_FAILED"
 	ReasonGone         Reason = "GONE" // was there in an earlier scan
 	ReasonBusy         Reason = "HELD_ELSEWHERE"
+	ReasonOutsider     Reason = "OUTSIDE_PROCESS"
+	ReasonMemoryUsed   Reason = "MEMORY_IN_USE" // by no process that the tool lists
+	ReasonUnusable     Reason = "PROGRAMS_FAIL"
+	ReasonNoRuntime    Reason = "RUNTIME_INIT_FAILED" // because of the chip, or of the host's toolkit
+	ReasonReset        Reason = "CARD_RESET"
 )
 
 // Fault is a Reason with what was seen.
@@ -132,6 +151,10 @@ type Fault struct {
 	Reason Reason
 	Code   int    // the vendor's, 0: none
 	Detail string // for people; at most MaxDetail bytes
+	// Event is the vendor's code for a fault of the chip, such as "80E01801" or "Xid 79".
+	Event string `json:",omitempty"`
+	// ByProgram is set if that code means an error in the program that used the chip.
+	ByProgram bool `json:",omitempty"`
 }
 
 // MaxDetail bounds Fault.Detail, in bytes.
@@ -142,6 +165,9 @@ func (f *Fault) Error() string {
 	s := string(f.Reason)
 	if f.Code != 0 {
 		s += " (" + strconv.Itoa(f.Code) + ")"
+	}
+	if f.Event != "" {
+		s += " (" + f.Event + ")"
 	}
 	if f.Detail != "" {
 		s += ": " + f.Detail

@@ -21,6 +21,10 @@
 // fairness, ageing, reservations for large requests, and hard topology rules per server type.
 // Keeper scans, probes and grants. Leases are in the journal.
 //
+// A chip is busy while something else uses it (use.go). Conclude reports what happened to a
+// lease's chips (incident.go). After a failure, a program must pass on them, or they are
+// quarantined (quarantine.go) until an admin or a reset (reset.go) brings them back.
+//
 // An image gets the host's driver and uses its own toolkit. Driver libraries are mounted one
 // by one in a directory of their own: a sandbox cannot run ldconfig, and a system directory on
 // the search path would override the image's libraries.

@@ -24,6 +24,28 @@ type Driver interface {
 	Probe(d Device) Probe
 }
 
+// Refresher is a Driver that can read known devices faster than by a Scan.
+type Refresher interface {
+	// Refresh runs the tool once if the devices are healthy. It may list others too.
+	Refresh(ctx context.Context, devices []Device) (Scan, error)
+}
+
+// Exerciser is a Driver with a probe that uses the chip.
+type Exerciser interface {
+	// Exercise returns a probe that fails with ReasonUnusable, with ReasonNoRuntime, or with
+	// ReasonUnsupported if the host lacks the software for it.
+	Exercise(d Device) Probe
+}
+
+// driverAs finds an optional interface, also behind wrappers that have an Unwrap method.
+func driverAs[T any](d Driver) (T, bool) {
+	found, ok := d.(T)
+	if wrapper, wraps := d.(interface{ Unwrap() Driver }); wraps && !ok {
+		return driverAs[T](wrapper.Unwrap())
+	}
+	return found, ok
+}
+
 // Scan is what a driver found.
 type Scan struct {
 	At      time.Time
@@ -32,6 +54,12 @@ type Scan struct {
 	Unreadable []string
 	// Versions of driver and tool, by their names.
 	Versions map[string]string
+	// Live is set if the scan read the chips' current health and use. Otherwise only probes do.
+	Live bool
+	// Excluded are the host's devices that the configuration leaves to others.
+	Excluded []Device
+	// Partial is set if a card may have chips that the tool does not show, as under a device cgroup.
+	Partial bool
 }
 
 // Needs are what a sandbox gets beside what all sandboxes have.
@@ -93,4 +121,8 @@ type Probe struct {
 	// Judge gives nil where the device can be used. code is the command's exit
 	// status, or -1 where it was ended by a signal or the time limit.
 	Judge func(code int, stdout []byte) *Fault
+	// Read, if set, returns the readings in the output of a probe that passed.
+	Read func(stdout []byte) Readings
+	// Explain, if set, runs after ReasonUnhealthy. Its fault has the vendor's code.
+	Explain *Probe
 }

@@ -26,7 +26,7 @@ func (k *Keeper) Endpoints(ctx context.Context, id string, superPod bool) ([]End
 	if err != nil {
 		return nil, err
 	}
-	networked, ok := driver.(Networked)
+	networked, ok := driverAs[Networked](driver)
 	if !ok {
 		return nil, fmt.Errorf("the %s driver does not support rank tables", driver.Name())
 	}

@@ -1,6 +1,7 @@
 package npu
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -16,11 +17,13 @@ func (k *Keeper) follow(driver string) {
 	tick := time.NewTicker(k.cfg.ScanEvery)
 	defer tick.Stop()
 	for {
+		began := time.Now()
 		scan, err := k.drivers[driver].Scan(k.ctx)
 		if k.ctx.Err() != nil {
 			return
 		}
-		k.took(driver, scan, err)
+		k.took(driver, began, scan, err)
+		_ = k.saveHealth() // the next scan tries again
 		select {
 		case <-k.ctx.Done():
 			return
@@ -30,10 +33,11 @@ func (k *Keeper) follow(driver string) {
 }
 
 // took takes over what a scan found.
-func (k *Keeper) took(driver string, scan Scan, err error) {
+func (k *Keeper) took(driver string, began time.Time, scan Scan, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	s := k.scans[driver]
+	wasOffered, wasFree := k.count()
 	if err != nil {
 		k.blind(driver, s, err)
 	} else {
@@ -41,7 +45,11 @@ func (k *Keeper) took(driver string, scan Scan, err error) {
 			k.log.Info("devices found again", "driver", driver, "devices", len(scan.Devices))
 		}
 		s.last, s.failures, s.fault = scan, 0, nil
-		k.found(driver, scan.Devices)
+		k.found(driver, began, scan)
+	}
+	k.planResets(driver)
+	if offered, free := k.count(); offered != wasOffered || free != wasFree {
+		k.spawn(k.cfg.Changed)
 	}
 	select {
 	case <-s.done:
@@ -74,22 +82,12 @@ func (k *Keeper) blind(driver string, s *scanState, err error) {
 	}
 }
 
-func (k *Keeper) found(driver string, devices []Device) {
+func (k *Keeper) found(driver string, began time.Time, scan Scan) {
 	seen := map[DeviceID]bool{}
-	for _, d := range devices {
+	for _, d := range scan.Devices {
 		seen[d.ID] = true
-		c := k.chip(d.ID)
-		if fresh := c.driver == ""; fresh || c.device.Fault != nil && d.Fault == nil {
-			c.since, c.tries = time.Now(), 0
-		}
-		if d.Fault != nil && c.device.Fault == nil && c.driver != "" {
-			k.log.Warn("device is faulty", "device", d.ID, "fault", d.Fault)
-		}
-		c.driver, c.device = driver, d
-		if d.Fault != nil {
-			c.passed = time.Time{}
-		}
-		k.settle(c)
+		k.chip(d.ID).use.scanned = scan.Live
+		k.update(driver, began, d, false)
 	}
 	for id, c := range k.chips {
 		switch {
@@ -100,9 +98,42 @@ func (k *Keeper) found(driver string, devices []Device) {
 			delete(k.chips, id)
 			k.queue.drop(id)
 		default:
-			k.faulty(c, Faultf(ReasonGone, "the host's tools do not list it any more"))
+			k.missing(c, scan)
 		}
 	}
+}
+
+// update takes over a device from a scan that began at a time. vacant says that its lease, if any,
+// has no process. mu is held.
+func (k *Keeper) update(driver string, began time.Time, d Device, vacant bool) {
+	c := k.chip(d.ID)
+	if began.Before(c.use.read) && !vacant {
+		return // a later scan was faster
+	}
+	if fresh := c.driver == ""; fresh || c.device.Fault != nil && d.Fault == nil {
+		c.since, c.tries = time.Now(), 0
+	}
+	if d.Fault != nil && c.device.Fault == nil && c.driver != "" {
+		k.log.Warn("device is faulty", "device", d.ID, "fault", d.Fault)
+	}
+	c.driver, c.device = driver, d
+	if d.Fault != nil {
+		c.passed = time.Time{}
+	}
+	if c.use.scanned {
+		k.noteHealth(c)
+		k.noteUse(c, began, d.Readings, vacant)
+	}
+	k.settle(c)
+}
+
+// missing withdraws a chip that a scan does not list.
+func (k *Keeper) missing(c *chip, scan Scan) {
+	fault := Faultf(ReasonGone, "the host's tools do not list it any more")
+	if scan.Live && len(scan.Unreadable) == 0 {
+		k.noteFault(c, fault)
+	}
+	k.faulty(c, fault)
 }
 
 // faulty withdraws a device that a scan has no good word for.
@@ -125,6 +156,8 @@ type Status struct {
 	Fault *Fault
 	// Drained also while it is still held.
 	Drained bool
+	// Resets counts those since it last worked, up to MaxResets.
+	Resets int
 }
 
 // Devices are all that are known, in order.
@@ -134,9 +167,10 @@ func (k *Keeper) Devices() []Status {
 	var out []Status
 	for _, s := range k.queue.Slots() {
 		c := k.chip(s.Device.ID)
-		status := Status{Device: c.device, State: s.State, Fault: c.device.Fault, Drained: c.drained}
+		status := Status{Device: c.device, State: s.State, Drained: c.drained, Resets: c.Resets}
+		_, status.Fault = c.barred()
 		if status.Fault == nil && s.State != StateFree {
-			status.Fault = c.fault
+			status.Fault = cmp.Or(c.use.busy, c.fault)
 		}
 		if g, ok := k.queue.grants[s.Holder]; ok && s.State == StateHeld {
 			status.Holder, status.Since = &g.Request, g.At
@@ -163,11 +197,16 @@ func (k *Keeper) Faults() map[string]*Fault {
 func (k *Keeper) Free() (offered, free int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	return k.count()
+}
+
+// count includes busy devices in offered, so that requests wait for them.
+func (k *Keeper) count() (offered, free int) {
 	for _, s := range k.queue.slots {
 		if s.State == StateFree {
 			free++
 		}
-		if s.State != StateWithdrawn && s.State != StateDrained {
+		if s.State != StateWithdrawn && s.State != StateDrained && s.State != StateQuarantined {
 			offered++
 		}
 	}
@@ -222,8 +261,16 @@ func (k *Keeper) LongestWait() (longest time.Duration) {
 }
 
 // Drain keeps a device back from now on, or no longer. What holds it goes on. The
-// choice is durable. False where there is no such device.
+// choice is durable. False where there is no such device. Undraining also lifts a quarantine.
 func (k *Keeper) Drain(id DeviceID, drained bool) (bool, error) {
+	known, err := k.setDrained(id, drained)
+	if !known || err != nil {
+		return known, err
+	}
+	return true, k.saveHealth()
+}
+
+func (k *Keeper) setDrained(id DeviceID, drained bool) (bool, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	c := k.chips[id]
@@ -241,6 +288,9 @@ func (k *Keeper) Drain(id DeviceID, drained bool) (bool, error) {
 	if err := k.ledger.SetDrained(k.ctx, all); err != nil {
 		c.drained = before
 		return true, err
+	}
+	if !drained {
+		c.acquit()
 	}
 	c.since, c.tries = time.Now(), 0
 	k.settle(c)

@@ -47,6 +47,7 @@ type KeeperConfig struct {
 	RetryMax time.Duration
 	// Changed is told when what can be granted has changed; may be nil.
 	Changed func()
+	Health  HealthConfig
 }
 
 func (c KeeperConfig) withDefaults() KeeperConfig {
@@ -56,6 +57,9 @@ func (c KeeperConfig) withDefaults() KeeperConfig {
 	c.RetryMax = cmp.Or(c.RetryMax, time.Minute)
 	if c.Changed == nil {
 		c.Changed = func() {}
+	}
+	if c.Health.Origin == nil {
+		c.Health.Origin = func(Process, string) Origin { return OriginUnknown }
 	}
 	return c
 }
@@ -79,6 +83,7 @@ type Keeper struct {
 	chips   map[DeviceID]*chip
 	waiting map[string]chan Grant // a grant is sent once
 	scans   map[string]*scanState
+	book    *healthBook
 }
 
 // scanState is how the inventory of one driver fares.
@@ -87,6 +92,9 @@ type scanState struct {
 	fault    *Fault
 	failures int
 	done     chan struct{} // closed by the first scan
+	// exercised: a chip has passed the exercise since the last quarantine.
+	// compared: all chips were told to try it. warned: the log says that it does not work.
+	exercised, compared, warned bool
 }
 
 // NewKeeper takes up the leases of before a restart. Start begins to grant.
@@ -106,10 +114,13 @@ func NewKeeper(ctx context.Context, cfg KeeperConfig, drivers []Driver, ledger L
 	if err != nil {
 		return nil, fmt.Errorf("drained devices: %w", err)
 	}
+	if k.book, err = openHealthBook(ctx, ledger); err != nil {
+		return nil, fmt.Errorf("health of devices: %w", err)
+	}
 	now := time.Now()
 	for _, g := range open {
 		for _, d := range g.Devices {
-			k.chips[d.ID] = &chip{device: d}
+			k.chip(d.ID).device = d
 		}
 		k.queue.Restore(g, now)
 		k.queue.Charge(g.Request.payer(), float64(len(g.Devices))*max(now.Sub(g.At), 0).Seconds(), now, now)
@@ -132,7 +143,7 @@ func (k *Keeper) Charge(agent string, deviceSeconds float64, ended time.Time) {
 func (k *Keeper) chip(id DeviceID) *chip {
 	c := k.chips[id]
 	if c == nil {
-		c = &chip{device: Device{ID: id}}
+		c = &chip{device: Device{ID: id}, chipHealth: k.book.chip(id)}
 		k.chips[id] = c
 	}
 	return c
@@ -264,6 +275,7 @@ func (k *Keeper) forget(id string, granted <-chan Grant) {
 // unused ends a grant that nothing was started with: its devices are as they were.
 func (k *Keeper) unused(g Grant) {
 	k.queue.End(g.Request.ID, time.Now())
+	delete(k.book.Leases, g.Request.ID)
 	for _, d := range g.Devices {
 		k.settle(k.chip(d.ID))
 	}
@@ -289,6 +301,7 @@ func (k *Keeper) grantAll() {
 		if !ok {
 			return
 		}
+		delete(k.book.Leases, g.Request.ID) // a rank can give up a lease and get another
 		granted := k.waiting[g.Request.ID]
 		delete(k.waiting, g.Request.ID)
 		granted <- g
@@ -312,6 +325,7 @@ func (k *Keeper) Release(id string) {
 	for _, d := range g.Devices {
 		c := k.chip(d.ID)
 		c.passed, c.since, c.tries = time.Time{}, now, 0
+		c.use.ended = now
 		k.settle(c)
 	}
 	k.mu.Unlock()

@@ -21,6 +21,10 @@ const (
 	StateWithdrawn State = "withdrawn"
 	// StateDrained: an admin keeps it back.
 	StateDrained State = "drained"
+	// StateBusy: a process outside Skerry uses it.
+	StateBusy State = "busy"
+	// StateQuarantined: programs fail on it. Only a reset or an admin brings it back.
+	StateQuarantined State = "quarantined"
 )
 
 // Slot is a device as the queue sees it.

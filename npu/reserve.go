@@ -71,6 +71,8 @@ type Outlook struct {
 	AgentFull bool
 	// Scattered: enough devices are free, but the topology does not connect them.
 	Scattered bool
+	// Busy and Quarantined count the suitable devices in these states. Have excludes them.
+	Busy, Quarantined int
 }
 
 // Outlook tells why a request waits; false where it does not.
@@ -82,6 +84,8 @@ func (q *Queue) Outlook(id string, now time.Time) (Outlook, bool) {
 	out := Outlook{Count: r.Count, Reserved: q.reserved == id, AgentFull: q.over(r),
 		Free: q.largest(r.shape(), func(s *Slot) bool { return s.State == StateFree }),
 		Have: q.largest(r.shape(), (*Slot).comesBack)}
+	out.Busy = q.largest(r.shape(), func(s *Slot) bool { return s.State == StateBusy })
+	out.Quarantined = q.largest(r.shape(), func(s *Slot) bool { return s.State == StateQuarantined })
 	out.Scattered = out.Free >= r.Count && choose(q.slots, r.shape(), anySlot) == nil
 	mine := q.accounts[r.payer()]
 	rank := mine.rank(now, &q.policy)

@@ -214,6 +214,9 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	}
 	d.engine.Runtime.Disk, d.disk.Recovering = d.disk, d.imageStore.Guard.DropUnsynced
 	d.engine.Runtime.HostFails = d.health.Fails
+	if d.devices != nil {
+		d.engine.Runtime.Leases = d.devices
+	}
 	d.engine.SetTracer(d.tracer)
 	d.engine.SetStrictSlots(cfg.Slots > 0 && !cfg.Resources.LendSlots)
 	d.releaseQueue = d.engine.HoldRecovered()

@@ -112,7 +112,7 @@ func acceptNPU(ctx context.Context, cfg Config, run acceptance.Run, image string
 	if run.Policy, err = acceptancePolicy(ctx, cfg, run.Host, image); err != nil {
 		return err
 	}
-	run.Bwrap = cfg.NPU.Ascend.bwrap(env)
+	run.Bwrap, run.RenumberNodes = cfg.NPU.Ascend.bwrap(env), cfg.NPU.Ascend.RenumberNodes
 	kernel, _ := os.ReadFile("/proc/sys/kernel/osrelease")
 	run.Report("sandbox", fmt.Sprintf("%s, Linux %s, %s, uid %d, image %s, host's mount namespace %t", run.Host.Report().Tier,
 		strings.TrimSpace(string(kernel)), runtime.GOARCH, os.Getuid(), cmp.Or(run.Host.Image(run.Policy), "none"), mountns.IsHost()), nil)

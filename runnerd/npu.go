@@ -45,6 +45,7 @@ type NPU struct {
 	PerAgent int `yaml:"per_agent"`
 	// How long a request that does not fit waits before free devices are reserved for it.
 	ReserveAfter config.Duration `yaml:"reserve_after"`
+	Health       NPUHealth       `yaml:"health"`
 }
 
 // AscendPaths are files of the host; empty: the vendor's places.
@@ -96,6 +97,7 @@ const driverAuto = "auto"
 
 func defaultNPU() NPU {
 	return NPU{Drivers: []string{driverAuto}, Only: []string{}, ScanEvery: config.Duration(15e9), Weights: map[string]float64{}, Assets: map[string]string{}, ReserveAfter: config.Duration(600e9), Ascend: AscendPaths{Mounts: []string{}, SetEnv: []string{}, Topology: AscendTopology{Counts: []int{}}},
+		Health: NPUHealth{ResetWait: config.Duration(30e9)},
 		Nvidia: NvidiaPaths{Libraries: []string{}, Mounts: []string{}}, CDI: CDI{Dirs: []string{}, Kinds: []string{}, IgnoreHooks: []string{}}}
 }
 
@@ -117,6 +119,9 @@ func (n NPU) validate() error {
 	}
 	if n.Fake < 0 || n.Fake > 1024 || n.PerAgent < 0 || n.ScanEvery <= 0 || n.ReserveAfter < 0 {
 		return &config.FieldError{Field: "npu.scan_every", Problem: "scan_every must be over 0; fake (at most 1024), per_agent and reserve_after not negative", Remedy: "use the defaults"}
+	}
+	if err := n.Health.validate(); err != nil {
+		return err
 	}
 	return n.Ascend.validate()
 }
@@ -159,10 +164,13 @@ func (d *Daemon) openDevices(ctx context.Context) (err error) {
 	n := d.cfg.NPU
 	if n.Ascend.isolated() && slices.ContainsFunc(drivers, func(driver npu.Driver) bool { return driver.Name() == "ascend" }) {
 		d.deps.Logger.Info("Ascend chips are read in sandboxes and report no readings; see npu.ascend.scan")
+		if n.Health.ResetCommand != "" {
+			d.deps.Logger.Warn("npu.health.reset_command will not run for Ascend chips, because a sandbox cannot see who uses their cards")
+		}
 	}
 	policy := npu.Policy{Weights: n.Weights, MaxHeld: n.PerAgent, ReserveAfter: n.ReserveAfter.D()}
 	changed := func() { d.engine.Gangs.Announce() } // devices change only after the engine has recovered
-	d.devices, err = devices.Open(ctx, npu.KeeperConfig{Policy: policy, ScanEvery: n.ScanEvery.D(), Changed: changed}, drivers, d.journal, probe, d.deps.Logger)
+	d.devices, err = devices.Open(ctx, npu.KeeperConfig{Policy: policy, ScanEvery: n.ScanEvery.D(), Changed: changed, Health: n.Health.keeperConfig(d.shim)}, drivers, d.journal, probe, d.deps.Logger)
 	if err == nil {
 		err = d.devices.Register(d.deps.Metrics, n.MetricsAgents)
 	}

@@ -24,7 +24,7 @@ const installAscend = `umask 022; chmod 755 .
 mkdir -p dev driver/lib64 ascend-toolkit/{latest,8.2/lib64,8.2/opp} nnal/atb/8.2/lib
 for n in 1 3 4 _manager; do mknod -m 660 dev/davinci$n c 1 5; chgrp 1000 dev/davinci$n; done
 echo Version=24.1 >driver/version.info
-gcc -shared -fPIC -o ascend-toolkit/8.2/lib64/libascendcl.so "$1"
+gcc -DWEDGED="\"$PWD/driver/wedged\"" -shared -fPIC -o ascend-toolkit/8.2/lib64/libascendcl.so "$1"
 ln -s ../8.2/lib64 ../8.2/opp ascend-toolkit/latest/
 ln -s 8.2 nnal/atb/latest
 touch nnal/atb/8.2/lib/libatb.so
@@ -36,13 +36,16 @@ echo "export ATB_HOME_PATH=$PWD/nnal/atb/latest ATB_TUNING=site" >nnal/atb/set_e
 cat >npu-smi <<'END'
 #!/bin/bash
 if [ "$2" = -m ]; then printf 'NPU ID  Chip ID  Chip Logic ID  Chip Name\n1  0  0  910B\n3  0  1  910B\n4  0  2  910B\n'; exit; fi
+health=OK used=0; [ ! -e ${0%/*}/driver/state ] || . ${0%/*}/driver/state
+if [ "$3" = health ]; then echo "Error Code   : $code"; exit; fi
 echo "| NPU Name | Health | Power(W) Temp(C) Hugepages-Usage(page) |"
 echo "| Chip | Bus-Id | AICore(%) Memory-Usage(MB) HBM-Usage(MB) |"
 dev=${0%/*}/dev; [ -z "$ASCEND_RT_VISIBLE_DEVICES" ] || dev=/dev
 for node in $dev/davinci[0-9]; do
 	: <$node || exit 190
-	printf '| %s 910B | OK | 90 50 0 / 0 |\n| 0 | 0000:c%s:00.0 | 0 0 / 0 0 / 32768 |\n+===+===+===+\n' ${node: -1} ${node: -1}
+	printf '| %s 910B | %s | 90 50 0 / 0 |\n| 0 | 0000:c%s:00.0 | 0 0 / 0 %s / 32768 |\n+===+===+===+\n' ${node: -1} $health ${node: -1} $used
 done
+[ -z "$pid" ] || printf '| NPU Chip | Process id | Process name | Process memory(MB) |\n| 1 0 | %s | %s | %s |\n' $pid $name $used
 END
 chmod +x npu-smi`
 

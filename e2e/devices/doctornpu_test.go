@@ -43,7 +43,9 @@ func TestDoctorNPU(t *testing.T) {
 		t.Helper()
 		wantDoctor(t, nil, config, nil, ok, want...)
 	}
-	doctor(config, true, "logic id 1, physical id 3", "valid counts [1 2]", "ok     smoke test ascend1 ascend3:", "ok     smoke test ascend4:", `"toolkit": "works"`, "No framework ran")
+	doctor(config, true, "logic id 1, physical id 3", "valid counts [1 2]", "ok     smoke test ascend1 ascend3:", "ok     smoke test ascend4:", `"toolkit": "works"`, "No framework ran",
+		"as on the host (/dev/davinci1): works", "numbered from 0 (/dev/davinci0): fails the probe")
+	doctor(strings.Replace(config, "dev:", "renumber_nodes: true, dev:", 1), false, "FAILED ascend node names", "set npu.ascend.renumber_nodes to false")
 	if err := os.Truncate(root+"/ascend-toolkit/8.2/lib64/libascendcl.so", 0); err != nil {
 		t.Fatal(err)
 	}

@@ -102,7 +102,7 @@ func TestF42ChipFailsWhileHeld(t *testing.T) {
 		return err == nil && res.Msg.Devices[0].Fault != "" && res.Msg.Devices[0].State == "held"
 	})
 	d.Signal("stop")
-	devtest.WantState(t, c.Wait(t, e.Id), "completed", "exited")
+	devtest.WantState(t, c.Wait(t, e.Id), "failed", "exited") // I12
 	d.AwaitChips(t, "wf")
 	next := c.Start(t, "true", &skerryv1.RunOptions{Npu: 1})
 	if got := ids(c.Wait(t, next.Id)); got != "fake1" {

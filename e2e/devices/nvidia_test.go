@@ -21,7 +21,7 @@ for n in 0 ctl -uvm; do mknod -m 666 dev/nvidia$n c 1 5; done
 echo live | tee module/nvidia{,_uvm}/initstate
 echo 'Device Minor: 0' >proc/gpus/0000:3b:00.0/information
 for name in cuda nvidia-ptxjitcompiler; do
-	gcc -shared -fPIC -Wl,-soname,lib$name.so.1 -o lib/lib$name.so.550.90.07 "$1" -ldl
+	gcc -DWEDGED="\"$PWD/bin/wedged\"" -shared -fPIC -Wl,-soname,lib$name.so.1 -o lib/lib$name.so.550.90.07 "$1" -ldl
 	ln -s lib$name.so.550.90.07 lib/lib$name.so.1
 done
 ln -s libcuda.so.1 lib/libcuda.so
@@ -29,7 +29,10 @@ gcc -DPROGRAM -o bin/cuda-init "$1" -ldl
 cat >bin/nvidia-smi <<'END'
 #!/bin/bash
 [ -r /sys/module/nvidia/initstate ] || { echo 'Failed to initialize NVML: GPU access blocked by the operating system'; exit 17; }
-echo '<nvidia_smi_log><gpu id="00000000:3B:00.0"><product_name>A100</product_name><minor_number>0</minor_number></gpu></nvidia_smi_log>'
+[ ! -e ${0%/*}/state ] || . ${0%/*}/state
+echo '<nvidia_smi_log><gpu id="00000000:3B:00.0"><product_name>A100</product_name><minor_number>0</minor_number>'
+echo "<fb_memory_usage><total>32768 MiB</total><used>${used:-4} MiB</used></fb_memory_usage>"
+echo "<processes><process_info><pid>$pid</pid><type>C</type><process_name>$name</process_name></process_info></processes></gpu></nvidia_smi_log>"
 END
 chmod +x bin/nvidia-smi`
 

@@ -105,15 +105,11 @@ func (d *Driver) Scan(ctx context.Context) (npu.Scan, error) {
 	if d.cfg.Isolation != nil {
 		return d.scanIsolated(ctx)
 	}
-	out, fault := d.smi(ctx, "info")
+	table, fault := d.info(ctx)
 	if fault != nil {
 		return npu.Scan{}, fault
 	}
-	table := parseInfo(out)
-	if len(table.chips) == 0 && len(table.unreadable) == 0 {
-		return npu.Scan{}, npu.Faultf(npu.ReasonToolFailed, "npu-smi info shows no chip%s", said(out))
-	}
-	scan := npu.Scan{At: time.Now(), Unreadable: table.unreadable, Versions: map[string]string{"npu-smi": table.version}}
+	scan := npu.Scan{At: time.Now(), Live: true, Unreadable: table.unreadable, Versions: map[string]string{"npu-smi": table.version}}
 	mapping, unreadable := map[place]ids{}, []string(nil)
 	if out, fault := d.smi(ctx, "info", "-m"); fault != nil {
 		unreadable = []string{"npu-smi info -m: " + fault.Error()}
@@ -123,11 +119,25 @@ func (d *Driver) Scan(ctx context.Context) (npu.Scan, error) {
 	scan.Unreadable = append(scan.Unreadable, unreadable...)
 	d.remember(table.chips, mapping)
 	scan.Devices = d.devices(table.chips, mapping)
+	scan.Partial = len(scan.Devices) < len(d.nodeNumbers())
+	d.addCodes(ctx, scan.Devices)
 	npu.Sort(scan.Devices)
 	if fault := d.captureToolkit(ctx); fault != nil {
 		scan.Unreadable = append(scan.Unreadable, fault.Detail)
 	}
 	return scan, nil
+}
+
+func (d *Driver) info(ctx context.Context) (info, *npu.Fault) {
+	out, fault := d.smi(ctx, "info")
+	if fault != nil {
+		return info{}, fault
+	}
+	table := parseInfo(out)
+	if len(table.chips) == 0 && len(table.unreadable) == 0 {
+		return table, npu.Faultf(npu.ReasonToolFailed, "npu-smi info shows no chip%s", said(out))
+	}
+	return table, nil
 }
 
 // remember gives the chips that the mapping lacks the numbers that they had: the
@@ -174,7 +184,7 @@ func (d *Driver) devices(chips []chip, mapping map[place]ids) []npu.Device {
 			}
 		}
 		out = append(out, npu.Device{Kind: d.Name(), Model: c.name, Card: c.card, Chip: c.chip, Logic: c.logic,
-			Physical: c.physical, Bus: c.bus, Memory: c.memory, Health: c.health, Readings: c.readings})
+			Physical: c.physical, Bus: c.bus, Memory: c.memory, IdleMemory: c.idleMemory(), Health: c.health, Readings: c.readings})
 	}
 	for at, m := range mapping {
 		if !seen[at] {
@@ -240,7 +250,7 @@ func (d *Driver) locate(dev *npu.Device) {
 	case err != nil:
 		dev.Fault = npu.Faultf(npu.ReasonNoNode, "%v", err)
 	case !dev.Health.Usable():
-		dev.Fault = npu.Faultf(npu.ReasonUnhealthy, "npu-smi reports health %q", dev.Health)
+		dev.Fault = unhealthy(dev.Health)
 	}
 }
 

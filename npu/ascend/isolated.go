@@ -102,6 +102,7 @@ func (d *Driver) inspect(ctx context.Context, dev npu.Device) npu.Device {
 		return dev
 	}
 	dev.Model, dev.Card, dev.Chip, dev.Bus, dev.Memory, dev.Health = c.name, c.card, c.chip, c.bus, c.memory, c.health
+	dev.IdleMemory = c.idleMemory()
 	if namedByLogic(dev) {
 		dev.Logic = npu.LogicID(dev.Physical)
 		if c.physical != npu.Unknown {

@@ -176,7 +176,7 @@ func environment(n int) map[string]string {
 func (d *Driver) Probe(dev npu.Device) npu.Probe {
 	return npu.Probe{Argv: []string{d.cfg.SMI, "info"}, Timeout: d.cfg.Timeout + 5*time.Second, Judge: func(code int, stdout []byte) *npu.Fault {
 		return judge(dev, code, string(stdout))
-	}}
+	}, Read: readAlone, Explain: d.explain(dev)}
 }
 
 func judge(dev npu.Device, code int, out string) *npu.Fault {
@@ -194,7 +194,7 @@ func judge(dev npu.Device, code int, out string) *npu.Fault {
 		return npu.Faultf(npu.ReasonProbe, "the node of %s is that of the chip at %s, not at %s", dev.ID, c.bus, dev.Bus)
 	}
 	if h := chips[0].health; !h.Usable() {
-		return npu.Faultf(npu.ReasonUnhealthy, "npu-smi reports health %q", h)
+		return unhealthy(h)
 	}
 	return nil
 }

@@ -30,6 +30,10 @@ type Config struct {
 	//	ok | warning | alarm | critical | unknown   what the health is
 	//	fault REASON [detail]                       an npu.Reason, as DEVICE_USED
 	//	probe-fails                                 probes of the chip fail
+	//	wedged                                      only the probe that uses it fails
+	//	code CODE                                   the vendor's code of its fault
+	//	process PID [name]                          a process is listed on it
+	//	memory PERCENT                              this much of its memory is in use
 	//	unreadable                                  its row cannot be read
 	//	gone                                        it is not listed
 	Dir string
@@ -53,7 +57,7 @@ func (d *Driver) Scan(ctx context.Context) (npu.Scan, error) {
 	if err := d.strays(); err != nil {
 		return npu.Scan{}, npu.Faultf(npu.ReasonToolFailed, "%v", err)
 	}
-	scan := npu.Scan{At: time.Now(), Versions: map[string]string{"fake": version}}
+	scan := npu.Scan{At: time.Now(), Live: true, Versions: map[string]string{"fake": version}}
 	for i := range d.cfg.Count {
 		s, err := d.script(i)
 		switch {
@@ -73,9 +77,15 @@ func (d *Driver) Scan(ctx context.Context) (npu.Scan, error) {
 func (d *Driver) device(i int, s script) npu.Device {
 	dev := npu.Device{ID: npu.DeviceID(d.Name() + strconv.Itoa(i)), Kind: d.Name(), Model: model,
 		Card: npu.CardID(i / 2), Chip: npu.ChipID(i % 2), Logic: npu.LogicID(i), Physical: npu.PhysicalID(i),
-		Bus: fmt.Sprintf("%04x:01:%02x.%x", i/2>>5, i/2&31, i%2), Memory: memory, Health: s.health, Fault: s.fault, Node: hostNode, Readings: readings(i)}
+		Bus: fmt.Sprintf("%04x:01:%02x.%x", i/2>>5, i/2&31, i%2), Memory: memory, IdleMemory: memory / 10, Health: s.health, Fault: s.fault, Node: hostNode, Readings: readings(i)}
 	if dev.Fault == nil && !dev.Health.Usable() {
 		dev.Fault = npu.Faultf(npu.ReasonUnhealthy, "the chip's script reports health %q", dev.Health)
+	}
+	if dev.Fault != nil {
+		dev.Fault.Event = s.code
+	}
+	if dev.Readings.Processes = s.processes; s.percent > 0 {
+		dev.Readings.MemoryUsed = new(memory * int64(s.percent) / 100)
 	}
 	return dev
 }
@@ -84,7 +94,7 @@ func (d *Driver) device(i int, s script) npu.Device {
 func readings(i int) npu.Readings {
 	busy := float64(i * 37 % 101)
 	power, temperature := 90+2.5*busy, 35+busy/4
-	used := int64(3<<30) + int64(busy*float64(memory/128))
+	used := int64(3<<30) + int64(busy)<<20
 	return npu.Readings{Utilization: &busy, MemoryUsed: &used, Power: &power, Temperature: &temperature}
 }
 
@@ -138,6 +148,17 @@ func (d *Driver) Probe(dev npu.Device) npu.Probe {
 		}
 		return nil
 	}}
+}
+
+// Exercise implements npu.Exerciser.
+func (d *Driver) Exercise(dev npu.Device) npu.Probe {
+	probe := d.Probe(dev)
+	if s, _ := d.script(int(dev.Logic)); s.wedged {
+		probe.Judge = func(int, []byte) *npu.Fault {
+			return &npu.Fault{Reason: npu.ReasonUnusable, Event: s.code, Detail: "a test program failed"}
+		}
+	}
+	return probe
 }
 
 // strays is an error where a script is that of no chip.

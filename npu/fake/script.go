@@ -22,6 +22,10 @@ type script struct {
 	probeFails bool
 	unreadable bool
 	gone       bool
+	wedged     bool
+	code       string
+	percent    uint64
+	processes  []npu.Process
 }
 
 var reason = regexp.MustCompile(`^[A-Z][A-Z_]*$`)
@@ -50,6 +54,9 @@ func (d *Driver) script(chip int) (script, error) {
 
 func (s *script) line(line string) error {
 	word, rest, _ := strings.Cut(line, " ")
+	if word == "code" || word == "process" || word == "memory" {
+		return s.setValue(word, strings.TrimSpace(rest))
+	}
 	if word != "fault" && rest != "" && !strings.HasPrefix(word, "#") {
 		return fmt.Errorf("%q takes nothing after its first word", line)
 	}
@@ -65,10 +72,27 @@ func (s *script) line(line string) error {
 		s.probeFails = true
 	case word == "unreadable":
 		s.unreadable = true
+	case word == "wedged":
+		s.wedged = true
 	case word == "gone":
 		s.gone = true
 	default:
 		return s.setHealth(word)
+	}
+	return nil
+}
+
+func (s *script) setValue(word, value string) error {
+	number, name, _ := strings.Cut(value, " ")
+	switch n, err := strconv.ParseUint(number, 10, 31); {
+	case word == "code" && value != "":
+		s.code = value
+	case word == "process" && err == nil:
+		s.processes = append(s.processes, npu.Process{PID: int(n), Name: name})
+	case word == "memory" && err == nil && n <= 100:
+		s.percent = n
+	default:
+		return fmt.Errorf("%s %q is none of code CODE, process PID [name], memory PERCENT", word, value)
 	}
 	return nil
 }
@@ -79,5 +103,5 @@ func (s *script) setHealth(word string) error {
 		s.health = h
 		return nil
 	}
-	return fmt.Errorf("%q is none of ok, warning, alarm, critical, unknown, fault REASON, probe-fails, unreadable, gone", word)
+	return fmt.Errorf("%q is none of ok, warning, alarm, critical, unknown, fault REASON, probe-fails, unreadable, gone, wedged, code, process, memory", word)
 }

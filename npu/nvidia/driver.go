@@ -7,10 +7,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"skerry.internal/npu"
+	"skerry.internal/npu/internal/exercise"
 	"skerry.internal/npu/tool"
 )
 
@@ -75,7 +77,7 @@ func (d *Driver) Scan(ctx context.Context) (npu.Scan, error) {
 		}
 		return npu.Scan{}, fault
 	}
-	scan := npu.Scan{At: time.Now(), Unreadable: log.unreadable, Versions: map[string]string{"driver": log.driver, "cuda": log.cuda}}
+	scan := npu.Scan{At: time.Now(), Live: true, Unreadable: log.unreadable, Versions: map[string]string{"driver": log.driver, "cuda": log.cuda}}
 	if fault != nil {
 		scan.Unreadable = append(scan.Unreadable, "nvidia-smi: "+fault.Error())
 	}
@@ -87,9 +89,27 @@ func (d *Driver) Scan(ctx context.Context) (npu.Scan, error) {
 	if err := ctx.Err(); err != nil {
 		return npu.Scan{}, npu.Faultf(npu.ReasonTimeout, "nvidia-smi: %v", err)
 	}
+	d.addEvents(scan.Devices)
 	npu.Sort(scan.Devices)
 	return scan, nil
 }
+
+// Refresh implements npu.Refresher. The tool's time grows with the number of GPUs that it reads.
+func (d *Driver) Refresh(ctx context.Context, devices []npu.Device) (npu.Scan, error) {
+	log, fault := d.ask(ctx, "-i", strings.Join(npu.PCIAddresses(devices), ","))
+	if fault != nil || len(log.gpus) < len(devices) {
+		return d.Scan(ctx)
+	}
+	scan, kernel := npu.Scan{At: time.Now(), Live: true, Unreadable: log.unreadable}, d.kernel()
+	for _, g := range log.gpus {
+		scan.Devices = append(scan.Devices, d.device(g, kernel[g.bus()]))
+	}
+	d.addEvents(scan.Devices)
+	return scan, nil
+}
+
+// Exercise implements npu.Exerciser.
+func (d *Driver) Exercise(npu.Device) npu.Probe { return exercise.Probe("libcuda.so.1", "check_cuda") }
 
 // ask runs the tool for all GPUs, or for those that args name. What it printed is
 // read also where it failed.
@@ -133,7 +153,7 @@ func (d *Driver) missed(ctx context.Context, kernel map[string]card) []npu.Devic
 // device joins what the tool and the kernel's driver tell of a GPU.
 func (d *Driver) device(g gpu, c card) npu.Device {
 	dev := npu.Device{Kind: d.Name(), Model: cmp.Or(g.Name, c.model), Card: npu.Unknown, Chip: npu.Unknown, Logic: npu.Unknown, Physical: npu.Unknown,
-		Bus: g.bus(), Memory: g.memory(), Readings: g.readings()}
+		Bus: g.bus(), Memory: g.memory(), IdleMemory: max(1<<30, g.memory()/20), Readings: g.readings()}
 	if n, err := strconv.Atoi(cmp.Or(c.minor, g.Minor)); err == nil && n >= 0 {
 		dev.Logic = npu.LogicID(n)
 	}

@@ -43,6 +43,7 @@ type process struct {
 	PID  string `xml:"pid"`
 	Name string `xml:"process_name"`
 	Used string `xml:"used_memory"`
+	Type string `xml:"type"`
 }
 
 // log is the whole output.
@@ -116,7 +117,7 @@ func (g gpu) readings() npu.Readings {
 	}
 	for _, p := range g.Processes[:min(len(g.Processes), 1024)] {
 		if pid, err := strconv.Atoi(p.PID); err == nil && pid > 0 {
-			one := npu.Process{PID: pid, Name: p.Name}
+			one := npu.Process{PID: pid, Name: p.Name, Display: p.Type == "G"}
 			if used := mebibytes(p.Used); used != nil {
 				one.Memory = *used
 			}

@@ -17,6 +17,8 @@ import (
 type Devices struct {
 	*npu.Keeper
 	journal *journal.Journal
+	// shared is set if the operator allows outside processes.
+	shared bool
 }
 
 // remembered is how far back use counts for who comes first: five half-lives.
@@ -32,7 +34,7 @@ func Open(ctx context.Context, cfg npu.KeeperConfig, drivers []npu.Driver, j *jo
 	if err := j.EachEnded(ctx, time.Now().Add(-remembered), keeper.Charge); err != nil {
 		return nil, err
 	}
-	return &Devices{keeper, j}, nil
+	return &Devices{keeper, j, cfg.Health.Share}, nil
 }
 
 // Request is what the keeper is asked for an execution.
@@ -63,9 +65,21 @@ func (d *Devices) Held(id string) []*skerryv1.DeviceUse {
 // WaitingFor implements execution.Launcher.
 func (d *Devices) WaitingFor(id string) string {
 	o, waits := d.Outlook(id)
-	switch {
-	case !waits:
+	if !waits {
 		return ""
+	}
+	text := describeWait(o)
+	if o.Busy > 0 {
+		text += fmt.Sprintf(", with %d more in use outside Skerry", o.Busy)
+	}
+	if o.Quarantined > 0 {
+		text += fmt.Sprintf(", with %d more in quarantine", o.Quarantined)
+	}
+	return text
+}
+
+func describeWait(o npu.Outlook) string {
+	switch {
 	case o.AgentFull:
 		return "devices: the agent holds as many as it may"
 	case o.Have < o.Count:

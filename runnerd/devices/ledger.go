@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"skerry.internal/npu"
@@ -16,6 +17,7 @@ type ledger struct{ journal *journal.Journal }
 const metaDrained = "devices_drained"
 
 func (l ledger) Begin(ctx context.Context, g npu.Grant) error {
+	g.Devices = slices.Clone(g.Devices) // the keeper reads them
 	for i := range g.Devices {
 		g.Devices[i].Readings = npu.Readings{} // of that moment alone
 	}
@@ -59,4 +61,15 @@ func (l ledger) SetDrained(ctx context.Context, ids []npu.DeviceID) error {
 		return err
 	}
 	return l.journal.SetMeta(ctx, map[string]string{metaDrained: string(b)})
+}
+
+const metaHealth = "devices_health"
+
+func (l ledger) Health(ctx context.Context) ([]byte, error) {
+	text, err := l.journal.Meta(ctx, metaHealth)
+	return []byte(text), err
+}
+
+func (l ledger) SetHealth(ctx context.Context, state []byte) error {
+	return l.journal.SetMeta(ctx, map[string]string{metaHealth: string(state)})
 }

@@ -22,14 +22,16 @@ func (d *Devices) Register(reg prometheus.Registerer, agents bool) error {
 }
 
 var (
-	states = []npu.State{npu.StateFree, npu.StateHeld, npu.StateReclaiming, npu.StateWithdrawn, npu.StateDrained}
+	states = []npu.State{npu.StateFree, npu.StateHeld, npu.StateReclaiming, npu.StateWithdrawn, npu.StateDrained, npu.StateBusy, npu.StateQuarantined}
 
 	deviceLabels = []string{"device", "kind", "model"}
-	byState      = prometheus.NewDesc("skerry_npu_devices", "Accelerator devices by state: free, held, reclaiming, withdrawn or drained.", []string{"kind", "state"}, nil)
+	byState      = prometheus.NewDesc("skerry_npu_devices", "Accelerator devices by state: free, held, reclaiming, withdrawn, drained, busy or quarantined.", []string{"kind", "state"}, nil)
 	queued       = prometheus.NewDesc("skerry_npu_queued_requests", "Requests waiting for devices.", nil, nil)
 	longestWait  = prometheus.NewDesc("skerry_npu_longest_wait_seconds", "How long the oldest queued request has waited for devices; 0 if none is queued.", nil, nil)
 	held         = prometheus.NewDesc("skerry_npu_held", "1 for each leased device. The agent label is empty unless npu.metrics_agents is set.", []string{"device", "workload", "agent"}, nil)
 	unread       = prometheus.NewDesc("skerry_npu_scan_failed", "1 while the driver's management tool fails or its output cannot be parsed.", []string{"driver", "reason"}, nil)
+	unavailable  = prometheus.NewDesc("skerry_npu_unavailable", "1 for each device that is busy or has a fault, with the reason and the vendor's code.", []string{"device", "reason", "code"}, nil)
+	resets       = prometheus.NewDesc("skerry_npu_reset_attempts", "Resets of a device since it last worked. The runner gives up at 3.", []string{"device"}, nil)
 	machine      = prometheus.NewDesc("machine_npu_nums", "Number of Ascend devices, named as in the vendor's exporter.", nil, nil)
 )
 
@@ -80,7 +82,7 @@ func oneIf(yes bool) float64 {
 
 // Describe implements prometheus.Collector.
 func (c collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{byState, queued, longestWait, held, unread, machine} {
+	for _, d := range []*prometheus.Desc{byState, queued, longestWait, held, unread, unavailable, resets, machine} {
 		ch <- d
 	}
 	for _, r := range readings {
@@ -105,6 +107,10 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 			counts[s.Kind] = map[npu.State]int{}
 		}
 		counts[s.Kind][s.State]++
+		tell(resets, float64(s.Resets), string(s.ID))
+		if f := s.Fault; f != nil {
+			tell(unavailable, 1, string(s.ID), string(f.Reason), f.Event)
+		}
 		if h := s.Holder; h != nil {
 			agent := ""
 			if c.agents {

@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/api/outcome"
 	"skerry.internal/internal/telemetry/mask"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -73,11 +74,20 @@ func executionEnds(page []journal.End) []*skerryv1.ExecutionEnd {
 			continue
 		}
 		_, notStep := ids.Parse(ids.Revision, r.Workspace)
-		reported := instancerecord.IsLease(r) && r.GetVerdict().GetOwner() != ending.Cluster // by skerry-lease
+		notice := strings.Join(outcome.DeviceNotices(r), "; ")
+		reported := instancerecord.IsLease(r) && r.GetVerdict().GetOwner() != ending.Cluster && notice == "" // by skerry-lease
 		out = append(out, &skerryv1.ExecutionEnd{Seq: end.Seq, ExecutionId: r.Id, Agent: r.Agent, State: r.State, Step: notStep == nil || r.RankOf != nil || reported, Rank: r.GetVerdict().Rank,
-			Verdict: cmp.Or(r.GetVerdict().GetReason(), r.GetVerdict().GetKind()), ExitCode: r.GetVerdict().ExitCode, Command: commandText(r.GetCommand()), Ended: r.GetTimes().GetEnded()})
+			Verdict: cmp.Or(r.GetVerdict().GetReason(), r.GetVerdict().GetKind()), ExitCode: r.GetVerdict().ExitCode, Command: commandText(r.GetCommand()), Ended: r.GetTimes().GetEnded(),
+			Fault: faultOf(r.GetVerdict()), DeviceNotice: notice})
 	}
 	return out
+}
+
+func faultOf(v *skerryv1.Verdict) string {
+	if v.GetOwner() != ending.Cluster {
+		return ""
+	}
+	return v.Cause
 }
 
 func commandText(c *skerryv1.Command) string {

@@ -52,6 +52,7 @@ func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspac
 	result.Verdict.Hint = x.Plan.Hint(e.ctx, live.Ending{Verdict: result.Verdict, Cause: end.Cause, Stdout: stdout.GetText(), Stderr: stderr.GetText()})
 	r := x.Record()
 	r.State, r.Verdict, r.Ranks = result.State, result.Verdict, result.Ranks
+	live.HintAtChips(r)
 	r.Stdout, r.Stderr = stdout, stderr
 	r.Snapshot, r.Changes = committed.Snapshot, committed.Changes
 	r.Usage = live.Usage(end.Exit)

@@ -79,6 +79,9 @@ func (e *Engine) supervise(x *live.Execution) (end finished, ok bool) {
 	if ok {
 		end.fault = e.Runtime.FaultOf(x, end.Exit, err, cmp.Or(end.launching, end.Started, x.Accepted()))
 	}
+	if ok && err == nil {
+		end.Exit, ok = e.Runtime.ExamineChips(x, end.Exit)
+	}
 	return end, ok
 }
 

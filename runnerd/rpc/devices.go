@@ -181,6 +181,9 @@ func apiDevice(d npu.Status, agent string, admin bool) *skerryv1.Device {
 		if admin {
 			out.Fault = d.Fault.Error()
 		}
+		if d.Resets > 0 {
+			out.Fault += fmt.Sprintf("; %d of %d resets tried", d.Resets, npu.MaxResets)
+		}
 	}
 	if h := d.Holder; h != nil && (admin || h.Agent == agent) {
 		out.Lease = &skerryv1.DeviceLease{ExecutionId: h.ID, Agent: h.Agent, WorkloadId: h.Workload, Since: timestamppb.New(d.Since)}

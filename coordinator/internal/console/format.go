@@ -80,9 +80,9 @@ func tone(state string) string {
 		return "good"
 	case "running", "starting", "building", "held", "in_progress", "restoring", "modified":
 		return "busy"
-	case "queued", "pending", "paused", "leaving", "cordoned", "draining", "drained", "reclaiming", "warning", "partial", "unreachable", "budget_exhausted", "disconnected":
+	case "queued", "pending", "paused", "leaving", "cordoned", "draining", "drained", "reclaiming", "busy", "warning", "partial", "unreachable", "budget_exhausted", "disconnected":
 		return "warn"
-	case "down", "failed", "lost", "unknown", "withdrawn", "alarm", "critical", "denied", "refused", "unhealthy", "needs_repair", "deleted", "launch_failing":
+	case "down", "failed", "lost", "unknown", "withdrawn", "quarantined", "alarm", "critical", "denied", "refused", "unhealthy", "needs_repair", "deleted", "launch_failing":
 		return "bad"
 	}
 	return "plain"

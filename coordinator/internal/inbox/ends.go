@@ -163,6 +163,12 @@ func endText(end *skerryv1.ExecutionEnd) string {
 	if end.Rank != nil {
 		how += fmt.Sprintf(" on rank %d", end.GetRank())
 	}
+	if fault := end.GetFault(); fault != "" && (end.ExitCode != nil || end.GetDeviceNotice() != "") {
+		how += "; hit by the cluster: " + input.Clip(fault, 32)
+	}
+	if notice := end.GetDeviceNotice(); notice != "" {
+		how += "; " + input.Clip(notice, 256)
+	}
 	return input.Clip(fmt.Sprintf("execution %s (%s): %s", end.GetState(), how, end.GetCommand()), 512)
 }
 

@@ -261,6 +261,14 @@ groups:
           summary: "{{ $value }} devices of {{ $labels.instance }} are withdrawn"
           description: They failed a health check or a probe, and are not allocated.
           runbook: docs/monitoring.md#skerrydevicewithdrawn
+      - alert: SkerryDeviceQuarantined
+        expr: skerry_npu_devices{state="quarantined"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} devices of {{ $labels.instance }} are quarantined"
+          description: A test program failed on them. They are not allocated until a reset works or an admin undrains them.
+          runbook: docs/monitoring.md#skerrydevicequarantined
       - alert: SkerryDeviceHot
         expr: skerry_npu_temperature_celsius > 85
         for: 5m

@@ -567,6 +567,21 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkerryDeviceWithdrawn"}', value: 1}
 
+  - name: a device is quarantined, and a busy one is no fault
+    interval: 1m
+    input_series:
+      - {series: 'skerry_npu_devices{state="quarantined", cluster="m", instance="r1", job="skerry-runner"}', values: '1x30'}
+      - {series: 'skerry_npu_devices{state="quarantined", cluster="m", instance="r2", job="skerry-runner"}', values: '0x30'}
+      - {series: 'skerry_npu_devices{state="busy", cluster="m", instance="r2", job="skerry-runner"}', values: '1x30'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SkerryDeviceQuarantined"}', value: 1}
+
   - name: one device is hot
     interval: 1m
     input_series:

@@ -43,6 +43,8 @@ const (
 	FilesLost        = "files_lost"
 	Fenced           = "fenced"
 	Operator         = "operator"
+	DeviceFault      = "device_fault"
+	DeviceBusy       = "device_busy"
 )
 
 var owners = map[string]string{
@@ -51,6 +53,7 @@ var owners = map[string]string{
 	Requested: Caller,
 	Drain:     Cluster, PilotEnded: Cluster, RunnerLost: Cluster, Reboot: Cluster, Lost: Cluster, HostMemory: Cluster, HostDisk: Cluster,
 	ImageUnavailable: Cluster, ImageDamaged: Cluster, RunnerError: Cluster, NoCapacity: Cluster, Unreachable: Cluster, FilesLost: Cluster, Fenced: Cluster, Operator: Cluster,
+	DeviceFault: Cluster, DeviceBusy: Cluster,
 }
 
 // Owner returns "" for an unknown cause.

@@ -35,6 +35,8 @@ type Run struct {
 	Leased []npu.Device
 	// Bwrap, if set, keeps commands outside the sandbox from locking Ascend chips.
 	Bwrap string
+	// RenumberNodes is the setting npu.ascend.renumber_nodes.
+	RenumberNodes bool
 	// Redactor learns the secrets among the drivers' variables.
 	Redactor *redact.Redactor
 	// Dir holds temporary files.
@@ -58,6 +60,7 @@ func (r Run) Driver(ctx context.Context, d npu.Driver) {
 	}
 	r.Report(d.Name()+" inventory", describeScan(scan), err)
 	usable := r.probeAll(ctx, d, scan.Devices, all)
+	defer r.compareNamings(ctx, d, scan.Devices) // also if the configured naming fails every probe
 	if len(usable) == 0 {
 		return
 	}

@@ -98,12 +98,14 @@ func (j Job) usable(devices []npu.Device) []npu.Device {
 	return slices.DeleteFunc(slices.Clone(devices), func(d npu.Device) bool { return !j.Usable(d) })
 }
 
-// parseList reads a list such as 0,2-3. It returns nil for anything else, such as NoDevFiles.
+// parseList reads a list such as 0,2-3, or Volcano's Ascend910-0,Ascend910-1. It returns nil for anything else, such as NoDevFiles.
 func parseList(text string) (numbers []int) {
 	for part := range strings.SplitSeq(text, ",") {
 		from, to, isRange := strings.Cut(strings.TrimSpace(part), "-")
 		if !isRange {
 			to = from
+		} else if strings.HasPrefix(from, "Ascend") { // a virtual chip, such as Ascend910-2c-100-0, is no number
+			from = to
 		}
 		first, err1 := strconv.ParseUint(from, 10, 10)
 		last, err2 := strconv.ParseUint(to, 10, 10)
@@ -134,9 +136,13 @@ type only struct {
 	ids []string
 }
 
+// Unwrap gives access to the driver's optional interfaces.
+func (o only) Unwrap() npu.Driver { return o.Driver }
+
 // Scan implements npu.Driver.
 func (o only) Scan(ctx context.Context) (npu.Scan, error) {
 	scan, err := o.Driver.Scan(ctx)
+	scan.Excluded = slices.DeleteFunc(slices.Clone(scan.Devices), func(d npu.Device) bool { return slices.Contains(o.ids, string(d.ID)) })
 	scan.Devices = slices.DeleteFunc(scan.Devices, func(d npu.Device) bool { return !slices.Contains(o.ids, string(d.ID)) })
 	return scan, err
 }

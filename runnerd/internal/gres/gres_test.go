@@ -28,6 +28,8 @@ func TestSelect(t *testing.T) {
 		"an exclusive job":                {gpus, 1, "SLURM_JOB_GPUS=0,1,2,3", "", "[nvidia0 nvidia1 nvidia2 nvidia3]"},
 		"a GRES without files":            {gpus, 1, "CUDA_VISIBLE_DEVICES=NoDevFiles", "", "selects 0"},
 		"logical ids":                     {npus, 2, "ASCEND_RT_VISIBLE_DEVICES=1,2", "", "[ascend5 ascend6]"},
+		"Volcano's names":                 {npus, 2, "ASCEND_VISIBLE_DEVICES=Ascend910-6,Ascend910-7", "", "[ascend6 ascend7]"},
+		"Volcano's 310P":                  {npus, 1, "ASCEND_VISIBLE_DEVICES=Ascend310P-7", "", "[ascend7]"},
 		"physical ids":                    {npus, 2, "ASCEND_VISIBLE_DEVICES=6-7 ASCEND_RT_VISIBLE_DEVICES=0,1", "", "[ascend6 ascend7]"},
 		"NPUs declared as GPUs":           {npus, 1, "SLURM_JOB_GPUS=3", "", "[ascend7]"},
 		"a cgroup alone":                  {npus, 2, "", "ascend4 ascend7", "[ascend4 ascend7]"},

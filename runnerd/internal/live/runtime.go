@@ -23,6 +23,8 @@ type Runtime struct {
 	// HostFails probes whether no sandbox can start. It and Mounts may be nil.
 	HostFails func(context.Context) bool
 	Mounts    Mounts
+	// Leases is nil on a host without devices.
+	Leases Leases
 }
 
 // Admit returns an error if the runner accepts no new work, or the agent may not write. w may be nil.

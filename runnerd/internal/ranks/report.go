@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/sandbox/supervisor"
@@ -36,6 +37,9 @@ func (r *rank) report(cursor uint64) *skerryv1.RankReport {
 	}
 	if s.exit != nil {
 		record.State, record.Verdict = live.Outcome(*s.exit)
+		if record.State == skerryv1.StateCompleted && record.Verdict.Owner == ending.Cluster {
+			record.State = skerryv1.StateFailed
+		}
 		record.Usage, record.WaitingFor = live.Usage(*s.exit), ""
 		live.SetTimes(record.Times, *s.exit, time.Now())
 	} else if record.State == skerryv1.StateQueued && s.turn {

@@ -134,7 +134,7 @@ func npuDrain(a *app, name string, drained bool) *cobra.Command {
 	req := &skerryv1.DrainDeviceRequest{Drained: drained}
 	short := "Stop allocating a device. Current leases continue (admin only)"
 	if !drained {
-		short = "Resume allocating a drained device (admin only)"
+		short = "Resume allocating a drained or quarantined device (admin only)"
 	}
 	c := &cobra.Command{
 		Use: name + " DEVICE --runner RUNNER", Short: short, Args: cobra.ExactArgs(1), Example: "  skerry npu " + name + " ascend3 --runner npu1",

@@ -24,6 +24,7 @@ func (t *trial) lease() uint32 {
 	if t.target.pool != nil {
 		n = t.target.pool.Npus
 	}
+	n -= min(n, t.busy)
 	return min(n, *cmp.Or(t.options.Devices, &n))
 }
 
@@ -35,8 +36,11 @@ func (t *trial) inventory(ctx context.Context) error {
 	}
 	faults := slices.Sorted(maps.Values(list.GetFaults()))
 	for _, d := range list.GetDevices() {
-		if d.State == "withdrawn" {
-			faults = append(faults, d.Id+" is withdrawn: "+d.Fault)
+		switch d.State {
+		case "withdrawn", "quarantined":
+			faults = append(faults, d.Id+" is "+d.State+": "+d.Fault)
+		case "busy":
+			t.busy++
 		}
 	}
 	switch found, promised := len(list.GetDevices()), int(t.target.pool.GetNpus()); {

@@ -107,6 +107,8 @@ type trial struct {
 	doctorText string
 	// noInstances is the error of the check of instances.
 	noInstances error
+	// busy counts the devices that outside processes use.
+	busy uint32
 }
 
 func (t *trial) runAll(ctx context.Context) TargetReport {

@@ -2,6 +2,7 @@
 #include <glob.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 int aclInit(const char *config) { return 0; }
 
@@ -14,6 +15,9 @@ int aclrtSetDevice(int device) {
 int aclrtMalloc(void **memory, size_t size, int policy) { return (*memory = malloc(size)) == NULL; }
 
 int aclrtMemcpy(void *to, size_t capacity, const void *from, size_t size, int kind) {
+#ifdef WEDGED
+	if (access(WEDGED, F_OK) == 0) return 507018;
+#endif
 	memcpy(to, from, size);
 	return 0;
 }

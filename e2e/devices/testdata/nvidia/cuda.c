@@ -29,7 +29,12 @@ int cuInit(int flags) {
 }
 
 int cuDeviceGet(int *device, int number) { return *device = 0; }
-int cuCtxCreate_v2(void **context, int flags, int device) { return 0; }
+int cuCtxCreate_v2(void **context, int flags, int device) {
+#ifdef WEDGED
+	if (access(WEDGED, F_OK) == 0) return 999;
+#endif
+	return 0;
+}
 int cuMemAlloc_v2(void **memory, size_t size) { return (*memory = malloc(size)) == NULL; }
 int cuMemcpyHtoD_v2(void *to, const void *from, size_t size) { return memcpy(to, from, size) == NULL; }
 int cuMemcpyDtoH_v2(void *to, const void *from, size_t size) { return memcpy(to, from, size) == NULL; }

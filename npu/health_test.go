@@ -1,0 +1,185 @@
+package npu
+
+import (
+	"testing"
+	"time"
+)
+
+const wedged = "PROGRAMS_FAIL 507018"
+
+func TestBusyChipsAreNotLeased(t *testing.T) {
+	others := func(s *site) {
+		s.show(0, 6, outsidePID)
+		s.show(1, 93)
+		s.show(2, 25)
+		s.chips[2].Readings.Processes = []Process{{PID: outsidePID, Display: true, Memory: 20}}
+	}
+	bothViews(t, others, func(s *site) {
+		s.after(0, "bbff")
+		if offered, free := s.k.Free(); offered != 4 || free != 2 {
+			s.t.Errorf("%d of %d are free", free, offered)
+		}
+		s.lease("x", "t2")
+		s.show(0, 5)
+		s.after(2*time.Minute, "fbhf")
+	})
+	bothViews(t, func(s *site) { others(s); s.cfg.Share = true }, func(s *site) { s.after(0, "ffff") })
+	bothViews(t, func(s *site) { others(s); s.cfg.IdleMemory = 95 }, func(s *site) { s.after(0, "bfff") })
+}
+
+func TestCheckBeforeLeaseFindsANewOutsider(t *testing.T) {
+	bothViews(t, func(s *site) { s.cfg.CheckBeforeLease = true }, func(s *site) {
+		s.show(0, 93)
+		s.lease("x", "t1")
+		s.after(0, "bhff")
+	})
+}
+
+func TestSuccessfulLeaseAddsOneCallAndNoWait(t *testing.T) {
+	bothViews(t, nil, func(s *site) {
+		calls, began := s.calls, time.Now()
+		s.lease("x", "t0")
+		s.show(0, 93, absentPID) // not returned yet
+		s.end("x", Succeeded, "")
+		s.after(0, "ffff")
+		if s.calls-calls != 2 || s.exercises > 0 || time.Since(began) > 0 {
+			s.t.Errorf("%d calls with the probe, %d exercises, %s", s.calls-calls, s.exercises, time.Since(began))
+		}
+		s.after(31*time.Second, "ffff")
+	})
+}
+
+func TestOutsidersDuringALease(t *testing.T) {
+	for pid, want := range map[int]string{ownPID: "", unknownPID: "", outsidePID: "outsider", absentPID: "outsider"} {
+		onSite(t, nil, func(s *site) {
+			s.lease("x", "t0")
+			s.show(0, 93, pid)
+			s.after(time.Hour, "hfff")
+			s.show(0, 5)
+			s.restart()
+			s.end("x", Succeeded, want)
+			s.after(0, "ffff")
+		})
+	}
+}
+
+func TestI12FailureBesideAHiddenProcess(t *testing.T) {
+	bothViews(t, nil, func(s *site) {
+		s.lease("own", "t0")
+		s.show(0, 93, absentPID)
+		time.AfterFunc(30*time.Second, func() { s.show(0, 5) })
+		s.end("own", Failed, "")
+
+		s.lease("hidden", "t0")
+		s.show(0, 93)
+		s.wedge(ReasonUnusable, "t0") // for lack of memory
+		s.end("hidden", Failed, "outsider")
+		s.after(time.Hour, "bfff")
+		s.set(func() { clear(s.deep) })
+		s.show(0, 5)
+		s.after(2*time.Minute, "ffff")
+	})
+}
+
+func TestI12ChipThatAContainerTook(t *testing.T) {
+	bothViews(t, nil, func(s *site) {
+		s.lease("x", "t0")
+		s.wedge(ReasonUnusable, "t0")
+		s.set(func() { s.shallow["t0"] = &Fault{Reason: ReasonDeviceUsed} })
+		s.end("x", Failed, "outsider")
+		s.after(time.Hour, "bfff")
+	})
+}
+
+func TestI12FaultDuringALease(t *testing.T) {
+	alarm := &Fault{Reason: ReasonUnhealthy, Event: "80E01801"}
+	bothViews(t, nil, func(s *site) {
+		s.lease("short", "t0")
+		s.set(func() { s.chips[0].Fault = alarm })
+		s.end("short", Succeeded, "UNHEALTHY 80E01801")
+		s.restart() // before the result was recorded
+		s.end("short", Succeeded, "UNHEALTHY 80E01801")
+		s.set(func() { s.chips[0].Fault = nil })
+		s.after(2*time.Hour, "ffff")
+		if string(s.health) != "{}" {
+			s.t.Errorf("left in the ledger: %s", s.health)
+		}
+	})
+	for fault, want := range map[*Fault]string{alarm: "UNHEALTHY 80E01801", {Reason: ReasonToolFailed}: ""} {
+		onSite(t, nil, func(s *site) {
+			s.lease("x", "t0")
+			s.set(func() { s.chips[0].Fault = fault })
+			s.after(time.Minute, "hfff")
+			s.set(func() { s.chips[0].Fault = nil })
+			s.restart()
+			s.end("x", Succeeded, want)
+		})
+	}
+}
+
+func TestI12EventsOfTheProgramAndOfTheChip(t *testing.T) {
+	program, hardware := &Fault{Reason: ReasonUnhealthy, Event: "31", ByProgram: true}, &Fault{Reason: ReasonUnhealthy, Event: "48"}
+	for want, events := range map[string][]Event{"UNHEALTHY 31": {{4, hardware}, {5, program}}, "UNHEALTHY 48": {{5, program}, {6, hardware}, {7, program}}} {
+		onSite(t, nil, func(s *site) {
+			s.lease("x", "t0")
+			s.set(func() { s.chips[0].Readings.Events = events })
+			s.wedge(ReasonUnusable, "t0")
+			s.end("x", Failed, want)
+			s.after(0, "qfff")
+		})
+	}
+}
+
+func TestQuarantineLastsUntilAnAdminLiftsIt(t *testing.T) {
+	for outcome, want := range map[Outcome]string{Failed: wedged, Stopped: ""} {
+		bothViews(t, nil, func(s *site) {
+			s.lease("x", "t0")
+			s.wedge(ReasonUnusable, "t0", "t1")
+			s.end("x", outcome, want)
+			s.after(time.Minute, "qqff")
+			s.set(func() { clear(s.deep) })
+			s.restart()
+			s.after(time.Hour, "qqff")
+			if _, err := s.k.Drain("t0", false); err != nil {
+				s.t.Fatal(err)
+			}
+			s.after(0, "fqff")
+			s.restart()
+			s.after(0, "fqff")
+		})
+	}
+}
+
+func TestBrokenToolkitDoesNotQuarantineTheHost(t *testing.T) {
+	for _, reason := range []Reason{ReasonUnsupported, ReasonProbe, ReasonNoRuntime, ReasonUnusable} {
+		onSite(t, nil, func(s *site) {
+			s.wedge(reason, "t0", "t1", "t2", "t3")
+			next, want := DeviceID("t0"), "ffff"
+			if reason == ReasonUnusable {
+				s.lease("first", "t0")
+				s.lease("second", "t1")
+				s.lease("third", "t2")
+				s.lease("fourth", "t3")
+				s.end("first", Failed, wedged)
+				s.end("second", Failed, wedged)
+				s.end("third", Failed, "")
+				s.end("fourth", Failed, "")
+				next, want = "t2", "qqff"
+			}
+			for range 3 {
+				s.after(time.Minute, want)
+				s.lease("x", next)
+				s.end("x", Failed, "")
+			}
+		})
+	}
+}
+
+func TestRuntimeThatFailsOnOneChip(t *testing.T) {
+	onSite(t, nil, func(s *site) {
+		s.wedge(ReasonNoRuntime, "t0")
+		s.lease("x", "t0")
+		s.end("x", Failed, wedged)
+		s.after(time.Minute, "qfff")
+	})
+}

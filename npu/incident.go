@@ -1,0 +1,180 @@
+package npu
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"skerry.internal/internal/base/pause"
+)
+
+// Incident is what happened to one chip during a lease.
+type Incident struct {
+	Device DeviceID
+	// Fault may be nil. Its detail names no process and no path.
+	Fault *Fault `json:",omitempty"`
+	// Outsider is set if a process outside Skerry used the chip.
+	Outsider bool `json:",omitempty"`
+}
+
+// Outcome is how the work of a lease ended.
+type Outcome int
+
+// The outcomes.
+const (
+	Succeeded Outcome = iota
+	// Failed includes a timeout. Conclude exercises the chips.
+	Failed
+	// Stopped work may have hung. Its chips are exercised after Release.
+	Stopped
+	// Continues is for the end of one command in a longer lease.
+	Continues
+)
+
+// broken reports whether a fault is the chip's, and not that of a tool or a setting.
+func broken(f *Fault) bool {
+	return f != nil && (f.Reason == ReasonUnhealthy || f.Reason == ReasonGone)
+}
+
+// incident returns the entry of a chip in its lease, or a throwaway one. mu is held.
+func (k *Keeper) incident(c *chip) *Incident {
+	id := k.holder(c)
+	if id == "" {
+		return &Incident{}
+	}
+	l := cmp.Or(k.book.Leases[id], &leaseHealth{})
+	k.book.Leases[id] = l
+	i := slices.IndexFunc(l.Incidents, func(in Incident) bool { return in.Device == c.device.ID })
+	if i < 0 {
+		i, l.Incidents = len(l.Incidents), append(l.Incidents, Incident{Device: c.device.ID})
+	}
+	return &l.Incidents[i]
+}
+
+// weight orders the faults of a lease. A vendor's code explains the symptoms that have none.
+func weight(f *Fault) int {
+	switch {
+	case f == nil:
+		return 0
+	case f.Reason == ReasonUnusable:
+		return 1
+	case f.ByProgram:
+		return 2
+	case f.Event == "":
+		return 3
+	}
+	return 4
+}
+
+// noteFault adds a fault to a chip's lease, if it has one. mu is held.
+func (k *Keeper) noteFault(c *chip, f *Fault) {
+	if f.Reason == ReasonGone { // the detail can quote a tool
+		f = &Fault{Reason: f.Reason, Code: f.Code, Detail: "the driver has lost it"}
+	}
+	if in := k.incident(c); weight(f) > weight(in.Fault) {
+		in.Fault, c.Suspect = f, true
+	}
+}
+
+// noteHealth examines the latest scan of a chip. mu is held.
+func (k *Keeper) noteHealth(c *chip) {
+	d := c.device
+	if unreadable := d.Health == HealthUnknown && d.Bus == ""; broken(d.Fault) && !unreadable {
+		c.reset.brokenSince = cmp.Or(c.reset.brokenSince, time.Now())
+		k.noteFault(c, d.Fault)
+	} else {
+		c.reset.brokenSince = time.Time{}
+	}
+	for _, granted := range k.queue.grants[k.holder(c)].Devices {
+		for _, e := range d.Readings.Events {
+			if granted.ID == d.ID && granted.NextEvent > 0 && e.Seq >= granted.NextEvent {
+				k.noteFault(c, e.Fault)
+			}
+		}
+	}
+}
+
+// Incidents returns what is known of a lease so far, also for an hour after its end.
+func (k *Keeper) Incidents(id string) []Incident {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if l := k.book.Leases[id]; l != nil {
+		return slices.Clone(l.Incidents)
+	}
+	return nil
+}
+
+// Conclude examines the chips of a lease before Release, and returns its incidents. Except with Continues,
+// no process of the lease may be alive. Except with Failed, it reads the chips once and does not wait.
+// It fails only if ctx ends.
+func (k *Keeper) Conclude(ctx context.Context, id string, outcome Outcome) ([]Incident, error) {
+	g, held := k.Lease(id)
+	if !held {
+		return k.Incidents(id), nil
+	}
+	if err := k.Scanned(ctx); err != nil {
+		return nil, err
+	}
+	var chips []*chip
+	if outcome != Continues {
+		chips = k.vacate(g, outcome)
+	}
+	scanned := k.refresh(ctx, g.Devices, outcome != Continues)
+	var all sync.WaitGroup
+	for _, c := range chips {
+		all.Go(func() { k.examine(ctx, c, scanned, outcome) })
+	}
+	all.Wait()
+	_ = k.saveHealth() // the next scan tries again
+	return k.Incidents(id), context.Cause(ctx)
+}
+
+// vacate notes that a lease's processes have ended, and returns the chips that can be examined.
+func (k *Keeper) vacate(g Grant, outcome Outcome) (chips []*chip) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, d := range g.Devices {
+		c := k.chip(d.ID)
+		c.use.ended, c.use.shown = time.Now(), nil
+		if driver := k.drivers[c.driver]; driver != nil && (c.use.scanned || driver.Probe(d).Read != nil) {
+			chips = append(chips, c)
+		} else if s := k.scans[d.Kind]; driver == nil && s != nil {
+			k.missing(c, s.last) // since before the daemon started
+		}
+		c.Suspect = c.Suspect || outcome != Succeeded
+	}
+	return chips
+}
+
+// examine probes a chip that no scan can read. After a failure, it waits until the driver has
+// taken the chip back, and exercises it. Use that outlasts this wait is not the lease's.
+func (k *Keeper) examine(ctx context.Context, c *chip, scanned bool, outcome Outcome) {
+	deadline := time.Now().Add(memoryReturn)
+	for {
+		var fault *Fault
+		if !scanned {
+			fault = k.probeChip(ctx, c)
+		}
+		if fault == nil && outcome == Failed {
+			fault = k.exercise(ctx, c)
+		}
+		k.mu.Lock()
+		device, again := c.device, false
+		switch {
+		case broken(fault) && fault != device.Fault:
+			k.noteFault(c, fault)
+		case outcome != Failed, !inUse(fault):
+		case c.use.busy != nil, time.Now().After(deadline):
+			k.incident(c).Outsider = true
+		default:
+			again = !k.cfg.Health.Share
+		}
+		k.mu.Unlock()
+		if !again || !pause.For(ctx, time.Second) {
+			return
+		}
+		k.refresh(ctx, []Device{device}, true)
+	}
+}

@@ -1,0 +1,218 @@
+package npu
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// Origin says whose a process on a chip is.
+type Origin int
+
+// The origins.
+const (
+	// OriginUnknown: the daemon cannot see the process, for example from another PID namespace.
+	OriginUnknown Origin = iota
+	OriginOwn
+	OriginOutside
+	// OriginAbsent: the daemon would see the process if it were its own and alive.
+	OriginAbsent
+)
+
+const (
+	// memoryReturn is how long a driver may show the memory of a process that has ended.
+	memoryReturn = 35 * time.Second
+	// staleEntry is how long a listed process must be absent if no lease has just ended.
+	staleEntry = 3 * time.Second
+)
+
+// chipUse is what is known about the users of a chip.
+type chipUse struct {
+	// scanned is Scan.Live.
+	scanned bool
+	// read is when the latest reading began. ended is when the last lease or exercise ended.
+	read, ended time.Time
+	exercising  bool
+	// shown is the use in that reading, which may be our own. busy is set if it is not.
+	shown, busy *Fault
+	// strangers has, for each listed PID, the time from which it cannot be ours.
+	strangers map[int]time.Time
+}
+
+func inUse(f *Fault) bool {
+	return f != nil && (f.Reason == ReasonOutsider || f.Reason == ReasonMemoryUsed || f.Reason == ReasonDeviceUsed)
+}
+
+func usedBy(p Process) *Fault {
+	return Faultf(ReasonOutsider, "process %d (%.64q) uses it, with %d MiB", p.PID, p.Name, p.Memory>>20)
+}
+
+// shownUse returns nil if the readings are those of an idle chip.
+func shownUse(r Readings, idle int64) *Fault {
+	var display int64
+	for _, p := range r.Processes {
+		if !p.Display {
+			return usedBy(p)
+		}
+		display += p.Memory
+	}
+	if idle > 0 && r.MemoryUsed != nil && *r.MemoryUsed-display > idle {
+		return Faultf(ReasonMemoryUsed, "a hidden process uses %d MiB; if the chip is idle, raise npu.health.idle_memory above that", *r.MemoryUsed>>20)
+	}
+	return nil
+}
+
+// outsider returns a listed process that is not ours. vacant says that none of ours is alive.
+func (u *chipUse) outsider(listed []Process, vacant bool, origin func(Process) Origin) (found *Fault) {
+	before := u.strangers
+	u.strangers = map[int]time.Time{}
+	for _, p := range listed {
+		from, known := before[p.PID]
+		switch o := origin(p); {
+		case p.Display:
+			continue
+		case o == OriginOutside:
+			from = u.read
+		case o == OriginOwn:
+			from = time.Now().Add(2 * memoryReturn) // it can live until the next scan
+		case known:
+		case o == OriginAbsent || vacant:
+			from = time.Now().Add(max(staleEntry, memoryReturn-time.Since(u.ended)))
+		default:
+			continue
+		}
+		u.strangers[p.PID] = from
+		if found == nil && !from.After(u.read) {
+			found = usedBy(p)
+		}
+	}
+	return found
+}
+
+// noteUse decides whether a chip is busy. The arguments are those of update.
+func (k *Keeper) noteUse(c *chip, began time.Time, r Readings, vacant bool) {
+	u, lease := &c.use, k.holder(c)
+	if u.exercising || began.Before(u.ended) {
+		return
+	}
+	vacant = vacant || lease == ""
+	u.read, u.shown = began, shownUse(r, cmp.Or(k.cfg.Health.IdleMemory, c.device.IdleMemory))
+	outsider := u.outsider(r.Processes, vacant, func(p Process) Origin {
+		if !u.scanned { // the PID may be that of another namespace
+			return OriginUnknown
+		}
+		return k.cfg.Health.Origin(p, lease)
+	})
+	if outsider != nil {
+		k.incident(c).Outsider = true
+	}
+	switch {
+	case k.cfg.Health.Share:
+	case outsider != nil:
+		u.busy = outsider
+	case u.shown == nil, vacant && began.Sub(u.ended) >= memoryReturn:
+		u.busy = u.shown
+	}
+}
+
+// holder returns the lease that has a chip, or "". mu is held.
+func (k *Keeper) holder(c *chip) string {
+	if s := k.queue.slot(c.device.ID); s != nil && s.State == StateHeld {
+		return s.Holder
+	}
+	return ""
+}
+
+// refresh reads chips of one driver on the host. It returns false if only probes can read them.
+// If the tool fails, the last readings stand.
+func (k *Keeper) refresh(ctx context.Context, devices []Device, vacant bool) bool {
+	k.mu.Lock()
+	first := k.chip(devices[0].ID)
+	name, scanned := first.driver, first.use.scanned
+	k.mu.Unlock()
+	if !scanned {
+		return false
+	}
+	began := time.Now()
+	scan, err := rescan(ctx, k.drivers[name], devices)
+	if err != nil {
+		return true
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, d := range devices {
+		if i := slices.IndexFunc(scan.Devices, func(s Device) bool { return s.ID == d.ID }); i >= 0 {
+			k.update(name, began, scan.Devices[i], vacant)
+		} else {
+			k.missing(k.chip(d.ID), scan)
+		}
+	}
+	return true
+}
+
+func rescan(ctx context.Context, d Driver, devices []Device) (Scan, error) {
+	if r, ok := driverAs[Refresher](d); ok {
+		return r.Refresh(ctx, devices)
+	}
+	return d.Scan(ctx)
+}
+
+// stillAvailable reads the chips of a new grant, and ends the grant if one is busy or broken.
+func (k *Keeper) stillAvailable(ctx context.Context, g Grant) bool {
+	k.refresh(ctx, g.Devices, true)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, d := range g.Devices {
+		if state, _ := k.chip(d.ID).barred(); state != "" {
+			k.unused(g)
+			k.grantAll()
+			return false
+		}
+	}
+	return true
+}
+
+// withProbe makes a Prober run another probe than the driver's.
+type withProbe struct {
+	Driver
+	probe Probe
+}
+
+func (w withProbe) Probe(Device) Probe { return w.probe }
+
+// probeChip runs the driver's probe on a chip without a process of ours. If scans cannot
+// read the chip, it also fails when the output shows that the chip is busy.
+func (k *Keeper) probeChip(ctx context.Context, c *chip) *Fault {
+	k.mu.Lock()
+	driver, device, scanned := k.drivers[c.driver], c.device, c.use.scanned
+	k.mu.Unlock()
+	if scanned {
+		return k.probe(ctx, driver, device)
+	}
+	plain := driver.Probe(device)
+	if plain.Read == nil {
+		return k.probe(ctx, driver, device)
+	}
+	var readings atomic.Pointer[Readings]
+	reading, began := plain, time.Now()
+	reading.Judge = func(code int, stdout []byte) *Fault {
+		readings.Store(new(plain.Read(stdout)))
+		return plain.Judge(code, stdout)
+	}
+	fault := k.probe(ctx, withProbe{driver, reading}, device)
+	if broken(fault) && plain.Explain != nil {
+		if code := k.probe(ctx, withProbe{driver, *plain.Explain}, device); broken(code) {
+			fault.Event, fault.ByProgram = code.Event, code.ByProgram
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if fault != nil || readings.Load() == nil {
+		c.use.busy = nil
+		return fault
+	}
+	k.noteUse(c, began, *readings.Load(), true)
+	return c.use.busy
+}

@@ -1,0 +1,52 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strconv"
+
+	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/api/outcome"
+	"skerry.internal/npu"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Examine returns the chips of a lease with what happened to them, as npu.Keeper.Conclude finds it. If that
+// spoils the result, it also returns the cluster's cause and a detail (I12). Agents may see all of these.
+func (d *Devices) Examine(ctx context.Context, lease string, how npu.Outcome) (chips []*skerryv1.DeviceUse, cause, detail string, err error) {
+	incidents, err := d.Conclude(ctx, lease, how)
+	chips = d.Held(lease)
+	var broken []*skerryv1.DeviceUse
+	for _, in := range incidents {
+		i := slices.IndexFunc(chips, func(c *skerryv1.DeviceUse) bool { return c.Id == string(in.Device) })
+		if i < 0 { // an earlier daemon has released it
+			i, chips = len(chips), append(chips, &skerryv1.DeviceUse{Id: string(in.Device)})
+		}
+		describe(chips[i], in)
+		if in.Fault != nil && !in.Fault.ByProgram {
+			broken = append(broken, chips[i])
+		}
+	}
+	if outsiders := outcome.Outsiders(chips); len(broken) > 0 {
+		cause, detail = ending.DeviceFault, outcome.DeviceFaults(broken)
+	} else if outsiders != "" && how == npu.Failed && !d.shared {
+		cause, detail = ending.DeviceBusy, outsiders
+	}
+	return chips, cause, detail, err
+}
+
+func describe(chip *skerryv1.DeviceUse, in npu.Incident) {
+	chip.OutsideProcess = in.Outsider
+	f := in.Fault
+	if f == nil {
+		return
+	}
+	chip.Fault, chip.FaultCode = cmp.Or(f.Detail, string(f.Reason)), f.Event
+	if f.Event == "" && f.Code != 0 {
+		chip.FaultCode = strconv.Itoa(f.Code)
+	}
+	if f.ByProgram {
+		chip.Fault += ", which points to an error in the program"
+	}
+}
