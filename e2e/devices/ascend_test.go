@@ -64,7 +64,7 @@ func TestF24AscendHost(t *testing.T) {
 	if err := os.WriteFile(root+"/driver/tools/hccn_tool", []byte("#!/bin/sh\necho ipaddr:192.0.2.1$2\n"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	d := devtest.New(t, "SKERRY_RUNNERD_NPU_DRIVERS=ascend", "SKERRY_RUNNERD_NPU_ASCEND_DEV="+root+"/dev", "SKERRY_RUNNERD_NPU_ASCEND_NPU_SMI="+root+"/npu-smi",
+	d := devtest.New(t, "SKERRY_RUNNERD_NPU_DRIVERS=ascend", "SKERRY_RUNNERD_NPU_ONLY=ascend0,ascend1", "SKERRY_RUNNERD_NPU_ASCEND_DEV="+root+"/dev", "SKERRY_RUNNERD_NPU_ASCEND_NPU_SMI="+root+"/npu-smi",
 		"SKERRY_RUNNERD_NPU_ASCEND_DRIVER="+root+"/driver", "SKERRY_RUNNERD_NPU_ASCEND_TOOLKIT="+root+"/toolkit")
 	d.AwaitChips(t, "ff")
 	a, _ := d.Agent("anna")

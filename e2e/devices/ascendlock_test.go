@@ -90,7 +90,8 @@ func lockingSite(t *testing.T) (root, config string, kernel *ascendKernel) {
 	t.Helper()
 	root, config = ascendSite(t)
 	install := exec.Command("bash", "-ec", `install -m 755 testdata/ascend/npu_smi.py "$1/npu-smi"; cd "$1"
-mv dev/davinci4 dev/davinci0; cp -a dev/davinci0 dev/davinci2; echo "$1/npu-smi info || true" >>nnal/atb/set_env.sh`, "bash", root)
+rm dev/davinci?; for n in 0 1 2 3; do mknod -m 660 dev/davinci$n c 1 $((3 + 2 * n)); chgrp 1000 dev/davinci$n; done
+echo "$1/npu-smi info || true" >>nnal/atb/set_env.sh`, "bash", root)
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -146,7 +147,7 @@ func TestDoctorNPUOutsideTheHostMountNamespace(t *testing.T) {
 	const copyAndRun = `install -m 755 -t "$0" "$1" "$1-shim" "$5"
 exec setpriv --reuid 54321 --regid 54321 --groups 1000 "$0/runnerd" doctor --npu --config "$0/runnerd.yaml" "${@:6}"`
 	asUser := []string{"unshare", "--mount", "bash", "-ec", copyAndRun, root}
-	wantDoctor(t, asUser, config, nil, true, "npu-smi 23.0.2.1", "card 64, chip 1, logic id 3, physical id 3", "topology 300i-duo", "ok     smoke test ascend2 ascend3:")
+	wantDoctor(t, asUser, config, nil, true, "npu-smi 23.0.2.1", "card 64, chip 1, logic id 3, physical id 3", "topology 300i-duo", "(/dev/davinci0): works", "ok     smoke test ascend2 ascend3:")
 	python := virtualEnvironment(t, root, "mindspore", fmt.Sprintf("import os\nos.system('%s/npu-smi info')\nraise OSError('broken')", root))
 	wantDoctor(t, asUser, config, []string{"--python", python, "--framework", "mindspore"}, false, "Outside the sandbox the step fails too", "OSError: broken")
 	if opens, refused := kernel.counts(); opens[0]+opens[1]+refused > 0 {

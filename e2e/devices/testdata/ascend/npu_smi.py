@@ -10,6 +10,9 @@ import os
 import socket
 import sys
 
+# The driver knows a chip by its device number, whatever the name of its node.
+MINORS = (3, 5, 7, 9)
+
 
 def open_chip(root: str, number: int) -> bool:
     with socket.socket(socket.AF_UNIX) as kernel:
@@ -21,7 +24,7 @@ def open_chip(root: str, number: int) -> bool:
 def main() -> int:
     root = os.path.dirname(os.path.abspath(__file__))
     dev = "/dev" if os.path.exists("/dev/davinci_manager") else root + "/dev"
-    chips = sorted(int(node[-1]) for node in glob.glob(dev + "/davinci[0-9]"))
+    chips = sorted(MINORS.index(os.minor(os.stat(node).st_rdev)) for node in glob.glob(dev + "/davinci[0-9]"))
     if not chips or not all(open_chip(root, number) for number in chips):
         print("dcmi model initialized failed, because the device is used. ret is -8020")
         return 172
