@@ -79,7 +79,7 @@ func instanceConfig(d *Daemon) instances.Config {
 	return instances.Config{Dir: dir, VolumeDir: filepath.Join(d.cfg.DataDir, "named-volumes"), Shim: d.shim,
 		Open: shared.Open, Executions: shared.Executions, IDs: shared.IDs, Workspaces: shared.Workspaces, Admit: shared.Admit,
 		Records: journal.Instances{Journal: d.journal}, Journal: d.journal, Images: d.imageStore, Launcher: d.launcher,
-		ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits, Health: d.disk, HostFails: shared.HostFails, Log: log, Metrics: d.deps.Metrics,
+		ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits, Health: d.disk, HostFails: shared.HostFails, Chips: shared.Leases, Log: log, Metrics: d.deps.Metrics,
 		Memory: memoryGauge(d), Kills: shared.Kills, Cutoff: d.allocation.Cutoff, Tier: d.launcher.Tier(),
 		Roots:      instancehost.Roots{Images: d.imageStore, Prefixes: d.prefixes, Launcher: d.launcher, Shim: d.shim, Log: log},
 		Volumes:    volumeDirs(d),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/outcome"
@@ -12,15 +13,19 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// Examine returns the chips of a lease with what happened to them, as npu.Keeper.Conclude finds it. If that
-// spoils the result, it also returns the cluster's cause and a detail (I12). Agents may see all of these.
-func (d *Devices) Examine(ctx context.Context, lease string, how npu.Outcome) (chips []*skerryv1.DeviceUse, cause, detail string, err error) {
+// Examine returns the chips that an execution or instance holds, with what happened to them, as npu.Keeper.Conclude
+// finds it. If that spoils the result, it also returns the cluster's cause and a detail (I12).
+// Agents may see all of these. With npu.Continues, it lists only chips with an incident, without their kind.
+func (d *Devices) Examine(ctx context.Context, holder string, how npu.Outcome) (chips []*skerryv1.DeviceUse, cause, detail string, err error) {
+	lease := d.leaseOf(holder)
 	incidents, err := d.Conclude(ctx, lease, how)
-	chips = d.Held(lease)
+	if how != npu.Continues {
+		chips = d.Held(lease)
+	}
 	var broken []*skerryv1.DeviceUse
 	for _, in := range incidents {
 		i := slices.IndexFunc(chips, func(c *skerryv1.DeviceUse) bool { return c.Id == string(in.Device) })
-		if i < 0 { // an earlier daemon has released it
+		if i < 0 { // also if an earlier daemon has released it
 			i, chips = len(chips), append(chips, &skerryv1.DeviceUse{Id: string(in.Device)})
 		}
 		describe(chips[i], in)
@@ -34,6 +39,16 @@ func (d *Devices) Examine(ctx context.Context, lease string, how npu.Outcome) (c
 		cause, detail = ending.DeviceBusy, outsiders
 	}
 	return chips, cause, detail, err
+}
+
+// leaseOf also finds an instance's lease, whose id has a suffix for the run.
+func (d *Devices) leaseOf(holder string) string {
+	for _, s := range d.Devices() {
+		if s.Holder != nil && strings.HasPrefix(s.Holder.ID, holder+"/") {
+			return s.Holder.ID
+		}
+	}
+	return holder
 }
 
 func describe(chip *skerryv1.DeviceUse, in npu.Incident) {

@@ -70,6 +70,8 @@ type Config struct {
 	// Health is that of the disk. HostFails probes whether no sandbox can start. Both may be nil.
 	Health    *health.Disk
 	HostFails func(context.Context) bool
+	// Chips is nil on a host without devices.
+	Chips live.Leases
 	// NewSandbox returns that of an instance's next run. It does not block.
 	NewSandbox func(*Instance) Sandbox
 

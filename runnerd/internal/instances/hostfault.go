@@ -108,6 +108,7 @@ func (r *Run) blame(cause, detail string) string {
 func (r *Run) examine(exit supervisor.Exit) supervisor.Exit {
 	m := r.Instance.m
 	MarkLostFiles(m.tasks.ctx, m, r.Instance.id)
+	r.examineChips(m.tasks.ctx, exit)
 	hostFails := m.cfg.HostFails
 	switch {
 	case exit.Kind == supervisor.KindLost:

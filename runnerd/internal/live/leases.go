@@ -15,20 +15,20 @@ import (
 
 // Leases finds out what happened to leased chips. devices.Devices implements it.
 type Leases interface {
-	Examine(ctx context.Context, lease string, how npu.Outcome) (chips []*skerryv1.DeviceUse, cause, detail string, err error)
+	Examine(ctx context.Context, holder string, how npu.Outcome) (chips []*skerryv1.DeviceUse, cause, detail string, err error)
 }
 
 // ExamineChips adds what happened to a command's chips to its record and its exit, which a rank reports to its
 // gang. Call it before they are released. It returns false if the daemon stops first.
 func (r Runtime) ExamineChips(x *Execution, exit supervisor.Exit) (supervisor.Exit, bool) {
-	lease, how := x.ID, leaseOutcome(exit)
+	holder, how := x.ID, leaseOutcome(exit)
 	if x.Launch.Devices == nil { // its instance may hold some
-		lease, how = x.Plan.RunsIn, npu.Continues
+		holder, how = x.Plan.RunsIn, npu.Continues
 	}
-	if r.Leases == nil || lease == "" || exit.Kind == supervisor.KindStartFailed {
+	if r.Leases == nil || holder == "" || exit.Kind == supervisor.KindStartFailed {
 		return exit, true
 	}
-	chips, cause, detail, err := r.Leases.Examine(r.Open, lease, how)
+	chips, cause, detail, err := r.Leases.Examine(r.Open, holder, how)
 	if len(chips) > 0 {
 		x.Update(func(record *skerryv1.Execution) { record.Devices = chips })
 	}

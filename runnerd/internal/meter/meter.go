@@ -69,7 +69,7 @@ func (s Sheet) Add(e *skerryv1.Execution, mark *skerryv1.UsageMark, r Reading) *
 		used := s.at(t, e.GetAgent())
 		used.CpuHours += cpuHours * float64(part) / float64(span)
 		used.MemoryGibHours += gib * part.Hours()
-		used.DeviceHours += float64(len(e.GetDevices())) * part.Hours()
+		used.DeviceHours += float64(leased(e)) * part.Hours()
 		t = t.Add(part)
 	}
 	return &skerryv1.UsageMark{ThroughUnixUs: max(from.UnixMicro(), r.At.UnixMicro()), CpuUs: uint64((counted + cpu).Microseconds())}
@@ -81,7 +81,7 @@ func (s Sheet) AddEnded(e *skerryv1.Execution, mark *skerryv1.UsageMark) {
 	if e.GetRankOf() == nil { // a gang counts once
 		s.at(last.At, e.GetAgent()).Executions++
 	}
-	if e.GetCommand().GetInstance() != "" && len(e.GetDevices()) == 0 {
+	if e.GetCommand().GetInstance() != "" && leased(e) == 0 {
 		return // its instance is measured as a whole
 	}
 	if e.GetTimes().GetStarted() != nil { // otherwise it never ran, or nobody knows until when
@@ -95,4 +95,14 @@ func (s Sheet) Rows() (rows []*skerryv1.UsageRow) {
 		rows = append(rows, &skerryv1.UsageRow{Day: key[0], Agent: key[1], Used: s[key]})
 	}
 	return rows
+}
+
+// leased counts an execution's own chips. An entry without a kind only reports on a chip of its instance.
+func leased(e *skerryv1.Execution) (n int) {
+	for _, d := range e.GetDevices() {
+		if d.GetKind() != "" || d.GetFault() == "" && !d.GetOutsideProcess() {
+			n++
+		}
+	}
+	return n
 }

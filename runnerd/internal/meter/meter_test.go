@@ -17,7 +17,7 @@ func TestLongJobCountsInItsDaysHoweverOftenItIsRead(t *testing.T) {
 		"2026-03-01 3.00 6.00 12.00 0;2026-03-02 12.00 24.00 48.00 0;2026-03-03 3.00 6.00 12.00 1;":      nil,
 		"2026-03-01 24.00 48.00 12.00 0;2026-03-02 96.00 192.00 48.00 0;2026-03-03 24.00 48.00 12.00 1;": {Cpus: 4, MemoryBytes: 8 << 30},
 	} {
-		e := &skerryv1.Execution{Agent: "ann", Command: command, Devices: []*skerryv1.DeviceUse{{}, {}},
+		e := &skerryv1.Execution{Agent: "ann", Command: command, Devices: []*skerryv1.DeviceUse{{}, {Kind: "fake", Fault: "its own"}, {Fault: "its instance's"}},
 			Usage: &skerryv1.Usage{UserCpuUs: uint64((length / 2).Microseconds()), MaxRssBytes: 1 << 30},
 			Times: &skerryv1.Times{Started: timestamppb.New(start), Ended: timestamppb.New(start.Add(length))}}
 		for _, every := range []time.Duration{length, 7 * time.Hour, time.Minute} {

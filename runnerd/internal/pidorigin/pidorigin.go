@@ -53,7 +53,7 @@ func (f Finder) Of(listed npu.Process, lease string) npu.Origin {
 	}
 	// With containerd, the supervisor is not an ancestor.
 	cgroups, err := fs.ReadFile(f.proc, strconv.Itoa(listed.PID)+"/cgroup")
-	if lease != "" && strings.Contains(string(cgroups), lease) {
+	if holder, _, _ := strings.Cut(lease, "/"); holder != "" && strings.Contains(string(cgroups), holder) {
 		return npu.OriginOwn
 	}
 	for depth := 0; found && err == nil && depth < maxDepth; depth++ {

@@ -1,0 +1,32 @@
+package instances
+
+import (
+	"context"
+
+	"skerry.internal/internal/linux/exitcause"
+	"skerry.internal/npu"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/instancecmd"
+	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// examineChips marks a run whose own chips have spoiled it. Its sandbox has ended.
+func (r *Run) examineChips(ctx context.Context, exit supervisor.Exit) {
+	x, cfg, record := r.Instance, &r.Instance.m.cfg, r.Instance.Record()
+	if cfg.Chips == nil || record.Launch.Devices == nil || exit.Kind == supervisor.KindStartFailed {
+		return
+	}
+	how := npu.Stopped // any of its commands may have failed
+	if exit.Cause == exitcause.MainEnded {
+		wait, cancel := context.WithTimeout(ctx, recordWait)
+		defer cancel()
+		if instancecmd.Final(wait, cfg.Executions, cfg.Journal, record.Status.MainExecution).GetState() == skerryv1.StateFailed {
+			how = npu.Failed
+		}
+	}
+	// If the daemon stops, the next one repeats this.
+	if _, cause, detail, _ := cfg.Chips.Examine(ctx, x.id, how); cause != "" {
+		x.Note(instancestate.Fault{Cause: cause, Detail: detail})
+	}
+}
