@@ -227,7 +227,7 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 		return err
 	}
 	if d.devices != nil {
-		d.devices.Start(d.engine.Live)
+		d.devices.Start(func(id string) bool { return d.engine.Live(id) || instances.HoldsLease(d.instances, id) })
 	}
 	if err := d.openTransfers(ctx); err != nil {
 		return err

@@ -82,10 +82,12 @@ func fallbackOf(n Network) string {
 // ownsNetwork reports whether the sandbox is in a network namespace other than the host's.
 func (p Policy) ownsNetwork() bool { return p.Network != NetworkHost && !p.sharesNetwork }
 
+// isSecond reports whether a joined sandbox is on its instance's files.
+func (p Policy) isSecond() bool { return !p.Serve && (p.writableRoot() || p.Tmp != "") }
+
 // validateFallback refuses what needs a network namespace. An instance's second sandbox joins it for its files.
 func (p Policy) validateFallback() error {
-	second := !p.Serve && (p.writableRoot() || p.Tmp != "")
-	if p.sharesNetwork && (p.Network == NetworkAllowlist || p.Link.Routed || p.Join != "" && !second) {
+	if p.sharesNetwork && (p.Network == NetworkAllowlist || p.Link.Routed || p.Join != "" && !p.isSecond()) {
 		return &PolicyError{"Network", "an allowlist, a group or a join needs a network namespace, and " + netfallback.Cause, ErrGuarantee}
 	}
 	return nil

@@ -270,8 +270,8 @@ func (p Policy) validate() error {
 	if p.Network != NetworkNone && p.Network != NetworkAllowlist && p.Network != NetworkHost {
 		return &PolicyError{"Network", fmt.Sprintf("%q is not supported; use %q, %q or %q", p.Network, NetworkNone, NetworkAllowlist, NetworkHost), nil}
 	}
-	if p.Network == NetworkHost && !p.sharesNetwork && (p.Join != "" || p.Serve) {
-		return &PolicyError{"Network", "an instance or a joined sandbox cannot have the host's network", nil}
+	if p.Network == NetworkHost && !p.sharesNetwork && p.Join != "" && !p.isSecond() {
+		return &PolicyError{"Network", "a joined sandbox cannot have the host's network", nil}
 	}
 	if (p.Network == NetworkAllowlist) != (p.Egress != "") {
 		return &PolicyError{"Egress", fmt.Sprintf("the gateway's directory goes with network %q, and with no other", NetworkAllowlist), nil}

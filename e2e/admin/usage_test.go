@@ -102,3 +102,17 @@ func TestQuotasOfHoursAndStorage(t *testing.T) {
 	d.MCPOverHTTP(t, child).Good("run_shell", map[string]any{"command": "rm other"})
 	d.Client(child).WantOutput(t, "echo free", nil, "free\n") // immediately, before the head is recorded
 }
+
+func TestUsageCountsAnInstancesChipsOnce(t *testing.T) {
+	t.Parallel()
+	d := devtest.NewWith(t, []string{"--fake-npus", "2"})
+	d.AwaitChips(t, "ff")
+	m := d.MachinesOf(t, "ann")
+	x := m.Start(&skerryv1.InstanceSpec{Npu: 2})
+	awaitUsage(d, m.Token, "usage of the running instance", func(u *skerryv1.UsageAmounts) bool { return u.DeviceHours > 0 })
+	d.Kill()
+	d.Start()
+	x.Halt()
+	leased := devtest.Succeed(t, m.Client().NPU.GetDeviceUsage, &skerryv1.GetDeviceUsageRequest{Runner: "local"}).Usage[0].DeviceSeconds
+	awaitUsage(d, m.Token, "the lease's time", func(u *skerryv1.UsageAmounts) bool { return math.Abs(u.DeviceHours*3600-leased) < 0.01 })
+}

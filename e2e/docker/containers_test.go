@@ -45,10 +45,10 @@ func TestDockerClientsRunContainers(t *testing.T) {
 func TestDockerClientsAreRefusedOrWarned(t *testing.T) {
 	t.Parallel()
 	s := dockertest.New(t, "network: {policies: {open: {allow: [a.example], public: true}, private: {allow: [b.example]}}}", nil)
-	s.Expect(`for option in --privileged --{network,pid,ipc,uts,userns}=host -v=$PWD/docker.sock:/s; do fails docker create $option $IMAGE true; done
+	s.Expect(`for option in --privileged --{pid,uts,userns}=host --device=/dev/null -v=$PWD/docker.sock:/s; do fails docker create $option $IMAGE true; done
 		docker run --rm -q --cap-add SYS_ADMIN --sysctl net.core.somaxconn=99 $IMAGE grep CapEff /proc/self/status 2>&1
 		echo plain $(docker run --rm --init $IMAGE true 2>&1).; stat -c %a ${DOCKER_HOST#unix://}`,
-		"--privileged", "--network host", "--pid host", "--ipc host", "--uts host", "--userns host", "Docker socket", "SYS_ADMIN", "Sysctls", "00000000a80425fb", "plain .\n600")
+		"--privileged", "--ignore-privileged", "--pid host", "--device /dev/null", "--uts host", "--userns host", "Docker socket", "SYS_ADMIN", "Sysctls", "00000000a80425fb", "plain .\n600")
 	s.Expect(`fails docker run --rm -v $PWD:/w:ro $IMAGE touch /w/f
 		SKERRY_TOKEN=`+s.Machines.D.MachinesOf(t, "ann").Token+`
 		fails skerry docker --runner wrong -- true; fails skerry docker --network private -- true; skerry docker --runner local --network open -- echo ran`,

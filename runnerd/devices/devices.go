@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,7 +40,7 @@ func Open(ctx context.Context, cfg npu.KeeperConfig, drivers []npu.Driver, j *jo
 
 // Request is what the keeper is asked for an execution.
 func Request(record *skerryv1.Execution, want execution.Devices, timeout time.Duration) npu.Request {
-	return npu.Request{ID: record.GetId(), Agent: record.GetAgent(), Family: want.Family, Workload: want.Workload, Count: want.Count, Kind: want.Kind,
+	return npu.Request{ID: cmp.Or(want.Lease, record.GetId()), Agent: record.GetAgent(), Family: want.Family, Workload: want.Workload, Count: want.Count, Kind: want.Kind,
 		MinMemory: want.MinMemory, Priority: want.Priority, Queued: record.GetTimes().GetAccepted().AsTime(), Limit: timeout}
 }
 

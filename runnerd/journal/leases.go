@@ -95,6 +95,25 @@ func (j *Journal) EachEnded(ctx context.Context, after time.Time, each func(paye
 	return rows.Err()
 }
 
+// InstanceLease is the time for which an instance held devices.
+type InstanceLease struct {
+	Agent    string
+	Devices  int
+	From, To time.Time
+}
+
+// InstanceLeases returns the parts of the instances' own leases that are between two times.
+func InstanceLeases(ctx context.Context, j *Journal, from, to time.Time) ([]InstanceLease, error) {
+	scan := func(row scanner) (l InstanceLease, err error) {
+		var began, ended int64
+		err = row.Scan(&l.Agent, &l.Devices, &began, &ended)
+		l.From, l.To = time.UnixMilli(began), time.UnixMilli(ended)
+		return l, err
+	}
+	return query(ctx, j, scan, `SELECT agent, devices, max(began, ?1), min(CASE ended WHEN 0 THEN ?2 ELSE ended END, ?2)
+		FROM device_leases WHERE id GLOB 'in_*' AND ?1 < ?2 AND began < ?2 AND (ended = 0 OR ended > ?1)`, from.UnixMilli(), to.UnixMilli())
+}
+
 // Use is what one agent used of devices by one workload.
 type Use struct {
 	Agent, Workload string

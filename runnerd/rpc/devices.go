@@ -17,6 +17,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -41,6 +42,9 @@ func (s *submitter) useDevices(ctx context.Context, h http.Header, o *skerryv1.R
 		return nil
 	}
 	want := execution.Devices{Count: int(o.GetNpu()), Kind: o.GetNpuKind(), Family: h.Get(skerryv1.HeaderFamily)}
+	if o.GetInstance() != "" {
+		want.Kind = localKind(ctx, s.devices, want.Kind)
+	}
 	if err := s.checkDevices(ctx, "options.npu", h, want); err != nil {
 		return err
 	}
@@ -186,7 +190,7 @@ func apiDevice(d npu.Status, agent string, admin bool) *skerryv1.Device {
 		}
 	}
 	if h := d.Holder; h != nil && (admin || h.Agent == agent) {
-		out.Lease = &skerryv1.DeviceLease{ExecutionId: h.ID, Agent: h.Agent, WorkloadId: h.Workload, Since: timestamppb.New(d.Since)}
+		out.Lease = &skerryv1.DeviceLease{ExecutionId: instancestate.HolderOf(h.ID), Agent: h.Agent, WorkloadId: h.Workload, Since: timestamppb.New(d.Since)}
 	}
 	return out
 }

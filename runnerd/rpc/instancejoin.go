@@ -22,5 +22,6 @@ func (s instanceCalls) applyJoin(h http.Header, spec *skerryv1.InstanceSpec) err
 	if err := s.submitter.checkInstanceAccess(h, target); err != nil {
 		return inField("spec.join", err)
 	}
+	spec.HostNetwork = spec.HostNetwork || target.Record().Status.Spec.HostNetwork // which refuses the join
 	return groupspec.Join(spec, target.Status().Spec)
 }

@@ -34,11 +34,11 @@ func (s *Services) ServeLeases(server *leases.Server, admit func(context.Context
 
 // checkLeaseToken keeps a token from using devices through an instance that may lease them.
 func checkLeaseToken(h http.Header, spec *skerryv1.InstanceSpec) error {
-	if spec.GetLeaseNpu() == 0 || h.Get(instancerecord.LeaseTokenHeader) != "" {
+	if spec.GetLeaseNpu() == 0 && spec.GetNpu() == 0 || h.Get(instancerecord.LeaseTokenHeader) != "" {
 		return nil
 	}
-	return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "use a token with that permission, or an instance without leaseNpu",
-		"the instance may lease devices, and the token lacks the permission %q", skerryv1.PermissionNPU)
+	return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "use a token with that permission, or an instance without npu and leaseNpu",
+		"the instance holds or may lease devices, and the token lacks the permission %q", skerryv1.PermissionNPU)
 }
 
 // checkLeaseGrant does not check the topology, because each lease can be smaller than the grant.
@@ -46,7 +46,7 @@ func (s *submitter) checkLeaseGrant(ctx context.Context, h http.Header, spec *sk
 	if err := checkLeaseToken(h, spec); err != nil || spec.LeaseNpu == 0 {
 		return err
 	}
-	return s.checkDevices(ctx, "spec.leaseNpu", h, execution.Devices{Count: 1, Kind: spec.NpuKind, Family: h.Get(skerryv1.HeaderFamily)})
+	return s.checkDevices(ctx, "spec.leaseNpu", h, execution.Devices{Count: 1, Kind: localKind(ctx, s.devices, spec.NpuKind), Family: h.Get(skerryv1.HeaderFamily)})
 }
 
 // leaseCommands implements leases.Commands with the checks of RunCommand.

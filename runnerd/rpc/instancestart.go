@@ -79,7 +79,8 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 	if err != nil {
 		return nil, err
 	}
-	r.Hash, r.Main.Held, r.HoldMounts = hash[:], req.HoldMain, req.HoldMounts
+	r.Hash, r.Main.Held, r.HoldMounts = hash[:], req.HoldMain || req.FilesOnly, req.HoldMounts
+	r.Main.FilesOnly = req.FilesOnly
 	r.Waited, r.LeaseToken = instancerecord.ReadWaits(h), h.Get(instancerecord.LeaseTokenHeader)
 	return sub.instances.Start(ctx, r)
 }
@@ -100,6 +101,9 @@ func (s instanceCalls) request(ctx context.Context, h http.Header, status *skerr
 		return r, err
 	}
 	if r.Main, err = s.mainProcess(ctx, h, status.Spec); err != nil {
+		return r, err
+	}
+	if err := s.applyChips(ctx, h, &r); err != nil {
 		return r, err
 	}
 	if r.Launch, err = s.submitter.instanceLaunch(ctx, h, status.Spec); err != nil || !mounts {
@@ -130,18 +134,24 @@ func renameField(err error, prefix string) error {
 
 // instanceLaunch checks what a spec has in common with a command's options, and completes the spec.
 func (s *submitter) instanceLaunch(ctx context.Context, h http.Header, spec *skerryv1.InstanceSpec) (execution.Launch, error) {
+	if err := s.current().Networks.chooseHostPolicy(h, spec); err != nil {
+		return execution.Launch{}, err
+	}
 	l, err := s.launch(h, nil, &skerryv1.RunOptions{Network: spec.Network, NetworkFilter: spec.NetworkFilter, TimeoutS: spec.TimeoutS}, &skerryv1.Command{})
 	if err := cmp.Or(err, instanceEnv.check(spec.Env)); err != nil {
 		return l, err
 	}
 	l.Env = spec.Env
-	if l.HostNetwork && !s.current().Networks.isFallback(l.Network) {
-		return l, unsupported("spec.network", "policy "+l.Network+" gives the host's network, which an instance cannot have", "use a policy with an allowlist, or run a command with image")
+	if l.HostNetwork && !spec.HostNetwork && !s.current().Networks.isFallback(l.Network) {
+		return l, unsupported("spec.network", "policy "+l.Network+" gives the host's network, which an instance cannot have without hostNetwork", "use a policy with an allowlist, or set hostNetwork")
 	}
 	spec.Network, spec.TimeoutS = l.Network, uint32(l.Timeout/time.Second)
 	r, err := resources.Parse("spec.", spec)
 	if err != nil {
 		return l, err
+	}
+	if spec.LargeShm && r.Shm == 0 {
+		r.Shm = largeShm(s.current().MaxResources.Shm)
 	}
 	l.Resources = execution.Resources{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Family: h.Get(skerryv1.HeaderFamily)}
 	l.Attachments = execution.Attachments{Project: h.Get(skerryv1.HeaderProject), Volumes: slices.Compact(slices.Sorted(slices.Values(spec.Volumes)))}
@@ -153,6 +163,14 @@ func (s *submitter) instanceLaunch(ctx context.Context, h http.Header, spec *ske
 	}
 	_, err = s.useEnvironment(ctx, h, spec.EnvironmentId, &l)
 	return l, err
+}
+
+// largeShm is half of the limit, as a host's own /dev/shm is of its memory. It returns 0 for the default.
+func largeShm(limit int64) int64 {
+	if limit/2 <= sandbox.DefaultShmBytes {
+		return 0
+	}
+	return limit / 2
 }
 
 // checkSpec checks the fields that only instances have.

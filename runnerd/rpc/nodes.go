@@ -88,7 +88,7 @@ func needsHostNetwork(allowed []string) error {
 
 // hostOf returns the host policies that a token may name.
 func (n Networks) hostOf(token string) []string {
-	return slices.DeleteFunc(n.of(token), func(name string) bool { return !slices.Contains(n.Host, name) })
+	return slices.DeleteFunc(slices.Clone(n.of(token)), func(name string) bool { return !slices.Contains(n.Host, name) })
 }
 
 // withoutHost returns the names of those policies that use the gateway.

@@ -162,7 +162,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(forAgents(skerryv1connect.NewOutputServiceHandler(outputCalls{c.Outputs, s.engine.Queries, s.engine.Logs, s.engine.NewID}, options...)))
 	mux.Handle(skerryv1connect.NewWorkspaceServiceHandler(workspaces{workspaces: s.workspaces, store: s.store, status: s.status}, options...))
 	mux.Handle(skerryv1connect.NewRunnerControlServiceHandler(s.control(), options...))
-	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(usageCalls{s.engine.Queries, c.Instances, c.StorageOnly}, options...))
+	mux.Handle(skerryv1connect.NewUsageControlServiceHandler(usageCalls{c.Devices, s.engine.Queries, c.Instances, c.StorageOnly}, options...))
 	mux.Handle(skerryv1connect.NewTransferControlServiceHandler(transfers{c.Name, c.Transfers, s.mover, envCalls, s.workspaces, s.status, &s.polled}, options...))
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
 	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Images: c.Images, Instances: c.Instances, Workers: c.Workers, Copies: c.Copies, Collect: c.Collect}, options...))

@@ -147,6 +147,9 @@ func explainLabel(h *Host, w *Work) string {
 }
 
 func lacksNetwork(h *Host, w *Work) bool {
+	if w.OnHost {
+		return len(h.Gangs.GetNetworks()) == 0 || w.LacksHostNetwork(h.Gangs)
+	}
 	networks := h.Instances.GetPublicNetworks()
 	if w.Granted {
 		networks = h.Instances.GetNetworks()

@@ -52,6 +52,8 @@ type Work struct {
 	Granted bool
 	// Grouped marks an instance in a group.
 	Grouped bool
+	// OnHost marks an instance on the host's network. Without Network, its runner chooses the policy.
+	OnHost bool
 	// Image is nil if the work has none, or a registry may have it for other architectures.
 	// Copies maps each runner that has it to the architecture of its copy.
 	Image  *skerryv1.Image

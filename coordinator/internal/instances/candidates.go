@@ -36,7 +36,7 @@ func (s *Scheduler) runOnSample(ctx context.Context, q *search, try func(runner 
 		return false, err
 	}
 	good := slices.DeleteFunc(d.able, func(h host) bool {
-		return h.full() || h.tooOld || q.refused || q.need.image.Image != nil && !q.matches(h)
+		return h.full() || h.Devices[skerryv1.DeviceNPU].Free < q.chips || h.tooOld || q.refused || q.need.image.Image != nil && !q.matches(h)
 	})
 	return tryEach(good[:min(len(good), sampleAttempts)], try)
 }
@@ -115,6 +115,7 @@ func (s *Scheduler) hosts(ctx context.Context, q *search, names []string) []host
 		if l := s.Links.Get(r.Name); l != nil {
 			h.Instances, h.live, h.memoryFree = l.Census.Report(), l.Census.Live(), l.Inventory().Room.GetMemoryFree()
 			h.live += uint32(l.Census.AwaitingImage.Load()) // or all starts during a copy would choose its runner
+			h.Gangs = l.Inventory().Gangs
 			h.refuses = l.Census.Refuses()
 			h.lacks = s.Images.Index.Lacks(q.need.image, r.Name, h.Architecture())
 			h.tooOld = !l.ReadsLayerTrees() && q.need.image.NeedsLayerTrees(r.Name, h.Architecture())

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/fit"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // A runner is crowded if it has a quarter more instances than the emptiest one, and this many besides. A part of
@@ -41,6 +42,8 @@ type need struct {
 	image Location
 	// failed has the runners on which this start has failed. They come last.
 	failed []string
+	// chips is how many it holds while it runs.
+	chips uint32
 }
 
 // decision names each runner once.
@@ -153,10 +156,25 @@ func (n need) avoidsCopy(h host) bool { return n.image.Pullable || h.holds && !h
 
 // prefer puts a permanent runner before a pilot, unless that would need a copy of the image.
 func (n need) prefer(a, b host) int {
-	return cmp.Or(trueFirst(!a.tooOld, !b.tooOld), trueFirst(!a.full(), !b.full()), trueFirst(!a.ending, !b.ending), trueFirst(n.canGrow(a), n.canGrow(b)),
+	return cmp.Or(trueFirst(!a.tooOld, !b.tooOld), trueFirst(!a.full(), !b.full()), n.preferChips(a, b),
+		trueFirst(!a.ending, !b.ending), trueFirst(n.canGrow(a), n.canGrow(b)),
 		cmp.Compare(a.perCPU(), b.perCPU()), trueFirst(!a.older, !b.older), trueFirst(n.avoidsCopy(a), n.avoidsCopy(b)),
 		trueFirst(!a.Pooled, !b.Pooled), trueFirst(!a.crowded, !b.crowded), trueFirst(a.holds, b.holds), cmp.Compare(a.lacks, b.lacks),
 		spread(a, b), cmp.Compare(b.memoryFree, a.memoryFree), cmp.Compare(a.Name, b.Name))
+}
+
+// preferChips prefers a runner on which the instance need not wait, even if another has its image. The count of
+// free chips lags behind a burst of starts, so those are spread. A pilot refuses what it cannot serve.
+func (n need) preferChips(a, b host) int {
+	free := func(h host) bool { return h.Devices[skerryv1.DeviceNPU].Free >= n.chips }
+	order := trueFirst(free(a), free(b))
+	switch {
+	case n.chips == 0 || order != 0:
+		return order
+	case a.Pooled || b.Pooled:
+		return trueFirst(!a.Pooled, !b.Pooled)
+	}
+	return spread(a, b)
 }
 
 // spread prefers the runner with fewer instances, but fills a pilot's CPUs so that others can end.

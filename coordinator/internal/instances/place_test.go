@@ -42,6 +42,12 @@ func TestPlace(t *testing.T) {
 		"devices": {func(_, b *host, n *need) {
 			b.Devices, n.NPU = map[string]fit.Devices{skerryv1.DeviceNPU: {Count: 2}}, 2
 		}, "b", "", "0 NPUs"},
+		"free chips": {func(_, b *host, n *need) {
+			b.live, b.Devices, n.chips, n.image = 3, map[string]fit.Devices{skerryv1.DeviceNPU: {Free: 2}}, 2, on("a", "amd64", false)
+		}, "b a", "", ""},
+		"host's network": {func(_, b *host, n *need) {
+			b.Gangs, n.OnHost = &skerryv1.GangReport{Networks: []string{"fabric"}}, true
+		}, "b", "a", "no network policy"},
 		"volume": {func(_, b *host, n *need) { b.Volumes, n.Needs.Volumes = []string{"v"}, []string{"v"} }, "b", "a", "lacks the volumes v"},
 		"public network": {func(a, b *host, n *need) {
 			a.Instances.Networks, b.Instances.PublicNetworks, n.Network = []string{"web"}, []string{"web"}, "web"

@@ -88,13 +88,14 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 	if err != nil {
 		return nil, err
 	}
-	npu, volumes := max(req.GetNpu(), spec.GetLeaseNpu(), spec.GetMain().GetNpu()), instancerecord.Volumes(spec)
+	npu, volumes := max(req.GetNpu(), spec.GetNpu(), spec.GetLeaseNpu(), spec.GetMain().GetNpu()), instancerecord.Volumes(spec)
 	q := &search{image: spec.GetImage(), named: req.GetRunner(), until: until, need: need{Work: fit.Work{
 		Request: fit.Request{Scope: caller.Runners, Selector: selector, NPU: npu,
 			Needs: fit.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: volumes}},
 		Network: spec.GetNetwork(), Granted: caller.GrantsNetwork(spec.GetNetwork())}}}
 	q.key = input.Clip(req.GetIdempotencyKey(), maxKey)
 	q.Grouped = spec.GetGroup() != ""
+	q.OnHost, q.chips = spec.GetHostNetwork(), spec.GetNpu()
 	q.Needs.APILevel, _ = routing.SpecLevel(spec)
 	for options.Unsupported(req, q.Needs.APILevel) != nil {
 		q.Needs.APILevel++

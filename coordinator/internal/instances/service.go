@@ -75,7 +75,7 @@ func awaitHandover(view state.Reader, to routing.Target, err error) error {
 }
 
 func (s *Service) resume(ctx context.Context, to routing.Target, instance *skerryv1.Instance, req *connect.Request[skerryv1.ResumeInstanceRequest]) (res *connect.Response[skerryv1.ResumeInstanceResponse], err error) {
-	if !req.Msg.GetHoldMain() && !req.Msg.GetFilesOnly() {
+	if !req.Msg.GetFilesOnly() && (!req.Msg.GetHoldMain() || instance.GetSpec().GetNpu() > 0) {
 		if err := s.Starter.admitDevices(ctx, instance.GetSpec()); err != nil {
 			return nil, err
 		}

@@ -120,7 +120,7 @@ func (s *Starter) admitDevices(ctx context.Context, spec *skerryv1.InstanceSpec)
 	switch {
 	case spec.GetLeaseNpu() > 0 && !auth.Caller(ctx).May(skerryv1.PermissionNPU):
 		return auth.NoPermission(skerryv1.PermissionNPU)
-	case spec.GetMain().GetNpu() == 0:
+	case spec.GetNpu() == 0 && spec.GetMain().GetNpu() == 0:
 		return nil
 	case !auth.Caller(ctx).May(skerryv1.PermissionNPU):
 		return auth.NoPermission(skerryv1.PermissionNPU)

@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
@@ -37,6 +38,10 @@ type Config struct {
 	Run string
 	// Binds is auto, mount or copy. Empty means auto.
 	Binds string
+	// Chips is auto, container or exec. Empty means auto.
+	Chips string
+	// IgnorePrivileged runs a privileged container as an ordinary one, instead of refusing it.
+	IgnorePrivileged bool
 	// Dir has the state of the user's listeners, and Name selects one. Without a name, the state is
 	// temporary, and no later listener continues it.
 	Dir, Name string
@@ -101,6 +106,10 @@ func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 		Faults: l.faults, Events: &protocol.Events{}, Log: cfg.Log}
 	parts := containers.Config{Cluster: cluster, Dir: filepath.Join(l.state.dir, "containers"), Lease: cfg.Lease, Binds: &l.binds,
 		Images: images.New(cluster, l.table.ImageUsers), Volumes: volumes.New(cluster, l.state.volumeDir(), l.table.VolumeUsers)}
+	parts.IgnorePrivileged = cfg.IgnorePrivileged
+	if parts.Chips, err = containers.ParseChipMode(cfg.Chips); err != nil {
+		return fmt.Errorf("--chips: %w", err)
+	}
 	if cfg.Name == "" {
 		parts.OnTimeout = skerryv1.OnTimeoutDelete
 	}

@@ -53,7 +53,7 @@ func FaultOfStart(err error) *Fault {
 func LineOf(req *skerryv1.StartInstanceRequest) string {
 	s := req.GetSpec()
 	return fmt.Sprintln(req.Runner, req.RunnerSelector, req.Npu, s.GetCpus(), s.GetMemory(), s.GetShm(), s.GetTimeoutS(), s.GetNetwork(),
-		s.GetGroup(), s.GetJoin(), s.GetEnvironmentId(), s.GetVolumes(), instancerecord.NamedVolumes(s))
+		s.GetNpu(), s.GetNpuKind(), s.GetHostNetwork(), s.GetGroup(), s.GetJoin(), s.GetEnvironmentId(), s.GetVolumes(), instancerecord.NamedVolumes(s))
 }
 
 // Queue orders a listener's starts that wait for capacity, oldest first. The zero value is ready.

@@ -128,14 +128,15 @@ func (r Request) serveWatch() error {
 	return nil
 }
 
-// accept admits root and the watch's own user.
+// accept admits root and the watch's own user. On the host's network, a process of another sandbox
+// can connect as the same user, but has no pid here.
 func (s *watchServer) accept() bool {
 	fd, _, err := unix.Accept4(listenerFD, unix.SOCK_CLOEXEC)
 	if err != nil {
 		return false
 	}
 	peer, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
-	if err != nil || peer.Uid != 0 && int(peer.Uid) != os.Getuid() {
+	if err != nil || peer.Pid == 0 || peer.Uid != 0 && int(peer.Uid) != os.Getuid() {
 		unix.Close(fd)
 		return false
 	}

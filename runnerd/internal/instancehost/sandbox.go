@@ -59,7 +59,10 @@ func (h hooks) Begin(ctx context.Context, handle *supervisor.Handle, found bool)
 
 func (h hooks) Resume() error { return h.launcher.Resume(h.x.ID(), h.x.Workspace(), h.launch()) }
 
-func (h hooks) Release() { h.launcher.Release(h.x.ID()) }
+func (h hooks) Release() {
+	h.launcher.Release(h.x.ID())
+	h.launcher.EndLease(h.x.Record().Lease())
+}
 
 // box implements instances.Sandbox.
 type box struct {

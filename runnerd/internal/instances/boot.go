@@ -40,7 +40,7 @@ func (r *Run) start(ctx context.Context) error {
 	if first {
 		prepare = x.create
 	}
-	for _, step := range []func(context.Context) error{prepare, r.awaitCopies, r.enterWorkspace, r.repairImage} {
+	for _, step := range []func(context.Context) error{prepare, r.awaitCopies, r.enterWorkspace, r.repairImage, r.acquireChips} {
 		if err := step(ctx); err != nil {
 			return err
 		}

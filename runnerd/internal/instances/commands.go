@@ -3,6 +3,7 @@ package instances
 import (
 	"context"
 
+	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/runnerd/internal/portforward"
 	"skerry.internal/runnerd/workspace"
@@ -16,6 +17,9 @@ func (x *Instance) Command(ctx context.Context, l *live.Launch, user string, she
 	r := x.Record()
 	if err := r.CheckNotFilesOnly(); err != nil {
 		return nil, err
+	}
+	if l.Devices != nil && r.Lease() != "" { // it could wait for its own instance
+		return nil, problem.Invalid("options.npu", "leave it out", "the instance holds chips, which each of its commands has")
 	}
 	r.Command(l, user)
 	l.Instance.Shell = shell

@@ -112,6 +112,8 @@ type Images interface {
 // Launcher is a part of launch.Launcher.
 type Launcher interface {
 	ProxyOnly() string
+	Acquire(context.Context, *skerryv1.Execution, live.Launch) error
+	WaitingFor(lease string) string
 	CheckBinds(context.Context, binds.Request) error
 	UpdateNetwork(id string, l live.Launch) error
 }

@@ -63,6 +63,9 @@ func (x *Instance) Pause(ctx context.Context) error {
 
 // Hold pauses the instance for as long as the runner allows.
 func (x *Instance) Hold(ctx context.Context) error {
+	if x.Record().Lease() != "" {
+		return problem.Invalid("hold", "stop the instance, or pause it until its timeout", "would keep the instance's chips idle")
+	}
 	if err := x.Pause(ctx); err != nil {
 		return err
 	}

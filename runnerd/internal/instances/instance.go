@@ -60,6 +60,11 @@ func (x *Instance) Status() *skerryv1.Instance {
 	if status.Detail == pullingDetail {
 		status.Detail = cmp.Or(x.m.cfg.Images.WaitingFor(status.Spec.Image), pullingDetail)
 	}
+	if lease := r.Lease(); lease != "" && r.Preparing {
+		if what := x.m.cfg.Launcher.WaitingFor(lease); what != "" {
+			status.Detail = "waiting for " + what
+		}
+	}
 	if r.Live() && cutoff != nil && status.Expires.AsTime().After(cutoff.AsTime()) {
 		status.Expires, status.PilotEnds = cutoff, cutoff
 	}

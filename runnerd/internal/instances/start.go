@@ -35,6 +35,9 @@ type Request struct {
 	Profile    supervisor.Profile
 	Waited     instancerecord.Waits
 	LeaseToken string
+	// Chips is nil unless the instance holds some. RunnerChips is then how many the runner has.
+	Chips       *live.Devices
+	RunnerChips int
 }
 
 // Known returns the instance that an earlier request with this key started, or nil.
@@ -93,6 +96,9 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 	if x, err := m.known(status.Agent, status.IdempotencyKey, req.Hash); x != nil || err != nil {
 		return x, err
 	}
+	if err := checkPilotChips(m, req); err != nil {
+		return nil, err
+	}
 	if err := m.checkCapacity(room, r); err != nil {
 		return nil, err
 	}
@@ -119,6 +125,7 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (*instancestate.Re
 	l.Instance = &live.Instance{ID: status.Id, Sandbox: &live.InstanceSandbox{UID: uid, SudoUser: status.Spec.SudoUser, Limits: l.Resources}}
 	l.Resources = live.Resources{Family: l.Resources.Family}
 	r := &instancestate.Record{Status: status, Launch: l, Main: req.Main, Request: req.Hash, DiskLimit: req.DiskLimit, Copies: instancestate.Copies{Held: req.HoldMounts}}
+	r.Chips.Wanted = req.Chips
 	box := l.Instance.Sandbox
 	box.Hostname, box.Hosts, box.ReadOnlyRoot = status.Spec.Hostname, req.Group.Hosts, status.Spec.ReadOnlyRoot
 	box.Profile, box.CPUShares = req.Profile, status.Spec.CpuShares

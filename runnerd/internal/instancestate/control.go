@@ -97,6 +97,8 @@ func (e Filter) apply(t *transition) error {
 		return t.NotRunning()
 	case target != "":
 		return problem.Invalid("networkFilter", "change the filter of "+target, "the instance has the network of the instance that it joins")
+	case t.Status.Spec.HostNetwork && e.Rules != nil:
+		return problem.Invalid("networkFilter", "start an instance with a policy that has an allowlist", "the instance has the host's network, which cannot be filtered")
 	case t.Launch.HostNetwork && e.Rules != nil:
 		return problem.Invalid("networkFilter", "start an instance with the network none, or on another runner", "the instance has the host's network, which cannot be filtered: %s", netfallback.Cause)
 	case t.Launch.Network == skerryv1.NetworkNone:

@@ -19,6 +19,8 @@ type Record struct {
 	Status *skerryv1.Instance `json:"-"`
 	Launch live.Launch        `json:"launch"`
 	Main   Main               `json:"main,omitzero"`
+	// Chips are those that its own sandbox holds. Launch.Devices has the latest run's lease.
+	Chips Chips `json:"chips,omitzero"`
 	// Check is nil without a health check.
 	Check *healthcheck.Check `json:"check,omitempty"`
 	// Request is the hash of the request that the idempotency key belongs to.

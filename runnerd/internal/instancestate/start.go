@@ -54,6 +54,10 @@ func (e Restart) apply(t *transition) error {
 func (t *transition) begin(proxyOnly, tier string) {
 	s := t.Status
 	s.ProxyOnly, s.NetworkFallback = "", netfallback.Of(tier, t.Launch.HostNetwork)
+	if s.Spec.HostNetwork { // it asked for that
+		s.NetworkFallback = ""
+	}
+	t.requestChips()
 	if t.HasPolicy() {
 		s.ProxyOnly = proxyOnly
 	}
@@ -80,7 +84,7 @@ func (e Waiting) apply(t *transition) error {
 	return nil
 }
 
-// Launching follows the waits for the image, the client's files and the workspace. The timeout starts with it.
+// Launching follows the waits for the image, the client's files, the workspace and the chips. The timeout starts with it.
 type Launching struct {
 	// Execution is an unused id, for the main process.
 	Execution string

@@ -1,11 +1,13 @@
 package launch
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"skerry.internal/npu"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -30,7 +32,7 @@ func deviceHook(broker *devices.Devices, host *sandbox.Host) hook {
 			if r.Devices == nil {
 				return nil
 			}
-			needs, err := broker.Needs(r.id)
+			needs, err := broker.Needs(cmp.Or(r.Devices.Lease, r.id))
 			if err != nil {
 				return refuse("its devices can't be used any more: %v", err)
 			}
@@ -44,6 +46,42 @@ func deviceHook(broker *devices.Devices, host *sandbox.Host) hook {
 		h.waitingFor, h.release = broker.WaitingFor, broker.Release
 	}
 	return h
+}
+
+// EndLease releases the chips of an instance's run. lease may be "".
+func (l *Launcher) EndLease(lease string) {
+	if l.cfg.Devices != nil && lease != "" {
+		l.cfg.Devices.Release(lease)
+	}
+}
+
+// instanceNeeds adjusts what devices need in a sandbox on an instance's root.
+func instanceNeeds(l execution.Launch) func(npu.Needs) npu.Needs {
+	return func(n npu.Needs) npu.Needs {
+		if l.HostNetwork { // it may work with other nodes
+			n = withRankNeeds(n)
+		}
+		if l.Instance.Sandbox.Profile.DockerDefaults {
+			n = withSelection(n, l.Env)
+		}
+		return n
+	}
+}
+
+// withSelection keeps a variable such as CUDA_VISIBLE_DEVICES if it selects among the leased devices.
+// Any other value counts the chips of some host, and would hide them.
+func withSelection(n npu.Needs, own map[string]string) npu.Needs {
+	if n.InImage != nil {
+		n.InImage = new(withSelection(*n.InImage, own))
+	}
+	n.Env = maps.Clone(n.Env)
+	maps.DeleteFunc(n.Env, func(name, leased string) bool {
+		value, set := own[name]
+		valid := append(strings.Split(leased, ","), "", "-1") // those select none
+		foreign := slices.ContainsFunc(strings.Split(value, ","), func(index string) bool { return !slices.Contains(valid, index) })
+		return set && !foreign && strings.HasSuffix(name, "_VISIBLE_DEVICES")
+	})
+	return n
 }
 
 // withRankNeeds merges Needs.Rank into the rest.

@@ -71,6 +71,7 @@ func (l *Launcher) planOf(id string, launch execution.Launch) plan {
 		is = kindInInstance(id, launch.Instance)
 		p.ownSandbox, p.sharesRouter = is != servedCommand, is != instance
 		p.generated, p.peers = instanceFiles, l.cfg.Peers
+		p.deviceNeeds = instanceNeeds(launch)
 		p.bytePeriod = 24 * time.Hour // it can live for weeks
 	}
 	if launch.Rank != nil {

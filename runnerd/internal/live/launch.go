@@ -114,6 +114,8 @@ type Devices struct {
 	Priority int `json:"priority,omitempty"`
 	// Workload of the operator's that it is for; "": the agent's own command.
 	Workload string `json:"workload,omitempty"`
+	// Lease names that of one run of an instance, as INSTANCE/RUN. An execution's has the execution's id.
+	Lease string `json:"lease,omitempty"`
 	// Family of the agent, as npu.Request has it.
 	Family string `json:"family,omitempty"`
 }

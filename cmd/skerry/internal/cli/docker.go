@@ -59,6 +59,8 @@ func dockerCommand(a *app) *cobra.Command {
 	flags.StringVar(&cfg.Runner, "runner", "", "runner or pool for the containers (default: each is placed on any runner)")
 	flags.StringVar(&cfg.Network, "network", "", "network policy of containers and builds (default: the runner's)")
 	flags.StringVar(&cfg.Name, "name", "", "name of the listener, by which a later one finds its containers (default: none with a command, otherwise \"default\")")
+	flags.StringVar(&cfg.Chips, "chips", "auto", "who leases a container's chips: container, exec, or auto, which is exec only for --gpus with an idle main process")
+	flags.BoolVar(&cfg.IgnorePrivileged, "ignore-privileged", false, "run a --privileged container without the privilege, and warn, instead of refusing it")
 	flags.StringVar(&cfg.Binds, "binds", "", "mount, copy, or auto, which copies a bind only if the runner cannot mount it (default: $SKERRY_DOCKER_BINDS, or auto)")
 	flags.Uint32Var(&cfg.LeaseNPU, "lease-npu", 0, "let each container lease up to this many devices, with the program skerry-lease")
 	flags.DurationVar(&cfg.Lease, "lease", 30*time.Minute, "how long containers run on while the listener is down or cannot reach them")

@@ -19,11 +19,13 @@ const maxAliases = 64
 var aliasPattern = lazyre.New(`^[a-zA-Z0-9_.-]{1,253}$`)
 
 // hasNames reports whether containers find each other by name on a network.
-func hasNames(name string) bool { return name != network.NetworkBridge && name != network.NetworkNone }
+func hasNames(name string) bool {
+	return name != network.NetworkBridge && name != network.NetworkNone && name != network.NetworkHost
+}
 
 // address returns that of a running container. It is the same on all its networks.
 func (r *record) address() netip.Addr {
-	if r.Networks[network.NetworkNone] != nil {
+	if r.Networks[network.NetworkNone] != nil || r.onHost() {
 		return r.Address
 	}
 	return cmp.Or(r.Address, networks.Ungrouped)
@@ -73,7 +75,7 @@ func endpoints(r *record) map[string]*network.EndpointSettings {
 		if r.live() {
 			e.EndpointID = r.ID
 		}
-		if r.live() && name != network.NetworkNone {
+		if r.live() && name != network.NetworkNone && !r.onHost() {
 			e.IPAddress, e.IPPrefixLen, e.Gateway = r.address(), networks.Subnet.Bits(), networks.Gateway
 		}
 		all[name] = e
@@ -87,6 +89,9 @@ func (b *box) networkEvents(action events.Action) {
 		attributes := map[string]string{"name": name, "container": b.id, "type": "bridge"}
 		if name == network.NetworkNone {
 			attributes["type"] = "null"
+		}
+		if name == network.NetworkHost {
+			attributes["type"] = name
 		}
 		b.t.cfg.Events.Add(events.NetworkEventType, action, endpoint.NetworkID, attributes)
 	}

@@ -40,6 +40,9 @@ type record struct {
 	// Anonymous are the volumes that docker rm -v removes.
 	Anonymous []string
 	Chips     uint32
+	// ChipKind is "" for any. ChipMode is "" in the records of earlier releases.
+	ChipKind string   `json:",omitempty"`
+	ChipMode ChipMode `json:",omitempty"`
 	// Format is at most recordFormat.
 	Format int
 

@@ -19,7 +19,6 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/images"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/internal/linux/linuxsignal"
 )
 
@@ -108,8 +107,8 @@ func (d *draft) complete(r *http.Request, endpoints map[string]*network.Endpoint
 	if err := d.addNetworks(endpoints); err != nil {
 		return notAboutImage(err)
 	}
-	if d.Chips > 0 && !keepsAlive(d.argv()) {
-		d.logOnly("The container's main process holds its chips, so docker exec gets none. With a main process such as sleep, each exec leases them instead.")
+	if err := d.addChips(image.Config.GetEnv()); err != nil {
+		return err
 	}
 	return notAboutImage(d.addMounts(r.Context()))
 }
@@ -174,12 +173,4 @@ func variables(pairs []string) map[string]string {
 		}
 	}
 	return env
-}
-
-var idlePattern = lazyre.New(`(^|[ /])(sleep \S+|tail -[fF] /dev/null)$|^(\S+ (-- |-l?c )?)?(\S*/)?((ba)?sh|cat)$`)
-
-// keepsAlive reports whether a main process only keeps its container running for execs.
-func keepsAlive(argv []string) bool {
-	command := strings.Join(argv, " ")
-	return idlePattern.MatchString(command) && !strings.ContainsAny(command, ";&|\n")
 }

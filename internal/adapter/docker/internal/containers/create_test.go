@@ -23,6 +23,7 @@ func TestARefusedContainerIsNotCreated(t *testing.T) {
 	for config, want := range map[string]string{
 		`"Entrypoint":[""]`:                      "no command specified",
 		`"WorkingDir":"here"`:                    "absolute path",
+		`"Labels":{"skerry.chips":"both"}`:       "skerry.chips",
 		`"StopSignal":"NONE"`:                    "invalid signal",
 		`"HostConfig":{"Privileged":true}`:       "--privileged",
 		`"HostConfig":{"NetworkMode":"nowhere"}`: "nowhere",

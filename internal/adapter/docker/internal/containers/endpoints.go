@@ -29,7 +29,7 @@ func (d *draft) addNetworks(endpoints map[string]*network.EndpointSettings) erro
 	case h.NetworkMode == "" || h.NetworkMode.IsDefault():
 		h.NetworkMode = network.NetworkBridge
 	}
-	if len(endpoints) == 0 || h.NetworkMode.IsNone() {
+	if len(endpoints) == 0 || h.NetworkMode.IsNone() || h.NetworkMode == network.NetworkHost {
 		endpoints = map[string]*network.EndpointSettings{string(h.NetworkMode): nil}
 	}
 	for name, endpoint := range endpoints {
@@ -56,6 +56,22 @@ func (d *draft) connect(name string, endpoint *network.EndpointSettings) error {
 	d.Networks[found.Name] = &network.EndpointSettings{NetworkID: found.ID, Aliases: endpoint.Aliases, DriverOpts: endpoint.DriverOpts}
 	if d.Networks[network.NetworkNone] != nil && len(d.Networks) > 1 {
 		return invalid("a container on the network none cannot have another; disconnect it from the first one")
+	}
+	return d.checkHostNetwork()
+}
+
+func (r *record) onHost() bool { return r.Networks[network.NetworkHost] != nil }
+
+// checkHostNetwork leaves the token's rights to the runner.
+func (d *draft) checkHostNetwork() error {
+	switch {
+	case !d.onHost():
+	case len(d.Networks) > 1:
+		return invalid("a container on the network host cannot have another; leave one out")
+	case d.t.cfg.Network == skerryv1.NetworkNone:
+		return protocol.Unsupported("--network host on a listener with --network none", "leave one out")
+	case len(d.HostConfig.PortBindings) > 0 || d.HostConfig.PublishAllPorts:
+		d.warn("Ports are not published with --network host; connect to the runner, or use skerry port-forward")
 	}
 	return nil
 }

@@ -57,10 +57,12 @@ func createExec(b *box, w http.ResponseWriter, r *http.Request) error {
 		return err
 	case len(e.config.Cmd) == 0:
 		return invalid("No exec command specified")
-	case e.config.Privileged:
-		return protocol.Unsupported("--privileged", "use --user root")
+	case e.config.Privileged && !b.t.cfg.IgnorePrivileged:
+		return protocol.Unsupported("--privileged", "use --user root, "+orIgnorePrivileged)
 	case now.Status != container.StateRunning || now.Ending:
 		return now.notRunning()
+	case e.config.Privileged:
+		b.t.cfg.Warn(notPrivileged)
 	}
 	b.t.mu.Lock()
 	b.t.execs[e.id] = e
@@ -152,8 +154,8 @@ func (e *exec) submit(r *record, q container.ExecStartRequest) error {
 	env := variables(c.Env)
 	o := &skerryv1.RunOptions{Instance: r.Instance, User: c.User, Cwd: c.WorkingDir, Env: env, TimeoutS: math.MaxUint32, IdempotencyKey: "docker:" + e.id,
 		WaitMs: new(uint32(0)), WaitForReader: !q.Detach, Interactive: interactive(c.Tty, c.AttachStdin && !q.Detach, cmp.Or(q.ConsoleSize, c.ConsoleSize), merged(r.Env, env))}
-	if r.Chips > 0 && keepsAlive(r.argv()) {
-		o.Npu = r.Chips
+	if r.leasesPerExec() {
+		o.Npu, o.NpuKind = r.Chips, r.ChipKind
 	}
 	res, err := instanceio.Retry(ctx, func(first bool) (*connect.Response[skerryv1.RunCommandResponse], error) {
 		o.FirstUse = first

@@ -32,6 +32,8 @@ type fakeCluster struct {
 	runners    []*v1.Runner
 	// down fails every call, and full fails starts.
 	down, full bool
+	// old refuses chips for a whole instance.
+	old bool
 	// loseResponses lets calls take effect, and then fails them.
 	loseResponses bool
 	// reported has the causes of the listener's reports.
@@ -163,6 +165,11 @@ func seconds(n uint32) time.Duration { return time.Duration(n) * time.Second }
 func (c *fakeCluster) start(_ context.Context, q *v1.StartInstanceRequest) (*v1.StartInstanceResponse, error) {
 	if in, err := c.instance(q.IdempotencyKey); err == nil && !q.FirstUse {
 		return &v1.StartInstanceResponse{Instance: in.Instance}, nil
+	}
+	if c.old && q.Spec.Npu > 0 {
+		e := problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "upgrade it", "the runner is too old")
+		e.Field = "spec.npu"
+		return nil, e
 	}
 	if c.full {
 		return nil, problem.Limit("instances", "0", "try again").Retry()

@@ -103,7 +103,7 @@ func (i instance) first(ctx context.Context, why purpose) (*skerryv1.Instance, e
 		return nil, err
 	}
 	return hostPaths(i).untilAccepted(ctx, func() (*skerryv1.Instance, error) {
-		call, err := i.create(ctx, why != forMain)
+		call, err := i.create(ctx, why)
 		if err != nil {
 			return nil, err
 		}
@@ -197,13 +197,15 @@ func (i instance) resume(id string, why purpose) bootCall {
 	}}
 }
 
-func (i instance) create(ctx context.Context, holdMain bool) (bootCall, error) {
+func (i instance) create(ctx context.Context, why purpose) (bootCall, error) {
+	i.b.update((*record).holdForShell)
 	r, cfg := i.b.get(), i.b.t.cfg
 	spec, err := i.b.t.spec(r)
 	if err != nil {
 		return bootCall{}, err
 	}
-	req := &skerryv1.StartInstanceRequest{Spec: spec, Runner: cfg.Runner, IdempotencyKey: i.key(), FirstUse: !r.Requested, Npu: r.Chips, HoldMain: holdMain}
+	req := &skerryv1.StartInstanceRequest{Spec: spec, Runner: cfg.Runner, IdempotencyKey: i.key(), FirstUse: !r.Requested, Npu: r.Chips,
+		HoldMain: why != forMain, FilesOnly: why == forFiles && spec.Npu > 0}
 	if err := copies(i).addTo(req); err != nil {
 		return bootCall{}, err
 	}
@@ -213,7 +215,7 @@ func (i instance) create(ctx context.Context, holdMain bool) (bootCall, error) {
 	i.b.update(func(r *record) { r.Requested = true })
 	return bootCall{instanceio.LineOf(req), func(ctx context.Context, waited bool) (*skerryv1.Instance, error) {
 		in, err := newerOptions.Try(req, func(text string) { cfg.Warn(text) }, func(req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
-			return instanceio.Attempt(ctx, i.api(), req, waited)
+			return i.attempt(ctx, req, waited)
 		})
 		req.FirstUse = req.FirstUse && instanceio.LacksCapacity(err) // no runner has it
 		if p := problem.Of(err); p.GetReason() == problem.RunnerDraining || p.GetReason() == problem.WaitingForPilot {
@@ -223,10 +225,29 @@ func (i instance) create(ctx context.Context, holdMain bool) (bootCall, error) {
 	}}, i.b.save()
 }
 
+func (i instance) attempt(ctx context.Context, req *skerryv1.StartInstanceRequest, waited bool) (*skerryv1.Instance, error) {
+	in, err := instanceio.Attempt(ctx, i.api(), req, waited)
+	older := forOlderRunner(req, err)
+	if older == nil {
+		return in, err
+	}
+	if in, err = instanceio.Attempt(ctx, i.api(), older, waited); err == nil {
+		i.b.t.cfg.Warn("the runner is too old to give a container's chips to its execs; ask an admin to upgrade it")
+	}
+	return in, err
+}
+
 // settle waits while the instance is starting.
 func (i instance) settle(ctx context.Context, in *skerryv1.Instance) (*skerryv1.Instance, error) {
 	for in.State == skerryv1.InstanceStarting {
-		res, err := protocol.Call(ctx, i.api().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: in.Id, WaitMs: new(longWaitMS)})
+		wait := longWaitMS
+		if in.Spec.GetNpu() > 0 {
+			wait = chipsPollMS
+		}
+		if err := i.checkChipWait(ctx, in); err != nil {
+			return nil, err
+		}
+		res, err := protocol.Call(ctx, i.api().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: in.Id, WaitMs: &wait})
 		if err != nil {
 			return nil, err
 		}

@@ -19,6 +19,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/files"
 	"skerry.internal/internal/adapter/docker/internal/hostmounts"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/docker/internal/vendors"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -124,6 +125,9 @@ func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesRespo
 	case path.Clean(m.Source) == "/dev/null":
 		d.Mounted = append(d.Mounted, &skerryv1.InstanceMount{Path: m.Target, NullDevice: true})
 		return nil
+	case vendors.IsDriverFile(m.Source, d.ChipKind) && (d.Chips > 0 || statErr != nil):
+		d.skipDriverBind(m)
+		return nil
 	case path.Base(m.Source) == "docker.sock" || statErr == nil && info.Mode()&os.ModeSocket != 0:
 		return protocol.Unsupported("a mount of the Docker socket or another socket ("+m.Source+")", "start the other containers from the client")
 	case top == "" || top == "proc" || top == "sys" || top == "dev" && !strings.HasPrefix(path.Clean(m.Source), "/dev/shm/"):
@@ -136,10 +140,22 @@ func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesRespo
 	if err != nil {
 		return err
 	}
-	if errors.Is(statErr, os.ErrNotExist) && m.BindOptions != nil && m.BindOptions.CreateMountpoint {
+	if errors.Is(statErr, os.ErrNotExist) && m.BindOptions != nil && m.BindOptions.CreateMountpoint && !vendors.IsInstallation(m.Source) {
 		statErr = os.MkdirAll(m.Source, 0o755)
 	}
 	return d.chooseBind(m, inVolume(list.Volumes, m), statErr)
+}
+
+// skipDriverBind leaves the files to the lease. The client's would not match the runner's kernel driver.
+func (d *draft) skipDriverBind(m mount.Mount) {
+	switch {
+	case d.Chips == 0:
+		d.warn("%s is not mounted, because only a container with chips gets the runner's driver", m.Source)
+	case !vendors.IsDriverFile(m.Target, d.ChipKind):
+		d.warn("%s is not mounted at %s; the driver's files have the same paths as on the runner", m.Source, m.Target)
+	default:
+		d.logOnly("%s is not mounted from this host; a container with chips gets the runner's driver", m.Source)
+	}
 }
 
 // chooseBind prefers a host path, which the runner may yet refuse. This host need not have a part of a volume.

@@ -2,16 +2,15 @@ package containers
 
 import (
 	"cmp"
-	"math"
 	"net/netip"
 	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/network"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/docker/internal/vendors"
 	"skerry.internal/internal/base/lazyre"
 )
 
@@ -19,7 +18,7 @@ import (
 // that is set gets a warning, also one that a later version of the API adds.
 var applied = strings.Fields(`Binds Mounts ContainerIDFile LogConfig NetworkMode PortBindings PublishAllPorts RestartPolicy AutoRemove ConsoleSize
 	Annotations CapAdd CapDrop GroupAdd ReadonlyRootfs ExtraHosts CgroupnsMode IpcMode ShmSize Init Isolation VolumeDriver VolumesFrom Tmpfs
-	Resources Memory MemorySwap MemorySwappiness NanoCPUs CPUPeriod CPUQuota CPUShares Ulimits DeviceRequests`)
+	Resources Memory MemorySwap MemorySwappiness NanoCPUs CPUPeriod CPUQuota CPUShares Ulimits DeviceRequests Devices Privileged`)
 
 // harmless are the other fields that affect only speed, or the host's own bookkeeping.
 var harmless = strings.Fields(`LogConfig Cgroup CgroupParent OomScoreAdj MemoryReservation MemorySwap MemorySwappiness CpusetMems
@@ -29,22 +28,25 @@ var harmless = strings.Fields(`LogConfig Cgroup CgroupParent OomScoreAdj MemoryR
 // hostLabels matches the security options that only lift the host's SELinux or AppArmor rules.
 var hostLabels = lazyre.New(`^(label[=:].*|disable|apparmor[=:]unconfined)$`)
 
+const (
+	orIgnorePrivileged = "or start skerry docker with --ignore-privileged to run without the privilege"
+	notPrivileged      = "Skerry does not apply --privileged: processes have Docker's default capabilities, and only the chips that the container asks for"
+)
+
 // checkOptions refuses what would need the host, and warns of what has no effect.
 func (d *draft) checkOptions() error {
 	h := &d.HostConfig
-	const separate = "leave it out, because containers share no namespace with the host, and only a network with each other"
+	const separate = "leave it out, because containers share only a network with the host or with each other"
 	for _, option := range []struct {
 		set          bool
 		name, remedy string
 	}{
-		{h.Privileged, "--privileged", "leave it out; root in a container has Docker's default capabilities"},
-		{h.NetworkMode == network.NetworkHost, "--network host", "publish ports with -p, and reach other hosts through the listener's --network policy"},
+		{h.Privileged && !d.t.cfg.IgnorePrivileged, "--privileged", "leave it out, " + orIgnorePrivileged},
 		{h.PidMode != "", "--pid " + string(h.PidMode), separate},
-		{h.IpcMode.IsHost() || h.IpcMode.IsContainer(), "--ipc " + string(h.IpcMode), "use --shm-size for more shared memory"},
+		{h.IpcMode.IsContainer(), "--ipc " + string(h.IpcMode), "use --shm-size for more shared memory"},
 		{h.UTSMode.IsHost(), "--uts host", separate},
 		{h.UsernsMode.IsHost(), "--userns host", separate},
 		{h.CgroupnsMode.IsHost(), "--cgroupns host", separate},
-		{len(h.Devices) > 0, "--device with a path", "use --gpus N, or a CDI name such as ascend.example/npu=0"},
 		{len(h.Links) > 0, "--link", "put the containers on a network from docker network create"},
 	} {
 		if option.set {
@@ -67,9 +69,11 @@ func (d *draft) checkOptions() error {
 		}
 		report("Skerry does not apply the option %s", name)
 	}
+	if h.Privileged {
+		d.warn(notPrivileged)
+	}
 	d.checkProxy()
 	h.LogConfig.Type = cmp.Or(h.LogConfig.Type, "json-file") // the Python SDK reads the logs of no other
-	d.countChips()
 	return cmp.Or(d.checkHosts(), d.checkPorts())
 }
 
@@ -78,6 +82,9 @@ func (d *draft) unapplied() (names []string) {
 	for _, field := range reflect.VisibleFields(reflect.TypeOf(h)) {
 		value := reflect.Indirect(reflect.ValueOf(h).FieldByIndex(field.Index))
 		empty := !value.IsValid() || value.IsZero() || (value.Kind() == reflect.Slice || value.Kind() == reflect.Map) && value.Len() == 0
+		if field.Name == "Runtime" && vendors.IsRuntime(h.Runtime) {
+			continue
+		}
 		if !empty && !slices.Contains(applied, field.Name) {
 			names = append(names, field.Name)
 		}
@@ -114,16 +121,6 @@ func (d *draft) checkProxy() {
 		if value != "" && slices.Contains([]string{"http_proxy", "https_proxy", "all_proxy"}, strings.ToLower(name)) {
 			d.logOnly("A container's variable %s replaces the proxy of the network policy; leave it out unless the container can reach that host", name)
 		}
-	}
-}
-
-// countChips takes each device's name for one chip, because the runner chooses which.
-func (d *draft) countChips() {
-	for _, request := range d.HostConfig.DeviceRequests {
-		if request.Count < 0 || slices.ContainsFunc(request.DeviceIDs, func(id string) bool { return strings.HasSuffix(id, "=all") }) {
-			d.warn("A request for all chips gets one; ask for a number, such as --gpus 8")
-		}
-		d.Chips += uint32(min(max(request.Count, len(request.DeviceIDs), 1), math.MaxUint16))
 	}
 }
 

@@ -46,6 +46,9 @@ func hostPorts(binding network.PortBinding) (network.PortRange, error) {
 // wantedPorts includes the exposed ports, which have no binding unless all are published.
 func wantedPorts(r *record) network.PortMap {
 	wanted := network.PortMap{}
+	if r.onHost() {
+		return wanted
+	}
 	for port := range r.Config.ExposedPorts {
 		wanted[port] = nil
 		if r.HostConfig.PublishAllPorts {

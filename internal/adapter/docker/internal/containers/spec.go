@@ -35,8 +35,9 @@ func (t *Table) spec(r *record) (*skerryv1.InstanceSpec, error) {
 	if h.CPUQuota > 0 {
 		s.Cpus = float64(h.CPUQuota) / float64(cmp.Or(h.CPUPeriod, 100_000))
 	}
-	if !keepsAlive(r.argv()) {
-		s.Main.Npu = r.Chips
+	r.addChipsTo(s)
+	if h.IpcMode.IsHost() { // Docker ignores --shm-size then
+		s.Shm, s.LargeShm = "", true
 	}
 	for _, entry := range h.ExtraHosts {
 		if name, address := splitHost(entry); address.IsValid() {
@@ -72,6 +73,10 @@ func (t *Table) addNetwork(s *skerryv1.InstanceSpec, r *record) (err error) {
 		return nil
 	}
 	s.Hostname = r.Config.Hostname
+	if r.onHost() {
+		s.HostNetwork = true
+		return nil
+	}
 	s.Group, s.Network, err = t.placeOf(r)
 	if s.Group != "" {
 		s.Aliases = r.aliases()

@@ -39,6 +39,9 @@ type Config struct {
 	Networks  *networks.Networks
 	Volumes   *volumes.Volumes
 	Binds     *hostmounts.Policy
+	Chips     ChipMode
+	// IgnorePrivileged runs a privileged container or exec as an ordinary one.
+	IgnorePrivileged bool
 }
 
 // Table has a listener's containers. It is safe for concurrent use after Open.

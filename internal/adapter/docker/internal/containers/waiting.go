@@ -11,6 +11,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/api/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -58,6 +59,21 @@ func (i instance) queue(ctx context.Context, line string, call func(waited bool)
 		return fault
 	}
 	return err
+}
+
+// chipsPollMS is how soon a start that waits for chips notices that its client has left.
+const chipsPollMS = 2000
+
+// checkChipWait logs a wait for chips, and gives it up once the client has left.
+func (i instance) checkChipWait(ctx context.Context, in *skerryv1.Instance) error {
+	switch {
+	case in.Spec.GetNpu() == 0 || !instancerecord.AwaitsDevices(in):
+	case clientOf(ctx).Err() != nil:
+		return &instanceio.Fault{Cause: ending.NoCapacity, Detail: "the start was given up while " + in.Detail}
+	case i.b.t.waitLog.due():
+		i.b.t.cfg.Log.Warn("containers are " + in.Detail)
+	}
+	return nil
 }
 
 // restore brings an instance that a pilot has handed over to another pilot. It also waits for

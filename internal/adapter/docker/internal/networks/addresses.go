@@ -17,7 +17,7 @@ var (
 // described adds what is not stored of a network. Clients expect its maps even if they are empty.
 func described(n network.Network) network.Network {
 	n.EnableIPv4, n.IPAM.Driver = true, "default"
-	if n.Name != network.NetworkNone {
+	if n.Name != network.NetworkNone && n.Name != network.NetworkHost {
 		n.IPAM.Config = []network.IPAMConfig{{Subnet: Subnet, Gateway: Gateway}}
 	}
 	if n.Labels == nil {

@@ -35,7 +35,7 @@ type Networks struct {
 func Open(c *protocol.Cluster, dir string, members func(id string) map[string]network.EndpointResource) (n *Networks, err error) {
 	n = &Networks{cluster: c, dir: records.Dir[network.Network](dir), members: members}
 	n.all, err = n.dir.All()
-	for _, builtIn := range [][2]string{{network.NetworkBridge, "bridge"}, {network.NetworkNone, "null"}} {
+	for _, builtIn := range [][2]string{{network.NetworkBridge, "bridge"}, {network.NetworkHost, "host"}, {network.NetworkNone, "null"}} {
 		n.all = append(n.all, network.Network{Name: builtIn[0], ID: fmt.Sprintf("%x", sha256.Sum256([]byte(builtIn[0]))), Driver: builtIn[1],
 			Scope: "local", Internal: builtIn[0] == network.NetworkNone})
 	}

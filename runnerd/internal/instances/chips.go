@@ -1,0 +1,48 @@
+package instances
+
+import (
+	"context"
+	"fmt"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/instancestate"
+)
+
+// acquireChips waits for the run's lease. The sandbox's Release ends it.
+func (r *Run) acquireChips(ctx context.Context) error {
+	x, record := r.Instance, r.Instance.Record()
+	if record.Lease() == "" {
+		return nil
+	}
+	x.Note(instancestate.Waiting{}) // Status asks the broker
+	l := record.Launch
+	l.Timeout = 0 // it can be renewed, so the broker must not count on its end
+	holder := &skerryv1.Execution{Id: x.id, Agent: x.agent, Times: &skerryv1.Times{Accepted: timestamppb.New(record.Chips.Queued)}}
+	return x.m.cfg.Launcher.Acquire(ctx, holder, l)
+}
+
+// HoldsLease reports whether a lease belongs to the current run of an instance.
+func HoldsLease(m *Manager, lease string) bool {
+	x := m.get(instancestate.HolderOf(lease))
+	return x != nil && x.Record().Lease() == lease
+}
+
+// checkPilotChips refuses a start that would wait for other instances, so that the pool starts another pilot. It needs mu.
+func checkPilotChips(m *Manager, req Request) error {
+	if req.Chips == nil || m.cfg.Cutoff() == nil {
+		return nil
+	}
+	held := 0
+	for _, x := range m.byID {
+		if r := x.Record(); r.Lease() != "" {
+			held += r.Launch.Devices.Count
+		}
+	}
+	if held == 0 || held+req.Chips.Count <= req.RunnerChips {
+		return nil
+	}
+	return problem.Limit("spec.npu", fmt.Sprintf("%d chips of this pilot, of which instances hold %d", req.RunnerChips, held), "wait, or stop some").Retry()
+}

@@ -1,0 +1,59 @@
+package instances_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
+
+	"skerry.internal/internal/base/pause"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/internal/live"
+)
+
+// Acquire grants a request when it is an hour old.
+func (launcher) Acquire(ctx context.Context, e *skerryv1.Execution, _ live.Launch) error {
+	pause.For(ctx, time.Hour-time.Since(e.Times.Accepted.AsTime()))
+	return ctx.Err()
+}
+
+func (launcher) WaitingFor(string) string { return "devices" }
+
+func withChip() instances.Request {
+	req := request(&skerryv1.InstanceSpec{Npu: 1})
+	req.Chips, req.RunnerChips = &live.Devices{Count: 1}, 2
+	return req
+}
+
+func TestAWaitForChipsKeepsItsPlaceAndItsTimeout(t *testing.T) {
+	simulate(t, func(h *host) {
+		x := h.start(withChip())
+		_, err := x.Await(h.t.Context(), 59*time.Minute)
+		h.must(err)
+		h.restart(false)
+		h.want(x, "starting: waiting for devices")
+		if instances.HoldsLease(h.Manager, x.Record().Lease()) {
+			h.t.Error("the lease of the interrupted start would never end")
+		}
+		h.pass(10 * time.Minute)
+		h.want(x, "running")
+	})
+}
+
+func TestAPilotRefusesInstancesBeyondItsChips(t *testing.T) {
+	simulate(t, func(h *host) {
+		h.cutoff = timestamppb.New(time.Now().Add(24 * time.Hour))
+		x := h.start(withChip())
+		h.start(withChip())
+		_, err := h.Start(h.t.Context(), withChip())
+		if p := problem.Of(problem.Connect(err)); p.GetReason() != problem.LimitExceeded || !p.GetRetryable() {
+			h.t.Fatalf("got %v", err)
+		}
+		h.must(x.Stop(h.t.Context(), instancestate.Stop{}))
+		h.start(withChip())
+	})
+}
