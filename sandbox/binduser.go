@@ -27,6 +27,25 @@ func (p Policy) bindUser() *BindUser {
 // bindsNeedGroups reports whether access to the user's files can depend on the host's groups.
 func (p Policy) bindsNeedGroups() bool { return p.bindUser() != nil && len(p.bindUser().Groups) > 0 }
 
+// ownerGroups returns the sandbox's numbers of the host groups that a root daemon adds only for the user's files.
+func (p Policy) ownerGroups() (inside []uint32) {
+	if !p.bindsNeedGroups() || os.Getuid() != 0 {
+		return nil
+	}
+	uses := map[int]int{}
+	for _, gid := range slices.Concat(p.DeviceGroups, p.Groups) {
+		uses[gid]++
+	}
+	for _, ids := range p.rootIDs().GIDs {
+		for _, gid := range p.Root.BindGroups() {
+			if uses[gid] == 1 && gid != int(p.HostGID) && ids.Host <= gid && gid < ids.Host+ids.Count {
+				inside = append(inside, uint32(ids.Inside+gid-ids.Host))
+			}
+		}
+	}
+	return inside
+}
+
 // withoutBindUser is the policy for the sandbox's other users.
 func (p Policy) withoutBindUser() Policy {
 	if p.Root != nil {

@@ -229,7 +229,7 @@ func (p Policy) takeCommand(doc *specs.Spec) *supervisor.Command {
 		return nil
 	}
 	c := &supervisor.Command{Args: p.Args, Shell: p.Shell, Env: doc.Process.Env, Cwd: doc.Process.Cwd, User: p.User,
-		KeepGroups: p.withoutBindUser().needsHostGroups(), RootKeepsGroups: p.bindsNeedGroups()}
+		KeepGroups: p.withoutBindUser().needsHostGroups(), RootKeepsGroups: p.bindsNeedGroups(), OwnerGroups: p.ownerGroups()}
 	if p.writableRoot() { // init sets them for the user
 		chosen := p.envWithImage(p.Root.Env)
 		c.Env = slices.DeleteFunc(c.Env, func(pair string) bool {

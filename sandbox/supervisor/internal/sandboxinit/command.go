@@ -23,7 +23,7 @@ func inherit(c, instance wire.Command) wire.Command {
 		c.Cwd = path.Join(instance.Cwd, c.Cwd)
 	}
 	c.User, c.Env, c.KeepGroups = cmp.Or(c.User, instance.User), slices.Concat(instance.Env, c.Env), instance.KeepGroups
-	c.RootKeepsGroups = instance.RootKeepsGroups
+	c.RootKeepsGroups, c.OwnerGroups = instance.RootKeepsGroups, instance.OwnerGroups
 	if !c.NoProfile {
 		c.Profile = instance.Profile
 	}
@@ -74,8 +74,10 @@ func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leade
 	if root { // the kernel drops the capabilities with the change to another user
 		plan.caps.needed, plan.user = false, &user
 		plan.withheld.mask = c.Profile.DropCapabilities
-		if c.KeepGroups || c.RootKeepsGroups && (user.UID == 0 || asOwner) {
-			user.Groups = withHostGroups(user.Groups)
+		if c.RootKeepsGroups && (user.UID == 0 || asOwner) {
+			user.Groups = withHostGroups(user.Groups, nil)
+		} else if c.KeepGroups {
+			user.Groups = withHostGroups(user.Groups, c.OwnerGroups)
 		}
 		if asOwner {
 			plan.owner = newOwnerPlan(aliases.config.Owner, c.Profile.DropCapabilities)
@@ -97,14 +99,16 @@ func commandEnv(c wire.Command, user passwd.Account) (env []string, search strin
 
 // withHostGroups adds init's groups. It returns nil, which keeps only those, if one of them is not
 // mapped and so cannot be set again.
-func withHostGroups(groups []uint32) []uint32 {
+func withHostGroups(groups, except []uint32) []uint32 {
 	const unmapped = 65534
 	own, err := unix.Getgroups()
 	if err != nil || slices.Contains(own, unmapped) {
 		return nil
 	}
 	for _, gid := range own {
-		groups = append(groups, uint32(gid))
+		if !slices.Contains(except, uint32(gid)) {
+			groups = append(groups, uint32(gid))
+		}
 	}
 	slices.Sort(groups)
 	return slices.Compact(groups)

@@ -65,6 +65,8 @@ type Command struct {
 	KeepGroups bool `json:"keepGroups,omitempty"`
 	// RootKeepsGroups does that only for root and the owner of bind mounts.
 	RootKeepsGroups bool `json:"rootKeepsGroups,omitempty"`
+	// OwnerGroups are those of the host that no other user keeps.
+	OwnerGroups []uint32 `json:"ownerGroups,omitempty"`
 	// Profile is always the instance's in a session.
 	Profile Profile `json:"profile,omitzero"`
 	// NoProfile exempts a session from it. That is for the daemon's own programs.
