@@ -76,7 +76,7 @@ func (c *change) choose() (action, error) {
 		return keep, errDoubted
 	case c.found.Type == bindcopy.Missing:
 		return add, nil
-	case c.source.has(c.name, c.found, c.old), c.hasArrived():
+	case c.source.has(c.name, c.found, c.old):
 		return c.chooseReplacement()
 	case c.old.Writing:
 		return rescue, nil
@@ -84,8 +84,11 @@ func (c *change) choose() (action, error) {
 	return keep, errConflict
 }
 
-func (c *change) hasArrived() bool {
-	return c.old.Arriving != "" && c.found.Type == bindcopy.File && c.source.has(c.name, c.found, record{Client: c.found, Digest: c.old.Arriving})
+// noteArrival completes the record of a version that an interrupted pull has given the client.
+func (c *change) noteArrival() {
+	if c.old.Arriving != "" && c.found.Type == bindcopy.File && c.source.has(c.name, c.found, record{Client: c.found, Digest: c.old.Arriving}) {
+		c.old.Client, c.old.Digest = c.found, c.old.Arriving
+	}
 }
 
 func (c *change) chooseRemoval() (action, error) {

@@ -75,6 +75,7 @@ func (p *plan) decide(ctx context.Context) error {
 func (p *plan) newChange(name string) (c *change, err error) {
 	c = &change{name: name, source: p.client.of(name), want: p.there[name], old: p.Records[name]}
 	c.found, err = c.source.stamp(name)
+	c.noteArrival()
 	return c, err
 }
 
