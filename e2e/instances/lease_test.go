@@ -107,6 +107,9 @@ func TestALeaseStaysWithinItsTokensRights(t *testing.T) {
 	x.Prints("skerry-lease echo ran", "ran\n")
 	refuseSpec(narrow, &skerryv1.InstanceSpec{LeaseNpu: 1}, problem.PermissionDenied, "npu")
 	devtest.Refuse(t, narrow.Client().Executions.RunShell, &skerryv1.RunShellRequest{Command: "true", Options: x.Options()}, problem.PermissionDenied, "npu")
+	shell := devtest.Succeed(t, ann.Client().Executions.RunShell, &skerryv1.RunShellRequest{Command: "sh",
+		Options: &skerryv1.RunOptions{Instance: x.ID, Background: true, Interactive: &skerryv1.Interactive{Stdin: true}}}).Execution
+	devtest.Refuse(t, narrow.Client().Executions.WriteInput, &skerryv1.WriteInputRequest{ExecutionId: shell.Id, Data: []byte("x")}, problem.PermissionDenied, "npu")
 	ann.Start(nil).Prints("ls /.skerry/lease; (exec -a skerry-lease /.skerry/init true); echo $?", "125\n")
 
 	const attempt = "(skerry-lease echo ran; echo code $?) 2>&1 | grep -oE '^ran|revoked|device.hours|code .*' | uniq"

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/base/netfallback"
 	devicelease "skerry.internal/internal/linux/lease"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -41,10 +43,23 @@ func checkLeaseToken(h http.Header, spec *skerryv1.InstanceSpec) error {
 		"the instance holds or may lease devices, and the token lacks the permission %q", skerryv1.PermissionNPU)
 }
 
+// checkInputToken applies checkLeaseToken to the input of a command, which may be a shell.
+func (s *submitter) checkInputToken(h http.Header, id string) error {
+	if e := s.engine.Runtime.Executions.Find(id); e != nil && e.Plan.RunsIn != "" {
+		if x, err := s.instance(h, e.Plan.RunsIn); err == nil {
+			return checkLeaseToken(h, x.Record().Status.Spec)
+		}
+	}
+	return nil
+}
+
 // checkLeaseGrant does not check the topology, because each lease can be smaller than the grant.
-func (s *submitter) checkLeaseGrant(ctx context.Context, h http.Header, spec *skerryv1.InstanceSpec) error {
-	if err := checkLeaseToken(h, spec); err != nil || spec.LeaseNpu == 0 {
-		return err
+func (s *submitter) checkLeaseGrant(ctx context.Context, h http.Header, spec *skerryv1.InstanceSpec, hostNetwork bool) error {
+	if spec.LeaseNpu == 0 {
+		return nil
+	}
+	if netfallback.Of(s.tier, hostNetwork) == netfallback.NoSockets {
+		return unsupported("spec.leaseNpu", "skerry-lease needs a socket, and this runner denies the instance all of them", "use another runner, or lease from outside with a command's npu")
 	}
 	return s.checkDevices(ctx, "spec.leaseNpu", h, execution.Devices{Count: 1, Kind: localKind(ctx, s.devices, spec.NpuKind), Family: h.Get(skerryv1.HeaderFamily)})
 }
@@ -58,9 +73,10 @@ type leaseCommands struct {
 	admit     func(context.Context, *skerryv1.AdmitLeaseRequest) error
 }
 
-// identify ties a key to the instance, so that no other one finds the execution.
+// identify ties a key to the instance, so that no other one finds the execution. The record must not reveal the key.
 func (c leaseCommands) identify(q devicelease.Request) (*skerryv1.Execution, proto.Message) {
-	return &skerryv1.Execution{Agent: c.agent, Runner: c.submitter.name, IdempotencyKey: instancerecord.LeaseKeyPrefix + q.Key}, wrapperspb.String(c.x.ID())
+	key := fmt.Sprintf("%s%.16x", instancerecord.LeaseKeyPrefix, sha256.Sum256([]byte(q.Key)))
+	return &skerryv1.Execution{Agent: c.agent, Runner: c.submitter.name, IdempotencyKey: key}, wrapperspb.String(c.x.ID())
 }
 
 func (c leaseCommands) Find(ctx context.Context, q devicelease.Request) (string, error) {

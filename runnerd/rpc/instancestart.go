@@ -64,7 +64,7 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 	if why := h.Get(skerryv1.HeaderOnlyKnown); why != "" {
 		return nil, problem.Draining(sub.name, why)
 	}
-	if err := sub.checkLeaseGrant(ctx, h, spec); err != nil {
+	if err := checkLeaseToken(h, spec); err != nil {
 		return nil, err
 	}
 	if req.WaitHealthy && spec.Main == nil && spec.HealthCheck == nil {
@@ -159,6 +159,9 @@ func (s *submitter) instanceLaunch(ctx context.Context, h http.Header, spec *ske
 		return l, err
 	}
 	if err := s.checkVolumes("spec.mounts", execution.Attachments{Project: l.Attachments.Project, Volumes: instancerecord.Volumes(spec)}); err != nil {
+		return l, err
+	}
+	if err := s.checkLeaseGrant(ctx, h, spec, l.HostNetwork); err != nil {
 		return l, err
 	}
 	_, err = s.useEnvironment(ctx, h, spec.EnvironmentId, &l)

@@ -45,6 +45,8 @@ func call(args []string) *End {
 	switch held, err := os.Stat(Dir + "/" + HeldFile); {
 	case err != nil:
 		return Failure(errors.New("this sandbox may not lease devices; start an instance with --lease-npu"))
+	case held.Size() > 0 && o.timeout > 0:
+		return Failure(errors.New("--timeout: it is inside another lease; set it for that one, or use timeout(1)"))
 	case held.Size() >= int64(o.count): // another lease could wait for this one
 		return execute(o.args, func(program string, args []string) error { return syscall.Exec(program, args, os.Environ()) })
 	case held.Size() > 0:

@@ -47,7 +47,7 @@ func FuzzTheDaemonAcceptsEveryValidCall(f *testing.F) {
 
 func FuzzParseRequest(f *testing.F) {
 	valid := `{"stage":"queue","key":"00112233445566778899aabbccddeeff","count":1,"user":"0:0","args":["x"]`
-	for _, more := range []string{"", `,"key":"../x"`, `,"count":0`, `,"groups":[65536]`, `,"user":""`} {
+	for _, more := range []string{"", `,"key":"../x"`, `,"count":0`, `,"groups":[65536]`, `,"user":""`, `,"args":["` + strings.Repeat("x", 9000) + `"]`} {
 		f.Add([]byte(valid + more + "}"))
 	}
 	f.Fuzz(func(t *testing.T, message []byte) {
@@ -55,7 +55,7 @@ func FuzzParseRequest(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if len(q.Key) != 32 || strings.Trim(q.Key, "0123456789abcdefABCDEF") != "" || q.Stage != Fetch && (q.Count == 0 || q.User == "" || slices.Max(append(q.Groups, 0)) > 65533) {
+		if len(strings.Join(q.Args, " ")) > 520 || len(q.Key) != 32 || strings.Trim(q.Key, "0123456789abcdefABCDEF") != "" || q.Stage != Fetch && (q.Count == 0 || q.User == "" || slices.Max(append(q.Groups, 0)) > 65533) {
 			t.Errorf("accepted %+v", q)
 		}
 	})

@@ -83,18 +83,8 @@ func parseTime(text string) (time.Duration, error) {
 }
 
 func (o options) request() Request {
-	const most, longest = 32, 256 // even when escaped, these fit in a message
-	q := Request{Stage: Queue, Key: newKey(), Count: o.count, TimeoutS: uint32((o.timeout + time.Second - 1) / time.Second)}
+	q := Request{Stage: Queue, Key: newKey(), Args: shorten(o.args), Count: o.count, TimeoutS: uint32((o.timeout + time.Second - 1) / time.Second)}
 	q.User, q.Groups = ownIdentity()
-	for _, arg := range o.args[:min(len(o.args), most)] {
-		if len(arg) > longest {
-			arg = arg[:longest] + "..."
-		}
-		q.Args = append(q.Args, arg)
-	}
-	if len(o.args) > most {
-		q.Args = append(q.Args, fmt.Sprintf("[%d more arguments]", len(o.args)-most))
-	}
 	return q
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -36,8 +37,9 @@ const (
 const MaxMessage = 64 << 10
 
 const (
-	keyBytes  = 16
-	maxGroups = 256
+	keyBytes    = 16
+	maxGroups   = 256
+	maxRecorded = 512
 	// unmappedID is how the kernel shows an id that a namespace lacks.
 	unmappedID = 65534
 )
@@ -83,7 +85,20 @@ func ParseRequest(message []byte) (q Request, err error) {
 	case len(q.Groups) > maxGroups || slices.ContainsFunc(q.Groups, isForeign):
 		return q, fmt.Errorf("a request can have %d groups, with numbers below %d", maxGroups, unmappedID)
 	}
+	q.Args = shorten(q.Args)
 	return q, nil
+}
+
+// shorten limits what an instance can add to the journal. Each argument counts one byte more than it has.
+func shorten(args []string) []string {
+	left := maxRecorded
+	for i, arg := range args {
+		if len(arg) >= left {
+			return append(args[:i:i], strings.ToValidUTF8(arg[:left], "")+"...")
+		}
+		left -= len(arg) + 1
+	}
+	return args
 }
 
 // isForeign reports whether a group is the host's. Its number can differ between an instance's sandboxes.

@@ -49,7 +49,7 @@ func (c *caller) serve(ctx context.Context) {
 	switch {
 	case ctx.Err() != nil:
 	case errors.Is(cause, errProxyArrived):
-		c.handOver(ctx, id)
+		c.handOver(id)
 	case cause != nil:
 		if id != "" && c.request.Stage == lease.Queue {
 			c.commands.Kill(ctx, id, cause.Error())
@@ -104,10 +104,9 @@ func (c *caller) await(ctx context.Context) (id string, final *skerryv1.Executio
 	return id, final, err
 }
 
-func (c *caller) handOver(ctx context.Context, id string) {
+func (c *caller) handOver(id string) {
 	variables, err := c.commands.Variables(id)
-	if err != nil { // the caller connects again, and gets the verdict
-		c.commands.Kill(ctx, id, err.Error())
+	if err != nil { // a new daemon may not have read the devices yet, and both sides connect again
 		return
 	}
 	if raw, err := c.conn.SyscallConn(); err == nil {

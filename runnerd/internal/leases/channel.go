@@ -21,8 +21,9 @@ import (
 const (
 	maxConnections = 96
 	// maxWaiting leaves connections for the leases that were submitted.
-	maxWaiting      = 32
-	leasesPerSecond = 20
+	maxWaiting           = 32
+	leasesPerSecond      = 10
+	connectionsPerSecond = 500
 	// patience limits the wait for a request, and for space for a reply.
 	patience = 5 * time.Second
 )
@@ -45,7 +46,7 @@ func newChannel(commands Commands) *channel {
 func (c *channel) accept(ctx context.Context, listener *net.UnixListener) {
 	var serving errgroup.Group
 	serving.SetLimit(maxConnections)
-	for ctx.Err() == nil {
+	for pace := rate.NewLimiter(connectionsPerSecond, maxConnections); pace.Wait(ctx) == nil; {
 		conn, err := listener.AcceptUnix()
 		if err != nil { // the daemon may be out of descriptors
 			pause.For(ctx, time.Second)

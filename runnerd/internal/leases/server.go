@@ -2,9 +2,11 @@ package leases
 
 import (
 	"context"
+	"net"
 	"sync"
 	"time"
 
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/linux/dirsocket"
 	"skerry.internal/internal/linux/lease"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -52,28 +54,41 @@ func (s *Server) Open(instance, dir string) error {
 	if err := makeFiles(dir); err != nil {
 		return err
 	}
-	listener, err := dirsocket.Listen("unixpacket", dir, lease.SocketFile)
-	if err != nil {
-		return err
-	}
+	ctx, stop := context.WithCancel(context.Background())
+	listener := listen(ctx, dir)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed {
-		return listener.Close()
+		stop()
+		return nil
 	}
-	ctx, stop := context.WithCancel(context.Background())
 	s.stops[instance] = stop
-	context.AfterFunc(ctx, func() { _ = listener.Close() })
-	s.tasks.Go(func() {
-		select {
-		case <-ctx.Done():
-		case <-s.started:
-			if commands, err := s.find(instance); err == nil { // or it is being deleted
-				newChannel(commands).accept(ctx, listener)
-			}
-		}
-	})
+	s.tasks.Go(func() { s.serve(ctx, instance, dir, listener) })
 	return nil
+}
+
+// listen returns nil if it fails, as on a full disk. The listener ends with ctx.
+func listen(ctx context.Context, dir string) *net.UnixListener {
+	listener, err := dirsocket.Listen("unixpacket", dir, lease.SocketFile)
+	if err == nil {
+		context.AfterFunc(ctx, func() { _ = listener.Close() })
+	}
+	return listener
+}
+
+func (s *Server) serve(ctx context.Context, instance, dir string, listener *net.UnixListener) {
+	for ; listener == nil; listener = listen(ctx, dir) {
+		if !pause.For(ctx, time.Second) {
+			return
+		}
+	}
+	select {
+	case <-ctx.Done():
+	case <-s.started:
+		if commands, err := s.find(instance); err == nil { // or it is being deleted
+			newChannel(commands).accept(ctx, listener)
+		}
+	}
 }
 
 // Release does nothing for an id without a socket.
