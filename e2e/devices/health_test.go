@@ -236,3 +236,28 @@ func TestI12ChipFaultMarksInstancesAndGangs(t *testing.T) {
 		t.Errorf("the instance's fault is %v", fault)
 	}
 }
+
+func TestI12FaultOfAChipThatAnInstanceHolds(t *testing.T) {
+	t.Parallel()
+	state := t.TempDir()
+	m := devtest.NewMachines(t, "npu: {drivers: [fake], fake: 2, scan_every: 1h, fake_state: "+state+"}\n")
+	m.D.AwaitChips(t, "ff")
+	c, image := m.Client(), m.Load("cann:1", imagetest.Bash(t))
+	x := m.Start(&skerryv1.InstanceSpec{Image: image, Npu: 1})
+	if e := x.Prints("echo fine", "fine\n"); len(e.Devices) > 0 {
+		t.Errorf("the command would pay for %v too", e.Devices)
+	}
+	devtest.WriteFile(t, state+"/chip0", "alarm\ncode E42\n")
+	wantEnd(t, c.Wait(t, c.Start(t, "true", x.Options()).Id), "failed", "device_fault", "fake0 had the fault E42")
+
+	devtest.WriteFile(t, state+"/chip1", "wedged\n")
+	y := m.Start(&skerryv1.InstanceSpec{Image: image, Npu: 1, Main: &skerryv1.MainProcess{Cmd: []string{"bash", "-c", "until [ -e /tmp/stop ]; do read -t 0.05; done; exit 1"},
+		Interactive: &skerryv1.Interactive{Stdin: true}}})
+	c.Start(t, ">/tmp/stop", y.Options())
+	m.D.AwaitChips(t, "hq")
+	for _, in := range []*skerryv1.Instance{x.Get(), y.Get()} {
+		if in.GetFault().GetCause() != "device_fault" {
+			t.Errorf("not marked: %v", in)
+		}
+	}
+}
