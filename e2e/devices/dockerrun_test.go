@@ -31,12 +31,16 @@ func TestDockerClientsRunAscendQuickStarts(t *testing.T) {
 		echo 'npu-smi info' | docker run --rm -i --gpus 1 $IMAGE bash | grep -c OK
 		fails docker run --rm --device /dev/nvidia0 cann true`,
 		"set 1 0 Version=24.1.\n/dev/davinci*\n/dev/davinci1 /dev/davinci3 1\n/dev/davinci1 /dev/davinci3 0,1\n1\n", "nvidia")
-	s.Expect(`c=$(docker run -d --gpus 2 cann sleep infinity)
+	s.Expect(`until_ok() { for _ in {1..600}; do "$@" && return; sleep 0.1; done; false; }
+		queued() { [ "$(skerry instance list --json | grep -c 'waiting for devices')" = $1 ]; }
+		c=$(docker run -d --gpus 2 cann sleep infinity)
 		docker exec -u app $c npu-smi info | grep -c OK
 		docker exec $c sh -c '(until [ -e /go ]; do sleep 0.1; done; npu-smi info >/dev/shm/later) >/dev/null 2>&1 &'
 		docker exec $c touch /go; until_ok docker exec $c grep -q OK /dev/shm/later; docker commit $c saved >/dev/null
 		next=$(docker create --gpus 2 cann sh -c 'cat /Dockerfile && npu-smi info'); docker cp -q Dockerfile $next:/
-		docker start -a $next >out & until_ok sh -c "skerry instance list --json | grep -q 'waiting for devices'"
+		docker start $next & until_ok queued 1; kill -9 $!; until_ok queued 0
+		until_ok sh -c "docker inspect $next | grep -q 'given up'"
+		docker start -a $next >out & until_ok queued 1
 		docker kill $c >/dev/null; wait $!; echo next $(grep -c OK out)`, "2\n", "next 2")
 	s.Expect(`cat >compose.yaml <<END
 services:
@@ -60,7 +64,7 @@ func TestDockerClientsRunCUDA(t *testing.T) {
 	for name, config := range map[string]string{"native": nativeNvidia, "CDI": cdiNvidia} {
 		t.Run(name, func(t *testing.T) {
 			root, wrapper := nvidiaSite(t)
-			fill := strings.NewReplacer("@", root, "LIB", "/usr/lib64").Replace
+			fill := strings.NewReplacer("@", root, "LIB", "/opt/nvidia/lib").Replace
 			devtest.WriteFile(t, root+"/cdi/nvidia.yaml", fill(nvidiaSpec))
 			d := devtest.NewUnder(t, wrapper, []string{"--runner-config", devtest.WriteFile(t, t.TempDir()+"/runnerd.yaml", fill(config))})
 			d.AwaitChips(t, "f")

@@ -48,7 +48,7 @@ func TestDockerClientsAreRefusedOrWarned(t *testing.T) {
 	s.Expect(`for option in --privileged --{pid,uts,userns}=host --device=/dev/null -v=$PWD/docker.sock:/s; do fails docker create $option $IMAGE true; done
 		docker run --rm -q --cap-add SYS_ADMIN --sysctl net.core.somaxconn=99 $IMAGE grep CapEff /proc/self/status 2>&1
 		echo plain $(docker run --rm --init $IMAGE true 2>&1).; stat -c %a ${DOCKER_HOST#unix://}`,
-		"--privileged", "--ignore-privileged", "--pid host", "--device /dev/null", "--uts host", "--userns host", "Docker socket", "SYS_ADMIN", "Sysctls", "00000000a80425fb", "plain .\n600")
+		"--privileged", "--ignore-privileged", "--pid host", "--uts host", "--userns host", "--device /dev/null", "Docker socket", "SYS_ADMIN", "Sysctls", "00000000a80425fb", "plain .\n600")
 	s.Expect(`fails docker run --rm -v $PWD:/w:ro $IMAGE touch /w/f
 		SKERRY_TOKEN=`+s.Machines.D.MachinesOf(t, "ann").Token+`
 		fails skerry docker --runner wrong -- true; fails skerry docker --network private -- true; skerry docker --runner local --network open -- echo ran`,

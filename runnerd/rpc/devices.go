@@ -69,6 +69,9 @@ func (s *submitter) checkDevices(ctx context.Context, field string, h http.Heade
 		return problem.Limit(field, fmt.Sprintf("%d waiting requests (%s)", full.Bound, full.Limit), "wait for some to end").Retry()
 	case errors.Is(err, npu.ErrImpossible):
 		message := strings.TrimPrefix(err.Error(), "npu: ")
+		if want.Kind != "" {
+			message += fmt.Sprintf(" (kind %.64q)", want.Kind)
+		}
 		for driver, fault := range s.devices.Faults() {
 			message += fmt.Sprintf("; the devices of %s can't be read: %s", driver, fault.Reason)
 		}

@@ -59,6 +59,9 @@ func (d *draft) checkOptions() error {
 	if h.AutoRemove && !h.RestartPolicy.IsNone() {
 		return invalid("AutoRemove conflicts with a restart policy; leave one out")
 	}
+	if _, err := vendors.Parse(h, nil, nil); err != nil { // before the client pulls the image
+		return err
+	}
 	if err := d.checkProfile(); err != nil {
 		return err
 	}
