@@ -37,14 +37,17 @@ func TestCheckBeforeLeaseFindsANewOutsider(t *testing.T) {
 
 func TestSuccessfulLeaseAddsOneCallAndNoWait(t *testing.T) {
 	bothViews(t, nil, func(s *site) {
-		calls, began := s.calls, time.Now()
+		began := time.Now()
+		s.set(func() { s.calls = 0 })
 		s.lease("x", "t0")
 		s.show(0, 93, absentPID) // not returned yet
 		s.end("x", Succeeded, "")
 		s.after(0, "ffff")
-		if s.calls-calls != 2 || s.exercises > 0 || time.Since(began) > 0 {
-			s.t.Errorf("%d calls with the probe, %d exercises, %s", s.calls-calls, s.exercises, time.Since(began))
-		}
+		s.set(func() {
+			if s.calls != 2 || s.exercises > 0 || time.Since(began) > 0 {
+				s.t.Errorf("%d calls with the probe, %d exercises, %s", s.calls, s.exercises, time.Since(began))
+			}
+		})
 		s.after(31*time.Second, "ffff")
 	})
 }
@@ -101,9 +104,11 @@ func TestI12FaultDuringALease(t *testing.T) {
 		s.end("short", Succeeded, "UNHEALTHY 80E01801")
 		s.set(func() { s.chips[0].Fault = nil })
 		s.after(2*time.Hour, "ffff")
-		if string(s.health) != "{}" {
-			s.t.Errorf("left in the ledger: %s", s.health)
-		}
+		s.set(func() {
+			if string(s.health) != "{}" {
+				s.t.Errorf("left in the ledger: %s", s.health)
+			}
+		})
 	})
 	for fault, want := range map[*Fault]string{alarm: "UNHEALTHY 80E01801", {Reason: ReasonToolFailed}: ""} {
 		onSite(t, nil, func(s *site) {
