@@ -14,14 +14,19 @@ const ascendOptions = `ascend=(--device=/dev/{davinci_manager,devmm_svm,hisi_hdc
 	for p in /usr/local/{dcmi,bin/npu-smi,Ascend/driver/{lib64/,version.info}} /etc/ascend_install.info; do ascend+=(-v $p:$p); done
 	`
 
-// The clients' user could not create the driver's paths, so an attempt fails the test.
-func TestDockerClientsRunAscendQuickStarts(t *testing.T) {
-	t.Parallel()
+// cannSite has the image cann. The clients' user could not create the driver's paths, so an attempt fails the test.
+func cannSite(t *testing.T) dockertest.Site {
 	root, config := ascendSite(t)
 	s := dockertest.Config{Users: dockertest.RootDaemon, Runner: config, Env: []string{"SITE=" + root}}.Start(t)
 	s.Machines.D.AwaitChips(t, "fff")
 	s.Shell(`printf '%s\n' "FROM $IMAGE" 'RUN echo export TOOLKIT=set >/set_env.sh' 'ENV ASCEND_VISIBLE_DEVICES=0-7' \
 		'ENTRYPOINT ["bash", "-c", "source /set_env.sh && exec \"$@\"", "--"]' >Dockerfile; docker build -t cann .`)
+	return s
+}
+
+func TestDockerClientsRunAscendQuickStarts(t *testing.T) {
+	t.Parallel()
+	s := cannSite(t)
 	s.Expect(ascendOptions+`echo 'echo $TOOLKIT $(npu-smi info | grep -c OK) $ASCEND_RT_VISIBLE_DEVICES $(cat '$SITE'/driver/version.info) >/cache/out' |
 		docker run --rm -i --shm-size=1g --device /dev/davinci7 "${ascend[@]}" -v $PWD/cache:/cache -p 8000 cann bash 2>err; echo "$(cat cache/out err)."
 		docker run --rm cann sh -c 'echo /dev/davinci*'
@@ -31,6 +36,11 @@ func TestDockerClientsRunAscendQuickStarts(t *testing.T) {
 		echo 'npu-smi info' | docker run --rm -i --gpus 1 $IMAGE bash | grep -c OK
 		fails docker run --rm --device /dev/nvidia0 cann true`,
 		"set 1 0 Version=24.1.\n/dev/davinci*\n/dev/davinci1 /dev/davinci3 1\n/dev/davinci1 /dev/davinci3 0,1\n1\n", "nvidia")
+}
+
+func TestDockerClientsHoldAndAwaitChips(t *testing.T) {
+	t.Parallel()
+	s := cannSite(t)
 	s.Expect(`until_ok() { for _ in {1..600}; do "$@" && return; sleep 0.1; done; false; }
 		queued() { [ "$(skerry instance list --json | grep -c 'waiting for devices')" = $1 ]; }
 		c=$(docker run -d --gpus 2 cann sleep infinity)
@@ -42,6 +52,11 @@ func TestDockerClientsRunAscendQuickStarts(t *testing.T) {
 		until_ok sh -c "docker inspect $next | grep -q 'given up'"
 		docker start -a $next >out & until_ok queued 1
 		docker kill $c >/dev/null; wait $!; echo next $(grep -c OK out)`, "2\n", "next 2")
+}
+
+func TestDockerClientsComposeWithChips(t *testing.T) {
+	t.Parallel()
+	s := cannSite(t)
 	s.Expect(`cat >compose.yaml <<END
 services:
   model:

@@ -12,6 +12,9 @@
 // anyway, and clients that poll docker ps then cost the cluster nothing. Instances carry the ids of
 // their listener and container as labels, so one whose start was not recorded is found again.
 //
+// A container's instance holds its chips, because Ascend's driver gives a chip to one mount namespace.
+// Device paths and the vendors' variables only set their number and kind.
+//
 // The listener renews its instances' timeouts. If it is killed and never returns, they end by themselves.
 //
 // Every start and exec has an idempotency key, and is repeated while a daemon is away. Execs are not

@@ -4,10 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"google.golang.org/protobuf/types/known/timestamppb"
-
 	"skerry.internal/proto/problem"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instancestate"
 )
 
@@ -18,10 +15,7 @@ func (r *Run) acquireChips(ctx context.Context) error {
 		return nil
 	}
 	x.Note(instancestate.Waiting{}) // Status asks the broker
-	l := record.Launch
-	l.Timeout = 0 // it can be renewed, so the broker must not count on its end
-	holder := &skerryv1.Execution{Id: x.id, Agent: x.agent, Times: &skerryv1.Times{Accepted: timestamppb.New(record.Chips.Queued)}}
-	return x.m.cfg.Launcher.Acquire(ctx, holder, l)
+	return x.m.cfg.Launcher.BeginLease(ctx, x.agent, record.Chips.Queued, record.Launch)
 }
 
 // HoldsLease reports whether a lease belongs to the current run of an instance.

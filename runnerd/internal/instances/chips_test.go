@@ -15,9 +15,9 @@ import (
 	"skerry.internal/runnerd/internal/live"
 )
 
-// Acquire grants a request when it is an hour old.
-func (launcher) Acquire(ctx context.Context, e *skerryv1.Execution, _ live.Launch) error {
-	pause.For(ctx, time.Hour-time.Since(e.Times.Accepted.AsTime()))
+// BeginLease grants a request when it is an hour old.
+func (launcher) BeginLease(ctx context.Context, _ string, queued time.Time, _ live.Launch) error {
+	pause.For(ctx, time.Hour-time.Since(queued))
 	return ctx.Err()
 }
 

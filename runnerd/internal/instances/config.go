@@ -112,7 +112,7 @@ type Images interface {
 // Launcher is a part of launch.Launcher.
 type Launcher interface {
 	ProxyOnly() string
-	Acquire(context.Context, *skerryv1.Execution, live.Launch) error
+	BeginLease(ctx context.Context, agent string, queued time.Time, l live.Launch) error
 	WaitingFor(lease string) string
 	CheckBinds(context.Context, binds.Request) error
 	UpdateNetwork(id string, l live.Launch) error

@@ -8,6 +8,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/npu"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -46,6 +49,12 @@ func deviceHook(broker *devices.Devices, host *sandbox.Host) hook {
 		h.waitingFor, h.release = broker.WaitingFor, broker.Release
 	}
 	return h
+}
+
+// BeginLease waits for the chips of an instance's run.
+func (l *Launcher) BeginLease(ctx context.Context, agent string, queued time.Time, launch execution.Launch) error {
+	launch.Timeout = 0 // it can be renewed, so the broker must not count on its end
+	return l.Acquire(ctx, &skerryv1.Execution{Id: launch.Instance.ID, Agent: agent, Times: &skerryv1.Times{Accepted: timestamppb.New(queued)}}, launch)
 }
 
 // EndLease releases the chips of an instance's run. lease may be "".
