@@ -74,6 +74,7 @@ func TestE2BCommands(t *testing.T) {
 			t.Errorf("SKERRY_NPU=%s: got %q, want %s chips", c.npu, got, c.chips)
 		}
 	}
+	create(a, `{"metadata":{"skerry.lease_npu":"2"}}`).prints("ls /dev | grep npu; skerry-lease --npu 2 ls /dev | grep -c npu", "2\n")
 	leasing.envd(200, "POST "+e2bProcess+"SendSignal", selecting(leasing.background(e2bCommand("sleep 600", nil)), `,"signal":"SIGNAL_SIGKILL"`))
 	a.D.AwaitChips(t, "ff")
 }

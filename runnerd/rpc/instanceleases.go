@@ -44,9 +44,9 @@ func checkLeaseToken(h http.Header, spec *skerryv1.InstanceSpec) error {
 }
 
 // checkInputToken applies checkLeaseToken to the input of a command, which may be a shell.
-func (s *submitter) checkInputToken(h http.Header, id string) error {
+func (s executions) checkInputToken(h http.Header, id string) error {
 	if e := s.engine.Runtime.Executions.Find(id); e != nil && e.Plan.RunsIn != "" {
-		if x, err := s.instance(h, e.Plan.RunsIn); err == nil {
+		if x, err := s.submitter.instance(h, e.Plan.RunsIn); err == nil {
 			return checkLeaseToken(h, x.Record().Status.Spec)
 		}
 	}

@@ -89,7 +89,7 @@ func (s executions) WriteInput(ctx context.Context, req *connect.Request[skerryv
 	if !writerPattern.MatchString(m.Writer) {
 		return nil, problem.Invalid("writer", "use at most 64 of A-Z a-z 0-9 . _ : -", "is not a valid name")
 	}
-	if err := s.submitter.checkInputToken(req.Header(), m.ExecutionId); err != nil {
+	if err := s.checkInputToken(req.Header(), m.ExecutionId); err != nil {
 		return nil, err
 	}
 	state, err := s.engine.Interaction.WriteInput(ctx, agent, m.ExecutionId, supervisor.InputChunk{Writer: m.Writer, Offset: m.Offset, Data: m.Data, Close: m.Close})

@@ -43,6 +43,8 @@ type record struct {
 	// ChipKind is "" for any. ChipMode is "" in the records of earlier releases.
 	ChipKind string   `json:",omitempty"`
 	ChipMode ChipMode `json:",omitempty"`
+	// LeaseChips is how many it may lease from inside.
+	LeaseChips uint32 `json:",omitempty"`
 	// Format is at most recordFormat.
 	Format int
 

@@ -3,11 +3,13 @@ package containers
 import (
 	"cmp"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/internal/adapter/docker/internal/vendors"
+	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -52,6 +54,18 @@ func (d *draft) addChips(imageEnv []string) error {
 	default:
 		d.logOnly("A container with --gpus and an idle main process has chips only during each exec. To choose, use skerry docker --chips, or the label %s.", chipsLabel)
 	}
+	return d.addLeaseGrant()
+}
+
+func (d *draft) addLeaseGrant() error {
+	text := cmp.Or(d.Config.Labels[instanceio.LabelLeaseNPU], fmt.Sprint(d.t.cfg.LeaseNPU))
+	n, err := strconv.ParseUint(text, 10, 32)
+	if err != nil {
+		return invalid("the label %s: %.64q is not a number of chips; use one such as 1", instanceio.LabelLeaseNPU, text)
+	}
+	if d.LeaseChips = uint32(n); n > 0 && d.Chips > 0 && d.ChipMode == chipsContainer {
+		d.warn("The container holds its chips, so it has no skerry-lease")
+	}
 	return nil
 }
 
@@ -73,6 +87,9 @@ func (r *record) addChipsTo(s *skerryv1.InstanceSpec) {
 		s.Npu = r.Chips
 	case !r.leasesPerExec(): // an earlier release may have sent this spec already
 		s.Main.Npu = r.Chips
+	}
+	if s.Npu == 0 {
+		s.LeaseNpu = r.LeaseChips
 	}
 }
 
