@@ -4,7 +4,9 @@ import (
 	"context"
 	"net/http"
 	"strings"
+	"time"
 
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
@@ -37,6 +39,17 @@ func (s instanceCalls) applyChips(ctx context.Context, h http.Header, r *instanc
 	r.Chips = &want
 	r.RunnerChips, _ = broker.Free()
 	return nil
+}
+
+// awaitResumed returns early if the instance waits for its chips, so that the caller can report that or give up.
+func awaitResumed(ctx context.Context, x *instances.Instance) error {
+	const first = 2 * time.Second
+	in, err := x.Await(ctx, first)
+	if err != nil || in.Spec.Npu > 0 && instancerecord.AwaitsDevices(in) {
+		return err
+	}
+	_, err = x.Await(ctx, MaxWait-first)
+	return err
 }
 
 // localKind lets a vendor's name also select its CDI kind, such as nvidia.com/gpu, or simulated chips. broker may be nil.

@@ -179,7 +179,7 @@ func (s instanceCalls) ResumeInstance(ctx context.Context, req *connect.Request[
 		}
 		err := q.Apply(ctx, x)
 		if err == nil {
-			_, err = x.Await(ctx, MaxWait)
+			err = awaitResumed(ctx, x)
 		}
 		return err
 	})
