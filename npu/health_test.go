@@ -1,6 +1,7 @@
 package npu
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -186,5 +187,40 @@ func TestRuntimeThatFailsOnOneChip(t *testing.T) {
 		s.lease("x", "t0")
 		s.end("x", Failed, wedged)
 		s.after(time.Minute, "qfff")
+	})
+}
+
+func TestI12OwnProcessThatTheDriverStillLists(t *testing.T) {
+	for last, want := range map[Origin]string{OriginAbsent: "", OriginUnknown: "", OriginOwn: "outsider" /* another runner's */} {
+		var ended atomic.Bool
+		onSite(t, func(s *site) {
+			s.cfg.Origin = func(Process, string) Origin {
+				if ended.Load() {
+					return last
+				}
+				return OriginOwn
+			}
+		}, func(s *site) {
+			s.lease("x", "t0")
+			s.show(0, 93, ownPID)
+			s.after(time.Minute, "hfff")
+			ended.Store(true)
+			s.after(5*time.Minute, "hfff")
+			s.end("x", Failed, want)
+			s.after(2*time.Minute, "bfff")
+			s.show(0, 5)
+			s.after(2*time.Minute, "ffff")
+		})
+	}
+}
+
+func TestI12ChildThatEndedBetweenScans(t *testing.T) {
+	onSite(t, nil, func(s *site) {
+		s.lease("x", "t0")
+		s.after(14*time.Second, "hfff")
+		s.show(0, 93, absentPID)
+		s.after(20*time.Second, "hfff")
+		s.show(0, 5)
+		s.end("x", Failed, "")
 	})
 }

@@ -149,7 +149,8 @@ func (k *Keeper) vacate(g Grant, outcome Outcome) (chips []*chip) {
 }
 
 // examine probes a chip that no scan can read. After a failure, it waits until the driver has
-// taken the chip back, and exercises it. Use that outlasts this wait is not the lease's.
+// taken the chip back, and exercises it. Use that outlasts this wait is not the lease's,
+// unless the tool still lists one of its processes.
 func (k *Keeper) examine(ctx context.Context, c *chip, scanned bool, outcome Outcome) {
 	deadline := time.Now().Add(memoryReturn)
 	for {
@@ -167,7 +168,9 @@ func (k *Keeper) examine(ctx context.Context, c *chip, scanned bool, outcome Out
 			k.noteFault(c, fault)
 		case outcome != Failed, !inUse(fault):
 		case c.use.busy != nil, time.Now().After(deadline):
-			k.incident(c).Outsider = true
+			if !c.use.lingers {
+				k.incident(c).Outsider = true
+			}
 		default:
 			again = !k.cfg.Health.Share
 		}

@@ -325,7 +325,7 @@ func (k *Keeper) Release(id string) {
 	for _, d := range g.Devices {
 		c := k.chip(d.ID)
 		c.passed, c.since, c.tries = time.Time{}, now, 0
-		c.use.ended = now
+		c.use.ended, c.reset.brokenSince = now, time.Time{}
 		k.settle(c)
 	}
 	k.mu.Unlock()

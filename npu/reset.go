@@ -14,6 +14,8 @@ const (
 	ResetTimeout = 10 * time.Minute
 	// resetPostponed is the delay after the last check has prevented a reset.
 	resetPostponed = 5 * time.Minute
+	// longLease is the age of a lease from which no other chip idles until it ends.
+	longLease = 10 * time.Minute
 )
 
 // chipReset is a chip's part in the reset of its card.
@@ -27,10 +29,10 @@ func (c *chip) resetting() bool { return c.reset.running || time.Now().Before(c.
 
 func sameCard(a, b Device) bool { return a.ID == b.ID || a.Card != Unknown && a.Card == b.Card }
 
-// needsReset gives an alarm time to clear by itself.
+// needsReset gives an alarm time to clear by itself, after the lease that may be causing it.
 func (k *Keeper) needsReset(c *chip) bool {
 	since := c.reset.brokenSince
-	return c.Resets < MaxResets && (c.Quarantine != nil || !since.IsZero() && time.Since(since) >= k.cfg.ReclaimWithin)
+	return c.Resets < MaxResets && k.holder(c) == "" && (c.Quarantine != nil || !since.IsZero() && time.Since(since) >= k.cfg.ReclaimWithin)
 }
 
 // resetGroup returns the chips that a reset of c affects. It returns nil if anything but
@@ -64,6 +66,14 @@ func (k *Keeper) unusedNow(group []*chip) bool {
 	})
 }
 
+// inLongLeases returns the chips whose lease may go on for days, as an instance's does. mu is held.
+func (k *Keeper) inLongLeases(group []*chip) []*chip {
+	return slices.DeleteFunc(slices.Clone(group), func(c *chip) bool {
+		g, held := k.queue.grants[k.holder(c)]
+		return !held || time.Since(g.At) < longLease
+	})
+}
+
 // planResets runs after each scan. mu is held.
 func (k *Keeper) planResets(driver string) {
 	if k.cfg.Health.Reset == nil {
@@ -75,6 +85,9 @@ func (k *Keeper) planResets(driver string) {
 			continue
 		}
 		group := k.resetGroup(c)
+		if long := k.inLongLeases(group); len(long) > 0 {
+			group = long
+		}
 		start := k.unusedNow(group) && !slices.ContainsFunc(group, (*chip).resetting)
 		for _, member := range group {
 			awaited[member], member.reset.running = true, member.reset.running || start

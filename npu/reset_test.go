@@ -103,3 +103,33 @@ func TestNoResetWhileTheCardMayBeUsed(t *testing.T) {
 		})
 	}
 }
+
+func TestAlarmDuringALeaseBlocksNoOtherChip(t *testing.T) {
+	var n atomic.Int32
+	onSite(t, func(s *site) { countResets(&n, 1)(s); s.cfg.ResetHost = true }, func(s *site) {
+		s.lease("x", "t0")
+		s.set(func() { s.chips[0].Fault = &Fault{Reason: ReasonUnhealthy, Event: "80CB8009", ByProgram: true} })
+		s.after(5*time.Minute, "hfff")
+		s.end("x", Failed, "UNHEALTHY 80CB8009")
+		s.after(50*time.Second, "wfff")
+		s.set(func() { s.chips[0].Fault = nil })
+		s.after(time.Hour, "ffff")
+		s.wantResets(&n, 0)
+	})
+}
+
+func TestResetIdlesNoChipBesideALongLease(t *testing.T) {
+	var n atomic.Int32
+	onSite(t, func(s *site) { countResets(&n, 1)(s); s.cfg.ResetHost = true }, func(s *site) {
+		s.lease("x", "t0")
+		s.lease("long", "t1")
+		s.wedge(ReasonUnusable, "t0")
+		s.end("x", Failed, wedged)
+		s.after(time.Minute, "qhrr")
+		s.after(time.Hour, "qhff")
+		s.wantResets(&n, 0)
+		s.end("long", Succeeded, "")
+		s.after(time.Hour, "ffff")
+		s.wantResets(&n, 1)
+	})
+}

@@ -39,6 +39,9 @@ type chipUse struct {
 	shown, busy *Fault
 	// strangers has, for each listed PID, the time from which it cannot be ours.
 	strangers map[int]time.Time
+	// own has the lease of each listed PID that was seen in one. lingers is set if such a process has ended.
+	own     map[int]string
+	lingers bool
 }
 
 func inUse(f *Fault) bool {
@@ -65,9 +68,9 @@ func shownUse(r Readings, idle int64) *Fault {
 }
 
 // outsider returns a listed process that is not ours. vacant says that none of ours is alive.
-func (u *chipUse) outsider(listed []Process, vacant bool, origin func(Process) Origin) (found *Fault) {
-	before := u.strangers
-	u.strangers = map[int]time.Time{}
+func (u *chipUse) outsider(listed []Process, lease string, vacant bool, origin func(Process) Origin) (found *Fault) {
+	before, own := u.strangers, u.own
+	u.strangers, u.own, u.lingers = map[int]time.Time{}, map[int]string{}, false
 	for _, p := range listed {
 		from, known := before[p.PID]
 		switch o := origin(p); {
@@ -76,10 +79,16 @@ func (u *chipUse) outsider(listed []Process, vacant bool, origin func(Process) O
 		case o == OriginOutside:
 			from = u.read
 		case o == OriginOwn:
-			from = time.Now().Add(2 * memoryReturn) // it can live until the next scan
+			u.own[p.PID] = lease
+			continue
+		case lease != "" && own[p.PID] == lease:
+			u.own[p.PID], u.lingers = lease, true
+			continue
 		case known:
-		case o == OriginAbsent || vacant:
+		case vacant:
 			from = time.Now().Add(max(staleEntry, memoryReturn-time.Since(u.ended)))
+		case o == OriginAbsent: // it may have lived in the lease between two scans
+			from = time.Now().Add(memoryReturn)
 		default:
 			continue
 		}
@@ -99,7 +108,7 @@ func (k *Keeper) noteUse(c *chip, began time.Time, r Readings, vacant bool) {
 	}
 	vacant = vacant || lease == ""
 	u.read, u.shown = began, shownUse(r, cmp.Or(k.cfg.Health.IdleMemory, c.device.IdleMemory))
-	outsider := u.outsider(r.Processes, vacant, func(p Process) Origin {
+	outsider := u.outsider(r.Processes, lease, vacant, func(p Process) Origin {
 		if !u.scanned { // the PID may be that of another namespace
 			return OriginUnknown
 		}
