@@ -5,8 +5,6 @@ import (
 
 	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/npu"
-	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/instancecmd"
 	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -18,12 +16,8 @@ func (r *Run) examineChips(ctx context.Context, exit supervisor.Exit) {
 		return
 	}
 	how := npu.Stopped // any of its commands may have failed
-	if exit.Cause == exitcause.MainEnded {
-		wait, cancel := context.WithTimeout(ctx, recordWait)
-		defer cancel()
-		if instancecmd.Final(wait, cfg.Executions, cfg.Journal, record.Status.MainExecution).GetState() == skerryv1.StateFailed {
-			how = npu.Failed
-		}
+	if exit.Cause == exitcause.MainEnded && exit.Main != nil && exit.Main.Code != 0 {
+		how = npu.Failed
 	}
 	// If the daemon stops, the next one repeats this.
 	if _, cause, detail, _ := cfg.Chips.Examine(ctx, x.id, how); cause != "" {

@@ -26,12 +26,13 @@ func TestI12OnlyTheTasksOwnEndKeepsItsCode(t *testing.T) {
 		*verdict
 		lease.Stage
 	}{
-		"false &{75 0 }":      {&verdict{Kind: "exited", ExitCode: new(int32(75))}, lease.Verdict},
+		"false &{75 0 }": {&verdict{Kind: "exited", ExitCode: new(int32(75))}, lease.Verdict},
+		"false &{137 0 the command was stopped (cancelled)}": {&verdict{Kind: "cancelled"}, lease.Verdict},
 		"true <nil>":          {&verdict{Kind: "exited", ExitCode: new(int32(75))}, lease.Queue},
 		"false &{125 11 }":    {&verdict{Kind: "signaled", Signal: "SIGSEGV"}, lease.Verdict},
 		"false &{0 0 shared}": {&verdict{Kind: "exited", Hint: "shared"}, lease.Verdict},
 		"false &{125 0 the command was hit by the cluster (drain)}": {&verdict{Kind: "exited", Owner: "cluster", Cause: "drain"}, lease.Verdict},
-		"false &{137 0 the command was stopped (timed_out); late}":  {&verdict{Kind: "timed_out", ExitCode: new(int32(0)), Detail: "late"}, lease.Verdict},
+		"false &{137 0 late; to allow more, use --timeout}":         {&verdict{Kind: "timed_out", ExitCode: new(int32(0)), Detail: "late"}, lease.Verdict},
 		"false &{125 0 the command did not start (exited)}":         {&verdict{Kind: "exited"}, lease.Queue},
 	} {
 		r := result(c.verdict, c.Stage)

@@ -41,6 +41,8 @@ func result(v *skerryv1.Verdict, stage lease.Stage) lease.Reply {
 		end.Code = int(v.GetExitCode())
 	case kind == skerryv1.VerdictSignaled:
 		end.Signal = linuxsignal.Number(v.GetSignal())
+	case kind == skerryv1.VerdictTimedOut: // its hint names a field of the API
+		return lease.Reply{End: &lease.End{Code: lease.CodeKilled, Text: v.GetDetail() + "; to allow more, use --timeout"}}
 	default:
 		end.Code, end.Text = lease.CodeKilled, "the command was stopped ("+kind+")"
 	}
