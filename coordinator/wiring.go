@@ -191,6 +191,7 @@ func wireInstances(c *Coordinator) {
 	c.instances = &instances.Service{Router: router, Lister: lister, Images: c.locator,
 		Starter: &instances.Starter{Handover: c.handover, Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard,
 			Replaced: c.history.collector.Recorder.Forget}}
+	c.guard.HoldsDevices = c.instances.HoldsDevices
 }
 
 // wireLeader lists what a leader does.

@@ -8,13 +8,15 @@ import (
 	"skerry.internal/internal/testkit/imagetest"
 )
 
+// firstWithListener is the index of the first release with a Docker listener.
+const firstWithListener = 3
+
 func TestAReleasedRunnerRunsTheCurrentListenersContainers(t *testing.T) {
 	t.Parallel()
-	const firstWithDocker = 3
 	current := currentBinaries(t)
 	c := newCluster(t, current, nil)
 	token := c.skerry(c.admin, "cluster", "join-token", "--runner")
-	c.bin = releasetest.Binaries(t, repository, lines(readFile(t, "testdata/releases"))[firstWithDocker])
+	c.bin = releasetest.Binaries(t, repository, lines(readFile(t, "testdata/releases"))[firstWithListener])
 	c.join("old", token, "")
 	c.bin = current
 	agent := c.skerry(c.admin, "token", "create", "--agent", "ann")
@@ -30,6 +32,31 @@ func TestAReleasedRunnerRunsTheCurrentListenersContainers(t *testing.T) {
 	docker.call("POST /containers/create?name=bound", `{"Image": "box", "Cmd": ["true"], "HostConfig": {"Binds": ["`+t.TempDir()+`:/out"]}}`)
 	if _, text := docker.request("POST /containers/bound/start", ""); !strings.Contains(text, "too old") {
 		t.Errorf("a start with a bind: %s", text)
+	}
+	docker.stop()
+}
+
+func TestAReleasedCoordinatorLosesNoOptionOfTheCurrentListener(t *testing.T) {
+	t.Parallel()
+	current := currentBinaries(t)
+	old := releasetest.Binaries(t, repository, lines(readFile(t, "testdata/releases"))[firstWithListener])
+	c := newCluster(t, old, map[string]string{"r1": "npu: {drivers: [fake], fake: 1}"})
+	agent := c.skerry(c.admin, "token", "create", "--agent", "ann")
+	c.abandonOnFailure("ann")
+	c.skerry(agent, "image", "load", "--runner", "r1", "--name", "box", imagetest.Bash(t).ArchiveFile(t, "box"))
+	c.bin = current
+	docker := c.listenForDockerOn(t, agent, "r1")
+	docker.call("POST /containers/create?name=one", `{"Image": "box", "Cmd": ["ls", "/dev/fakenpu0"], "HostConfig": {"DeviceRequests": [{"Count": 1}]}}`)
+	docker.call("POST /containers/one/start", "")
+	if _, text := docker.request("POST /containers/one/wait", ""); !strings.Contains(text, `"StatusCode":0`) {
+		t.Errorf("the main process has no chip: %s", text)
+	}
+	for _, options := range []string{`{"NetworkMode": "host"}`, `{"IpcMode": "host"}`, `{"Devices": [{"PathOnHost": "/dev/davinci0"}]}`, `{"Tmpfs": {"/t": ""}}`} {
+		docker.call("DELETE /containers/one?force=1", "")
+		docker.call("POST /containers/create?name=one", `{"Image": "box", "Cmd": ["true"], "HostConfig": `+options+`}`)
+		if _, text := docker.request("POST /containers/one/start", ""); !strings.Contains(text, "too old") {
+			t.Errorf("a start with %s: %s", options, text)
+		}
 	}
 	docker.stop()
 }

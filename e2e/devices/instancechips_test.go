@@ -65,6 +65,9 @@ func checkChipAdmission(x devtest.Machine) {
 		t.Errorf("a command without the permission: %v", err)
 	}
 	refuse(x.D.Machines(t, token.Secret), problem.PermissionDenied, "npu")
+	holder, plain := x.Start(&skerryv1.InstanceSpec{Npu: 1}), x.Start(&skerryv1.InstanceSpec{})
 	devtest.Succeed(t, rpc.NewUsageServiceClient(admin.HTTP()).SetQuota, &skerryv1.SetQuotaRequest{Quota: &skerryv1.Quota{Agent: "ann", DeviceHours: new(0.0)}})
 	refuse(x.Machines, problem.QuotaExceeded, "device")
+	devtest.Refuse(t, x.API().UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: holder.ID, TimeoutS: 600}, problem.QuotaExceeded, "device")
+	devtest.Succeed(t, x.API().UpdateInstance, &skerryv1.UpdateInstanceRequest{InstanceId: plain.ID, TimeoutS: 600})
 }

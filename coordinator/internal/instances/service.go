@@ -122,6 +122,12 @@ func (s *Service) refuseFiles(view state.Reader, runner string) error {
 	return nil
 }
 
+// HoldsDevices reports whether an instance or its main process has devices for as long as it runs.
+func (s *Service) HoldsDevices(ctx context.Context, id string) (bool, error) {
+	_, instance, err := s.get(ctx, id)
+	return instance.GetSpec().GetNpu() > 0 || instance.GetSpec().GetMain().GetNpu() > 0, err
+}
+
 func (s *Service) get(ctx context.Context, id string) (routing.Target, *skerryv1.Instance, error) {
 	to, err := s.Router.Route(ctx, "instanceId", id)
 	if err != nil {

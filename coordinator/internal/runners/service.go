@@ -70,6 +70,14 @@ func (s *Service) listed(r *raftlogv1.Runner, caller auth.Identity) *skerryv1.Ru
 			out.InstanceNetworks = append(out.InstanceNetworks, name)
 		}
 	}
+	if l := s.Links.Get(r.GetName()); l != nil {
+		host := l.Inventory().Gangs
+		for _, name := range host.GetNetworks() {
+			if (caller.GrantsNetwork(name) || slices.Contains(host.GetPublicNetworks(), name)) && !slices.Contains(out.InstanceNetworks, name) {
+				out.InstanceNetworks = append(out.InstanceNetworks, name)
+			}
+		}
+	}
 	return out
 }
 

@@ -35,6 +35,8 @@ type Guard struct {
 	Collector *Collector
 	// Live returns a workspace as its runner has it now, or nil.
 	Live func(ctx context.Context, ws *raftlogv1.Workspace, timeout time.Duration) *skerryv1.Workspace
+	// HoldsDevices reports whether an instance of the caller has devices for as long as it runs.
+	HoldsDevices func(ctx context.Context, instance string) (bool, error)
 
 	starts task.KeyLock // by quota
 	// borrowers has the group that may exceed each owner's quota of instances.
@@ -54,6 +56,9 @@ func (g *Guard) WrapUnary(next connect.UnaryFunc) connect.UnaryFunc {
 		procedure, message := req.Spec().Procedure, routing.Unwrap(req.Any())
 		refusal := g.Check(ctx, procedure, message)
 		if refusal == nil {
+			if err := g.checkRenewal(ctx, message); err != nil {
+				return nil, err
+			}
 			return next(ctx, req)
 		}
 		if !mayBeRepeat(procedure, message) {
@@ -100,6 +105,22 @@ func (g *Guard) AdmitDevices(ctx context.Context) error {
 		return refusal
 	}
 	return nil
+}
+
+// checkRenewal applies the device hours to an instance that holds devices. It asks the runner only if they are used up.
+func (g *Guard) checkRenewal(ctx context.Context, req any) error {
+	update, _ := req.(*skerryv1.UpdateInstanceRequest)
+	if update.GetTimeoutS() == 0 {
+		return nil
+	}
+	refusal := g.checkLimits(ctx, []string{deviceHours})
+	if refusal == nil {
+		return nil
+	}
+	if holds, err := g.HoldsDevices(ctx, update.InstanceId); !holds {
+		return err
+	}
+	return refusal
 }
 
 func (g *Guard) checkLimits(ctx context.Context, needs []string) *problem.Error {

@@ -86,6 +86,9 @@ func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
 	if err := instanceio.CheckTarget(runners, cfg.Runner, cfg.Network); err != nil {
 		return nil, err
 	}
+	if err := guardOldCoordinator(ctx, l.api); err != nil {
+		return nil, err
+	}
 	if l.state, err = openState(cfg, own.Msg.GetToken().GetSubject()); err != nil {
 		return nil, err
 	}

@@ -92,7 +92,7 @@ func npuLeases(a *app) *cobra.Command {
 				return err
 			}
 			held := &skerryv1.ListDevicesResponse{Runner: res.Runner, Queued: res.Queued}
-			rows := [][]string{{"DEVICE", "EXECUTION", "AGENT", "WORKLOAD", "SINCE", "RUNNER"}}
+			rows := [][]string{{"DEVICE", "HOLDER", "AGENT", "WORKLOAD", "SINCE", "RUNNER"}}
 			for _, d := range res.Devices {
 				if l := d.Lease; l != nil {
 					held.Devices = append(held.Devices, d)

@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/api/outcome"
+	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -129,7 +130,7 @@ func executionPart(executions []*skerryv1.Execution, now time.Time) part {
 }
 
 func chipPart(runners []*skerryv1.ListDevicesResponse, now time.Time) part {
-	p := part{name: partChips, columns: []column{{"RUNNER", 1}, {"CHIP", 0}, {"STATE", 0}, {"HEALTH", 2}, {"BUSY", 3}, {"MEMORY", 4}, {"HELD BY", 0}, {"FOR", 2}, {"EXECUTION", 5}, {"FAULT", 6}}}
+	p := part{name: partChips, columns: []column{{"RUNNER", 1}, {"CHIP", 0}, {"STATE", 0}, {"HEALTH", 2}, {"BUSY", 3}, {"MEMORY", 4}, {"HELD BY", 0}, {"FOR", 2}, {"HOLDER", 5}, {"FAULT", 6}}}
 	for _, r := range runners {
 		for _, d := range r.Devices {
 			look, held := calm, cell{text: "-"}
@@ -146,11 +147,19 @@ func chipPart(runners []*skerryv1.ListDevicesResponse, now time.Time) part {
 			if d.MemoryUsedBytes != nil {
 				memory = figure(display.Gibibytes(*d.MemoryUsedBytes)+" of "+memory.text, float64(*d.MemoryUsedBytes))
 			}
-			p.rows = append(p.rows, row{key: r.Runner + " " + d.Id, execution: d.GetLease().GetExecutionId(), tone: look, cells: []cell{words(r.Runner), words(d.Id), words(d.State),
+			p.rows = append(p.rows, row{key: r.Runner + " " + d.Id, execution: executionOf(d.Lease), tone: look, cells: []cell{words(r.Runner), words(d.Id), words(d.State),
 				words(d.Health), figure(display.Measured(d.Utilization, "%.0f %%"), deref(d.Utilization)), memory, words(d.GetLease().GetAgent()), held, words(outcome.Holder(d.Lease)), words(d.Fault)}})
 		}
 	}
 	return p
+}
+
+// executionOf returns "" for the lease of an instance.
+func executionOf(l *skerryv1.DeviceLease) string {
+	if strings.HasPrefix(l.GetExecutionId(), string(ids.Instance)+"_") {
+		return ""
+	}
+	return l.GetExecutionId()
 }
 
 func deref(v *float64) float64 {

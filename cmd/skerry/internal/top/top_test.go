@@ -162,3 +162,12 @@ func TestRunnersShowInstances(t *testing.T) {
 	}
 	t.Errorf("no count of instances: %+v", p)
 }
+
+func TestTopOpensNoInstanceAsAnExecution(t *testing.T) {
+	for holder, want := range map[string]string{"ex_1": "ex_1", "in_1": ""} {
+		chips := []*skerryv1.ListDevicesResponse{{Devices: []*skerryv1.Device{{Lease: &skerryv1.DeviceLease{ExecutionId: holder}}}}}
+		if got := chipPart(chips, time.Now()).rows[0].execution; got != want {
+			t.Errorf("the chip of %s opens %q", holder, got)
+		}
+	}
+}

@@ -3,9 +3,11 @@ package containers
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/moby/moby/api/types/mount"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/internal/adapter/docker/internal/vendors"
@@ -63,8 +65,13 @@ func (d *draft) addLeaseGrant() error {
 	if err != nil {
 		return invalid("the label %s: %.64q is not a number of chips; use one such as 1", instanceio.LabelLeaseNPU, text)
 	}
-	if d.LeaseChips = uint32(n); n > 0 && d.Chips > 0 && d.ChipMode == chipsContainer {
-		d.warn("The container holds its chips, so it has no skerry-lease")
+	d.LeaseChips = uint32(n)
+	switch h := &d.HostConfig; {
+	case n == 0:
+	case d.Chips > 0 && d.ChipMode == chipsContainer:
+		d.warn("The container holds its chips, so it has no skerry-lease; to lease them instead, give it the label %s=%s", chipsLabel, chipsExec)
+	case len(h.Tmpfs) > 0 || slices.ContainsFunc(h.Mounts, func(m mount.Mount) bool { return m.Type == mount.TypeTmpfs }):
+		d.warn("Each command of skerry-lease gets its own empty tmpfs; keep the files that it needs elsewhere, such as in a volume")
 	}
 	return nil
 }

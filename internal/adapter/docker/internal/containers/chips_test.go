@@ -2,9 +2,12 @@ package containers
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/moby/moby/api/types/container"
+
+	"skerry.internal/internal/adapter/instanceio"
 )
 
 func TestWhoLeasesTheChips(t *testing.T) {
@@ -34,6 +37,23 @@ func TestWhoLeasesTheChips(t *testing.T) {
 				spec := cluster.instances[0].Spec
 				s.equal("chips", []uint32{spec.Npu, spec.Main.Npu, cluster.executions[1].options.Npu}, c.want)
 			})
+		})
+	}
+}
+
+func TestWarningsOfALeaseGrant(t *testing.T) {
+	const grant = `"Labels":{"` + instanceio.LabelLeaseNPU + `":"1"},`
+	for name, c := range map[string]struct{ config, want string }{
+		"holds":    {grant + `"HostConfig":{"DeviceRequests":[{"Count":1}]}`, "skerry.chips=exec"},
+		"--tmpfs":  {grant + `"HostConfig":{"Tmpfs":{"/t":""}}`, "empty tmpfs"},
+		"--mount":  {grant + `"HostConfig":{"Mounts":[{"Type":"tmpfs","Target":"/t"}]}`, "empty tmpfs"},
+		"no tmpfs": {grant + `"HostConfig":{}`, ""},
+		"no grant": {`"HostConfig":{"Tmpfs":{"/t":""}}`, ""},
+	} {
+		runInSite(t, name, func(s *site) {
+			warnings := decode[container.CreateResponse](s, s.call("POST /containers/create", createBody(c.config), http.StatusCreated)).Warnings
+			s.contains(strings.Join(warnings, " "), c.want)
+			s.equal("warns", len(warnings) > 0, c.want != "")
 		})
 	}
 }

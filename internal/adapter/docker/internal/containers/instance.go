@@ -221,7 +221,7 @@ func (i instance) create(ctx context.Context, why purpose) (bootCall, error) {
 		if p := problem.Of(err); p.GetReason() == problem.RunnerDraining || p.GetReason() == problem.WaitingForPilot {
 			req.Runner = cfg.Runner // placeGroup may have named a pilot that is ending
 		}
-		return in, err
+		return in, explainHostNetwork(req.Spec, err)
 	}}, i.b.save()
 }
 

@@ -125,7 +125,7 @@ func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesRespo
 	case path.Clean(m.Source) == "/dev/null":
 		d.Mounted = append(d.Mounted, &skerryv1.InstanceMount{Path: m.Target, NullDevice: true})
 		return nil
-	case vendors.IsDriverFile(m.Source, d.ChipKind) && (d.Chips > 0 || statErr != nil):
+	case vendors.IsDriverFile(m.Source, d.ChipKind) && (d.Chips > 0 || info == nil):
 		d.skipDriverBind(m)
 		return nil
 	case path.Base(m.Source) == "docker.sock" || statErr == nil && info.Mode()&os.ModeSocket != 0:

@@ -74,7 +74,7 @@ func (t *Table) addNetwork(s *skerryv1.InstanceSpec, r *record) (err error) {
 	}
 	s.Hostname = r.Config.Hostname
 	if r.onHost() {
-		s.HostNetwork = true
+		s.HostNetwork, s.Network = true, t.cfg.Network // the runner refuses one that is not a host policy
 		return nil
 	}
 	s.Group, s.Network, err = t.placeOf(r)
