@@ -94,7 +94,7 @@ func TestNoResetWhileTheCardMayBeUsed(t *testing.T) {
 				s.health = []byte(`{"Chips": {"t0": {"Quarantine": {"Reason": "PROGRAMS_FAIL"}}}}`)
 				prevent(s)
 			}, func(s *site) {
-				time.Sleep(time.Hour)
+				time.Sleep(time.Hour) // simulated time
 				s.wantResets(&n, 0)
 				if status := s.k.Devices()[0]; status.State != StateQuarantined {
 					t.Errorf("%+v", status)

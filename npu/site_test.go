@@ -130,7 +130,7 @@ func (s *site) wedge(reason Reason, ids ...DeviceID) {
 // after checks the first letters of the chips' states after some time.
 func (s *site) after(d time.Duration, want string) {
 	s.t.Helper()
-	time.Sleep(d)
+	time.Sleep(d) // simulated time
 	synctest.Wait()
 	got := ""
 	for _, status := range s.k.Devices() {
