@@ -119,7 +119,7 @@ func (k *Keeper) judgeExercise(c *chip, fault *Fault) *Fault {
 	}
 	if !s.warned {
 		s.warned = true
-		k.log.Warn("broken devices may go unnoticed, because the test program does not work; see runnerd doctor --npu", "device", c.device.ID, "fault", fault)
+		k.log.Warn("broken devices may go unnoticed, because the test program does not work", "device", c.device.ID, "fault", fault)
 	}
 	return c.excuse()
 }

@@ -284,7 +284,7 @@ socks: HTTP/1.1 400
 host's server: ConnectionRefusedError 111
 other execution: FileNotFoundError 2
 own execution: CONNECTED
-seen: True ['/.skerry/control', '/.skerry/init', '/.skerry/net', '/.skerry/trust']
+seen: True ['/.skerry/control', '/.skerry/init', '/.skerry/lease', '/.skerry/net', '/.skerry/trust']
 remove: OSError 30
 rename: OSError 18
 chmod: OSError 30
