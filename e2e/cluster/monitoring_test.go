@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,7 +30,11 @@ var dashboardVariables = map[string][]string{
 // documentation has all of it.
 func TestMonitoringOfARealCluster(t *testing.T) {
 	t.Parallel()
-	b := up(t, "--runners", "2", "--runner-yaml", "network: {policies: {web: {allow: ['localhost:8080'], public: true}}}\nenvironments: {offline: true}\nstore: {collect_every: 1s, scrub_every: 2s}\nnpu: {drivers: [fake, ascend], fake: 2}\n"+secretSettings)
+	chips := t.TempDir() // an outside process holds the third chip
+	if err := os.WriteFile(filepath.Join(chips, "chip2"), []byte("memory 93\n"), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	b := up(t, "--runners", "2", "--runner-yaml", "network: {policies: {web: {allow: ['localhost:8080'], public: true}}}\nenvironments: {offline: true}\nstore: {collect_every: 1s, scrub_every: 2s}\nnpu: {drivers: [fake, ascend], fake: 3, fake_state: "+chips+"}\n"+secretSettings)
 	b.scheduleSnapshots()
 	p := b.newProm()
 	b.until("a scrape of both runners", func() bool { // an increase needs a sample from before the work
@@ -66,7 +71,7 @@ func TestMonitoringOfARealCluster(t *testing.T) {
 
 	for expr, want := range map[string]float64{"sum(skerry_raft_leader)": 1, "sum(skerry_raft_members_healthy)": 3, `max(skerry_raft_members{state="voter"})`: 3,
 		`sum(skerry_coordinator_runners{state="up"})`: 2, "sum(skerry_runner_attached)": 2, `sum(up{job=~"skerry-.*"})`: 5, "count(skerry_build_info)": 5,
-		"count(skerry_certificate_expires_timestamp_seconds - time() > 3600)": 8} {
+		"count(skerry_certificate_expires_timestamp_seconds - time() > 3600)": 8, `sum(skerry_npu_unavailable{device="fake2"})`: 2} {
 		b.until(fmt.Sprint(expr, " = ", want), func() bool { // any one scrape can time out
 			got, err := p.values(expr)
 			return err == nil && len(got) == 1 && got[0] == want
