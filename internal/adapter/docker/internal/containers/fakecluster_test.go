@@ -36,6 +36,8 @@ type fakeCluster struct {
 	old bool
 	// loseResponses lets calls take effect, and then fails them.
 	loseResponses bool
+	// unlinked leaves the runner out of lists. The next start finds it connected again.
+	unlinked bool
 	// reported has the causes of the listener's reports.
 	reported []string
 }
@@ -163,7 +165,11 @@ func (in *fakeInstance) hasStopped() bool { return in.State == v1.InstanceStoppe
 func seconds(n uint32) time.Duration { return time.Duration(n) * time.Second }
 
 func (c *fakeCluster) start(_ context.Context, q *v1.StartInstanceRequest) (*v1.StartInstanceResponse, error) {
+	c.unlinked = false
 	if in, err := c.instance(q.IdempotencyKey); err == nil && !q.FirstUse {
+		if !proto.Equal(in.Spec, q.Spec) {
+			return nil, problem.New(connect.CodeAlreadyExists, problem.IdempotencyMismatch, "use a new key", "was already used")
+		}
 		return &v1.StartInstanceResponse{Instance: in.Instance}, nil
 	}
 	if c.old && q.Spec.Npu > 0 {
@@ -176,7 +182,11 @@ func (c *fakeCluster) start(_ context.Context, q *v1.StartInstanceRequest) (*v1.
 	}
 	in := &fakeInstance{Instance: &v1.Instance{Id: fmt.Sprint("in_", len(c.instances)), Runner: "node", Spec: q.Spec, IdempotencyKey: q.IdempotencyKey}}
 	c.instances = append(c.instances, in)
-	c.boot(in)
+	if q.HoldMain {
+		in.State = v1.InstanceRunning
+	} else {
+		c.boot(in)
+	}
 	return &v1.StartInstanceResponse{Instance: in.Instance}, nil
 }
 
@@ -210,7 +220,9 @@ func (c *fakeCluster) get(ctx context.Context, q *v1.GetInstanceRequest) (*v1.Ge
 
 func (c *fakeCluster) list(_ context.Context, q *v1.ListInstancesRequest) (*v1.ListInstancesResponse, error) {
 	res := &v1.ListInstancesResponse{}
-	if in, err := c.instance(q.IdempotencyKey); err == nil {
+	if c.unlinked {
+		res.UnreachableRunners = []string{"node"}
+	} else if in, err := c.instance(q.IdempotencyKey); err == nil {
 		res.Instances = append(res.Instances, in.Instance)
 	}
 	return res, nil
@@ -240,7 +252,7 @@ func (c *fakeCluster) resume(_ context.Context, q *v1.ResumeInstanceRequest) (*v
 	case err != nil:
 		return nil, err
 	case q.IdempotencyKey != "" && q.IdempotencyKey == in.resumeKey:
-	case in.hasStopped() && !q.HoldMain && !q.FilesOnly:
+	case (in.hasStopped() || in.main == nil) && !q.HoldMain && !q.FilesOnly:
 		c.boot(in)
 	default:
 		in.State = v1.InstanceRunning

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"os"
+	"slices"
 	"time"
 
 	"connectrpc.com/connect"
@@ -12,6 +13,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -84,7 +86,11 @@ func (i instance) bootOnce(ctx context.Context, why purpose) (*skerryv1.Instance
 			return nil, err
 		}
 		if !i.b.get().Held {
-			return i.settle(ctx, in)
+			in, err = i.settle(ctx, in)
+			// An earlier listener may have created it for a file call.
+			if mustRun(in, err) != nil || why != forMain || in.MainExecution != "" {
+				return in, err
+			}
 		}
 	} else if len(i.b.get().Binds) > 0 { // its copies are filled before it resumes
 		if err := i.restore(ctx, why); err != nil {
@@ -227,6 +233,9 @@ func (i instance) create(ctx context.Context, why purpose) (bootCall, error) {
 
 func (i instance) attempt(ctx context.Context, req *skerryv1.StartInstanceRequest, waited bool) (*skerryv1.Instance, error) {
 	in, err := instanceio.Attempt(ctx, i.api(), req, waited)
+	if problem.Of(err).GetReason() == problem.IdempotencyMismatch {
+		return i.earlier(ctx, req, err)
+	}
 	older := forOlderRunner(req, err)
 	if older == nil {
 		return in, err
@@ -235,6 +244,21 @@ func (i instance) attempt(ctx context.Context, req *skerryv1.StartInstanceReques
 		i.b.t.cfg.Warn("the runner is too old to give a container's chips to its execs; ask an admin to upgrade it")
 	}
 	return in, err
+}
+
+// earlier returns the instance of an earlier request, which a lookup had missed because its runner was
+// unreachable. That request can differ in the listener's labels, and in whether a client was attached.
+func (i instance) earlier(ctx context.Context, req *skerryv1.StartInstanceRequest, mismatch error) (*skerryv1.Instance, error) {
+	list, err := protocol.Call(ctx, i.api().ListInstances, &skerryv1.ListInstancesRequest{IdempotencyKey: i.key()})
+	if err != nil {
+		return nil, err
+	}
+	for _, in := range list.Instances {
+		if slices.Equal(instancerecord.NamedVolumes(in.Spec), instancerecord.NamedVolumes(req.Spec)) {
+			return in, nil
+		}
+	}
+	return nil, mismatch
 }
 
 // settle waits while the instance is starting.

@@ -56,6 +56,27 @@ func TestALostResponseRunsNothingTwice(t *testing.T) {
 	}
 }
 
+func TestI3AStartFindsTheInstanceThatItsLookupMissed(t *testing.T) {
+	for _, route := range []string{"POST @/start", "HEAD @/archive?path=/"} {
+		runInSite(t, route, func(s *site) {
+			s.create()
+			s.onCluster(func(c *fakeCluster) { c.loseResponses = true })
+			s.send(route, "")
+			s.closeListener()
+			s.onCluster(func(c *fakeCluster) {
+				c.instances[0].Spec.Labels["skerry.run"] = "of the earlier listener"
+				c.loseResponses, c.unlinked = false, true
+			})
+			s.listen()
+			s.do("start")
+			s.wantInstances("running")
+			s.wantExecutions(1)
+			s.end(exited(5))
+			s.wantState("exited 5")
+		})
+	}
+}
+
 func TestAContainerOutlastsAShortOutage(t *testing.T) {
 	inSite(t, func(s *site) {
 		s.run()

@@ -75,7 +75,8 @@ type Layout struct {
 	Targets, Sources []string
 }
 
-// Plan returns the mounts for a container's new instance. It replaces an earlier plan.
+// Plan returns the mounts for a container's new instance. It replaces an earlier plan, but keeps the
+// volumes of an unused one for the same binds, because a request with those may have reached a runner.
 func (s *Store) Plan(container string, l Layout) (specs []*skerryv1.InstanceMount, _ error) {
 	if len(l.Binds) == 0 {
 		return nil, nil
@@ -120,7 +121,14 @@ func (s *Store) resolve(b Bind) (mount, error) {
 func (s *Store) assignVolumes(u user, sources []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	earlier := s.users[u.ID]
 	s.users[u.ID] = u
+	if earlier.Instance == "" && slices.EqualFunc(earlier.Mounts, u.Mounts, func(a, b mount) bool { return a.Bind == b.Bind && a.Top == b.Top }) {
+		for i, m := range earlier.Mounts {
+			u.Mounts[i].Volume = m.Volume
+		}
+		return
+	}
 	fresh := map[bool]string{false: protocol.NewID()[:32], true: protocol.NewID()[:32]}
 	for i, m := range u.Mounts {
 		widest := m.Top

@@ -100,6 +100,27 @@ func TestLaterOuterBindJoinsItsParts(t *testing.T) {
 	w.want(w.copyOf("in"), w.copyOf("out"))
 }
 
+func TestARepeatedPlanKeepsItsVolumes(t *testing.T) {
+	w := newWorld(t, firstFiles)
+	plan := func(names ...string) (volumes []string) {
+		var l Layout
+		for _, name := range names {
+			l.Binds = append(l.Binds, Bind{Source: w.client + "/" + name, Target: "/" + name})
+		}
+		mounts, err := w.Plan("a", l)
+		must(t, err)
+		for _, m := range mounts {
+			volumes = append(volumes, m.NamedVolume)
+		}
+		return volumes
+	}
+	first := plan("in")
+	w.restart()
+	w.want(plan("in")[0], first[0])
+	both := plan("in", "out")
+	w.want(both[1], both[0])
+}
+
 func TestResultsInheritGroupAndACL(t *testing.T) {
 	w := newWorld(t, "mkdir d plain")
 	for _, dir := range []string{"/d", "/plain"} {
