@@ -36,8 +36,8 @@ func (r *Run) boot() {
 // start prepares the instance's files and starts its supervisor.
 func (r *Run) start(ctx context.Context) error {
 	x := r.Instance
-	first, prepare := !x.Record().Created, x.reopen
-	if first {
+	prepare := x.reopen
+	if !x.Record().Created {
 		prepare = x.create
 	}
 	for _, step := range []func(context.Context) error{prepare, r.awaitCopies, r.enterWorkspace, r.repairImage, r.acquireChips} {
@@ -49,6 +49,7 @@ func (r *Run) start(ctx context.Context) error {
 		}
 	}
 	x.Note(instancestate.Launching{Execution: x.m.cfg.IDs.Next(ids.Execution), WritesCopies: x.mounts.WritesCopies()})
+	first := x.Record().FirstRun
 	checkUser := first && x.Record().Status.Spec.User != "" // later, root must be able to repair /etc/passwd
 	return r.sandbox.Start(ctx, checkUser, func() error { return x.Apply(ctx, instancestate.Spawning{First: first}) })
 }

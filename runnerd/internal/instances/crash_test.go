@@ -164,6 +164,20 @@ func TestAWaitForFilesContinuesAfterARestart(t *testing.T) {
 	})
 }
 
+func TestAFirstStartChecksItsUserAfterARestart(t *testing.T) {
+	simulate(t, func(h *host) {
+		req := request(&skerryv1.InstanceSpec{User: "unknown"}, groupspec.Scratch{Kind: groupspec.Named, Volume: groupspec.CopyPrefix + "c"})
+		req.HoldMounts = true
+		x := h.start(req)
+		_, err := x.Await(h.t.Context(), time.Second)
+		h.must(err)
+		h.restart(false)
+		x, _ = h.Find("ann", x.ID())
+		h.must(instances.Resume{}.Apply(h.t.Context(), x))
+		h.want(x, "failed: no such user")
+	})
+}
+
 func TestAResumeDoesNotGetTheVerdictOfTheRunBefore(t *testing.T) {
 	simulate(t, func(h *host) {
 		x := h.start(request(&skerryv1.InstanceSpec{Image: "slow"}))

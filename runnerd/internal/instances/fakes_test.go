@@ -87,7 +87,7 @@ type box struct {
 	stop *supervisor.Exit
 }
 
-func (b *box) Start(_ context.Context, _ bool, record func() error) error {
+func (b *box) Start(_ context.Context, checkUser bool, record func() error) error {
 	h, r := b.h, b.x.Record()
 	b.h.change(func() {
 		if h.supervisors[b.x.ID()].runs() {
@@ -107,6 +107,9 @@ func (b *box) Start(_ context.Context, _ bool, record func() error) error {
 		b.p, h.supervisors[b.x.ID()] = p, p
 		if b.stop != nil {
 			p.end(*b.stop)
+		}
+		if checkUser && r.Status.Spec.User == "unknown" {
+			p.end(supervisor.Exit{Kind: supervisor.KindStartFailed, Detail: "no such user"})
 		}
 	})
 }

@@ -59,7 +59,7 @@ func (e Planned) apply(t *transition) error {
 type LayerCreated struct{ Copied Size }
 
 func (e LayerCreated) apply(t *transition) error {
-	t.Created, t.Copied = true, e.Copied
+	t.Created, t.FirstRun, t.Copied = true, true, e.Copied
 	t.lap(&t.Run.watch.boot)
 	return nil
 }

@@ -38,6 +38,8 @@ type Record struct {
 	Copies Copies   `json:"copies,omitzero"`
 	// Created is set once the layer exists.
 	Created bool `json:"created,omitempty"`
+	// FirstRun is set from then until that run has ended.
+	FirstRun bool `json:"first_run,omitempty"`
 	// Preparing is set from the beginning of a run until Spawning. Any files of a supervisor are then an earlier run's.
 	Preparing bool `json:"preparing,omitempty"`
 	// Base is the hidden image with the files that the instance brought from another runner.

@@ -127,7 +127,7 @@ func (e Ended) apply(t *transition) error {
 	t.endService(end.Exit, e.Main.GetKind() == skerryv1.VerdictOOMKilled)
 	t.attribute(e.Main)
 	t.Copies.used = t.now
-	t.Run = Run{}
+	t.Run, t.FirstRun = Run{}, false
 	t.do(Save)
 	switch {
 	case t.Deleting, notStarted && !expired: // the caller must be able to read why a start failed
