@@ -13,7 +13,6 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/ending"
-	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -253,8 +252,9 @@ func (i instance) earlier(ctx context.Context, req *skerryv1.StartInstanceReques
 	if err != nil {
 		return nil, err
 	}
+	sameVolume := func(a, b *skerryv1.InstanceMount) bool { return a.NamedVolume == b.NamedVolume }
 	for _, in := range list.Instances {
-		if slices.Equal(instancerecord.NamedVolumes(in.Spec), instancerecord.NamedVolumes(req.Spec)) {
+		if slices.EqualFunc(in.GetSpec().GetMounts(), req.Spec.Mounts, sameVolume) {
 			return in, nil
 		}
 	}
