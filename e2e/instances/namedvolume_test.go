@@ -2,11 +2,14 @@ package instances
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/proto/problem"
@@ -176,6 +179,32 @@ func TestANamedVolumeIsHandedOverOrReportedAsLost(t *testing.T) {
 	s.OnHost("rm " + full + "/filler")
 	awaitLossNotice(bob)
 	refuseSpec(bob, mounting(&mount{NamedVolume: "v", Path: "/db"}), problem.PilotLost, `"v" was lost`)
+}
+
+func TestI11AHandoverLosesNoWriteToANamedVolume(t *testing.T) {
+	t.Parallel()
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
+	pilot := s.Pilot("cpu", fmt.Sprintf("pilot: {expires: '%d'}\n", time.Now().Add(24*time.Hour).Unix()))
+	ada, spec := leaveVolume(t, s.Dev, "ada", "cpu"), mounting(&mount{NamedVolume: "v", Path: "/db"})
+	writer, busy := ada.Start(spec), ada.Start(mounting())
+	writer.Prints("echo last >/db/last; cat /db/last", "last\n")
+	devtest.Succeed(t, ada.API().StopInstance, &skerryv1.StopInstanceRequest{InstanceId: writer.ID})
+	full := s.Dir + "/store/named-volumes/ada"
+	s.OnHost("mkdir -p " + full)
+	devtest.MountTmpfs(t, full, "64k")
+	devtest.FillDisk(t, full+"/filler")
+
+	s.EndPilot(pilot, "IDLE", false)
+	_, err := ada.API().ResumeInstance(t.Context(), connect.NewRequest(&skerryv1.ResumeInstanceRequest{InstanceId: writer.ID, FilesOnly: true}))
+	if problem.Of(err).GetReason() != problem.WaitingForPilot {
+		t.Fatalf("a resume for file calls on the leaving pilot: %v", err)
+	}
+	remove(busy)
+	s.Eventually("the full disk delays the handover", func() bool { return strings.Contains(s.Head.Log.String(), "cannot save") })
+	s.OnHost("rm " + full + "/filler")
+	s.AwaitEnd(pilot, "IDLE")
+	s.Pilot("cpu", "")
+	ada.Start(spec).Prints("cat /db/last", "last\n")
 }
 
 func TestInterruptedMoveDoesNotRevertANamedVolume(t *testing.T) {

@@ -55,7 +55,7 @@ func (h Handover) Save(ctx context.Context, pilot string, saveExecution func(ctx
 	var logSettled sync.Map
 	logsErr := saveEach(ctx, h, all, func(i *skerryv1.Instance, _ routing.Target) error {
 		err := saveExecution(ctx, l, i.GetAgent(), i.GetMainExecution())
-		logSettled.Store(i, !willPass(err))
+		logSettled.Store(i, !apiretry.Repeatable(err))
 		return err
 	})
 	volumes := volumesOf(report)
@@ -63,6 +63,10 @@ func (h Handover) Save(ctx context.Context, pilot string, saveExecution func(ctx
 	volumesErr := saveEach(ctx, h, volumes, func(v pilotVolume, to routing.Target) error {
 		err := m.copyVolume(ctx, v.name, pilot, to)
 		saved.Store(v, err == nil)
+		if connect.CodeOf(err) == connect.CodeResourceExhausted { // an admin can free space or raise a limit before the job ends
+			return problem.New(connect.CodeUnavailable, problem.StoreFailed, "free space, or delete the volume",
+				"cannot save %s of agent %q: %v", volumeKind{}.content(v.name), v.agent, err).Retry()
+		}
 		return err
 	})
 	err = saveEach(ctx, h, all, func(i *skerryv1.Instance, to routing.Target) error {
@@ -146,7 +150,7 @@ func saveEach[T possession](ctx context.Context, h Handover, items []T, save fun
 			switch {
 			case err == nil, connect.CodeOf(err) == connect.CodeNotFound: // its owner has deleted it
 				return
-			case willPass(err):
+			case apiretry.Repeatable(err):
 				errs[n] = err
 				return
 			}
@@ -154,10 +158,6 @@ func saveEach[T possession](ctx context.Context, h Handover, items []T, save fun
 		h.Mover.Logger.WarnContext(ctx, "instance or named volume not handed over", "agent", item.GetAgent(), "id", item.GetId(), "error", err)
 	})
 	return cmp.Or(ctx.Err(), cmp.Or(errs...))
-}
-
-func willPass(err error) bool {
-	return err != nil && apiretry.Repeatable(err) && connect.CodeOf(err) != connect.CodeResourceExhausted
 }
 
 func (h Handover) withStorage(agent string, use func(routing.Target) error) error {

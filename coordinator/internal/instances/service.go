@@ -2,6 +2,7 @@ package instances
 
 import (
 	"context"
+	"slices"
 
 	"connectrpc.com/connect"
 
@@ -68,7 +69,7 @@ func (s *Service) ResumeInstance(ctx context.Context, req *connect.Request[skerr
 func awaitHandover(view state.Reader, to routing.Target, err error) error {
 	reason := problem.Of(err).GetReason()
 	leaving := reason == problem.AllocationEnded || reason == problem.RunnerDraining && view.Pilot(to.Link.Name).GetReason() != ""
-	if !leaving || !to.Link.HandsOver() || len(view.StorageRunners()) == 0 {
+	if !leaving || !handsOver(view, to) {
 		return err
 	}
 	return problem.New(connect.CodeUnavailable, problem.WaitingForPilot, "repeat the call later", "the instance waits until its pilot, which is ending, has handed it over").Retry()
@@ -102,13 +103,27 @@ func (s *Service) resume(ctx context.Context, to routing.Target, instance *skerr
 		}
 	}
 	refuse := refuseStart
-	if req.Msg.GetFilesOnly() {
+	if !req.Msg.GetFilesOnly() {
+		if err := routing.CheckProject(s.Starter.Store.Read(), instance.GetAgent(), to.Link.Name); err != nil {
+			return nil, err
+		}
+	} else if !mayRevert(s.Starter.Store.Read(), to, instance) {
 		refuse = s.refuseFiles
-	} else if err := routing.CheckProject(s.Starter.Store.Read(), instance.GetAgent(), to.Link.Name); err != nil {
-		return nil, err
 	}
 	err = s.Starter.admit(ctx, to, instance.GetSpec(), refuse, resume)
 	return res, err
+}
+
+// mayRevert reports whether a handover may already have copied a named volume that the instance can write to.
+func mayRevert(view state.Reader, to routing.Target, instance *skerryv1.Instance) bool {
+	return view.Pilot(to.Link.Name).GetReason() != "" && handsOver(view, to) &&
+		slices.ContainsFunc(instance.GetSpec().GetMounts(), func(m *skerryv1.InstanceMount) bool {
+			return m.GetNamedVolume() != "" && !m.GetCopy() && !m.GetReadOnly()
+		})
+}
+
+func handsOver(view state.Reader, to routing.Target) bool {
+	return to.Link.HandsOver() && len(view.StorageRunners()) > 0
 }
 
 // refuseFiles returns an error from a drain's deadline to its end, while it stops and moves the instances.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/api/apiretry"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/linux/sandboxnet"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -148,6 +149,17 @@ func TestAFullRunnerRefusesStartsAndResumes(t *testing.T) {
 			if !strings.Contains(fmt.Sprint(err), "instances.max") {
 				h.t.Errorf("got %v", err)
 			}
+		}
+	})
+}
+
+func TestI11AnExportWaitsForAFileCall(t *testing.T) {
+	simulate(t, func(h *host) {
+		x := h.start(request(&skerryv1.InstanceSpec{Main: &skerryv1.MainProcess{}}))
+		h.must(stop(x, h.t.Context()))
+		h.must(instances.Resume{FilesOnly: true}.Apply(h.t.Context(), x))
+		if _, _, err := h.Export(h.t.Context(), "ann", x.ID()); !apiretry.Repeatable(err) {
+			h.t.Errorf("a handover would give up after %v", err)
 		}
 	})
 }

@@ -42,7 +42,11 @@ func (m *Manager) Export(ctx context.Context, agent, id string) (*skerryv1.Porta
 	r := x.Record()
 	out := &skerryv1.PortableInstance{Instance: r.Public(), Request: r.Request, Revision: r.Launch.Environment, PreviousMain: r.Main.Previous}
 	if state := out.Instance.State; state != skerryv1.InstanceStopped {
-		return nil, nil, problem.New(connect.CodeFailedPrecondition, problem.WorkspaceBusy, "stop it", "instance %s is %s", id, state)
+		e := problem.New(connect.CodeFailedPrecondition, problem.WorkspaceBusy, "stop it", "instance %s is %s", id, state)
+		if r.Live() { // a file call may have resumed it during a handover
+			e = e.Retry()
+		}
+		return nil, nil, e
 	}
 	if err := x.awaitCopiesSaved(ctx); err != nil {
 		return nil, nil, err
