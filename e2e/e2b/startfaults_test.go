@@ -1,6 +1,7 @@
 package e2b
 
 import (
+	"net/http"
 	"os/exec"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/testkit/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 func TestE2BStartFaultsAreNotTheRequests(t *testing.T) {
@@ -31,5 +33,29 @@ func TestE2BStartFaultsAreNotTheRequests(t *testing.T) {
 	a.D.Said(`(?s)cause=runner_error.*cause=runner_error`)
 	if left := devtest.Succeed(t, a.API().ListInstances, &skerryv1.ListInstancesRequest{}).Instances; len(left) > 0 {
 		t.Errorf("%v remain", left)
+	}
+}
+
+func TestI12AnotherEpisodeDoesNotHideAnAbandonedStart(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewE2B(t, "instances: {max: 1}", "")
+	const body = `{"metadata":{"task":"7"}}`
+	faults := func() uint64 {
+		history := rpc.NewInstanceHistoryServiceClient(a.HTTP())
+		return uint64(devtest.Succeed(t, history.ListInstanceHistory, &skerryv1.ListInstanceHistoryRequest{}).Faults)
+	}
+	occupant := create(a, "{}")
+	a.D.Eventually("a start is given up", func() bool {
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, a.Base()+"/sandboxes", strings.NewReader(body))
+		req.Header.Set("X-API-Key", a.Token)
+		if res, err := (&http.Client{Timeout: 2 * time.Second}).Do(req); err == nil {
+			t.Fatalf("a full runner responded with %s", res.Status)
+		}
+		return faults() > 0
+	})
+	control(a, http.StatusNoContent, "DELETE /sandboxes/"+occupant.SandboxID, "")
+	create(a, body)
+	if faults() == 0 {
+		t.Error("the history has lost the fault")
 	}
 }

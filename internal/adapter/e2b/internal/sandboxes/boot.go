@@ -48,10 +48,10 @@ func (s *Service) start(r *http.Request, req *skerryv1.StartInstanceRequest) (*s
 		s.monitor.Faults.Report(ctx, in.Id, fault)
 	default:
 		s.monitor.Faults.ReportStart(ctx, req.IdempotencyKey, req.Spec.Labels, fault)
-		if ownKey && !req.FirstUse && r.Context().Err() != nil {
-			s.dropDoubtful(ctx, req.IdempotencyKey)
-		} else if ownKey {
+		if ownKey && r.Context().Err() == nil { // a client that has left may not try again
 			s.refused.add(ctx, req)
+		} else if ownKey && !req.FirstUse {
+			s.dropDoubtful(ctx, req.IdempotencyKey)
 		}
 	}
 	if err != nil {

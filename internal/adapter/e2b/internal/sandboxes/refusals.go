@@ -15,7 +15,7 @@ import (
 // maxRefusals limits the keys that a listener remembers.
 const maxRefusals = 10_000
 
-// refusals lets a client's next attempt continue under the key of a creation that was given up. It so
+// refusals lets a client's next attempt continue under the key of a creation that was refused. It so
 // finds a sandbox whose outcome was unknown, and replaces the fault in the history. Only creations with
 // the same token and metadata count as attempts at one task. The zero value is ready.
 type refusals struct {
