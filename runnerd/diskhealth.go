@@ -15,6 +15,9 @@ import (
 // pilotPatience is how long a leaving pilot waits for its disk, so that it can hand its data over.
 const pilotPatience = time.Minute
 
+// settleTime is several times the interval at which instances repeat a save that failed.
+const settleTime = 30 * time.Second
+
 const metaDiskTrouble = "disk_trouble"
 
 // newDisk needs the journal.
@@ -62,6 +65,7 @@ func superviseDisk(ctx context.Context, d *Daemon) error {
 // awaitStoreFailure returns the store's error when the disk works again, or nil when ctx ends. Meanwhile it
 // records the disk's troubles, so that the next daemon can mark the work whose marks were not written.
 func awaitStoreFailure(ctx context.Context, d *Daemon) error {
+	savedAt := time.Now()
 	for saved := d.disk.LastTrouble(); pause.For(ctx, time.Second); {
 		if d.disk.Problem() != "" {
 			continue
@@ -70,12 +74,15 @@ func awaitStoreFailure(ctx context.Context, d *Daemon) error {
 		if failure != nil {
 			d.disk.SetLastTrouble(health.Trouble{Detail: "the runner's disk has lost a write", Seen: time.Now()})
 		}
+		if saved.Detail == health.Full && time.Since(savedAt) > settleTime {
+			d.disk.Settle(saved)
+		}
 		if last := d.disk.LastTrouble(); last != saved {
 			text, _ := json.Marshal(last) // it has only a text and a time
 			if d.journal.SetMeta(ctx, map[string]string{metaDiskTrouble: string(text)}) != nil {
 				continue
 			}
-			saved = last
+			saved, savedAt = last, time.Now()
 		}
 		if failure != nil && d.disk.Check(ctx) == nil {
 			d.imageStore.Guard.DropUnsynced()

@@ -175,7 +175,7 @@ func (d *Disk) fail(why string) {
 
 func (d *Disk) note(trouble string) {
 	d.mu.Lock()
-	d.last = Trouble{trouble, time.Now()}
+	d.last = Trouble{Detail: trouble, Seen: time.Now()}
 	mark := d.mark
 	d.mu.Unlock()
 	if mark != nil {

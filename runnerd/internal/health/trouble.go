@@ -27,6 +27,22 @@ func (d *Disk) TroubleSince(t time.Time) string {
 type Trouble struct {
 	Detail string    `json:"detail"`
 	Seen   time.Time `json:"seen"`
+	// Settled is set once the marks of the work that it hit are in the journal.
+	Settled bool `json:"settled,omitempty"`
+}
+
+// Settle does nothing if there is a later trouble.
+func (d *Disk) Settle(t Trouble) {
+	d.update(func() { d.last.Settled = d.last.Settled || d.last == t })
+}
+
+// UnsettledSince is TroubleSince for work that a new daemon finds without a mark.
+func (d *Disk) UnsettledSince(t time.Time) string {
+	trouble := d.TroubleSince(t)
+	if trouble == Full && d.LastTrouble().Settled {
+		return "" // it was spared
+	}
+	return trouble
 }
 
 // LastTrouble returns the zero value if there was none.

@@ -93,3 +93,29 @@ func TestI12FullDiskSparesIdleInstances(t *testing.T) {
 		}
 	})
 }
+
+func TestI12ARestartMarksOnlyWhatAFullDiskMayHaveHit(t *testing.T) {
+	for _, settled := range []bool{false, true} {
+		simulate(t, func(h *host) {
+			x := h.start(request(&skerryv1.InstanceSpec{}))
+			h.pass(time.Minute)
+			full := health.Trouble{Detail: health.Full, Seen: time.Now()}
+			h.health = health.NewDisk(workingDevice{}, slog.New(slog.DiscardHandler))
+			h.health.SetLastTrouble(full)
+			h.health.Settle(health.Trouble{Detail: health.Full})
+			if settled {
+				h.health.Settle(full)
+			}
+			h.restart(false)
+			if x, _ = h.Find("ann", x.ID()); (x.Status().Fault == nil) != settled {
+				h.t.Errorf("settled %t: the fault is %v", settled, x.Status().Fault)
+			}
+		})
+	}
+}
+
+type workingDevice struct{}
+
+func (workingDevice) Probe() error   { return nil }
+func (workingDevice) Full() bool     { return false }
+func (workingDevice) Writes() uint64 { return 0 }

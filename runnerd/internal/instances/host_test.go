@@ -14,6 +14,7 @@ import (
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/groupspec"
+	"skerry.internal/runnerd/internal/health"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/live"
@@ -36,6 +37,7 @@ type host struct {
 	ids          live.IDSource
 	cutoff       *timestamppb.Timestamp
 	stopServices func()
+	health       *health.Disk
 
 	mu          sync.Mutex
 	records     map[string][]byte
@@ -85,7 +87,7 @@ func (h *host) open() {
 	h.Manager = instances.New(instances.Config{Dir: h.dir + "/instances", VolumeDir: h.dir + "/volumes", Log: log,
 		Open: h.t.Context(), Executions: live.NewSet(false), IDs: &h.ids,
 		Records: records{h}, Journal: records{h}, Images: images{}, Launcher: launcher{}, Roots: roots{h}, Volumes: dirs{h: h}, Disk: disk{h: h},
-		Memory: memory{h}, Cutoff: func() *timestamppb.Timestamp { return h.cutoff },
+		Health: h.health, Memory: memory{h}, Cutoff: func() *timestamppb.Timestamp { return h.cutoff },
 		NewSandbox: func(x *instances.Instance) instances.Sandbox { return &box{h: h, x: x} },
 		Limits:     func() instances.Limits { return h.limits },
 		Admit:      func(context.Context, *workspace.Workspace, string) error { return nil },

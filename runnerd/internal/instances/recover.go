@@ -85,7 +85,7 @@ func (m *Manager) load(ctx context.Context, workspaces map[string]*workspace.Wor
 func (r *Run) recover(ctx context.Context, hasFiles bool) func() {
 	x, m, record := r.Instance, r.Instance.m, r.Instance.Record()
 	if started := record.Status.Started; started != nil {
-		if trouble := m.cfg.Health.TroubleSince(started.AsTime()); trouble != "" {
+		if trouble := m.cfg.Health.UnsettledSince(started.AsTime()); trouble != "" {
 			x.Note(instancestate.Fault{Cause: ending.HostDisk, Detail: trouble})
 		}
 	}
