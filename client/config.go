@@ -35,6 +35,9 @@ type Config struct {
 	// address that it currently records, without a proxy. SSHHost is the ssh destination that has
 	// the directory, or empty for this host. Both are part of the context file.
 	ClusterDir, SSHHost string
+	// ClusterAdmin makes Save record that Token is the admin token of ClusterDir.
+	// skerry up can write such a context again, so it may be replaced without a backup.
+	ClusterAdmin bool
 }
 
 // savedContext is the content of the context file.
@@ -44,6 +47,7 @@ type savedContext struct {
 	CAFile      string `json:"ca_file,omitempty"`
 	MembersFile string `json:"members_file,omitempty"`
 	rendezvous.Place
+	rendezvous.AdminMark
 }
 
 // LoadConfig fills the empty fields of c as the skerry command does: from
@@ -113,8 +117,9 @@ func (c Config) filled() (Config, error) {
 }
 
 // Save replaces the context file with c's endpoint, token and CA file, and returns
-// its path. The file has mode 0600. An earlier https context with another endpoint
-// or token is kept in PATH.previous, unless skerry up can write it again.
+// its path. The file has mode 0600. An earlier file with another endpoint or token
+// is kept in PATH.previous, unless skerry up or skerry dev can write it again.
+// An earlier backup is renamed to PATH.previous.N.
 func (c Config) Save() (path string, err error) {
 	if path, err = c.path(); err != nil {
 		return "", err
@@ -122,12 +127,16 @@ func (c Config) Save() (path string, err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", fmt.Errorf("write context: %w", err)
 	}
-	if old, err := c.read(); err == nil && old.Dir == "" && (old.Endpoint != c.Endpoint || old.Token != c.Token) && strings.HasPrefix(old.Endpoint, "https://") {
-		if err := old.write(path + clientfile.PreviousSuffix); err != nil {
-			return "", err
+	next := savedContext{Endpoint: c.Endpoint, Token: c.Token, CAFile: c.CAFile, MembersFile: c.MembersFile, Place: c.place()}
+	if c.ClusterAdmin {
+		next.AdminMark = rendezvous.MarkAdmin(c.Token)
+	}
+	if old, err := c.read(); err != nil || !old.replaceableBy(next) {
+		if err := backUp(path); err != nil {
+			return "", fmt.Errorf("back up the earlier context: %w", err)
 		}
 	}
-	return path, savedContext{c.Endpoint, c.Token, c.CAFile, c.MembersFile, c.place()}.write(path)
+	return path, next.write(path)
 }
 
 func (c Config) place() rendezvous.Place { return rendezvous.Place{Dir: c.ClusterDir, Host: c.SSHHost} }

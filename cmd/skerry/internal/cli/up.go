@@ -133,6 +133,9 @@ func (a *app) up(cmd *cobra.Command, f *upFlags) error {
 	if err != nil {
 		return err
 	}
+	if access.HasOtherCaller(file) {
+		fmt.Fprintf(a.stderr, "skerry: %s has another token, so it was not changed; to save the admin's context, add --context with a new file\n", display.OneLine(file))
+	}
 	if after, err := os.Stat(previous); err == nil && !os.SameFile(before, after) {
 		fmt.Fprintf(a.stderr, "skerry: this replaced your context; to call the earlier cluster, set SKERRY_CONTEXT=%s\n", shellword.Quote(previous))
 	}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -52,7 +53,20 @@ func contextOf(dir, token, file string) client.Config {
 		CAFile: filepath.Join(dir, "coordinator", "tls", "identity.pem"), ClusterDir: dir, ContextFile: file}
 }
 
-// Save writes the admin's context to file unless that is the agent's, and returns the path of the agent's.
+// HasOtherCaller reports whether file is another caller's context of a personal cluster, which must not get the admin's token.
+// An earlier admin token that Save wrote does not count, because the cluster may have been created again.
+func (a *Access) HasOtherCaller(file string) bool {
+	old := readContext(file)
+	if filepath.Base(file) == agentFile || old.Token == a.AgentToken {
+		return true
+	}
+	if old.Token == "" || old.Token == a.AdminToken || old.AdminMark == rendezvous.MarkAdmin(old.Token) {
+		return false
+	}
+	return old.Dir != "" || slices.Contains(endpoint.CompleteAll(strings.Split(old.Endpoint, ","), true), a.Endpoint)
+}
+
+// Save writes the admin's context to file unless that has another caller, and returns the path of the agent's.
 // sshHost is empty if this machine has the cluster's directory.
 func (a *Access) Save(file, sshHost string) (agentContext string, _ error) {
 	admin, agentContext := contextOf(a.Dir, a.AdminToken, file), filepath.Join(a.Dir, agentFile)
@@ -66,15 +80,17 @@ func (a *Access) Save(file, sshHost string) (agentContext string, _ error) {
 			return "", err
 		}
 	}
-	if filepath.Base(file) == agentFile || readContext(file).Token == a.AgentToken { // an agent must not get the admin's token
+	if a.HasOtherCaller(file) {
 		return agentContext, nil
 	}
+	admin.ClusterAdmin = true
 	return agentContext, save(admin)
 }
 
 // saved is the part of a context file that identifies a cluster and a caller.
 type saved struct {
 	rendezvous.Place
+	rendezvous.AdminMark
 	Endpoint, Token string
 	CAFile          string `json:"ca_file"`
 }
@@ -91,7 +107,11 @@ func PlaceOf(contextFile string) rendezvous.Place { return readContext(contextFi
 
 // save writes a context only if it has changed.
 func save(cfg client.Config) error {
-	if readContext(cfg.ContextFile) == (saved{rendezvous.Place{Dir: cfg.ClusterDir, Host: cfg.SSHHost}, cfg.Endpoint, cfg.Token, cfg.CAFile}) {
+	want := saved{Place: rendezvous.Place{Dir: cfg.ClusterDir, Host: cfg.SSHHost}, Endpoint: cfg.Endpoint, Token: cfg.Token, CAFile: cfg.CAFile}
+	if cfg.ClusterAdmin {
+		want.AdminMark = rendezvous.MarkAdmin(cfg.Token)
+	}
+	if readContext(cfg.ContextFile) == want {
 		return nil
 	}
 	_, err := cfg.Save()
@@ -134,7 +154,9 @@ func (c *Cluster) saveContexts(ctx context.Context, api *client.Client) error {
 		}
 		token = res.Msg.Secret
 	}
-	return errors.Join(save(contextOf(c.Dir, token, c.path(agentFile))), save(contextOf(c.Dir, c.adminToken(), c.AdminContext())))
+	admin := contextOf(c.Dir, c.adminToken(), c.AdminContext())
+	admin.ClusterAdmin = true
+	return errors.Join(save(contextOf(c.Dir, token, c.path(agentFile))), save(admin))
 }
 
 func (c *Cluster) access(ctx context.Context, api *client.Client) (*Access, error) {
