@@ -8,20 +8,25 @@ package rendezvous
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"skerry.internal/internal/base/endpoint"
+	"skerry.internal/internal/base/shellword"
 )
 
 const (
 	// Program is a link in the directory to the skerry that last started the cluster.
 	Program = "skerry"
+	// StateFile is a JSON object in the directory. Its key "host" says where the daemons last started.
+	StateFile = "up.json"
 	// DialCommand is the hidden command that calls Relay.
 	DialCommand = "up-dial"
 )
@@ -60,10 +65,24 @@ func dial(ctx context.Context, dir string) (net.Conn, error) {
 		return nil, failure("the cluster in %s is down; start it with: skerry up", dir)
 	}
 	conn, err := (&net.Dialer{Timeout: 10 * time.Second}).DialContext(ctx, "tcp", strings.TrimPrefix(listed[0], "https://"))
-	if err != nil {
-		return nil, failure("the cluster in %s does not respond (%v); resume it with: skerry up", dir, err)
+	if err == nil {
+		return conn, nil
 	}
-	return conn, nil
+	if host := otherHost(dir); host != "" && endpoint.OnLoopback(listed[0]) {
+		return nil, failure("the cluster in %s accepts connections only on %s; run this command there, or connect through ssh with: skerry up --ssh %s --dir %s",
+			dir, host, shellword.Quote(host), shellword.Quote(dir))
+	}
+	return nil, failure("the cluster in %s does not respond (%v); resume it with: skerry up", dir, err)
+}
+
+// otherHost returns where the cluster last started, or "" if that is this host or unknown.
+func otherHost(dir string) string {
+	var state struct{ Host string }
+	text, _ := os.ReadFile(filepath.Join(dir, StateFile)) // skerry up reports a damaged file
+	if self, err := os.Hostname(); err != nil || json.Unmarshal(text, &state) != nil || state.Host == self {
+		return ""
+	}
+	return state.Host
 }
 
 // Relay connects in and out to the cluster in dir, until either side ends.
