@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"skerry.internal/cmd/internal/yamlkeys"
+	"skerry.internal/config"
 	provisioner "skerry.internal/internal/adapter/slurm"
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/lazyre"
@@ -48,6 +49,9 @@ func (c *Cluster) RunInJob(ctx context.Context, o Options, work func(environ []s
 		return err
 	}
 	c.inJob, o.Slurm = true, true
+	if err := c.chooseKind(ctx, o); err != nil { // stopAll must not mark a cluster without Slurm as down
+		return err
+	}
 	defer func() { err = errors.Join(err, c.stopAll(context.WithoutCancel(ctx))) }()
 	api, err := c.bringUp(ctx, o)
 	if err != nil {
@@ -95,12 +99,27 @@ func (c *Cluster) jobPool(o Options, job slurm.Shape) (cfg provisioner.Config, _
 			pool[key] = value
 		}
 	}
+	if value := pools.Pools[name]["handover"]; value != nil {
+		pool["handover"] = limitHandover(value, time.Until(job.End))
+	}
+	if value := pools.Pools[name]["devices"]; value != nil && text(pools.Pools[name]["gres"])+text(o.PoolKeys["gres"])+job.GRES == "" {
+		pool["devices"] = value // otherwise the job's GRES decides
+	}
 	d := &draft{name: jobFile, changes: merge(ofPool(name, merge(pool, o.PoolKeys)),
 		keys{"state_dir": c.path(poolsDir), "interval": "500ms", "coordinators": endpoint.Listed(c.path(endpoint.MembersFile))})}
 	if err := c.check(d, func(file string) (err error) { cfg, err = loadPool(file, name); return err }); err != nil {
 		return cfg, err
 	}
 	return cfg, c.write(jobFile, d.text)
+}
+
+// limitHandover leaves at least half of a job's remaining time for work. loadPool reports an invalid value.
+func limitHandover(value any, left time.Duration) any {
+	var handover config.Duration
+	if limit := (left / 2).Truncate(time.Second); handover.UnmarshalText([]byte(text(value))) == nil && handover.D() > limit {
+		return limit.String()
+	}
+	return value
 }
 
 // copySettings gives a new cluster the files of the one in dir.
