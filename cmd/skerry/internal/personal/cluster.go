@@ -16,13 +16,16 @@ import (
 
 	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/internal/base/dirlock"
+	"skerry.internal/internal/base/endpoint"
+	"skerry.internal/internal/base/rendezvous"
+	"skerry.internal/internal/base/shellword"
 	"skerry.internal/internal/format/slurm"
 	"skerry.internal/internal/linux/hostbind"
 )
 
 // The entries of a cluster's directory.
 const (
-	stateFile       = "up.json"
+	stateFile       = rendezvous.StateFile
 	coordinatorFile = "coordinator.yaml"
 	// runnerFile configures the runners that execute: the pilots, or the only runner of a cluster without Slurm.
 	runnerFile  = "runner.yaml"
@@ -42,8 +45,9 @@ const stateFormat = 1
 type state struct {
 	Format int  `json:"format"`
 	Slurm  bool `json:"slurm"`
-	// Host is where the daemons last started.
+	// Host and Dir are where the daemons last started.
 	Host string `json:"host"`
+	Dir  string `json:"dir,omitempty"`
 	// Advertised has the addresses that the user gave, by host name.
 	Advertised map[string]string `json:"advertised"`
 	// Started has a digest of the program and configuration of each daemon, and of the pilots.
@@ -123,8 +127,11 @@ func (c *Cluster) write(name string, text []byte) error {
 // ErrInUse means that another command or job has the cluster.
 var ErrInUse = errors.New("the cluster is in use")
 
-// lock excludes other calls of Up, Down and RunInJob. It refuses a directory with other files.
+// lock excludes other calls of Up, Down and RunInJob. It refuses a directory with other files, and a copy of a cluster that is up.
 func (c *Cluster) lock() (unlock func(), _ error) {
+	if err := c.checkCopy(); err != nil {
+		return nil, err
+	}
 	entries, _ := os.ReadDir(c.Dir) // MkdirAll reports the cause
 	foreign := func(e fs.DirEntry) bool {
 		return !strings.HasPrefix(e.Name(), dirlock.TokenDir) && !strings.HasPrefix(e.Name(), "."+stateFile) && e.Name() != "lost+found"
@@ -149,6 +156,19 @@ func (c *Cluster) lock() (unlock func(), _ error) {
 	}
 	hostbind.Register(c.logger(), c.Dir)
 	return func() { _ = lock.Close() }, nil
+}
+
+// checkCopy refuses a copy that was made while the original was up, until the original is down.
+// The copy's locks and poolsDir name the original's daemons and jobs, so it would stop them.
+func (c *Cluster) checkCopy() error {
+	original := &Cluster{Dir: c.state.Dir}
+	there, err := os.Stat(original.Dir)
+	here, _ := os.Stat(c.Dir) // it has the stateFile
+	if err == nil && !os.SameFile(here, there) && c.has(endpoint.MembersFile) && original.has(endpoint.MembersFile) {
+		return fmt.Errorf("%s was copied from %s while that cluster was up, and would stop its processes and jobs; to use the copy, first run: skerry down --dir %s",
+			c.Dir, original.Dir, shellword.Quote(original.Dir))
+	}
+	return nil
 }
 
 func (c *Cluster) logger() *slog.Logger {

@@ -17,7 +17,9 @@ import (
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/base/detach"
 	"skerry.internal/internal/base/dirlock"
+	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/base/shellword"
 )
 
 const (
@@ -87,10 +89,18 @@ func (c *Cluster) Processes() (all []Process, _ error) {
 }
 
 // ElsewhereError means that a daemon runs on another host, which alone can change or stop it.
-type ElsewhereError struct{ Process }
+// Without a PID, the daemons have ended there, but their commands may still run.
+type ElsewhereError struct {
+	Process
+	dir string
+}
 
 // Error implements error.
 func (e *ElsewhereError) Error() string {
+	if e.owner == nil {
+		return fmt.Sprintf("the cluster was not shut down on %s, so its commands may still run there; repeat the command there. "+
+			"If that host is down or has been renamed, run: skerry down --force --dir %s", e.Host, shellword.Quote(e.dir))
+	}
 	return fmt.Sprintf("the cluster's %s process runs on %s; repeat the command there. To move the cluster, %s", e.Name, e.Host, e.owner.Remedy)
 }
 
@@ -101,8 +111,16 @@ func (c *Cluster) checkHost() error {
 	all, err := c.Processes()
 	for _, p := range all {
 		if p.owner != nil && !p.owner.Local {
-			return &ElsewhereError{p}
+			return &ElsewhereError{p, c.Dir}
 		}
+	}
+	if err != nil || c.state.Slurm || !c.has(endpoint.MembersFile) {
+		return err
+	}
+	// Commands outlive their runner, and a runner on this host could neither see nor stop them.
+	host, err := os.Hostname()
+	if err == nil && host != c.state.Host {
+		return &ElsewhereError{Process{Name: c.runner().name, Host: c.state.Host}, c.Dir}
 	}
 	return err
 }
@@ -197,7 +215,7 @@ func (c *Cluster) stop(ctx context.Context, d daemon) error {
 			return err
 		}
 		if !owner.Local {
-			return &ElsewhereError{Process{Name: d.name, Host: owner.Host, PID: owner.PID, owner: owner}}
+			return &ElsewhereError{Process{Name: d.name, Host: owner.Host, PID: owner.PID, owner: owner}, c.Dir}
 		}
 		var due os.Signal = syscall.SIGTERM
 		if time.Since(began) > stopLimit {

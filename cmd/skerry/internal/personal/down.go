@@ -36,7 +36,11 @@ func (c *Cluster) Down(ctx context.Context, force bool) error {
 		return err
 	}
 	defer unlock()
-	if err := c.checkHost(); err != nil {
+	err = c.checkHost()
+	if other, ok := errors.AsType[*ElsewhereError](err); ok && other.owner == nil && force {
+		c.notef("commands on %s were not stopped; make sure that none runs there before you run skerry up on another host", other.Host)
+		return c.stopAll(ctx)
+	} else if err != nil {
 		return err
 	}
 	if err := c.stop(ctx, c.provisioner()); err != nil {
