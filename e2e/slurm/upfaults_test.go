@@ -89,7 +89,8 @@ func TestUpInAnAllocation(t *testing.T) {
 	up := h.upLine() + `--advertise "$(hostname -I | tr -d ' ')" `
 	batch := func(options, line string) string {
 		h.write(h.home+"/job.sh", "#!/bin/bash\n"+line+"\necho exit $?\n")
-		return "sbatch --quiet --wait --output=out --time=20 " + options + " job.sh; cat out"
+		// A slow start or handover adds progress lines anywhere in the output.
+		return "sbatch --quiet --wait --output=out --time=20 " + options + " job.sh; sed '/^skerry: waiting for /d' out"
 	}
 	h.want(batch("--nodes=2 --ntasks-per-node=2 --gres=npu:2", up+`--runner-key network.policies.fabric.host=true -- sh -c '
 		skerry sh --nodes 2 --npu 2 --network fabric "echo \$SKERRY_NODES >note" 2>/dev/null; skerry runner list | grep -c "pilot.* up"; exit 7'`), "2\nexit 7")
