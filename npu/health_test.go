@@ -224,3 +224,65 @@ func TestI12ChildThatEndedBetweenScans(t *testing.T) {
 		s.end("x", Failed, "")
 	})
 }
+
+func share(s *site) { s.cfg.Share = true }
+
+func TestI12SharingStillTestsAChipAfterItsOwnMemory(t *testing.T) {
+	for outcome, want := range map[Outcome]string{Failed: wedged, Stopped: ""} {
+		bothViews(t, share, func(s *site) {
+			s.lease("x", "t0")
+			s.show(0, 93)
+			s.wedge(ReasonUnusable, "t0")
+			time.AfterFunc(20*time.Second, func() { s.show(0, 5) })
+			s.end("x", outcome, want)
+			s.after(2*time.Minute, "qfff")
+		})
+	}
+}
+
+func TestSharedChipIsNotTestedBesideAnOutsider(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, during func(*site)
+		want           string
+		wait           time.Duration
+	}{
+		"listed":                  {func(*site) {}, func(s *site) { s.show(0, 93, outsidePID) }, "outsider", 0},
+		"hidden before the lease": {func(s *site) { s.show(0, 50) }, func(s *site) { s.show(0, 93) }, "", 0},
+		"hidden since the lease":  {func(*site) {}, func(s *site) { s.show(0, 93) }, "", memoryReturn},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onSite(t, func(s *site) { share(s); c.before(s) }, func(s *site) {
+				s.lease("x", "t0")
+				c.during(s)
+				s.wedge(ReasonUnusable, "t0") // for lack of memory
+				s.after(time.Minute, "hfff")
+				began := time.Now()
+				s.end("x", Failed, c.want)
+				if waited := time.Since(began); waited != c.wait {
+					s.t.Errorf("the result waited %s, want %s", waited, c.wait)
+				}
+				s.after(0, "ffff")
+			})
+		})
+	}
+}
+
+func TestI12AlarmWhoseCodeBecomesUnreadable(t *testing.T) {
+	const alarm = `npu-smi reports health "Alarm"`
+	for later, want := range map[Fault]string{
+		{Reason: ReasonUnhealthy, Detail: alarm}:                    "UNHEALTHY 80CB8009",
+		{Reason: ReasonUnhealthy, Detail: alarm, Event: "80E01801"}: "UNHEALTHY 80E01801",
+		{Reason: ReasonUnhealthy, Detail: "the GPU must be reset"}:  "UNHEALTHY ",
+		{Reason: ReasonGone}: "GONE ",
+	} {
+		onSite(t, nil, func(s *site) {
+			s.lease("x", "t0")
+			s.set(func() {
+				s.chips[0].Fault = &Fault{Reason: ReasonUnhealthy, Detail: alarm, Event: "80CB8009", ByProgram: true}
+			})
+			s.after(time.Minute, "hfff")
+			s.set(func() { s.chips[0].Fault = &later })
+			s.end("x", Failed, want)
+		})
+	}
+}

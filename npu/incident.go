@@ -68,12 +68,18 @@ func weight(f *Fault) int {
 	return 4
 }
 
+// repeats reports whether f is a known alarm again, but without its code. An Ascend chip's code
+// comes from a second query, which can fail.
+func repeats(f, known *Fault) bool {
+	return known != nil && f.Event == "" && f.Reason == known.Reason && f.Detail == known.Detail
+}
+
 // noteFault adds a fault to a chip's lease, if it has one. mu is held.
 func (k *Keeper) noteFault(c *chip, f *Fault) {
 	if f.Reason == ReasonGone { // the detail can quote a tool
 		f = &Fault{Reason: f.Reason, Code: f.Code, Detail: "the driver has lost it"}
 	}
-	if in := k.incident(c); weight(f) > weight(in.Fault) {
+	if in := k.incident(c); weight(f) > weight(in.Fault) && !repeats(f, in.Fault) {
 		in.Fault, c.Suspect = f, true
 	}
 }
@@ -172,7 +178,7 @@ func (k *Keeper) examine(ctx context.Context, c *chip, scanned bool, outcome Out
 				k.incident(c).Outsider = true
 			}
 		default:
-			again = !k.cfg.Health.Share
+			again = !k.cfg.Health.Share || fault.Reason != ReasonDeviceUsed
 		}
 		k.mu.Unlock()
 		if !again || !pause.For(ctx, time.Second) {

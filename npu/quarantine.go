@@ -40,7 +40,11 @@ func (k *Keeper) exercise(ctx context.Context, c *chip) *Fault {
 		return device.Fault
 	case c.use.shown != nil && !k.cfg.Health.Share:
 		return c.use.shown
-	case c.use.shown != nil, !can, k.cfg.Health.SkipExercise: // on a shared chip, a failure would prove nothing
+	case !can, k.cfg.Health.SkipExercise:
+		return c.excuse()
+	case c.use.returning():
+		return c.use.shown
+	case c.use.shown != nil: // on a shared chip, a failure would prove nothing
 		return c.excuse()
 	}
 	ended := c.use.ended

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"skerry.internal/internal/base/retry"
 )
 
 const (
@@ -12,8 +14,9 @@ const (
 	MaxResets = 3
 	// ResetTimeout limits HealthConfig.Reset.
 	ResetTimeout = 10 * time.Minute
-	// resetPostponed is the delay after the last check has prevented a reset.
+	// resetPostponed is the delay after the last check has prevented a reset. It doubles up to maxPostponed.
 	resetPostponed = 5 * time.Minute
+	maxPostponed   = 2 * time.Hour
 	// longLease is the age of a lease from which no other chip idles until it ends.
 	longLease = 10 * time.Minute
 )
@@ -23,6 +26,8 @@ type chipReset struct {
 	// awaited keeps new leases off the chip, so that its card becomes unused.
 	awaited, running       bool
 	brokenSince, notBefore time.Time
+	// postponed counts the consecutive resets that the last check has prevented.
+	postponed int
 }
 
 func (c *chip) resetting() bool { return c.reset.running || time.Now().Before(c.ResetUntil) }
@@ -48,7 +53,9 @@ func (k *Keeper) resetGroup(c *chip) (group []*chip) {
 			continue
 		}
 		r := other.device.Readings
-		used := other.use.shown != nil || len(r.Processes) > 0 || r.MemoryUsed == nil
+		// Only a probe finds an idle container. Its result is out of date once the probes have stopped.
+		opened := other.probing && other.fault != nil && other.fault.Reason == ReasonDeviceUsed
+		used := opened || other.use.shown != nil || len(r.Processes) > 0 || r.MemoryUsed == nil
 		ours := k.holder(other) != "" || other.use.exercising || time.Since(other.use.ended) < memoryReturn
 		if other.drained || other.use.busy != nil || used && !ours {
 			return nil
@@ -81,7 +88,11 @@ func (k *Keeper) planResets(driver string) {
 	}
 	awaited := map[*chip]bool{}
 	for _, c := range k.chips {
-		if c.driver != driver || !k.needsReset(c) || time.Now().Before(c.reset.notBefore) {
+		if !k.needsReset(c) {
+			c.reset.postponed, c.reset.notBefore = 0, time.Time{}
+			continue
+		}
+		if c.driver != driver || time.Now().Before(c.reset.notBefore) {
 			continue
 		}
 		group := k.resetGroup(c)
@@ -119,7 +130,10 @@ func (k *Keeper) runReset(c *chip, group []*chip) {
 	k.mu.Lock()
 	if err != nil {
 		k.log.Warn("reset postponed", "device", c.device.ID, "err", err)
-		c.reset.notBefore = time.Now().Add(resetPostponed)
+		c.reset.postponed++
+		c.reset.notBefore = time.Now().Add(retry.Backoff{First: resetPostponed, Max: maxPostponed}.Delay(c.reset.postponed))
+	} else {
+		c.reset.postponed = 0
 	}
 	for _, member := range group { // the next scan releases them
 		member.reset.running, member.ResetUntil, member.passed = false, time.Time{}, time.Time{}

@@ -133,3 +133,51 @@ func TestResetIdlesNoChipBesideALongLease(t *testing.T) {
 		s.wantResets(&n, 1)
 	})
 }
+
+// withContainer quarantines t0, and lets an idle container open a chip.
+func withContainer(n *atomic.Int32, id DeviceID) func(*site) {
+	return func(s *site) {
+		countResets(n, 1)(s)
+		s.cfg.ResetHost = true
+		s.health = []byte(`{"Chips": {"t0": {"Quarantine": {"Reason": "PROGRAMS_FAIL"}}}}`)
+		s.shallow[id] = &Fault{Reason: ReasonDeviceUsed}
+	}
+}
+
+func TestResetIdlesNoChipBesideAContainer(t *testing.T) {
+	var n atomic.Int32
+	onSite(t, withContainer(&n, "t1"), func(s *site) {
+		s.after(2*time.Minute, "qbff")
+		s.lease("x", "t2")
+		for range 120 {
+			s.after(10*time.Second, "qbhf")
+		}
+		s.end("x", Succeeded, "")
+		s.set(func() { clear(s.shallow) })
+		s.after(5*time.Minute, "ffff")
+		s.wantResets(&n, 1)
+	})
+}
+
+func TestPostponedResetBacksOff(t *testing.T) {
+	var n atomic.Int32
+	onSite(t, withContainer(&n, "t0"), func(s *site) { // only the reset probes a quarantined chip
+		s.after(20*time.Second, "qrrr") // the first attempt, at the second scan
+		for _, minutes := range []time.Duration{5, 10, 20, 40, 80, 120, 120} {
+			s.after(minutes*time.Minute/2, "qfff")
+			s.after(minutes*time.Minute/2, "qrrr")
+		}
+		s.set(func() { clear(s.shallow) })
+		s.after(125*time.Minute, "ffff")
+		s.wantResets(&n, 1)
+
+		s.lease("x", "t0")
+		s.wedge(ReasonUnusable, "t0")
+		s.end("x", Failed, wedged)
+		s.set(func() { s.shallow["t0"] = &Fault{Reason: ReasonDeviceUsed} })
+		s.after(time.Minute, "qfff")
+		s.set(func() { clear(s.shallow); clear(s.deep) })
+		s.after(10*time.Minute, "ffff") // a new fault starts with the shortest delay
+		s.wantResets(&n, 2)
+	})
+}

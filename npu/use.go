@@ -37,6 +37,9 @@ type chipUse struct {
 	exercising  bool
 	// shown is the use in that reading, which may be our own. busy is set if it is not.
 	shown, busy *Fault
+	// listed is set if that reading has an outside process, and unlisted if other use
+	// was there before the lease. Unlike busy, both are also set with HealthConfig.Share.
+	listed, unlisted bool
 	// strangers has, for each listed PID, the time from which it cannot be ours.
 	strangers map[int]time.Time
 	// own has the lease of each listed PID that was seen in one. lingers is set if such a process has ended.
@@ -117,13 +120,22 @@ func (k *Keeper) noteUse(c *chip, began time.Time, r Readings, vacant bool) {
 	if outsider != nil {
 		k.incident(c).Outsider = true
 	}
+	noneOurs := u.shown == nil || vacant && began.Sub(u.ended) >= memoryReturn
+	if u.listed = outsider != nil; noneOurs {
+		u.unlisted = u.shown != nil && !u.listed
+	}
 	switch {
 	case k.cfg.Health.Share:
 	case outsider != nil:
 		u.busy = outsider
-	case u.shown == nil, vacant && began.Sub(u.ended) >= memoryReturn:
+	case noneOurs:
 		u.busy = u.shown
 	}
+}
+
+// returning reports whether all the use that a chip shows may be memory of our last lease.
+func (u *chipUse) returning() bool {
+	return u.shown != nil && !u.listed && !u.unlisted && time.Since(u.ended) < memoryReturn
 }
 
 // holder returns the lease that has a chip, or "". mu is held.
