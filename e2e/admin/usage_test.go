@@ -113,6 +113,10 @@ func TestUsageCountsAnInstancesChipsOnce(t *testing.T) {
 	d.Kill()
 	d.Start()
 	x.Halt()
-	leased := devtest.Succeed(t, m.Client().NPU.GetDeviceUsage, &skerryv1.GetDeviceUsageRequest{Runner: "local"}).Usage[0].DeviceSeconds
-	awaitUsage(d, m.Token, "the lease's time", func(u *skerryv1.UsageAmounts) bool { return math.Abs(u.DeviceHours*3600-leased) < 0.01 })
+	c := m.Client()
+	awaitUsage(d, m.Token, "the lease's time", func(u *skerryv1.UsageAmounts) bool {
+		// The lease grows until its end is committed, so read it each time.
+		leased := devtest.Succeed(t, c.NPU.GetDeviceUsage, &skerryv1.GetDeviceUsageRequest{Runner: "local"}).Usage[0].DeviceSeconds
+		return math.Abs(u.DeviceHours*3600-leased) < 0.01
+	})
 }

@@ -18,6 +18,7 @@ import (
 type Devices struct {
 	*npu.Keeper
 	journal *journal.Journal
+	ledger  *ledger
 	// shared is set if the operator allows outside processes.
 	shared bool
 }
@@ -28,14 +29,15 @@ const remembered = 5 * 24 * time.Hour
 // Open takes up the leases of before. Start, after executions were recovered,
 // begins to look at the host.
 func Open(ctx context.Context, cfg npu.KeeperConfig, drivers []npu.Driver, j *journal.Journal, probe npu.Prober, log *slog.Logger) (*Devices, error) {
-	keeper, err := npu.NewKeeper(ctx, cfg, drivers, ledger{j}, probe, log)
+	leases := &ledger{journal: j}
+	keeper, err := npu.NewKeeper(ctx, cfg, drivers, leases, probe, log)
 	if err != nil {
 		return nil, err
 	}
 	if err := j.EachEnded(ctx, time.Now().Add(-remembered), keeper.Charge); err != nil {
 		return nil, err
 	}
-	return &Devices{keeper, j, cfg.Health.Share}, nil
+	return &Devices{keeper, j, leases, cfg.Health.Share}, nil
 }
 
 // Request is what the keeper is asked for an execution.

@@ -16,13 +16,14 @@ const instancesMark = "instance-leases"
 // ReportInstanceUsage adds the device hours of the leases that belong to no execution.
 // A report that is lost or repeated changes nothing. d may be nil.
 func (d *Devices) ReportInstanceUsage(ctx context.Context, from *skerryv1.UsageCursor, report *skerryv1.ReportUsageResponse) error {
-	mark, now := from.GetRunning()[instancesMark], time.Now()
+	mark := from.GetRunning()[instancesMark]
 	if mark != nil {
 		report.Cursor.Running[instancesMark] = mark
 	}
 	if d == nil {
 		return nil
 	}
+	now := d.ledger.reportTime()
 	leases, err := journal.InstanceLeases(ctx, d.journal, time.UnixMicro(mark.GetThroughUnixUs()), now)
 	if err != nil {
 		return fmt.Errorf("leases of instances: %w", err)
