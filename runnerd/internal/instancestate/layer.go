@@ -79,7 +79,7 @@ func (e Reopened) apply(t *transition) error {
 type Imported struct{ ImageID string }
 
 func (e Imported) apply(t *transition) error {
-	t.Deleting = false
+	t.Deleting, t.FirstRun = false, false // a failed resume must keep the files that it brought
 	t.Status.ImageId, t.Status.DiskBytes = e.ImageID, 0
 	t.do(Save)
 	return nil

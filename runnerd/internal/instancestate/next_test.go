@@ -231,3 +231,11 @@ func TestTheStoredFormatStays(t *testing.T) {
 		t.Errorf("got %s", again)
 	}
 }
+
+func TestI11AnImportedInstanceHasHadItsFirstRun(t *testing.T) {
+	r := fresh(&skerryv1.InstanceSpec{})
+	r.Status.State, r.Deleting = skerryv1.InstanceStopped, true
+	if r = after(t, r, LayerCreated{}, Imported{}, Restart{}); r.FirstRun {
+		t.Error("a resume that fails would discard its files")
+	}
+}
