@@ -2,17 +2,22 @@ package instances_test
 
 import (
 	"context"
+	"encoding/json"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/linux/exitcause"
+	"skerry.internal/npu"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/sandbox/supervisor"
 )
 
 // BeginLease grants a request when it is an hour old.
@@ -41,6 +46,36 @@ func TestAWaitForChipsKeepsItsPlaceAndItsTimeout(t *testing.T) {
 		}
 		h.pass(10 * time.Minute)
 		h.want(x, "running")
+	})
+}
+
+// wedgedChips fail the test program, which only runs after a failure.
+type wedgedChips struct{ live.Leases }
+
+func (wedgedChips) Examine(_ context.Context, _ string, how npu.Outcome) (_ []*skerryv1.DeviceUse, cause, detail string, _ error) {
+	if how == npu.Failed {
+		return nil, ending.DeviceFault, "the chip fails every program", nil
+	}
+	return nil, "", "", nil
+}
+
+func TestI12ChipsAreExaminedAfterAnEndThatNoDaemonSaw(t *testing.T) {
+	simulate(t, func(h *host) {
+		h.chips = wedgedChips{}
+		x := h.start(withChip())
+		h.pass(time.Hour + time.Second)
+		h.want(x, "running")
+		h.close()
+		h.locked(func() {
+			exit := supervisor.Exit{Kind: supervisor.KindExited, Cause: exitcause.MainEnded}
+			h.must(json.Unmarshal([]byte(`{"code":1}`), &exit.Main)) // its type is internal
+			h.supervisors[x.ID()].end(exit)
+		})
+		h.open()
+		h.pass(time.Minute)
+		if x, _ = h.Find("ann", x.ID()); x.Status().GetFault().GetCause() != ending.DeviceFault {
+			h.t.Errorf("got %v", x.Status())
+		}
 	})
 }
 

@@ -38,6 +38,7 @@ type host struct {
 	cutoff       *timestamppb.Timestamp
 	stopServices func()
 	health       *health.Disk
+	chips        live.Leases
 
 	mu          sync.Mutex
 	records     map[string][]byte
@@ -87,7 +88,7 @@ func (h *host) open() {
 	h.Manager = instances.New(instances.Config{Dir: h.dir + "/instances", VolumeDir: h.dir + "/volumes", Log: log,
 		Open: h.t.Context(), Executions: live.NewSet(false), IDs: &h.ids,
 		Records: records{h}, Journal: records{h}, Images: images{}, Launcher: launcher{}, Roots: roots{h}, Volumes: dirs{h: h}, Disk: disk{h: h},
-		Health: h.health, Memory: memory{h}, Cutoff: func() *timestamppb.Timestamp { return h.cutoff },
+		Health: h.health, Chips: h.chips, Memory: memory{h}, Cutoff: func() *timestamppb.Timestamp { return h.cutoff },
 		NewSandbox: func(x *instances.Instance) instances.Sandbox { return &box{h: h, x: x} },
 		Limits:     func() instances.Limits { return h.limits },
 		Admit:      func(context.Context, *workspace.Workspace, string) error { return nil },

@@ -101,6 +101,7 @@ func (r *Run) recover(ctx context.Context, hasFiles bool) func() {
 		found.MainSubmitted = !errors.Is(err, journal.ErrNotFound)
 	}
 	s, _ := x.step(found) // no state refuses it
+	r.endedUnseen = slices.Contains(s.effects, instancestate.Finish)
 	if !slices.Contains(s.effects, instancestate.Boot) {
 		r.counted.inherited = true
 		r.rejoinWorkspace()

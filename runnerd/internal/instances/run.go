@@ -33,6 +33,8 @@ type Run struct {
 	size    size
 	// killsChecked is the host's count when watchKills last asked the supervisor.
 	killsChecked int64
+	// endedUnseen is set if the sandbox had ended when this daemon started.
+	endedUnseen bool
 }
 
 func newRun(x *Instance) *Run {
@@ -97,6 +99,9 @@ func (r *Run) finish(exited *instancestate.Record) {
 	x, m, end := r.Instance, r.Instance.m, exited.Run.End
 	ctx := m.tasks.ctx
 	r.cancel()
+	if r.endedUnseen {
+		r.examineChips(ctx, end.Exit)
+	}
 	r.serving.Lock() // nothing can submit the main process after this
 	defer r.serving.Unlock()
 	if end.Cause == ending.Exited {
