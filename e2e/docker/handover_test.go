@@ -72,3 +72,18 @@ docker start db app; until_ok docker exec db ls /dev/shm/up; docker exec app sh 
 	s.Pilot("cpu", "")
 	l.Expect(`docker rm last db; docker volume rm data; docker run --rm -v data:/data -v unused:/v own sh -c 'ls /data; cat /v/f'`, "data\nunused\n")
 }
+
+func TestDockerClientsRenewTheirGrantAfterAHandover(t *testing.T) {
+	t.Parallel()
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
+	_, token := s.Agent("ann")
+	l := dockertest.Listen(t, []string{"SKERRY_ENDPOINT=" + s.Ready.Endpoint, "SKERRY_TOKEN=" + token}, "--runner", "cpu")
+	l.Run("skerry", "image", "load", "--name", "own", imagetest.Bash(t).ArchiveFile(t, "own"))
+	l.Shell("mkdir -p tree/mounted copied; echo one >tree/mounted/f; echo copy >copied/f")
+	config := "binds: {trees: [" + l.Dir + "/tree]}\n"
+	first := s.Pilot("cpu", config)
+	l.Expect("docker run --name job -v $PWD/tree/mounted:/m -v $PWD/copied:/c own cat /m/f /c/f", "one\ncopy\n")
+	s.Retire(first)
+	s.Pilot("cpu", config)
+	l.Expect("mv tree/mounted tree/old; mkdir tree/mounted; echo two >tree/mounted/f; docker start -a job", "two\ncopy\n")
+}

@@ -86,6 +86,9 @@ func (i instance) restore(ctx context.Context, why purpose) error {
 	if err != nil || in.FromPool == "" && !waits {
 		return err
 	}
+	if err := hostPaths(i).allow(); err != nil { // the next pilot checks the grant when the instance arrives
+		return err
+	}
 	api := skerryv1connect.NewInstancePlacementServiceClient(i.b.t.cfg.API.Connection())
 	return i.queue(ctx, id, func(bool) error {
 		_, err := api.RestoreInstance(ctx, connect.NewRequest(&skerryv1.RestoreInstanceRequest{InstanceId: id}))
