@@ -92,3 +92,16 @@ func FuzzParseName(f *testing.F) {
 		}
 	})
 }
+
+func TestEveryDefaultClusterIsPrivate(t *testing.T) {
+	home := t.TempDir()
+	for _, name := range []string{"dev", "up", "up-job-7"} {
+		dir := filepath.Join(home, ".local/share/skerry", name)
+		must(t, os.MkdirAll(dir, 0o700))
+		info, err := os.Stat(dir)
+		must(t, err)
+		if _, err := PrivateOf(os.Getuid(), home).Below(dir, info); !errors.Is(err, ErrPrivate) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

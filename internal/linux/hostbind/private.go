@@ -72,8 +72,7 @@ func registered(uid int) (paths Private) {
 func PrivateOf(uid int, home string) Private {
 	paths := append(registered(uid), "/etc/skerry", "/var/lib/skerry")
 	if filepath.IsAbs(home) {
-		paths = append(paths, filepath.Join(home, ".config", "skerry"), filepath.Join(home, ".local", "share", "skerry", "dev"),
-			filepath.Join(home, ".local", "share", "skerry", "up"))
+		paths = append(paths, filepath.Join(home, ".config", "skerry"), filepath.Join(home, ".local", "share", "skerry"))
 	}
 	return append(paths, Dirs(uid, home)...)
 }

@@ -1,0 +1,33 @@
+package docker
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+
+	"skerry.internal/client"
+	"skerry.internal/internal/base/clientfile"
+)
+
+// credentialsOf returns the context file, its backups, and the other tokens of a cluster from skerry up.
+func credentialsOf(cfg client.Config) []string {
+	paths := []string{cfg.ContextFile}
+	if cfg.SSHHost == "" {
+		paths = append(paths, cfg.ClusterDir)
+	}
+	if cfg.ContextFile == "" {
+		return paths
+	}
+	dir, name := filepath.Dir(cfg.ContextFile), filepath.Base(cfg.ContextFile)
+	beside, _ := os.ReadDir(dir) // a bind cannot list it either
+	for _, e := range beside {
+		if strings.HasPrefix(e.Name(), name+clientfile.PreviousSuffix) {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	remotes, _ := os.ReadDir(filepath.Join(dir, "ssh"))
+	for _, e := range remotes {
+		paths = append(paths, filepath.Join(dir, "ssh", e.Name(), "agent.json"))
+	}
+	return paths
+}

@@ -1,0 +1,25 @@
+package docker
+
+import (
+	"os"
+	"slices"
+	"testing"
+
+	"skerry.internal/client"
+)
+
+func TestTokensBesideTheContextArePrivate(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for _, name := range []string{"ctx.json.previous", "ctx.json.previous.1", "ssh/0a1b", "results"} {
+		if err := os.MkdirAll(name, 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	got := credentialsOf(client.Config{ContextFile: "ctx.json", ClusterDir: "/cluster"})
+	if want := []string{"ctx.json", "/cluster", "ctx.json.previous", "ctx.json.previous.1", "ssh/0a1b/agent.json"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if got := credentialsOf(client.Config{ClusterDir: "/cluster", SSHHost: "login"}); slices.Contains(got, "/cluster") {
+		t.Error("a directory of another host hides a local one")
+	}
+}
