@@ -114,10 +114,11 @@ func (c *Cluster) endWork(ctx context.Context) (lost []string, _ error) {
 }
 
 func (c *Cluster) shutDown(ctx context.Context, p *provisioner.Provisioner) (lost []string, _ error) {
-	next := time.Now().Add(3 * time.Second)
+	next, advice := time.Now().Add(3*time.Second), ""
 	return p.Shutdown(ctx, func(names []string) {
 		if time.Now().After(next) {
-			c.notef("waiting for the handover and the end of %s", display.Clip(strings.Join(names, ", "), 200))
+			c.notef("waiting for the handover and the end of %s%s", display.Clip(strings.Join(names, ", "), 200), advice)
+			advice = "; a full disk delays that, and the coordinator's log in " + c.path(logsDir) + " has the cause"
 			next = time.Now().Add(time.Minute)
 		}
 	})
