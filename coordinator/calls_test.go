@@ -81,6 +81,8 @@ func TestRevocationEndsCallsUnderWay(t *testing.T) {
 	must[skerryv1.RevokeTokenResponse](t)(admin.tokens.RevokeToken(t.Context(), connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: idOf(secret)})))
 	awaitReason(t, "unary call", unary, problem.Unauthenticated, "revoked")
 	awaitReason(t, "stream", streams, problem.Unauthenticated, "revoked")
+	// The calls end one by one, and an upload that is closed first would succeed.
+	k.until("only bob's call is in flight", func() bool { return k.limiter.InFlight.Load() == 1 })
 	go func() { _, err := upload.CloseAndReceive(); streams <- err }()
 	awaitReason(t, "upload", streams, problem.Unauthenticated, "revoked")
 	if n := k.limiter.InFlight.Load(); n != 1 {
