@@ -3,7 +3,6 @@ package envmgr
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
@@ -66,7 +65,9 @@ func Export(env Environment, rev Revision, format string) (content []byte, name 
 
 // missing describes what the format would leave out; "" if it is complete.
 func (f exportFormat) missing(env Environment, rev Revision) string {
-	if !slices.Contains(f.layers, specLayer(env.Manager)) {
+	if f.name == FormatRenv && env.Manager == "conda" && env.Language == R {
+		rev.Packages = withoutCondaR(rev.Packages)
+	} else if !slices.Contains(f.layers, specLayer(env.Manager)) {
 		return "the packages of a " + env.Manager + " environment"
 	}
 	for _, p := range rev.Packages {
@@ -177,33 +178,4 @@ func environmentYAML(env Environment, rev Revision) ([]byte, error) {
 		Variables    map[string]string `yaml:",omitempty"`
 	}{env.Name, append(channels, "nodefaults"), dependencies, rev.Declared}), e.Close())
 	return b.Bytes(), err
-}
-
-var bioconductorURL = regexp.MustCompile(`/packages/[0-9.]+/(bioc|data/\w+)$`)
-
-// renv writes the part of renv.lock that says what to install. The repositories come
-// from the packages, because the last change may have used none.
-func renv(_ Environment, rev Revision) ([]byte, error) {
-	type repository struct{ Name, URL string }
-	type entry struct {
-		Package, Version, Source string
-		Repository               string `json:",omitempty"`
-	}
-	repositories, packages, names := []repository{}, map[string]entry{}, map[string]string{}
-	for _, p := range rev.Packages {
-		url, _, _ := strings.Cut(p.Source, "/src/contrib")
-		if bioconductorURL.MatchString(url) {
-			packages[p.Name] = entry{p.Name, p.Version, "Bioconductor", ""}
-			continue
-		}
-		if url != "" && names[url] == "" {
-			if names[url] = "CRAN"; len(names) > 1 {
-				names[url] = fmt.Sprintf("CRAN%d", len(names))
-			}
-			repositories = append(repositories, repository{names[url], url})
-		}
-		packages[p.Name] = entry{p.Name, p.Version, "Repository", cmp.Or(names[url], "CRAN")}
-	}
-	b, err := json.MarshalIndent(struct{ R, Packages any }{struct{ Version, Repositories any }{rev.Platform.Version, repositories}, packages}, "", "  ")
-	return append(b, '\n'), err
 }

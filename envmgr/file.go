@@ -34,7 +34,7 @@ func (s *Service) fileLock(f *depfile.File) (*Lock, error) {
 		}
 		layer.Packages = append(layer.Packages, p)
 	}
-	return &Lock{Format: LockFormat, Language: Language(f.Language), Layers: []Layer{layer}}, nil
+	return &Lock{Format: LockFormat, Language: Language(f.Language), Layers: []Layer{layer}, Variables: f.Variables}, nil
 }
 
 // fileSpecs is a dependency file in which locked packages are exact specs.

@@ -72,6 +72,10 @@ type File struct {
 	// Standalone is the text of a pyproject.toml whose backend needs no other file
 	// to list the dependencies.
 	Standalone string `json:",omitempty"`
+	// R is the version of renv.lock. Bioconductor has its releases, the project's first.
+	R                 string   `json:",omitempty"`
+	Bioconductor      []string `json:",omitempty"`
+	NeedsBioconductor bool     `json:",omitempty"`
 
 	Pinned []Pinned
 	// Lock is the text of a Skerry lock.
