@@ -129,6 +129,9 @@ func (s files) DownloadFile(ctx context.Context, req *connect.Request[skerryv1.D
 	if err != nil {
 		return err
 	}
+	if req.Msg.Manifest || len(req.Msg.Entries) > 0 {
+		return downloadPart(ctx, v, req.Msg, stream)
+	}
 	if req.Msg.Archive {
 		if req.Msg.Offset != 0 {
 			return problem.Invalid("offset", "leave it out", "does not apply to an archive")

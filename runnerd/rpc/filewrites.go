@@ -104,6 +104,9 @@ func (s files) UploadFile(ctx context.Context, stream *connect.ClientStream[sker
 	if header.Archive {
 		return uploadArchive(ctx, w, header, data)
 	}
+	if len(header.DeletePaths) > 0 {
+		return nil, problem.Invalid("deletePaths", "set archive, or leave it out", "applies only to an archive")
+	}
 	write := workspace.Write{Path: header.Path, IfExists: header.IfExists, Mode: header.Mode, Sensitive: header.IncludeSensitive}
 	if header.Digest != "" {
 		if write.Digest, err = cas.ParseDigest(header.Digest); err != nil {
@@ -203,6 +206,10 @@ func uploadArchive(ctx context.Context, w *workspace.Workspace, h *skerryv1.Uplo
 	}
 	defer release()
 	ctx = context.WithoutCancel(ctx) // what is unpacked must be committed
+	if err := archive.Delete(ctx, h.DeletePaths); err != nil {
+		return nil, problem.New(connect.CodeInternal, problem.StoreFailed, "", "paths were deleted but that is not committed").
+			Suggest("%s to commit it", action.RepairWorkspace).Because(err)
+	}
 	summary, err := archive.Install(ctx, h.IfExists == workspace.IfExistsOverwrite)
 	if err != nil {
 		return nil, err

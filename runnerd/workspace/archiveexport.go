@@ -2,11 +2,13 @@ package workspace
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"io"
 	"path"
 
 	"skerry.internal/cas"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -15,6 +17,8 @@ type Export struct {
 	view *View
 	dir  cas.Entry
 	path string
+	// selected, if set, replaces the walk. Its paths are relative to path.
+	selected []located
 }
 
 // Export takes a directory and its resolved path, as Lookup returns them.
@@ -25,7 +29,7 @@ func (v *View) Export(dir cas.Entry, resolved string) *Export {
 // Summary says what Write copies and leaves out.
 func (ex *Export) Summary(ctx context.Context) (*skerryv1.ArchiveSummary, error) {
 	s := &skerryv1.ArchiveSummary{}
-	return s, ex.walk(ctx, s, ".", ex.dir, func(_ string, x cas.Entry) error {
+	return s, ex.each(ctx, s, func(_ string, x cas.Entry) error {
 		s.Entries++
 		if x.Type == cas.TypeFile {
 			s.FileBytes += uint64(x.Size)
@@ -37,7 +41,7 @@ func (ex *Export) Summary(ctx context.Context) (*skerryv1.ArchiveSummary, error)
 // Write writes the archive: "." first, and parents before their children.
 func (ex *Export) Write(ctx context.Context, w io.Writer) error {
 	archive := tar.NewWriter(w)
-	err := ex.walk(ctx, &skerryv1.ArchiveSummary{}, ".", ex.dir, func(name string, x cas.Entry) error {
+	err := ex.each(ctx, &skerryv1.ArchiveSummary{}, func(name string, x cas.Entry) error {
 		if x.Type != cas.TypeFile {
 			return archive.WriteHeader(exportHeader(name, x))
 		}
@@ -71,6 +75,60 @@ func exportHeader(name string, x cas.Entry) *tar.Header {
 		h.Typeflag, h.Size = tar.TypeReg, x.Size
 	}
 	return h
+}
+
+// Select limits the archive to the named entries. It follows no symlink.
+func (ex *Export) Select(ctx context.Context, names [][]byte) error {
+	dirs := map[string][]cas.Entry{}
+	for _, name := range names {
+		p, err := CleanPath("entries", string(name))
+		if err == nil {
+			err = ex.view.floor().CheckRead("entries", path.Join(ex.path, p))
+		}
+		if err != nil {
+			return err
+		}
+		x, err := ex.find(ctx, dirs, p)
+		if err != nil {
+			return err
+		}
+		ex.selected = append(ex.selected, located{cmp.Or(p, "."), x})
+	}
+	return nil
+}
+
+// find looks up a clean path. dirs has the directories that were read so far.
+func (ex *Export) find(ctx context.Context, dirs map[string][]cas.Entry, p string) (cas.Entry, error) {
+	if p == "" || p == "." {
+		return ex.dir, nil
+	}
+	above := path.Dir(p)
+	if _, ok := dirs[above]; !ok {
+		parent, err := ex.find(ctx, dirs, above)
+		if err == nil && parent.Type == cas.TypeDir {
+			dirs[above], err = ex.view.source().readDir(ctx, located{path.Join(ex.path, above), parent})
+		}
+		if err != nil {
+			return cas.Entry{}, err
+		}
+	}
+	x, ok := findEntry(dirs[above], path.Base(p))
+	if !ok {
+		return x, problem.Missing("entries", "the directory has no entry %q", clip(p))
+	}
+	return x, nil
+}
+
+func (ex *Export) each(ctx context.Context, s *skerryv1.ArchiveSummary, visit func(name string, x cas.Entry) error) error {
+	if ex.selected == nil {
+		return ex.walk(ctx, s, ".", ex.dir, visit)
+	}
+	for _, x := range ex.selected {
+		if err := visit(x.path, x.entry); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // walk visits x and what read calls may return below it, and records the rest in s.

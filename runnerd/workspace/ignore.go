@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"skerry.internal/cas"
-	"skerry.internal/internal/filetools/pathglob"
+	"skerry.internal/internal/filetools/gitignore"
 )
 
 const (
@@ -20,45 +20,11 @@ const (
 	ignoreParseCost = 64
 )
 
-// ignoreRule is a line of a .gitignore file.
-type ignoreRule struct {
-	pattern       string
-	literal       string         // text that every match contains
-	glob          *pathglob.Glob // nil if the pattern applies to names at any depth
-	base          int            // length of the file's directory, with its slash
-	keep, dirOnly bool
-}
-
-func parseIgnore(text string, base int) (rules []ignoreRule) {
-	for line := range strings.Lines(strings.TrimPrefix(text, "\uFEFF")) {
-		if line = strings.TrimRight(line, " \r\n"); line == "" || line[0] == '#' {
-			continue
-		}
-		if strings.HasSuffix(line, `\`) {
-			line += " "
-		}
-		r := ignoreRule{base: base}
-		line, r.keep = strings.CutPrefix(line, "!")
-		line, r.dirOnly = strings.CutSuffix(line, "/")
-		g := &pathglob.Glob{}
-		if g.Add("", line) != nil { // git skips invalid lines too
-			continue
-		}
-		if strings.Contains(line, "/") {
-			r.glob = g
-		}
-		r.pattern, r.literal = pathglob.NamePattern(line), strings.TrimLeft(line, "*/")
-		r.literal = r.literal[:strings.IndexAny(r.literal+"*", `*?[\`)]
-		rules = append(rules, r)
-	}
-	return rules
-}
-
 // ignoreDir is a directory with the rules that apply inside it.
 type ignoreDir struct {
 	prefix  string // with a trailing slash, or "" for the root
 	entries []cas.Entry
-	rules   []ignoreRule
+	rules   gitignore.Rules
 	bytes   int64
 	ignored bool
 }
@@ -94,30 +60,7 @@ func (g *ignorer) ignoredPath(ctx context.Context, p string) bool {
 }
 
 func (g *ignorer) excludes(d ignoreDir, p string, isDir bool) bool {
-	name := path.Base(p)
-	if d.ignored || name == ".git" {
-		return true
-	}
-	for i := len(d.rules) - 1; i >= 0 && g.work < maxIgnoreWork; i-- {
-		if r := &d.rules[i]; (isDir || !r.dirOnly) && g.matches(r, p, name) {
-			return !r.keep
-		}
-	}
-	return false
-}
-
-func (g *ignorer) matches(r *ignoreRule, p, name string) bool {
-	if r.glob != nil {
-		name = p[r.base:]
-	}
-	if g.work++; !strings.Contains(name, r.literal) {
-		return false
-	}
-	g.work += len(r.pattern) * len(name)
-	if r.glob != nil {
-		return r.glob.Match(name)
-	}
-	return pathglob.MatchName(r.pattern, name)
+	return d.ignored || path.Base(p) == ".git" || d.rules.IgnoresWithin(p, isDir, &g.work, maxIgnoreWork)
 }
 
 // enter returns the directory at prefix, or its outermost ignored or missing parent.
@@ -165,7 +108,7 @@ func (g *ignorer) load(ctx context.Context, d *ignoreDir, dir cas.Entry) {
 	}
 	defer func() { _ = f.Close() }()
 	if text, err := io.ReadAll(io.LimitReader(f, e.Size)); err == nil {
-		d.rules, d.bytes = slices.Concat(d.rules, parseIgnore(string(text), len(d.prefix))), d.bytes+e.Size
+		d.rules, d.bytes = d.rules.With(d.prefix, string(text)), d.bytes+e.Size
 		g.work += ignoreParseCost*len(text) + len(d.rules)
 	}
 }

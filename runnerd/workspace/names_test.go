@@ -170,7 +170,6 @@ func TestSuggestsPathsPrintedInASubdirectory(t *testing.T) {
 func FuzzGlobNegation(f *testing.F) {
 	f.Add("**/{a,[!b]{1..3}}*", "a")
 	f.Fuzz(func(t *testing.T, pattern, name string) {
-		parseIgnore(pattern, 0)
 		g, err := ParseGlob("glob", pattern)
 		not, notErr := ParseGlob("glob", "!"+pattern)
 		if err == nil && notErr == nil && !strings.HasPrefix(pattern, "!") && g.Match(name) && not.Match(name) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/api/sensitivepath"
 	"skerry.internal/internal/filetools/pathglob"
 )
 
@@ -65,7 +66,7 @@ func (t *treeWalk) dir(ctx context.Context, dir cas.Entry, at string, reached pa
 			return err
 		}
 		lower := strings.ToLower(e.Name)
-		if !secrets && (secretDir(lower) || (e.Type != cas.TypeDir && secretFile(above, lower))) {
+		if !secrets && (sensitivepath.SecretDir(lower) || (e.Type != cas.TypeDir && sensitivepath.SecretFile(above, lower))) {
 			continue
 		}
 		if err := t.entry(ctx, e, at+e.Name, reached); err != nil {

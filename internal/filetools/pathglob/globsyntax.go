@@ -19,7 +19,8 @@ var (
 	extendedGlob = lazyre.New(`[@+*?]\([^)]*\||(^|/)[!@]\(`)
 	braceRange   = lazyre.New(`^(?:(\d{1,9})\.\.(\d{1,9})|([a-zA-Z])\.\.([a-zA-Z]))$`)
 	classSyntax  = strings.NewReplacer("[:digit:]", "0-9", "[:alpha:]", "a-zA-Z", "[:alnum:]", "a-zA-Z0-9", "[:upper:]", "A-Z", "[:lower:]", "a-z",
-		"[:xdigit:]", "0-9a-fA-F", "[:space:]", " \t-\r", "[:blank:]", " \t", "[:punct:]", "\\!-/:-@\\[-`{-~", "[[]", `\[`, "[]", `[\]`, "[!]", `[!\]`, "[^]", `[^\]`)
+		"[:xdigit:]", "0-9a-fA-F", "[:space:]", " \t-\r", "[:blank:]", " \t", "[:print:]", " -~", "[:graph:]", "\\!-~", "[:cntrl:]", "\x01-\x1f\x7f",
+		"[:punct:]", "\\!-/:-@\\[-`{-~", "[[]", `\[`, "[]", `[\]`, "[!]", `[!\]`, "[^]", `[^\]`)
 )
 
 // NamePattern translates one component, with literal braces, for doublestar.

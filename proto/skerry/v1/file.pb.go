@@ -888,7 +888,11 @@ type UploadHeader struct {
 	IncludeSensitive bool `protobuf:"varint,8,opt,name=include_sensitive,json=includeSensitive,proto3" json:"include_sensitive,omitempty"`
 	// The content's size, if it is known. A file that cannot fit is then refused before
 	// it is sent. The data that follows may have another size.
-	SizeHint      uint64 `protobuf:"varint,9,opt,name=size_hint,json=sizeHint,proto3" json:"size_hint,omitempty"`
+	SizeHint uint64 `protobuf:"varint,9,opt,name=size_hint,json=sizeHint,proto3" json:"size_hint,omitempty"`
+	// With archive: workspace-relative files, symlinks and empty directories to delete, in
+	// this order, once the whole archive has arrived and before it is unpacked. Sensitive
+	// paths are never deleted. The response lists failures as skipped entries.
+	DeletePaths   [][]byte `protobuf:"bytes,10,rep,name=delete_paths,json=deletePaths,proto3" json:"delete_paths,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -984,6 +988,13 @@ func (x *UploadHeader) GetSizeHint() uint64 {
 		return x.SizeHint
 	}
 	return 0
+}
+
+func (x *UploadHeader) GetDeletePaths() [][]byte {
+	if x != nil {
+		return x.DeletePaths
+	}
+	return nil
 }
 
 type UploadFileResponse struct {
@@ -1143,8 +1154,16 @@ type DownloadFileRequest struct {
 	// Read sensitive paths, such as .git/config and .env, too. The token must be able
 	// to run any command.
 	IncludeSensitive bool `protobuf:"varint,7,opt,name=include_sensitive,json=includeSensitive,proto3" json:"include_sensitive,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Describe everything below the directory at path, instead of sending data. It needs
+	// a committed snapshot.
+	Manifest bool `protobuf:"varint,8,opt,name=manifest,proto3" json:"manifest,omitempty"`
+	// With manifest: leave out the contents of directories that .gitignore rules exclude.
+	SkipIgnored bool `protobuf:"varint,9,opt,name=skip_ignored,json=skipIgnored,proto3" json:"skip_ignored,omitempty"`
+	// With archive: send only these entries, relative to path, in this order. A directory
+	// is sent without its contents.
+	Entries       [][]byte `protobuf:"bytes,10,rep,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DownloadFileRequest) Reset() {
@@ -1226,6 +1245,27 @@ func (x *DownloadFileRequest) GetIncludeSensitive() bool {
 	return false
 }
 
+func (x *DownloadFileRequest) GetManifest() bool {
+	if x != nil {
+		return x.Manifest
+	}
+	return false
+}
+
+func (x *DownloadFileRequest) GetSkipIgnored() bool {
+	if x != nil {
+		return x.SkipIgnored
+	}
+	return false
+}
+
+func (x *DownloadFileRequest) GetEntries() [][]byte {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
 type DownloadFileResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Part:
@@ -1237,8 +1277,14 @@ type DownloadFileResponse struct {
 	Archive *ArchiveSummary `protobuf:"bytes,3,opt,name=archive,proto3" json:"archive,omitempty"`
 	// Executions whose changes this committed read may lack. Set live to see them.
 	RunningExecutions []string `protobuf:"bytes,4,rep,name=running_executions,json=runningExecutions,proto3" json:"running_executions,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The next entries of a manifest, parents before children.
+	Manifest []*ManifestEntry `protobuf:"bytes,5,rep,name=manifest,proto3" json:"manifest,omitempty"`
+	// The .gitignore files in, below and above the directory of a manifest.
+	IgnoreFiles []*IgnoreFile `protobuf:"bytes,6,rep,name=ignore_files,json=ignoreFiles,proto3" json:"ignore_files,omitempty"`
+	// Set with the header of a manifest: the snapshot that it describes.
+	Snapshot      string `protobuf:"bytes,7,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DownloadFileResponse) Reset() {
@@ -1310,6 +1356,27 @@ func (x *DownloadFileResponse) GetRunningExecutions() []string {
 	return nil
 }
 
+func (x *DownloadFileResponse) GetManifest() []*ManifestEntry {
+	if x != nil {
+		return x.Manifest
+	}
+	return nil
+}
+
+func (x *DownloadFileResponse) GetIgnoreFiles() []*IgnoreFile {
+	if x != nil {
+		return x.IgnoreFiles
+	}
+	return nil
+}
+
+func (x *DownloadFileResponse) GetSnapshot() string {
+	if x != nil {
+		return x.Snapshot
+	}
+	return ""
+}
+
 type isDownloadFileResponse_Part interface {
 	isDownloadFileResponse_Part()
 }
@@ -1326,6 +1393,167 @@ func (*DownloadFileResponse_Header) isDownloadFileResponse_Part() {}
 
 func (*DownloadFileResponse_Data) isDownloadFileResponse_Part() {}
 
+// ManifestEntry has what is needed to compare an entry with another copy of it.
+type ManifestEntry struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Relative to the requested directory.
+	Path []byte `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// "file", "dir" or "symlink".
+	Type string `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"`
+	// Permission bits.
+	Mode uint32 `protobuf:"varint,3,opt,name=mode,proto3" json:"mode,omitempty"`
+	Size uint64 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`
+	// SHA-256 of a file's content.
+	Sha256        []byte `protobuf:"bytes,5,opt,name=sha256,proto3" json:"sha256,omitempty"`
+	SymlinkTarget []byte `protobuf:"bytes,6,opt,name=symlink_target,json=symlinkTarget,proto3" json:"symlink_target,omitempty"`
+	// The entry may hold credentials. Only its path and type are set, and its contents are left out.
+	Sensitive bool `protobuf:"varint,7,opt,name=sensitive,proto3" json:"sensitive,omitempty"`
+	// The directory's contents are left out because of skip_ignored.
+	Ignored       bool `protobuf:"varint,8,opt,name=ignored,proto3" json:"ignored,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ManifestEntry) Reset() {
+	*x = ManifestEntry{}
+	mi := &file_skerry_v1_file_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ManifestEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ManifestEntry) ProtoMessage() {}
+
+func (x *ManifestEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_file_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ManifestEntry.ProtoReflect.Descriptor instead.
+func (*ManifestEntry) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ManifestEntry) GetPath() []byte {
+	if x != nil {
+		return x.Path
+	}
+	return nil
+}
+
+func (x *ManifestEntry) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *ManifestEntry) GetMode() uint32 {
+	if x != nil {
+		return x.Mode
+	}
+	return 0
+}
+
+func (x *ManifestEntry) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *ManifestEntry) GetSha256() []byte {
+	if x != nil {
+		return x.Sha256
+	}
+	return nil
+}
+
+func (x *ManifestEntry) GetSymlinkTarget() []byte {
+	if x != nil {
+		return x.SymlinkTarget
+	}
+	return nil
+}
+
+func (x *ManifestEntry) GetSensitive() bool {
+	if x != nil {
+		return x.Sensitive
+	}
+	return false
+}
+
+func (x *ManifestEntry) GetIgnored() bool {
+	if x != nil {
+		return x.Ignored
+	}
+	return false
+}
+
+// IgnoreFile is a .gitignore file.
+type IgnoreFile struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its workspace-relative directory. Empty: the root.
+	Directory     []byte `protobuf:"bytes,1,opt,name=directory,proto3" json:"directory,omitempty"`
+	Text          []byte `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *IgnoreFile) Reset() {
+	*x = IgnoreFile{}
+	mi := &file_skerry_v1_file_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *IgnoreFile) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*IgnoreFile) ProtoMessage() {}
+
+func (x *IgnoreFile) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_file_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use IgnoreFile.ProtoReflect.Descriptor instead.
+func (*IgnoreFile) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *IgnoreFile) GetDirectory() []byte {
+	if x != nil {
+		return x.Directory
+	}
+	return nil
+}
+
+func (x *IgnoreFile) GetText() []byte {
+	if x != nil {
+		return x.Text
+	}
+	return nil
+}
+
 type DeleteFileRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace *WorkspaceSelector     `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
@@ -1340,7 +1568,7 @@ type DeleteFileRequest struct {
 
 func (x *DeleteFileRequest) Reset() {
 	*x = DeleteFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[13]
+	mi := &file_skerry_v1_file_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1352,7 +1580,7 @@ func (x *DeleteFileRequest) String() string {
 func (*DeleteFileRequest) ProtoMessage() {}
 
 func (x *DeleteFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[13]
+	mi := &file_skerry_v1_file_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1365,7 +1593,7 @@ func (x *DeleteFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFileRequest.ProtoReflect.Descriptor instead.
 func (*DeleteFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DeleteFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -1407,7 +1635,7 @@ type DeleteFileResponse struct {
 
 func (x *DeleteFileResponse) Reset() {
 	*x = DeleteFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[14]
+	mi := &file_skerry_v1_file_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1419,7 +1647,7 @@ func (x *DeleteFileResponse) String() string {
 func (*DeleteFileResponse) ProtoMessage() {}
 
 func (x *DeleteFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[14]
+	mi := &file_skerry_v1_file_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1432,7 +1660,7 @@ func (x *DeleteFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteFileResponse.ProtoReflect.Descriptor instead.
 func (*DeleteFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteFileResponse) GetSnapshot() *Snapshot {
@@ -1462,7 +1690,7 @@ type FileHistoryRequest struct {
 
 func (x *FileHistoryRequest) Reset() {
 	*x = FileHistoryRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[15]
+	mi := &file_skerry_v1_file_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +1702,7 @@ func (x *FileHistoryRequest) String() string {
 func (*FileHistoryRequest) ProtoMessage() {}
 
 func (x *FileHistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[15]
+	mi := &file_skerry_v1_file_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +1715,7 @@ func (x *FileHistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileHistoryRequest.ProtoReflect.Descriptor instead.
 func (*FileHistoryRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FileHistoryRequest) GetWorkspace() *WorkspaceSelector {
@@ -1530,7 +1758,7 @@ type FileHistoryResponse struct {
 
 func (x *FileHistoryResponse) Reset() {
 	*x = FileHistoryResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[16]
+	mi := &file_skerry_v1_file_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1542,7 +1770,7 @@ func (x *FileHistoryResponse) String() string {
 func (*FileHistoryResponse) ProtoMessage() {}
 
 func (x *FileHistoryResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[16]
+	mi := &file_skerry_v1_file_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1555,7 +1783,7 @@ func (x *FileHistoryResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileHistoryResponse.ProtoReflect.Descriptor instead.
 func (*FileHistoryResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *FileHistoryResponse) GetRevisions() []*FileRevision {
@@ -1589,7 +1817,7 @@ type FileRevision struct {
 
 func (x *FileRevision) Reset() {
 	*x = FileRevision{}
-	mi := &file_skerry_v1_file_proto_msgTypes[17]
+	mi := &file_skerry_v1_file_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1601,7 +1829,7 @@ func (x *FileRevision) String() string {
 func (*FileRevision) ProtoMessage() {}
 
 func (x *FileRevision) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[17]
+	mi := &file_skerry_v1_file_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1614,7 +1842,7 @@ func (x *FileRevision) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileRevision.ProtoReflect.Descriptor instead.
 func (*FileRevision) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FileRevision) GetChange() string {
@@ -1663,7 +1891,7 @@ type EditFileRequest struct {
 
 func (x *EditFileRequest) Reset() {
 	*x = EditFileRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[18]
+	mi := &file_skerry_v1_file_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1675,7 +1903,7 @@ func (x *EditFileRequest) String() string {
 func (*EditFileRequest) ProtoMessage() {}
 
 func (x *EditFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[18]
+	mi := &file_skerry_v1_file_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1688,7 +1916,7 @@ func (x *EditFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditFileRequest.ProtoReflect.Descriptor instead.
 func (*EditFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *EditFileRequest) GetWorkspace() *WorkspaceSelector {
@@ -1751,7 +1979,7 @@ type EditFileResponse struct {
 
 func (x *EditFileResponse) Reset() {
 	*x = EditFileResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[19]
+	mi := &file_skerry_v1_file_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1763,7 +1991,7 @@ func (x *EditFileResponse) String() string {
 func (*EditFileResponse) ProtoMessage() {}
 
 func (x *EditFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[19]
+	mi := &file_skerry_v1_file_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1776,7 +2004,7 @@ func (x *EditFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EditFileResponse.ProtoReflect.Descriptor instead.
 func (*EditFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EditFileResponse) GetReplacements() uint32 {
@@ -1830,7 +2058,7 @@ type GrepFilesRequest struct {
 
 func (x *GrepFilesRequest) Reset() {
 	*x = GrepFilesRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[20]
+	mi := &file_skerry_v1_file_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +2070,7 @@ func (x *GrepFilesRequest) String() string {
 func (*GrepFilesRequest) ProtoMessage() {}
 
 func (x *GrepFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[20]
+	mi := &file_skerry_v1_file_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +2083,7 @@ func (x *GrepFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrepFilesRequest.ProtoReflect.Descriptor instead.
 func (*GrepFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *GrepFilesRequest) GetWorkspace() *WorkspaceSelector {
@@ -1960,7 +2188,7 @@ type GrepFilesResponse struct {
 
 func (x *GrepFilesResponse) Reset() {
 	*x = GrepFilesResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[21]
+	mi := &file_skerry_v1_file_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +2200,7 @@ func (x *GrepFilesResponse) String() string {
 func (*GrepFilesResponse) ProtoMessage() {}
 
 func (x *GrepFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[21]
+	mi := &file_skerry_v1_file_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1985,7 +2213,7 @@ func (x *GrepFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrepFilesResponse.ProtoReflect.Descriptor instead.
 func (*GrepFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *GrepFilesResponse) GetMatches() []*GrepMatch {
@@ -2048,7 +2276,7 @@ type GrepMatch struct {
 
 func (x *GrepMatch) Reset() {
 	*x = GrepMatch{}
-	mi := &file_skerry_v1_file_proto_msgTypes[22]
+	mi := &file_skerry_v1_file_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2288,7 @@ func (x *GrepMatch) String() string {
 func (*GrepMatch) ProtoMessage() {}
 
 func (x *GrepMatch) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[22]
+	mi := &file_skerry_v1_file_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2301,7 @@ func (x *GrepMatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrepMatch.ProtoReflect.Descriptor instead.
 func (*GrepMatch) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *GrepMatch) GetPath() string {
@@ -2132,7 +2360,7 @@ type GlobFilesRequest struct {
 
 func (x *GlobFilesRequest) Reset() {
 	*x = GlobFilesRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[23]
+	mi := &file_skerry_v1_file_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2144,7 +2372,7 @@ func (x *GlobFilesRequest) String() string {
 func (*GlobFilesRequest) ProtoMessage() {}
 
 func (x *GlobFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[23]
+	mi := &file_skerry_v1_file_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2157,7 +2385,7 @@ func (x *GlobFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GlobFilesRequest.ProtoReflect.Descriptor instead.
 func (*GlobFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GlobFilesRequest) GetWorkspace() *WorkspaceSelector {
@@ -2224,7 +2452,7 @@ type GlobFilesResponse struct {
 
 func (x *GlobFilesResponse) Reset() {
 	*x = GlobFilesResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[24]
+	mi := &file_skerry_v1_file_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2236,7 +2464,7 @@ func (x *GlobFilesResponse) String() string {
 func (*GlobFilesResponse) ProtoMessage() {}
 
 func (x *GlobFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[24]
+	mi := &file_skerry_v1_file_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2249,7 +2477,7 @@ func (x *GlobFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GlobFilesResponse.ProtoReflect.Descriptor instead.
 func (*GlobFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GlobFilesResponse) GetFiles() []*FileInfo {
@@ -2293,7 +2521,7 @@ type GetFileProvenanceRequest struct {
 
 func (x *GetFileProvenanceRequest) Reset() {
 	*x = GetFileProvenanceRequest{}
-	mi := &file_skerry_v1_file_proto_msgTypes[25]
+	mi := &file_skerry_v1_file_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2305,7 +2533,7 @@ func (x *GetFileProvenanceRequest) String() string {
 func (*GetFileProvenanceRequest) ProtoMessage() {}
 
 func (x *GetFileProvenanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[25]
+	mi := &file_skerry_v1_file_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2318,7 +2546,7 @@ func (x *GetFileProvenanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFileProvenanceRequest.ProtoReflect.Descriptor instead.
 func (*GetFileProvenanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *GetFileProvenanceRequest) GetWorkspace() *WorkspaceSelector {
@@ -2366,7 +2594,7 @@ type GetFileProvenanceResponse struct {
 
 func (x *GetFileProvenanceResponse) Reset() {
 	*x = GetFileProvenanceResponse{}
-	mi := &file_skerry_v1_file_proto_msgTypes[26]
+	mi := &file_skerry_v1_file_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2378,7 +2606,7 @@ func (x *GetFileProvenanceResponse) String() string {
 func (*GetFileProvenanceResponse) ProtoMessage() {}
 
 func (x *GetFileProvenanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[26]
+	mi := &file_skerry_v1_file_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2391,7 +2619,7 @@ func (x *GetFileProvenanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFileProvenanceResponse.ProtoReflect.Descriptor instead.
 func (*GetFileProvenanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GetFileProvenanceResponse) GetFile() *FileInfo {
@@ -2443,7 +2671,7 @@ type FileOrigin struct {
 
 func (x *FileOrigin) Reset() {
 	*x = FileOrigin{}
-	mi := &file_skerry_v1_file_proto_msgTypes[27]
+	mi := &file_skerry_v1_file_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2455,7 +2683,7 @@ func (x *FileOrigin) String() string {
 func (*FileOrigin) ProtoMessage() {}
 
 func (x *FileOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[27]
+	mi := &file_skerry_v1_file_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2468,7 +2696,7 @@ func (x *FileOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileOrigin.ProtoReflect.Descriptor instead.
 func (*FileOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FileOrigin) GetRevision() *FileRevision {
@@ -2526,7 +2754,7 @@ type ExecutionOrigin struct {
 
 func (x *ExecutionOrigin) Reset() {
 	*x = ExecutionOrigin{}
-	mi := &file_skerry_v1_file_proto_msgTypes[28]
+	mi := &file_skerry_v1_file_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2538,7 +2766,7 @@ func (x *ExecutionOrigin) String() string {
 func (*ExecutionOrigin) ProtoMessage() {}
 
 func (x *ExecutionOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[28]
+	mi := &file_skerry_v1_file_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2551,7 +2779,7 @@ func (x *ExecutionOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecutionOrigin.ProtoReflect.Descriptor instead.
 func (*ExecutionOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExecutionOrigin) GetExecutionId() string {
@@ -2604,7 +2832,7 @@ type TransferOrigin struct {
 
 func (x *TransferOrigin) Reset() {
 	*x = TransferOrigin{}
-	mi := &file_skerry_v1_file_proto_msgTypes[29]
+	mi := &file_skerry_v1_file_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2616,7 +2844,7 @@ func (x *TransferOrigin) String() string {
 func (*TransferOrigin) ProtoMessage() {}
 
 func (x *TransferOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_file_proto_msgTypes[29]
+	mi := &file_skerry_v1_file_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2629,7 +2857,7 @@ func (x *TransferOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferOrigin.ProtoReflect.Descriptor instead.
 func (*TransferOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_file_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_file_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TransferOrigin) GetTransferId() string {
@@ -2751,7 +2979,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x11UploadFileRequest\x121\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.skerry.v1.UploadHeaderH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04dataB\x06\n" +
-	"\x04part\"\xcd\x02\n" +
+	"\x04part\"\xf8\x02\n" +
 	"\fUploadHeader\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1b\n" +
@@ -2763,7 +2991,9 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"concurrent\x18\a \x01(\bH\x00R\n" +
 	"concurrent\x88\x01\x01\x123\n" +
 	"\x11include_sensitive\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\x10includeSensitive\x12!\n" +
-	"\tsize_hint\x18\t \x01(\x04B\x04\xea\x84\x1c\x00R\bsizeHintB\r\n" +
+	"\tsize_hint\x18\t \x01(\x04B\x04\xea\x84\x1c\x00R\bsizeHint\x12)\n" +
+	"\fdelete_paths\x18\n" +
+	" \x03(\fB\x06\xea\x84\x1c\x02\b\x06R\vdeletePathsB\r\n" +
 	"\v_concurrent\"\xc8\x01\n" +
 	"\x12UploadFileResponse\x12#\n" +
 	"\rbytes_written\x18\x01 \x01(\x04R\fbytesWritten\x12'\n" +
@@ -2775,7 +3005,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\n" +
 	"file_bytes\x18\x02 \x01(\x04R\tfileBytes\x12,\n" +
 	"\askipped\x18\x03 \x03(\v2\x12.skerry.v1.SkippedR\askipped\x12#\n" +
-	"\rskipped_count\x18\x04 \x01(\x04R\fskippedCount\"\x92\x02\n" +
+	"\rskipped_count\x18\x04 \x01(\x04R\fskippedCount\"\x83\x03\n" +
 	"\x13DownloadFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1a\n" +
@@ -2783,14 +3013,34 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x06offset\x18\x04 \x01(\x04R\x06offset\x12\x18\n" +
 	"\aarchive\x18\x05 \x01(\bR\aarchive\x12\x1f\n" +
 	"\x04live\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x01H\x00R\x04live\x88\x01\x01\x123\n" +
-	"\x11include_sensitive\x18\a \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\x10includeSensitiveB\a\n" +
-	"\x05_live\"\xc7\x01\n" +
+	"\x11include_sensitive\x18\a \x01(\bB\x06\xea\x84\x1c\x02\b\x04R\x10includeSensitive\x12\"\n" +
+	"\bmanifest\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\bmanifest\x12)\n" +
+	"\fskip_ignored\x18\t \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\vskipIgnored\x12 \n" +
+	"\aentries\x18\n" +
+	" \x03(\fB\x06\xea\x84\x1c\x02\b\x06R\aentriesB\a\n" +
+	"\x05_live\"\xd3\x02\n" +
 	"\x14DownloadFileResponse\x12-\n" +
 	"\x06header\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x123\n" +
 	"\aarchive\x18\x03 \x01(\v2\x19.skerry.v1.ArchiveSummaryR\aarchive\x12-\n" +
-	"\x12running_executions\x18\x04 \x03(\tR\x11runningExecutionsB\x06\n" +
-	"\x04part\"\xb5\x01\n" +
+	"\x12running_executions\x18\x04 \x03(\tR\x11runningExecutions\x124\n" +
+	"\bmanifest\x18\x05 \x03(\v2\x18.skerry.v1.ManifestEntryR\bmanifest\x128\n" +
+	"\fignore_files\x18\x06 \x03(\v2\x15.skerry.v1.IgnoreFileR\vignoreFiles\x12\x1a\n" +
+	"\bsnapshot\x18\a \x01(\tR\bsnapshotB\x06\n" +
+	"\x04part\"\xd6\x01\n" +
+	"\rManifestEntry\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\fR\x04path\x12\x12\n" +
+	"\x04type\x18\x02 \x01(\tR\x04type\x12\x12\n" +
+	"\x04mode\x18\x03 \x01(\rR\x04mode\x12\x12\n" +
+	"\x04size\x18\x04 \x01(\x04R\x04size\x12\x16\n" +
+	"\x06sha256\x18\x05 \x01(\fR\x06sha256\x12%\n" +
+	"\x0esymlink_target\x18\x06 \x01(\fR\rsymlinkTarget\x12\x1c\n" +
+	"\tsensitive\x18\a \x01(\bR\tsensitive\x12\x18\n" +
+	"\aignored\x18\b \x01(\bR\aignored\">\n" +
+	"\n" +
+	"IgnoreFile\x12\x1c\n" +
+	"\tdirectory\x18\x01 \x01(\fR\tdirectory\x12\x12\n" +
+	"\x04text\x18\x02 \x01(\fR\x04text\"\xb5\x01\n" +
 	"\x11DeleteFileRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x1c\n" +
@@ -2949,7 +3199,7 @@ func file_skerry_v1_file_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_file_proto_rawDescData
 }
 
-var file_skerry_v1_file_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_skerry_v1_file_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_skerry_v1_file_proto_goTypes = []any{
 	(*ListFilesRequest)(nil),          // 0: skerry.v1.ListFilesRequest
 	(*ListFilesResponse)(nil),         // 1: skerry.v1.ListFilesResponse
@@ -2964,105 +3214,109 @@ var file_skerry_v1_file_proto_goTypes = []any{
 	(*ArchiveSummary)(nil),            // 10: skerry.v1.ArchiveSummary
 	(*DownloadFileRequest)(nil),       // 11: skerry.v1.DownloadFileRequest
 	(*DownloadFileResponse)(nil),      // 12: skerry.v1.DownloadFileResponse
-	(*DeleteFileRequest)(nil),         // 13: skerry.v1.DeleteFileRequest
-	(*DeleteFileResponse)(nil),        // 14: skerry.v1.DeleteFileResponse
-	(*FileHistoryRequest)(nil),        // 15: skerry.v1.FileHistoryRequest
-	(*FileHistoryResponse)(nil),       // 16: skerry.v1.FileHistoryResponse
-	(*FileRevision)(nil),              // 17: skerry.v1.FileRevision
-	(*EditFileRequest)(nil),           // 18: skerry.v1.EditFileRequest
-	(*EditFileResponse)(nil),          // 19: skerry.v1.EditFileResponse
-	(*GrepFilesRequest)(nil),          // 20: skerry.v1.GrepFilesRequest
-	(*GrepFilesResponse)(nil),         // 21: skerry.v1.GrepFilesResponse
-	(*GrepMatch)(nil),                 // 22: skerry.v1.GrepMatch
-	(*GlobFilesRequest)(nil),          // 23: skerry.v1.GlobFilesRequest
-	(*GlobFilesResponse)(nil),         // 24: skerry.v1.GlobFilesResponse
-	(*GetFileProvenanceRequest)(nil),  // 25: skerry.v1.GetFileProvenanceRequest
-	(*GetFileProvenanceResponse)(nil), // 26: skerry.v1.GetFileProvenanceResponse
-	(*FileOrigin)(nil),                // 27: skerry.v1.FileOrigin
-	(*ExecutionOrigin)(nil),           // 28: skerry.v1.ExecutionOrigin
-	(*TransferOrigin)(nil),            // 29: skerry.v1.TransferOrigin
-	(*WorkspaceSelector)(nil),         // 30: skerry.v1.WorkspaceSelector
-	(*timestamppb.Timestamp)(nil),     // 31: google.protobuf.Timestamp
-	(*Media)(nil),                     // 32: skerry.v1.Media
-	(*Snapshot)(nil),                  // 33: skerry.v1.Snapshot
-	(*Skipped)(nil),                   // 34: skerry.v1.Skipped
-	(*Changes)(nil),                   // 35: skerry.v1.Changes
-	(*Revision)(nil),                  // 36: skerry.v1.Revision
-	(*ArtifactReference)(nil),         // 37: skerry.v1.ArtifactReference
-	(*Command)(nil),                   // 38: skerry.v1.Command
-	(*EnvironmentUse)(nil),            // 39: skerry.v1.EnvironmentUse
+	(*ManifestEntry)(nil),             // 13: skerry.v1.ManifestEntry
+	(*IgnoreFile)(nil),                // 14: skerry.v1.IgnoreFile
+	(*DeleteFileRequest)(nil),         // 15: skerry.v1.DeleteFileRequest
+	(*DeleteFileResponse)(nil),        // 16: skerry.v1.DeleteFileResponse
+	(*FileHistoryRequest)(nil),        // 17: skerry.v1.FileHistoryRequest
+	(*FileHistoryResponse)(nil),       // 18: skerry.v1.FileHistoryResponse
+	(*FileRevision)(nil),              // 19: skerry.v1.FileRevision
+	(*EditFileRequest)(nil),           // 20: skerry.v1.EditFileRequest
+	(*EditFileResponse)(nil),          // 21: skerry.v1.EditFileResponse
+	(*GrepFilesRequest)(nil),          // 22: skerry.v1.GrepFilesRequest
+	(*GrepFilesResponse)(nil),         // 23: skerry.v1.GrepFilesResponse
+	(*GrepMatch)(nil),                 // 24: skerry.v1.GrepMatch
+	(*GlobFilesRequest)(nil),          // 25: skerry.v1.GlobFilesRequest
+	(*GlobFilesResponse)(nil),         // 26: skerry.v1.GlobFilesResponse
+	(*GetFileProvenanceRequest)(nil),  // 27: skerry.v1.GetFileProvenanceRequest
+	(*GetFileProvenanceResponse)(nil), // 28: skerry.v1.GetFileProvenanceResponse
+	(*FileOrigin)(nil),                // 29: skerry.v1.FileOrigin
+	(*ExecutionOrigin)(nil),           // 30: skerry.v1.ExecutionOrigin
+	(*TransferOrigin)(nil),            // 31: skerry.v1.TransferOrigin
+	(*WorkspaceSelector)(nil),         // 32: skerry.v1.WorkspaceSelector
+	(*timestamppb.Timestamp)(nil),     // 33: google.protobuf.Timestamp
+	(*Media)(nil),                     // 34: skerry.v1.Media
+	(*Snapshot)(nil),                  // 35: skerry.v1.Snapshot
+	(*Skipped)(nil),                   // 36: skerry.v1.Skipped
+	(*Changes)(nil),                   // 37: skerry.v1.Changes
+	(*Revision)(nil),                  // 38: skerry.v1.Revision
+	(*ArtifactReference)(nil),         // 39: skerry.v1.ArtifactReference
+	(*Command)(nil),                   // 40: skerry.v1.Command
+	(*EnvironmentUse)(nil),            // 41: skerry.v1.EnvironmentUse
 }
 var file_skerry_v1_file_proto_depIdxs = []int32{
-	30, // 0: skerry.v1.ListFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	32, // 0: skerry.v1.ListFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 1: skerry.v1.ListFilesResponse.files:type_name -> skerry.v1.FileInfo
-	31, // 2: skerry.v1.FileInfo.mtime:type_name -> google.protobuf.Timestamp
-	30, // 3: skerry.v1.ReadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	33, // 2: skerry.v1.FileInfo.mtime:type_name -> google.protobuf.Timestamp
+	32, // 3: skerry.v1.ReadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 4: skerry.v1.ReadFileResponse.file:type_name -> skerry.v1.FileInfo
-	32, // 5: skerry.v1.ReadFileResponse.media:type_name -> skerry.v1.Media
-	30, // 6: skerry.v1.WriteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	34, // 5: skerry.v1.ReadFileResponse.media:type_name -> skerry.v1.Media
+	32, // 6: skerry.v1.WriteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 7: skerry.v1.WriteFileResponse.file:type_name -> skerry.v1.FileInfo
-	33, // 8: skerry.v1.WriteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	35, // 8: skerry.v1.WriteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
 	8,  // 9: skerry.v1.UploadFileRequest.header:type_name -> skerry.v1.UploadHeader
-	30, // 10: skerry.v1.UploadHeader.workspace:type_name -> skerry.v1.WorkspaceSelector
+	32, // 10: skerry.v1.UploadHeader.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 11: skerry.v1.UploadFileResponse.file:type_name -> skerry.v1.FileInfo
-	33, // 12: skerry.v1.UploadFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	35, // 12: skerry.v1.UploadFileResponse.snapshot:type_name -> skerry.v1.Snapshot
 	10, // 13: skerry.v1.UploadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
-	34, // 14: skerry.v1.ArchiveSummary.skipped:type_name -> skerry.v1.Skipped
-	30, // 15: skerry.v1.DownloadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	36, // 14: skerry.v1.ArchiveSummary.skipped:type_name -> skerry.v1.Skipped
+	32, // 15: skerry.v1.DownloadFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	2,  // 16: skerry.v1.DownloadFileResponse.header:type_name -> skerry.v1.FileInfo
 	10, // 17: skerry.v1.DownloadFileResponse.archive:type_name -> skerry.v1.ArchiveSummary
-	30, // 18: skerry.v1.DeleteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	33, // 19: skerry.v1.DeleteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	35, // 20: skerry.v1.DeleteFileResponse.changes:type_name -> skerry.v1.Changes
-	30, // 21: skerry.v1.FileHistoryRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	17, // 22: skerry.v1.FileHistoryResponse.revisions:type_name -> skerry.v1.FileRevision
-	2,  // 23: skerry.v1.FileRevision.file:type_name -> skerry.v1.FileInfo
-	36, // 24: skerry.v1.FileRevision.revision:type_name -> skerry.v1.Revision
-	30, // 25: skerry.v1.EditFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 26: skerry.v1.EditFileResponse.file:type_name -> skerry.v1.FileInfo
-	33, // 27: skerry.v1.EditFileResponse.snapshot:type_name -> skerry.v1.Snapshot
-	30, // 28: skerry.v1.GrepFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	22, // 29: skerry.v1.GrepFilesResponse.matches:type_name -> skerry.v1.GrepMatch
-	30, // 30: skerry.v1.GlobFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 31: skerry.v1.GlobFilesResponse.files:type_name -> skerry.v1.FileInfo
-	30, // 32: skerry.v1.GetFileProvenanceRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	2,  // 33: skerry.v1.GetFileProvenanceResponse.file:type_name -> skerry.v1.FileInfo
-	27, // 34: skerry.v1.GetFileProvenanceResponse.revisions:type_name -> skerry.v1.FileOrigin
-	17, // 35: skerry.v1.FileOrigin.revision:type_name -> skerry.v1.FileRevision
-	28, // 36: skerry.v1.FileOrigin.execution:type_name -> skerry.v1.ExecutionOrigin
-	29, // 37: skerry.v1.FileOrigin.transfer:type_name -> skerry.v1.TransferOrigin
-	37, // 38: skerry.v1.FileOrigin.artifact:type_name -> skerry.v1.ArtifactReference
-	37, // 39: skerry.v1.FileOrigin.artifact_versions:type_name -> skerry.v1.ArtifactReference
-	28, // 40: skerry.v1.FileOrigin.overlapping:type_name -> skerry.v1.ExecutionOrigin
-	38, // 41: skerry.v1.ExecutionOrigin.command:type_name -> skerry.v1.Command
-	39, // 42: skerry.v1.ExecutionOrigin.environment:type_name -> skerry.v1.EnvironmentUse
-	0,  // 43: skerry.v1.FileService.ListFiles:input_type -> skerry.v1.ListFilesRequest
-	3,  // 44: skerry.v1.FileService.ReadFile:input_type -> skerry.v1.ReadFileRequest
-	5,  // 45: skerry.v1.FileService.WriteFile:input_type -> skerry.v1.WriteFileRequest
-	7,  // 46: skerry.v1.FileService.UploadFile:input_type -> skerry.v1.UploadFileRequest
-	11, // 47: skerry.v1.FileService.DownloadFile:input_type -> skerry.v1.DownloadFileRequest
-	13, // 48: skerry.v1.FileService.DeleteFile:input_type -> skerry.v1.DeleteFileRequest
-	15, // 49: skerry.v1.FileService.FileHistory:input_type -> skerry.v1.FileHistoryRequest
-	18, // 50: skerry.v1.FileService.EditFile:input_type -> skerry.v1.EditFileRequest
-	20, // 51: skerry.v1.FileService.GrepFiles:input_type -> skerry.v1.GrepFilesRequest
-	23, // 52: skerry.v1.FileService.GlobFiles:input_type -> skerry.v1.GlobFilesRequest
-	25, // 53: skerry.v1.FileService.GetFileProvenance:input_type -> skerry.v1.GetFileProvenanceRequest
-	1,  // 54: skerry.v1.FileService.ListFiles:output_type -> skerry.v1.ListFilesResponse
-	4,  // 55: skerry.v1.FileService.ReadFile:output_type -> skerry.v1.ReadFileResponse
-	6,  // 56: skerry.v1.FileService.WriteFile:output_type -> skerry.v1.WriteFileResponse
-	9,  // 57: skerry.v1.FileService.UploadFile:output_type -> skerry.v1.UploadFileResponse
-	12, // 58: skerry.v1.FileService.DownloadFile:output_type -> skerry.v1.DownloadFileResponse
-	14, // 59: skerry.v1.FileService.DeleteFile:output_type -> skerry.v1.DeleteFileResponse
-	16, // 60: skerry.v1.FileService.FileHistory:output_type -> skerry.v1.FileHistoryResponse
-	19, // 61: skerry.v1.FileService.EditFile:output_type -> skerry.v1.EditFileResponse
-	21, // 62: skerry.v1.FileService.GrepFiles:output_type -> skerry.v1.GrepFilesResponse
-	24, // 63: skerry.v1.FileService.GlobFiles:output_type -> skerry.v1.GlobFilesResponse
-	26, // 64: skerry.v1.FileService.GetFileProvenance:output_type -> skerry.v1.GetFileProvenanceResponse
-	54, // [54:65] is the sub-list for method output_type
-	43, // [43:54] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	13, // 18: skerry.v1.DownloadFileResponse.manifest:type_name -> skerry.v1.ManifestEntry
+	14, // 19: skerry.v1.DownloadFileResponse.ignore_files:type_name -> skerry.v1.IgnoreFile
+	32, // 20: skerry.v1.DeleteFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	35, // 21: skerry.v1.DeleteFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	37, // 22: skerry.v1.DeleteFileResponse.changes:type_name -> skerry.v1.Changes
+	32, // 23: skerry.v1.FileHistoryRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	19, // 24: skerry.v1.FileHistoryResponse.revisions:type_name -> skerry.v1.FileRevision
+	2,  // 25: skerry.v1.FileRevision.file:type_name -> skerry.v1.FileInfo
+	38, // 26: skerry.v1.FileRevision.revision:type_name -> skerry.v1.Revision
+	32, // 27: skerry.v1.EditFileRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 28: skerry.v1.EditFileResponse.file:type_name -> skerry.v1.FileInfo
+	35, // 29: skerry.v1.EditFileResponse.snapshot:type_name -> skerry.v1.Snapshot
+	32, // 30: skerry.v1.GrepFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	24, // 31: skerry.v1.GrepFilesResponse.matches:type_name -> skerry.v1.GrepMatch
+	32, // 32: skerry.v1.GlobFilesRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 33: skerry.v1.GlobFilesResponse.files:type_name -> skerry.v1.FileInfo
+	32, // 34: skerry.v1.GetFileProvenanceRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	2,  // 35: skerry.v1.GetFileProvenanceResponse.file:type_name -> skerry.v1.FileInfo
+	29, // 36: skerry.v1.GetFileProvenanceResponse.revisions:type_name -> skerry.v1.FileOrigin
+	19, // 37: skerry.v1.FileOrigin.revision:type_name -> skerry.v1.FileRevision
+	30, // 38: skerry.v1.FileOrigin.execution:type_name -> skerry.v1.ExecutionOrigin
+	31, // 39: skerry.v1.FileOrigin.transfer:type_name -> skerry.v1.TransferOrigin
+	39, // 40: skerry.v1.FileOrigin.artifact:type_name -> skerry.v1.ArtifactReference
+	39, // 41: skerry.v1.FileOrigin.artifact_versions:type_name -> skerry.v1.ArtifactReference
+	30, // 42: skerry.v1.FileOrigin.overlapping:type_name -> skerry.v1.ExecutionOrigin
+	40, // 43: skerry.v1.ExecutionOrigin.command:type_name -> skerry.v1.Command
+	41, // 44: skerry.v1.ExecutionOrigin.environment:type_name -> skerry.v1.EnvironmentUse
+	0,  // 45: skerry.v1.FileService.ListFiles:input_type -> skerry.v1.ListFilesRequest
+	3,  // 46: skerry.v1.FileService.ReadFile:input_type -> skerry.v1.ReadFileRequest
+	5,  // 47: skerry.v1.FileService.WriteFile:input_type -> skerry.v1.WriteFileRequest
+	7,  // 48: skerry.v1.FileService.UploadFile:input_type -> skerry.v1.UploadFileRequest
+	11, // 49: skerry.v1.FileService.DownloadFile:input_type -> skerry.v1.DownloadFileRequest
+	15, // 50: skerry.v1.FileService.DeleteFile:input_type -> skerry.v1.DeleteFileRequest
+	17, // 51: skerry.v1.FileService.FileHistory:input_type -> skerry.v1.FileHistoryRequest
+	20, // 52: skerry.v1.FileService.EditFile:input_type -> skerry.v1.EditFileRequest
+	22, // 53: skerry.v1.FileService.GrepFiles:input_type -> skerry.v1.GrepFilesRequest
+	25, // 54: skerry.v1.FileService.GlobFiles:input_type -> skerry.v1.GlobFilesRequest
+	27, // 55: skerry.v1.FileService.GetFileProvenance:input_type -> skerry.v1.GetFileProvenanceRequest
+	1,  // 56: skerry.v1.FileService.ListFiles:output_type -> skerry.v1.ListFilesResponse
+	4,  // 57: skerry.v1.FileService.ReadFile:output_type -> skerry.v1.ReadFileResponse
+	6,  // 58: skerry.v1.FileService.WriteFile:output_type -> skerry.v1.WriteFileResponse
+	9,  // 59: skerry.v1.FileService.UploadFile:output_type -> skerry.v1.UploadFileResponse
+	12, // 60: skerry.v1.FileService.DownloadFile:output_type -> skerry.v1.DownloadFileResponse
+	16, // 61: skerry.v1.FileService.DeleteFile:output_type -> skerry.v1.DeleteFileResponse
+	18, // 62: skerry.v1.FileService.FileHistory:output_type -> skerry.v1.FileHistoryResponse
+	21, // 63: skerry.v1.FileService.EditFile:output_type -> skerry.v1.EditFileResponse
+	23, // 64: skerry.v1.FileService.GrepFiles:output_type -> skerry.v1.GrepFilesResponse
+	26, // 65: skerry.v1.FileService.GlobFiles:output_type -> skerry.v1.GlobFilesResponse
+	28, // 66: skerry.v1.FileService.GetFileProvenance:output_type -> skerry.v1.GetFileProvenanceResponse
+	56, // [56:67] is the sub-list for method output_type
+	45, // [45:56] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_file_proto_init() }
@@ -3092,17 +3346,17 @@ func file_skerry_v1_file_proto_init() {
 		(*DownloadFileResponse_Header)(nil),
 		(*DownloadFileResponse_Data)(nil),
 	}
-	file_skerry_v1_file_proto_msgTypes[13].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[18].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[15].OneofWrappers = []any{}
 	file_skerry_v1_file_proto_msgTypes[20].OneofWrappers = []any{}
-	file_skerry_v1_file_proto_msgTypes[23].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[22].OneofWrappers = []any{}
+	file_skerry_v1_file_proto_msgTypes[25].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_file_proto_rawDesc), len(file_skerry_v1_file_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   30,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

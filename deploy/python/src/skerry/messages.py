@@ -1585,6 +1585,41 @@ class UploadFileResponse(Message):
     """Set for an archive."""
 
 
+class ManifestEntry(Message):
+    """ManifestEntry has what is needed to compare an entry with another copy of it."""
+
+    path: bytes = b""
+    """Relative to the requested directory."""
+
+    type: str = ""
+    """"file", "dir" or "symlink"."""
+
+    mode: int = 0
+    """Permission bits."""
+
+    size: int = 0
+
+    sha256: bytes = b""
+    """SHA-256 of a file's content."""
+
+    symlink_target: bytes = b""
+
+    sensitive: bool = False
+    """The entry may hold credentials. Only its path and type are set, and its contents are left out."""
+
+    ignored: bool = False
+    """The directory's contents are left out because of skip_ignored."""
+
+
+class IgnoreFile(Message):
+    """IgnoreFile is a .gitignore file."""
+
+    directory: bytes = b""
+    """Its workspace-relative directory. Empty: the root."""
+
+    text: bytes = b""
+
+
 class DownloadFileResponse(Message):
     """DownloadFileResponse."""
 
@@ -1597,6 +1632,15 @@ class DownloadFileResponse(Message):
 
     running_executions: Sequence[str] = ()
     """Executions whose changes this committed read may lack. Set live to see them."""
+
+    manifest: Sequence[ManifestEntry] = ()
+    """The next entries of a manifest, parents before children."""
+
+    ignore_files: Sequence[IgnoreFile] = ()
+    """The .gitignore files in, below and above the directory of a manifest."""
+
+    snapshot: str = ""
+    """Set with the header of a manifest: the snapshot that it describes."""
 
 
 class DeleteFileResponse(Message):

@@ -1141,6 +1141,9 @@ class FileService:
         archive: bool = False,
         live: bool | None = None,
         include_sensitive: bool = False,
+        manifest: bool = False,
+        skip_ignored: bool = False,
+        entries: Sequence[bytes] = (),
     ) -> AsyncIterator[m.DownloadFileResponse]:
         """DownloadFile streams raw bytes: one header, then data.
 
@@ -1149,6 +1152,11 @@ class FileService:
         live: Read the files as they are now, not the last commit. Unset uses the agent's default.
         include_sensitive: Read sensitive paths, such as .git/config and .env, too. The token must be able
             to run any command.
+        manifest: Describe everything below the directory at path, instead of sending data. It needs
+            a committed snapshot.
+        skip_ignored: With manifest: leave out the contents of directories that .gitignore rules exclude.
+        entries: With archive: send only these entries, relative to path, in this order. A directory
+            is sent without its contents.
         """
         return self._link.stream(
             "skerry.v1.FileService/DownloadFile",
@@ -1160,6 +1168,9 @@ class FileService:
                 "archive": archive or None,
                 "live": live,
                 "includeSensitive": include_sensitive or None,
+                "manifest": manifest or None,
+                "skipIgnored": skip_ignored or None,
+                "entries": entries or None,
             },
             m.DownloadFileResponse,
         )
