@@ -34,6 +34,9 @@
 // pip replaces a conda package, conda's files move aside within the prefix, and return while a
 // conda tool runs.
 //
+// CRAN packages form another layer above conda's, in a library of their own that R searches
+// first. An environment keeps its Bioconductor release as a declared variable.
+//
 // A pip step also sees its parent revision, read-only. It saves from there the files that one
 // package overwrites in another, so an uninstall needs no network.
 //

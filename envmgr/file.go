@@ -43,6 +43,8 @@ type fileSpecs struct {
 	cran []depfile.Entry
 	// lock is set if the file can also be built without solving.
 	lock *Lock
+	// aboveConda replaces lock if conda must first provide R.
+	aboveConda *Lock
 }
 
 // specsOfFile prepares a file for a change. It returns nil for nil.
@@ -137,7 +139,7 @@ func (f *fileSpecs) fillIn(req *CreateRequest) (*fileSpecs, error) {
 func (f *fileSpecs) fits(env Environment, manager string) error {
 	const remedy = "create an environment from the file, without a base, language or manager"
 	switch {
-	case len(f.Conda) > 0 && manager != "conda", len(f.cran) > 0 && manager != "cran":
+	case len(f.Conda) > 0 && manager != "conda", len(f.cran) > 0 && manager != "cran" && manager != "conda":
 		return Refuse(Invalid, f.Path, remedy, "lists %s packages, which %s cannot install", f.Manager, manager)
 	case len(f.Pip)+len(f.Local) > 0 && env.Language != Python:
 		return Refuse(Invalid, f.Path, remedy, "lists pip packages, but the environment is for R")

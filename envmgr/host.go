@@ -51,6 +51,9 @@ type Step struct {
 	// is no network.
 	Hosts   []string
 	Timeout time.Duration
+
+	// layer is that of the manager that planned it.
+	layer string
 }
 
 // ToolsDir is where Step.Tools is seen.

@@ -7,10 +7,10 @@ import (
 )
 
 // mayChange tells whether a manager can change what another made. pip and uv do the
-// same, also above conda's packages; else each keeps to its own.
+// same. They and cran also work above conda's packages; else each keeps to its own.
 func mayChange(manager, made string) bool {
 	python := []string{"pip", "uv"}
-	return manager == made || slices.Contains(python, manager) && (made == "conda" || slices.Contains(python, made))
+	return manager == made || manager == "cran" && made == "conda" || slices.Contains(python, manager) && (made == "conda" || slices.Contains(python, made))
 }
 
 // fits refuses a lock that is not for an environment of this kind: its manager would
@@ -87,12 +87,18 @@ func (s *Service) sources(ctx context.Context, m Manager, rev Revision) (Sources
 	}
 	for _, other := range above {
 		own = rev.Change
-		own.Channels = nil
+		if own.Channels = nil; other.Name() == "cran" {
+			own.IndexURL = ""
+		}
 		more, err := other.Sources(ctx, own)
 		if err != nil {
 			return all, err
 		}
-		all.Index, all.ExtraIndexes, all.FindLinks = more.Index, more.ExtraIndexes, more.FindLinks
+		if other.Name() == "cran" {
+			all.Repositories, all.Bioconductor = more.Repositories, more.Bioconductor
+		} else {
+			all.Index, all.ExtraIndexes, all.FindLinks = more.Index, more.ExtraIndexes, more.FindLinks
+		}
 		all.addHosts(more)
 	}
 	return all, nil
@@ -114,71 +120,128 @@ func (s *Service) completeLayer(ctx context.Context, m Manager, c *Change, file 
 	return file.addExtraIndexes(ctx, m, &c.Sources)
 }
 
-// splitLayers gives pip its part of a conda change, or all of it if conda has no work.
-func (s *Service) splitLayers(ctx context.Context, conda Manager, rev *Revision, file *fileSpecs) error {
-	pip, err := s.named("pip")
-	if err != nil {
-		return Refuse(NoManager, "manager", "use another runner", "this runner has no pip")
-	}
+// splitLayers gives pip and cran their parts of a conda change. One of them gets all
+// of it if nothing else has work.
+func (s *Service) splitLayers(ctx context.Context, env Environment, conda Manager, rev *Revision, file *fileSpecs) error {
 	c := &rev.Change
-	if rev.Operation == OpInstall && len(c.Packages)+len(file.Conda) == 0 {
-		rev.Manager = pip.Name()
-		return s.completeLayer(ctx, pip, c, file)
+	forPip, forCRAN := env.Language == Python && len(c.Wheels)+len(file.Pip) > 0, len(file.cran) > 0
+	pip, noPip := s.named("pip")
+	cran, noCRAN := s.named("cran")
+	if forPip && noPip != nil || forCRAN && noCRAN != nil {
+		return Refuse(NoManager, "manager", "use another runner", "%v", cmp.Or(noPip, noCRAN))
 	}
-	c.Pip = &Change{Wheels: c.Wheels, IndexURL: c.IndexURL, SkipImport: c.SkipImport, OnlyBinary: c.OnlyBinary}
-	c.Wheels, c.IndexURL = nil, ""
-	err = cmp.Or(s.completeLayer(ctx, conda, c, file), s.completeLayer(ctx, pip, c.Pip, file))
-	c.Sources.addHosts(c.Pip.Sources)
-	return err
+	if rev.Operation == OpInstall && len(c.Packages)+len(file.Conda) == 0 && forPip != forCRAN {
+		only := pip
+		if forCRAN {
+			only = cran
+		}
+		rev.Manager = only.Name()
+		return s.completeLayer(ctx, only, c, file)
+	}
+	if forPip {
+		c.Pip = &Change{Wheels: c.Wheels, IndexURL: c.IndexURL, SkipImport: c.SkipImport, OnlyBinary: c.OnlyBinary}
+		c.Wheels, c.IndexURL = nil, ""
+	}
+	if forCRAN {
+		c.CRAN = &Change{R: c.R, Bioconductor: c.Bioconductor, BioconductorReleases: c.BioconductorReleases, SkipImport: c.SkipImport}
+	}
+	if err := requireCondaR(conda, rev); err != nil {
+		return err
+	}
+	if err := s.completeLayer(ctx, conda, c, file); err != nil {
+		return err
+	}
+	if forPip {
+		if err := s.completeLayer(ctx, pip, c.Pip, file); err != nil {
+			return err
+		}
+		c.Sources.addHosts(c.Pip.Sources)
+	}
+	if forCRAN {
+		if err := s.completeLayer(ctx, cran, c.CRAN, file); err != nil {
+			return err
+		}
+		c.Sources.addHosts(c.CRAN.Sources)
+	}
+	if forCRAN && file.aboveConda != nil { // as a lock, so that later changes may move the versions
+		c.CRAN.Packages, c.CRAN.Lock = nil, file.aboveConda
+	}
+	return nil
 }
 
-// plan gives the steps of a change, for a lock of layers one layer's after the other's.
-func (s *Service) plan(ctx context.Context, env Environment, rev Revision, parent *Revision) ([]Step, error) {
-	m, err := s.named(rev.Manager)
-	if err != nil {
-		return nil, err
-	}
-	steps, err := m.Plan(ctx, env, rev, parent)
-	if err != nil {
-		return nil, err
-	}
+// parts returns a revision as each of its managers sees it, the lowest layer first.
+func (s *Service) parts(rev Revision) ([]Revision, error) {
 	above, err := s.above(rev)
+	all := []Revision{rev}
+	add := func(manager string, op Operation, c Change) {
+		part := rev
+		part.Manager, part.Operation, part.Change = manager, op, c
+		all = append(all, part)
+	}
+	for _, m := range above {
+		add(m.Name(), rev.Operation, rev.Change)
+	}
+	if c := rev.Change.CRAN; c != nil {
+		add("cran", OpInstall, *c)
+	}
+	if c := rev.Change.Pip; c != nil {
+		add("pip", OpInstall, *c)
+	}
+	return all, err
+}
+
+// plan gives the steps of a change, one layer's after the other's.
+func (s *Service) plan(ctx context.Context, env Environment, rev Revision, parent *Revision) ([]Step, error) {
+	parts, err := s.parts(rev)
 	if err != nil {
 		return nil, err
 	}
-	if rev.Change.Pip != nil {
-		pip, err := s.named("pip")
+	var steps []Step
+	for i, part := range parts {
+		m, err := s.named(part.Manager)
 		if err != nil {
 			return nil, err
 		}
-		above, rev.Operation, rev.Manager, rev.Change = []Manager{pip}, OpInstall, pip.Name(), *rev.Change.Pip
-	}
-	for _, other := range above {
-		more, err := other.Plan(ctx, env, rev, parent)
+		more, err := m.Plan(ctx, env, part, parent)
 		if err != nil {
 			return nil, err
 		}
 		for _, step := range more {
-			step.Name += "-" + other.Name()
+			if step.layer = specLayer(m.Name()); i > 0 {
+				step.Name += "-" + m.Name()
+			}
 			steps = append(steps, step)
 		}
 	}
 	return steps, nil
 }
 
-// defaultManager is the environment's manager, or pip to uninstall only packages that
-// pip installed on top of conda.
+// listedBy returns the packages after a step of a layer. cran's steps list only its
+// own packages, pip's all others, and conda's all.
+func listedBy(layer string, listed, before []Package) []Package {
+	unlisted := slices.DeleteFunc(slices.Clone(before), func(p Package) bool {
+		return layer == "conda" || (p.Manager == "cran") == (layer == "cran")
+	})
+	return append(unlisted, listed...)
+}
+
+// defaultManager is the environment's manager, or pip or cran to uninstall only
+// packages that it installed on top of conda.
 func (s *Service) defaultManager(ctx context.Context, env Environment, req ChangeRequest) string {
 	if req.Operation != OpUninstall || env.Manager != "conda" || len(req.Packages) == 0 || len(req.Packages) > MaxPackages {
 		return env.Manager
 	}
 	head, _ := s.records.Revision(ctx, env.Head) // without a head, no package matches
-	for _, name := range req.Packages {
-		normal := pipSpecName(name)
-		if !slices.ContainsFunc(head.Packages, func(p Package) bool { return p.Manager == "pip" && p.Name == normal }) ||
-			slices.ContainsFunc(head.Packages, func(p Package) bool { return p.Manager == "conda" && p.Name == name }) {
-			return env.Manager
+	has := func(manager, name string) bool {
+		if manager == "pip" {
+			name = pipSpecName(name)
+		}
+		return slices.ContainsFunc(head.Packages, func(p Package) bool { return p.Manager == manager && p.Name == name })
+	}
+	for _, layer := range []string{"pip", "cran"} {
+		if !slices.ContainsFunc(req.Packages, func(name string) bool { return !has(layer, name) || has("conda", name) }) {
+			return layer
 		}
 	}
-	return "pip"
+	return env.Manager
 }

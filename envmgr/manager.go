@@ -38,8 +38,9 @@ type Sources struct {
 	Channels  []string `json:"channels,omitempty"`
 	// Repositories are for R: by name, such as CRAN or BioCsoft.
 	Repositories map[string]string `json:"repositories,omitempty"`
-	Bioconductor string            `json:"bioconductor,omitempty"`
-	Offline      bool              `json:"offline,omitempty"`
+	// Bioconductor is the root of a mirror, which has repositories for each release.
+	Bioconductor string `json:"bioconductor,omitempty"`
+	Offline      bool   `json:"offline,omitempty"`
 	// Hosts that the tool must reach for this.
 	Hosts []string `json:"hosts,omitempty"`
 	// SiteHosts are those of Hosts that the operator or the host's tool configuration

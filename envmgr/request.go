@@ -140,11 +140,19 @@ func (s *Service) startingPoint(ctx context.Context, c Caller, req *CreateReques
 // newEnvironment checks the request and makes the records that it asks for.
 func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateRequest) (env Environment, rev Revision, err error) {
 	file, err := s.specsOfFile(req.File)
+	change := forR(&req.Manager, req.Lock, file)
+	if err == nil && file != nil {
+		err = s.chooseR(ctx, &req, file)
+	}
 	if err == nil && file != nil {
 		file, err = file.fillIn(&req)
 	}
 	if err = cmp.Or(err, checkCreate(c, req)); err != nil {
 		return env, rev, err
+	}
+	layered := req.Base != "" && req.Manager == "cran" // its base may be conda's
+	if layered {
+		req.Manager = ""
 	}
 	parent, err := s.startingPoint(ctx, c, &req)
 	if err != nil {
@@ -161,8 +169,9 @@ func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateReques
 		return env, rev, err
 	}
 	env = Environment{Agent: c.Agent, Name: req.Name, Language: req.Language, Manager: m.Name(), Shared: req.Shared}
-	rev = Revision{Operation: OpCreate, Manager: m.Name(), Parent: parent, Change: Change{Python: req.Python, Packages: req.Packages, Wheels: req.Wheels,
-		Channels: req.Channels, IndexURL: req.IndexURL, SkipImport: req.SkipImport, Lock: req.Lock}}
+	change.Python, change.Packages, change.Wheels, change.Lock = req.Python, req.Packages, req.Wheels, req.Lock
+	change.Channels, change.IndexURL, change.SkipImport = req.Channels, req.IndexURL, req.SkipImport
+	rev = Revision{Operation: OpCreate, Manager: m.Name(), Parent: parent, Change: change}
 	switch {
 	case req.Lock != nil:
 		rev.Operation = OpRebuild
@@ -170,6 +179,12 @@ func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateReques
 		return env, rev, nil
 	case parent != "":
 		rev.Operation = OpInstall
+	}
+	if layered {
+		if m, err = s.managerIn(ctx, env, "cran"); err != nil {
+			return env, rev, err
+		}
+		rev.Manager = m.Name()
 	}
 	err = s.checkChange(ctx, env, m, &rev, file)
 	return env, rev, err
@@ -217,6 +232,11 @@ func (s *Service) Change(ctx context.Context, c Caller, req ChangeRequest) (Envi
 	if env.Head == "" && !building {
 		return env, Revision{}, s.notBuilt(ctx, env)
 	}
+	file, err := s.specsOfFile(req.File)
+	if err != nil {
+		return env, Revision{}, err
+	}
+	change := forR(&req.Manager, req.Lock, file)
 	m, err := s.managerIn(ctx, env, cmp.Or(req.Manager, s.defaultManager(ctx, env, req)))
 	if err != nil {
 		return env, Revision{}, err
@@ -229,13 +249,10 @@ func (s *Service) Change(ctx context.Context, c Caller, req ChangeRequest) (Envi
 			return env, Revision{}, err
 		}
 	}
-	rev := Revision{Operation: req.Operation, Manager: m.Name(), Key: req.Key, KeyHash: hash, Change: Change{Packages: req.Packages,
-		Channels: req.Channels, IndexURL: req.IndexURL, Wheels: req.Wheels, SkipImport: req.SkipImport, OnlyBinary: req.OnlyBinary, Lock: req.Lock}}
-	file, err := s.specsOfFile(req.File)
-	if err == nil {
-		err = s.checkChange(ctx, env, m, &rev, file)
-	}
-	if err != nil {
+	change.Packages, change.Wheels, change.Lock = req.Packages, req.Wheels, req.Lock
+	change.Channels, change.IndexURL, change.SkipImport, change.OnlyBinary = req.Channels, req.IndexURL, req.SkipImport, req.OnlyBinary
+	rev := Revision{Operation: req.Operation, Manager: m.Name(), Key: req.Key, KeyHash: hash, Change: change}
+	if err := s.checkChange(ctx, env, m, &rev, file); err != nil {
 		return env, Revision{}, err
 	}
 	return s.begin(ctx, env, rev)
@@ -270,8 +287,8 @@ func (s *Service) checkChange(ctx context.Context, env Environment, m Manager, r
 	if err := s.requirePython(ctx, env, m, rev, file.RequiresPython); err != nil {
 		return err
 	}
-	if m.Name() == "conda" && env.Language == Python && len(c.Wheels)+len(file.Pip) > 0 {
-		return s.splitLayers(ctx, m, rev, file)
+	if m.Name() == "conda" {
+		return s.splitLayers(ctx, env, m, rev, file)
 	}
 	return s.completeLayer(ctx, m, c, file)
 }

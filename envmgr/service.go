@@ -246,11 +246,11 @@ func hashOf(request any) (string, error) {
 	return hex.EncodeToString(sum[:]), nil
 }
 
-// managerIn finds the manager of a change. A conda environment has its own pip,
-// so the host needs none.
+// managerIn finds the manager of a change. A conda environment has its own pip and R,
+// so the host needs neither.
 func (s *Service) managerIn(ctx context.Context, env Environment, name string) (Manager, error) {
 	m, err := s.manager(ctx, "manager", name, env.Language)
-	if own, missing := s.named(name); err != nil && missing == nil && name == "pip" && env.Manager == "conda" && env.Language == Python {
+	if own, missing := s.named(name); err != nil && missing == nil && env.Manager == "conda" && (name == "cran" || name == "pip" && env.Language == Python) {
 		return own, nil
 	}
 	return m, err

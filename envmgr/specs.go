@@ -77,6 +77,12 @@ func (c Change) specs(layer string) []Spec {
 	if c.Pip != nil {
 		out = append(out, c.Pip.specs("pip")...)
 	}
+	if c.CRAN != nil {
+		out = append(out, c.CRAN.specs("cran")...)
+	}
+	if c.CRAN != nil && c.CRAN.Lock != nil {
+		out = append(out, c.CRAN.Lock.specs()...)
+	}
 	return out
 }
 

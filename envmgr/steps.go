@@ -20,7 +20,15 @@ func (s *Service) steps(ctx context.Context, rev, parent *Revision, steps []Step
 	if rev.Tools == nil {
 		rev.Tools = map[string]string{}
 	}
+	var packages []Package
+	var platform Platform
+	if parent != nil {
+		packages, platform = parent.Packages, parent.Platform
+	}
 	for _, step := range steps {
+		if step.layer == "cran" { // conda's compilers need the activation variables
+			step.Env = activated(step.Env, rev.Variables)
+		}
 		result, err := s.step(ctx, rev, step)
 		if err != nil {
 			return err
@@ -29,18 +37,19 @@ func (s *Service) steps(ctx context.Context, rev, parent *Revision, steps []Step
 			rev.Tools[name] = version
 		}
 		fetched = append(fetched, result.Fetched...)
-		rev.Packages = result.Packages
+		packages = listedBy(step.layer, result.Packages, packages)
 		if result.Variables != nil && !step.WritesPrefix {
 			if err := rev.setVariables(result.Variables); err != nil {
 				return err
 			}
 		}
 		if result.Platform != nil {
-			rev.Platform = *result.Platform
+			platform = *result.Platform
 		}
 	}
-	rev.Packages = traced(rev.Packages, fetched, parent)
+	rev.Packages, rev.Platform = traced(packages, fetched, parent), platform
 	rev.settleSpecs(fetched)
+	rev.settleBioconductor(parent)
 	return nil
 }
 

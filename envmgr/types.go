@@ -151,6 +151,14 @@ type Change struct {
 	Variables map[string]string `json:"variables,omitempty"`
 	// Pip is installed on top of this conda change, in the same revision.
 	Pip *Change `json:"pip,omitempty"`
+	// CRAN is installed on top of this conda change, in the same revision.
+	CRAN *Change `json:"cran,omitempty"`
+	// R is the version that renv.lock names. Any of the same minor version satisfies it.
+	R string `json:"r,omitempty"`
+	// Bioconductor is set if the request or its lock asks for packages from there.
+	Bioconductor bool `json:"bioconductor,omitempty"`
+	// BioconductorReleases are searched for pinned versions, in this order.
+	BioconductorReleases []string `json:"bioconductor_releases,omitempty"`
 	// Lock to rebuild from.
 	Lock *Lock `json:"lock,omitempty"`
 	// Ship is the revision of another runner that it brings.

@@ -14,6 +14,8 @@ import (
 func Variables(env Environment) map[string]string {
 	v := map[string]string{"LC_ALL": "C.UTF-8"}
 	switch {
+	case env.Language == R && env.Manager == "conda": // cran's layer comes first
+		v["R_LIBS"] = PrefixDir + "/lib/R/site-library:" + PrefixDir + "/lib/R/library"
 	case env.Language == R:
 		v["R_LIBS"] = PrefixDir + "/lib/R/library"
 	case env.Manager == "pip" || env.Manager == "uv":

@@ -202,6 +202,8 @@ conda_tool() { # directory, what it has when it is there, packages
 }
 conda_tool python3.6 bin/pip python=3.6 pip=21.3
 conda_tool micromamba bin/micromamba 'micromamba>=2'
+# renv is the reference for R's locks. It has no compiled code, so the host's R can load it.
+conda_tool renv lib/R/library/renv/DESCRIPTION --no-deps 'r-renv=1.1.5=r43*'
 conda_tool docker bin/docker-compose docker-cli=29.5.2 docker-compose=5.5.1
 # PyPI's wheels of PyTorch depend on gigabytes of CUDA libraries.
 conda_tool torch bin/torchrun python=3.12 'pytorch=2.13.0=cpu_generic*'

@@ -108,6 +108,13 @@ type plan struct {
 	// Kept are the conda specs of earlier changes, and PipSpecs those of the pip layer.
 	Kept     []envmgr.Spec `json:"kept,omitempty"`
 	PipSpecs []envmgr.Spec `json:"pip_specs,omitempty"`
+	// CRANSpecs are those of the cran layer.
+	CRANSpecs []envmgr.Spec `json:"cran_specs,omitempty"`
+	// MovesR is like MovesPython. PreferredR is a version to try before others that the specs allow.
+	MovesR     bool   `json:"moves_r,omitempty"`
+	PreferredR string `json:"preferred_r,omitempty"`
+	// CRANFollows is like PipFollows.
+	CRANFollows bool `json:"cran_follows,omitempty"`
 	// MovesPython is set if the change asks for a Python version or build.
 	MovesPython bool `json:"moves_python,omitempty"`
 	// PipFollows leaves the pip layer's check to a later step.
@@ -143,7 +150,7 @@ func (m *Manager) Plan(ctx context.Context, env envmgr.Environment, rev envmgr.R
 		return nil, err
 	}
 	p := plan{Operation: string(rev.Operation), Prefix: envmgr.PrefixDir, Language: env.Language, Tool: t.name, Path: cmp.Or(m.cfg.SandboxCommand, t.path), Channels: c.Sources.Channels,
-		Offline: c.Sources.Offline, NoScripts: c.OnlyBinary, SkipImport: c.SkipImport, PipFollows: c.Pip != nil}
+		Offline: c.Sources.Offline, NoScripts: c.OnlyBinary, SkipImport: c.SkipImport, PipFollows: c.Pip != nil, CRANFollows: c.CRAN != nil, PreferredR: c.R}
 	making, hosts := true, c.Sources.Hosts
 	switch rev.Operation {
 	case envmgr.OpCreate, envmgr.OpInstall:
@@ -204,6 +211,7 @@ func (p *plan) ask(t tool, specs []string) {
 		if s, err := p.located(t, text); err == nil {
 			p.Specs, p.Names = append(p.Specs, s.String()), append(p.Names, s.name)
 			p.MovesPython = p.MovesPython || s.name == "python" && s.String() != s.name
+			p.MovesR = p.MovesR || s.name == "r-base" && s.String() != s.name
 		}
 	}
 }
@@ -213,6 +221,8 @@ func (p *plan) keep(t tool, specs []envmgr.Spec) {
 	for _, spec := range specs {
 		if spec.Manager == "pip" {
 			p.PipSpecs = append(p.PipSpecs, spec)
+		} else if spec.Manager == "cran" {
+			p.CRANSpecs = append(p.CRANSpecs, spec)
 		} else if s, err := p.located(t, spec.Text); err == nil && !slices.Contains(p.Names, s.name) {
 			spec.Text = s.String()
 			p.Kept = append(p.Kept, spec)

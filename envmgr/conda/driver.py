@@ -22,6 +22,7 @@ sys.path.insert(0, str(SCRATCH))
 import activation  # noqa: E402
 import bytecode  # noqa: E402
 import caches  # noqa: E402
+import cranlayer  # noqa: E402
 import layers  # noqa: E402
 import piplayer  # noqa: E402
 
@@ -68,6 +69,8 @@ REMEDIES = (
 def explained(text, package=""):
     for mark, remedy in REMEDIES:
         if mark in text:
+            if PLAN["language"] == "r" and remedy.startswith("check name"):
+                remedy += "; conda calls R packages r-NAME, and manager cran or bioconductor installs them by their own names"
             return Refused(text, package, remedy)
     return Refused(text, package)
 
@@ -98,10 +101,13 @@ def uninstall(using):
     """Removes packages, and what was there for them alone."""
     have = layers.records(PREFIX)
     for name in PLAN["names"]:
+        if name not in have and name in cranlayer.installed(PREFIX):
+            raise Refused("is cran's", name, "uninstall it in a separate call")
         if name not in have:
             raise Refused("is not installed", name, "see skerry env history")
     names = set(PLAN["names"])
     asked = {spec["name"] for spec in KEPT} | {INTERPRETER} | piplayer.needs(PREFIX, have, PLAN.get("pip_specs", []))
+    asked |= cranlayer.needs(PREFIX, have)
     if "python" in needed(have, asked - names):
         asked.add("pip")
     removable = needed(have, names | {"pip"} if "python" in needed(have, names) else names)
@@ -125,11 +131,29 @@ def install(using: Any, have: Dict[str, Any]) -> None:
     dependencies = {name for record in have.values() for name in layers.dependencies(record)}
     # A lock or a pip package can rely on conda packages that no spec needs.
     implied = (set(have) - dependencies) | ({INTERPRETER, "pip"} & set(have)) | piplayer.needs(PREFIX, have, PLAN.get("pip_specs", []))
-    kept = [spec["text"] for spec in KEPT] + sorted(implied - named)
+    kept = [spec["text"] for spec in KEPT] + sorted((implied | cranlayer.needs(PREFIX, have)) - named)
+    if cranlayer.installed(PREFIX) and "r-base" in have and not PLAN.get("moves_r"):
+        kept.append(f"r-base[version='{cranlayer.minor(have)}.*']")
     if "python" in have and not PLAN.get("moves_python"):
         kept.append("python[version='{}.{}.*']".format(*python_version(have)))
     with piplayer.hidden(PREFIX, CACHES.root):
-        solve(using, kept)
+        if not with_preferred_r(using, kept):
+            solve(using, kept)
+
+
+def with_preferred_r(using: Any, kept: List[str]) -> bool:
+    """Installs the patch level of R that a lock names, if the channels have it."""
+    if not PLAN.get("preferred_r"):
+        return False
+    exact = f"r-base[version='{PLAN['preferred_r']}.*']"
+    try:
+        using.install([exact if name == "r-base" else spec for spec, name in zip(PLAN["specs"], PLAN["names"])], kept)
+    except Refused as e:
+        if not re.search(UNSOLVABLE, str(e)):
+            raise
+        print(f"R {PLAN['preferred_r']} cannot be installed; trying other patch levels", flush=True)
+        return False
+    return True
 
 
 def solve(using: Any, kept: List[str]) -> None:
@@ -196,11 +220,22 @@ def make():
         if above and layers.site(PREFIX, have) != layers.site(PREFIX, before):
             raise Refused(f"pip installed {', '.join(above[:20])} for Python {before['python']['version']}, and they would no longer import", "python",
                           "uninstall them with manager pip, change Python and install them again; or create a new environment with that Python")
+        keep_cran_layer(before, have)
         scripts(have, before)
         remove_leftovers(before, have)
     compiled(before, have, began)
     if python_version(have) >= [3, 6]:
         shutil.rmtree(PREFIX / ".skerry-python", ignore_errors=True)  # see start.sh
+
+
+def keep_cran_layer(before: Dict[str, Any], have: Dict[str, Any]) -> None:
+    """Lets the conda packages that the change names replace cran's. The others need the same R."""
+    if PLAN["operation"] != "uninstall":
+        cranlayer.replace(PREFIX, [have[name] for name in PLAN.get("names", []) if name in have])
+    above = sorted(cranlayer.installed(PREFIX))
+    if above and cranlayer.minor(before) != cranlayer.minor(have):
+        raise Refused(f"cran installed {', '.join(above[:20])} for R {cranlayer.minor(before)}, and they would have to be built again", "r-base",
+                      "uninstall them with manager cran, change R and install them again; or create a new environment with that R")
 
 
 def scripts(have, before):
@@ -254,6 +289,8 @@ def check():
         sys.path.append(str(layers.site(PREFIX, have)))  # for pip's requirement parser, if the host has none
         problems += piplayer.problems(PREFIX, have, PLAN.get("pip_specs", []))
         sys.path.pop()
+    if not PLAN.get("cran_follows") and PLAN["operation"] != "rebuild":
+        problems += cranlayer.problems(PREFIX, PLAN.get("cran_specs", []))
     try:
         variables = activation.capture(PREFIX)
     except (OSError, ValueError, subprocess.TimeoutExpired) as e:
@@ -262,6 +299,7 @@ def check():
     problems += asked_for(have)
     packages = [layers.package(record) for record in have.values()]
     packages += [layers.pip_package(piplayer.name_of(d), d) for d in layers.distributions(PREFIX, have)[1] if d.version]
+    packages += [{"manager": "cran", "name": name, "version": p.version} for name, p in cranlayer.installed(PREFIX).items()]
     return {"problems": problems, "packages": packages, "platform": this, "variables": variables}
 
 

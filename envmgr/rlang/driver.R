@@ -1,6 +1,6 @@
 # One step of a change of an R environment: reads plan.dcf, does what it says to
 # the prefix and leaves result.json. It runs in the step's sandbox under the host's
-# R, without any profile (--vanilla), with R's own packages alone.
+# or conda's R, without any profile (--vanilla), with R's own packages alone.
 
 args <- commandArgs(trailingOnly = TRUE)
 scratch <- args[[1]]
@@ -10,9 +10,9 @@ words <- function(name) {
   w <- strsplit(field(name), "[[:space:]]+")[[1]]
   w[nzchar(w)]
 }
-lib <- file.path(field("prefix"), "lib", "R", "library")
+lib <- field("library")
+layered <- field("layered") == "true" # above conda's packages, which are in .Library
 downloads <- file.path(scratch, "downloads")
-archives <- file.path(scratch, "locked", "src", "contrib") # of a lock
 problems <- list()
 problem <- function(package, detail, remedy = "")
   problems[[length(problems) + 1]] <<- list(package = package, detail = detail, remedy = remedy)
@@ -34,20 +34,7 @@ object <- function(x) {
 }
 list_of <- function(x) paste0("[", paste0(vapply(x, object, ""), collapse = ","), "]")
 
-repositories <- function() {
-  pairs <- strsplit(words("repositories"), "=", fixed = TRUE)
-  stats::setNames(vapply(pairs, function(p) paste(p[-1], collapse = "="), ""), vapply(pairs, `[[`, "", 1))
-}
-
-# What sources have; a mirror can answer anything, so that what it says is looked at.
-available <- function(repos) {
-  out <- tryCatch(available.packages(repos = repos, type = "source", ignore_repo_cache = TRUE),
-    error = function(e) { problem("", paste("the repositories can't be read:", conditionMessage(e))); NULL },
-    warning = function(w) { problem("", paste("the repositories can't be read:", conditionMessage(w)),
-      "ask the runner's admin: the source may not be reachable, or be no repository"); NULL })
-  if (is.null(out)) return(NULL)
-  out
-}
+source(file.path(scratch, "repositories.R"))
 
 installed <- function() installed.packages(lib.loc = lib, noCache = TRUE)
 
@@ -58,90 +45,71 @@ sha256 <- function(files) {
   sub(" .*", "", sums)
 }
 
-# Where the archives of a lock came from, by file name.
-origins <- list()
-
 ids <- function(ip) paste0(ip[, "Package"], "_", ip[, "Version"])
 
 # What was installed now, with the archive that it was made of: R copies none from a
 # repository that is a directory.
-fetched <- function(available, before) {
+fetched <- function(offered, wanted, before) {
   ip <- installed()
-  wanted <- words("packages")
   new <- rownames(ip)[!(ids(ip) %in% before) | rownames(ip) %in% wanted]
-  lapply(new, function(p) {
-    file <- paste0(p, "_", ip[p, "Version"], ".tar.gz")
-    url <- if (!is.null(origins[[file]])) origins[[file]]
-      else if (p %in% rownames(available) && available[p, "Version"] == ip[p, "Version"]) paste0(available[p, "Repository"], "/", file)
-      else ""
-    here <- c(file.path(c(downloads, archives), file), if (startsWith(url, "file:")) sub("^file://", "", url))
-    here <- here[file.exists(here)]
-    list(manager = "cran", name = p, version = ip[p, "Version"], source = if (nzchar(url)) dirname(url) else "",
-      url = if (startsWith(url, "file:")) "" else url, sha256 = if (length(here)) sha256(here[1]) else "", requested = p %in% wanted)
+  lapply(intersect(new, rownames(offered)), function(p) {
+    url <- archive_url(offered[p, , drop = FALSE])
+    here <- if (startsWith(url, "file:")) local_path(url) else file.path(downloads, basename(url))
+    from <- if (is.null(origins[[p]])) list(source = offered[p, "Repository"], url = url) else origins[[p]]
+    list(manager = "cran", name = p, version = ip[p, "Version"], source = from$source, url = if (startsWith(from$url, "file:")) "" else from$url,
+      sha256 = if (file.exists(here)) sha256(here) else "", requested = p %in% wanted)
   })
 }
 
 install <- function() {
-  repos <- repositories()
-  a <- available(repos)
-  if (is.null(a)) return(list())
-  wanted <- words("packages")
-  pinned <- sub("=.*", "", words("locked")) # may be in the archive only
-  for (p in setdiff(wanted, c(rownames(a), pinned)))
-    problem(p, "is in none of the repositories", "check the name; R's own packages are there already")
-  if (length(problems)) return(list())
-  dir.create(downloads, showWarnings = FALSE)
-  local <- if (nzchar(field("locked"))) locked(repos, a) else repos
-  if (length(problems)) return(list())
-  offered <- if (length(pinned)) available(local) else a
-  if (length(pinned) && field("fresh") != "true") {
-    offered <- rbind(offered, a[!(rownames(a) %in% pinned), , drop = FALSE])
-    local <- c(local, repos)
-  }
   before <- ids(installed())
+  pins <- strsplit(words("locked"), "=", fixed = TRUE)
+  # As renv::restore does, leave a version that is there. A digest must be verified.
+  there <- vapply(pins, function(pin) length(pin) == 2 && paste0(pin[1], "_", pin[2]) %in% before, NA)
+  pinned <- vapply(pins, `[`, "", 1)
+  wanted <- setdiff(words("packages"), pinned[there])
+  if (!length(wanted)) return(list())
+  index <- read_index(repositories(releases()[1]))
+  offered <- newest(index)
+  for (p in setdiff(wanted, c(rownames(offered), pinned))) not_offered(p, index)
+  exact <- if (any(!there) && !length(problems)) fetch_pins(pins[!there], index)
+  if (length(problems)) return(list())
+  # Other agents may reuse what a lock with all digests built, so nothing else gets in.
+  closed <- field("fresh") == "true" && all(lengths(pins) == 3)
+  offered <- rbind(exact, offered[!closed & !(rownames(offered) %in% pinned), , drop = FALSE])
+  dir.create(downloads, showWarnings = FALSE)
   withCallingHandlers(
-    install.packages(wanted, lib = lib, repos = local, available = offered, type = "source", destdir = downloads, quiet = FALSE, keep_outputs = FALSE,
+    install.packages(wanted, lib = lib, contriburl = unique(offered[, "Repository"]), available = offered, type = "source", destdir = downloads,
       Ncpus = max(1L, as.integer(Sys.getenv("OMP_NUM_THREADS", "1"))), INSTALL_opts = c("--no-multiarch", "--no-test-load")),
     warning = function(w) {
       text <- conditionMessage(w)
-      if (grepl("non-zero exit status|not available|cannot open|failed", text)) problem("", text, "see the log of the step")
+      if (grepl("^dependenc.* not available", text)) {
+        for (p in regmatches(text, gregexpr("(?<=\u2018)[A-Za-z0-9.]+", text, perl = TRUE))[[1]]) not_offered(p, index, needed = TRUE)
+      } else if (grepl("non-zero exit status|not available|cannot open|does not exist|failed", text)) problem("", text, build_remedy)
       invokeRestart("muffleWarning")
     })
-  there <- rownames(installed())
-  for (p in setdiff(wanted, there))
-    problem(p, "could not be installed", "see the log of the step: as a rule a library or compiler is missing")
+  for (p in setdiff(wanted, rownames(installed()))) problem(p, "could not be installed", build_remedy)
   cleared()
-  fetched(a, before)
+  fetched(offered, wanted, before)
 }
 
-# The very versions of a lock, from the repositories' archives where they are no
-# longer the newest, as a repository of its own.
-locked <- function(repos, a) {
-  dir <- archives
-  dir.create(dir, recursive = TRUE)
-  for (entry in words("locked")) {
-    parts <- strsplit(entry, "=", fixed = TRUE)[[1]]
-    file <- paste0(parts[1], "_", parts[2], ".tar.gz")
-    urls <- c(if (parts[1] %in% rownames(a)) paste0(a[parts[1], "Repository"], "/", file),
-      paste0(sub("/$", "", repos), "/src/contrib/Archive/", parts[1], "/", file))
-    got <- FALSE
-    for (u in urls) {
-      got <- tryCatch(download.file(u, file.path(dir, file), quiet = TRUE, mode = "wb") == 0, error = function(e) FALSE, warning = function(w) FALSE)
-      if (got) { origins[[file]] <<- u; break }
-    }
-    if (!got) problem(parts[1], paste("version", parts[2], "is in none of the repositories"))
-    else if (length(parts) > 2 && sha256(file.path(dir, file)) != parts[3])
-      problem(parts[1], paste("the file of version", parts[2], "is not the one that was locked"), "repeat the call: the download may have been cut")
-  }
-  if (!length(problems)) tools::write_PACKAGES(dir, type = "source")
-  c(locked = paste0("file://", file.path(scratch, "locked")))
-}
+build_remedy <- paste0("see the log of the step: as a rule a library or compiler is missing",
+  if (layered) "; install it with manager conda, which may also have the package as r-NAME")
 
 uninstall <- function() {
-  there <- rownames(installed())
-  for (p in setdiff(words("packages"), there)) problem(p, "is not installed", "see skerry env history")
+  for (p in setdiff(words("packages"), rownames(installed()))) {
+    if (layered && dir.exists(file.path(.Library, p))) problem(p, "is conda's", "uninstall its conda package with manager conda")
+    else problem(p, "is not installed", "see skerry env history")
+  }
   if (!length(problems)) remove.packages(words("packages"), lib = lib)
   list()
+}
+
+# Packages are built for one minor version of R.
+check_r_version <- function() {
+  if (nzchar(field("r")) && numeric_version(field("r"))[1, 1:2] != getRversion()[1, 1:2])
+    problem("", paste0("the file is for R ", field("r"), ", but the environment has R ", getRversion()),
+      paste0("create an environment from the file, without a base or manager; or set the version of R in the file to ", getRversion()))
 }
 
 # Needs of a package with the versions that they must have.
@@ -150,24 +118,27 @@ needs <- function(description) {
   entries <- trimws(strsplit(text, ",")[[1]])
   entries <- entries[nzchar(entries)]
   lapply(entries, function(e) {
-    m <- regmatches(e, regexec("^([A-Za-z0-9.]+)[[:space:]]*(\\(([<>=]+)[[:space:]]*([0-9.-]+)\\))?$", e))[[1]]
+    m <- regmatches(e, regexec("^([A-Za-z0-9.]+)[[:space:]]*(\\([[:space:]]*([<>=!]+)[[:space:]]*([0-9.-]+)[[:space:]]*\\))?$", e))[[1]]
     list(name = m[2], op = m[4], version = m[5], text = e)
   })
 }
 
 check <- function() {
   ip <- installed()
-  base <- installed.packages(lib.loc = .Library, priority = "base", noCache = TRUE)
-  all <- rbind(ip[, c("Package", "Version"), drop = FALSE], installed.packages(lib.loc = setdiff(.libPaths(), lib), noCache = TRUE)[, c("Package", "Version"), drop = FALSE])
+  below <- installed.packages(lib.loc = setdiff(.libPaths(), lib), noCache = TRUE)
+  columns <- c("Package", "Version", "Depends", "Imports", "LinkingTo") # an empty library has fewer than others
+  all <- rbind(ip[, columns, drop = FALSE], below[!(rownames(below) %in% rownames(ip)), columns, drop = FALSE])
   dirs <- list.dirs(lib, recursive = FALSE, full.names = FALSE)
   for (d in setdiff(dirs, rownames(ip))) problem(d, "is a directory of the library and no package that is whole")
-  for (p in rownames(ip)) {
-    if (!file.exists(file.path(lib, p, "Meta", "package.rds"))) problem(p, "has no metadata")
-    for (n in needs(ip[p, ])) {
-      if (is.na(n$name) || n$name == "R") next
+  for (p in rownames(if (layered) all else ip)) {
+    own <- p %in% rownames(ip)
+    if (own && !file.exists(file.path(lib, p, "Meta", "package.rds"))) problem(p, "has no metadata")
+    for (n in needs(all[p, ])) {
+      # A package of conda matters only if one of ours hides what it needs.
+      if (is.na(n$name) || n$name == "R" || !own && !(n$name %in% rownames(ip))) next
       at <- match(n$name, all[, "Package"])
       if (is.na(at)) problem(p, paste("needs", n$name, "which is not installed"))
-      else if (!is.na(n$op) && nzchar(n$op) && !do.call(n$op, list(utils::compareVersion(all[at, "Version"], n$version), 0)))
+      else if (!is.na(n$op) && nzchar(n$op) && !do.call(n$op, list(numeric_version(all[at, "Version"]), numeric_version(n$version))))
         problem(p, paste("needs", n$text, "but", all[at, "Version"], "is installed"))
     }
   }
@@ -188,7 +159,7 @@ check <- function() {
 # Each in a process of its own, as an agent's would be.
 loads <- function(p) {
   log <- tempfile()
-  status <- system2(file.path(R.home("bin"), "R"), c("--vanilla", "--no-echo", "-e", shQuote(sprintf("invisible(loadNamespace(\"%s\"))", p))),
+  status <- system2(file.path(R.home("bin"), "R"), c("--vanilla", "-s", "-e", shQuote(sprintf("invisible(loadNamespace(\"%s\"))", p))),
     stdout = log, stderr = log, timeout = 300, env = paste0("R_LIBS=", lib))
   if (status != 0) {
     said <- grep("Error|error|cannot|there is no", readLines(log, warn = FALSE), value = TRUE)
@@ -209,19 +180,23 @@ main <- function() {
   fetched <- packages <- list()
   if (field("step") == "check") packages <- check()
   else {
-    if (field("operation") == "create" || field("fresh") == "true") {
+    check_r_version()
+    if (layered) trust_host_certificates()
+    else if (field("operation") == "create" || field("fresh") == "true") {
       dir.create(lib, recursive = TRUE)
       writeLines(paste("R", getRversion()), file.path(field("prefix"), "skerry-r"))
     }
-    if (length(words("packages"))) {
+    if (length(words("packages")) && !length(problems)) {
       dir.create(lib, recursive = TRUE, showWarnings = FALSE)
       cleared()
       fetched <- if (field("operation") == "uninstall") uninstall() else install()
     }
   }
+  # Above conda, the platform is that of conda's packages.
+  platform <- if (layered) "null" else object(list(os = "linux", arch = R.version$arch, libc = libc(), interpreter = file.path(R.home("bin"), "R"),
+    version = as.character(getRversion())))
   result <- paste0("{\"tools\":", object(list(R = as.character(getRversion()))),
-    ",\"platform\":", object(list(os = "linux", arch = R.version$arch, libc = libc(), interpreter = file.path(R.home("bin"), "R"),
-      version = as.character(getRversion()))),
+    ",\"platform\":", platform,
     ",\"problems\":", list_of(problems), ",\"packages\":", list_of(packages), ",\"fetched\":", list_of(fetched), "}")
   writeLines(result, file.path(scratch, "result.json"), useBytes = TRUE)
   for (p in problems) message("problem: ", p$package, " ", p$detail)

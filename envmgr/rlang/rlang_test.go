@@ -41,7 +41,7 @@ func script(t *testing.T, says string) string {
 }
 
 func TestConformance(t *testing.T) {
-	m := New(Config{Interpreter: script(t, `https://cran.example/\n3.16\n`), Timeout: time.Minute})
+	m := New(Config{Interpreter: script(t, `https://cran.example/\nhttps://bioc.example\n4.2.2\n`), Timeout: time.Minute})
 	envmgrtest.RunManager(t, envmgrtest.Subject{Manager: m, Language: envmgr.R, Package: "data.table", Locked: envmgr.Package{Manager: "cran", Name: "R6", Version: "2.5.1"},
 		Foreign: []envmgr.Change{{Channels: []string{"conda-forge"}}, {IndexURL: "https://pypi.example/simple"}, {Python: "3.11"}}})
 }
@@ -53,21 +53,24 @@ func TestSources(t *testing.T) {
 		repos  string // names=URLs, sorted
 		hosts  string
 		reason envmgr.Reason
+		asked  bool // for Bioconductor
 	}{
-		"official":      {says: `https://cran.example/\n3.16\n`, repos: "CRAN=https://cran.example/", hosts: "cran.example:443"},
-		"none":          {says: `@CRAN@\n3.16\n`, reason: envmgr.NoManager},
-		"no answer":     {says: `oops`, reason: envmgr.NoManager},
-		"configured":    {cfg: Config{CRAN: "http://cran.example:8080/x"}, says: `@CRAN@\n3.16\n`, repos: "CRAN=http://cran.example:8080/x", hosts: "cran.example:8080"},
-		"tuna":          {cfg: Config{Preset: "tuna"}, says: `@CRAN@\n3.16\n`, repos: "BioCann=https://mirrors.tuna.tsinghua.edu.cn/bioconductor/packages/3.16/data/annotation BioCexp=https://mirrors.tuna.tsinghua.edu.cn/bioconductor/packages/3.16/data/experiment BioCsoft=https://mirrors.tuna.tsinghua.edu.cn/bioconductor/packages/3.16/bioc CRAN=https://mirrors.tuna.tsinghua.edu.cn/CRAN/", hosts: "mirrors.tuna.tsinghua.edu.cn:443"},
-		"huawei":        {cfg: Config{Preset: "huawei"}, says: `@CRAN@\n3.16\n`, repos: "CRAN=https://mirrors.huaweicloud.com/CRAN/", hosts: "mirrors.huaweicloud.com:443"},
-		"offline":       {cfg: Config{Offline: true, CRAN: "file:///srv/cran"}, says: `https://cran.example/\n3.16\n`, repos: "CRAN=file:///srv/cran"},
-		"offline, none": {cfg: Config{Offline: true, ExtraHosts: []string{"x:1"}}, says: `https://cran.example/\n3.16\n`, reason: envmgr.NoManager},
-		"both":          {cfg: Config{CRAN: "file:///srv/cran", Bioconductor: "file:///srv/bioc", ExtraHosts: []string{"cdn.example:443"}}, says: `@CRAN@\n3.16\n`, repos: "BioCsoft=file:///srv/bioc CRAN=file:///srv/cran", hosts: "cdn.example:443"},
-		"credentials":   {says: `https://user:secret@cran.example/\n3.16\n`, reason: envmgr.NoManager},
-		"hostile site":  {says: `https://cran.example/ --x=y\n3.16\n`, reason: envmgr.NoManager},
+		"official":       {says: `https://cran.example/\nhttps://bioc.example\n4.2.2\n`, repos: "CRAN=https://cran.example/", hosts: "cran.example:443"},
+		"bioconductor":   {asked: true, says: `https://cran.example/\nhttps://bioc.example\n4.2.2\n`, repos: "Bioconductor=https://bioc.example CRAN=https://cran.example/", hosts: "bioc.example:443 cran.example:443"},
+		"offline, asked": {asked: true, cfg: Config{Offline: true, CRAN: "file:///srv/cran"}, says: `@CRAN@\nhttps://bioc.example\n4.2.2\n`, repos: "CRAN=file:///srv/cran"},
+		"none":           {says: `@CRAN@\nhttps://bioc.example\n4.2.2\n`, reason: envmgr.NoManager},
+		"no answer":      {says: `oops`, reason: envmgr.NoManager},
+		"configured":     {cfg: Config{CRAN: "http://cran.example:8080/x"}, says: `@CRAN@\nhttps://bioc.example\n4.2.2\n`, repos: "CRAN=http://cran.example:8080/x", hosts: "cran.example:8080"},
+		"tuna":           {cfg: Config{Preset: "tuna"}, says: `@CRAN@\nhttps://bioc.example\n4.2.2\n`, repos: "Bioconductor=https://mirrors.tuna.tsinghua.edu.cn/bioconductor CRAN=https://mirrors.tuna.tsinghua.edu.cn/CRAN/", hosts: "mirrors.tuna.tsinghua.edu.cn:443"},
+		"huawei":         {cfg: Config{Preset: "huawei"}, says: `@CRAN@\nhttps://bioc.example\n4.2.2\n`, repos: "CRAN=https://mirrors.huaweicloud.com/CRAN/", hosts: "mirrors.huaweicloud.com:443"},
+		"offline":        {cfg: Config{Offline: true, CRAN: "file:///srv/cran"}, says: `https://cran.example/\nhttps://bioc.example\n4.2.2\n`, repos: "CRAN=file:///srv/cran"},
+		"offline, none":  {cfg: Config{Offline: true, ExtraHosts: []string{"x:1"}}, says: `https://cran.example/\nhttps://bioc.example\n4.2.2\n`, reason: envmgr.NoManager},
+		"both":           {cfg: Config{CRAN: "file:///srv/cran", Bioconductor: "file:///srv/bioc", ExtraHosts: []string{"cdn.example:443"}}, says: `@CRAN@\nhttps://bioc.example\n4.2.2\n`, repos: "Bioconductor=file:///srv/bioc CRAN=file:///srv/cran", hosts: "cdn.example:443"},
+		"credentials":    {says: `https://user:secret@cran.example/\nhttps://bioc.example\n4.2.2\n`, reason: envmgr.NoManager},
+		"hostile site":   {says: `https://cran.example/ --x=y\nhttps://bioc.example\n4.2.2\n`, reason: envmgr.NoManager},
 	} {
 		c.cfg.Interpreter = script(t, c.says)
-		s, err := New(c.cfg).Sources(context.Background(), envmgr.Change{})
+		s, err := New(c.cfg).Sources(context.Background(), envmgr.Change{Bioconductor: c.asked})
 		var refused *envmgr.Error
 		if c.reason != "" {
 			if !errors.As(err, &refused) || refused.Reason != c.reason || strings.Contains(err.Error(), "secret") {
@@ -76,6 +79,9 @@ func TestSources(t *testing.T) {
 			continue
 		}
 		var repos []string
+		if s.Bioconductor != "" {
+			repos = append(repos, "Bioconductor="+s.Bioconductor)
+		}
 		for _, k := range sortedKeys(s.Repositories) {
 			repos = append(repos, k+"="+s.Repositories[k])
 		}
@@ -91,5 +97,13 @@ func TestLockedPackages(t *testing.T) {
 		if err := m.CheckLocked("lock.layers[0]", []envmgr.Package{{Name: "MASS", Version: "7.3-58.2"}, p}); err == nil || !strings.Contains(err.Error(), "lock.layers[0].packages[1]") {
 			t.Errorf("%+v: %v", p, err)
 		}
+	}
+}
+
+// A conda environment has its own R.
+func TestSourcesWithoutHostR(t *testing.T) {
+	s, err := New(Config{Interpreter: filepath.Join(t.TempDir(), "R"), CRAN: "https://cran.example"}).Sources(t.Context(), envmgr.Change{})
+	if err != nil || s.Repositories["CRAN"] != "https://cran.example" {
+		t.Errorf("%+v %v", s, err)
 	}
 }

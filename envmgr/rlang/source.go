@@ -1,6 +1,7 @@
 package rlang
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -28,7 +29,10 @@ var presets = map[string]mirror{
 }
 
 // site is what R would use on this host.
-type site struct{ cran, version string }
+type site struct {
+	mirror
+	version string
+}
 
 // Sources implements envmgr.Manager.
 func (m *Manager) Sources(ctx context.Context, c envmgr.Change) (envmgr.Sources, error) {
@@ -43,42 +47,28 @@ func (m *Manager) Sources(ctx context.Context, c envmgr.Change) (envmgr.Sources,
 	case c.Python != "":
 		return s, envmgr.Refuse(envmgr.Invalid, "python", "leave it out", "an R environment has no Python")
 	}
-	at, err := m.site(ctx)
+	use, err := m.mirror(ctx, c)
 	if err != nil {
 		return s, err
 	}
-	use := presets[m.cfg.Preset]
-	if use.cran == "" {
-		use.cran = at.cran
-	}
-	if m.cfg.CRAN != "" {
-		use.cran = m.cfg.CRAN
-	}
-	if m.cfg.Bioconductor != "" {
-		use.bioconductor = m.cfg.Bioconductor
-	}
-	if use.cran != "" {
-		s.Repositories["CRAN"] = use.cran
-	}
-	for name, u := range bioconductor(use.bioconductor, at.version) {
-		s.Repositories[name] = u
-	}
-	for _, name := range sortedKeys(s.Repositories) {
-		host, err := hostOf(s.Repositories[name])
-		if err != nil {
+	for _, u := range []*string{&use.cran, &use.bioconductor} {
+		if *u == "" {
+			continue
+		}
+		switch host, err := hostOf(*u); {
+		case err != nil:
 			return s, err
+		case host != "" && s.Offline:
+			*u = ""
+		case host != "":
+			s.Hosts = append(s.Hosts, host)
 		}
-		if host == "" {
-			continue
-		}
-		if s.Offline {
-			delete(s.Repositories, name)
-			continue
-		}
-		s.Hosts = append(s.Hosts, host)
 	}
-	if len(s.Repositories) == 0 {
+	if use == (mirror{}) {
 		return s, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin to set environments.cran, or a preset", "this runner has no repository of R packages")
+	}
+	if s.Bioconductor = strings.TrimSuffix(use.bioconductor, "/"); use.cran != "" {
+		s.Repositories["CRAN"] = use.cran
 	}
 	s.SiteHosts = slices.Compact(slices.Sorted(slices.Values(s.Hosts))) // agents cannot choose a repository
 	if !s.Offline {
@@ -89,18 +79,26 @@ func (m *Manager) Sources(ctx context.Context, c envmgr.Change) (envmgr.Sources,
 	return s, nil
 }
 
-// bioconductor gives the repositories of a mirror for a version; a file: URL is one
-// repository as it is.
-func bioconductor(base, version string) map[string]string {
-	base = strings.TrimSuffix(base, "/")
-	switch {
-	case base == "":
-		return nil
-	case strings.HasPrefix(base, "file:"):
-		return map[string]string{"BioCsoft": base}
+// mirror returns the operator's repositories, else the preset's. R's own Bioconductor is
+// used only on request, as install.packages does not use it and a firewall may block it.
+func (m *Manager) mirror(ctx context.Context, c envmgr.Change) (mirror, error) {
+	use, preset := presets[m.cfg.Preset]
+	if !preset && m.Available(ctx) == nil {
+		at, err := m.site(ctx)
+		if err != nil {
+			return use, err
+		}
+		if use = at.mirror; !c.Bioconductor {
+			use.bioconductor = ""
+		}
 	}
-	base += "/packages/" + version
-	return map[string]string{"BioCsoft": base + "/bioc", "BioCann": base + "/data/annotation", "BioCexp": base + "/data/experiment"}
+	return mirror{cmp.Or(m.cfg.CRAN, use.cran), cmp.Or(m.cfg.Bioconductor, use.bioconductor)}, nil
+}
+
+// RVersion returns the version of the host's R.
+func (m *Manager) RVersion(ctx context.Context) (string, error) {
+	at, err := m.site(ctx)
+	return at.version, err
 }
 
 // hostOf gives what a step must reach for a repository; "" for a directory.
@@ -125,7 +123,7 @@ func hostOf(text string) (string, error) {
 
 // askSite has the host's R say what it would use, with the site's own profile: the
 // default is in no other place.
-const askSite = `r <- getOption("repos"); cat(if ("CRAN" %in% names(r)) r[["CRAN"]] else "", "\n", sep = ""); cat(format(tools:::.BioC_version_associated_with_R_version()), "\n", sep = "")`
+const askSite = `r <- getOption("repos"); writeLines(c(if ("CRAN" %in% names(r)) r[["CRAN"]] else "", tools:::.expand_BioC_repository_URLs("%bm"), format(getRversion())))`
 
 const siteTimeout = 30 * time.Second
 
@@ -141,10 +139,10 @@ func (m *Manager) site(ctx context.Context) (site, error) {
 		return site{}, err
 	}
 	lines := strings.Split(strings.TrimRight(string(out), "\n"), "\n")
-	if err != nil || len(lines) != 2 {
+	if err != nil || len(lines) != 3 {
 		return site{}, envmgr.Refuse(envmgr.NoManager, "", "ask the runner's admin", "the host's %s does not respond: %v", m.cfg.Interpreter, err)
 	}
-	at := site{cran: lines[0], version: lines[1]}
+	at := site{mirror{lines[0], lines[1]}, lines[2]}
 	if at.cran == "@CRAN@" { // R asks people then
 		at.cran = ""
 	}

@@ -62,7 +62,7 @@ var environmentTools = []tool{{
 		Name     string `json:"name,omitempty" max:"80" jsonschema:"Name, unique among your environments on the runner. Required unless the file has one. May contain letters, digits, spaces and . _ -"`
 		Language string `json:"language,omitempty" enum:"python,r" jsonschema:"Required unless a base or file implies it."`
 		Base     string `json:"baseEnvironmentId,omitempty" jsonschema:"Name or ID of the environment to start from, such as python-base (numpy, pandas, scipy, matplotlib) or r-base (data.table, tidyverse)."`
-		Manager  string `json:"manager,omitempty" enum:"pip,uv,conda,cran" jsonschema:"Package manager. Default: the first one available on the runner."`
+		Manager  string `json:"manager,omitempty" enum:"pip,uv,conda,cran,bioconductor" jsonschema:"Package manager. Default: the first one available on the runner."`
 		Python   string `json:"python,omitempty" jsonschema:"Python version, such as 3.11, if the package manager can select one."`
 		Runner   string `json:"runner_id,omitempty" jsonschema:"Runner to create it on. Default: your current runner."`
 		packageArgs
@@ -81,7 +81,7 @@ var environmentTools = []tool{{
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		environmentArgs
 		packageArgs
-		Manager string `json:"manager,omitempty" enum:"pip,uv,conda,cran" jsonschema:"Package manager. Default: the environment's."`
+		Manager string `json:"manager,omitempty" enum:"pip,uv,conda,cran,bioconductor" jsonschema:"Package manager. Default: the environment's."`
 		changeArgs
 	}) (*result, error) {
 		return a.start(ctx, c, func(key string, ms *uint32) (change, error) {
@@ -95,7 +95,7 @@ var environmentTools = []tool{{
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		environmentArgs
 		Packages []string `json:"packages" max:"128" jsonschema:"Package names."`
-		Manager  string   `json:"manager,omitempty" enum:"pip,uv,conda,cran" jsonschema:"Package manager. Default: the environment's."`
+		Manager  string   `json:"manager,omitempty" enum:"pip,uv,conda,cran,bioconductor" jsonschema:"Package manager. Default: the environment's."`
 		changeArgs
 	}) (*result, error) {
 		return a.start(ctx, c, func(key string, ms *uint32) (change, error) {

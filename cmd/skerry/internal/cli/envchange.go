@@ -30,7 +30,7 @@ type changeFlags struct {
 
 func (f *changeFlags) register(flags *pflag.FlagSet) {
 	f.registerWait(flags)
-	flags.StringVar(&f.manager, "manager", "", "package manager: pip, uv, conda or cran (default: the environment's)")
+	flags.StringVar(&f.manager, "manager", "", "package manager: pip, uv, conda, cran or bioconductor (default: the environment's)")
 	flags.StringArrayVar(&f.channels, "channel", nil, "conda channel; the runner must allow it (repeatable)")
 	flags.StringVar(&f.index, "index-url", "", "Python package index; the runner must allow it")
 }
