@@ -21,6 +21,7 @@ const (
 	FormatExplicit     = "explicit"
 	FormatRenv         = "renv"
 	FormatEnvironment  = "environment"
+	formatPylock       = "pylock"
 )
 
 // exportFormat is a file format of another tool.
@@ -33,6 +34,7 @@ type exportFormat struct {
 
 var exportFormats = []exportFormat{
 	{FormatRequirements, "requirements.txt", []string{"pip"}, requirements},
+	{formatPylock, "pylock.toml", []string{"pip"}, pylock},
 	{FormatEnvironment, "environment.yml", []string{"conda", "pip"}, environmentYAML},
 	{FormatExplicit, "conda-explicit.txt", []string{"conda"}, explicit},
 	{FormatRenv, "renv.lock", []string{"cran"}, renv},
@@ -76,6 +78,8 @@ func (f exportFormat) missing(env Environment, rev Revision) string {
 			return fmt.Sprintf("%s packages such as %s", p.Manager, p.Name)
 		case p.Source == "workspace" && p.Project == "" && f.name != FormatRequirements:
 			return p.Name + ", which was installed from a file in the workspace"
+		case f.name == formatPylock && !p.inPylock():
+			return p.Name + ", whose URL or hash is unknown"
 		case p.Manager == "conda" && p.URL == "":
 			return p.Name + ", whose channel is unknown"
 		}

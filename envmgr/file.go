@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -107,7 +108,7 @@ func (s *Service) exactCondaSpec(p Package) string {
 }
 
 // fillIn sets what the file implies for a new environment. It returns the file, or
-// nil if the request now has it as a lock.
+// nil if the request now has all of it as a lock.
 func (f *fileSpecs) fillIn(req *CreateRequest) (*fileSpecs, error) {
 	if req.Lock != nil && f.Path == depfile.PackageList {
 		return nil, Refuse(Invalid, "packages", "give the lock as the file", "options cannot be combined with a lock")
@@ -122,10 +123,15 @@ func (f *fileSpecs) fillIn(req *CreateRequest) (*fileSpecs, error) {
 		return f, nil
 	}
 	req.Language = cmp.Or(req.Language, Language(f.Language))
+	condaLock := f.lock != nil && f.Manager == "conda" && f.Lock == nil
+	if condaLock { // it may have both languages
+		f.lock.Language = req.Language
+	}
+	if condaLock && len(req.Packages) == 0 && len(f.Pip)+len(req.Wheels) > 0 {
+		req.Lock, f.Conda = f.lock, nil // pip's packages follow in the same revision
+		return f, nil
+	}
 	if f.lock != nil && len(req.Packages)+len(req.Wheels)+len(f.Options)+len(f.FindLinks) == 0 {
-		if f.Manager == "conda" && f.Lock == nil { // an explicit list may have both languages
-			f.lock.Language = req.Language
-		}
 		req.Lock = f.lock
 		return nil, nil //nolint:nilnil // see above
 	}
@@ -140,7 +146,7 @@ func (f *fileSpecs) fits(env Environment, manager string) error {
 	const remedy = "create an environment from the file, without a base, language or manager"
 	switch {
 	case len(f.Conda) > 0 && manager != "conda", len(f.cran) > 0 && manager != "cran" && manager != "conda":
-		return Refuse(Invalid, f.Path, remedy, "lists %s packages, which %s cannot install", f.Manager, manager)
+		return Refuse(Invalid, f.Path, remedy+f.CondaRemedy, "lists %s packages, which %s cannot install", f.Manager, manager)
 	case len(f.Pip)+len(f.Local) > 0 && env.Language != Python:
 		return Refuse(Invalid, f.Path, remedy, "lists pip packages, but the environment is for R")
 	}
@@ -194,6 +200,7 @@ func (f *fileSpecs) addTo(ctx context.Context, m Manager, c *Change) (err error)
 		c.Packages, err = checkEntries(m, c.Packages, f.cran)
 		return err
 	}
+	c.URLs = f.URLs
 	if c.Options = slices.Clip(f.Options); f.OnlyBinary {
 		c.Options = append(c.Options, "--only-binary=:all:")
 	}
@@ -240,5 +247,21 @@ func (f *fileSpecs) addExtraIndexes(ctx context.Context, m Manager, to *Sources)
 		to.ExtraIndexes = append(slices.Clip(to.ExtraIndexes), more.Index)
 		to.addHosts(more)
 	}
+	for _, index := range f.LockIndexes {
+		location, more, err := indexSources(ctx, m, index.Entry)
+		known := func(other string) bool { return strings.TrimSuffix(other, "/") == strings.TrimSuffix(location, "/") }
+		if err != nil || location == "" || known(to.Index) || slices.ContainsFunc(to.ExtraIndexes, known) {
+			continue // the hashes select the same files from the other sources
+		}
+		if index.Needed || isSiteHost(more, location) { // any other may be a mirror that the runner cannot reach
+			to.ExtraIndexes = append(slices.Clip(to.ExtraIndexes), more.Index)
+			to.addHosts(more)
+		}
+	}
 	return nil
+}
+
+func isSiteHost(s Sources, location string) bool {
+	u, err := url.Parse(location)
+	return err == nil && slices.ContainsFunc(s.SiteHosts, func(host string) bool { return strings.HasPrefix(host, u.Hostname()+":") })
 }

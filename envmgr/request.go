@@ -105,7 +105,7 @@ func checkCreate(c Caller, req CreateRequest) error {
 		return Refuse(Invalid, "python", "leave it out", "the base or the lock says which Python it is")
 	case req.Base != "" && req.Lock != nil:
 		return Refuse(Invalid, "base", "leave one out", "a base and a lock are both given")
-	case req.Lock != nil && named:
+	case req.Lock != nil && named && req.File == nil: // a conda lock may name pip's workspace packages
 		return Refuse(Invalid, "packages", "install them afterwards", "cannot be combined with a lock")
 	case req.Lock != nil && req.Language != "" && req.Language != req.Lock.Language:
 		return Refuse(Invalid, "language", "use "+string(req.Lock.Language), "the lock is for %s", req.Lock.Language)

@@ -10,7 +10,7 @@ import (
 // same lock and sources as rev, or nil. Such a build starts empty and runs only
 // the code of the locked archives, so its agent had no other influence on it.
 func (s *Service) builtBefore(ctx context.Context, rev Revision) (*Revision, error) {
-	if rev.Operation != OpRebuild || len(rev.Steps) > 0 || !rev.Change.Lock.hasAllDigests() {
+	if rev.Operation != OpRebuild || len(rev.Steps) > 0 || rev.Change.Pip != nil || !rev.Change.Lock.hasAllDigests() {
 		return nil, nil //nolint:nilnil // it must be built
 	}
 	rev, err := s.records.Revision(ctx, rev.ID) // compare stored forms

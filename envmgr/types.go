@@ -147,6 +147,8 @@ type Change struct {
 	Options []string `json:"options,omitempty"`
 	// FindLinks are URLs and host directories that pip searches besides the index.
 	FindLinks []string `json:"find_links,omitempty"`
+	// URLs are those that a lock has for pip's files, by SHA-256. They are recorded for cached files, and never fetched.
+	URLs map[string]string `json:"urls,omitempty"`
 	// Variables are added to the revision's Declared.
 	Variables map[string]string `json:"variables,omitempty"`
 	// Pip is installed on top of this conda change, in the same revision.

@@ -56,6 +56,7 @@ func (m *Manager) Plan(ctx context.Context, env envmgr.Environment, rev envmgr.R
 		Interpreter: m.cfg.Interpreter, UV: cmp.Or(m.cfg.SandboxUV, m.cfg.UV), Packages: c.Packages, Wheels: c.Wheels, Constraints: c.Constraints,
 		Index: c.Sources.Index, ExtraIndexes: c.Sources.ExtraIndexes, FindLinks: c.Sources.FindLinks, Offline: c.Sources.Offline,
 		Options: c.Options, Parent: envmgr.ToolsDir, OnlyBinary: c.OnlyBinary, SkipImport: c.SkipImport, Fresh: rev.Operation == envmgr.OpCreate && parent == nil}
+	p.URLs = c.URLs
 	if rev.Operation == envmgr.OpRebuild {
 		p.Fresh = env.Manager != "conda"
 		p.setLock(*c.Lock)

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/internal/format/depfile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/pyproject"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -38,12 +39,16 @@ func (s environmentCalls) requested(ctx context.Context, h http.Header, m packag
 		return r, problem.Limit("packages", fmt.Sprintf("%d entries", envmgr.MaxPackages), "use several calls, or a dependency file")
 	}
 	dir := "."
-	if m.GetFile() != "" || len(m.GetFileContents()) > 0 {
-		r.file, dir, err = s.dependencyFile(ctx, h, m)
+	choice, all, err := depfile.TakeChoice(joinEditable(m.GetPackages()))
+	switch {
+	case err != nil:
+	case m.GetFile() != "" || len(m.GetFileContents()) > 0:
+		r.file, dir, err = s.dependencyFile(ctx, h, m, choice)
+	case len(choice) > 0:
+		return r, problem.Invalid("packages", "give a lock as the file, or write an extra as NAME[EXTRA]", "%s chooses a part of a file, but there is none", slices.Min(slices.Collect(maps.Keys(choice))))
 	}
-	var all []string
 	if err == nil {
-		r.file, all, err = depfile.TakeOptions(r.file, joinEditable(m.GetPackages()))
+		r.file, all, err = depfile.TakeOptions(r.file, all)
 	}
 	if bad := new(depfile.Error); errors.As(err, &bad) {
 		return r, problem.Invalid(bad.At, bad.Remedy, "%s", bad.Message)
@@ -98,12 +103,13 @@ func below(dir, entry string) string {
 }
 
 // dependencyFile parses the file of a request. Its local packages are relative to dir.
-func (s environmentCalls) dependencyFile(ctx context.Context, h http.Header, m packageRequest) (f *depfile.File, dir string, err error) {
+func (s environmentCalls) dependencyFile(ctx context.Context, h http.Header, m packageRequest, choice depfile.Choice) (f *depfile.File, dir string, err error) {
 	if err := envmgr.CheckText("file", m.GetFile(), envmgr.MaxURL); err != nil {
 		return nil, "", err
 	}
 	if len(m.GetFileContents()) > 0 {
-		f, err = parseFile(ctx, m.GetFile(), sentFiles(m.GetFileContents()))
+		read := sentFiles(m.GetFileContents())
+		f, err = parseFile(ctx, depfile.Request{Choice: choice, Exists: func(name string) bool { _, err := read(name); return err == nil }}, m.GetFile(), read)
 		return f, ".", err
 	}
 	if h.Get(skerryv1.HeaderWorkspace) == "" {
@@ -113,7 +119,8 @@ func (s environmentCalls) dependencyFile(ctx context.Context, h http.Header, m p
 	if err != nil {
 		return nil, "", err
 	}
-	f, err = parseFile(ctx, strings.TrimPrefix(m.GetFile(), "/workspace/"), func(name string) ([]byte, error) {
+	request := depfile.Request{Choice: choice, Exists: func(name string) bool { return exists(ctx, v, name) }}
+	f, err = parseFile(ctx, request, strings.TrimPrefix(m.GetFile(), "/workspace/"), func(name string) ([]byte, error) {
 		content, _, err := v.Open(ctx, name)
 		if err != nil {
 			return nil, err
@@ -130,13 +137,13 @@ func (s environmentCalls) dependencyFile(ctx context.Context, h http.Header, m p
 	return f, "./" + dir, nil
 }
 
-func parseFile(ctx context.Context, name string, read depfile.ReadFunc) (*depfile.File, error) {
+func parseFile(ctx context.Context, request depfile.Request, name string, read depfile.ReadFunc) (*depfile.File, error) {
 	leave, err := parsing.Enter(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer leave()
-	return depfile.Parse(name, read)
+	return request.Parse(name, read)
 }
 
 func sentFiles(contents map[string]string) depfile.ReadFunc {
@@ -161,4 +168,30 @@ func projectRoot(ctx context.Context, v *workspace.View, dir string) string {
 		}
 	}
 	return "."
+}
+
+// requireUploaded refuses a lock whose own packages are not in the workspace.
+func (u uploads) requireUploaded(ctx context.Context, entries []depfile.Entry) error {
+	for _, e := range entries {
+		entry, local, err := pyproject.Parse(e.At, e.Text)
+		if err != nil || !local || entry.Marker != "" { // addPackages reports these
+			continue
+		}
+		names := []string{entry.Path}
+		if !entry.File {
+			names = []string{path.Join(entry.Path, "pyproject.toml"), path.Join(entry.Path, "setup.py")}
+		}
+		missing := problem.Invalid(e.At, depfile.LocalRemedy, "installs a package from a path, but the workspace has no %.200s", names[0])
+		if u.header.Get(skerryv1.HeaderWorkspace) == "" {
+			return missing
+		}
+		v, err := u.view(ctx, e.At)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(names, func(name string) bool { return exists(ctx, v, name) }) {
+			return missing
+		}
+	}
+	return nil
 }

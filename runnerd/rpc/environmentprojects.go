@@ -52,6 +52,11 @@ func (u uploads) addFile(ctx context.Context, dir string, sent bool) error {
 		}
 		entries = append(entries, depfile.Entry{Text: below(dir, e.Text), At: e.At})
 	}
+	if f.LockedLocal {
+		if err := u.requireUploaded(ctx, entries); err != nil {
+			return err
+		}
+	}
 	if err := u.addPackages(ctx, entries); err != nil {
 		return err
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"io"
-	"net/url"
 	"path"
 	"slices"
 	"strings"
@@ -12,13 +11,14 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/decodelimit"
 )
 
 var yamlProblem = lazyre.New(`^yaml: line (\d+): (.*)`)
 
 // document returns the mapping that a YAML file consists of.
-func (p *parser) document(text string) (*yaml.Node, error) {
-	if over := yamlLimits.YAML(text); over != nil {
+func (p *parser) document(text string, limits decodelimit.Limits) (*yaml.Node, error) {
+	if over := limits.YAML(text); over != nil {
 		return nil, p.overLimit(text, over)
 	}
 	var doc yaml.Node
@@ -46,7 +46,7 @@ func (p *parser) document(text string) (*yaml.Node, error) {
 
 // environment reads environment.yml.
 func (p *parser) environment(text string) error {
-	root, err := p.document(p.applySelectors(text))
+	root, err := p.document(p.applySelectors(text), yamlLimits)
 	if err != nil {
 		return err
 	}
@@ -66,11 +66,12 @@ func (p *parser) environment(text string) error {
 		}
 	}
 	for _, key := range unknown {
-		if !seen["dependencies"] { // probably a misspelling of it
+		if !seen["dependencies"] || p.empty() { // a misspelling of it, or another tool's file
 			return refuse(key.At, "use name, channels, dependencies and variables", "%.40q is not a section of environment.yml", key.Text)
 		}
 		p.warn(key.At, "the section %.40q is ignored", key.Text)
 	}
+	p.nameLocks("conda-lock.yml")
 	p.defaultChannels()
 	p.inferLanguage()
 	return nil
@@ -246,7 +247,6 @@ func (p *parser) inferLanguage() {
 var (
 	condaListLine = lazyre.New(`^([\w.-]+)=([\w.+!]+)=([\w.+]+) *$`)
 	explicitLine  = lazyre.New(`^([a-z]+://[^# ]+)(?:#(?:(?:sha256:)?([0-9a-f]{64})|(?:md5:)?([0-9a-f]{32})))?$`)
-	condaArchive  = lazyre.New(`^(.+)-([^-]+)-([^-]+)\.(?:conda|tar\.bz2)$`)
 )
 
 // condaLines leaves out the heading that "micromamba list" prints.
@@ -278,27 +278,17 @@ func (p *parser) condaList(text string) error {
 // explicit reads the output of "conda list --explicit".
 func (p *parser) explicit(text string) error {
 	p.Manager = "conda"
-	if at := strings.Index(text, "\n# pip "); at >= 0 {
-		p.warn(p.atOffset(text, at+1), "pip packages in comments are not installed")
-	}
 	lines, err := p.condaLines(text)
 	if err != nil {
 		return err
 	}
 	for _, e := range lines {
-		bad := refuse(e.At, "write the file with: conda list --explicit", "is not the URL of a conda package with an optional MD5 or SHA-256")
 		line := explicitLine.FindStringSubmatch(e.Text)
-		if line == nil {
-			return bad
+		if line == nil || p.pin(line[1], line[2], line[3], e.At) != nil {
+			return refuse(e.At, "write the file with: conda list --explicit", "is not the URL of a conda package with an optional MD5 or SHA-256")
 		}
-		dir, file := path.Split(strings.Replace(line[1], "/t/<TOKEN>/", "/", 1)) // conda masks a login this way
-		file, err := url.PathUnescape(file)                                      // an epoch is written as 1%21
-		m := condaArchive.FindStringSubmatch(file)
-		if err != nil || m == nil {
-			return bad
-		}
-		p.Pinned = append(p.Pinned, Pinned{Name: m[1], Version: m[2], Build: m[3], URL: dir + file, SHA256: line[2], MD5: line[3], At: e.At})
 	}
+	err = p.pipComments(text)
 	p.inferLanguage()
-	return nil
+	return err
 }

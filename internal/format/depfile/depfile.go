@@ -1,4 +1,4 @@
-// Package depfile reads the dependency files of pip, conda and renv. It checks their
+// Package depfile reads the dependency files of pip, uv, conda, pixi and renv. It checks their
 // structure; package syntax and source policy are left to the package managers.
 package depfile
 
@@ -38,7 +38,7 @@ type Entry struct {
 	At string
 }
 
-// Pinned is a package of an explicit conda list or of renv.lock.
+// Pinned is a package of a conda lock or of renv.lock.
 type Pinned struct {
 	Name, Version, Build, URL, SHA256, MD5 string
 	At                                     string
@@ -77,6 +77,15 @@ type File struct {
 	Bioconductor      []string `json:",omitempty"`
 	NeedsBioconductor bool     `json:",omitempty"`
 
+	// LockIndexes are the indexes that a lock names, and URLs those of its files by SHA-256.
+	// Neither is used to choose a package, so they are not part of the idempotency hash.
+	LockIndexes []LockIndex       `json:"-"`
+	URLs        map[string]string `json:"-"`
+	// LockedLocal reports that LocalRemedy applies to Local.
+	LockedLocal bool `json:"-"`
+	// CondaRemedy ends the remedy for an environment that cannot have conda packages.
+	CondaRemedy string `json:"-"`
+
 	Pinned []Pinned
 	// Lock is the text of a Skerry lock.
 	Lock []byte
@@ -107,8 +116,19 @@ func (p *parser) overLimit(text string, over *decodelimit.Error) error {
 // ReadFunc returns the content of a slash-separated path. It may stop after MaxBytes+1.
 type ReadFunc func(name string) ([]byte, error)
 
+// Request has what Parse needs besides the file.
+type Request struct {
+	Choice Choice
+	// Exists reports whether there is a file at a path. It may be nil. A lock's manifest
+	// is read if it exists, and a manifest's lock is named.
+	Exists func(name string) bool
+}
+
 type parser struct {
 	File
+	Request
+	// applied are the options of Choice that the format has.
+	applied       map[string]bool
 	read          ReadFunc
 	files, bytes  int
 	lineCount     int
@@ -118,19 +138,35 @@ type parser struct {
 
 // Parse reads a file and those that it includes. The content decides the format. An
 // error is an *Error, or that of read for the file itself.
-func Parse(name string, read ReadFunc) (*File, error) {
+func Parse(name string, read ReadFunc) (*File, error) { return Request{}.Parse(name, read) }
+
+// Parse is like the function Parse. It selects the packages for the platform that it runs on.
+func (r Request) Parse(name string, read ReadFunc) (*File, error) {
 	name = path.Clean(name)
-	p := &parser{File: File{Path: name, Manager: "pip", Language: "python"}, read: read, included: map[include]bool{{name: name}: true}}
+	p := &parser{File: File{Path: name, Manager: "pip", Language: "python", URLs: map[string]string{}}, Request: r, applied: map[string]bool{},
+		read: read, included: map[include]bool{{name: name}: true}}
 	text, err := p.load(name)
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(p.parse(text), p.checkHashes()); err != nil {
+	if err := cmp.Or(p.parse(text), p.checkHashes(), p.checkChoice()); err != nil {
 		return nil, err
 	}
 	p.OnlyBinary = slices.Contains(p.Options, "--only-binary=:all:")
 	p.Options = slices.DeleteFunc(p.Options, func(o string) bool { return o == "--only-binary=:all:" })
 	return &p.File, nil
+}
+
+func (p *parser) empty() bool {
+	return len(p.Conda)+len(p.Pip)+len(p.Local)+len(p.Pinned)+len(p.Lock) == 0
+}
+
+// warnIfEmpty passes on the result of a reader.
+func (p *parser) warnIfEmpty(err error) error {
+	if err == nil && p.empty() {
+		p.warn(p.Path, "the file lists no packages to install")
+	}
+	return err
 }
 
 var (
@@ -139,7 +175,7 @@ var (
 	tomlMark     = lazyre.New(`^\s*(\[\[? *[a-z][\w.-]* *\]|lock-version *=)`)
 )
 
-const formats = "give environment.yml, requirements.txt, pyproject.toml, pylock.toml, a conda package list, renv.lock or a Skerry lock"
+const formats = "give environment.yml, requirements.txt, pyproject.toml, pixi.toml, uv.lock, pylock.toml, pixi.lock, conda-lock.yml, a conda package list, renv.lock or a Skerry lock"
 
 func (p *parser) parse(text string) error {
 	switch ext := strings.ToLower(path.Ext(p.Path)); {
@@ -150,14 +186,18 @@ func (p *parser) parse(text string) error {
 		return refuse(p.Path, "check the command that wrote it", "is empty")
 	case path.Base(p.Path) == "setup.py" || path.Base(p.Path) == "setup.cfg":
 		return p.fromBackend()
+	case strings.HasSuffix(p.Path, "condarc") || strings.HasSuffix(p.Path, "mambarc"):
+		return refuse(p.Path, formats, "is conda's configuration, which lists no packages")
 	case hasLine(text, "@", explicitMark()):
-		return p.explicit(text)
+		return p.warnIfEmpty(p.explicit(text))
+	case hasLine(text, ":", lockVersionMark()) && hasLine(text, ":", lockContentMark()):
+		return p.warnIfEmpty(p.yamlLock(text))
 	case ext == ".yml" || ext == ".yaml":
 		return p.environment(text)
 	case strings.HasPrefix(strings.TrimSpace(text), "{"):
 		return p.json(text)
 	case ext == ".toml" || hasLine(text, "[=", tomlMark()):
-		return p.toml(text)
+		return p.warnIfEmpty(p.toml(text))
 	case hasLine(text, ":", yamlMark()):
 		return p.environment(text)
 	case hasLine(text, "=", condaListLine()):

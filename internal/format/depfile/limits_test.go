@@ -80,7 +80,7 @@ func TestLaterYAMLDocumentsAreNotExpanded(t *testing.T) {
 
 func TestLargeOrdinaryFilesAreAccepted(t *testing.T) {
 	sum := strings.Repeat("0", 64)
-	wheel := `{ url = "https://files.example/packages/` + sum + `/p-1.0-cp312-cp312-win_amd64.whl", upload-time = 2025-01-01T00:00:00Z, size = 1, hashes = { sha256 = "` + sum + "\" } },\n"
+	wheel := `{ url = "https://files.example/packages/` + sum + `/p-1.0-py2.py3.cp312-none-any.whl", upload-time = 2025-01-01T00:00:00Z, size = 1, hashes = { sha256 = "` + sum + "\" } },\n"
 	for _, c := range []struct {
 		name, text string
 		packages   int

@@ -11,22 +11,28 @@ import (
 
 // lockedPackage is a package of pylock.toml (PEP 751).
 type lockedPackage struct {
-	Name, Version, Marker string
-	Wheels                []lockedFile
-	Sdist, Archive        *lockedFile
-	Directory             *struct {
+	Name, Version, Marker, Index string
+	Wheels                       []lockedFile
+	Sdist, Archive               *lockedFile
+	Directory                    *struct {
 		Path, Subdirectory string
 		Editable           bool
 	}
-	VCS *struct {
+	Tool struct{ Skerry struct{ Options string } }
+	VCS  *struct {
 		Type, URL, Subdirectory string
 		Commit                  string `toml:"commit-id"`
 	}
 }
 
 type lockedFile struct {
-	URL, Path, Subdirectory string
-	Hashes                  map[string]string
+	Name, URL, Path, Subdirectory string
+	Hashes                        map[string]string
+}
+
+// hash returns one that pip accepts, as ALGORITHM:HEX, or "".
+func (f lockedFile) hash() string {
+	return cmp.Or(prefixed("sha256:", f.Hashes["sha256"]), prefixed("sha384:", f.Hashes["sha384"]), prefixed("sha512:", f.Hashes["sha512"]))
 }
 
 var (
@@ -36,11 +42,12 @@ var (
 
 func (p *parser) pylock(text string, entry func(string) Entry) error {
 	var lock struct {
-		Version        string   `toml:"lock-version"`
-		RequiresPython string   `toml:"requires-python"`
-		DefaultGroups  []string `toml:"default-groups"`
-		Environments   []string
-		Packages       []lockedPackage
+		Version              string   `toml:"lock-version"`
+		RequiresPython       string   `toml:"requires-python"`
+		DefaultGroups        []string `toml:"default-groups"`
+		Groups               []string `toml:"dependency-groups"`
+		Extras, Environments []string
+		Packages             []lockedPackage
 	}
 	if err := p.decodeTOML(text, &lock); err != nil {
 		return err
@@ -48,34 +55,57 @@ func (p *parser) pylock(text string, entry func(string) Entry) error {
 	if !strings.HasPrefix(lock.Version, "1.") {
 		return refuse(entry(lock.Version).At, "write it as version 1.0", "lock-version %.20q is not supported", lock.Version)
 	}
-	if len(lock.Environments) > 0 {
-		p.warn(entry(lock.Environments[0]).At, "the runner is not checked against the lock's environments")
-	}
 	p.RequiresPython = entry(lock.RequiresPython)
-	slices.Sort(lock.DefaultGroups)
+	if len(lock.Environments) > 0 {
+		if err := p.requireSupport(entry(lock.Environments[0]).At, lock.Environments); err != nil {
+			return err
+		}
+	}
+	chosen, err := p.pylockChoice(lock.Extras, lock.Groups, lock.DefaultGroups)
+	if err != nil {
+		return err
+	}
 	tables := p.find(text, packageTable())
 	for i, pkg := range lock.Packages {
 		at := entry(pkg.Name).At
 		if len(tables) == len(lock.Packages) {
 			at = tables[i].At
 		}
-		if err := p.lockedPackage(pkg, markerSuffix(pkg.Marker, lock.DefaultGroups), at); err != nil {
+		if err := p.lockedPackage(pkg, markerSuffix(pkg.Marker, chosen), at); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// pylockChoice returns the chosen names, each after the variable that has it and a space.
+func (p *parser) pylockChoice(haveExtras, haveGroups, defaults []string) (map[string]bool, error) {
+	extras, err := p.chosenOf(optExtra, haveExtras)
+	if err != nil {
+		return nil, err
+	}
+	groups, err := p.chosenOf(optGroup, slices.Concat(haveGroups, defaults))
+	if p.flag(optNoLocal); !p.flag(optNoDefaultGroups) {
+		groups = append(groups, defaults...)
+	}
+	chosen := map[string]bool{}
+	for variable, names := range map[string][]string{"extras": extras, "dependency_groups": groups} {
+		for _, name := range names {
+			chosen[variable+" "+normalKey(name)] = true
+		}
+	}
+	return chosen, err
+}
+
 // markerSuffix returns the marker part of a requirement. pip has no variables for
-// extras and groups, so tests of them become comparisons with the same result. groups is sorted.
-func markerSuffix(marker string, groups []string) string {
+// extras and groups, so tests of them become comparisons with the same result.
+func markerSuffix(marker string, chosen map[string]bool) string {
 	if marker == "" {
 		return ""
 	}
 	return " ; " + groupMarker().ReplaceAllStringFunc(marker, func(test string) string {
 		m := groupMarker.FindStringSubmatch(test)
-		_, isDefault := slices.BinarySearch(groups, m[1])
-		if selected := m[3] != "extras" && isDefault; selected == (m[2] == "") {
+		if chosen[m[3]+" "+normalKey(m[1])] == (m[2] == "") {
 			return "os_name == 'posix'"
 		}
 		return "os_name != 'posix'"
@@ -83,32 +113,34 @@ func markerSuffix(marker string, groups []string) string {
 }
 
 func (p *parser) lockedPackage(pkg lockedPackage, marker, at string) error {
-	switch {
+	options := notedOptions(OptionsNote + pkg.Tool.Skerry.Options)
+	switch a := pkg.Archive; {
 	case pkg.Directory != nil:
-		return p.local(Entry{path.Join(pkg.Directory.Path, pkg.Directory.Subdirectory) + marker, at}, pkg.Directory.Editable, "")
+		return p.lockedLocal(path.Join(pkg.Directory.Path, pkg.Directory.Subdirectory), marker, options, pkg.Directory.Editable, at)
 	case pkg.VCS != nil:
-		line := pkg.Name + " @ " + pkg.VCS.Type + "+" + pkg.VCS.URL + "@" + pkg.VCS.Commit
-		if pkg.VCS.Subdirectory != "" {
-			line += "#subdirectory=" + pkg.VCS.Subdirectory
-		}
-		p.Pip = append(p.Pip, Entry{line + marker, at})
+		line := pkg.Name + " @ " + pkg.VCS.Type + "+" + pkg.VCS.URL + "@" + pkg.VCS.Commit + prefixed("#subdirectory=", pkg.VCS.Subdirectory)
+		p.Pip = append(p.Pip, Entry{line + marker + options, at})
 		return nil
-	case pkg.Archive != nil:
-		a := pkg.Archive
-		line := pkg.Name + " @ " + cmp.Or(a.URL, "file:"+a.Path) + prefixed("#subdirectory=", a.Subdirectory) + marker
-		return p.requirement(include{name: p.Path}, Entry{line + prefixed(" --hash=sha256:", a.Hashes["sha256"]), at})
+	case a != nil && isLocal(a.URL):
+		return p.lockedLocal(cmp.Or(a.Path, a.URL), marker, options+lockedHash(a.hash()), false, at)
+	case a != nil:
+		p.Pip = append(p.Pip, Entry{pkg.Name + " @ " + a.URL + prefixed("#subdirectory=", a.Subdirectory) + marker + options + lockedHash(a.hash()), at})
+		return nil
 	case pkg.Sdist != nil:
 		pkg.Wheels = append(pkg.Wheels, *pkg.Sdist)
 	}
-	var hashes strings.Builder
-	for _, file := range pkg.Wheels {
-		if sum := file.Hashes["sha256"]; sum != "" {
-			hashes.WriteString(" --hash=sha256:" + sum)
+	r := release{name: pkg.Name, version: pkg.Version, index: pkg.Index}
+	for _, f := range pkg.Wheels {
+		r.files = append(r.files, releaseFile{cmp.Or(f.Name, f.Path), f.URL, f.hash()})
+		if f.URL == "" && f.Path != "" && !path.IsAbs(f.Path) {
+			p.addLinks(path.Dir(f.Path), at)
+		}
+		if m := releaseName.FindStringSubmatch(path.Base(r.files[len(r.files)-1].fileName())); m != nil {
+			r.version = cmp.Or(r.version, m[2]+m[4])
 		}
 	}
-	if hashes.Len() == 0 || pkg.Version == "" {
-		return refuse(at, "write the lock again with pip lock or uv export", "%.80q has no version or no SHA-256", pkg.Name)
+	if len(r.files) == 0 {
+		return refuse(at, "write the lock again with pip lock or uv export", "%.80q has no files", pkg.Name)
 	}
-	p.Pip = append(p.Pip, Entry{pkg.Name + "==" + pkg.Version + marker + hashes.String(), at})
-	return nil
+	return p.addRelease(r, marker, options, at)
 }

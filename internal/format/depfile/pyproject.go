@@ -1,7 +1,6 @@
 package depfile
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"strings"
@@ -12,8 +11,7 @@ import (
 )
 
 type pyproject struct {
-	LockVersion string `toml:"lock-version"`
-	Project     *struct {
+	Project *struct {
 		Name                  string
 		RequiresPython        string `toml:"requires-python"`
 		Dependencies, Dynamic []string
@@ -58,22 +56,11 @@ func (p *parser) decodeTOML(text string, into any) error {
 	return refuse(at, "correct the TOML", "%.200s", message)
 }
 
-// toml reads pyproject.toml or pylock.toml.
-func (p *parser) toml(text string) error {
-	if over := tomlLimits.TOML(text); over != nil {
-		return p.overLimit(text, over)
-	}
+// pyproject reads pyproject.toml.
+func (p *parser) pyproject(text string, entry func(string) Entry) error {
 	var doc pyproject
 	if err := p.decodeTOML(text, &doc); err != nil {
 		return err
-	}
-	p.FromFileDir = true
-	positions := p.firstPositions(text, tomlString())
-	entry := func(s string) Entry {
-		return Entry{strings.TrimSpace(s), cmp.Or(positions[unquoted.Replace(s)], p.Path)}
-	}
-	if doc.LockVersion != "" {
-		return p.pylock(text, entry)
 	}
 	p.Name = doc.Tool.Poetry.Name
 	if doc.Project != nil {

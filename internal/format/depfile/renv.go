@@ -31,6 +31,8 @@ func (p *parser) json(text string) error {
 		return nil
 	case keys["Packages"] != nil:
 		return p.renv(text)
+	case keys["_meta"] != nil:
+		return refuse(p.Path, exportRemedies["Pipfile.lock"], "is a lock of Pipenv, which is not supported")
 	case keys["dependencies"] != nil:
 		return p.environment(text)
 	}

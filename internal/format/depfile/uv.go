@@ -21,13 +21,15 @@ type uvSettings struct {
 	NoIsolation  bool     `toml:"no-build-isolation"`
 	Unisolated   []string `toml:"no-build-isolation-package"`
 	Prerelease   string
-	Index        []struct {
+	// DefaultGroups is a list, or "all".
+	DefaultGroups any `toml:"default-groups"`
+	Index         []struct {
 		Name, URL, Format string
 		Default, Explicit bool
 	}
 }
 
-const uvRemedy = "give the output of: uv export --format pylock.toml"
+const uvRemedy = "give the uv.lock that uv lock writes"
 
 var nameAndExtras = lazyre.New(`^[\w.-]*\s*(\[[^\]]*\])?`)
 

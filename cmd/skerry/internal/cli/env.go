@@ -247,8 +247,8 @@ func envExport(a *app) *cobra.Command {
 		}),
 	}
 	c.Flags().StringVar(&req.RevisionId, "revision", "", "revision to export (default: the head)")
-	c.Flags().StringVar(&req.Format, "format", "lock", "lock, requirements (pip freeze), environment (environment.yml), explicit (conda) or renv")
-	choices(c, "format", "lock", "requirements", "environment", "explicit", "renv")
+	c.Flags().StringVar(&req.Format, "format", "lock", "lock, requirements (pip freeze), pylock (pylock.toml), environment (environment.yml), explicit (conda) or renv")
+	choices(c, "format", "lock", "requirements", "pylock", "environment", "explicit", "renv")
 	return c
 }
 

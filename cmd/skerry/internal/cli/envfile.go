@@ -19,12 +19,12 @@ import (
 // packageFlags name packages for env create and env install.
 type packageFlags struct {
 	files, editable []string
-	// options are pip's, as entries of the package list.
+	// options are pip's and those that choose a part of the file, as entries of the package list.
 	options []string
 }
 
 func (p *packageFlags) register(flags *pflag.FlagSet) {
-	flags.StringArrayVarP(&p.files, "file", "f", nil, "local dependency `file`, such as environment.yml, requirements.txt, pyproject.toml, pylock.toml or renv.lock; - for standard input")
+	flags.StringArrayVarP(&p.files, "file", "f", nil, "local dependency `file`, such as environment.yml, requirements.txt, pyproject.toml, uv.lock, pixi.lock or renv.lock; - for standard input")
 	flags.VarP(flags.Lookup("file").Value, "requirement", "r", "same as --`file`")
 	flags.StringArrayVarP(&p.editable, "editable", "e", nil, "workspace `directory` of a Python project to install in editable mode (repeatable)")
 	for name, usage := range map[string]string{
@@ -32,6 +32,10 @@ func (p *packageFlags) register(flags *pflag.FlagSet) {
 		"no-deps":            "do not install dependencies (pip and uv)",
 		"no-index":           "use only --find-links (pip and uv)",
 		"no-build-isolation": "build with the environment's installed packages (pip and uv)",
+		"no-default-groups":  "leave out a lock's default dependency groups, such as dev",
+		"no-install-local":   "leave out the packages that a lock names by path, such as the project itself",
+		"all-packages":       "install all workspace members of uv.lock",
+		"no-pixi":            "ignore [tool.pixi] in pyproject.toml",
 	} {
 		flags.BoolFunc(name, usage, func(value string) error {
 			on, err := strconv.ParseBool(value)
@@ -42,8 +46,11 @@ func (p *packageFlags) register(flags *pflag.FlagSet) {
 		})
 	}
 	for name, usage := range map[string]string{
-		"find-links":      "workspace directory or allowed URL with packages (`location`, repeatable)",
-		"config-settings": "`KEY=VALUE` for the build backend of the named packages (repeatable)",
+		"find-links":       "workspace directory or allowed URL with packages (`location`, repeatable)",
+		"config-settings":  "`KEY=VALUE` for the build backend of the named packages (repeatable)",
+		"extra":            "`name` of an extra of a lock, or of a category of conda-lock.yml, to install too (repeatable)",
+		"group":            "`name` of a dependency group of a lock to install too (repeatable)",
+		"pixi-environment": "`name` of the environment in a pixi file (default: default)",
 	} {
 		flags.Func(name, usage, func(value string) error {
 			p.options = append(p.options, depfile.Option{Name: "--" + name, Value: value}.String())
@@ -61,6 +68,7 @@ func (p *packageFlags) packages(args []string) []string {
 }
 
 // read returns the path of --file, and its text with that of the files it includes.
+// A lock beside it is sent without its text, so that the runner can name it.
 func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]string, err error) {
 	if len(p.files) == 0 {
 		return "", nil, nil
@@ -70,7 +78,17 @@ func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]s
 	}
 	file, contents = filepath.ToSlash(p.files[0]), map[string]string{}
 	unreadable := false
-	_, err = depfile.Parse(file, func(name string) ([]byte, error) {
+	exists := func(name string) bool {
+		info, err := os.Stat(filepath.FromSlash(name))
+		if file == "-" || err != nil || !info.Mode().IsRegular() {
+			return false
+		}
+		if _, read := contents[name]; !read {
+			contents[name] = ""
+		}
+		return true
+	}
+	_, err = depfile.Request{Exists: exists}.Parse(file, func(name string) ([]byte, error) {
 		text, err := readDependencies(name, stdin)
 		if path.Ext(name) != ".toml" && !strings.HasPrefix(strings.TrimSpace(text), "{") {
 			text = expandVariables(text)

@@ -1,0 +1,137 @@
+package depfile
+
+import (
+	"cmp"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	"skerry.internal/internal/base/lazyre"
+)
+
+// LockIndex is an index that packages of a lock came from. Their hashes identify them,
+// so they can come from any other.
+type LockIndex struct {
+	Entry
+	// Needed is set if one of them has a local version, such as 2.5+cpu, which a public index cannot have.
+	Needed bool
+}
+
+// release is a locked version of a package in an index.
+type release struct {
+	name, version, index string
+	files                []releaseFile
+}
+
+// releaseFile is a wheel or an sdist. hash is ALGORITHM:HEX, or empty.
+type releaseFile struct{ name, url, hash string }
+
+func (f releaseFile) fileName() string {
+	location, _, _ := strings.Cut(f.url, "#")
+	return cmp.Or(f.name, path.Base(location))
+}
+
+func (f releaseFile) isWheel() bool { return strings.HasSuffix(f.fileName(), ".whl") }
+
+// foreign reports that the file is a wheel for another platform.
+func (f releaseFile) foreign() bool {
+	name := f.fileName()
+	platforms := name[strings.LastIndex(name, "-")+1:]
+	return f.isWheel() && platforms != "any.whl" && !(strings.Contains(platforms, "linux") && strings.Contains(platforms, "_"+machine))
+}
+
+var strongHash = lazyre.New(`^sha(256|384|512):\w+$`)
+
+// addRelease pins a release. marker and options are suffixes of its requirement.
+func (p *parser) addRelease(r release, marker, options, at string) error {
+	if !plainWord.MatchString(r.name) || !plainWord.MatchString(r.version) {
+		return refuse(at, "write the lock again with its tool", "%.80q %.80q is not a package with its version", r.name, r.version)
+	}
+	usable := slices.DeleteFunc(slices.Clone(r.files), releaseFile.foreign)
+	if len(usable) == 0 && len(r.files) > 0 && marker == "" {
+		return refuse(at, "lock a version that has a wheel for this platform, or an sdist", "%.80s %.80s has no file for this runner, which is Linux on %s", r.name, r.version, machine)
+	}
+	if len(usable) == 0 { // pip reports it if the marker holds
+		usable = r.files
+	}
+	var hashes strings.Builder
+	hasWheel := slices.ContainsFunc(usable, releaseFile.isWheel)
+	for _, f := range usable {
+		if strongHash.MatchString(f.hash) {
+			hashes.WriteString(" --hash=" + f.hash)
+		}
+		if sum, ok := strings.CutPrefix(f.hash, "sha256:"); ok && strings.HasPrefix(f.url, "http") && f.isWheel() == hasWheel {
+			p.URLs[sum] = withoutLogin(f.url)
+		}
+	}
+	if hashes.Len() == 0 {
+		p.warn(at, "the lock has no hash for %.80s, so only its version is checked", r.name)
+	}
+	p.Pip = append(p.Pip, Entry{r.name + "==" + r.version + marker + options + hashes.String(), at})
+	p.addLockIndex(r, at)
+	return nil
+}
+
+var plainWord = lazyre.New(`^\w[\w.!+-]*$`)
+
+func (p *parser) addLockIndex(r release, at string) {
+	const maxIndexes = 16
+	index := withoutLogin(r.index)
+	i := slices.IndexFunc(p.LockIndexes, func(known LockIndex) bool { return known.Text == index })
+	if isLocal(index) || i < 0 && len(p.LockIndexes) == maxIndexes {
+		return
+	}
+	if i < 0 {
+		i, p.LockIndexes = len(p.LockIndexes), append(p.LockIndexes, LockIndex{Entry: Entry{index, at}})
+	}
+	if strings.Contains(r.version, "+") && !p.LockIndexes[i].Needed {
+		p.LockIndexes[i].Needed = true
+		p.warn(at, "%.80s %.80s is from %.200s, which is searched only if the runner allows it (environments.allow_indexes)", r.name, r.version, index)
+	}
+}
+
+var login = lazyre.New(`^([a-z+]+://)(?:[^/]*@)?([^/]*)(?:/t/[^/]+)?`)
+
+// withoutLogin removes a user, a password and conda's token. Tools write them as placeholders.
+func withoutLogin(location string) string { return login.ReplaceAllString(location, "$1$2") }
+
+// gitRequirement converts a git URL as uv and pixi lock it: URL?subdirectory=DIR&tag=TAG#COMMIT.
+func gitRequirement(name, locked, at string) (string, error) {
+	location, commit, _ := strings.Cut(strings.TrimPrefix(locked, "git+"), "#")
+	location, query, _ := strings.Cut(location, "?")
+	parameters, _ := url.ParseQuery(query) // it returns those that are valid
+	if parameters.Has("path") || parameters.Get("lfs") == "true" {
+		return "", refuse(at, "put the package in the workspace, and lock it with a path", "%.80q is an archive in a git repository, or needs Git LFS", name)
+	}
+	if before, _, named := strings.Cut(path.Base(location), "@"); named && commit != "" { // older locks have the branch here
+		location = strings.TrimSuffix(location, path.Base(location)) + before
+	}
+	if strings.HasPrefix(commit, "subdirectory=") {
+		return name + " @ git+" + location + "#" + commit, nil
+	}
+	return name + " @ git+" + location + prefixed("@", commit) + prefixed("#subdirectory=", parameters.Get("subdirectory")), nil
+}
+
+// lockedLocal adds a directory or an archive that a lock names by its path.
+func (p *parser) lockedLocal(name, marker, options string, editable bool, at string) error {
+	if p.flag(optNoLocal) {
+		return nil
+	}
+	if name = localName(name); !path.IsAbs(name) {
+		name = strings.TrimSuffix("./"+path.Clean(name), "/.")
+	}
+	p.FromFileDir, p.LockedLocal = true, true
+	return p.local(Entry{name + marker, at}, editable, options)
+}
+
+// LocalRemedy is for a path of a lock that the workspace does not have.
+const LocalRemedy = "upload the project to the workspace (skerry file put -r DIRECTORY/.), or add " + optNoLocal + " to install only its dependencies"
+
+// lockedHash returns the option for a hash of the form ALGORITHM:HEX, if pip accepts it.
+func lockedHash(hash string) string {
+	if !strongHash.MatchString(hash) {
+		return ""
+	}
+	return " --hash=" + hash
+}

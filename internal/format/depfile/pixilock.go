@@ -1,0 +1,148 @@
+package depfile
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// pixiLock selects what "pixi install --frozen" does.
+func (p *parser) pixiLock(root node) error {
+	manifest, err := p.pixiNeighbor()
+	if err != nil {
+		return err
+	}
+	if version := root.text("version"); !slices.Contains([]string{"4", "5", "6", "7"}, version) {
+		return refuse(p.Path, "give the output of: pixi workspace export conda-explicit-spec", "version %.20q of pixi.lock is not supported", version)
+	}
+	name, err := p.pixiEnvironment(root.get("environments").keys())
+	if err != nil {
+		return err
+	}
+	environment := root.get("environments").get(name)
+	packages, err := p.pixiPlatform(root, environment)
+	if err != nil {
+		return err
+	}
+	editable := p.pixiSettings(manifest, name)
+	records := map[string]node{}
+	for _, record := range root.get("packages").list() {
+		records[cmp.Or(record.text("conda"), record.text("pypi"), record.text("url"), record.text("path"))] = record
+	}
+	p.flag(optNoLocal)
+	for _, pkg := range packages {
+		if err := p.pixiPackage(pkg, records, editable, environment.get("indexes").values()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// pixiEnvironment returns the name of the chosen one.
+func (p *parser) pixiEnvironment(have []string) (string, error) {
+	name := cmp.Or(strings.Join(p.chosen(optPixiEnvironment), ""), "default")
+	if !slices.Contains(have, name) {
+		return "", refuse(p.Path, "add "+optPixiEnvironment+" with one of: "+listed(have), "has no environment %.80q", name)
+	}
+	if others := slices.DeleteFunc(slices.Clone(have), func(n string) bool { return n == name }); len(others) > 0 && !p.flag(optPixiEnvironment) {
+		p.warn(p.Path, "the default environment is installed; %s selects one of: %s", optPixiEnvironment, listed(others))
+	}
+	return name, nil
+}
+
+// pixiPlatform returns an environment's packages for this host. Since version 7, a
+// platform can have a name of its own, and several can be for one kind of host.
+func (p *parser) pixiPlatform(root, environment node) ([]node, error) {
+	byPlatform := environment.get("packages")
+	have := byPlatform.keys()
+	if len(have) == 0 {
+		return nil, refuse(p.Path, "choose another with "+optPixiEnvironment, "the environment has no packages")
+	}
+	locked := map[string]bool{}
+	for _, name := range have {
+		locked[name] = true
+	}
+	var fitting []string
+	for _, platform := range root.get("platforms").list() {
+		if name := platform.text("name"); cmp.Or(platform.text("subdir"), name) == condaPlatform && locked[name] {
+			fitting = append(fitting, name)
+		}
+	}
+	if len(fitting) == 0 && !locked[condaPlatform] {
+		return nil, p.noPlatform(position(p.Path, byPlatform.Line), have)
+	}
+	name := append(fitting, condaPlatform)[0]
+	if len(fitting) > 1 {
+		p.warn(p.Path, "the platform %.80s is installed, because it is the first of: %s", name, listed(fitting))
+	}
+	return byPlatform.get(name).list(), nil
+}
+
+func (p *parser) pixiPackage(pkg node, records map[string]node, editable map[string]bool, indexes []string) error {
+	at := position(p.Path, pkg.Line)
+	if p.lineCount++; p.lineCount > maxLines {
+		return tooManyLines(at)
+	}
+	location := cmp.Or(pkg.text("conda"), pkg.text("pypi"))
+	if source := pkg.text("conda_source"); source != "" || pkg.text("conda") != "" && !condaArchive.MatchString(location) {
+		if source = cmp.Or(source, location); p.flag(optNoLocal) && isLocal(source) {
+			return nil
+		}
+		return refuse(at, "publish it in a channel; "+optNoLocal+" leaves out those of the project", "%.120q is a conda package that pixi builds from source", source)
+	}
+	record, ok := records[location]
+	if delete(records, location); !ok {
+		return refuse(at, "write the lock again with pixi lock", "%.200q is repeated, or is not in the lock's packages", withoutLogin(location))
+	}
+	if pkg.text("conda") != "" {
+		return p.pin(location, record.text("sha256"), record.text("md5"), at)
+	}
+	name, index := record.text("name"), record.text("index")
+	for _, candidate := range indexes[:min(len(indexes), maxFiles)] { // older locks do not name it
+		if index == "" && hostOf(candidate) == hostOf(location) {
+			index = candidate
+		}
+	}
+	return p.pipOnConda(pipPackage{name: name, version: record.text("version"), sha256: record.text("sha256"), index: index, location: location,
+		editable: record.text("editable") == "true" || editable[normalKey(name)]}, at)
+}
+
+func hostOf(location string) string {
+	_, rest, _ := strings.Cut(location, "://")
+	host, _, _ := strings.Cut(rest, "/")
+	return host
+}
+
+// pixiNeighbor returns the manifest beside a lock, or nil.
+func (p *parser) pixiNeighbor() (*pixiManifest, error) {
+	var own pixiManifest
+	if found, err := p.neighborTOML("pixi.toml", &own); found || err != nil {
+		return &own, err
+	}
+	var doc pixiProject
+	if found, err := p.neighborTOML("pyproject.toml", &doc); !found {
+		return nil, err
+	}
+	return doc.manifest(), nil
+}
+
+// pixiSettings applies what only the manifest has, and returns the names of its editable packages.
+func (p *parser) pixiSettings(m *pixiManifest, environment string) map[string]bool {
+	editable := map[string]bool{}
+	if m == nil {
+		p.warn(p.Path, "its manifest is not beside it, so activation variables and editable installs may be missing")
+		return editable
+	}
+	p.Name = m.name(environment)
+	features, _ := m.features(environment) // the lock decides, even if the manifest has changed
+	for _, f := range slices.Backward(features) {
+		for _, t := range f.targets() {
+			p.pixiActivation(t, p.Path)
+			for name, spec := range t.PyPI {
+				table, _ := spec.(map[string]any)
+				editable[normalKey(name)] = table["editable"] == true
+			}
+		}
+	}
+	return editable
+}

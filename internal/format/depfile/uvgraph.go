@@ -1,0 +1,242 @@
+package depfile
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// uvGraph is a uv.lock with the chosen roots.
+type uvGraph struct {
+	lock    *uvLock
+	path    string
+	markers *markers
+	// byID also has each package without its version, its source, or both.
+	byID  map[uvID][]*uvPackage
+	roots []*uvEdge
+	// active are the chosen projects, extras and groups, as markers name them.
+	active map[string]bool
+}
+
+type uvID struct {
+	name, version string
+	source        uvSource
+}
+
+// conflictName is how a marker names an extra, a group or a project that conflicts with another.
+func conflictName(project, extra, group string) string {
+	kind := "project"
+	if extra != "" {
+		kind = "extra"
+	} else if group != "" {
+		kind = "group"
+	}
+	return fmt.Sprintf("%s-%d-%s%s", kind, len(project), project, prefixed("-", extra+group))
+}
+
+func (p *parser) uvGraph(lock *uvLock, settings *uvSettings) (*uvGraph, error) {
+	g := &uvGraph{lock: lock, path: p.Path, markers: newMarkers(), byID: map[uvID][]*uvPackage{}, active: map[string]bool{}}
+	for _, pkg := range lock.Package {
+		for id := range map[uvID]bool{{name: pkg.Name}: true, {pkg.Name, pkg.Version, uvSource{}}: true, {pkg.Name, "", pkg.Source}: true, {pkg.Name, pkg.Version, pkg.Source}: true} {
+			g.byID[id] = append(g.byID[id], pkg)
+		}
+	}
+	for _, pkg := range lock.Package {
+		lists := slices.AppendSeq(slices.Collect(maps.Values(pkg.Extras)), maps.Values(pkg.Groups))
+		for _, e := range slices.Concat(append(lists, pkg.Dependencies)...) {
+			if err := g.link(pkg.at, e); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return g, p.uvRoots(g, settings)
+}
+
+func (g *uvGraph) link(at string, e *uvEdge) (err error) {
+	found := g.byID[uvID{e.Name, e.Version, e.Source}]
+	if len(found) != 1 {
+		return refuse(at, "write the lock again with uv lock", "the dependency %.80q matches %d packages of the lock", e.Name, len(found))
+	}
+	e.to = found[0]
+	e.holds, err = g.markers.parse(at, e.Marker)
+	return err
+}
+
+// uvProjects returns the project in the lock's directory, or else all members of the workspace.
+func (p *parser) uvProjects(lock *uvLock) []*uvPackage {
+	var root, members []*uvPackage
+	isMember := map[string]bool{}
+	for _, name := range lock.Manifest.Members {
+		isMember[name] = true
+	}
+	for _, pkg := range lock.Package {
+		switch dir := cmp.Or(pkg.Source.Editable, pkg.Source.Virtual, pkg.Source.Directory); {
+		case dir == ".":
+			p.Name, root = pkg.Name, append(root, pkg)
+		case dir != "" && isMember[pkg.Name]:
+			members = append(members, pkg)
+		}
+	}
+	if p.flag(optAllPackages) || root == nil {
+		return append(root, members...)
+	}
+	return root
+}
+
+func (p *parser) uvRoots(g *uvGraph, settings *uvSettings) error {
+	projects := p.uvProjects(g.lock)
+	haveExtras, haveGroups := []string(nil), keys(g.lock.Manifest.Groups)
+	for _, pkg := range projects {
+		haveExtras = append(append(haveExtras, keys(pkg.Extras)...), pkg.Metadata.Extras...)
+		haveGroups = append(append(haveGroups, keys(pkg.Groups)...), keys(pkg.Metadata.Groups)...)
+	}
+	extras, err := p.chosenOf(optExtra, haveExtras)
+	if err != nil {
+		return err
+	}
+	groups, err := p.uvGroups(haveGroups, settings)
+	if err != nil {
+		return err
+	}
+	for _, pkg := range projects {
+		g.addProject(pkg, extras, groups)
+	}
+	if err := g.addRequirements(groups); err != nil || len(g.roots) > 0 || len(g.lock.Package) == 0 || len(haveGroups) > 0 {
+		return err
+	}
+	return refuse(p.Path, "write the lock again with uv lock", "has packages, but no project that needs them")
+}
+
+// uvGroups returns the chosen groups with the project's default ones.
+func (p *parser) uvGroups(have []string, settings *uvSettings) (map[string]bool, error) {
+	names, err := p.chosenOf(optGroup, have)
+	switch defaults := cmp.Or(settings, &uvSettings{}).DefaultGroups; {
+	case p.flag(optNoDefaultGroups):
+	case defaults == nil:
+		names = append(names, "dev")
+		if settings == nil && slices.ContainsFunc(have, func(name string) bool { return name != "dev" }) {
+			p.warn(p.Path, "pyproject.toml is not beside it, so dev is taken as the only default group")
+		}
+	case defaults == "all":
+		names = have
+	default:
+		names = append(names, texts(defaults)...)
+	}
+	groups := map[string]bool{}
+	for _, name := range names {
+		groups[normalKey(name)] = true
+	}
+	return groups, err
+}
+
+func (g *uvGraph) addProject(pkg *uvPackage, extras []string, groups map[string]bool) {
+	g.active[conflictName(pkg.Name, "", "")] = true
+	g.roots = append(g.roots, &uvEdge{Extra: extras, to: pkg, holds: constant(true)})
+	for _, name := range keys(pkg.Groups) {
+		if groups[name] {
+			g.active[conflictName(pkg.Name, "", name)] = true
+			g.roots = append(g.roots, pkg.Groups[name]...)
+		}
+	}
+}
+
+// addRequirements adds the manifest's own. Each is for the version whose fork applies.
+func (g *uvGraph) addRequirements(groups map[string]bool) error {
+	requirements := g.lock.Manifest.Requirements
+	for _, name := range keys(g.lock.Manifest.Groups) {
+		if groups[name] {
+			requirements = append(requirements, g.lock.Manifest.Groups[name]...)
+		}
+	}
+	forks := map[*uvPackage]condition{}
+	for _, r := range requirements {
+		wanted, err := g.markers.parse(g.path, r.Marker)
+		if err != nil {
+			return err
+		}
+		for _, pkg := range g.byID[uvID{name: r.Name}] {
+			if forks[pkg] == nil {
+				if forks[pkg], err = g.markers.anyOf(pkg.at, pkg.Forks); err != nil {
+					return err
+				}
+			}
+			if len(g.roots) > maxLines {
+				return tooManyLines(g.path)
+			}
+			g.roots = append(g.roots, &uvEdge{Extra: r.Extras, to: pkg, holds: func(v python, active func(string) bool) bool { return wanted(v, active) && forks[pkg](v, active) }})
+		}
+	}
+	return nil
+}
+
+// installed reports for each package in which of the ranges of Python it is installed.
+func (g *uvGraph) installed(starts []python) (map[*uvPackage][]bool, error) {
+	out := map[*uvPackage][]bool{}
+	for i, v := range starts {
+		active := maps.Clone(g.active)
+		if len(g.lock.Conflicts) > 0 { // as in uv, a first pass finds the extras that markers test
+			g.walk(v, active, true)
+			if err := g.checkConflicts(active); err != nil {
+				return nil, err
+			}
+		}
+		for node := range g.walk(v, active, false) {
+			if out[node.pkg] == nil {
+				out[node.pkg] = make([]bool, len(starts))
+			}
+			out[node.pkg][i] = true
+		}
+	}
+	return out, nil
+}
+
+// uvNode is a package, or one of its extras.
+type uvNode struct {
+	pkg   *uvPackage
+	extra string
+}
+
+// walk returns what the roots need. With activate, it adds the extras that it reaches to active.
+func (g *uvGraph) walk(v python, active map[string]bool, activate bool) map[uvNode]bool {
+	seen, queue := map[uvNode]bool{}, slices.Clone(g.roots)
+	visit := func(node uvNode, edges []*uvEdge) {
+		if !seen[node] {
+			seen[node], queue = true, append(queue, edges...)
+		}
+	}
+	for i := 0; i < len(queue); i++ {
+		e := queue[i]
+		var own map[string]bool
+		if activate && len(e.Extra) > 0 {
+			own = map[string]bool{}
+			for _, extra := range e.Extra {
+				own[conflictName(e.to.Name, extra, "")] = true
+			}
+		}
+		if !e.holds(v, func(name string) bool { return active[name] || own[name] }) {
+			continue
+		}
+		maps.Copy(active, own)
+		visit(uvNode{pkg: e.to}, e.to.Dependencies)
+		for _, extra := range e.Extra {
+			visit(uvNode{e.to, extra}, e.to.Extras[extra])
+		}
+	}
+	return seen
+}
+
+func (g *uvGraph) checkConflicts(active map[string]bool) error {
+	for _, set := range g.lock.Conflicts {
+		var chosen []string
+		for _, c := range set {
+			if active[conflictName(c.Package, c.Extra, c.Group)] {
+				chosen = append(chosen, cmp.Or(prefixed("extra ", c.Extra)+prefixed("group ", c.Group), "project "+c.Package))
+			}
+		}
+		if len(chosen) > 1 {
+			return refuse(g.path, "choose one; "+optNoDefaultGroups+" leaves out the default groups", "declares a conflict between: %s", listed(chosen))
+		}
+	}
+	return nil
+}
