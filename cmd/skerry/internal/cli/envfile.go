@@ -88,7 +88,8 @@ func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]s
 		}
 		return true
 	}
-	_, err = depfile.Request{Exists: exists}.Parse(file, func(name string) ([]byte, error) {
+	choice, _, _ := depfile.TakeChoice(p.options)
+	_, err = depfile.Request{Choice: choice, Exists: exists}.Parse(file, func(name string) ([]byte, error) {
 		text, err := readDependencies(name, stdin)
 		if path.Ext(name) != ".toml" && !strings.HasPrefix(strings.TrimSpace(text), "{") {
 			text = expandVariables(text)
