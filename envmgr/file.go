@@ -124,6 +124,9 @@ func (f *fileSpecs) fillIn(req *CreateRequest) (*fileSpecs, error) {
 	}
 	req.Language = cmp.Or(req.Language, Language(f.Language))
 	condaLock := f.lock != nil && f.Manager == "conda" && f.Lock == nil
+	if condaLock && !f.pinsInterpreter(req.Language) { // a solve adds it to the exact specs
+		f.lock, condaLock = nil, false
+	}
 	if condaLock { // it may have both languages
 		f.lock.Language = req.Language
 	}
@@ -139,6 +142,11 @@ func (f *fileSpecs) fillIn(req *CreateRequest) (*fileSpecs, error) {
 		req.Manager = cmp.Or(req.Manager, f.Manager)
 	}
 	return f, nil
+}
+
+func (f *fileSpecs) pinsInterpreter(l Language) bool {
+	name := map[Language]string{Python: "python", R: "r-base"}[l]
+	return slices.ContainsFunc(f.Pinned, func(p depfile.Pinned) bool { return p.Name == name })
 }
 
 // fits refuses a file whose packages the manager cannot install in env.

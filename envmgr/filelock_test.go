@@ -48,6 +48,13 @@ func TestCondaLockIsNotSolvedBelowItsPipPackages(t *testing.T) {
 	}
 }
 
+func TestCondaLockWithoutAnInterpreterIsSolved(t *testing.T) {
+	rev, err := fromText(t, "@EXPLICIT\nhttps://c.example/c/noarch/tool-3-0.conda\n")
+	if err != nil || rev.Operation != OpCreate || rev.Manager != "conda" || fmt.Sprint(rev.Change.Packages) != "[c::tool==3[build=0]]" {
+		t.Errorf("%+v %v", rev, err)
+	}
+}
+
 func TestPylockExportIsReadBack(t *testing.T) {
 	rev := Revision{State: Ready, Platform: Platform{Version: "3.11.2"}, Packages: []Package{
 		{Name: "a", Version: "1", URL: "https://f.example/a-1-py3-none-any.whl", SHA256: "aa"},
