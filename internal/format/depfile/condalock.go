@@ -20,7 +20,7 @@ var (
 )
 
 var (
-	lockVersionMark = lazyre.New(`^version *: *\d+\s*(#.*)?$`)
+	lockVersionMark = lazyre.New(`^version *: *["']?\d+["']?\s*(#.*)?$`)
 	lockContentMark = lazyre.New(`^(package|environments) *:`)
 )
 
