@@ -25,6 +25,7 @@ import (
 	"skerry.internal/coordinator/internal/mcphttp"
 	"skerry.internal/coordinator/internal/membership"
 	"skerry.internal/coordinator/internal/pools"
+	"skerry.internal/coordinator/internal/recipes"
 	"skerry.internal/coordinator/internal/reclaim"
 	"skerry.internal/coordinator/internal/records"
 	"skerry.internal/coordinator/internal/replication"
@@ -75,6 +76,7 @@ type parts struct {
 	copies      *artifact.Copies
 	artifacts   *artifact.Service
 	skills      *artifact.Skills
+	reruns      *recipes.Reruns
 	completions *inbox.Completions
 	timers      *inbox.TimerService
 	inboxes     *inbox.Service
@@ -157,6 +159,8 @@ func (c *Coordinator) wireRunners() {
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.history.collectLast(c.collector), CheckQuota: c.guard.Check, Holdings: c.holdings})
 	c.executions = routing.ExecutionRouter{Router: c.router, Held: c.pools.Executions}
 	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
+	c.artifacts.Recipes = artifact.RecipeSources{Execution: c.executions.Read, StorageLeft: c.guard.StorageLeft}
+	c.reruns = recipes.NewReruns(c.node, c.executionService(), c.logger)
 	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.executions, Logger: c.logger}
 	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger, CancelHeld: c.pools.Executions.CancelAgents}
 	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect}
@@ -165,6 +169,10 @@ func (c *Coordinator) wireRunners() {
 		Version: c.version, Grace: c.cfg.RunnerGrace.D(), Images: images.Watcher{Index: c.locator.Index, Supplier: c.locator.Supplier}}
 	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger, Migrator: migrator}
 	wireInstances(c)
+}
+
+func (p *parts) executionService() *routing.ExecutionService {
+	return &routing.ExecutionService{Store: p.router.Store, Router: p.router, Executions: p.executions, Launcher: p.launcher, Seen: p.seen}
 }
 
 // wireImages builds the parts that copy images and stopped instances.
@@ -206,20 +214,22 @@ func (c *Coordinator) wireLeader() {
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.replicator.RepairDamage, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
 		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.pools.Run, c.gangs.Run,
-		c.imageReplicas.Run, c.holdings.Mover.Sweep, c.handover.Volumes.Run, c.history.collector.Run,
+		c.imageReplicas.Run, c.holdings.Mover.Sweep, c.handover.Volumes.Run, c.history.collector.Run, c.reruns.RunStarts, c.reruns.Expire,
 	}
 }
 
 // services registers the RPCs that have their own handlers.
 func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls := http.NewServeMux()
-	calls.Handle(rpc.NewExecutionServiceHandler(&routing.ExecutionService{Store: c.node, Router: c.router, Executions: c.executions, Launcher: c.launcher, Seen: c.seen}, opts...))
+	calls.Handle(rpc.NewExecutionServiceHandler(c.executionService(), opts...))
 	calls.Handle(rpc.NewFileServiceHandler(&routing.FileService{Store: c.node, Router: c.router, TraceArtifacts: artifact.TraceArtifacts}, opts...))
 	calls.Handle(rpc.NewEnvironmentServiceHandler(&routing.EnvironmentService{Store: c.node, Grants: c.grants, Router: c.router, Launcher: c.launcher}, opts...))
 	calls.Handle(rpc.NewNPUServiceHandler(&routing.NPUService{Store: c.node, Links: c.links, Router: c.router, Executions: c.executions, Launcher: c.launcher}, opts...))
 	storage := routing.StorageService{Router: c.router}
 	workspaces := &replication.WorkspaceService{Storage: storage, Store: c.node, Links: c.links, Mover: c.mover, Replicator: c.replicator, Router: c.router}
-	calls.Handle(rpc.NewForkServiceHandler(&replication.ForkService{Store: c.node, Links: c.links, Issuer: c.issuer, Router: c.router, Restorer: c.restorer, Workspaces: workspaces}, opts...))
+	forks := &replication.ForkService{Store: c.node, Links: c.links, Issuer: c.issuer, Router: c.router, Restorer: c.restorer, Workspaces: workspaces}
+	calls.Handle(rpc.NewForkServiceHandler(forks, opts...))
+	calls.Handle(rpc.NewRecipeServiceHandler(recipes.Service{Recipes: artifact.Recipes{Artifacts: c.artifacts}, Forks: forks, Reruns: c.reruns, CheckQuota: c.guard.Check}, opts...))
 	audits := &audit.Service{Store: c.node, Logs: c.auditLogs, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name}
 	calls.Handle(rpc.NewAuditServiceHandler(audits, opts...))
 	calls.Handle(rpc.NewMemberAuditServiceHandler(audits, opts...))

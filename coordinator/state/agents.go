@@ -43,6 +43,9 @@ func (p processor) forkAgent(cmd *raftlogv1.Command, op *raftlogv1.ForkAgent) *r
 	agent := proto.CloneOf(p.Agent(name))
 	agent.DefaultRunner, agent.Defaults = ws.GetRunner(), p.Agent(agent.GetParent()).GetDefaults()
 	agent.EnvironmentCopies = maps.Clone(op.GetEnvironmentCopies())
+	if op.GetRerun() != nil {
+		agent.Rerun, agent.Defaults = proto.CloneOf(op.GetRerun()), nil
+	}
 	p.put(tableAgents, agent)
 	ws.Agent, ws.Epoch, ws.Created = name, 1, cmd.GetTime()
 	ws.Head = &raftlogv1.Head{WorkspaceId: ws.GetId(), Epoch: 1, State: skerryv1.WorkspaceRestoring}

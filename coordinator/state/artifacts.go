@@ -105,7 +105,7 @@ func (p processor) addVersion(cmd *raftlogv1.Command, project string, a *raftlog
 	}
 	a = proto.CloneOf(a)
 	v.Project, v.Artifact, v.Number, v.Created, v.Base = project, a.GetId(), a.GetNumber()+1, cmd.GetTime(), a.GetLatest()
-	v.Copies = []string{v.GetRunner()}
+	v.Copies, v.Recipe, v.AsRecipe = []string{v.GetRunner()}, "", nil
 	a.Latest, a.Number = v.GetId(), v.GetNumber()
 	a.Description = cmp.Or(op.GetDescription(), a.GetDescription())
 	a.Versions, a.Bytes = a.GetVersions()+1, a.GetBytes()+v.GetSize()
@@ -124,7 +124,12 @@ func artifactRoom(usage *raftlogv1.ArtifactUsage, a *raftlogv1.Artifact, v *raft
 		return refuse(problem.LimitExceeded, "", "artifact %q has %d versions", a.GetName(), MaxArtifactVersions)
 	case usage.GetVersions() >= MaxProjectVersions:
 		return refuse(problem.LimitExceeded, "", "the project's artifacts have %d versions", MaxProjectVersions)
-	case mostBytes > 0 && (v.GetSize() > mostBytes || usage.GetBytes() > mostBytes-v.GetSize()):
+	}
+	return bytesRoom(usage, v.GetSize(), mostBytes)
+}
+
+func bytesRoom(usage *raftlogv1.ArtifactUsage, size, mostBytes uint64) *raftlogv1.Answer {
+	if mostBytes > 0 && (size > mostBytes || usage.GetBytes() > mostBytes-size) {
 		return refuse(problem.LimitExceeded, "", "the project's artifacts would have over %d bytes", mostBytes)
 	}
 	return nil
@@ -146,6 +151,9 @@ func (p processor) deleteArtifact(_ *raftlogv1.Command, op *raftlogv1.DeleteArti
 			return refuse(problem.InvalidArgument, "artifact.version", "the latest version cannot be deleted separately")
 		}
 		gone = []*raftlogv1.ArtifactVersion{v}
+	}
+	for _, v := range gone {
+		p.removeRecipe(v.GetRecipe())
 	}
 	a, usage := proto.CloneOf(a), proto.CloneOf(p.ArtifactUsage(a.GetProject()))
 	for _, v := range gone {

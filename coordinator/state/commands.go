@@ -50,6 +50,7 @@ var commands = map[protoreflect.Name]command{
 	"update_branches":    since(scopedVersion, processor.updateBranches),
 
 	"declare_artifact":       since(artifactVersion, processor.declareArtifact),
+	"change_recipe":          since(recipeVersion, processor.changeRecipe),
 	"delete_artifact":        since(artifactVersion, processor.deleteArtifact),
 	"update_artifact_copies": since(artifactVersion, processor.updateCopies),
 

@@ -167,6 +167,7 @@ func (p processor) disown(name string) {
 			p.put(tableRecords, r)
 		}
 	}
+	p.releasePrivateRecipes(name)
 	for _, v := range p.ArtifactsBy(name) {
 		v = proto.CloneOf(v)
 		v.Agent += purgedSuffix

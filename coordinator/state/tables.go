@@ -104,6 +104,7 @@ var tables = []table{
 		unique(indexOrder, (*raftlogv1.ArtifactVersion).GetArtifact, func(v *raftlogv1.ArtifactVersion) string { return numberText(v.GetNumber()) }),
 		unique(indexDigest, (*raftlogv1.ArtifactVersion).GetProject, (*raftlogv1.ArtifactVersion).GetDigest, (*raftlogv1.ArtifactVersion).GetId),
 		by(indexAgent, (*raftlogv1.ArtifactVersion).GetAgent),
+		some(by(indexSharesWith, sharesWith)),
 		byEach(indexCopy, (*raftlogv1.ArtifactVersion).GetCopies),
 		some(unique(indexSingle, func(v *raftlogv1.ArtifactVersion) string { return only(len(v.GetCopies()) == 1, v.GetId()) })),
 	}},

@@ -41,6 +41,8 @@ const (
 	movedInstanceVersion = 8
 	// poolProjectVersion has pools for some projects. An older leader would let everybody use them.
 	poolProjectVersion = 9
+	// recipeVersion has recipes and the forks that rerun them.
+	recipeVersion = 9
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -48,6 +50,9 @@ const (
 // whoever is a member of one knows them: they are needed to raise the version.
 func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	// These fields are newer than their commands.
+	if cmd.GetForkAgent().GetRerun() != nil {
+		return recipeVersion
+	}
 	if t := cmd.GetCreateJoinToken().GetToken(); t.GetMaxUses() != 0 || t.GetNamePattern() != "" {
 		return multiUseVersion
 	}

@@ -28,7 +28,9 @@ func (r Reader) FamilyArtifacts(agent string) (artifacts int, bytes uint64) {
 	seen := make(map[string]bool)
 	for _, a := range append(r.Descendants(agent), r.Agent(agent)) {
 		for _, v := range r.ArtifactsBy(a.GetName()) {
-			seen[v.GetArtifact()] = true
+			if v.GetAsRecipe() == nil {
+				seen[v.GetArtifact()] = true
+			}
 			bytes += v.GetSize()
 		}
 	}

@@ -158,6 +158,9 @@ const (
 	VersionConflict = "VERSION_CONFLICT"
 	// ArtifactLost (data_loss): No runner has the artifact's content any more. Remedy: Recreate the file and declare it again.
 	ArtifactLost = "ARTIFACT_LOST"
+	// NoRecipe (failed_precondition): The artifact version has no recipe, and the message says why. Remedy: Write the file with a
+	// command, and declare it before the history expires.
+	NoRecipe = "NO_RECIPE"
 	// ToolUnavailable (failed_precondition, unavailable): The tool's service is not configured, or its worker failed. Remedy: Set the
 	// key that the message names in the runner's configuration, or see the runner's log.
 	ToolUnavailable = "TOOL_UNAVAILABLE"

@@ -57,6 +57,7 @@ func (k *Keeper) Keep(ctx context.Context, req *skerryv1.KeepArtifactsRequest) (
 	if err != nil {
 		return nil, err
 	}
+	running := w.Running.IDs() // before the head, so that no commit falls between the two
 	v, err := w.View(ctx, "")
 	if err != nil {
 		return nil, err
@@ -66,7 +67,7 @@ func (k *Keeper) Keep(ctx context.Context, req *skerryv1.KeepArtifactsRequest) (
 		return nil, err
 	}
 	defer session.End()
-	out := &skerryv1.KeepArtifactsResponse{Snapshot: v.Digest()}
+	out := &skerryv1.KeepArtifactsResponse{Snapshot: v.Digest(), RunningExecutions: running}
 	for _, f := range req.GetFiles() {
 		kept, err := k.keep(ctx, v, f)
 		var typed *problem.Error

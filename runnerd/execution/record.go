@@ -3,6 +3,8 @@ package execution
 import (
 	"cmp"
 	"context"
+	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -58,6 +60,10 @@ func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspac
 	r.Usage = live.Usage(end.Exit)
 	r.InputAccepted, r.Pid = end.InputBytes, cmp.Or(r.Pid, end.PID)
 	r.Problem = ""
+	if x.Launch.Image != "" {
+		id, _ := os.ReadFile(filepath.Join(e.Logs.dir(x.ID), live.ImageFile)) // only a stored image has the file
+		r.ImageId = string(id)
+	}
 	live.SetTimes(r.Times, end.Exit, e.cfg.Now())
 	return r
 }
@@ -68,6 +74,7 @@ func publish(x *live.Execution, final *skerryv1.Execution) {
 		r.State, r.Verdict, r.Ranks = final.State, proto.CloneOf(final.Verdict), final.Ranks
 		r.Stdout, r.Stderr, r.Snapshot, r.Changes = final.Stdout, final.Stderr, final.Snapshot, final.Changes
 		r.Usage, r.InputAccepted, r.Pid, r.Problem, r.Times = final.Usage, final.InputAccepted, final.Pid, final.Problem, final.Times
+		r.ImageId = final.ImageId
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/cas"
+	"skerry.internal/envmgr"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -32,6 +33,8 @@ type files struct {
 	skillSets  skillsets.Cache
 	queries    *execution.Queries
 	copies     *rankcopy.Copies // may be nil
+	// environments may be nil.
+	environments *envmgr.Service
 }
 
 func viewOf(ctx context.Context, m *workspace.Manager, h http.Header, snapshot string) (*workspace.View, error) {

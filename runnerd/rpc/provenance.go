@@ -7,8 +7,10 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/envmgr"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/recipe"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -77,6 +79,7 @@ func headFile(ctx context.Context, w *workspace.Workspace, path string) (*skerry
 func (s files) origin(ctx context.Context, agent, path string, r *skerryv1.FileRevision) (*skerryv1.FileOrigin, error) {
 	out := &skerryv1.FileOrigin{Revision: r}
 	if r.Change == workspace.FileKept {
+		out.Expired = []string{"history"}
 		return out, nil
 	}
 	revision := r.GetRevision()
@@ -92,8 +95,15 @@ func (s files) origin(ctx context.Context, agent, path string, r *skerryv1.FileR
 		author := &skerryv1.ExecutionOrigin{ExecutionId: id, Command: e.GetCommand(), Environment: e.GetEnvironment(), Runner: e.GetRunner(), State: e.GetState()}
 		if uncertain {
 			out.Overlapping = append(out.Overlapping, author)
-		} else if e != nil && id == revision.GetSource() {
+		} else if e == nil {
+			out.Expired = []string{"execution"}
+		} else if id == revision.GetSource() {
 			out.Execution = author
+		}
+	}
+	if use := out.Execution.GetEnvironment(); use != nil && s.environments != nil {
+		if _, _, err := s.environments.Revision(ctx, envmgr.Caller{Agent: agent, Admin: true}, use.GetRevisionId()); recipe.Expired(err) {
+			out.Expired = []string{"environment"}
 		}
 	}
 	return out, nil

@@ -35,6 +35,7 @@ import (
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/move"
 	"skerry.internal/runnerd/internal/rankcopy"
+	"skerry.internal/runnerd/internal/recipe"
 	"skerry.internal/runnerd/internal/skillsets"
 	"skerry.internal/runnerd/internal/toolhost"
 	"skerry.internal/runnerd/journal"
@@ -142,7 +143,7 @@ type Services struct {
 // New makes the services.
 func New(cfg Config, engine *execution.Engine, workspaces *workspace.Manager, store *cas.Store, log *slog.Logger) *Services {
 	return &Services{cfg: cfg, engine: engine, workspaces: workspaces, store: store, log: log,
-		mover: move.Mover{Store: store, Workspaces: workspaces, Transfers: cfg.Transfers, Engine: engine, Environments: cfg.Environments, Suspect: cfg.Suspect, Log: log}}
+		mover: move.Mover{Store: store, Workspaces: workspaces, Transfers: cfg.Transfers, Engine: engine, Environments: cfg.Environments, Images: cfg.Images, Suspect: cfg.Suspect, Log: log}}
 }
 
 // Handler serves all services. It trusts the Skerry headers, so that it must be
@@ -158,7 +159,7 @@ func (s *Services) Handler() http.Handler {
 	commands := executions{c.Name, s.current, submit, s.engine, s.workspaces}
 	jobs := npuCalls{c.Name, c.Devices, c.Workloads, s.current, submit, s.engine, s.workspaces}
 	mux.Handle(forAgents(skerryv1connect.NewExecutionServiceHandler(commands, options...)))
-	mux.Handle(skerryv1connect.NewFileServiceHandler(files{s.workspaces, submit.skillSets, s.engine.Queries, c.Copies}, options...))
+	mux.Handle(skerryv1connect.NewFileServiceHandler(files{s.workspaces, submit.skillSets, s.engine.Queries, c.Copies, c.Environments}, options...))
 	mux.Handle(forAgents(skerryv1connect.NewOutputServiceHandler(outputCalls{c.Outputs, s.engine.Queries, s.engine.Logs, s.engine.NewID}, options...)))
 	mux.Handle(skerryv1connect.NewWorkspaceServiceHandler(workspaces{workspaces: s.workspaces, store: s.store, status: s.status}, options...))
 	mux.Handle(skerryv1connect.NewRunnerControlServiceHandler(s.control(), options...))
@@ -167,6 +168,7 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
 	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Images: c.Images, Instances: c.Instances, Workers: c.Workers, Copies: c.Copies, Collect: c.Collect}, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{c.Name, kept, s.store, c.Transfers, s.workspaces, s.log}, options...))
+	mux.Handle(skerryv1connect.NewRecipeControlServiceHandler(recipe.Keeper{Store: s.store, Workspaces: s.workspaces, Executions: s.engine.Queries, Environments: c.Environments, Images: c.Images}, options...))
 	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, s.engine.Queries}, options...))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceServiceHandler(instanceCalls{submitter: submit, workspaces: s.workspaces}, options...)))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceFileServiceHandler(instanceFiles{submitter: submit}, options...)))

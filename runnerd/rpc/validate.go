@@ -199,6 +199,10 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	if err := envRulesOf(o).check(l.Env); err != nil {
 		return l, err
 	}
+	if err := recordVariables(o, command); err != nil {
+		return l, err
+	}
+	command.StdinBytes = uint32(len(l.Stdin))
 	if err := setInteractive(&l, o.GetInteractive()); err != nil {
 		return l, err
 	}

@@ -2,6 +2,9 @@ package rpc
 
 import (
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
 	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/proto/problem"
@@ -44,6 +47,23 @@ func (r envRules) check(env map[string]string) error {
 	}
 	if sum > r.bytes {
 		return problem.Limit("options.env", fmt.Sprintf("%d bytes together", r.bytes), "write a file instead")
+	}
+	return nil
+}
+
+// recordVariables gives the record the names of the variables, and the values that are not secret.
+func recordVariables(o *skerryv1.RunOptions, command *skerryv1.Command) error {
+	names := slices.Sorted(maps.Keys(o.GetEnv()))
+	command.EnvNames = names[:min(len(names), maxEnvVars)]
+	for _, name := range o.GetRecordEnv() {
+		value, ok := o.GetEnv()[name]
+		if !ok {
+			return problem.Invalid("options.recordEnv", "give only a name here, and set its value in env", "%.64q is not a variable of this command", strings.SplitN(name, "=", 2)[0])
+		}
+		if command.Env == nil {
+			command.Env = map[string]string{}
+		}
+		command.Env[name] = value
 	}
 	return nil
 }

@@ -57,7 +57,7 @@ func (s *Copies) artifactSource(ctx context.Context, v *raftlogv1.ArtifactVersio
 	var source *skerryv1.PullSource
 	err := s.atCopies(ctx, v, func(at routing.Target) error {
 		if d := s.Damage.Of(at.Link.Name, skerryv1.CopyArtifact, v.GetId()); d != nil {
-			return problem.New(connect.CodeDataLoss, problem.StoreFailed, "start a runner that has a good copy, or declare the file again", "version %d is damaged: %s", v.GetNumber(), d)
+			return problem.New(connect.CodeDataLoss, problem.StoreFailed, "start a runner that has a good copy, or declare the file again", "%s is damaged: %s", nameOf(v), d)
 		}
 		ctx, cancel := context.WithTimeout(ctx, links.AskTimeout)
 		defer cancel()

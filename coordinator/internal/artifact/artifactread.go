@@ -3,6 +3,7 @@ package artifact
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -190,12 +191,14 @@ func (s *Service) DownloadArtifact(ctx context.Context, req *connect.Request[ske
 			}
 			begun = true
 		}
-		return passBytes(ctx, to, v.GetId(), &offset, out)
+		return passBytes(ctx, to, v.GetId(), &offset, func(data []byte) error {
+			return out.Send(&skerryv1.DownloadArtifactResponse{Part: &skerryv1.DownloadArtifactResponse_Data{Data: data}})
+		})
 	})
 }
 
 // passBytes passes a version's bytes on from offset, which it moves.
-func passBytes(ctx context.Context, to routing.Target, version string, offset *uint64, out *connect.ServerStream[skerryv1.DownloadArtifactResponse]) error {
+func passBytes(ctx context.Context, to routing.Target, version string, offset *uint64, send func([]byte) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	in, err := to.Link.Artifacts.DownloadKeptArtifact(ctx, connect.NewRequest(&skerryv1.DownloadKeptArtifactRequest{VersionId: version, Offset: *offset}))
@@ -205,7 +208,7 @@ func passBytes(ctx context.Context, to routing.Target, version string, offset *u
 	defer func() { _ = in.Close() }()
 	for in.Receive() {
 		data := in.Msg().GetData()
-		if err := out.Send(&skerryv1.DownloadArtifactResponse{Part: &skerryv1.DownloadArtifactResponse_Data{Data: data}}); err != nil {
+		if err := send(data); err != nil {
 			return err
 		}
 		*offset += uint64(len(data))
@@ -257,15 +260,22 @@ func (s *Copies) copiesOf(v *raftlogv1.ArtifactVersion) []string {
 func withoutCopy(v *raftlogv1.ArtifactVersion, away []string) *problem.Error {
 	if len(away) == 0 {
 		return problem.New(connect.CodeDataLoss, problem.ArtifactLost, "declare the file again; enable workspace replication to keep artifacts on two runners",
-			"no runner has the content of version %d any more", v.GetNumber())
+			"no runner has the content of %s any more", nameOf(v))
 	}
 	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "",
-		"version %d is stored only on runner %s, which is not connected", v.GetNumber(), strings.Join(away, " and ")).
+		"%s is stored only on runner %s, which is not connected", nameOf(v), strings.Join(away, " and ")).
 		Suggest("repeat the call when it is up again (%s)", action.ListRunners).Retry()
 }
 
+func nameOf(v *raftlogv1.ArtifactVersion) string {
+	if v.GetAsRecipe() != nil {
+		return "the recipe"
+	}
+	return fmt.Sprintf("version %d", v.GetNumber())
+}
+
 func reference(a *raftlogv1.Artifact, v *raftlogv1.ArtifactVersion) *skerryv1.ArtifactReference {
-	return &skerryv1.ArtifactReference{ArtifactId: a.GetId(), Name: a.GetName(), VersionId: v.GetId(), Version: v.GetNumber()}
+	return &skerryv1.ArtifactReference{ArtifactId: a.GetId(), Name: a.GetName(), VersionId: v.GetId(), Version: v.GetNumber(), HasRecipe: v.GetRecipe() != ""}
 }
 
 func (s *Service) apiArtifact(a *raftlogv1.Artifact, latest *raftlogv1.ArtifactVersion) *skerryv1.Artifact {
@@ -273,9 +283,9 @@ func (s *Service) apiArtifact(a *raftlogv1.Artifact, latest *raftlogv1.ArtifactV
 		Latest: s.apiVersion(latest), Versions: a.GetVersions(), Bytes: a.GetBytes()}
 }
 
-func (s *Service) apiVersion(v *raftlogv1.ArtifactVersion) *skerryv1.ArtifactVersion {
-	var copies, damaged []string
-	state := skerryv1.ArtifactLost
+// stateOf returns the state of a version or recipe, and the runners with good and damaged copies.
+func (s *Service) stateOf(v *raftlogv1.ArtifactVersion) (state string, copies, damaged []string) {
+	state = skerryv1.ArtifactLost
 	for _, runner := range s.Copies.copiesOf(v) {
 		if s.Copies.damaged(v, runner) {
 			state, damaged = skerryv1.ArtifactDamaged, append(damaged, runner)
@@ -290,7 +300,12 @@ func (s *Service) apiVersion(v *raftlogv1.ArtifactVersion) *skerryv1.ArtifactVer
 		}
 		state = skerryv1.ArtifactUnreachable
 	}
-	return &skerryv1.ArtifactVersion{Id: v.GetId(), Number: v.GetNumber(), Digest: v.GetDigest(), Size: v.GetSize(), MediaType: v.GetMediaType(), Preview: v.GetPreview(),
+	return state, copies, damaged
+}
+
+func (s *Service) apiVersion(v *raftlogv1.ArtifactVersion) *skerryv1.ArtifactVersion {
+	state, copies, damaged := s.stateOf(v)
+	return &skerryv1.ArtifactVersion{Recipe: s.recipeStatus(v), Id: v.GetId(), Number: v.GetNumber(), Digest: v.GetDigest(), Size: v.GetSize(), MediaType: v.GetMediaType(), Preview: v.GetPreview(),
 		Created: v.GetCreated(), BaseVersionId: v.GetBase(), Runners: copies, DamagedRunners: damaged, State: state, Origin: &skerryv1.ArtifactOrigin{Agent: v.GetAgent(),
 			Workspace: v.GetWorkspace(), Runner: v.GetRunner(), Path: v.GetPath(), Snapshot: v.GetSnapshot()}}
 }

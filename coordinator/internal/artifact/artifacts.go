@@ -40,6 +40,7 @@ type Service struct {
 	Copies       *Copies
 	Quota        quota
 	Router       router
+	Recipes      RecipeSources
 	ProjectBytes atomic.Uint64
 }
 
@@ -67,7 +68,7 @@ func (s *Service) DeclareArtifacts(ctx context.Context, req *connect.Request[ske
 	if len(res.Msg.GetFiles()) != len(ask.GetFiles()) {
 		return nil, problem.New(connect.CodeInternal, problem.Internal, "look at the runner's log", "runner %q returned results for %d of %d files", to.Link.Name, len(res.Msg.GetFiles()), len(ask.GetFiles()))
 	}
-	out := &skerryv1.DeclareArtifactsResponse{}
+	out := &skerryv1.DeclareArtifactsResponse{RunningExecutions: res.Msg.GetRunningExecutions()}
 	for i, kept := range res.Msg.GetFiles() {
 		d := declaration{req: req.Msg, to: to, version: ask.GetFiles()[i].GetVersionId(), path: req.Msg.GetPaths()[i], snapshot: res.Msg.GetSnapshot(), batch: res.Msg.GetFiles()}
 		out.Results = append(out.Results, s.declare(ctx, d, kept))
@@ -155,7 +156,9 @@ func (s *Service) declare(ctx context.Context, d declaration, kept *skerryv1.Kep
 		out.Message, out.Problem = e.Message, e.Proto()
 		return out
 	}
-	out.Artifact, out.Unchanged = s.apiArtifact(given.GetArtifact(), given.GetVersion()), given.GetVersion().GetId() != d.version
+	s.addRecipe(ctx, d, given.GetVersion())
+	version := cmp.Or(s.Store.Read().ArtifactVersion(given.GetVersion().GetId()), given.GetVersion())
+	out.Artifact, out.Unchanged = s.apiArtifact(given.GetArtifact(), version), given.GetVersion().GetId() != d.version
 	return out
 }
 
@@ -216,6 +219,7 @@ func (s *Service) remove(ctx context.Context, artifact, version string) (left *r
 	if version == "" {
 		gone = view.VersionsOfArtifact(artifact, 0, state.MaxArtifactVersions)
 	}
+	gone = append(gone, recipesOf(view, gone...)...)
 	answer, err := s.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_DeleteArtifact{DeleteArtifact: &raftlogv1.DeleteArtifact{Id: artifact, VersionId: version}}})
 	if err == nil {
 		s.Copies.dropDeleted(ctx, gone)

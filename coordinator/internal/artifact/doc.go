@@ -14,4 +14,8 @@
 //
 // A skill is an artifact under a name that callers cannot declare or see, so it reuses pins,
 // copies and quotas.
+//
+// A version's recipe is a second record in the table of versions, with its own pin. It is
+// therefore copied, repaired and drained like a version, and can be released without one. It is
+// charged for the files in which it differs from an earlier recipe of the same workspace.
 package artifact

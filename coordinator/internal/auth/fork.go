@@ -9,16 +9,27 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+// Fork describes a new child and its token.
+type Fork struct {
+	Name   string
+	Policy *skerryv1.ToolPolicy
+	// Network is a policy that the child of an admin gets, because an admin's token lists none.
+	Network string
+}
+
 // CreateFork commits op with a token for a new child of the caller. The response
 // lacks the workspace.
-func (i *Issuer) CreateFork(ctx context.Context, name string, policy *skerryv1.ToolPolicy, op *raftlogv1.ForkAgent) (*skerryv1.ForkAgentResponse, error) {
-	id := Caller(ctx)
-	token, secret, err := NewToken(&skerryv1.CreateTokenRequest{Subject: name, Description: "fork",
-		NetworkPolicies: i.Store.Read().Token(id.TokenID).GetNetworkPolicies()}, i.Store.Now())
+func (i *Issuer) CreateFork(ctx context.Context, child Fork, op *raftlogv1.ForkAgent) (*skerryv1.ForkAgentResponse, error) {
+	id, name := Caller(ctx), child.Name
+	networks := i.Store.Read().Token(id.TokenID).GetNetworkPolicies()
+	if id.Role == skerryv1.RoleAdmin && child.Network != "" && child.Network != skerryv1.NetworkNone {
+		networks = []string{child.Network}
+	}
+	token, secret, err := NewToken(&skerryv1.CreateTokenRequest{Subject: name, Description: "fork", NetworkPolicies: networks}, i.Store.Now())
 	if err != nil {
 		return nil, err
 	}
-	if err := i.setPolicy(ctx, token, policy, ""); err != nil {
+	if err := i.setPolicy(ctx, token, child.Policy, ""); err != nil {
 		return nil, err
 	}
 	if id.Role == skerryv1.RoleAgent {

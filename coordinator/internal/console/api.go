@@ -25,6 +25,7 @@ type api struct {
 	npu          rpc.NPUServiceClient
 	pools        rpc.PoolServiceClient
 	progress     rpc.ProgressServiceClient
+	recipes      rpc.RecipeServiceClient
 	runners      rpc.RunnerServiceClient
 	tokens       rpc.TokenServiceClient
 	transfers    rpc.TransferServiceClient
@@ -50,6 +51,7 @@ func newAPI(calls http.Handler) *api {
 		npu:          rpc.NewNPUServiceClient(h, base),
 		pools:        rpc.NewPoolServiceClient(h, base),
 		progress:     rpc.NewProgressServiceClient(h, base),
+		recipes:      rpc.NewRecipeServiceClient(h, base),
 		runners:      rpc.NewRunnerServiceClient(h, base),
 		tokens:       rpc.NewTokenServiceClient(h, base),
 		transfers:    rpc.NewTransferServiceClient(h, base),

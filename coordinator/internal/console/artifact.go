@@ -12,6 +12,9 @@ type artifactData struct {
 	Preview preview
 	// Err says why the content is missing, while the versions can still be listed.
 	Err error
+	// RecipeErr says why the version has no Recipe that the visitor can see.
+	Recipe    *skerryv1.GetRecipeResponse
+	RecipeErr error
 }
 
 func artifactSelector(v *visit) (*skerryv1.ArtifactSelector, error) {
@@ -40,5 +43,6 @@ func artifactPage(v *visit) (any, error) {
 		// An artifact's own name need not have an extension.
 		d.Preview = previewOf(v, d.Version.GetOrigin().GetPath(), link("artifacts/"+url.PathEscape(selector.Id)+"/raw", "version", d.Version.GetNumber()), content)
 	}
+	d.Recipe, d.RecipeErr = call(v, v.api.recipes.GetRecipe, &skerryv1.GetRecipeRequest{Artifact: selector})
 	return d, nil
 }

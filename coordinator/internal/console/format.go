@@ -25,6 +25,7 @@ var functions = template.FuncMap{
 	"size": humanize.IBytes, "join": strings.Join, "ended": skerryv1.Terminal, "hasPrefix": strings.HasPrefix,
 	"stamp": stamp, "ago": ago, "elapsed": elapsed, "verdict": verdict, "reading": reading, "hours": hours, "buildStep": isBuildStep,
 	"agentState": agentState, "tokenState": tokenState, "cause": cause, "labels": labels, "imageName": imageName, "blocker": executionID.FindString,
+	"recipe": outcome.Recipe, "recipeFacts": outcome.RecipeFacts, "variables": outcome.Variables,
 	"gang": outcome.Gang, "holder": outcome.Holder, "rankChanges": outcome.RankChanges, "rootModeNotice": rootmode.OfPool,
 	"nameOf": instancerecord.Name, "imageOf": instancerecord.Image, "userLabels": instancerecord.UserLabels, "startText": instancerecord.StartText,
 	"percent": func(part float64) string { return fmt.Sprintf("%.0f%%", 100*part) },

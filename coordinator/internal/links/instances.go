@@ -23,6 +23,8 @@ const (
 	handoverLevel = 6
 	// historyLevel is the one from which it reports records for the history, and lists usage.
 	historyLevel = 6
+	// recipeLevel is the one from which it keeps recipes.
+	recipeLevel = 6
 	// reportLag is how long a runner's report may take to include a new instance.
 	reportLag = 3 * time.Second
 	// refusalLife is longer than a waiting start takes to ask again.
@@ -40,6 +42,9 @@ func (l *Link) HandsOver() bool { return l.APILevel >= handoverLevel && l.MovesI
 
 // KeepsHistory reports whether the runner serves RunnerHistoryService.
 func (l *Link) KeepsHistory() bool { return l.APILevel >= historyLevel }
+
+// KeepsRecipes reports whether the runner serves RecipeControlService, and forks recipes.
+func (l *Link) KeepsRecipes() bool { return l.APILevel >= recipeLevel }
 
 // KnowsBuilds reports whether the runner serves BuildService.
 func (l *Link) KnowsBuilds() bool { return l.APILevel >= buildLevel }

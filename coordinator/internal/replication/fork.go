@@ -49,31 +49,48 @@ func (s *ForkService) ForkAgent(ctx context.Context, req *connect.Request[skerry
 	if err != nil {
 		return nil, err
 	}
-	to, err := s.destination(ctx, from, cmp.Or(req.Msg.GetRunner(), from.Link.Name))
+	to, err := s.destination(ctx, from.Workspace, cmp.Or(req.Msg.GetRunner(), from.Link.Name))
 	if err != nil {
 		return nil, err
 	}
-	id := ids.New(ids.Workspace, to.Number, s.Store.Now()).String()
-	var out *skerryv1.ForkAgentResponse
-	op, err := s.prepare(ctx, from, to, &skerryv1.ForkOffer{Workspace: id, Agent: req.Msg.GetName(), Snapshot: req.Msg.GetSnapshot()})
-	if err == nil {
-		out, err = s.Issuer.CreateFork(ctx, req.Msg.GetName(), req.Msg.GetPolicy(), op)
+	if from.Link.APILevel == 0 {
+		return nil, routing.TooOld(from.Link, "workspace", "forks")
 	}
+	prepared, err := s.prepare(ctx, from, to, &skerryv1.ForkOffer{Agent: req.Msg.GetName(), Snapshot: req.Msg.GetSnapshot()})
 	if err != nil {
-		if op == nil || ctx.Err() == nil && rpcerr.From(err).Reason != problem.OutcomeUnknown {
-			s.Restorer.releaseFork(ctx, id, from.Link.Name)
-		}
 		return nil, err
 	}
-	to.Assigned.Add(1)
-	out.Workspace = s.restore(ctx, id)
+	out, err := s.create(ctx, prepared, auth.Fork{Name: req.Msg.GetName(), Policy: req.Msg.GetPolicy()})
+	if err != nil {
+		return nil, err
+	}
 	return connect.NewResponse(out), nil
 }
 
-func (s *ForkService) destination(ctx context.Context, from routing.Target, name string) (*links.Link, error) {
+// PreparedFork is a bundle that its source keeps for a child that does not exist yet.
+type PreparedFork struct {
+	op *raftlogv1.ForkAgent
+	to *links.Link
+}
+
+func (s *ForkService) create(ctx context.Context, p *PreparedFork, child auth.Fork) (*skerryv1.ForkAgentResponse, error) {
+	ws := p.op.GetWorkspace()
+	out, err := s.Issuer.CreateFork(ctx, child, p.op)
+	if err != nil {
+		if ctx.Err() == nil && rpcerr.From(err).Reason != problem.OutcomeUnknown {
+			s.Restorer.releaseFork(ctx, ws.GetId(), ws.GetRestore().GetRunner())
+		}
+		return nil, err
+	}
+	p.to.Assigned.Add(1)
+	out.Workspace = s.restore(ctx, ws.GetId())
+	return out, nil
+}
+
+func (s *ForkService) destination(ctx context.Context, from *raftlogv1.Workspace, name string) (*links.Link, error) {
 	id, view, to := auth.Caller(ctx), s.Store.Read(), s.Links.Get(name)
 	if view.Pilot(name) != nil { // a workspace reaches pilots through a storage runner
-		name = cmp.Or(from.Workspace.GetHome(), s.Router.Placer.ChooseStorage(id.Subject, id.Runners))
+		name = cmp.Or(from.GetHome(), s.Router.Placer.ChooseStorage(id.Subject, id.Runners))
 		to = s.Links.Get(name)
 	}
 	switch err := routing.CheckRunner(view, id, name, "runner"); {
@@ -81,16 +98,25 @@ func (s *ForkService) destination(ctx context.Context, from routing.Target, name
 		return nil, err
 	case to == nil:
 		return nil, rpcerr.Unreachable(name)
-	case from.Link.APILevel == 0:
-		return nil, routing.TooOld(from.Link, "workspace", "forks")
 	case to.APILevel == 0:
 		return nil, routing.TooOld(to, "runner", "forks")
 	}
 	return to, nil
 }
 
-// prepare has the source keep a bundle, and returns the command that refers to it.
-func (s *ForkService) prepare(ctx context.Context, from routing.Target, to *links.Link, fork *skerryv1.ForkOffer) (*raftlogv1.ForkAgent, error) {
+// prepare gives the fork a workspace id, and has the source keep a bundle for it.
+func (s *ForkService) prepare(ctx context.Context, from routing.Target, to *links.Link, fork *skerryv1.ForkOffer) (*PreparedFork, error) {
+	fork.Workspace = ids.New(ids.Workspace, to.Number, s.Store.Now()).String()
+	op, err := s.offer(ctx, from, to, fork)
+	if err != nil {
+		s.Restorer.releaseFork(ctx, fork.GetWorkspace(), from.Link.Name)
+		return nil, err
+	}
+	return &PreparedFork{op: op, to: to}, nil
+}
+
+// offer returns the command that refers to the source's bundle.
+func (s *ForkService) offer(ctx context.Context, from routing.Target, to *links.Link, fork *skerryv1.ForkOffer) (*raftlogv1.ForkAgent, error) {
 	parent := from.Workspace
 	res, err := routing.Forward(ctx, from, &skerryv1.OfferReplicaRequest{Workspace: parent.GetId(), Agent: parent.GetAgent(), Epoch: parent.GetEpoch(), Fork: fork},
 		from.Link.Transfers.OfferReplica, routing.Reads)

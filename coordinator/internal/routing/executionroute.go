@@ -78,6 +78,21 @@ func (c ExecutionRouter) describe(ctx context.Context, e *skerryv1.Execution) (o
 	return c.holderOf(ctx, ids.Execution, e.GetId()).describe(e)
 }
 
+// Read is GetExecution for the coordinator's own use: it marks no completion as seen.
+func (c ExecutionRouter) Read(ctx context.Context, id string, waitMS uint32) (*skerryv1.Execution, error) {
+	req := &skerryv1.GetExecutionRequest{ExecutionId: id, WaitMs: &waitMS}
+	to, err := c.route(ctx, ids.Execution, executionCall{request: req, id: id, find: c.routeExecution})
+	if err != nil {
+		return nil, err
+	}
+	res, err := Forward(ctx, to, req, to.Link.Executions.GetExecution, Reads)
+	if err != nil {
+		return nil, err
+	}
+	c.describe(ctx, res.Msg.GetExecution())
+	return res.Msg.GetExecution(), nil
+}
+
 // RouteOwnExecution finds the runner whose number the id carries. Ids that are
 // malformed, of unknown runners, of runners that the token is not for or where
 // the agent has nothing are all answered alike, so that nobody learns what

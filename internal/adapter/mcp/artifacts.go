@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/outcome"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -42,13 +43,14 @@ func (a versionArgs) selector() (*skerryv1.ArtifactSelector, error) {
 var artifactTools = []tool{{
 	name: "declare_artifact", title: "Declare an artifact", toolset: "artifacts", permission: skerryv1.PermissionFiles, effect: idempotent,
 	description: "Publish committed files as artifacts, which all agents in the project can read and which outlive the workspace. " +
-		"Versions are immutable: declaring a file again adds a version if its content changed. Each file succeeds or fails independently.",
+		"Versions are immutable: declaring a file again adds a version if its content changed. A version keeps the command and inputs that made it. Each file succeeds or fails independently.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Path        *string  `json:"path,omitempty" jsonschema:"File path, relative to the workspace. Set exactly one of path and paths."`
 		Paths       []string `json:"paths,omitempty" max:"50" jsonschema:"1 to 50 file paths."`
 		Name        string   `json:"name,omitempty" bytes:"255" jsonschema:"Artifact name, for a single file, such as tables/d.csv. Default: the file's name, or its path if two files share a name."`
 		Description string   `json:"description,omitempty" bytes:"1000" jsonschema:"Description, at most 1000 bytes."`
 		Base        string   `json:"base_version_id,omitempty" jsonschema:"For a single file: ID of the artifact's latest version. Required if that version came from another workspace or path."`
+		NoRecipe    bool     `json:"no_recipe,omitempty" jsonschema:"Do not keep the command and its inputs, which count toward the quota."`
 	}) (*result, error) {
 		if (a.Path == nil) == (a.Paths == nil) {
 			return nil, problem.Invalid("path", "use path for one file or paths for several", "exactly one of path and paths is required")
@@ -56,7 +58,7 @@ var artifactTools = []tool{{
 		if a.Path != nil {
 			a.Paths = []string{*a.Path}
 		}
-		res, err := invoke(ctx, c.Artifacts.DeclareArtifacts, &skerryv1.DeclareArtifactsRequest{Paths: a.Paths, Name: a.Name, Description: a.Description, BaseVersionId: a.Base})
+		res, err := invoke(ctx, c.Artifacts.DeclareArtifacts, &skerryv1.DeclareArtifactsRequest{Paths: a.Paths, Name: a.Name, Description: a.Description, BaseVersionId: a.Base, NoRecipe: a.NoRecipe})
 		if err != nil {
 			return nil, err
 		}
@@ -66,7 +68,7 @@ var artifactTools = []tool{{
 			}
 			return nil, undeclared(list[0])
 		}
-		return declaredResult(res)
+		return declaredResult(ctx, res)
 	}),
 }, {
 	name: "list_artifacts", title: "List artifacts", toolset: "artifacts", permission: skerryv1.PermissionFiles, effect: readOnly,
@@ -78,6 +80,9 @@ var artifactTools = []tool{{
 		page, err := fitPage(ctx, c.Artifacts.ListArtifacts, req, &req.Limit, artifactText, maxJSON, func(r *skerryv1.ListArtifactsResponse) []*skerryv1.Artifact {
 			for _, artifact := range r.Artifacts {
 				clipArtifact(artifact)
+				if status := artifact.GetLatest().GetRecipe(); status != nil {
+					status.Reason = "" // get_recipe has it
+				}
 			}
 			return r.Artifacts
 		})
@@ -135,8 +140,11 @@ func undeclared(d *skerryv1.DeclaredArtifact) error {
 		Remedy: toolRemedy(p), Limit: p.GetLimit(), Retryable: p.GetRetryable()}
 }
 
-func declaredResult(m *skerryv1.DeclareArtifactsResponse) (*result, error) {
+func declaredResult(ctx context.Context, m *skerryv1.DeclareArtifactsResponse) (*result, error) {
 	var out strings.Builder
+	if running := m.GetRunningExecutions(); len(running) > 0 {
+		out.WriteString(explain(ctx, "committed files only; declare them again after the end of running executions, which may have rewritten them: "+firstOf(running, len(running))) + "\n")
+	}
 	for _, d := range m.GetResults() {
 		d.Path = clipText(d.GetPath(), shownPath)
 		if d.GetProblem() != nil {
@@ -150,6 +158,9 @@ func declaredResult(m *skerryv1.DeclareArtifactsResponse) (*result, error) {
 			made = "is unchanged from"
 		}
 		fmt.Fprintf(&out, "%s %s %s", pathText(d.GetPath()), made, artifactText(d.GetArtifact()))
+		if status := d.GetArtifact().GetLatest().GetRecipe(); status != nil {
+			fmt.Fprintf(&out, "  recipe: %s\n", pathText(outcome.Recipe(status)))
+		}
 	}
 	return message(m, out.String())
 }

@@ -3,6 +3,7 @@ package mcp
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -174,6 +175,11 @@ func boundCommand(c *skerryv1.Command, room int) {
 	c.Shell = clipText(mask.Text(c.Shell), room)
 	c.ScriptPath = clipText(c.ScriptPath, room)
 	c.Cwd = clipText(c.Cwd, room)
+	c.EnvNames = clipList(c.EnvNames, room)
+	maps.DeleteFunc(c.Env, func(name, _ string) bool { return !slices.Contains(c.EnvNames, name) })
+	for name, value := range c.Env {
+		c.Env[name] = clipText(mask.Text(value), room/len(c.Env))
+	}
 	c.Argv, c.Arguments = clipList(mask.Args(c.Argv), room), clipList(mask.Args(c.Arguments), room)
 }
 

@@ -153,7 +153,7 @@ func NewServer(c Clients, cfg Config) *sdk.Server {
 
 // defaultTools are listed without a selection. They need only the public API.
 var defaultTools = slices.Concat(runTools, executionTools, logTools, fileTools, searchTools, provenanceTools, outputTools,
-	artifactTools, transferTools, timerTools, inboxTools, mediaTools, environmentTools, npuTools, agentTools)
+	artifactTools, recipeTools, transferTools, timerTools, inboxTools, mediaTools, environmentTools, npuTools, agentTools)
 
 var tools = slices.Concat(
 	defaultTools,

@@ -4,13 +4,14 @@ import (
 	"context"
 	"fmt"
 
+	"skerry.internal/internal/api/outcome"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 var provenanceTools = []tool{{
 	name: "get_file_provenance", title: "Show a file's origin", toolset: "files", permission: skerryv1.PermissionFiles, effect: readOnly,
 	description: "Show a file's SHA-256, size and the commits that changed it, newest first. Each commit names its source: an execution (with command and environment), " +
-		"a tool, an upload, an artifact or a transfer. Also lists artifact versions with the same content. A source older than the retained history is reported as unknown.",
+		"a tool, an upload, an artifact or a transfer. Also lists artifact versions with the same content. A source older than the retained history is reported as expired.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		Path   string `json:"path" jsonschema:"File path, relative to the workspace."`
 		Cursor string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page. Keep the other parameters unchanged."`
@@ -60,6 +61,9 @@ func originText(o *skerryv1.FileOrigin) string {
 		out += fmt.Sprintf(", a copy of artifact %s, version %d (%s)", pathText(o.GetArtifact().GetName()), o.GetArtifact().GetVersion(), o.GetArtifact().GetVersionId())
 	default:
 		out += fmt.Sprintf(", by %s %s", r.GetRevision().GetSourceKind(), pathText(clipText(r.GetRevision().GetSource(), 500)))
+	}
+	if expired := outcome.Expired(o); expired != "" {
+		out += "; " + pathText(expired)
 	}
 	for _, v := range o.GetArtifactVersions() {
 		out += fmt.Sprintf("; is version %d of artifact %s", v.GetVersion(), pathText(v.GetName()))

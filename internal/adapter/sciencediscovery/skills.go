@@ -160,7 +160,7 @@ func (s *skills) store(ctx context.Context, id string, archive []byte) error {
 	if err := upload(ctx, s.api, header, func(w io.Writer) error { _, err := w.Write(archive); return err }); err != nil {
 		return err
 	}
-	res, err := call(ctx, s.api.Artifacts.DeclareArtifacts, &skerryv1.DeclareArtifactsRequest{Paths: []string{header.Path}, Name: s.root(id)})
+	res, err := call(ctx, s.api.Artifacts.DeclareArtifacts, &skerryv1.DeclareArtifactsRequest{Paths: []string{header.Path}, Name: s.root(id), NoRecipe: true})
 	if err == nil && res.Results[0].Problem != nil {
 		err = errors.New(res.Results[0].Message)
 	}

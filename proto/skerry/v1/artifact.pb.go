@@ -158,7 +158,8 @@ type ArtifactVersion struct {
 	// every runner that had it was removed or has lost it. "damaged" if all copies are.
 	State string `protobuf:"bytes,11,opt,name=state,proto3" json:"state,omitempty"`
 	// Runners whose copy is damaged and not repaired yet. They are not in runners.
-	DamagedRunners []string `protobuf:"bytes,12,rep,name=damaged_runners,json=damagedRunners,proto3" json:"damaged_runners,omitempty"`
+	DamagedRunners []string      `protobuf:"bytes,12,rep,name=damaged_runners,json=damagedRunners,proto3" json:"damaged_runners,omitempty"`
+	Recipe         *RecipeStatus `protobuf:"bytes,13,opt,name=recipe,proto3" json:"recipe,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -277,6 +278,103 @@ func (x *ArtifactVersion) GetDamagedRunners() []string {
 	return nil
 }
 
+func (x *ArtifactVersion) GetRecipe() *RecipeStatus {
+	if x != nil {
+		return x.Recipe
+	}
+	return nil
+}
+
+// RecipeStatus says whether a version can be rerun. RecipeService has the recipe itself.
+type RecipeStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// "none", or a state as in ArtifactVersion.
+	State string `protobuf:"bytes,1,opt,name=state,proto3" json:"state,omitempty"`
+	// With "none": why.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// All agents of the project can read and rerun it.
+	Shared bool `protobuf:"varint,3,opt,name=shared,proto3" json:"shared,omitempty"`
+	// Size of its input files, environment and image.
+	Bytes uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// The part that counts toward quotas. The rest is in an earlier recipe of the agent.
+	CountedBytes  uint64   `protobuf:"varint,5,opt,name=counted_bytes,json=countedBytes,proto3" json:"counted_bytes,omitempty"`
+	Runners       []string `protobuf:"bytes,6,rep,name=runners,proto3" json:"runners,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecipeStatus) Reset() {
+	*x = RecipeStatus{}
+	mi := &file_skerry_v1_artifact_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecipeStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecipeStatus) ProtoMessage() {}
+
+func (x *RecipeStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_artifact_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecipeStatus.ProtoReflect.Descriptor instead.
+func (*RecipeStatus) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RecipeStatus) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *RecipeStatus) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *RecipeStatus) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
+func (x *RecipeStatus) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *RecipeStatus) GetCountedBytes() uint64 {
+	if x != nil {
+		return x.CountedBytes
+	}
+	return 0
+}
+
+func (x *RecipeStatus) GetRunners() []string {
+	if x != nil {
+		return x.Runners
+	}
+	return nil
+}
+
 // ArtifactOrigin is the committed file that a version was made of.
 type ArtifactOrigin struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -292,7 +390,7 @@ type ArtifactOrigin struct {
 
 func (x *ArtifactOrigin) Reset() {
 	*x = ArtifactOrigin{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[2]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -304,7 +402,7 @@ func (x *ArtifactOrigin) String() string {
 func (*ArtifactOrigin) ProtoMessage() {}
 
 func (x *ArtifactOrigin) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[2]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -317,7 +415,7 @@ func (x *ArtifactOrigin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactOrigin.ProtoReflect.Descriptor instead.
 func (*ArtifactOrigin) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{2}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *ArtifactOrigin) GetAgent() string {
@@ -358,18 +456,20 @@ func (x *ArtifactOrigin) GetSnapshot() string {
 // ArtifactReference names a version of an artifact. Only version_id is set when
 // the artifact is gone.
 type ArtifactReference struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ArtifactId    string                 `protobuf:"bytes,1,opt,name=artifact_id,json=artifactId,proto3" json:"artifact_id,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	VersionId     string                 `protobuf:"bytes,3,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
-	Version       uint32                 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	ArtifactId string                 `protobuf:"bytes,1,opt,name=artifact_id,json=artifactId,proto3" json:"artifact_id,omitempty"`
+	Name       string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	VersionId  string                 `protobuf:"bytes,3,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
+	Version    uint32                 `protobuf:"varint,4,opt,name=version,proto3" json:"version,omitempty"`
+	// The version keeps its recipe.
+	HasRecipe     bool `protobuf:"varint,5,opt,name=has_recipe,json=hasRecipe,proto3" json:"has_recipe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ArtifactReference) Reset() {
 	*x = ArtifactReference{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[3]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -381,7 +481,7 @@ func (x *ArtifactReference) String() string {
 func (*ArtifactReference) ProtoMessage() {}
 
 func (x *ArtifactReference) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[3]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -394,7 +494,7 @@ func (x *ArtifactReference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactReference.ProtoReflect.Descriptor instead.
 func (*ArtifactReference) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{3}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ArtifactReference) GetArtifactId() string {
@@ -425,6 +525,13 @@ func (x *ArtifactReference) GetVersion() uint32 {
 	return 0
 }
 
+func (x *ArtifactReference) GetHasRecipe() bool {
+	if x != nil {
+		return x.HasRecipe
+	}
+	return false
+}
+
 // ArtifactSelector names an artifact by id or by name, and one of its versions.
 type ArtifactSelector struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -438,7 +545,7 @@ type ArtifactSelector struct {
 
 func (x *ArtifactSelector) Reset() {
 	*x = ArtifactSelector{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[4]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -450,7 +557,7 @@ func (x *ArtifactSelector) String() string {
 func (*ArtifactSelector) ProtoMessage() {}
 
 func (x *ArtifactSelector) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[4]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -463,7 +570,7 @@ func (x *ArtifactSelector) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactSelector.ProtoReflect.Descriptor instead.
 func (*ArtifactSelector) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{4}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ArtifactSelector) GetId() string {
@@ -499,13 +606,15 @@ type DeclareArtifactsRequest struct {
 	// Of one path alone: the latest version, which the new one follows. Needed to
 	// add to an artifact whose latest version came from another workspace or path.
 	BaseVersionId string `protobuf:"bytes,5,opt,name=base_version_id,json=baseVersionId,proto3" json:"base_version_id,omitempty"`
+	// Do not keep the files' recipes.
+	NoRecipe      bool `protobuf:"varint,6,opt,name=no_recipe,json=noRecipe,proto3" json:"no_recipe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DeclareArtifactsRequest) Reset() {
 	*x = DeclareArtifactsRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[5]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -517,7 +626,7 @@ func (x *DeclareArtifactsRequest) String() string {
 func (*DeclareArtifactsRequest) ProtoMessage() {}
 
 func (x *DeclareArtifactsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[5]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -530,7 +639,7 @@ func (x *DeclareArtifactsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareArtifactsRequest.ProtoReflect.Descriptor instead.
 func (*DeclareArtifactsRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{5}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DeclareArtifactsRequest) GetWorkspace() *WorkspaceSelector {
@@ -568,17 +677,26 @@ func (x *DeclareArtifactsRequest) GetBaseVersionId() string {
 	return ""
 }
 
+func (x *DeclareArtifactsRequest) GetNoRecipe() bool {
+	if x != nil {
+		return x.NoRecipe
+	}
+	return false
+}
+
 type DeclareArtifactsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the order of the paths.
-	Results       []*DeclaredArtifact `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Results []*DeclaredArtifact `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	// Executions that may have rewritten the files since the commit that was declared.
+	RunningExecutions []string `protobuf:"bytes,2,rep,name=running_executions,json=runningExecutions,proto3" json:"running_executions,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *DeclareArtifactsResponse) Reset() {
 	*x = DeclareArtifactsResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[6]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -590,7 +708,7 @@ func (x *DeclareArtifactsResponse) String() string {
 func (*DeclareArtifactsResponse) ProtoMessage() {}
 
 func (x *DeclareArtifactsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[6]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -603,12 +721,19 @@ func (x *DeclareArtifactsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareArtifactsResponse.ProtoReflect.Descriptor instead.
 func (*DeclareArtifactsResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DeclareArtifactsResponse) GetResults() []*DeclaredArtifact {
 	if x != nil {
 		return x.Results
+	}
+	return nil
+}
+
+func (x *DeclareArtifactsResponse) GetRunningExecutions() []string {
+	if x != nil {
+		return x.RunningExecutions
 	}
 	return nil
 }
@@ -630,7 +755,7 @@ type DeclaredArtifact struct {
 
 func (x *DeclaredArtifact) Reset() {
 	*x = DeclaredArtifact{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[7]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -642,7 +767,7 @@ func (x *DeclaredArtifact) String() string {
 func (*DeclaredArtifact) ProtoMessage() {}
 
 func (x *DeclaredArtifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[7]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -655,7 +780,7 @@ func (x *DeclaredArtifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclaredArtifact.ProtoReflect.Descriptor instead.
 func (*DeclaredArtifact) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *DeclaredArtifact) GetPath() string {
@@ -706,7 +831,7 @@ type ListArtifactsRequest struct {
 
 func (x *ListArtifactsRequest) Reset() {
 	*x = ListArtifactsRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[8]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -718,7 +843,7 @@ func (x *ListArtifactsRequest) String() string {
 func (*ListArtifactsRequest) ProtoMessage() {}
 
 func (x *ListArtifactsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[8]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -731,7 +856,7 @@ func (x *ListArtifactsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListArtifactsRequest.ProtoReflect.Descriptor instead.
 func (*ListArtifactsRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListArtifactsRequest) GetLimit() uint32 {
@@ -765,7 +890,7 @@ type ListArtifactsResponse struct {
 
 func (x *ListArtifactsResponse) Reset() {
 	*x = ListArtifactsResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[9]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -777,7 +902,7 @@ func (x *ListArtifactsResponse) String() string {
 func (*ListArtifactsResponse) ProtoMessage() {}
 
 func (x *ListArtifactsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[9]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -790,7 +915,7 @@ func (x *ListArtifactsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListArtifactsResponse.ProtoReflect.Descriptor instead.
 func (*ListArtifactsResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListArtifactsResponse) GetArtifacts() []*Artifact {
@@ -820,7 +945,7 @@ type GetArtifactRequest struct {
 
 func (x *GetArtifactRequest) Reset() {
 	*x = GetArtifactRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[10]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +957,7 @@ func (x *GetArtifactRequest) String() string {
 func (*GetArtifactRequest) ProtoMessage() {}
 
 func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[10]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +970,7 @@ func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactRequest.ProtoReflect.Descriptor instead.
 func (*GetArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetArtifactRequest) GetArtifact() *ArtifactSelector {
@@ -880,7 +1005,7 @@ type GetArtifactResponse struct {
 
 func (x *GetArtifactResponse) Reset() {
 	*x = GetArtifactResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[11]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -892,7 +1017,7 @@ func (x *GetArtifactResponse) String() string {
 func (*GetArtifactResponse) ProtoMessage() {}
 
 func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[11]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -905,7 +1030,7 @@ func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactResponse.ProtoReflect.Descriptor instead.
 func (*GetArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetArtifactResponse) GetArtifact() *Artifact {
@@ -947,7 +1072,7 @@ type ReadArtifactRequest struct {
 
 func (x *ReadArtifactRequest) Reset() {
 	*x = ReadArtifactRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[12]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -959,7 +1084,7 @@ func (x *ReadArtifactRequest) String() string {
 func (*ReadArtifactRequest) ProtoMessage() {}
 
 func (x *ReadArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[12]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -972,7 +1097,7 @@ func (x *ReadArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadArtifactRequest.ProtoReflect.Descriptor instead.
 func (*ReadArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReadArtifactRequest) GetArtifact() *ArtifactSelector {
@@ -1041,7 +1166,7 @@ type ReadArtifactResponse struct {
 
 func (x *ReadArtifactResponse) Reset() {
 	*x = ReadArtifactResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[13]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1053,7 +1178,7 @@ func (x *ReadArtifactResponse) String() string {
 func (*ReadArtifactResponse) ProtoMessage() {}
 
 func (x *ReadArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[13]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1066,7 +1191,7 @@ func (x *ReadArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadArtifactResponse.ProtoReflect.Descriptor instead.
 func (*ReadArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReadArtifactResponse) GetArtifact() *ArtifactReference {
@@ -1164,7 +1289,7 @@ type DownloadArtifactRequest struct {
 
 func (x *DownloadArtifactRequest) Reset() {
 	*x = DownloadArtifactRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[14]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1176,7 +1301,7 @@ func (x *DownloadArtifactRequest) String() string {
 func (*DownloadArtifactRequest) ProtoMessage() {}
 
 func (x *DownloadArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[14]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1189,7 +1314,7 @@ func (x *DownloadArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadArtifactRequest.ProtoReflect.Descriptor instead.
 func (*DownloadArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DownloadArtifactRequest) GetArtifact() *ArtifactSelector {
@@ -1219,7 +1344,7 @@ type DownloadArtifactResponse struct {
 
 func (x *DownloadArtifactResponse) Reset() {
 	*x = DownloadArtifactResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[15]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1356,7 @@ func (x *DownloadArtifactResponse) String() string {
 func (*DownloadArtifactResponse) ProtoMessage() {}
 
 func (x *DownloadArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[15]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1369,7 @@ func (x *DownloadArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadArtifactResponse.ProtoReflect.Descriptor instead.
 func (*DownloadArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DownloadArtifactResponse) GetPart() isDownloadArtifactResponse_Part {
@@ -1304,7 +1429,7 @@ type CopyArtifactRequest struct {
 
 func (x *CopyArtifactRequest) Reset() {
 	*x = CopyArtifactRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[16]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1316,7 +1441,7 @@ func (x *CopyArtifactRequest) String() string {
 func (*CopyArtifactRequest) ProtoMessage() {}
 
 func (x *CopyArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[16]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1329,7 +1454,7 @@ func (x *CopyArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyArtifactRequest.ProtoReflect.Descriptor instead.
 func (*CopyArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CopyArtifactRequest) GetArtifact() *ArtifactSelector {
@@ -1384,7 +1509,7 @@ type CopyArtifactResponse struct {
 
 func (x *CopyArtifactResponse) Reset() {
 	*x = CopyArtifactResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[17]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1521,7 @@ func (x *CopyArtifactResponse) String() string {
 func (*CopyArtifactResponse) ProtoMessage() {}
 
 func (x *CopyArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[17]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1534,7 @@ func (x *CopyArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyArtifactResponse.ProtoReflect.Descriptor instead.
 func (*CopyArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CopyArtifactResponse) GetArtifact() *ArtifactReference {
@@ -1471,7 +1596,7 @@ type DeleteArtifactRequest struct {
 
 func (x *DeleteArtifactRequest) Reset() {
 	*x = DeleteArtifactRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[18]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1608,7 @@ func (x *DeleteArtifactRequest) String() string {
 func (*DeleteArtifactRequest) ProtoMessage() {}
 
 func (x *DeleteArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[18]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1621,7 @@ func (x *DeleteArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteArtifactRequest.ProtoReflect.Descriptor instead.
 func (*DeleteArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DeleteArtifactRequest) GetArtifact() *ArtifactSelector {
@@ -1516,7 +1641,7 @@ type DeleteArtifactResponse struct {
 
 func (x *DeleteArtifactResponse) Reset() {
 	*x = DeleteArtifactResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[19]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1653,7 @@ func (x *DeleteArtifactResponse) String() string {
 func (*DeleteArtifactResponse) ProtoMessage() {}
 
 func (x *DeleteArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[19]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1666,7 @@ func (x *DeleteArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteArtifactResponse.ProtoReflect.Descriptor instead.
 func (*DeleteArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteArtifactResponse) GetArtifact() *Artifact {
@@ -1565,7 +1690,7 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\acreated\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x122\n" +
 	"\x06latest\x18\a \x01(\v2\x1a.skerry.v1.ArtifactVersionR\x06latest\x12\x1a\n" +
 	"\bversions\x18\b \x01(\rR\bversions\x12\x14\n" +
-	"\x05bytes\x18\t \x01(\x04R\x05bytes\"\x88\x03\n" +
+	"\x05bytes\x18\t \x01(\x04R\x05bytes\"\xb9\x03\n" +
 	"\x0fArtifactVersion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
 	"\x06number\x18\x02 \x01(\rR\x06number\x12\x16\n" +
@@ -1580,32 +1705,44 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\arunners\x18\n" +
 	" \x03(\tR\arunners\x12\x14\n" +
 	"\x05state\x18\v \x01(\tR\x05state\x12'\n" +
-	"\x0fdamaged_runners\x18\f \x03(\tR\x0edamagedRunners\"\x8c\x01\n" +
+	"\x0fdamaged_runners\x18\f \x03(\tR\x0edamagedRunners\x12/\n" +
+	"\x06recipe\x18\r \x01(\v2\x17.skerry.v1.RecipeStatusR\x06recipe\"\xa9\x01\n" +
+	"\fRecipeStatus\x12\x14\n" +
+	"\x05state\x18\x01 \x01(\tR\x05state\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06shared\x18\x03 \x01(\bR\x06shared\x12\x14\n" +
+	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12#\n" +
+	"\rcounted_bytes\x18\x05 \x01(\x04R\fcountedBytes\x12\x18\n" +
+	"\arunners\x18\x06 \x03(\tR\arunners\"\x8c\x01\n" +
 	"\x0eArtifactOrigin\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x16\n" +
 	"\x06runner\x18\x03 \x01(\tR\x06runner\x12\x12\n" +
 	"\x04path\x18\x04 \x01(\tR\x04path\x12\x1a\n" +
-	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\"\x81\x01\n" +
+	"\bsnapshot\x18\x05 \x01(\tR\bsnapshot\"\xa0\x01\n" +
 	"\x11ArtifactReference\x12\x1f\n" +
 	"\vartifact_id\x18\x01 \x01(\tR\n" +
 	"artifactId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x03 \x01(\tR\tversionId\x12\x18\n" +
-	"\aversion\x18\x04 \x01(\rR\aversion\"P\n" +
+	"\aversion\x18\x04 \x01(\rR\aversion\x12\x1d\n" +
+	"\n" +
+	"has_recipe\x18\x05 \x01(\bR\thasRecipe\"P\n" +
 	"\x10ArtifactSelector\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\rR\aversion\"\xc9\x01\n" +
+	"\aversion\x18\x03 \x01(\rR\aversion\"\xe6\x01\n" +
 	"\x17DeclareArtifactsRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x14\n" +
 	"\x05paths\x18\x02 \x03(\tR\x05paths\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x04 \x01(\tR\vdescription\x12&\n" +
-	"\x0fbase_version_id\x18\x05 \x01(\tR\rbaseVersionId\"Q\n" +
+	"\x0fbase_version_id\x18\x05 \x01(\tR\rbaseVersionId\x12\x1b\n" +
+	"\tno_recipe\x18\x06 \x01(\bR\bnoRecipe\"\x80\x01\n" +
 	"\x18DeclareArtifactsResponse\x125\n" +
-	"\aresults\x18\x01 \x03(\v2\x1b.skerry.v1.DeclaredArtifactR\aresults\"\xbd\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x1b.skerry.v1.DeclaredArtifactR\aresults\x12-\n" +
+	"\x12running_executions\x18\x02 \x03(\tR\x11runningExecutions\"\xbd\x01\n" +
 	"\x10DeclaredArtifact\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12/\n" +
 	"\bartifact\x18\x02 \x01(\v2\x13.skerry.v1.ArtifactR\bartifact\x12\x1c\n" +
@@ -1706,76 +1843,78 @@ func file_skerry_v1_artifact_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_artifact_proto_rawDescData
 }
 
-var file_skerry_v1_artifact_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_skerry_v1_artifact_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_skerry_v1_artifact_proto_goTypes = []any{
 	(*Artifact)(nil),                 // 0: skerry.v1.Artifact
 	(*ArtifactVersion)(nil),          // 1: skerry.v1.ArtifactVersion
-	(*ArtifactOrigin)(nil),           // 2: skerry.v1.ArtifactOrigin
-	(*ArtifactReference)(nil),        // 3: skerry.v1.ArtifactReference
-	(*ArtifactSelector)(nil),         // 4: skerry.v1.ArtifactSelector
-	(*DeclareArtifactsRequest)(nil),  // 5: skerry.v1.DeclareArtifactsRequest
-	(*DeclareArtifactsResponse)(nil), // 6: skerry.v1.DeclareArtifactsResponse
-	(*DeclaredArtifact)(nil),         // 7: skerry.v1.DeclaredArtifact
-	(*ListArtifactsRequest)(nil),     // 8: skerry.v1.ListArtifactsRequest
-	(*ListArtifactsResponse)(nil),    // 9: skerry.v1.ListArtifactsResponse
-	(*GetArtifactRequest)(nil),       // 10: skerry.v1.GetArtifactRequest
-	(*GetArtifactResponse)(nil),      // 11: skerry.v1.GetArtifactResponse
-	(*ReadArtifactRequest)(nil),      // 12: skerry.v1.ReadArtifactRequest
-	(*ReadArtifactResponse)(nil),     // 13: skerry.v1.ReadArtifactResponse
-	(*DownloadArtifactRequest)(nil),  // 14: skerry.v1.DownloadArtifactRequest
-	(*DownloadArtifactResponse)(nil), // 15: skerry.v1.DownloadArtifactResponse
-	(*CopyArtifactRequest)(nil),      // 16: skerry.v1.CopyArtifactRequest
-	(*CopyArtifactResponse)(nil),     // 17: skerry.v1.CopyArtifactResponse
-	(*DeleteArtifactRequest)(nil),    // 18: skerry.v1.DeleteArtifactRequest
-	(*DeleteArtifactResponse)(nil),   // 19: skerry.v1.DeleteArtifactResponse
-	(*timestamppb.Timestamp)(nil),    // 20: google.protobuf.Timestamp
-	(*WorkspaceSelector)(nil),        // 21: skerry.v1.WorkspaceSelector
-	(*Problem)(nil),                  // 22: skerry.v1.Problem
-	(*Media)(nil),                    // 23: skerry.v1.Media
+	(*RecipeStatus)(nil),             // 2: skerry.v1.RecipeStatus
+	(*ArtifactOrigin)(nil),           // 3: skerry.v1.ArtifactOrigin
+	(*ArtifactReference)(nil),        // 4: skerry.v1.ArtifactReference
+	(*ArtifactSelector)(nil),         // 5: skerry.v1.ArtifactSelector
+	(*DeclareArtifactsRequest)(nil),  // 6: skerry.v1.DeclareArtifactsRequest
+	(*DeclareArtifactsResponse)(nil), // 7: skerry.v1.DeclareArtifactsResponse
+	(*DeclaredArtifact)(nil),         // 8: skerry.v1.DeclaredArtifact
+	(*ListArtifactsRequest)(nil),     // 9: skerry.v1.ListArtifactsRequest
+	(*ListArtifactsResponse)(nil),    // 10: skerry.v1.ListArtifactsResponse
+	(*GetArtifactRequest)(nil),       // 11: skerry.v1.GetArtifactRequest
+	(*GetArtifactResponse)(nil),      // 12: skerry.v1.GetArtifactResponse
+	(*ReadArtifactRequest)(nil),      // 13: skerry.v1.ReadArtifactRequest
+	(*ReadArtifactResponse)(nil),     // 14: skerry.v1.ReadArtifactResponse
+	(*DownloadArtifactRequest)(nil),  // 15: skerry.v1.DownloadArtifactRequest
+	(*DownloadArtifactResponse)(nil), // 16: skerry.v1.DownloadArtifactResponse
+	(*CopyArtifactRequest)(nil),      // 17: skerry.v1.CopyArtifactRequest
+	(*CopyArtifactResponse)(nil),     // 18: skerry.v1.CopyArtifactResponse
+	(*DeleteArtifactRequest)(nil),    // 19: skerry.v1.DeleteArtifactRequest
+	(*DeleteArtifactResponse)(nil),   // 20: skerry.v1.DeleteArtifactResponse
+	(*timestamppb.Timestamp)(nil),    // 21: google.protobuf.Timestamp
+	(*WorkspaceSelector)(nil),        // 22: skerry.v1.WorkspaceSelector
+	(*Problem)(nil),                  // 23: skerry.v1.Problem
+	(*Media)(nil),                    // 24: skerry.v1.Media
 }
 var file_skerry_v1_artifact_proto_depIdxs = []int32{
-	20, // 0: skerry.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	21, // 0: skerry.v1.Artifact.created:type_name -> google.protobuf.Timestamp
 	1,  // 1: skerry.v1.Artifact.latest:type_name -> skerry.v1.ArtifactVersion
-	20, // 2: skerry.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	2,  // 3: skerry.v1.ArtifactVersion.origin:type_name -> skerry.v1.ArtifactOrigin
-	21, // 4: skerry.v1.DeclareArtifactsRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	7,  // 5: skerry.v1.DeclareArtifactsResponse.results:type_name -> skerry.v1.DeclaredArtifact
-	0,  // 6: skerry.v1.DeclaredArtifact.artifact:type_name -> skerry.v1.Artifact
-	22, // 7: skerry.v1.DeclaredArtifact.problem:type_name -> skerry.v1.Problem
-	0,  // 8: skerry.v1.ListArtifactsResponse.artifacts:type_name -> skerry.v1.Artifact
-	4,  // 9: skerry.v1.GetArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	0,  // 10: skerry.v1.GetArtifactResponse.artifact:type_name -> skerry.v1.Artifact
-	1,  // 11: skerry.v1.GetArtifactResponse.versions:type_name -> skerry.v1.ArtifactVersion
-	4,  // 12: skerry.v1.ReadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	3,  // 13: skerry.v1.ReadArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
-	1,  // 14: skerry.v1.ReadArtifactResponse.version:type_name -> skerry.v1.ArtifactVersion
-	23, // 15: skerry.v1.ReadArtifactResponse.media:type_name -> skerry.v1.Media
-	4,  // 16: skerry.v1.DownloadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	1,  // 17: skerry.v1.DownloadArtifactResponse.header:type_name -> skerry.v1.ArtifactVersion
-	4,  // 18: skerry.v1.CopyArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	21, // 19: skerry.v1.CopyArtifactRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	3,  // 20: skerry.v1.CopyArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
-	4,  // 21: skerry.v1.DeleteArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	0,  // 22: skerry.v1.DeleteArtifactResponse.artifact:type_name -> skerry.v1.Artifact
-	5,  // 23: skerry.v1.ArtifactService.DeclareArtifacts:input_type -> skerry.v1.DeclareArtifactsRequest
-	8,  // 24: skerry.v1.ArtifactService.ListArtifacts:input_type -> skerry.v1.ListArtifactsRequest
-	10, // 25: skerry.v1.ArtifactService.GetArtifact:input_type -> skerry.v1.GetArtifactRequest
-	12, // 26: skerry.v1.ArtifactService.ReadArtifact:input_type -> skerry.v1.ReadArtifactRequest
-	14, // 27: skerry.v1.ArtifactService.DownloadArtifact:input_type -> skerry.v1.DownloadArtifactRequest
-	16, // 28: skerry.v1.ArtifactService.CopyArtifact:input_type -> skerry.v1.CopyArtifactRequest
-	18, // 29: skerry.v1.ArtifactService.DeleteArtifact:input_type -> skerry.v1.DeleteArtifactRequest
-	6,  // 30: skerry.v1.ArtifactService.DeclareArtifacts:output_type -> skerry.v1.DeclareArtifactsResponse
-	9,  // 31: skerry.v1.ArtifactService.ListArtifacts:output_type -> skerry.v1.ListArtifactsResponse
-	11, // 32: skerry.v1.ArtifactService.GetArtifact:output_type -> skerry.v1.GetArtifactResponse
-	13, // 33: skerry.v1.ArtifactService.ReadArtifact:output_type -> skerry.v1.ReadArtifactResponse
-	15, // 34: skerry.v1.ArtifactService.DownloadArtifact:output_type -> skerry.v1.DownloadArtifactResponse
-	17, // 35: skerry.v1.ArtifactService.CopyArtifact:output_type -> skerry.v1.CopyArtifactResponse
-	19, // 36: skerry.v1.ArtifactService.DeleteArtifact:output_type -> skerry.v1.DeleteArtifactResponse
-	30, // [30:37] is the sub-list for method output_type
-	23, // [23:30] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	21, // 2: skerry.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	3,  // 3: skerry.v1.ArtifactVersion.origin:type_name -> skerry.v1.ArtifactOrigin
+	2,  // 4: skerry.v1.ArtifactVersion.recipe:type_name -> skerry.v1.RecipeStatus
+	22, // 5: skerry.v1.DeclareArtifactsRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	8,  // 6: skerry.v1.DeclareArtifactsResponse.results:type_name -> skerry.v1.DeclaredArtifact
+	0,  // 7: skerry.v1.DeclaredArtifact.artifact:type_name -> skerry.v1.Artifact
+	23, // 8: skerry.v1.DeclaredArtifact.problem:type_name -> skerry.v1.Problem
+	0,  // 9: skerry.v1.ListArtifactsResponse.artifacts:type_name -> skerry.v1.Artifact
+	5,  // 10: skerry.v1.GetArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	0,  // 11: skerry.v1.GetArtifactResponse.artifact:type_name -> skerry.v1.Artifact
+	1,  // 12: skerry.v1.GetArtifactResponse.versions:type_name -> skerry.v1.ArtifactVersion
+	5,  // 13: skerry.v1.ReadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	4,  // 14: skerry.v1.ReadArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
+	1,  // 15: skerry.v1.ReadArtifactResponse.version:type_name -> skerry.v1.ArtifactVersion
+	24, // 16: skerry.v1.ReadArtifactResponse.media:type_name -> skerry.v1.Media
+	5,  // 17: skerry.v1.DownloadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	1,  // 18: skerry.v1.DownloadArtifactResponse.header:type_name -> skerry.v1.ArtifactVersion
+	5,  // 19: skerry.v1.CopyArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	22, // 20: skerry.v1.CopyArtifactRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	4,  // 21: skerry.v1.CopyArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
+	5,  // 22: skerry.v1.DeleteArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	0,  // 23: skerry.v1.DeleteArtifactResponse.artifact:type_name -> skerry.v1.Artifact
+	6,  // 24: skerry.v1.ArtifactService.DeclareArtifacts:input_type -> skerry.v1.DeclareArtifactsRequest
+	9,  // 25: skerry.v1.ArtifactService.ListArtifacts:input_type -> skerry.v1.ListArtifactsRequest
+	11, // 26: skerry.v1.ArtifactService.GetArtifact:input_type -> skerry.v1.GetArtifactRequest
+	13, // 27: skerry.v1.ArtifactService.ReadArtifact:input_type -> skerry.v1.ReadArtifactRequest
+	15, // 28: skerry.v1.ArtifactService.DownloadArtifact:input_type -> skerry.v1.DownloadArtifactRequest
+	17, // 29: skerry.v1.ArtifactService.CopyArtifact:input_type -> skerry.v1.CopyArtifactRequest
+	19, // 30: skerry.v1.ArtifactService.DeleteArtifact:input_type -> skerry.v1.DeleteArtifactRequest
+	7,  // 31: skerry.v1.ArtifactService.DeclareArtifacts:output_type -> skerry.v1.DeclareArtifactsResponse
+	10, // 32: skerry.v1.ArtifactService.ListArtifacts:output_type -> skerry.v1.ListArtifactsResponse
+	12, // 33: skerry.v1.ArtifactService.GetArtifact:output_type -> skerry.v1.GetArtifactResponse
+	14, // 34: skerry.v1.ArtifactService.ReadArtifact:output_type -> skerry.v1.ReadArtifactResponse
+	16, // 35: skerry.v1.ArtifactService.DownloadArtifact:output_type -> skerry.v1.DownloadArtifactResponse
+	18, // 36: skerry.v1.ArtifactService.CopyArtifact:output_type -> skerry.v1.CopyArtifactResponse
+	20, // 37: skerry.v1.ArtifactService.DeleteArtifact:output_type -> skerry.v1.DeleteArtifactResponse
+	31, // [31:38] is the sub-list for method output_type
+	24, // [24:31] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_artifact_proto_init() }
@@ -1787,18 +1926,18 @@ func file_skerry_v1_artifact_proto_init() {
 	file_skerry_v1_problem_proto_init()
 	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_workspace_proto_init()
-	file_skerry_v1_artifact_proto_msgTypes[15].OneofWrappers = []any{
+	file_skerry_v1_artifact_proto_msgTypes[16].OneofWrappers = []any{
 		(*DownloadArtifactResponse_Header)(nil),
 		(*DownloadArtifactResponse_Data)(nil),
 	}
-	file_skerry_v1_artifact_proto_msgTypes[16].OneofWrappers = []any{}
+	file_skerry_v1_artifact_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_artifact_proto_rawDesc), len(file_skerry_v1_artifact_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

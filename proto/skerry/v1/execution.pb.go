@@ -120,6 +120,9 @@ type RunOptions struct {
 	// not read. Without a follower, it waits 30 s for one. Gangs and runners before API level 5
 	// ignore it, so still check dropped_bytes.
 	WaitForReader bool `protobuf:"varint,51,opt,name=wait_for_reader,json=waitForReader,proto3" json:"wait_for_reader,omitempty"`
+	// Names in env whose values are not secret. The record and an artifact's recipe have these
+	// values, and only the names of the other variables.
+	RecordEnv     []string `protobuf:"bytes,52,rep,name=record_env,json=recordEnv,proto3" json:"record_env,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -397,6 +400,13 @@ func (x *RunOptions) GetWaitForReader() bool {
 		return x.WaitForReader
 	}
 	return false
+}
+
+func (x *RunOptions) GetRecordEnv() []string {
+	if x != nil {
+		return x.RecordEnv
+	}
+	return nil
 }
 
 // NetworkFilter allows only what both it and the network policy allow.
@@ -1991,7 +2001,9 @@ type Execution struct {
 	// the state, the verdict and the output, which are the whole gang's.
 	Ranks []*Rank `protobuf:"bytes,41,rep,name=ranks,proto3" json:"ranks,omitempty"`
 	// Set for a rank other than 0. Only an admin's list of all executions shows these.
-	RankOf        *RankOf `protobuf:"bytes,42,opt,name=rank_of,json=rankOf,proto3" json:"rank_of,omitempty"`
+	RankOf *RankOf `protobuf:"bytes,42,opt,name=rank_of,json=rankOf,proto3" json:"rank_of,omitempty"`
+	// Set at the end: the ID of the image, if it came from the runner's store.
+	ImageId       string `protobuf:"bytes,43,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2248,6 +2260,13 @@ func (x *Execution) GetRankOf() *RankOf {
 		return x.RankOf
 	}
 	return nil
+}
+
+func (x *Execution) GetImageId() string {
+	if x != nil {
+		return x.ImageId
+	}
+	return ""
 }
 
 // Rank is one node of a gang.
@@ -2639,8 +2658,14 @@ type Command struct {
 	Nodes            uint32         `protobuf:"varint,33,opt,name=nodes,proto3" json:"nodes,omitempty"`
 	RankTable        string         `protobuf:"bytes,34,opt,name=rank_table,json=rankTable,proto3" json:"rank_table,omitempty"`
 	GraceS           uint32         `protobuf:"varint,35,opt,name=grace_s,json=graceS,proto3" json:"grace_s,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Names of the request's variables, sorted. For a command in an instance, the first 100.
+	EnvNames []string `protobuf:"bytes,36,rep,name=env_names,json=envNames,proto3" json:"env_names,omitempty"`
+	// The variables that record_env named.
+	Env map[string]string `protobuf:"bytes,37,rep,name=env,proto3" json:"env,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Size of the request's standard input, which is not recorded.
+	StdinBytes    uint32 `protobuf:"varint,38,opt,name=stdin_bytes,json=stdinBytes,proto3" json:"stdin_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Command) Reset() {
@@ -2830,6 +2855,27 @@ func (x *Command) GetRankTable() string {
 func (x *Command) GetGraceS() uint32 {
 	if x != nil {
 		return x.GraceS
+	}
+	return 0
+}
+
+func (x *Command) GetEnvNames() []string {
+	if x != nil {
+		return x.EnvNames
+	}
+	return nil
+}
+
+func (x *Command) GetEnv() map[string]string {
+	if x != nil {
+		return x.Env
+	}
+	return nil
+}
+
+func (x *Command) GetStdinBytes() uint32 {
+	if x != nil {
+		return x.StdinBytes
 	}
 	return 0
 }
@@ -3254,7 +3300,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x84\x18\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x91\x19\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -3300,7 +3346,9 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
 	"rank_table\x181 \x01(\tBv\xea\x84\x1cr\b\x04\x1a<with --nodes: write an HCCL rank table of version 1.0 or 1.2*0With nodes: HCCL rank table version, 1.0 or 1.2.R\trankTable\x12\xa3\x01\n" +
 	"\x05grace\x182 \x01(\tB\x8c\x01\xea\x84\x1c\x87\x01\b\x05\x1aMtime from SIGTERM to SIGKILL, such as 2m; the main process gets SIGTERM first*4Time to save a checkpoint after SIGTERM, such as 2m.R\x05grace\x12\x8d\x01\n" +
-	"\x0fwait_for_reader\x183 \x01(\bBe\xea\x84\x1ca\x1a_slow the command down instead of dropping unread output (default: if standard output is a file)R\rwaitForReader\x1a6\n" +
+	"\x0fwait_for_reader\x183 \x01(\bBe\xea\x84\x1ca\x1a_slow the command down instead of dropping unread output (default: if standard output is a file)R\rwaitForReader\x12\x8a\x01\n" +
+	"\n" +
+	"record_env\x184 \x03(\tBk\xea\x84\x1cg\b\x06\x1acname of an --env variable that is not secret: keep its value in the record, for reruns (repeatable)R\trecordEnv\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
@@ -3420,7 +3468,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x06cursor\x18\x01 \x01(\x04R\x06cursor\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"\x8e\t\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"\xa9\t\n" +
 	"\tExecution\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -3458,7 +3506,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"output_ref\x18\x1f \x01(\tR\toutputRef\x12\x10\n" +
 	"\x03pid\x18( \x01(\rR\x03pid\x12%\n" +
 	"\x05ranks\x18) \x03(\v2\x0f.skerry.v1.RankR\x05ranks\x12*\n" +
-	"\arank_of\x18* \x01(\v2\x11.skerry.v1.RankOfR\x06rankOf\"\xe0\x03\n" +
+	"\arank_of\x18* \x01(\v2\x11.skerry.v1.RankOfR\x06rankOf\x12\x19\n" +
+	"\bimage_id\x18+ \x01(\tR\aimageId\"\xe0\x03\n" +
 	"\x04Rank\x12\x12\n" +
 	"\x04rank\x18\x01 \x01(\rR\x04rank\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x14\n" +
@@ -3493,7 +3542,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"configPath\x12\x18\n" +
 	"\aoutputs\x18\x03 \x03(\tR\aoutputs\x12\x1f\n" +
 	"\voutput_list\x18\x04 \x01(\tR\n" +
-	"outputList\"\xa8\x05\n" +
+	"outputList\"\xcd\x06\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05shell\x18\x01 \x01(\tR\x05shell\x12\x1f\n" +
 	"\vscript_path\x18\x02 \x01(\tR\n" +
@@ -3523,7 +3572,14 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x05nodes\x18! \x01(\rR\x05nodes\x12\x1d\n" +
 	"\n" +
 	"rank_table\x18\" \x01(\tR\trankTable\x12\x17\n" +
-	"\agrace_s\x18# \x01(\rR\x06graceS\"\xa1\x03\n" +
+	"\agrace_s\x18# \x01(\rR\x06graceS\x12\x1b\n" +
+	"\tenv_names\x18$ \x03(\tR\benvNames\x12-\n" +
+	"\x03env\x18% \x03(\v2\x1b.skerry.v1.Command.EnvEntryR\x03env\x12\x1f\n" +
+	"\vstdin_bytes\x18& \x01(\rR\n" +
+	"stdinBytes\x1a6\n" +
+	"\bEnvEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x03\n" +
 	"\aVerdict\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12 \n" +
 	"\texit_code\x18\x02 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12\x16\n" +
@@ -3592,7 +3648,7 @@ func file_skerry_v1_execution_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_execution_proto_rawDescData
 }
 
-var file_skerry_v1_execution_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_skerry_v1_execution_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_skerry_v1_execution_proto_goTypes = []any{
 	(*RunOptions)(nil),                  // 0: skerry.v1.RunOptions
 	(*NetworkFilter)(nil),               // 1: skerry.v1.NetworkFilter
@@ -3630,10 +3686,11 @@ var file_skerry_v1_execution_proto_goTypes = []any{
 	(*Usage)(nil),                       // 33: skerry.v1.Usage
 	(*Times)(nil),                       // 34: skerry.v1.Times
 	nil,                                 // 35: skerry.v1.RunOptions.EnvEntry
-	(*timestamppb.Timestamp)(nil),       // 36: google.protobuf.Timestamp
-	(*Changes)(nil),                     // 37: skerry.v1.Changes
-	(*Snapshot)(nil),                    // 38: skerry.v1.Snapshot
-	(*EnvironmentUse)(nil),              // 39: skerry.v1.EnvironmentUse
+	nil,                                 // 36: skerry.v1.Command.EnvEntry
+	(*timestamppb.Timestamp)(nil),       // 37: google.protobuf.Timestamp
+	(*Changes)(nil),                     // 38: skerry.v1.Changes
+	(*Snapshot)(nil),                    // 39: skerry.v1.Snapshot
+	(*EnvironmentUse)(nil),              // 40: skerry.v1.EnvironmentUse
 }
 var file_skerry_v1_execution_proto_depIdxs = []int32{
 	35, // 0: skerry.v1.RunOptions.env:type_name -> skerry.v1.RunOptions.EnvEntry
@@ -3650,58 +3707,59 @@ var file_skerry_v1_execution_proto_depIdxs = []int32{
 	24, // 11: skerry.v1.FollowExecutionLogsResponse.records:type_name -> skerry.v1.LogRecord
 	25, // 12: skerry.v1.FollowExecutionLogsResponse.execution:type_name -> skerry.v1.Execution
 	25, // 13: skerry.v1.CancelExecutionResponse.execution:type_name -> skerry.v1.Execution
-	36, // 14: skerry.v1.LogRecord.time:type_name -> google.protobuf.Timestamp
+	37, // 14: skerry.v1.LogRecord.time:type_name -> google.protobuf.Timestamp
 	31, // 15: skerry.v1.Execution.verdict:type_name -> skerry.v1.Verdict
 	32, // 16: skerry.v1.Execution.stdout:type_name -> skerry.v1.Output
 	32, // 17: skerry.v1.Execution.stderr:type_name -> skerry.v1.Output
-	37, // 18: skerry.v1.Execution.changes:type_name -> skerry.v1.Changes
-	38, // 19: skerry.v1.Execution.snapshot:type_name -> skerry.v1.Snapshot
+	38, // 18: skerry.v1.Execution.changes:type_name -> skerry.v1.Changes
+	39, // 19: skerry.v1.Execution.snapshot:type_name -> skerry.v1.Snapshot
 	33, // 20: skerry.v1.Execution.usage:type_name -> skerry.v1.Usage
 	34, // 21: skerry.v1.Execution.times:type_name -> skerry.v1.Times
 	30, // 22: skerry.v1.Execution.command:type_name -> skerry.v1.Command
-	39, // 23: skerry.v1.Execution.environment:type_name -> skerry.v1.EnvironmentUse
+	40, // 23: skerry.v1.Execution.environment:type_name -> skerry.v1.EnvironmentUse
 	28, // 24: skerry.v1.Execution.devices:type_name -> skerry.v1.DeviceUse
 	29, // 25: skerry.v1.Execution.workload:type_name -> skerry.v1.WorkloadUse
-	38, // 26: skerry.v1.Execution.checkpoint:type_name -> skerry.v1.Snapshot
+	39, // 26: skerry.v1.Execution.checkpoint:type_name -> skerry.v1.Snapshot
 	26, // 27: skerry.v1.Execution.ranks:type_name -> skerry.v1.Rank
 	27, // 28: skerry.v1.Execution.rank_of:type_name -> skerry.v1.RankOf
 	31, // 29: skerry.v1.Rank.verdict:type_name -> skerry.v1.Verdict
 	28, // 30: skerry.v1.Rank.devices:type_name -> skerry.v1.DeviceUse
 	33, // 31: skerry.v1.Rank.usage:type_name -> skerry.v1.Usage
-	36, // 32: skerry.v1.Rank.started:type_name -> google.protobuf.Timestamp
-	36, // 33: skerry.v1.Rank.ended:type_name -> google.protobuf.Timestamp
-	37, // 34: skerry.v1.Rank.changes:type_name -> skerry.v1.Changes
-	36, // 35: skerry.v1.Rank.branch_expires:type_name -> google.protobuf.Timestamp
+	37, // 32: skerry.v1.Rank.started:type_name -> google.protobuf.Timestamp
+	37, // 33: skerry.v1.Rank.ended:type_name -> google.protobuf.Timestamp
+	38, // 34: skerry.v1.Rank.changes:type_name -> skerry.v1.Changes
+	37, // 35: skerry.v1.Rank.branch_expires:type_name -> google.protobuf.Timestamp
 	1,  // 36: skerry.v1.Command.network_filter:type_name -> skerry.v1.NetworkFilter
-	36, // 37: skerry.v1.Times.accepted:type_name -> google.protobuf.Timestamp
-	36, // 38: skerry.v1.Times.started:type_name -> google.protobuf.Timestamp
-	36, // 39: skerry.v1.Times.ended:type_name -> google.protobuf.Timestamp
-	36, // 40: skerry.v1.Times.committed:type_name -> google.protobuf.Timestamp
-	4,  // 41: skerry.v1.ExecutionService.RunShell:input_type -> skerry.v1.RunShellRequest
-	6,  // 42: skerry.v1.ExecutionService.RunCommand:input_type -> skerry.v1.RunCommandRequest
-	8,  // 43: skerry.v1.ExecutionService.GetExecution:input_type -> skerry.v1.GetExecutionRequest
-	10, // 44: skerry.v1.ExecutionService.ListExecutions:input_type -> skerry.v1.ListExecutionsRequest
-	12, // 45: skerry.v1.ExecutionService.ReadExecutionLogs:input_type -> skerry.v1.ReadExecutionLogsRequest
-	14, // 46: skerry.v1.ExecutionService.FollowExecutionLogs:input_type -> skerry.v1.FollowExecutionLogsRequest
-	16, // 47: skerry.v1.ExecutionService.CancelExecution:input_type -> skerry.v1.CancelExecutionRequest
-	18, // 48: skerry.v1.ExecutionService.WriteInput:input_type -> skerry.v1.WriteInputRequest
-	20, // 49: skerry.v1.ExecutionService.ResizeTerminal:input_type -> skerry.v1.ResizeTerminalRequest
-	22, // 50: skerry.v1.ExecutionService.PortForward:input_type -> skerry.v1.PortForwardRequest
-	5,  // 51: skerry.v1.ExecutionService.RunShell:output_type -> skerry.v1.RunShellResponse
-	7,  // 52: skerry.v1.ExecutionService.RunCommand:output_type -> skerry.v1.RunCommandResponse
-	9,  // 53: skerry.v1.ExecutionService.GetExecution:output_type -> skerry.v1.GetExecutionResponse
-	11, // 54: skerry.v1.ExecutionService.ListExecutions:output_type -> skerry.v1.ListExecutionsResponse
-	13, // 55: skerry.v1.ExecutionService.ReadExecutionLogs:output_type -> skerry.v1.ReadExecutionLogsResponse
-	15, // 56: skerry.v1.ExecutionService.FollowExecutionLogs:output_type -> skerry.v1.FollowExecutionLogsResponse
-	17, // 57: skerry.v1.ExecutionService.CancelExecution:output_type -> skerry.v1.CancelExecutionResponse
-	19, // 58: skerry.v1.ExecutionService.WriteInput:output_type -> skerry.v1.WriteInputResponse
-	21, // 59: skerry.v1.ExecutionService.ResizeTerminal:output_type -> skerry.v1.ResizeTerminalResponse
-	23, // 60: skerry.v1.ExecutionService.PortForward:output_type -> skerry.v1.PortForwardResponse
-	51, // [51:61] is the sub-list for method output_type
-	41, // [41:51] is the sub-list for method input_type
-	41, // [41:41] is the sub-list for extension type_name
-	41, // [41:41] is the sub-list for extension extendee
-	0,  // [0:41] is the sub-list for field type_name
+	36, // 37: skerry.v1.Command.env:type_name -> skerry.v1.Command.EnvEntry
+	37, // 38: skerry.v1.Times.accepted:type_name -> google.protobuf.Timestamp
+	37, // 39: skerry.v1.Times.started:type_name -> google.protobuf.Timestamp
+	37, // 40: skerry.v1.Times.ended:type_name -> google.protobuf.Timestamp
+	37, // 41: skerry.v1.Times.committed:type_name -> google.protobuf.Timestamp
+	4,  // 42: skerry.v1.ExecutionService.RunShell:input_type -> skerry.v1.RunShellRequest
+	6,  // 43: skerry.v1.ExecutionService.RunCommand:input_type -> skerry.v1.RunCommandRequest
+	8,  // 44: skerry.v1.ExecutionService.GetExecution:input_type -> skerry.v1.GetExecutionRequest
+	10, // 45: skerry.v1.ExecutionService.ListExecutions:input_type -> skerry.v1.ListExecutionsRequest
+	12, // 46: skerry.v1.ExecutionService.ReadExecutionLogs:input_type -> skerry.v1.ReadExecutionLogsRequest
+	14, // 47: skerry.v1.ExecutionService.FollowExecutionLogs:input_type -> skerry.v1.FollowExecutionLogsRequest
+	16, // 48: skerry.v1.ExecutionService.CancelExecution:input_type -> skerry.v1.CancelExecutionRequest
+	18, // 49: skerry.v1.ExecutionService.WriteInput:input_type -> skerry.v1.WriteInputRequest
+	20, // 50: skerry.v1.ExecutionService.ResizeTerminal:input_type -> skerry.v1.ResizeTerminalRequest
+	22, // 51: skerry.v1.ExecutionService.PortForward:input_type -> skerry.v1.PortForwardRequest
+	5,  // 52: skerry.v1.ExecutionService.RunShell:output_type -> skerry.v1.RunShellResponse
+	7,  // 53: skerry.v1.ExecutionService.RunCommand:output_type -> skerry.v1.RunCommandResponse
+	9,  // 54: skerry.v1.ExecutionService.GetExecution:output_type -> skerry.v1.GetExecutionResponse
+	11, // 55: skerry.v1.ExecutionService.ListExecutions:output_type -> skerry.v1.ListExecutionsResponse
+	13, // 56: skerry.v1.ExecutionService.ReadExecutionLogs:output_type -> skerry.v1.ReadExecutionLogsResponse
+	15, // 57: skerry.v1.ExecutionService.FollowExecutionLogs:output_type -> skerry.v1.FollowExecutionLogsResponse
+	17, // 58: skerry.v1.ExecutionService.CancelExecution:output_type -> skerry.v1.CancelExecutionResponse
+	19, // 59: skerry.v1.ExecutionService.WriteInput:output_type -> skerry.v1.WriteInputResponse
+	21, // 60: skerry.v1.ExecutionService.ResizeTerminal:output_type -> skerry.v1.ResizeTerminalResponse
+	23, // 61: skerry.v1.ExecutionService.PortForward:output_type -> skerry.v1.PortForwardResponse
+	52, // [52:62] is the sub-list for method output_type
+	42, // [42:52] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_execution_proto_init() }
@@ -3723,7 +3781,7 @@ func file_skerry_v1_execution_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_execution_proto_rawDesc), len(file_skerry_v1_execution_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -2664,7 +2664,9 @@ type FileOrigin struct {
 	ArtifactVersions []*ArtifactReference `protobuf:"bytes,5,rep,name=artifact_versions,json=artifactVersions,proto3" json:"artifact_versions,omitempty"`
 	// Executions that may have made the change, when its author is not certain.
 	// execution is then unset.
-	Overlapping   []*ExecutionOrigin `protobuf:"bytes,6,rep,name=overlapping,proto3" json:"overlapping,omitempty"`
+	Overlapping []*ExecutionOrigin `protobuf:"bytes,6,rep,name=overlapping,proto3" json:"overlapping,omitempty"`
+	// What the runner no longer has of the origin: "history", "execution" or "environment".
+	Expired       []string `protobuf:"bytes,7,rep,name=expired,proto3" json:"expired,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2737,6 +2739,13 @@ func (x *FileOrigin) GetArtifactVersions() []*ArtifactReference {
 func (x *FileOrigin) GetOverlapping() []*ExecutionOrigin {
 	if x != nil {
 		return x.Overlapping
+	}
+	return nil
+}
+
+func (x *FileOrigin) GetExpired() []string {
+	if x != nil {
+		return x.Expired
 	}
 	return nil
 }
@@ -3139,7 +3148,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x04file\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\tR\x06source\x123\n" +
 	"\trevisions\x18\x03 \x03(\v2\x15.skerry.v1.FileOriginR\trevisions\x12&\n" +
-	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\xf5\x02\n" +
+	"\x0fnext_page_token\x18\x04 \x01(\tR\rnextPageToken\"\x8f\x03\n" +
 	"\n" +
 	"FileOrigin\x123\n" +
 	"\brevision\x18\x01 \x01(\v2\x17.skerry.v1.FileRevisionR\brevision\x128\n" +
@@ -3147,7 +3156,8 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\btransfer\x18\x03 \x01(\v2\x19.skerry.v1.TransferOriginR\btransfer\x128\n" +
 	"\bartifact\x18\x04 \x01(\v2\x1c.skerry.v1.ArtifactReferenceR\bartifact\x12I\n" +
 	"\x11artifact_versions\x18\x05 \x03(\v2\x1c.skerry.v1.ArtifactReferenceR\x10artifactVersions\x12<\n" +
-	"\voverlapping\x18\x06 \x03(\v2\x1a.skerry.v1.ExecutionOriginR\voverlapping\"\xcd\x01\n" +
+	"\voverlapping\x18\x06 \x03(\v2\x1a.skerry.v1.ExecutionOriginR\voverlapping\x12\x18\n" +
+	"\aexpired\x18\a \x03(\tR\aexpired\"\xcd\x01\n" +
 	"\x0fExecutionOrigin\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12,\n" +
 	"\acommand\x18\x02 \x01(\v2\x12.skerry.v1.CommandR\acommand\x12;\n" +

@@ -146,9 +146,11 @@ type KeepArtifactsResponse struct {
 	// Digest of the snapshot that they are of.
 	Snapshot string `protobuf:"bytes,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	// In the order of the request.
-	Files         []*KeptArtifact `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Files []*KeptArtifact `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
+	// Executions whose changes the snapshot may lack.
+	RunningExecutions []string `protobuf:"bytes,3,rep,name=running_executions,json=runningExecutions,proto3" json:"running_executions,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *KeepArtifactsResponse) Reset() {
@@ -191,6 +193,13 @@ func (x *KeepArtifactsResponse) GetSnapshot() string {
 func (x *KeepArtifactsResponse) GetFiles() []*KeptArtifact {
 	if x != nil {
 		return x.Files
+	}
+	return nil
+}
+
+func (x *KeepArtifactsResponse) GetRunningExecutions() []string {
+	if x != nil {
+		return x.RunningExecutions
 	}
 	return nil
 }
@@ -1025,10 +1034,11 @@ const file_skerry_v1_runnerartifact_proto_rawDesc = "" +
 	"\x0eArtifactToKeep\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x12\n" +
-	"\x04path\x18\x02 \x01(\tR\x04path\"b\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\"\x91\x01\n" +
 	"\x15KeepArtifactsResponse\x12\x1a\n" +
 	"\bsnapshot\x18\x01 \x01(\tR\bsnapshot\x12-\n" +
-	"\x05files\x18\x02 \x03(\v2\x17.skerry.v1.KeptArtifactR\x05files\"\xcc\x01\n" +
+	"\x05files\x18\x02 \x03(\v2\x17.skerry.v1.KeptArtifactR\x05files\x12-\n" +
+	"\x12running_executions\x18\x03 \x03(\tR\x11runningExecutions\"\xcc\x01\n" +
 	"\fKeptArtifact\x12'\n" +
 	"\x04file\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12\x12\n" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\x12\x1d\n" +

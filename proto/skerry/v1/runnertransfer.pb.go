@@ -1137,7 +1137,11 @@ type ForkOffer struct {
 	// Offer this bundle, which an earlier call returned.
 	Bundle string `protobuf:"bytes,4,opt,name=bundle,proto3" json:"bundle,omitempty"`
 	// Stop keeping the bundle.
-	Release       bool `protobuf:"varint,5,opt,name=release,proto3" json:"release,omitempty"`
+	Release bool `protobuf:"varint,5,opt,name=release,proto3" json:"release,omitempty"`
+	// Since API level 6: fork the input of this recipe instead of a workspace.
+	Recipe string `protobuf:"bytes,6,opt,name=recipe,proto3" json:"recipe,omitempty"`
+	// With recipe: leave out the paths that may hold credentials.
+	OmitSensitive bool `protobuf:"varint,7,opt,name=omit_sensitive,json=omitSensitive,proto3" json:"omit_sensitive,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1203,6 +1207,20 @@ func (x *ForkOffer) GetBundle() string {
 func (x *ForkOffer) GetRelease() bool {
 	if x != nil {
 		return x.Release
+	}
+	return false
+}
+
+func (x *ForkOffer) GetRecipe() string {
+	if x != nil {
+		return x.Recipe
+	}
+	return ""
+}
+
+func (x *ForkOffer) GetOmitSensitive() bool {
+	if x != nil {
+		return x.OmitSensitive
 	}
 	return false
 }
@@ -2189,13 +2207,15 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x05final\x18\b \x01(\bR\x05final\x12(\n" +
 	"\x04fork\x18\t \x01(\v2\x14.skerry.v1.ForkOfferR\x04fork\x12\x18\n" +
 	"\asalvage\x18\n" +
-	" \x01(\bR\asalvage\"\x8d\x01\n" +
+	" \x01(\bR\asalvage\"\xcc\x01\n" +
 	"\tForkOffer\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1a\n" +
 	"\bsnapshot\x18\x03 \x01(\tR\bsnapshot\x12\x16\n" +
 	"\x06bundle\x18\x04 \x01(\tR\x06bundle\x12\x18\n" +
-	"\arelease\x18\x05 \x01(\bR\arelease\"\xbf\x03\n" +
+	"\arelease\x18\x05 \x01(\bR\arelease\x12\x16\n" +
+	"\x06recipe\x18\x06 \x01(\tR\x06recipe\x12%\n" +
+	"\x0eomit_sensitive\x18\a \x01(\bR\romitSensitive\"\xbf\x03\n" +
 	"\x14OfferReplicaResponse\x12*\n" +
 	"\x04peer\x18\x01 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\x12\x16\n" +
 	"\x06bundle\x18\x02 \x01(\tR\x06bundle\x12/\n" +

@@ -240,3 +240,15 @@ func HostsOf(g *Gang) (hosts []*RankHost) {
 	}
 	return hosts
 }
+
+// RecipeNone is the state of a version's recipe if it has none.
+const RecipeNone = "none"
+
+// Outcomes of a Rerun.
+const (
+	RerunSame         = "same"
+	RerunDifferent    = "different"
+	RerunMissing      = "missing"
+	RerunFailed       = "failed"
+	RerunInconclusive = "inconclusive"
+)

@@ -3,6 +3,7 @@
 //
 //	environments.json  records of the environments
 //	head/              the workspace's tree
+//	image/             for the fork of a recipe, its image
 //	history/           a history tree of the store
 //	revisions/ID/      the prefix of each ready revision
 //
@@ -29,6 +30,7 @@ const (
 	recordsName   = "environments.json"
 	headName      = "head"
 	historyName   = "history"
+	imageName     = "image"
 	revisionsName = "revisions"
 	maxRecords    = 256 << 20
 )
@@ -99,6 +101,29 @@ func dir(name string, tree cas.Digest) cas.Entry {
 func put(ctx context.Context, store *cas.Store, entries []cas.Entry) (cas.Digest, error) {
 	slices.SortFunc(entries, func(a, b cas.Entry) int { return cmp.Compare(a.Name, b.Name) })
 	return store.PutDirectory(ctx, &cas.Directory{Entries: entries})
+}
+
+// WithImage stores a copy of the bundle that also has an image.
+func (b Bundle) WithImage(ctx context.Context, image cas.Digest) (cas.Digest, error) {
+	root, err := b.Store.ReadDir(ctx, b.Root)
+	if err != nil {
+		return cas.Digest{}, err
+	}
+	return put(ctx, b.Store, append(slices.Clone(root.Entries), dir(imageName, image)))
+}
+
+// Image returns the tree of the bundle's image, or zero if it has none.
+func (b Bundle) Image(ctx context.Context) (cas.Digest, error) {
+	root, err := b.Store.ReadDir(ctx, b.Root)
+	if err != nil {
+		return cas.Digest{}, err
+	}
+	for _, e := range root.Entries {
+		if e.Name == imageName {
+			return e.Digest, nil
+		}
+	}
+	return cas.Digest{}, nil
 }
 
 // History returns the history tree, or cas.ErrNotFound unless it contains the

@@ -13,11 +13,9 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/sandbox"
 )
-
-// imageFile, in the execution's directory, has the image's ID, because its name may move to another.
-const imageFile = "image"
 
 // storedImageHook gives a command a read-only image from the runner's store.
 func storedImageHook(store *imagestore.Store) hook {
@@ -54,13 +52,13 @@ func storedImageHook(store *imagestore.Store) hook {
 				return refuseImage(err)
 			}
 			p.Root.Dir, p.Root.Env = dir, image.GetConfig().GetEnv()
-			return errors.Join(os.MkdirAll(r.dir, 0o700), os.WriteFile(filepath.Join(r.dir, imageFile), []byte(image.Id), 0o600))
+			return errors.Join(os.MkdirAll(r.dir, 0o700), os.WriteFile(filepath.Join(r.dir, live.ImageFile), []byte(image.Id), 0o600))
 		},
 		resume: func(r *request) error {
 			if r.Image == "" {
 				return nil
 			}
-			id, err := os.ReadFile(filepath.Join(r.dir, imageFile))
+			id, err := os.ReadFile(filepath.Join(r.dir, live.ImageFile))
 			if err == nil {
 				_, err = store.Hold(string(id), r.id)
 			}

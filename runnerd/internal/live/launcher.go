@@ -38,6 +38,9 @@ type Launcher interface {
 	Release(id string)
 }
 
+// ImageFile, in an execution's directory, has the ID of its stored image, because a name may move to another.
+const ImageFile = "image"
+
 // RefusedError is a launch that can't be made as it was accepted, for a reason
 // that the agent should know.
 type RefusedError struct{ Detail string }

@@ -78,6 +78,9 @@ func (m Mover) unpack(ctx context.Context, w *workspace.Workspace, req *skerryv1
 	if err := m.importEnvironments(ctx, b, w.Agent, req.GetForkOf() != ""); err != nil {
 		return err
 	}
+	if err := m.importImage(ctx, b, w.Agent); err != nil {
+		return err
+	}
 	commit, err := digest("commit", req.GetCommit())
 	if err != nil || commit.IsZero() {
 		return err

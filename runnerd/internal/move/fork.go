@@ -62,6 +62,9 @@ func (m Mover) endLease(ctx context.Context, lease string) error {
 // writeFork bundles one snapshot with the child's copies of the environments, and
 // describes both in out. The parent's history stays private.
 func (m Mover) writeFork(ctx context.Context, req *skerryv1.OfferReplicaRequest, out *skerryv1.OfferReplicaResponse) (cas.Digest, error) {
+	if req.GetFork().GetRecipe() != "" {
+		return m.writeRecipeFork(ctx, req.GetFork(), out)
+	}
 	w, err := m.Workspaces.Get(ctx, req.GetWorkspace(), req.GetAgent(), req.GetEpoch())
 	if err != nil {
 		return cas.Digest{}, err
@@ -74,14 +77,19 @@ func (m Mover) writeFork(ctx context.Context, req *skerryv1.OfferReplicaRequest,
 	if err != nil {
 		return cas.Digest{}, err
 	}
-	out.Head, out.EnvironmentCopies = &skerryv1.Snapshot{Digest: v.Digest()}, map[string]string{}
-	var copies []envmgr.Portable
+	out.Head = &skerryv1.Snapshot{Digest: v.Digest()}
+	return bundle.Write(ctx, m.Store, cas.Commit{Tree: v.Tree}, m.forkEnvironments(envs, req.GetFork().GetAgent(), out))
+}
+
+// forkEnvironments returns the child's copies, and lists their ids in out.
+func (m Mover) forkEnvironments(envs []envmgr.Portable, child string, out *skerryv1.OfferReplicaResponse) (copies []envmgr.Portable) {
+	out.EnvironmentCopies = map[string]string{}
 	for _, p := range envs {
-		if c, ok := m.Environments.Fork(p, req.GetFork().GetAgent()); ok {
+		if c, ok := m.Environments.Fork(p, child); ok {
 			copies, out.EnvironmentCopies[p.Environment.ID] = append(copies, c), c.Environment.ID
 		}
 	}
-	return bundle.Write(ctx, m.Store, cas.Commit{Tree: v.Tree}, copies)
+	return copies
 }
 
 // adoptFork fills a new workspace from a fork's bundle, which is in the store.

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/transfer"
 	"skerry.internal/runnerd/workspace"
 )
@@ -25,6 +26,8 @@ type Mover struct {
 	Engine     *execution.Engine
 	// Environments is nil if the runner has them disabled.
 	Environments *envmgr.Service
+	// Images is nil if the runner stores none.
+	Images *imagestore.Store
 	// Suspect reports whether the journal is new or a copy that no coordinator has
 	// accepted yet. It may be nil.
 	Suspect func() bool

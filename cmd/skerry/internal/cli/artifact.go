@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/api/outcome"
 	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -24,7 +25,7 @@ import (
 func artifactCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "artifact", Short: "Share versioned result files within a project",
 		Example: "  skerry artifact declare results/report.md\n  skerry artifact list\n  skerry artifact get report.md"}
-	return group(c, artifactDeclare(a), artifactList(a), artifactShow(a), artifactRead(a), artifactGet(a), artifactCopy(a), artifactDelete(a))
+	return group(c, artifactDeclare(a), artifactList(a), artifactShow(a), artifactRead(a), artifactGet(a), artifactCopy(a), artifactRecipe(a), artifactRerun(a), artifactDelete(a))
 }
 
 // artifactNamed takes the name of an artifact, or its id, which no name looks like.
@@ -44,6 +45,7 @@ func artifactDeclare(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use: "declare PATH...", Short: "Publish workspace files as artifacts",
 		Long: "Publish the committed content of workspace files as artifacts. Declaring a changed file again adds a version.\n" +
+			"A version keeps its recipe: the command that wrote the file, with its input files, environment and image.\n" +
 			"The exit code is 0 only if all files were declared.",
 		Example: "  skerry artifact declare results/report.md --description 'what we found'\n  skerry artifact declare new.csv --name table.csv --base av_01...",
 		Args:    cobra.MinimumNArgs(1),
@@ -59,24 +61,28 @@ func artifactDeclare(a *app) *cobra.Command {
 	c.Flags().StringVar(&req.Name, "name", "", "artifact name, for a single file (default: the file name)")
 	c.Flags().StringVar(&req.Description, "description", "", "description of the artifact")
 	c.Flags().StringVar(&req.BaseVersionId, "base", "", "fail unless this version ID is the latest, for a single file")
+	c.Flags().BoolVar(&req.NoRecipe, "no-recipe", false, "do not keep the recipe, which counts toward the storage quota")
 	c.Flags().StringVar(&runner, "runner", "", "use the workspace on this runner (default: the agent's current runner)")
 	c.Flags().StringVar(&workspace, "workspace", "", "use the workspace with this ID")
 	return c
 }
 
 func showDeclared(a *app, res *skerryv1.DeclareArtifactsResponse) error {
-	rows, failed := [][]string{{"PATH", "ARTIFACT", "VERSION", "ID", "SIZE", "WHY NOT"}}, false
+	rows, failed := [][]string{{"PATH", "ARTIFACT", "VERSION", "ID", "SIZE", "WHY NOT", "RECIPE"}}, false
+	if running := res.RunningExecutions; len(running) > 0 {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: committed files only; running executions may have rewritten them, so declare them again after the end of: %s\n", strings.Join(running, ", "))
+	}
 	for _, d := range res.Results {
 		v, why := d.GetArtifact().GetLatest(), "-"
 		if p := d.Problem; p != nil {
 			failed = true
-			rows = append(rows, []string{d.Path, "-", "-", "-", "-", strings.TrimSuffix(d.Message+"; "+p.Remedy, "; ")})
+			rows = append(rows, []string{d.Path, "-", "-", "-", "-", strings.TrimSuffix(d.Message+"; "+p.Remedy, "; "), "-"})
 			continue
 		}
 		if d.Unchanged {
 			why = "content is unchanged"
 		}
-		rows = append(rows, []string{d.Path, d.Artifact.Name, fmt.Sprint(v.Number), v.Id, fmt.Sprint(v.Size), why})
+		rows = append(rows, []string{d.Path, d.Artifact.Name, fmt.Sprint(v.Number), v.Id, fmt.Sprint(v.Size), why, outcome.Recipe(v.Recipe)})
 	}
 	if err := a.print(res, func() error { return a.table(rows) }); err != nil || !failed {
 		return err
@@ -123,14 +129,14 @@ func artifactShow(a *app) *cobra.Command {
 				if x.Description != "" {
 					_, _ = fmt.Fprintln(a.stdout, display.OneLine(x.Description))
 				}
-				rows := [][]string{{"VERSION", "ID", "DECLARED", "SIZE", "DIGEST", "BY", "FROM", "KEPT ON", "STATE"}}
+				rows := [][]string{{"VERSION", "ID", "DECLARED", "SIZE", "DIGEST", "BY", "FROM", "KEPT ON", "STATE", "RECIPE"}}
 				for _, v := range res.Versions {
 					o := v.GetOrigin()
 					for _, runner := range v.DamagedRunners {
 						v.Runners = append(v.Runners, runner+" (damaged)")
 					}
 					rows = append(rows, []string{fmt.Sprint(v.Number), v.Id, display.Stamp(v.Created), fmt.Sprint(v.Size), short(v.Digest), o.GetAgent(),
-						o.GetWorkspace() + ":" + o.GetPath(), display.OrDash(strings.Join(v.Runners, ", ")), v.State})
+						o.GetWorkspace() + ":" + o.GetPath(), display.OrDash(strings.Join(v.Runners, ", ")), v.State, outcome.Recipe(v.Recipe)})
 				}
 				return a.page(rows, res.NextPageToken)
 			})

@@ -38,6 +38,7 @@ var argumentSources = map[string][]source{
 	"env show": {headIDs}, "env diff": {headIDs, headIDs}, "env pin": {headIDs}, "env unpin": {headIDs},
 	"npu drain": {chipIDs}, "npu undrain": {chipIDs}, "npu submit": {workloadIDs}, "npu status": {jobIDs}, "npu logs": {jobIDs}, "npu result": {jobIDs}, "npu cancel": {jobIDs},
 	"artifact declare": {workspacePaths}, "artifact show": {artifactNames}, "artifact read": {artifactNames}, "artifact get": {artifactNames}, "artifact copy": {artifactNames}, "artifact delete": {artifactNames},
+	"artifact recipe": {artifactNames}, "artifact rerun": {artifactNames},
 	"daemon list": {runnerNames}, "daemon reload": {runnerNames}, "debug bundle": {runnerNames},
 	"approval approve": {approvalIDs}, "approval deny": {approvalIDs},
 	"workspace delete": {workspaceIDs}, "workspace delete-branch": {nothing}, "deletion undo": {deletionIDs}, "agent purge": {agentNames}, "agent cancel": {agentNames},

@@ -49,6 +49,9 @@ var toolCommands = map[string]struct {
 	"declare_artifact":      {[]string{"artifact declare"}, []string{"*"}},
 	"list_artifacts":        {[]string{"artifact list"}, []string{"*"}},
 	"read_artifact":         {[]string{"artifact read"}, []string{"*"}},
+	"get_recipe":            {[]string{"artifact recipe"}, []string{"artifact_id", "name"}},
+	"change_recipe":         {[]string{"artifact recipe"}, []string{"operation", "artifact_id", "name"}},
+	"rerun_artifact":        {[]string{"artifact rerun"}, []string{"artifact_id", "name"}},
 	"copy_artifact":         {[]string{"artifact copy"}, []string{"*"}},
 }
 
@@ -57,7 +60,7 @@ var flagNames = map[string][]string{
 	"cursor": {"page", "cursor"}, "runner_id": {"runner", "to"}, "environment_id": {"env"}, "execution_id": {"execution"}, "revision_id": {"revision"}, "idempotency_key": {"idempotency-key", "key"},
 	"baseEnvironmentId": {"base"}, "channels": {"channel"}, "config_path": {"config"}, "old_string": {"old"}, "new_string": {"new"}, "replace_all": {"all", "replace-all"},
 	"after_ms": {"after"}, "timeout_s": {"timeout"}, "wait_ms": {"wait", "background"}, "source_snapshot": {"snapshot"}, "conflict": {"overwrite"},
-	"volumes": {"volume"}, "contextChars": {"context"}, "maxMatches": {"matches"},
+	"rerun_id": {"id"}, "volumes": {"volume"}, "contextChars": {"context"}, "maxMatches": {"matches"},
 }
 
 var humps = regexp.MustCompile(`_|([A-Z])`)

@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/api/outcome"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -21,6 +22,9 @@ func fileProvenance(a *app, workspace selector) *cobra.Command {
 				rows := [][]string{{"TIME", "CHANGE", "DIGEST", "MADE BY", "WITH", "DECLARED AS"}}
 				for _, r := range res.Revisions {
 					by, with := originColumns(r)
+					if expired := outcome.Expired(r); expired != "" {
+						with = strings.TrimPrefix(with+"; ", "-; ") + expired
+					}
 					rows = append(rows, []string{display.Stamp(r.GetRevision().GetRevision().GetTime()), r.GetRevision().GetChange(), short(r.GetRevision().GetFile().GetDigest()), by, with, declaredAs(r)})
 				}
 				return a.page(rows, res.NextPageToken)

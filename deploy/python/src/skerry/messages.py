@@ -63,6 +63,27 @@ class ArtifactOrigin(Message):
     """Digest."""
 
 
+class RecipeStatus(Message):
+    """RecipeStatus says whether a version can be rerun. RecipeService has the recipe itself."""
+
+    state: str = ""
+    """"none", or a state as in ArtifactVersion."""
+
+    reason: str = ""
+    """With "none": why."""
+
+    shared: bool = False
+    """All agents of the project can read and rerun it."""
+
+    bytes: int = 0
+    """Size of its input files, environment and image."""
+
+    counted_bytes: int = 0
+    """The part that counts toward quotas. The rest is in an earlier recipe of the agent."""
+
+    runners: Sequence[str] = ()
+
+
 class ArtifactVersion(Message):
     """ArtifactVersion is a file as it was when it was declared."""
 
@@ -99,6 +120,8 @@ class ArtifactVersion(Message):
 
     damaged_runners: Sequence[str] = ()
     """Runners whose copy is damaged and not repaired yet. They are not in runners."""
+
+    recipe: RecipeStatus = unset(RecipeStatus)
 
 
 class Artifact(Message):
@@ -187,6 +210,9 @@ class DeclareArtifactsResponse(Message):
     results: Sequence[DeclaredArtifact] = ()
     """In the order of the paths."""
 
+    running_executions: Sequence[str] = ()
+    """Executions that may have rewritten the files since the commit that was declared."""
+
 
 class WorkspaceSelector(Message):
     """WorkspaceSelector names one of the agent's workspaces. Both empty: the
@@ -242,6 +268,9 @@ class ArtifactReference(Message):
     version_id: str = ""
 
     version: int = 0
+
+    has_recipe: bool = False
+    """The version keeps its recipe."""
 
 
 class Media(Message):
@@ -1026,6 +1055,15 @@ class Command(Message):
 
     grace_s: int = 0
 
+    env_names: Sequence[str] = ()
+    """Names of the request's variables, sorted. For a command in an instance, the first 100."""
+
+    env: Mapping[str, str] = MappingProxyType({})
+    """The variables that record_env named."""
+
+    stdin_bytes: int = 0
+    """Size of the request's standard input, which is not recorded."""
+
 
 class EnvironmentUse(Message):
     """EnvironmentUse is what an execution was given."""
@@ -1208,6 +1246,9 @@ class Execution(Message):
     rank_of: RankOf = unset(RankOf)
     """Set for a rank other than 0. Only an admin's list of all executions shows these."""
 
+    image_id: str = ""
+    """Set at the end: the ID of the image, if it came from the runner's store."""
+
 
 class RunShellResponse(Message):
     """RunShellResponse."""
@@ -1371,6 +1412,10 @@ class RunOptions(Message):
     """Slow the command down instead of dropping output that a caller of FollowExecutionLogs has
     not read. Without a follower, it waits 30 s for one. Gangs and runners before API level 5
     ignore it, so still check dropped_bytes."""
+
+    record_env: Sequence[str] = ()
+    """Names in env whose values are not secret. The record and an artifact's recipe have these
+    values, and only the names of the other variables."""
 
 
 class RunCommandResponse(Message):
@@ -1807,6 +1852,9 @@ class FileOrigin(Message):
     overlapping: Sequence[ExecutionOrigin] = ()
     """Executions that may have made the change, when its author is not certain.
     execution is then unset."""
+
+    expired: Sequence[str] = ()
+    """What the runner no longer has of the origin: "history", "execution" or "environment"."""
 
 
 class GetFileProvenanceResponse(Message):
@@ -3187,6 +3235,131 @@ class GetProgressResponse(Message):
 
     truncated: bool = False
     """Older plans or runs were left out."""
+
+
+class Recipe(Message):
+    """Recipe describes the command that wrote an artifact version."""
+
+    execution_id: str = ""
+
+    command: Command = unset(Command)
+
+    path: str = ""
+    """The file that the command wrote, from the workspace root."""
+
+    input_snapshot: str = ""
+    """Digest of the workspace's files when the command started."""
+
+    environment: EnvironmentUse = unset(EnvironmentUse)
+
+    image_id: str = ""
+    """ID of the image that the recipe contains. Empty: it has none."""
+
+    runner: str = ""
+
+    devices: Sequence[DeviceUse] = ()
+
+    verdict: Verdict = unset(Verdict)
+
+    started: datetime.datetime | None = None
+
+    overlapping: Sequence[str] = ()
+    """Executions that ran in the workspace at the same time."""
+
+    bytes: int = 0
+    """Size of the input files, the environment and the image."""
+
+    environment_by_name: bool = False
+    """The environment is a starter base whose files the recipe does not contain."""
+
+
+class Unfixed(Message):
+    """Unfixed is something that a rerun cannot hold fixed."""
+
+    kind: str = ""
+    """"variables", "stdin", "volumes", "network", "devices", "home", "skills", "host",
+    "image", "environment", "concurrency", "stopped" or "sensitive_paths"."""
+
+    detail: str = ""
+
+
+class GetRecipeResponse(Message):
+    """GetRecipeResponse."""
+
+    artifact: ArtifactReference = unset(ArtifactReference)
+
+    status: RecipeStatus = unset(RecipeStatus)
+
+    recipe: Recipe = unset(Recipe)
+
+    unfixed: Sequence[Unfixed] = ()
+    """What a rerun by the caller could not hold fixed."""
+
+
+class ShareRecipeResponse(Message):
+    """ShareRecipeResponse."""
+
+    artifact: ArtifactReference = unset(ArtifactReference)
+
+    status: RecipeStatus = unset(RecipeStatus)
+
+
+class ReleaseRecipeResponse(Message):
+    """ReleaseRecipeResponse."""
+
+    artifact: ArtifactReference = unset(ArtifactReference)
+
+    status: RecipeStatus = unset(RecipeStatus)
+
+
+class Rerun(Message):
+    """Rerun is one run of a recipe."""
+
+    id: str = ""
+    """The name of its fork, which is a child of the agent that started it."""
+
+    artifact: ArtifactReference = unset(ArtifactReference)
+
+    workspace: str = ""
+    """The fork's workspace, which its parent can read."""
+
+    runner: str = ""
+
+    path: str = ""
+
+    outcome: str = ""
+    """Empty until it has ended. Then "same" or "different" bytes, "missing" if the command
+    did not write the file, "failed" if it ended otherwise than the original, or
+    "inconclusive" if it did not start, was cancelled or met a fault of the cluster."""
+
+    detail: str = ""
+    """The outcome or the progress, in words."""
+
+    expected_digest: str = ""
+
+    digest: str = ""
+    """Of the new file, if there is one."""
+
+    execution: Execution = unset(Execution)
+    """Unset until the files are restored."""
+
+    unfixed: Sequence[Unfixed] = ()
+
+
+class RerunArtifactResponse(Message):
+    """RerunArtifactResponse."""
+
+    rerun: Rerun = unset(Rerun)
+
+
+class GetRerunResponse(Message):
+    """GetRerunResponse."""
+
+    rerun: Rerun = unset(Rerun)
+
+
+class DeleteRerunResponse(Message):
+    """DeleteRerunResponse."""
 
 
 class MigrationObstacle(Message):

@@ -91,6 +91,7 @@ type Command struct {
 	//	*Command_RemovePilot
 	//	*Command_DropBranch
 	//	*Command_MoveInstance
+	//	*Command_ChangeRecipe
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -658,6 +659,15 @@ func (x *Command) GetMoveInstance() *MovedInstance {
 	return nil
 }
 
+func (x *Command) GetChangeRecipe() *ChangeRecipe {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ChangeRecipe); ok {
+			return x.ChangeRecipe
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -886,6 +896,10 @@ type Command_MoveInstance struct {
 	MoveInstance *MovedInstance `protobuf:"bytes,280,opt,name=move_instance,json=moveInstance,proto3,oneof"`
 }
 
+type Command_ChangeRecipe struct {
+	ChangeRecipe *ChangeRecipe `protobuf:"bytes,63,opt,name=change_recipe,json=changeRecipe,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Op() {}
 
 func (*Command_RegisterRunner) isCommand_Op() {}
@@ -997,6 +1011,8 @@ func (*Command_RemovePilot) isCommand_Op() {}
 func (*Command_DropBranch) isCommand_Op() {}
 
 func (*Command_MoveInstance) isCommand_Op() {}
+
+func (*Command_ChangeRecipe) isCommand_Op() {}
 
 // PutMember stores what a coordinator announced of itself.
 type PutMember struct {
@@ -2284,8 +2300,10 @@ type ForkAgent struct {
 	Workspace *Workspace             `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
 	// As in Agent.
 	EnvironmentCopies map[string]string `protobuf:"bytes,3,rep,name=environment_copies,json=environmentCopies,proto3" json:"environment_copies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// As in Agent. Such a fork has no defaults.
+	Rerun         *Rerun `protobuf:"bytes,4,opt,name=rerun,proto3" json:"rerun,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ForkAgent) Reset() {
@@ -2335,6 +2353,13 @@ func (x *ForkAgent) GetWorkspace() *Workspace {
 func (x *ForkAgent) GetEnvironmentCopies() map[string]string {
 	if x != nil {
 		return x.EnvironmentCopies
+	}
+	return nil
+}
+
+func (x *ForkAgent) GetRerun() *Rerun {
+	if x != nil {
+		return x.Rerun
 	}
 	return nil
 }
@@ -3842,6 +3867,141 @@ func (x *UpdateArtifactCopies) GetGone() []string {
 	return nil
 }
 
+// ChangeRecipe changes the recipe of a version.
+type ChangeRecipe struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	VersionId string                 `protobuf:"bytes,1,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
+	// Types that are valid to be assigned to Change:
+	//
+	//	*ChangeRecipe_Keep
+	//	*ChangeRecipe_Missing
+	//	*ChangeRecipe_Share
+	//	*ChangeRecipe_Release
+	Change isChangeRecipe_Change `protobuf_oneof:"change"`
+	// As in DeclareArtifact.
+	MostBytes     uint64 `protobuf:"varint,6,opt,name=most_bytes,json=mostBytes,proto3" json:"most_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeRecipe) Reset() {
+	*x = ChangeRecipe{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeRecipe) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeRecipe) ProtoMessage() {}
+
+func (x *ChangeRecipe) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeRecipe.ProtoReflect.Descriptor instead.
+func (*ChangeRecipe) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+}
+
+func (x *ChangeRecipe) GetVersionId() string {
+	if x != nil {
+		return x.VersionId
+	}
+	return ""
+}
+
+func (x *ChangeRecipe) GetChange() isChangeRecipe_Change {
+	if x != nil {
+		return x.Change
+	}
+	return nil
+}
+
+func (x *ChangeRecipe) GetKeep() *ArtifactVersion {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeRecipe_Keep); ok {
+			return x.Keep
+		}
+	}
+	return nil
+}
+
+func (x *ChangeRecipe) GetMissing() string {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeRecipe_Missing); ok {
+			return x.Missing
+		}
+	}
+	return ""
+}
+
+func (x *ChangeRecipe) GetShare() bool {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeRecipe_Share); ok {
+			return x.Share
+		}
+	}
+	return false
+}
+
+func (x *ChangeRecipe) GetRelease() string {
+	if x != nil {
+		if x, ok := x.Change.(*ChangeRecipe_Release); ok {
+			return x.Release
+		}
+	}
+	return ""
+}
+
+func (x *ChangeRecipe) GetMostBytes() uint64 {
+	if x != nil {
+		return x.MostBytes
+	}
+	return 0
+}
+
+type isChangeRecipe_Change interface {
+	isChangeRecipe_Change()
+}
+
+type ChangeRecipe_Keep struct {
+	// Adds a recipe. Its id, size, runner, tree and as_recipe are used.
+	Keep *ArtifactVersion `protobuf:"bytes,2,opt,name=keep,proto3,oneof"`
+}
+
+type ChangeRecipe_Missing struct {
+	// Records why a version has none.
+	Missing string `protobuf:"bytes,3,opt,name=missing,proto3,oneof"`
+}
+
+type ChangeRecipe_Share struct {
+	Share bool `protobuf:"varint,4,opt,name=share,proto3,oneof"`
+}
+
+type ChangeRecipe_Release struct {
+	// Removes the recipe, with this reason.
+	Release string `protobuf:"bytes,5,opt,name=release,proto3,oneof"`
+}
+
+func (*ChangeRecipe_Keep) isChangeRecipe_Change() {}
+
+func (*ChangeRecipe_Missing) isChangeRecipe_Change() {}
+
+func (*ChangeRecipe_Share) isChangeRecipe_Change() {}
+
+func (*ChangeRecipe_Release) isChangeRecipe_Change() {}
+
 type Artifact struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -3862,7 +4022,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3874,7 +4034,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[47]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3887,7 +4047,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{47}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Artifact) GetId() string {
@@ -3982,14 +4142,20 @@ type ArtifactVersion struct {
 	// Runners that keep it, sorted.
 	Copies []string `protobuf:"bytes,16,rep,name=copies,proto3" json:"copies,omitempty"`
 	// The artifact's.
-	Project       string `protobuf:"bytes,17,opt,name=project,proto3" json:"project,omitempty"`
+	Project string `protobuf:"bytes,17,opt,name=project,proto3" json:"project,omitempty"`
+	// Since version 9: the id of its recipe, or why it has none.
+	Recipe   string `protobuf:"bytes,18,opt,name=recipe,proto3" json:"recipe,omitempty"`
+	NoRecipe string `protobuf:"bytes,19,opt,name=no_recipe,json=noRecipe,proto3" json:"no_recipe,omitempty"`
+	// Set if this record is a recipe. Its artifact is then the id of its version, and
+	// its size is the part that counts toward quotas.
+	AsRecipe      *RecipeRecord `protobuf:"bytes,20,opt,name=as_recipe,json=asRecipe,proto3" json:"as_recipe,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ArtifactVersion) Reset() {
 	*x = ArtifactVersion{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4001,7 +4167,7 @@ func (x *ArtifactVersion) String() string {
 func (*ArtifactVersion) ProtoMessage() {}
 
 func (x *ArtifactVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4014,7 +4180,7 @@ func (x *ArtifactVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactVersion.ProtoReflect.Descriptor instead.
 func (*ArtifactVersion) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ArtifactVersion) GetId() string {
@@ -4136,6 +4302,169 @@ func (x *ArtifactVersion) GetProject() string {
 	return ""
 }
 
+func (x *ArtifactVersion) GetRecipe() string {
+	if x != nil {
+		return x.Recipe
+	}
+	return ""
+}
+
+func (x *ArtifactVersion) GetNoRecipe() string {
+	if x != nil {
+		return x.NoRecipe
+	}
+	return ""
+}
+
+func (x *ArtifactVersion) GetAsRecipe() *RecipeRecord {
+	if x != nil {
+		return x.AsRecipe
+	}
+	return nil
+}
+
+// RecipeRecord is what a recipe has besides the fields of a version.
+type RecipeRecord struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Shared bool                   `protobuf:"varint,1,opt,name=shared,proto3" json:"shared,omitempty"`
+	// Size of all its files.
+	Bytes uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// The recipe that has the files that this one is not charged for.
+	SharesWith    string `protobuf:"bytes,3,opt,name=shares_with,json=sharesWith,proto3" json:"shares_with,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecipeRecord) Reset() {
+	*x = RecipeRecord{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecipeRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecipeRecord) ProtoMessage() {}
+
+func (x *RecipeRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecipeRecord.ProtoReflect.Descriptor instead.
+func (*RecipeRecord) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *RecipeRecord) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
+func (x *RecipeRecord) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *RecipeRecord) GetSharesWith() string {
+	if x != nil {
+		return x.SharesWith
+	}
+	return ""
+}
+
+// Rerun is what the result of a rerun is compared with.
+type Rerun struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	VersionId string                 `protobuf:"bytes,1,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
+	Path      string                 `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	Digest    string                 `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`
+	// Of the original. Unset if it did not exit by itself.
+	ExitCode *int32 `protobuf:"varint,4,opt,name=exit_code,json=exitCode,proto3,oneof" json:"exit_code,omitempty"`
+	// The details of what is not held fixed, by kind.
+	Unfixed       map[string]string `protobuf:"bytes,5,rep,name=unfixed,proto3" json:"unfixed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Rerun) Reset() {
+	*x = Rerun{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Rerun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Rerun) ProtoMessage() {}
+
+func (x *Rerun) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
+func (*Rerun) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *Rerun) GetVersionId() string {
+	if x != nil {
+		return x.VersionId
+	}
+	return ""
+}
+
+func (x *Rerun) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Rerun) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+func (x *Rerun) GetExitCode() int32 {
+	if x != nil && x.ExitCode != nil {
+		return *x.ExitCode
+	}
+	return 0
+}
+
+func (x *Rerun) GetUnfixed() map[string]string {
+	if x != nil {
+		return x.Unfixed
+	}
+	return nil
+}
+
 // ArtifactUsage is what a project has of artifacts.
 type ArtifactUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4149,7 +4478,7 @@ type ArtifactUsage struct {
 
 func (x *ArtifactUsage) Reset() {
 	*x = ArtifactUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4161,7 +4490,7 @@ func (x *ArtifactUsage) String() string {
 func (*ArtifactUsage) ProtoMessage() {}
 
 func (x *ArtifactUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4174,7 +4503,7 @@ func (x *ArtifactUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactUsage.ProtoReflect.Descriptor instead.
 func (*ArtifactUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ArtifactUsage) GetProject() string {
@@ -4220,7 +4549,7 @@ type AuthorityKey struct {
 
 func (x *AuthorityKey) Reset() {
 	*x = AuthorityKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4232,7 +4561,7 @@ func (x *AuthorityKey) String() string {
 func (*AuthorityKey) ProtoMessage() {}
 
 func (x *AuthorityKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4245,7 +4574,7 @@ func (x *AuthorityKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityKey.ProtoReflect.Descriptor instead.
 func (*AuthorityKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *AuthorityKey) GetCertificate() []byte {
@@ -4283,7 +4612,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4295,7 +4624,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4308,7 +4637,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Authority) GetGeneration() uint64 {
@@ -4363,7 +4692,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4375,7 +4704,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4388,7 +4717,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *JoinToken) GetId() string {
@@ -4500,7 +4829,7 @@ type CertificateHolder struct {
 
 func (x *CertificateHolder) Reset() {
 	*x = CertificateHolder{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4512,7 +4841,7 @@ func (x *CertificateHolder) String() string {
 func (*CertificateHolder) ProtoMessage() {}
 
 func (x *CertificateHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4525,7 +4854,7 @@ func (x *CertificateHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateHolder.ProtoReflect.Descriptor instead.
 func (*CertificateHolder) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CertificateHolder) GetRole() string {
@@ -4616,7 +4945,7 @@ type Runner struct {
 
 func (x *Runner) Reset() {
 	*x = Runner{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4628,7 +4957,7 @@ func (x *Runner) String() string {
 func (*Runner) ProtoMessage() {}
 
 func (x *Runner) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4641,7 +4970,7 @@ func (x *Runner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Runner.ProtoReflect.Descriptor instead.
 func (*Runner) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Runner) GetName() string {
@@ -4779,7 +5108,7 @@ type RecordUsage struct {
 
 func (x *RecordUsage) Reset() {
 	*x = RecordUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4791,7 +5120,7 @@ func (x *RecordUsage) String() string {
 func (*RecordUsage) ProtoMessage() {}
 
 func (x *RecordUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4804,7 +5133,7 @@ func (x *RecordUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordUsage.ProtoReflect.Descriptor instead.
 func (*RecordUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *RecordUsage) GetRunner() string {
@@ -4856,7 +5185,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4868,7 +5197,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4881,7 +5210,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *DailyUsage) GetDay() string {
@@ -4968,7 +5297,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4980,7 +5309,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4993,7 +5322,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Drain) GetId() string {
@@ -5073,6 +5402,8 @@ type Agent struct {
 	Defaults []byte `protobuf:"bytes,22,opt,name=defaults,proto3" json:"defaults,omitempty"`
 	// For a fork: the ids of its environments, by the ids of the originals.
 	EnvironmentCopies map[string]string `protobuf:"bytes,23,rep,name=environment_copies,json=environmentCopies,proto3" json:"environment_copies,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Since version 9: set for the fork in which a recipe is rerun.
+	Rerun *Rerun `protobuf:"bytes,24,opt,name=rerun,proto3" json:"rerun,omitempty"`
 	// The deletion that purges it.
 	Deletion      string `protobuf:"bytes,200,opt,name=deletion,proto3" json:"deletion,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -5081,7 +5412,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5093,7 +5424,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5106,7 +5437,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Agent) GetName() string {
@@ -5165,6 +5496,13 @@ func (x *Agent) GetEnvironmentCopies() map[string]string {
 	return nil
 }
 
+func (x *Agent) GetRerun() *Rerun {
+	if x != nil {
+		return x.Rerun
+	}
+	return nil
+}
+
 func (x *Agent) GetDeletion() string {
 	if x != nil {
 		return x.Deletion
@@ -5193,7 +5531,7 @@ type Migration struct {
 
 func (x *Migration) Reset() {
 	*x = Migration{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5205,7 +5543,7 @@ func (x *Migration) String() string {
 func (*Migration) ProtoMessage() {}
 
 func (x *Migration) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5218,7 +5556,7 @@ func (x *Migration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Migration.ProtoReflect.Descriptor instead.
 func (*Migration) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Migration) GetTo() []string {
@@ -5290,7 +5628,7 @@ type Obstacle struct {
 
 func (x *Obstacle) Reset() {
 	*x = Obstacle{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5302,7 +5640,7 @@ func (x *Obstacle) String() string {
 func (*Obstacle) ProtoMessage() {}
 
 func (x *Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5315,7 +5653,7 @@ func (x *Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Obstacle.ProtoReflect.Descriptor instead.
 func (*Obstacle) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Obstacle) GetId() string {
@@ -5367,7 +5705,7 @@ type Deletion struct {
 
 func (x *Deletion) Reset() {
 	*x = Deletion{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5379,7 +5717,7 @@ func (x *Deletion) String() string {
 func (*Deletion) ProtoMessage() {}
 
 func (x *Deletion) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5392,7 +5730,7 @@ func (x *Deletion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deletion.ProtoReflect.Descriptor instead.
 func (*Deletion) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Deletion) GetId() string {
@@ -5473,7 +5811,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5485,7 +5823,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5498,7 +5836,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Erasure) GetRunner() string {
@@ -5543,7 +5881,7 @@ type DeletionStep struct {
 
 func (x *DeletionStep) Reset() {
 	*x = DeletionStep{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5555,7 +5893,7 @@ func (x *DeletionStep) String() string {
 func (*DeletionStep) ProtoMessage() {}
 
 func (x *DeletionStep) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5568,7 +5906,7 @@ func (x *DeletionStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletionStep.ProtoReflect.Descriptor instead.
 func (*DeletionStep) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *DeletionStep) GetId() string {
@@ -5608,7 +5946,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5620,7 +5958,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5633,7 +5971,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Timer) GetId() string {
@@ -5695,7 +6033,7 @@ type Inbox struct {
 
 func (x *Inbox) Reset() {
 	*x = Inbox{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5707,7 +6045,7 @@ func (x *Inbox) String() string {
 func (*Inbox) ProtoMessage() {}
 
 func (x *Inbox) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5720,7 +6058,7 @@ func (x *Inbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inbox.ProtoReflect.Descriptor instead.
 func (*Inbox) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Inbox) GetAgent() string {
@@ -5774,7 +6112,7 @@ type InboxEntry struct {
 
 func (x *InboxEntry) Reset() {
 	*x = InboxEntry{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5786,7 +6124,7 @@ func (x *InboxEntry) String() string {
 func (*InboxEntry) ProtoMessage() {}
 
 func (x *InboxEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5799,7 +6137,7 @@ func (x *InboxEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InboxEntry.ProtoReflect.Descriptor instead.
 func (*InboxEntry) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *InboxEntry) GetAgent() string {
@@ -5874,7 +6212,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5886,7 +6224,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5899,7 +6237,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Token) GetId() string {
@@ -6043,7 +6381,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6055,7 +6393,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6068,7 +6406,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Workspace) GetId() string {
@@ -6215,7 +6553,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6227,7 +6565,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6240,7 +6578,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Loss) GetFound() *Replica {
@@ -6271,7 +6609,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6283,7 +6621,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6296,7 +6634,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Replica) GetRunner() string {
@@ -6388,7 +6726,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6400,7 +6738,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6413,7 +6751,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Branch) GetId() string {
@@ -6520,7 +6858,7 @@ type GrantKey struct {
 
 func (x *GrantKey) Reset() {
 	*x = GrantKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6532,7 +6870,7 @@ func (x *GrantKey) String() string {
 func (*GrantKey) ProtoMessage() {}
 
 func (x *GrantKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6545,7 +6883,7 @@ func (x *GrantKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantKey.ProtoReflect.Descriptor instead.
 func (*GrantKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *GrantKey) GetSeed() []byte {
@@ -6603,7 +6941,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6615,7 +6953,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6628,7 +6966,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Transfer) GetId() string {
@@ -6816,7 +7154,7 @@ type Mapping struct {
 
 func (x *Mapping) Reset() {
 	*x = Mapping{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6828,7 +7166,7 @@ func (x *Mapping) String() string {
 func (*Mapping) ProtoMessage() {}
 
 func (x *Mapping) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6841,7 +7179,7 @@ func (x *Mapping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mapping.ProtoReflect.Descriptor instead.
 func (*Mapping) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Mapping) GetSource() string {
@@ -6872,7 +7210,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6884,7 +7222,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6897,7 +7235,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Counts) GetPending() uint64 {
@@ -6955,7 +7293,7 @@ type Applied struct {
 
 func (x *Applied) Reset() {
 	*x = Applied{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6967,7 +7305,7 @@ func (x *Applied) String() string {
 func (*Applied) ProtoMessage() {}
 
 func (x *Applied) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6980,7 +7318,7 @@ func (x *Applied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Applied.ProtoReflect.Descriptor instead.
 func (*Applied) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Applied) GetId() string {
@@ -7041,7 +7379,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7053,7 +7391,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7066,7 +7404,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Answer) GetResult() isAnswer_Result {
@@ -7362,7 +7700,7 @@ type ArtifactDeclared struct {
 
 func (x *ArtifactDeclared) Reset() {
 	*x = ArtifactDeclared{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7374,7 +7712,7 @@ func (x *ArtifactDeclared) String() string {
 func (*ArtifactDeclared) ProtoMessage() {}
 
 func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7387,7 +7725,7 @@ func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactDeclared.ProtoReflect.Descriptor instead.
 func (*ArtifactDeclared) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ArtifactDeclared) GetArtifact() *Artifact {
@@ -7414,7 +7752,7 @@ type Counted struct {
 
 func (x *Counted) Reset() {
 	*x = Counted{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7426,7 +7764,7 @@ func (x *Counted) String() string {
 func (*Counted) ProtoMessage() {}
 
 func (x *Counted) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7439,7 +7777,7 @@ func (x *Counted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counted.ProtoReflect.Descriptor instead.
 func (*Counted) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Counted) GetChanged() uint32 {
@@ -7464,7 +7802,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7476,7 +7814,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7489,7 +7827,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Failure) GetReason() string {
@@ -7531,7 +7869,7 @@ type HeadsUpdated struct {
 
 func (x *HeadsUpdated) Reset() {
 	*x = HeadsUpdated{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7543,7 +7881,7 @@ func (x *HeadsUpdated) String() string {
 func (*HeadsUpdated) ProtoMessage() {}
 
 func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7556,7 +7894,7 @@ func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeadsUpdated.ProtoReflect.Descriptor instead.
 func (*HeadsUpdated) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *HeadsUpdated) GetChanged() uint32 {
@@ -7609,7 +7947,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7621,7 +7959,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7634,7 +7972,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -8027,7 +8365,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8039,7 +8377,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8052,7 +8390,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -8123,7 +8461,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8135,7 +8473,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8148,7 +8486,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Record) GetScope() string {
@@ -8226,7 +8564,7 @@ type PutRecord struct {
 
 func (x *PutRecord) Reset() {
 	*x = PutRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8238,7 +8576,7 @@ func (x *PutRecord) String() string {
 func (*PutRecord) ProtoMessage() {}
 
 func (x *PutRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8251,7 +8589,7 @@ func (x *PutRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRecord.ProtoReflect.Descriptor instead.
 func (*PutRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{85}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *PutRecord) GetRecord() *Record {
@@ -8282,7 +8620,7 @@ type Pool struct {
 
 func (x *Pool) Reset() {
 	*x = Pool{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8294,7 +8632,7 @@ func (x *Pool) String() string {
 func (*Pool) ProtoMessage() {}
 
 func (x *Pool) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8307,7 +8645,7 @@ func (x *Pool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pool.ProtoReflect.Descriptor instead.
 func (*Pool) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{86}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Pool) GetName() string {
@@ -8354,7 +8692,7 @@ type Pilot struct {
 
 func (x *Pilot) Reset() {
 	*x = Pilot{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8366,7 +8704,7 @@ func (x *Pilot) String() string {
 func (*Pilot) ProtoMessage() {}
 
 func (x *Pilot) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8379,7 +8717,7 @@ func (x *Pilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pilot.ProtoReflect.Descriptor instead.
 func (*Pilot) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{87}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Pilot) GetName() string {
@@ -8464,7 +8802,7 @@ type CreatePilot struct {
 
 func (x *CreatePilot) Reset() {
 	*x = CreatePilot{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8476,7 +8814,7 @@ func (x *CreatePilot) String() string {
 func (*CreatePilot) ProtoMessage() {}
 
 func (x *CreatePilot) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8489,7 +8827,7 @@ func (x *CreatePilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreatePilot.ProtoReflect.Descriptor instead.
 func (*CreatePilot) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{88}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *CreatePilot) GetPilot() *Pilot {
@@ -8525,7 +8863,7 @@ type MovedInstance struct {
 
 func (x *MovedInstance) Reset() {
 	*x = MovedInstance{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8537,7 +8875,7 @@ func (x *MovedInstance) String() string {
 func (*MovedInstance) ProtoMessage() {}
 
 func (x *MovedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8550,7 +8888,7 @@ func (x *MovedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedInstance.ProtoReflect.Descriptor instead.
 func (*MovedInstance) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{89}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *MovedInstance) GetId() string {
@@ -8577,7 +8915,7 @@ type Holdings struct {
 
 func (x *Holdings) Reset() {
 	*x = Holdings{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8589,7 +8927,7 @@ func (x *Holdings) String() string {
 func (*Holdings) ProtoMessage() {}
 
 func (x *Holdings) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8602,7 +8940,7 @@ func (x *Holdings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holdings.ProtoReflect.Descriptor instead.
 func (*Holdings) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{90}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Holdings) GetAgents() []*Holding {
@@ -8629,7 +8967,7 @@ type Holding struct {
 
 func (x *Holding) Reset() {
 	*x = Holding{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8641,7 +8979,7 @@ func (x *Holding) String() string {
 func (*Holding) ProtoMessage() {}
 
 func (x *Holding) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8654,7 +8992,7 @@ func (x *Holding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holding.ProtoReflect.Descriptor instead.
 func (*Holding) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{91}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Holding) GetAgent() string {
@@ -8710,7 +9048,7 @@ var File_skerry_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd7 \n" +
+	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9f!\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1d\n" +
@@ -8783,7 +9121,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\fremove_pilot\x18\x88\x02 \x01(\v2\x18.skerry.raftlog.v1.PilotH\x00R\vremovePilot\x12=\n" +
 	"\vdrop_branch\x18\x89\x02 \x01(\v2\x19.skerry.raftlog.v1.BranchH\x00R\n" +
 	"dropBranch\x12H\n" +
-	"\rmove_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\fmoveInstanceB\x04\n" +
+	"\rmove_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\fmoveInstance\x12F\n" +
+	"\rchange_recipe\x18? \x01(\v2\x1f.skerry.raftlog.v1.ChangeRecipeH\x00R\fchangeRecipeB\x04\n" +
 	"\x02opB\n" +
 	"\n" +
 	"\b_lineage\">\n" +
@@ -8871,11 +9210,12 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"D\n" +
 	"\x10SetAgentDefaults\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1a\n" +
-	"\bdefaults\x18\x02 \x01(\fR\bdefaults\"\xa3\x02\n" +
+	"\bdefaults\x18\x02 \x01(\fR\bdefaults\"\xd3\x02\n" +
 	"\tForkAgent\x120\n" +
 	"\x04mint\x18\x01 \x01(\v2\x1c.skerry.raftlog.v1.MintTokenR\x04mint\x12:\n" +
 	"\tworkspace\x18\x02 \x01(\v2\x1c.skerry.raftlog.v1.WorkspaceR\tworkspace\x12b\n" +
-	"\x12environment_copies\x18\x03 \x03(\v23.skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntryR\x11environmentCopies\x1aD\n" +
+	"\x12environment_copies\x18\x03 \x03(\v23.skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntryR\x11environmentCopies\x12.\n" +
+	"\x05rerun\x18\x04 \x01(\v2\x18.skerry.raftlog.v1.RerunR\x05rerun\x1aD\n" +
 	"\x16EnvironmentCopiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa3\x01\n" +
@@ -8991,7 +9331,17 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x14UpdateArtifactCopies\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x12\n" +
 	"\x04held\x18\x02 \x03(\tR\x04held\x12\x12\n" +
-	"\x04gone\x18\x03 \x03(\tR\x04gone\"\x98\x02\n" +
+	"\x04gone\x18\x03 \x03(\tR\x04gone\"\xe0\x01\n" +
+	"\fChangeRecipe\x12\x1d\n" +
+	"\n" +
+	"version_id\x18\x01 \x01(\tR\tversionId\x128\n" +
+	"\x04keep\x18\x02 \x01(\v2\".skerry.raftlog.v1.ArtifactVersionH\x00R\x04keep\x12\x1a\n" +
+	"\amissing\x18\x03 \x01(\tH\x00R\amissing\x12\x16\n" +
+	"\x05share\x18\x04 \x01(\bH\x00R\x05share\x12\x1a\n" +
+	"\arelease\x18\x05 \x01(\tH\x00R\arelease\x12\x1d\n" +
+	"\n" +
+	"most_bytes\x18\x06 \x01(\x04R\tmostBytesB\b\n" +
+	"\x06change\"\x98\x02\n" +
 	"\bArtifact\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x12\n" +
@@ -9003,7 +9353,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06number\x18\b \x01(\rR\x06number\x12\x1a\n" +
 	"\bversions\x18\t \x01(\rR\bversions\x12\x14\n" +
 	"\x05bytes\x18\n" +
-	" \x01(\x04R\x05bytes\"\xc6\x03\n" +
+	" \x01(\x04R\x05bytes\"\xb9\x04\n" +
 	"\x0fArtifactVersion\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1a\n" +
 	"\bartifact\x18\x02 \x01(\tR\bartifact\x12\x16\n" +
@@ -9023,7 +9373,27 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04base\x18\x0e \x01(\tR\x04base\x12\x12\n" +
 	"\x04tree\x18\x0f \x01(\tR\x04tree\x12\x16\n" +
 	"\x06copies\x18\x10 \x03(\tR\x06copies\x12\x18\n" +
-	"\aproject\x18\x11 \x01(\tR\aproject\"y\n" +
+	"\aproject\x18\x11 \x01(\tR\aproject\x12\x16\n" +
+	"\x06recipe\x18\x12 \x01(\tR\x06recipe\x12\x1b\n" +
+	"\tno_recipe\x18\x13 \x01(\tR\bnoRecipe\x12<\n" +
+	"\tas_recipe\x18\x14 \x01(\v2\x1f.skerry.raftlog.v1.RecipeRecordR\basRecipe\"]\n" +
+	"\fRecipeRecord\x12\x16\n" +
+	"\x06shared\x18\x01 \x01(\bR\x06shared\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1f\n" +
+	"\vshares_with\x18\x03 \x01(\tR\n" +
+	"sharesWith\"\xff\x01\n" +
+	"\x05Rerun\x12\x1d\n" +
+	"\n" +
+	"version_id\x18\x01 \x01(\tR\tversionId\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\tR\x06digest\x12 \n" +
+	"\texit_code\x18\x04 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12?\n" +
+	"\aunfixed\x18\x05 \x03(\v2%.skerry.raftlog.v1.Rerun.UnfixedEntryR\aunfixed\x1a:\n" +
+	"\fUnfixedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
+	"\n" +
+	"_exit_code\"y\n" +
 	"\rArtifactUsage\x12\x18\n" +
 	"\aproject\x18\x01 \x01(\tR\aproject\x12\x1c\n" +
 	"\tartifacts\x18\x02 \x01(\rR\tartifacts\x12\x1a\n" +
@@ -9115,7 +9485,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\tcancelled\x18\x06 \x01(\rR\tcancelled\x12\x12\n" +
 	"\x04left\x18\a \x01(\rR\x04left\x12\x16\n" +
 	"\x06detail\x18\b \x01(\tR\x06detail\x12;\n" +
-	"\tmigration\x18\xc8\x01 \x01(\v2\x1c.skerry.raftlog.v1.MigrationR\tmigration\"\xc1\x03\n" +
+	"\tmigration\x18\xc8\x01 \x01(\v2\x1c.skerry.raftlog.v1.MigrationR\tmigration\"\xf1\x03\n" +
 	"\x05Agent\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x124\n" +
@@ -9124,7 +9494,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06parent\x18\x14 \x01(\tR\x06parent\x126\n" +
 	"\barchived\x18\x15 \x01(\v2\x1a.google.protobuf.TimestampR\barchived\x12\x1a\n" +
 	"\bdefaults\x18\x16 \x01(\fR\bdefaults\x12^\n" +
-	"\x12environment_copies\x18\x17 \x03(\v2/.skerry.raftlog.v1.Agent.EnvironmentCopiesEntryR\x11environmentCopies\x12\x1b\n" +
+	"\x12environment_copies\x18\x17 \x03(\v2/.skerry.raftlog.v1.Agent.EnvironmentCopiesEntryR\x11environmentCopies\x12.\n" +
+	"\x05rerun\x18\x18 \x01(\v2\x18.skerry.raftlog.v1.RerunR\x05rerun\x12\x1b\n" +
 	"\bdeletion\x18\xc8\x01 \x01(\tR\bdeletion\x1aD\n" +
 	"\x16EnvironmentCopiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -9435,7 +9806,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 96)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -9484,59 +9855,63 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*DeclareArtifact)(nil),       // 44: skerry.raftlog.v1.DeclareArtifact
 	(*DeleteArtifact)(nil),        // 45: skerry.raftlog.v1.DeleteArtifact
 	(*UpdateArtifactCopies)(nil),  // 46: skerry.raftlog.v1.UpdateArtifactCopies
-	(*Artifact)(nil),              // 47: skerry.raftlog.v1.Artifact
-	(*ArtifactVersion)(nil),       // 48: skerry.raftlog.v1.ArtifactVersion
-	(*ArtifactUsage)(nil),         // 49: skerry.raftlog.v1.ArtifactUsage
-	(*AuthorityKey)(nil),          // 50: skerry.raftlog.v1.AuthorityKey
-	(*Authority)(nil),             // 51: skerry.raftlog.v1.Authority
-	(*JoinToken)(nil),             // 52: skerry.raftlog.v1.JoinToken
-	(*CertificateHolder)(nil),     // 53: skerry.raftlog.v1.CertificateHolder
-	(*Runner)(nil),                // 54: skerry.raftlog.v1.Runner
-	(*RecordUsage)(nil),           // 55: skerry.raftlog.v1.RecordUsage
-	(*DailyUsage)(nil),            // 56: skerry.raftlog.v1.DailyUsage
-	(*Drain)(nil),                 // 57: skerry.raftlog.v1.Drain
-	(*Agent)(nil),                 // 58: skerry.raftlog.v1.Agent
-	(*Migration)(nil),             // 59: skerry.raftlog.v1.Migration
-	(*Obstacle)(nil),              // 60: skerry.raftlog.v1.Obstacle
-	(*Deletion)(nil),              // 61: skerry.raftlog.v1.Deletion
-	(*Erasure)(nil),               // 62: skerry.raftlog.v1.Erasure
-	(*DeletionStep)(nil),          // 63: skerry.raftlog.v1.DeletionStep
-	(*Timer)(nil),                 // 64: skerry.raftlog.v1.Timer
-	(*Inbox)(nil),                 // 65: skerry.raftlog.v1.Inbox
-	(*InboxEntry)(nil),            // 66: skerry.raftlog.v1.InboxEntry
-	(*Token)(nil),                 // 67: skerry.raftlog.v1.Token
-	(*Workspace)(nil),             // 68: skerry.raftlog.v1.Workspace
-	(*Loss)(nil),                  // 69: skerry.raftlog.v1.Loss
-	(*Replica)(nil),               // 70: skerry.raftlog.v1.Replica
-	(*Branch)(nil),                // 71: skerry.raftlog.v1.Branch
-	(*GrantKey)(nil),              // 72: skerry.raftlog.v1.GrantKey
-	(*Transfer)(nil),              // 73: skerry.raftlog.v1.Transfer
-	(*Mapping)(nil),               // 74: skerry.raftlog.v1.Mapping
-	(*Counts)(nil),                // 75: skerry.raftlog.v1.Counts
-	(*Applied)(nil),               // 76: skerry.raftlog.v1.Applied
-	(*Answer)(nil),                // 77: skerry.raftlog.v1.Answer
-	(*ArtifactDeclared)(nil),      // 78: skerry.raftlog.v1.ArtifactDeclared
-	(*Counted)(nil),               // 79: skerry.raftlog.v1.Counted
-	(*Failure)(nil),               // 80: skerry.raftlog.v1.Failure
-	(*HeadsUpdated)(nil),          // 81: skerry.raftlog.v1.HeadsUpdated
-	(*SnapshotRecord)(nil),        // 82: skerry.raftlog.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),        // 83: skerry.raftlog.v1.SnapshotHeader
-	(*Record)(nil),                // 84: skerry.raftlog.v1.Record
-	(*PutRecord)(nil),             // 85: skerry.raftlog.v1.PutRecord
-	(*Pool)(nil),                  // 86: skerry.raftlog.v1.Pool
-	(*Pilot)(nil),                 // 87: skerry.raftlog.v1.Pilot
-	(*CreatePilot)(nil),           // 88: skerry.raftlog.v1.CreatePilot
-	(*MovedInstance)(nil),         // 89: skerry.raftlog.v1.MovedInstance
-	(*Holdings)(nil),              // 90: skerry.raftlog.v1.Holdings
-	(*Holding)(nil),               // 91: skerry.raftlog.v1.Holding
-	nil,                           // 92: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 93: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	nil,                           // 94: skerry.raftlog.v1.Runner.LabelsEntry
-	nil,                           // 95: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	(*timestamppb.Timestamp)(nil), // 96: google.protobuf.Timestamp
+	(*ChangeRecipe)(nil),          // 47: skerry.raftlog.v1.ChangeRecipe
+	(*Artifact)(nil),              // 48: skerry.raftlog.v1.Artifact
+	(*ArtifactVersion)(nil),       // 49: skerry.raftlog.v1.ArtifactVersion
+	(*RecipeRecord)(nil),          // 50: skerry.raftlog.v1.RecipeRecord
+	(*Rerun)(nil),                 // 51: skerry.raftlog.v1.Rerun
+	(*ArtifactUsage)(nil),         // 52: skerry.raftlog.v1.ArtifactUsage
+	(*AuthorityKey)(nil),          // 53: skerry.raftlog.v1.AuthorityKey
+	(*Authority)(nil),             // 54: skerry.raftlog.v1.Authority
+	(*JoinToken)(nil),             // 55: skerry.raftlog.v1.JoinToken
+	(*CertificateHolder)(nil),     // 56: skerry.raftlog.v1.CertificateHolder
+	(*Runner)(nil),                // 57: skerry.raftlog.v1.Runner
+	(*RecordUsage)(nil),           // 58: skerry.raftlog.v1.RecordUsage
+	(*DailyUsage)(nil),            // 59: skerry.raftlog.v1.DailyUsage
+	(*Drain)(nil),                 // 60: skerry.raftlog.v1.Drain
+	(*Agent)(nil),                 // 61: skerry.raftlog.v1.Agent
+	(*Migration)(nil),             // 62: skerry.raftlog.v1.Migration
+	(*Obstacle)(nil),              // 63: skerry.raftlog.v1.Obstacle
+	(*Deletion)(nil),              // 64: skerry.raftlog.v1.Deletion
+	(*Erasure)(nil),               // 65: skerry.raftlog.v1.Erasure
+	(*DeletionStep)(nil),          // 66: skerry.raftlog.v1.DeletionStep
+	(*Timer)(nil),                 // 67: skerry.raftlog.v1.Timer
+	(*Inbox)(nil),                 // 68: skerry.raftlog.v1.Inbox
+	(*InboxEntry)(nil),            // 69: skerry.raftlog.v1.InboxEntry
+	(*Token)(nil),                 // 70: skerry.raftlog.v1.Token
+	(*Workspace)(nil),             // 71: skerry.raftlog.v1.Workspace
+	(*Loss)(nil),                  // 72: skerry.raftlog.v1.Loss
+	(*Replica)(nil),               // 73: skerry.raftlog.v1.Replica
+	(*Branch)(nil),                // 74: skerry.raftlog.v1.Branch
+	(*GrantKey)(nil),              // 75: skerry.raftlog.v1.GrantKey
+	(*Transfer)(nil),              // 76: skerry.raftlog.v1.Transfer
+	(*Mapping)(nil),               // 77: skerry.raftlog.v1.Mapping
+	(*Counts)(nil),                // 78: skerry.raftlog.v1.Counts
+	(*Applied)(nil),               // 79: skerry.raftlog.v1.Applied
+	(*Answer)(nil),                // 80: skerry.raftlog.v1.Answer
+	(*ArtifactDeclared)(nil),      // 81: skerry.raftlog.v1.ArtifactDeclared
+	(*Counted)(nil),               // 82: skerry.raftlog.v1.Counted
+	(*Failure)(nil),               // 83: skerry.raftlog.v1.Failure
+	(*HeadsUpdated)(nil),          // 84: skerry.raftlog.v1.HeadsUpdated
+	(*SnapshotRecord)(nil),        // 85: skerry.raftlog.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),        // 86: skerry.raftlog.v1.SnapshotHeader
+	(*Record)(nil),                // 87: skerry.raftlog.v1.Record
+	(*PutRecord)(nil),             // 88: skerry.raftlog.v1.PutRecord
+	(*Pool)(nil),                  // 89: skerry.raftlog.v1.Pool
+	(*Pilot)(nil),                 // 90: skerry.raftlog.v1.Pilot
+	(*CreatePilot)(nil),           // 91: skerry.raftlog.v1.CreatePilot
+	(*MovedInstance)(nil),         // 92: skerry.raftlog.v1.MovedInstance
+	(*Holdings)(nil),              // 93: skerry.raftlog.v1.Holdings
+	(*Holding)(nil),               // 94: skerry.raftlog.v1.Holding
+	nil,                           // 95: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 96: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	nil,                           // 97: skerry.raftlog.v1.Rerun.UnfixedEntry
+	nil,                           // 98: skerry.raftlog.v1.Runner.LabelsEntry
+	nil,                           // 99: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	(*timestamppb.Timestamp)(nil), // 100: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	96,  // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	100, // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
@@ -9579,158 +9954,164 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	44,  // 40: skerry.raftlog.v1.Command.declare_artifact:type_name -> skerry.raftlog.v1.DeclareArtifact
 	45,  // 41: skerry.raftlog.v1.Command.delete_artifact:type_name -> skerry.raftlog.v1.DeleteArtifact
 	46,  // 42: skerry.raftlog.v1.Command.update_artifact_copies:type_name -> skerry.raftlog.v1.UpdateArtifactCopies
-	55,  // 43: skerry.raftlog.v1.Command.record_usage:type_name -> skerry.raftlog.v1.RecordUsage
-	85,  // 44: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
-	66,  // 45: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
-	61,  // 46: skerry.raftlog.v1.Command.schedule_deletion:type_name -> skerry.raftlog.v1.Deletion
-	63,  // 47: skerry.raftlog.v1.Command.undo_deletion:type_name -> skerry.raftlog.v1.DeletionStep
-	63,  // 48: skerry.raftlog.v1.Command.execute_deletion:type_name -> skerry.raftlog.v1.DeletionStep
-	63,  // 49: skerry.raftlog.v1.Command.confirm_erasure:type_name -> skerry.raftlog.v1.DeletionStep
-	86,  // 50: skerry.raftlog.v1.Command.put_pool:type_name -> skerry.raftlog.v1.Pool
-	86,  // 51: skerry.raftlog.v1.Command.delete_pool:type_name -> skerry.raftlog.v1.Pool
-	88,  // 52: skerry.raftlog.v1.Command.create_pilot:type_name -> skerry.raftlog.v1.CreatePilot
-	87,  // 53: skerry.raftlog.v1.Command.end_pilot:type_name -> skerry.raftlog.v1.Pilot
-	87,  // 54: skerry.raftlog.v1.Command.remove_pilot:type_name -> skerry.raftlog.v1.Pilot
-	71,  // 55: skerry.raftlog.v1.Command.drop_branch:type_name -> skerry.raftlog.v1.Branch
-	89,  // 56: skerry.raftlog.v1.Command.move_instance:type_name -> skerry.raftlog.v1.MovedInstance
-	4,   // 57: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	96,  // 58: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	96,  // 59: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	92,  // 60: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	90,  // 61: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
-	67,  // 62: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 63: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	50,  // 64: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	50,  // 65: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	52,  // 66: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	53,  // 67: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	67,  // 68: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	96,  // 69: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	19,  // 70: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
-	68,  // 71: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
-	93,  // 72: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	57,  // 73: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	64,  // 74: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	30,  // 75: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	73,  // 76: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	75,  // 77: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	72,  // 78: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	70,  // 79: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	12,  // 80: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 81: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	42,  // 82: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	70,  // 83: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	48,  // 84: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	96,  // 85: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	96,  // 86: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	50,  // 87: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	96,  // 88: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	96,  // 89: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	96,  // 90: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	96,  // 91: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	96,  // 92: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	96,  // 93: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	96,  // 94: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	96,  // 95: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	94,  // 96: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	96,  // 97: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	57,  // 98: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	90,  // 99: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
-	56,  // 100: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
-	96,  // 101: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	96,  // 102: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	96,  // 103: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	59,  // 104: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
-	96,  // 105: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	96,  // 106: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	95,  // 107: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	60,  // 108: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
-	96,  // 109: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
-	62,  // 110: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
-	96,  // 111: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	96,  // 112: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	96,  // 113: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	96,  // 114: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	96,  // 115: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	96,  // 116: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 117: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	96,  // 118: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	70,  // 119: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	70,  // 120: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	69,  // 121: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	70,  // 122: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	70,  // 123: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	96,  // 124: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	96,  // 125: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	96,  // 126: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	74,  // 127: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	75,  // 128: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	96,  // 129: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	96,  // 130: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	96,  // 131: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	96,  // 132: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	80,  // 133: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	54,  // 134: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	67,  // 135: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	68,  // 136: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	83,  // 137: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	81,  // 138: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 139: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 140: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 141: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 142: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	58,  // 143: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	64,  // 144: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	79,  // 145: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	73,  // 146: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	71,  // 147: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	78,  // 148: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	47,  // 149: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	61,  // 150: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
-	47,  // 151: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 152: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	83,  // 153: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	54,  // 154: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	58,  // 155: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	67,  // 156: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	68,  // 157: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	76,  // 158: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 159: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	53,  // 160: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	51,  // 161: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	52,  // 162: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	64,  // 163: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	65,  // 164: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	66,  // 165: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	73,  // 166: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	71,  // 167: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	47,  // 168: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	48,  // 169: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	49,  // 170: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	56,  // 171: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
-	84,  // 172: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
-	86,  // 173: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
-	87,  // 174: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
-	61,  // 175: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
-	89,  // 176: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
-	72,  // 177: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	96,  // 178: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
-	96,  // 179: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
-	96,  // 180: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
-	96,  // 181: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
-	84,  // 182: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
-	87,  // 183: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
-	96,  // 184: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
-	96,  // 185: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
-	87,  // 186: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
-	52,  // 187: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
-	88,  // 188: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
-	91,  // 189: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
-	190, // [190:190] is the sub-list for method output_type
-	190, // [190:190] is the sub-list for method input_type
-	190, // [190:190] is the sub-list for extension type_name
-	190, // [190:190] is the sub-list for extension extendee
-	0,   // [0:190] is the sub-list for field type_name
+	58,  // 43: skerry.raftlog.v1.Command.record_usage:type_name -> skerry.raftlog.v1.RecordUsage
+	88,  // 44: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
+	69,  // 45: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
+	64,  // 46: skerry.raftlog.v1.Command.schedule_deletion:type_name -> skerry.raftlog.v1.Deletion
+	66,  // 47: skerry.raftlog.v1.Command.undo_deletion:type_name -> skerry.raftlog.v1.DeletionStep
+	66,  // 48: skerry.raftlog.v1.Command.execute_deletion:type_name -> skerry.raftlog.v1.DeletionStep
+	66,  // 49: skerry.raftlog.v1.Command.confirm_erasure:type_name -> skerry.raftlog.v1.DeletionStep
+	89,  // 50: skerry.raftlog.v1.Command.put_pool:type_name -> skerry.raftlog.v1.Pool
+	89,  // 51: skerry.raftlog.v1.Command.delete_pool:type_name -> skerry.raftlog.v1.Pool
+	91,  // 52: skerry.raftlog.v1.Command.create_pilot:type_name -> skerry.raftlog.v1.CreatePilot
+	90,  // 53: skerry.raftlog.v1.Command.end_pilot:type_name -> skerry.raftlog.v1.Pilot
+	90,  // 54: skerry.raftlog.v1.Command.remove_pilot:type_name -> skerry.raftlog.v1.Pilot
+	74,  // 55: skerry.raftlog.v1.Command.drop_branch:type_name -> skerry.raftlog.v1.Branch
+	92,  // 56: skerry.raftlog.v1.Command.move_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	47,  // 57: skerry.raftlog.v1.Command.change_recipe:type_name -> skerry.raftlog.v1.ChangeRecipe
+	4,   // 58: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
+	100, // 59: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	100, // 60: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	95,  // 61: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	93,  // 62: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
+	70,  // 63: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	12,  // 64: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	53,  // 65: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	53,  // 66: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	55,  // 67: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	56,  // 68: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	70,  // 69: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	100, // 70: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	19,  // 71: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
+	71,  // 72: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
+	96,  // 73: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	51,  // 74: skerry.raftlog.v1.ForkAgent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	60,  // 75: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	67,  // 76: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	30,  // 77: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	76,  // 78: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	78,  // 79: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	75,  // 80: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	73,  // 81: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	12,  // 82: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 83: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	42,  // 84: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	73,  // 85: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	49,  // 86: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	49,  // 87: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
+	100, // 88: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	100, // 89: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	50,  // 90: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
+	97,  // 91: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
+	53,  // 92: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	100, // 93: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	100, // 94: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	100, // 95: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	100, // 96: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	100, // 97: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	100, // 98: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	100, // 99: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	100, // 100: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	98,  // 101: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	100, // 102: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	60,  // 103: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	93,  // 104: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
+	59,  // 105: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
+	100, // 106: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	100, // 107: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	100, // 108: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	62,  // 109: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
+	100, // 110: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	100, // 111: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	99,  // 112: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	51,  // 113: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	63,  // 114: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
+	100, // 115: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
+	65,  // 116: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
+	100, // 117: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	100, // 118: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	100, // 119: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	100, // 120: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	100, // 121: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	100, // 122: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 123: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	100, // 124: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	73,  // 125: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	73,  // 126: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	72,  // 127: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	73,  // 128: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	73,  // 129: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	100, // 130: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	100, // 131: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	100, // 132: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	77,  // 133: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	78,  // 134: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	100, // 135: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	100, // 136: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	100, // 137: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	100, // 138: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	83,  // 139: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	57,  // 140: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	70,  // 141: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	71,  // 142: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	86,  // 143: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	84,  // 144: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 145: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	56,  // 146: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	54,  // 147: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	55,  // 148: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	61,  // 149: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	67,  // 150: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	82,  // 151: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	76,  // 152: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	74,  // 153: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	81,  // 154: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	48,  // 155: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	64,  // 156: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
+	48,  // 157: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	49,  // 158: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	86,  // 159: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	57,  // 160: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	61,  // 161: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	70,  // 162: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	71,  // 163: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	79,  // 164: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 165: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	56,  // 166: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	54,  // 167: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	55,  // 168: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	67,  // 169: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	68,  // 170: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	69,  // 171: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	76,  // 172: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	74,  // 173: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	48,  // 174: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	49,  // 175: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	52,  // 176: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	59,  // 177: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
+	87,  // 178: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	89,  // 179: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
+	90,  // 180: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
+	64,  // 181: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
+	92,  // 182: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	75,  // 183: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	100, // 184: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
+	100, // 185: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
+	100, // 186: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
+	100, // 187: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
+	87,  // 188: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
+	90,  // 189: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
+	100, // 190: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
+	100, // 191: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
+	90,  // 192: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
+	55,  // 193: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
+	91,  // 194: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
+	94,  // 195: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
+	196, // [196:196] is the sub-list for method output_type
+	196, // [196:196] is the sub-list for method input_type
+	196, // [196:196] is the sub-list for extension type_name
+	196, // [196:196] is the sub-list for extension extendee
+	0,   // [0:196] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -9795,8 +10176,16 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_RemovePilot)(nil),
 		(*Command_DropBranch)(nil),
 		(*Command_MoveInstance)(nil),
+		(*Command_ChangeRecipe)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[77].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[47].OneofWrappers = []any{
+		(*ChangeRecipe_Keep)(nil),
+		(*ChangeRecipe_Missing)(nil),
+		(*ChangeRecipe_Share)(nil),
+		(*ChangeRecipe_Release)(nil),
+	}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[51].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[80].OneofWrappers = []any{
 		(*Answer_Failure)(nil),
 		(*Answer_Runner)(nil),
 		(*Answer_Token)(nil),
@@ -9816,7 +10205,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Answer_Artifact)(nil),
 		(*Answer_Deletion)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[82].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[85].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Runner)(nil),
 		(*SnapshotRecord_Agent)(nil),
@@ -9842,14 +10231,14 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_Deletion)(nil),
 		(*SnapshotRecord_MovedInstance)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[85].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[88].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   96,
+			NumMessages:   100,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

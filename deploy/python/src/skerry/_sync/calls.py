@@ -64,6 +64,7 @@ class ArtifactService:
         name: str = "",
         description: str = "",
         base_version_id: str = "",
+        no_recipe: bool = False,
     ) -> m.DeclareArtifactsResponse:
         """DeclareArtifacts creates a version from each file's committed content. Each file
         succeeds or fails independently.
@@ -73,6 +74,7 @@ class ArtifactService:
         description: Of the artifacts; empty: as it is.
         base_version_id: Of one path alone: the latest version, which the new one follows. Needed to
             add to an artifact whose latest version came from another workspace or path.
+        no_recipe: Do not keep the files' recipes.
         """
         return self._link.call(
             "skerry.v1.ArtifactService/DeclareArtifacts",
@@ -82,6 +84,7 @@ class ArtifactService:
                 "name": name or None,
                 "description": description or None,
                 "baseVersionId": base_version_id or None,
+                "noRecipe": no_recipe or None,
             },
             m.DeclareArtifactsResponse,
         )
@@ -2589,6 +2592,125 @@ class ProgressService:
         )
 
 
+class RecipeService:
+    """RecipeService reads, shares and reruns the recipes of artifact versions. A recipe
+    has the command that wrote a version, with its input files, environment and image.
+    Only the agent that declared the version and its ancestors see it, unless it is shared."""
+
+    def __init__(self, link: Link) -> None:
+        self._link = link
+
+    def get_recipe(
+        self,
+        *,
+        artifact: m.ArtifactSelector | None = None,
+    ) -> m.GetRecipeResponse:
+        """GetRecipe returns a version's recipe."""
+        return self._link.call(
+            "skerry.v1.RecipeService/GetRecipe",
+            {
+                "artifact": artifact,
+            },
+            m.GetRecipeResponse,
+        )
+
+    def share_recipe(
+        self,
+        *,
+        artifact: m.ArtifactSelector | None = None,
+        shared: bool = False,
+    ) -> m.ShareRecipeResponse:
+        """ShareRecipe lets all agents of the project read and rerun a recipe, or ends that.
+
+        shared: False makes it private again.
+        """
+        return self._link.call(
+            "skerry.v1.RecipeService/ShareRecipe",
+            {
+                "artifact": artifact,
+                "shared": shared or None,
+            },
+            m.ShareRecipeResponse,
+        )
+
+    def release_recipe(
+        self,
+        *,
+        artifact: m.ArtifactSelector | None = None,
+    ) -> m.ReleaseRecipeResponse:
+        """ReleaseRecipe deletes a recipe and keeps the version. Admins may also call it."""
+        return self._link.call(
+            "skerry.v1.RecipeService/ReleaseRecipe",
+            {
+                "artifact": artifact,
+            },
+            m.ReleaseRecipeResponse,
+        )
+
+    def rerun_artifact(
+        self,
+        *,
+        artifact: m.ArtifactSelector | None = None,
+        runner: str = "",
+        env: Mapping[str, str] | None = None,
+        network: str = "",
+        wait_ms: int = 0,
+    ) -> m.RerunArtifactResponse:
+        """RerunArtifact runs a recipe in a new fork of its input, and compares the result
+        with the version. It needs a token that may run any command.
+
+        runner: Default: the runner of the original if it is available, else another.
+        env: Values for the variables that the recipe has only by name. They also replace recorded values.
+        network: Network policy to use instead of the original's.
+        wait_ms: How long to wait for the outcome, 0..30000.
+        """
+        return self._link.call(
+            "skerry.v1.RecipeService/RerunArtifact",
+            {
+                "artifact": artifact,
+                "runner": runner or None,
+                "env": env or None,
+                "network": network or None,
+                "waitMs": wait_ms or None,
+            },
+            m.RerunArtifactResponse,
+        )
+
+    def get_rerun(
+        self,
+        *,
+        rerun_id: str = "",
+        wait_ms: int = 0,
+    ) -> m.GetRerunResponse:
+        """GetRerun reads a rerun, waiting up to wait_ms for its outcome.
+
+        wait_ms: 0..30000.
+        """
+        return self._link.call(
+            "skerry.v1.RecipeService/GetRerun",
+            {
+                "rerunId": rerun_id or None,
+                "waitMs": wait_ms or None,
+            },
+            m.GetRerunResponse,
+        )
+
+    def delete_rerun(
+        self,
+        *,
+        rerun_id: str = "",
+    ) -> m.DeleteRerunResponse:
+        """DeleteRerun stops a rerun and deletes its fork. Otherwise the fork is deleted a
+        day after its command has ended."""
+        return self._link.call(
+            "skerry.v1.RecipeService/DeleteRerun",
+            {
+                "rerunId": rerun_id or None,
+            },
+            m.DeleteRerunResponse,
+        )
+
+
 class RunnerService:
     """RunnerService lists runners and controls what is scheduled on them."""
 
@@ -3674,6 +3796,7 @@ class Calls:
         self.namedvolumes = NamedVolumeService(link)
         self.outputs = OutputService(link)
         self.progress = ProgressService(link)
+        self.recipes = RecipeService(link)
         self.runners = RunnerService(link)
         self.skills = SkillService(link)
         self.storages = StorageService(link)

@@ -1,0 +1,61 @@
+package cli
+
+import (
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/api/outcome"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+func artifactRecipe(a *app) *cobra.Command {
+	var version uint32
+	var share, unshare, release bool
+	c := &cobra.Command{
+		Use: "recipe NAME", Short: "Show, share or release the command and inputs that made an artifact",
+		Long: "Show the recipe of a version: its command, input files, environment and image.\n" +
+			"A shared recipe gives the whole project the command and all input files, except those with sensitive names such as .env.",
+		Example: "  skerry artifact recipe fit.png\n  skerry artifact recipe fit.png --share\n  skerry artifact recipe fit.png --version 1 --release", Args: cobra.ExactArgs(1),
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			recipes, sel := skerryv1connect.NewRecipeServiceClient(c.Connection()), artifactNamed(args[0], version)
+			switch {
+			case share, unshare:
+				return call(cmd, a, recipes.ShareRecipe, &skerryv1.ShareRecipeRequest{Artifact: sel, Shared: share}, func(res *skerryv1.ShareRecipeResponse) error {
+					return showRecipeStatus(a, res.Artifact, res.Status)
+				})
+			case release:
+				return call(cmd, a, recipes.ReleaseRecipe, &skerryv1.ReleaseRecipeRequest{Artifact: sel}, func(res *skerryv1.ReleaseRecipeResponse) error {
+					return showRecipeStatus(a, res.Artifact, res.Status)
+				})
+			}
+			return call(cmd, a, recipes.GetRecipe, &skerryv1.GetRecipeRequest{Artifact: sel}, func(res *skerryv1.GetRecipeResponse) error { return showRecipe(a, res) })
+		}),
+	}
+	versionFlag(c, &version, "version number (default: the latest)")
+	c.Flags().BoolVar(&share, "share", false, "let all agents of the project read and rerun it")
+	c.Flags().BoolVar(&unshare, "unshare", false, "make it private again")
+	c.Flags().BoolVar(&release, "release", false, "delete it to free its space; the version stays")
+	c.MarkFlagsMutuallyExclusive("share", "unshare", "release")
+	return c
+}
+
+func showRecipeStatus(a *app, v *skerryv1.ArtifactReference, status *skerryv1.RecipeStatus) error {
+	return a.printf("recipe of %s, version %d: %s\n", display.OneLine(v.GetName()), v.GetVersion(), display.OneLine(outcome.Recipe(status)))
+}
+
+func showRecipe(a *app, res *skerryv1.GetRecipeResponse) error {
+	if err := showRecipeStatus(a, res.Artifact, res.Status); err != nil {
+		return err
+	}
+	const whole = 1 << 20
+	rows := [][]string{{"command", display.CommandStart(res.GetRecipe().GetCommand(), whole)}}
+	for _, fact := range outcome.RecipeFacts(res.Recipe) {
+		rows = append(rows, []string{fact.Label, fact.Value})
+	}
+	for _, u := range res.Unfixed {
+		rows = append(rows, []string{"not fixed", u.Detail})
+	}
+	return a.table(rows)
+}

@@ -1,0 +1,166 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/base/pause"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// rerunPoll is the wait of one call.
+const rerunPoll = 10 * time.Second
+
+type rerunFlags struct {
+	request      skerryv1.RerunArtifactRequest
+	version      uint32
+	env          []string
+	id           string
+	wait         time.Duration
+	keep, delete bool
+}
+
+func artifactRerun(a *app) *cobra.Command {
+	var f rerunFlags
+	c := &cobra.Command{
+		Use: "rerun NAME", Short: "Run an artifact's recipe again, and compare the bytes",
+		Long: "Run the command that made an artifact in a new fork of its input files, with its environment and image. The original is not changed.\n" +
+			"The exit code is 0 if the bytes are the same, 1 if they differ or the command failed, 124 if --wait has passed, and 125 if the rerun was inconclusive.\n" +
+			"The fork is deleted if the bytes are the same, and otherwise a day after the command has ended.",
+		Example: "  skerry artifact rerun fit.png\n  skerry artifact rerun fit.png --runner node18 --env API_KEY=$API_KEY\n  skerry artifact rerun --id rerun-4kq7w2m5xa",
+		Args:    f.checkArgs,
+		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
+			recipes := skerryv1connect.NewRecipeServiceClient(c.Connection())
+			if f.delete {
+				return call(cmd, a, recipes.DeleteRerun, &skerryv1.DeleteRerunRequest{RerunId: f.id}, silent)
+			}
+			if !cmd.Flags().Changed("wait") {
+				f.wait = unlimitedWait
+			}
+			return f.run(cmd.Context(), a, recipes, args)
+		}),
+	}
+	versionFlag(c, &f.version, "version number (default: the latest)")
+	flags := c.Flags()
+	flags.StringVar(&f.request.Runner, "runner", "", "runner to use (default: the original's, if it is available)")
+	flags.StringArrayVar(&f.env, "env", nil, "variable to set, as NAME=VALUE, such as one whose value was not recorded (repeatable)")
+	flags.StringVar(&f.request.Network, "network", "", "name of a network policy, or none (default: the original's)")
+	flags.DurationVar(&f.wait, "wait", 0, "maximum time to wait; the rerun then continues (default: unlimited)")
+	flags.BoolVar(&f.keep, "keep", false, "keep the fork for a day, even if the bytes are the same")
+	flags.StringVar(&f.id, "id", "", "wait for this rerun instead of starting one")
+	flags.BoolVar(&f.delete, "delete", false, "with --id: stop the rerun and delete its fork")
+	for _, start := range []string{"version", "runner", "env", "network"} {
+		c.MarkFlagsMutuallyExclusive("id", start)
+	}
+	return c
+}
+
+func (f *rerunFlags) checkArgs(cmd *cobra.Command, args []string) error {
+	switch {
+	case f.id != "" && len(args) > 0:
+		return errors.New("give either NAME, to start a rerun, or --id")
+	case f.id != "":
+		return nil
+	case f.delete:
+		return errors.New("--delete needs --id; to delete an artifact, use skerry artifact delete")
+	}
+	return cobra.ExactArgs(1)(cmd, args)
+}
+
+func (f *rerunFlags) run(ctx context.Context, a *app, recipes skerryv1connect.RecipeServiceClient, args []string) error {
+	deadline := time.Now().Add(f.wait)
+	waitMS := func() uint32 { return uint32(min(max(time.Until(deadline), 0), rerunPoll).Milliseconds()) }
+	r := &skerryv1.Rerun{Id: f.id}
+	var err error
+	if f.id == "" {
+		r, err = f.start(ctx, recipes, args[0], waitMS())
+	}
+	if err == nil && r.Outcome == "" {
+		id := r.Id
+		if f.id == "" {
+			_, _ = fmt.Fprintf(a.stderr, "skerry: started %s; if you interrupt this command, continue with: skerry artifact rerun --id %[1]s\n", id)
+		}
+		r, err = awaitRerun(ctx, recipes, id, waitMS)
+	}
+	if err != nil {
+		return err
+	}
+	deleted := r.Outcome == skerryv1.RerunSame && !f.keep
+	if deleted { // if this fails, the fork expires
+		_, _ = recipes.DeleteRerun(ctx, connect.NewRequest(&skerryv1.DeleteRerunRequest{RerunId: r.Id}))
+	}
+	if err := a.print(r, func() error { return showRerun(a, r, deleted) }); err != nil {
+		return err
+	}
+	return rerunExit(r)
+}
+
+func (f *rerunFlags) start(ctx context.Context, recipes skerryv1connect.RecipeServiceClient, name string, waitMS uint32) (*skerryv1.Rerun, error) {
+	env, other, err := parseEnv(f.env)
+	if err != nil || other != "" {
+		return nil, errors.New("--env: use NAME=VALUE; a rerun always has the recipe's environment")
+	}
+	f.request.Artifact, f.request.Env, f.request.WaitMs = artifactNamed(name, f.version), env, waitMS
+	res, err := recipes.RerunArtifact(ctx, connect.NewRequest(&f.request))
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg.GetRerun(), nil
+}
+
+// awaitRerun continues through restarts of the daemons, until waitMS returns 0.
+func awaitRerun(ctx context.Context, recipes skerryv1connect.RecipeServiceClient, id string, waitMS func() uint32) (*skerryv1.Rerun, error) {
+	for {
+		res, err := recipes.GetRerun(ctx, connect.NewRequest(&skerryv1.GetRerunRequest{RerunId: id, WaitMs: waitMS()}))
+		switch {
+		case err == nil && (res.Msg.GetRerun().GetOutcome() != "" || waitMS() == 0):
+			return res.Msg.GetRerun(), nil
+		case err != nil && (!client.Temporary(err) || waitMS() == 0 || !pause.For(ctx, time.Second)):
+			return nil, err
+		}
+	}
+}
+
+func showRerun(a *app, r *skerryv1.Rerun, deleted bool) error {
+	var out strings.Builder
+	line := func(format string, args ...any) {
+		out.WriteString(display.OneLine(fmt.Sprintf(format, args...)) + "\n")
+	}
+	line("%s, version %d, on %s: %s", r.GetArtifact().GetName(), r.GetArtifact().GetVersion(), r.Runner, r.Detail)
+	if r.Outcome == skerryv1.RerunDifferent {
+		line("  original  %s", r.ExpectedDigest)
+		line("  rerun     %s", r.Digest)
+	}
+	for _, u := range r.Unfixed {
+		line("not fixed: %s", u.Detail)
+	}
+	if e := r.Execution; e != nil && !deleted {
+		line("output: skerry exec logs %s", e.Id)
+		line("files:  skerry file ls --workspace %s", r.Workspace)
+	}
+	if !deleted {
+		line("delete: skerry artifact rerun --id %s --delete", r.Id)
+	}
+	return a.printf("%s", out.String())
+}
+
+func rerunExit(r *skerryv1.Rerun) error {
+	switch r.Outcome {
+	case skerryv1.RerunSame:
+		return nil
+	case "":
+		return &exitError{code: exitStillRunning}
+	case skerryv1.RerunInconclusive:
+		return &exitError{code: exitOwnError}
+	}
+	return &exitError{code: 1}
+}

@@ -1,0 +1,159 @@
+package recipes
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/rpcerr"
+	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Reruns starts, reads and deletes the forks in which recipes run.
+type Reruns struct {
+	store      statestore.Store
+	executions *routing.ExecutionService
+	logger     *slog.Logger
+	begun      chan struct{}
+
+	mu     sync.Mutex
+	starts map[string]*start
+}
+
+// NewReruns needs RunStarts and Expire as tasks of the leader.
+func NewReruns(store statestore.Store, executions *routing.ExecutionService, logger *slog.Logger) *Reruns {
+	return &Reruns{store: store, executions: executions, logger: logger, begun: make(chan struct{}, 1), starts: map[string]*start{}}
+}
+
+// find returns the fork of a rerun that the caller or a descendant started.
+func (r *Reruns) find(ctx context.Context, id string) (*raftlogv1.Agent, error) {
+	view, caller := r.store.Read(), auth.Caller(ctx)
+	child := view.Agent(id)
+	if child.GetRerun() == nil || child.GetDeletion() != "" || !caller.InFamily(view, child.GetParent()) || !caller.Allows(child.GetDefaultRunner()) {
+		e := problem.Missing("rerunId", "no rerun %.64q; its fork is deleted a day after it has ended", id)
+		e.Remedy = "start another rerun"
+		return nil, e
+	}
+	return child, nil
+}
+
+// asChild returns a context for one call by a rerun's fork. done ends the call, for which a move waits.
+func (r *Reruns) asChild(ctx context.Context, id string, starts bool) (_ context.Context, done func(), _ error) {
+	view := r.store.Read()
+	tokens := view.TokensOf(id)
+	if len(tokens) == 0 || starts && !auth.Valid(tokens[0], r.store.Now()) {
+		return nil, nil, auth.Unauthenticated("the token that started the rerun was revoked or has expired")
+	}
+	ctx, done = context.WithCancel(auth.WithIdentity(ctx, auth.IdentityOf(view, tokens[0], false)))
+	return ctx, done, nil
+}
+
+// describe waits until the rerun has ended or the time has come.
+func (r *Reruns) describe(ctx context.Context, child *raftlogv1.Agent, until time.Time) (*skerryv1.Rerun, error) {
+	id, want := child.GetName(), child.GetRerun()
+	out := &skerryv1.Rerun{Id: id, Path: want.GetPath(), ExpectedDigest: want.GetDigest(), Unfixed: apiUnfixed(want.GetUnfixed())}
+	s := r.startOf(id)
+	waiting := s != nil && !s.await(ctx, until)
+	var ws *raftlogv1.Workspace
+	if all := r.store.Read().WorkspacesOfAgent(id); len(all) > 0 {
+		ws = all[0]
+	}
+	out.Workspace, out.Runner = ws.GetId(), ws.GetRunner()
+	switch {
+	case waiting:
+		out.Detail = cmp.Or(ws.GetHead().GetDetail(), "its files are being copied")
+		return out, nil
+	case s != nil && s.refused():
+		e := rpcerr.From(s.err)
+		out.Outcome, out.Detail = skerryv1.RerunInconclusive, "the command did not start: "+e.Message+"; "+e.Remedy
+		return out, nil
+	}
+	var err error
+	if out.Execution, err = r.execution(ctx, id, s, until); err != nil {
+		return nil, err
+	}
+	return out, r.conclude(ctx, want, out)
+}
+
+// execution returns nil if the command was never submitted.
+func (r *Reruns) execution(ctx context.Context, id string, s *start, until time.Time) (*skerryv1.Execution, error) {
+	ctx, done, err := r.asChild(ctx, id, false)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	var execution string
+	if s != nil {
+		execution = s.execution
+	}
+	if execution == "" { // another leader submitted it, if any did
+		list, err := r.executions.ListExecutions(ctx, connect.NewRequest(&skerryv1.ListExecutionsRequest{Limit: 1}))
+		if err != nil || len(list.Msg.GetExecutions()) == 0 {
+			return nil, err
+		}
+		execution = list.Msg.GetExecutions()[0].GetId()
+	}
+	return r.executions.Executions.Read(ctx, execution, uint32(max(0, time.Until(until).Milliseconds())))
+}
+
+func (r *Reruns) conclude(ctx context.Context, want *raftlogv1.Rerun, out *skerryv1.Rerun) (err error) {
+	e := out.GetExecution()
+	switch {
+	case e == nil:
+		out.Outcome, out.Detail = skerryv1.RerunInconclusive, "the command did not start, because the leading coordinator changed; start another rerun"
+		return nil
+	case !skerryv1.Terminal(e.GetState()):
+		out.Detail = "the command is " + e.GetState()
+		if e.GetWaitingFor() != "" {
+			out.Detail += ", and waits for " + e.GetWaitingFor()
+		}
+		return nil
+	}
+	out.Runner = e.GetRunner()
+	if result, _ := judge(want, e, ""); result != skerryv1.RerunInconclusive { // otherwise its files may be lost
+		if out.Digest, err = r.digest(ctx, out.GetId(), want.GetPath(), e.GetSnapshot().GetDigest()); err != nil {
+			return err
+		}
+	}
+	out.Outcome, out.Detail = judge(want, e, out.GetDigest())
+	return nil
+}
+
+// digest returns "" if the snapshot has no such file.
+func (r *Reruns) digest(ctx context.Context, id, path, snapshot string) (string, error) {
+	ctx, done, err := r.asChild(ctx, id, false)
+	if err != nil {
+		return "", err
+	}
+	defer done()
+	to, err := r.executions.Router.RouteSelector(ctx, nil)
+	if err != nil {
+		return "", err
+	}
+	res, err := routing.Forward(ctx, to, &skerryv1.ReadFileRequest{Path: "./" + path, Snapshot: snapshot, Limit: 1}, to.Link.Files.ReadFile, routing.Reads)
+	if p := problem.Of(err); p.GetField() == "path" { // it is missing, or not a file
+		return "", nil
+	}
+	if err != nil {
+		return "", err
+	}
+	return res.Msg.GetFile().GetDigest(), nil
+}
+
+// abandon deletes a fork whose command was refused, and returns the refusal.
+func (r *Reruns) abandon(ctx context.Context, id string, refusal error) error {
+	if err := r.purge(ctx, id); err != nil && !errors.Is(err, context.Canceled) {
+		r.logger.WarnContext(ctx, "the fork of a refused rerun stays for a day", "rerun", id, "error", err)
+	}
+	return refusal
+}

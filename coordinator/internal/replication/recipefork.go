@@ -1,0 +1,66 @@
+package replication
+
+import (
+	"cmp"
+	"context"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// RecipeFork asks for a child of the caller that starts from the recipe of a version.
+type RecipeFork struct {
+	Name, Runner  string
+	Version       *raftlogv1.ArtifactVersion
+	OmitSensitive bool
+	// Network is the policy that the child's command will name.
+	Network string
+	Rerun   *raftlogv1.Rerun
+
+	to *links.Link
+}
+
+// ChooseRunner checks the runner of f. Without one, it prefers the version's, then the caller's.
+func (s *ForkService) ChooseRunner(ctx context.Context, f *RecipeFork) (err error) {
+	id, view := auth.Caller(ctx), s.Store.Read()
+	fits := func(name string) bool {
+		l := s.Links.Get(name)
+		return l != nil && l.KeepsRecipes() && id.Allows(name) && view.Runner(name).GetSchedule() == ""
+	}
+	original := view.Workspace(f.Version.GetWorkspace())
+	for _, name := range []string{original.GetHome(), f.Version.GetRunner(), original.GetRunner(), view.Agent(id.Subject).GetDefaultRunner()} {
+		if f.Runner == "" && fits(name) {
+			f.Runner = name
+		}
+	}
+	if f.Runner = cmp.Or(f.Runner, s.Router.Placer.Choose(&raftlogv1.Workspace{Agent: id.Subject}, fits)); f.Runner == "" {
+		return problem.New(connect.CodeUnavailable, problem.NoRunner, "repeat the call when a runner is up", "no runner can take a rerun").Retry()
+	}
+	if f.to, err = s.destination(ctx, original, f.Runner); err == nil && !f.to.KeepsRecipes() {
+		return routing.TooOld(f.to, "runner", "reruns")
+	}
+	return err
+}
+
+// PrepareRecipe follows ChooseRunner. It returns "not found" if from cannot offer the recipe.
+func (s *ForkService) PrepareRecipe(ctx context.Context, from routing.Target, f RecipeFork) (*PreparedFork, error) {
+	if !from.Link.KeepsRecipes() {
+		return nil, routing.TooOld(from.Link, "artifact", "reruns")
+	}
+	// A rerun can be repeated, so its workspace needs no replica.
+	from.Workspace = &raftlogv1.Workspace{Id: f.Version.GetWorkspace(), Runner: from.Link.Name, ReplicationPolicy: skerryv1.ReplicateNone}
+	return s.prepare(ctx, from, f.to, &skerryv1.ForkOffer{Agent: f.Name, Recipe: f.Version.GetRecipe(), OmitSensitive: f.OmitSensitive})
+}
+
+// CreateRerun creates the child.
+func (s *ForkService) CreateRerun(ctx context.Context, p *PreparedFork, f RecipeFork) error {
+	p.op.Rerun = f.Rerun
+	_, err := s.create(ctx, p, auth.Fork{Name: f.Name, Network: f.Network})
+	return err
+}

@@ -1,0 +1,150 @@
+package mcp
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"skerry.internal/internal/api/outcome"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+const (
+	shownRecipeCommand = 8000
+	// shownRerunOutput limits the end of each stream, for a rerun whose command failed.
+	shownRerunOutput = 2000
+	rerunWaitMS      = 10_000
+)
+
+func recipesOf(c Clients) skerryv1connect.RecipeServiceClient {
+	return skerryv1connect.NewRecipeServiceClient(c.API.Connection())
+}
+
+var recipeTools = []tool{{
+	name: "get_recipe", title: "Show an artifact's recipe", toolset: "artifacts", permission: skerryv1.PermissionFiles, effect: readOnly,
+	description: "Show the command, variables, input snapshot, environment and image that made an artifact version, and what a rerun could not hold fixed.",
+	handler: typed(func(ctx context.Context, c Clients, a versionArgs) (*result, error) {
+		sel, err := a.selector()
+		if err != nil {
+			return nil, err
+		}
+		return forward(ctx, recipesOf(c).GetRecipe, &skerryv1.GetRecipeRequest{Artifact: sel}, recipeText)
+	}),
+}, {
+	name: "change_recipe", title: "Share or release a recipe", toolset: "artifacts", permission: skerryv1.PermissionFiles, effect: destructive,
+	description: "Share the recipe of your artifact version with the project, make it private again, or release (delete) it to free its space. " +
+		"Sharing exposes the command and the whole workspace as it was then, except sensitive paths.",
+	handler: typed(changeRecipe),
+}, {
+	name: "rerun_artifact", title: "Rerun an artifact's recipe", toolset: "artifacts", permission: skerryv1.PermissionShell, effect: destructive,
+	description: "Run the command that made an artifact version in a new fork of its input files, and report whether the bytes are the same. Your workspace is not changed. " +
+		"If it has not finished after wait_ms, call again with only rerun_id. The fork is deleted if the bytes are the same, and otherwise after a day.",
+	handler: typed(rerunArtifact),
+}}
+
+func recipeStatusText(v *skerryv1.ArtifactReference, s *skerryv1.RecipeStatus) string {
+	return fmt.Sprintf("recipe of %s, version %d: %s\n", pathText(v.GetName()), v.GetVersion(), pathText(outcome.Recipe(s)))
+}
+
+func recipeText(r *skerryv1.GetRecipeResponse) string {
+	boundCommand(r.GetRecipe().GetCommand(), shownRecipeCommand)
+	return recipeStatusText(r.Artifact, r.Status) + "command: " + asked(r.GetRecipe().GetCommand()) + "\n" +
+		rows(outcome.RecipeFacts(r.Recipe), func(f outcome.Fact) string { return f.Label + ": " + pathText(f.Value) + "\n" }) + unfixedText(r.Unfixed)
+}
+
+func unfixedText(list []*skerryv1.Unfixed) string {
+	return rows(list, func(u *skerryv1.Unfixed) string { return "not fixed: " + pathText(u.Detail) + "\n" })
+}
+
+func changeRecipe(ctx context.Context, c Clients, a struct {
+	Operation string `json:"operation" enum:"share,unshare,release" jsonschema:"What to do."`
+	versionArgs
+}) (*result, error) {
+	sel, err := a.selector()
+	if err != nil {
+		return nil, err
+	}
+	if a.Operation == "release" {
+		return forward(ctx, recipesOf(c).ReleaseRecipe, &skerryv1.ReleaseRecipeRequest{Artifact: sel}, func(r *skerryv1.ReleaseRecipeResponse) string {
+			return recipeStatusText(r.Artifact, r.Status)
+		})
+	}
+	return forward(ctx, recipesOf(c).ShareRecipe, &skerryv1.ShareRecipeRequest{Artifact: sel, Shared: a.Operation == "share"}, func(r *skerryv1.ShareRecipeResponse) string {
+		return recipeStatusText(r.Artifact, r.Status)
+	})
+}
+
+type rerunArgs struct {
+	versionArgs
+	Runner  string   `json:"runner_id,omitempty" jsonschema:"Runner to use. Default: the original's."`
+	Env     []string `json:"env,omitempty" max:"100" pairs:"true" jsonschema:"Variables whose values were not recorded, each as NAME=value."`
+	Network string   `json:"network,omitempty" jsonschema:"Network policy. Default: the original's."`
+	Rerun   string   `json:"rerun_id,omitempty" jsonschema:"Wait for this rerun instead of starting one."`
+	Delete  bool     `json:"delete,omitempty" jsonschema:"With rerun_id: stop it and delete its fork."`
+	Wait    *uint32  `json:"wait_ms,omitempty" max:"30000" jsonschema:"Milliseconds to wait for the outcome. Default: 10000."`
+}
+
+func rerunArtifact(ctx context.Context, c Clients, a rerunArgs) (*result, error) {
+	recipes := recipesOf(c)
+	if a.Delete && a.Rerun == "" {
+		return nil, problem.Invalid("delete", "set rerun_id, or omit it", "needs a rerun")
+	}
+	if a.Delete {
+		return forward(ctx, recipes.DeleteRerun, &skerryv1.DeleteRerunRequest{RerunId: a.Rerun}, func(*skerryv1.DeleteRerunResponse) string { return "deleted " + a.Rerun })
+	}
+	r, err := a.startOrRead(ctx, recipes)
+	if err != nil {
+		return nil, err
+	}
+	text := rerunText(ctx, r)
+	if r.Outcome == skerryv1.RerunSame { // if this fails, the fork expires
+		_, _ = invoke(ctx, recipes.DeleteRerun, &skerryv1.DeleteRerunRequest{RerunId: r.Id})
+	}
+	if e := r.Execution; e != nil {
+		r.Execution = &skerryv1.Execution{Id: e.Id, State: e.State, Verdict: e.Verdict}
+	}
+	return message(r, text)
+}
+
+func (a rerunArgs) startOrRead(ctx context.Context, recipes skerryv1connect.RecipeServiceClient) (*skerryv1.Rerun, error) {
+	wait := uint32(rerunWaitMS)
+	if a.Wait != nil {
+		wait = *a.Wait
+	}
+	if a.Rerun != "" {
+		res, err := invoke(ctx, recipes.GetRerun, &skerryv1.GetRerunRequest{RerunId: a.Rerun, WaitMs: wait})
+		return res.GetRerun(), err
+	}
+	sel, err := a.selector()
+	if err != nil {
+		return nil, err
+	}
+	env, err := parsePairs("env", a.Env)
+	if err != nil {
+		return nil, err
+	}
+	res, err := invoke(ctx, recipes.RerunArtifact, &skerryv1.RerunArtifactRequest{Artifact: sel, Runner: a.Runner, Env: env, Network: a.Network, WaitMs: wait})
+	return res.GetRerun(), err
+}
+
+func rerunText(ctx context.Context, r *skerryv1.Rerun) string {
+	var out strings.Builder
+	fmt.Fprintf(&out, "%s of %s, version %d, on %s: %s\n", r.Id, pathText(r.GetArtifact().GetName()), r.GetArtifact().GetVersion(), r.Runner, pathText(r.Detail))
+	out.WriteString(unfixedText(r.Unfixed))
+	switch e := r.Execution; r.Outcome {
+	case "":
+		fmt.Fprintln(&out, explain(ctx, "not finished; wait with rerun_artifact and rerun_id"))
+	case skerryv1.RerunDifferent:
+		fmt.Fprintf(&out, "original %s, rerun %s\n", r.ExpectedDigest, r.Digest)
+		fmt.Fprintln(&out, explain(ctx, fmt.Sprintf("the new %s is in workspace %s; fetch it with workspace_transfer", pathText(r.Path), r.Workspace)))
+	case skerryv1.RerunFailed, skerryv1.RerunMissing:
+		text := e.GetStderr().GetText()
+		fmt.Fprintln(&out, explain(ctx, "execution "+e.GetId()+"; read its output with execution_logs"))
+		if text != "" {
+			fmt.Fprintf(&out, "end of stderr:\n%s\n", strings.ToValidUTF8(text[max(0, len(text)-shownRerunOutput):], ""))
+		}
+	}
+	return out.String()
+}
