@@ -49,6 +49,18 @@ func checkArtifacts(t rapid.TB, r Reader) {
 		}
 		u.Artifacts, u.Versions, u.Bytes = u.GetArtifacts()+1, u.GetVersions()+a.GetVersions(), u.GetBytes()+size
 	}
+	for _, v := range all[raftlogv1.ArtifactVersion](r.txn, tableArtifactVersions, indexID) {
+		if v.GetRecipe() != "" && r.ArtifactVersion(v.GetRecipe()).GetArtifact() != v.GetId() {
+			t.Fatalf("the recipe of %v is missing", v)
+		}
+		if v.GetAsRecipe() == nil {
+			continue
+		}
+		usage[v.GetProject()].Bytes += v.GetSize()
+		if r.ArtifactVersion(v.GetArtifact()).GetRecipe() != v.GetId() || r.ArtifactVersion(sharesWith(v)) == nil && v.GetSize() != v.GetAsRecipe().GetBytes() {
+			t.Fatalf("recipe %v has no version, or is not counted in full", v)
+		}
+	}
 	for _, u := range all[raftlogv1.ArtifactUsage](r.txn, tableArtifactUsage, indexID) {
 		if !proto.Equal(u, usage[u.GetProject()]) || u.GetBytes() > 100 {
 			t.Fatalf("usage %v, records add up to %v", u, usage[u.GetProject()])

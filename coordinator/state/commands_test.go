@@ -50,6 +50,7 @@ var vocabulary = func() map[string][]string {
 		"MovedInstance.id":                     "in_00000000000000000000000000 in_00000000000000000000000000 odd",
 		"permissions":                          "shell npu",
 		"ArtifactVersion.id held gone":         someVersions,
+		"ChangeRecipe.version_id shares_with":  someVersions,
 		"version_id base":                      absent + absent + someVersions,
 		"artifact_id DeleteArtifact.id":        "art_0 art_1 art_2 art_3",
 		"DeclareArtifact.name idempotency_key": "- a",
@@ -169,6 +170,8 @@ func (g generator) asLeader(cmd *raftlogv1.Command) {
 		if v := op.DeclareArtifact.Version; v != nil {
 			v.Size = uint64(g(60))
 		}
+	case *raftlogv1.Command_ChangeRecipe:
+		op.ChangeRecipe.MostBytes = 100
 	case *raftlogv1.Command_PutPool:
 		op.PutPool.Spec, _ = proto.Marshal(&skerryv1.PoolSpec{MaxPilots: pick[uint32](g, 2, 1)}) // a valid message
 	case *raftlogv1.Command_ScheduleDeletion:

@@ -36,17 +36,23 @@ func (r *Reruns) Expire(ctx context.Context) {
 }
 
 func (r *Reruns) expired(ctx context.Context, child *raftlogv1.Agent) bool {
-	age := r.store.Now().Sub(child.GetCreated().AsTime())
+	now := r.store.Now()
+	age := now.Sub(child.GetCreated().AsTime())
 	if age < keepFork { // also longer than any start
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	e, err := r.execution(ctx, child.GetName(), nil, time.Now())
-	if err != nil {
+	return outlived(age, e, err, now)
+}
+
+// outlived decides on a fork from the attempt to read its execution, which is nil if there is none.
+func outlived(age time.Duration, e *skerryv1.Execution, unreadable error, now time.Time) bool {
+	if unreadable != nil {
 		return age > keepUnreadable
 	}
-	return e == nil || skerryv1.Terminal(e.GetState()) && r.store.Now().Sub(e.GetTimes().GetEnded().AsTime()) > keepFork
+	return e == nil || skerryv1.Terminal(e.GetState()) && now.Sub(e.GetTimes().GetEnded().AsTime()) > keepFork
 }
 
 // purge deletes a fork without an undo period, which also ends its command.

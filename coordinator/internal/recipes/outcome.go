@@ -1,6 +1,7 @@
 package recipes
 
 import (
+	"cmp"
 	"fmt"
 
 	"skerry.internal/internal/api/ending"
@@ -13,7 +14,7 @@ import (
 // A run that was cut off or ended otherwise than the original is never "same", even if the bytes are.
 func judge(want *raftlogv1.Rerun, e *skerryv1.Execution, digest string) (result, detail string) {
 	v := e.GetVerdict()
-	how := outcome.Verdict(v, v.GetKind(), v.GetDetail())
+	how := outcome.Verdict(v, "exit", cmp.Or(v.GetKind(), e.GetState()), v.GetDetail())
 	switch {
 	case v.GetOwner() == ending.Cluster:
 		return skerryv1.RerunInconclusive, fmt.Sprintf("a fault of the cluster ended the command (%s), which says nothing about the recipe", v.GetCause())

@@ -27,9 +27,9 @@ var expected = map[access]string{
 		ListAuditRecords VerifyAudit GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals ListStorage`,
 	{"agent admin", "", false}: `CancelTimer CopyArtifact CreateTimer CreateToken DeclareArtifacts DeleteArtifact
 		DeleteFile EditFile RepairWorkspace RestoreWorkspace RevokeToken SaveOutput DraftSkill
-		ForkAgent SetAgentDefaults SetReplication UploadFile WriteFile CallWorker PostNotice PutRecord RequestApproval PruneStorage`,
+		ReleaseRecipe ForkAgent SetAgentDefaults SetReplication UploadFile WriteFile CallWorker PostNotice PutRecord RequestApproval PruneStorage`,
 	{"agent admin", "", true}: `Diff DownloadArtifact DownloadFile ExplainPlacement FileHistory FollowExecutionLogs
-		GetArtifact GetExecution GetFileProvenance GetOwnToken GetProgress GlobFiles GrepFiles History ListSkills ReadSkill
+		GetRecipe GetRerun GetArtifact GetExecution GetFileProvenance GetOwnToken GetProgress GlobFiles GrepFiles History ListSkills ReadSkill
 		ListAgents ListArtifacts ListBranches ListExecutions ListFiles ListRunners ListTimers
 		ListTokens ListWorkspaces ReadArtifact ReadExecutionLogs ReadFile ReadInbox ReadOutput
 		GetUsage ListQuotas GetAgentDefaults ListVolumes WatchInbox ListRecords GetStorage GetInstance ListInstances ListImages GetBuild ListBuilds ListNamedVolumes ListInstanceHistory ListWaitingStarts`,
@@ -38,7 +38,7 @@ var expected = map[access]string{
 	{"agent admin", "environments", true}: `DiffRevisions ExportEnvironment GetRevision ListEnvironments ListRevisions`,
 	{"agent admin", "npu", false}:         `CancelJob SubmitJob`,
 	{"agent admin", "npu", true}:          `GetDeviceUsage GetJob GetJobResult ListDevices ListJobs ListWorkloads`,
-	{"agent admin", "shell", false}: `CancelWork CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput
+	{"agent admin", "shell", false}: `CancelWork CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput ShareRecipe RerunArtifact DeleteRerun
 		AwaitPilot RestoreInstance StartInstance UpdateInstance PauseInstance ResumeInstance StopInstance DeleteInstance SnapshotInstance ForkInstance
 		ChangeInstanceFile WriteInstanceFile UploadInstanceFile PullImage UploadImage TagImage DeleteImage CreateBuild UpdateBuild DeleteBuild DeleteNamedVolume ReportInstanceFault`,
 	{"agent admin", "shell", true}:     `ListInstanceFiles GrepInstanceFiles DownloadInstanceFile WatchInstanceFiles`,

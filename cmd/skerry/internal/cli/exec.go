@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/api/outcome"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -87,6 +88,9 @@ func printExecution(a *app, e *skerryv1.Execution) error {
 	}
 	if c := e.GetCommand(); c.GetInstance() != "" {
 		rows = append(rows, []string{"instance", c.Instance}, []string{"user", display.OrDash(c.User)})
+	}
+	if variables := outcome.Variables(e.GetCommand()); variables != "" {
+		rows = append(rows, []string{"variables", variables})
 	}
 	if lost := notStored(e.GetSnapshot()); lost != "" {
 		rows = append(rows, []string{"not stored", lost})
