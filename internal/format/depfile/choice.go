@@ -64,8 +64,12 @@ func (p *parser) flag(option string) bool { return p.chosen(option) != nil }
 
 // chosenOf returns the normalized values of an option, which must be among those of the file.
 func (p *parser) chosenOf(option string, have []string) (out []string, err error) {
+	known := map[string]bool{}
+	for _, name := range have {
+		known[normalKey(name)] = true
+	}
 	for _, value := range p.chosen(option) {
-		if !slices.ContainsFunc(have, func(name string) bool { return normalKey(name) == normalKey(value) }) {
+		if !known[normalKey(value)] {
 			return nil, refuse(p.Path, oneOf(have), "has no %s %.80q", strings.TrimPrefix(option, "--"), value)
 		}
 		out = append(out, normalKey(value))

@@ -372,6 +372,8 @@ func TestI10LocksAreLimited(t *testing.T) {
 		"version: 1\npackage: [" + strings.Repeat("a,", 300_000) + "]",
 		"version: 1\na: &a [" + strings.Repeat("a,", 2000) + "]\npackage: [" + strings.Repeat("*a,", 2000) + "]",
 		"lock-version = '1.0'\nenvironments = [" + numbered(`"python_version == '3.%d'",`, 200) + "]",
+		"version = 1\nrequires-python = '>=3'\nmanifest.requirements = [" + strings.Repeat("{name = 'a'},", 2000) + "]\n[[package]]\nname = 'a'\nresolution-markers = [" +
+			strings.Repeat(`"os_name == 'nt'",`, 2000) + "]",
 		"@EXPLICIT\n" + strings.Repeat("# pip a==1\n", maxLines+1),
 	} {
 		if _, err := parseText("f", text); err == nil || !strings.Contains(err.Error(), "over the limit") {

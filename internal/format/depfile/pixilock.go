@@ -30,8 +30,9 @@ func (p *parser) pixiLock(root node) error {
 		records[cmp.Or(record.text("conda"), record.text("pypi"), record.text("url"), record.text("path"))] = record
 	}
 	p.flag(optNoLocal)
+	indexes := environment.get("indexes").values()
 	for _, pkg := range packages {
-		if err := p.pixiPackage(pkg, records, editable, environment.get("indexes").values()); err != nil {
+		if err := p.pixiPackage(pkg, records, editable, indexes); err != nil {
 			return err
 		}
 	}
@@ -41,6 +42,9 @@ func (p *parser) pixiLock(root node) error {
 // pixiEnvironment returns the name of the chosen one.
 func (p *parser) pixiEnvironment(have []string) (string, error) {
 	name := cmp.Or(strings.Join(p.chosen(optPixiEnvironment), ""), "default")
+	if len(have) == 0 {
+		return "", refuse(p.Path, "write the lock again with pixi lock", "has no environments")
+	}
 	if !slices.Contains(have, name) {
 		return "", refuse(p.Path, "add "+optPixiEnvironment+" with one of: "+listed(have), "has no environment %.80q", name)
 	}
@@ -56,7 +60,7 @@ func (p *parser) pixiPlatform(root, environment node) ([]node, error) {
 	byPlatform := environment.get("packages")
 	have := byPlatform.keys()
 	if len(have) == 0 {
-		return nil, refuse(p.Path, "choose another with "+optPixiEnvironment, "the environment has no packages")
+		return nil, refuse(p.Path, "add "+optPixiEnvironment+" with another of: "+listed(root.get("environments").keys()), "the environment has no packages")
 	}
 	locked := map[string]bool{}
 	for _, name := range have {

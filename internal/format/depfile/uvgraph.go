@@ -149,7 +149,7 @@ func (g *uvGraph) addRequirements(groups map[string]bool) error {
 			requirements = append(requirements, g.lock.Manifest.Groups[name]...)
 		}
 	}
-	forks := map[*uvPackage]condition{}
+	forks, size := map[*uvPackage]condition{}, 0
 	for _, r := range requirements {
 		wanted, err := g.markers.parse(g.path, r.Marker)
 		if err != nil {
@@ -161,7 +161,10 @@ func (g *uvGraph) addRequirements(groups map[string]bool) error {
 					return err
 				}
 			}
-			if len(g.roots) > maxLines {
+			for _, fork := range pkg.Forks {
+				size += len(fork)
+			}
+			if size += len(r.Marker); len(g.roots) > maxLines || size > MaxBytes { // each root evaluates both
 				return tooManyLines(g.path)
 			}
 			g.roots = append(g.roots, &uvEdge{Extra: r.Extras, to: pkg, holds: func(v python, active func(string) bool) bool { return wanted(v, active) && forks[pkg](v, active) }})

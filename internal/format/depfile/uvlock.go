@@ -76,6 +76,9 @@ func (p *parser) uvLock(text string) error {
 	if lock.Version != 1 {
 		return refuse(p.Path, uvExportRemedy, "version %d of uv.lock is not supported", lock.Version)
 	}
+	if len(lock.Package) > maxLines {
+		return tooManyLines(p.Path)
+	}
 	settings, err := p.uvProject()
 	if err != nil {
 		return err
