@@ -97,7 +97,7 @@ func TestRepositoryThroughTheCLI(t *testing.T) {
 		t.Error(got)
 	}
 	file(token, "get", "-r", "--include-sensitive", "repo", local)
-	if got := file(token, "put", "-r", local, "partial"); !strings.Contains(got, "partial/.git was not copied") || !strings.Contains(got, "--include-sensitive") {
+	if got := file(token, "put", "-r", local, "partial"); !strings.Contains(got, "skipped git's own files: "+local+"/.git") || !strings.Contains(got, "--include-sensitive") {
 		t.Error(got)
 	}
 	file(token, "put", "-r", "--include-sensitive", local, "copy")

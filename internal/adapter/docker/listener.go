@@ -14,6 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/adapter/credentialfiles"
 	"skerry.internal/internal/adapter/docker/buildx"
 	"skerry.internal/internal/adapter/docker/internal/containers"
 	"skerry.internal/internal/adapter/docker/internal/hostmounts"
@@ -93,7 +94,7 @@ func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
 		return nil, err
 	}
 	l.binds.Agent, l.binds.Log = own.Msg.GetToken().GetSubject(), cfg.Log
-	l.binds.Own = hostbind.Absolute(append(credentialsOf(cfg.Client), l.state.agentDir(), filepath.Dir(l.state.socketPath()))...)
+	l.binds.Own = hostbind.Absolute(append(credentialfiles.Of(cfg.Client), l.state.agentDir(), filepath.Dir(l.state.socketPath()))...)
 	l.state.sweepOthers(ctx, l.api, cfg.Log)
 	ctx, l.stop = context.WithCancel(instanceio.WithPatience(context.WithoutCancel(ctx), cfg.Lease))
 	l.faults = instanceio.NewReporter(ctx, l.api.History, cfg.Log)

@@ -93,6 +93,7 @@ func (c catalog) handle(ctx context.Context, method string, req sdk.Request, nex
 	switch res := res.(type) {
 	case *sdk.ListToolsResult:
 		res.Tools, err = c.list(ctx)
+		res.Tools = c.withLocalTools(res.Tools)
 	case *sdk.InitializeResult:
 		res.Instructions = c.withDefault(ctx).usableInstructions(res.Instructions)
 	case *sdk.DiscoverResult:
@@ -134,6 +135,9 @@ func (c catalog) find(name string) (tool, bool) {
 }
 
 func (c catalog) handlerOf(name string) sdk.ToolHandler {
+	if t := named(c.localTools(), name); t != nil {
+		return c.guarded(*t).serve(c.clients, c.redact, c.Config)
+	}
 	t, ok := c.find(name)
 	switch {
 	case !ok:

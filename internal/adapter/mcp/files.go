@@ -185,9 +185,9 @@ func readText(ctx context.Context, r *skerryv1.ReadFileResponse) string {
 		if f.GetDigest() != "" {
 			use += " with handle " + mediahandle.Of(f.GetDigest())
 		}
-		return out + ", binary, " + r.MediaType + ": " + cmp.Or(advise(ctx, use), "not shown")
+		return out + ", binary, " + r.MediaType + ": " + cmp.Or(advise(ctx, use), "not shown") + downloadHint(ctx)
 	case r.Binary:
-		return out + ", binary, " + r.MediaType + ": " + explain(ctx, "not shown; process it with run_shell")
+		return out + ", binary, " + r.MediaType + ": " + explain(ctx, "not shown; process it with run_shell") + downloadHint(ctx)
 	case r.Lines == 0:
 		out += fmt.Sprintf(", no lines at offset %d", r.Offset)
 	default:

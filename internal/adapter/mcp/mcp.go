@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"skerry.internal/internal/adapter/filecopy"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -100,6 +101,10 @@ type Config struct {
 	Cancelled func() bool
 	// Subscriptions says how clients hear of changes of the inbox.
 	Subscriptions Subscriptions
+	// LocalDirs adds the tools that copy files from and to this machine. Only a stdio server sets it.
+	LocalDirs *filecopy.Allowed
+	// CacheDir is that of a filecopy.Sync.
+	CacheDir string
 	// Logger gets the protocol's own events; nil: none. It also gets panics, which
 	// otherwise go to the default logger.
 	Logger *slog.Logger
@@ -132,7 +137,7 @@ An error names its reason, the field or limit concerned, and a remedy.`
 // NewServer makes a server with all tools. Connect it to a transport: Stdio
 // for a client that starts it as a program, or serve it by HTTP.
 func NewServer(c Clients, cfg Config) *sdk.Server {
-	options := &sdk.ServerOptions{Instructions: instructions, Logger: cfg.Logger,
+	options := &sdk.ServerOptions{Instructions: instructions + cfg.localInstructions(), Logger: cfg.Logger,
 		Capabilities: &sdk.ServerCapabilities{Tools: &sdk.ToolCapabilities{}, Resources: &sdk.ResourceCapabilities{Subscribe: cfg.Subscriptions != NoSubscriptions}}}
 	// What is answered is one agent's, and goes by its token: no cache in between
 	// may give it to another.

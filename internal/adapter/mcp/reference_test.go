@@ -16,7 +16,7 @@ func TestReferenceTools(t *testing.T) {
 	var index [][]string
 	var sections strings.Builder
 	seen := map[string]bool{}
-	for _, d := range tools {
+	for _, d := range slices.Concat(tools, localFiles{}.tools()) {
 		if seen[d.name] || slices.Contains([]string{d.name, d.title, d.toolset, d.permission, string(d.effect)}, "") {
 			t.Errorf("tool %q is incomplete or defined twice", d.name)
 		}
@@ -28,7 +28,7 @@ func TestReferenceTools(t *testing.T) {
 			sections.WriteString("\n" + docstest.Table([]string{"Parameter", "Type", "Constraints", "Description"}, table))
 		}
 	}
-	docstest.Check(t, "mcp-tools.md", "# MCP tool reference\n\nA tool is listed only for tokens with its permission. The [MCP guide](../mcp.md) covers connections, results and errors.\n\n"+
+	docstest.Check(t, "mcp-tools.md", "# MCP tool reference\n\nA tool is listed only for tokens with its permission. `upload_files` and `download_files` need [`skerry mcp --local-dir`](../mcp.md#copy-local-files). The [MCP guide](../mcp.md) covers connections, results and errors.\n\n"+
 		docstest.Table([]string{"Tool", "Purpose", "Toolset", "Permission", "Annotations"}, index)+sections.String())
 }
 

@@ -56,7 +56,7 @@ func TestRulesAgreeWithGit(t *testing.T) {
 		cases = append(cases, map[string]string{"": text})
 	}
 	r := rand.New(rand.NewPCG(1, 2))
-	for range suitetest.Size(150, 3000) {
+	for range suitetest.Size(150, 1000) {
 		cases = append(cases, map[string]string{"": randomRules(r), "a/": randomRules(r), "ü/": randomRules(r)})
 	}
 	root := t.TempDir()

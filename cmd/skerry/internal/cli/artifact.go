@@ -3,10 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,6 +13,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/filecopy"
 	"skerry.internal/internal/api/outcome"
 	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/proto/ids"
@@ -155,40 +153,12 @@ func artifactRead(a *app) *cobra.Command {
 			if a.json {
 				return call(cmd, a, c.Artifacts.ReadArtifact, &skerryv1.ReadArtifactRequest{Artifact: artifactNamed(args[0], version)}, silent)
 			}
-			_, err := downloadArtifact(cmd.Context(), c, artifactNamed(args[0], version), a.stdout)
+			_, err := filecopy.DownloadArtifact(cmd.Context(), c.Artifacts, artifactNamed(args[0], version), a.stdout)
 			return err
 		}),
 	}
 	versionFlag(c, &version, "version number (default: the latest)")
 	return c
-}
-
-// downloadArtifact streams a version to w and checks its digest.
-func downloadArtifact(ctx context.Context, c *client.Client, sel *skerryv1.ArtifactSelector, w io.Writer) (*skerryv1.ArtifactVersion, error) {
-	stream, err := c.Artifacts.DownloadArtifact(ctx, connect.NewRequest(&skerryv1.DownloadArtifactRequest{Artifact: sel}))
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = stream.Close() }()
-	sum := sha256.New()
-	var v *skerryv1.ArtifactVersion
-	for stream.Receive() {
-		if h := stream.Msg().GetHeader(); h != nil {
-			v = h
-			continue
-		}
-		sum.Write(stream.Msg().GetData())
-		if _, err := w.Write(stream.Msg().GetData()); err != nil {
-			return nil, err
-		}
-	}
-	if err := stream.Err(); err != nil {
-		return nil, err
-	}
-	if got := "sha256:" + hex.EncodeToString(sum.Sum(nil)); v == nil || got != v.Digest {
-		return nil, fmt.Errorf("received %s, not %s; the download is damaged or incomplete", got, v.GetDigest())
-	}
-	return v, nil
 }
 
 func artifactGet(a *app) *cobra.Command {
@@ -199,7 +169,7 @@ func artifactGet(a *app) *cobra.Command {
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			var v *skerryv1.ArtifactVersion
 			err := clientfile.Write(cmp.Or(local, filepath.Base(args[0])), 0o644, func(f *os.File) (err error) {
-				v, err = downloadArtifact(cmd.Context(), c, artifactNamed(args[0], version), f)
+				v, err = filecopy.DownloadArtifact(cmd.Context(), c.Artifacts, artifactNamed(args[0], version), f)
 				return err
 			})
 			if err != nil || !a.json {

@@ -9,13 +9,14 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/filecopy"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func fileCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "file", Short: "List, find, read and write workspace files", Example: "  skerry file put data.csv input/data.csv"}
 	of := workspaceFlags(c)
-	return group(c, fileList(a, of), fileCat(a, of), filePut(a, of), fileGet(a, of), fileRemove(a, of), fileHistory(a, of),
+	return group(c, fileList(a, of), fileCat(a, of), filePut(a, of), fileGet(a, of), fileSync(a, of), fileRemove(a, of), fileHistory(a, of),
 		fileEdit(a, of), fileAppend(a, of), fileGrep(a, of), fileGlob(a, of), fileProvenance(a, of))
 }
 
@@ -70,13 +71,13 @@ func fileCat(a *app, workspace selector) *cobra.Command {
 			if a.json || req.Offset > 0 || req.Limit > 0 || req.Encoding != "" {
 				return catLines(cmd.Context(), a, c, req)
 			}
-			d, err := openDownload(cmd.Context(), c, &skerryv1.DownloadFileRequest{Workspace: req.Workspace, Path: req.Path, Snapshot: req.Snapshot, Live: req.Live})
+			d, err := filecopy.OpenDownload(cmd.Context(), c.Files, &skerryv1.DownloadFileRequest{Workspace: req.Workspace, Path: req.Path, Snapshot: req.Snapshot, Live: req.Live})
 			if err != nil {
 				return err
 			}
-			defer d.close()
-			a.warnStale(d.running)
-			return d.copyTo(a.stdout, nil)
+			defer d.Close()
+			a.warnStale(d.Running)
+			return d.CopyTo(a.stdout)
 		}),
 	}
 	liveFlag(c, &req.Live)

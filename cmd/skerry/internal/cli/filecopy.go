@@ -2,12 +2,18 @@ package cli
 
 import (
 	"fmt"
+	"os"
 	"path"
 	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/credentialfiles"
+	"skerry.internal/internal/base/clientfile"
+	"skerry.internal/internal/linux/hostbind"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -64,6 +70,35 @@ func skippedEntries(s *skerryv1.ArchiveSummary) (errs []error) {
 		errs = append(errs, fmt.Errorf("%d more entries were not copied", s.SkippedCount-listed))
 	}
 	return errs
+}
+
+// noteSkipped names the first few paths that a copy left out on purpose.
+func (a *app) noteSkipped(paths []string, what, remedy string) {
+	const named = 5
+	if len(paths) == 0 {
+		return
+	}
+	list := strings.Join(paths[:min(len(paths), named)], ", ")
+	if len(paths) > named {
+		list += fmt.Sprintf(" and %d more", len(paths)-named)
+	}
+	_, _ = fmt.Fprintf(a.stderr, "skerry: skipped %s: %s; %s\n", what, display.OneLine(list), remedy)
+}
+
+// privatePaths returns Skerry's own data and credentials on this machine.
+func (a *app) privatePaths(cfg client.Config) hostbind.Private {
+	home, _ := os.UserHomeDir()                                       // without one, it has no files there
+	cfg.ContextFile, _ = clientfile.ContextPath(a.config.ContextFile) // likewise
+	return append(hostbind.PrivateOf(os.Getuid(), home), hostbind.Absolute(credentialfiles.Of(cfg)...)...)
+}
+
+// digestCacheDir returns where a sync remembers the digests of local files, or "".
+func digestCacheDir() string {
+	dir, err := os.UserCacheDir()
+	if err != nil {
+		return ""
+	}
+	return filepath.Join(dir, "skerry", "sync")
 }
 
 // failAll prints every error of a copy that continued past them.

@@ -3,8 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"fmt"
 	"io"
 	"io/fs"
@@ -16,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
-	"skerry.internal/cmd/skerry/internal/tree"
+	"skerry.internal/internal/adapter/filecopy"
 	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -84,13 +82,13 @@ func isLocalDir(name string) bool {
 // get copies one source. Its local name comes from the command line, never from
 // the response.
 func (g *getter) get(ctx context.Context, source, dest string, several bool) error {
-	d, err := openDownload(ctx, g.api, &skerryv1.DownloadFileRequest{Workspace: g.workspace, Path: source, Snapshot: g.snapshot, Archive: g.recursive, Live: g.live, IncludeSensitive: g.sensitive})
+	d, err := filecopy.OpenDownload(ctx, g.api.Files, &skerryv1.DownloadFileRequest{Workspace: g.workspace, Path: source, Snapshot: g.snapshot, Archive: g.recursive, Live: g.live, IncludeSensitive: g.sensitive})
 	if err != nil {
 		return err
 	}
-	defer d.close()
-	g.app.warnStale(d.running)
-	isTree := g.recursive && d.archive != nil
+	defer d.Close()
+	g.app.warnStale(d.Running)
+	isTree := g.recursive && d.Archive != nil
 	if strings.HasSuffix(dest, "/") && (several || !isTree) {
 		if err := os.MkdirAll(dest, 0o777); err != nil {
 			return err
@@ -100,74 +98,24 @@ func (g *getter) get(ctx context.Context, source, dest string, several bool) err
 	if isLocalDir(dest) {
 		parent, name = dest+"/", copyName(source)
 	}
-	shown := g.app.progress(source, max(d.info.Size, d.archive.GetFileBytes()))
+	shown := g.app.progress(source, max(d.Info.Size, d.Archive.GetFileBytes()))
 	defer shown.clear()
 	if isTree {
-		g.failures = append(g.failures, skippedEntries(d.archive)...)
-		err = tree.Unpack(d, cmp.Or(parent, "."), name, shown)
+		g.failures = append(g.failures, skippedEntries(d.Archive)...)
+		err = filecopy.Unpack(d, cmp.Or(parent, "."), name, shown)
 	} else {
-		err = d.save(cmp.Or(parent, "./"), name, shown)
+		err = saveDownload(d, cmp.Or(parent, "./"), name, shown)
 	}
 	if err != nil || !g.app.json {
 		return err
 	}
-	return g.app.printJSON(d.info)
+	return g.app.printJSON(d.Info)
 }
 
-// download reads the data that follows the header of a DownloadFile stream.
-type download struct {
-	info    *skerryv1.FileInfo
-	archive *skerryv1.ArchiveSummary // nil for a file
-	running []string
-	stream  *connect.ServerStreamForClient[skerryv1.DownloadFileResponse]
-	rest    []byte
-}
-
-func openDownload(ctx context.Context, c *client.Client, req *skerryv1.DownloadFileRequest) (*download, error) {
-	stream, err := c.Files.DownloadFile(ctx, connect.NewRequest(req))
-	if err != nil {
-		return nil, err
-	}
-	if !stream.Receive() || stream.Msg().GetHeader() == nil {
-		_ = stream.Close()
-		return nil, cmp.Or(stream.Err(), fmt.Errorf("%s: the download has no header", req.Path))
-	}
-	return &download{info: stream.Msg().GetHeader(), archive: stream.Msg().Archive, running: stream.Msg().RunningExecutions, stream: stream}, nil
-}
-
-func (d *download) close() { _ = d.stream.Close() }
-
-func (d *download) Read(p []byte) (int, error) {
-	for len(d.rest) == 0 {
-		if !d.stream.Receive() {
-			return 0, cmp.Or(d.stream.Err(), io.EOF)
-		}
-		d.rest = d.stream.Msg().GetData()
-	}
-	n := copy(p, d.rest)
-	d.rest = d.rest[n:]
-	return n, nil
-}
-
-// copyTo writes the file to w and checks its digest, or the size of a live file.
-func (d *download) copyTo(w io.Writer, shown *progress) error {
-	sum := sha256.New()
-	switch n, err := io.Copy(io.MultiWriter(w, sum, shown), d); {
-	case err != nil:
-		return err
-	case uint64(n) != d.info.Size:
-		return fmt.Errorf("%s: received %d of %d bytes; the download is damaged or incomplete", d.info.Path, n, d.info.Size)
-	}
-	if got := "sha256:" + hex.EncodeToString(sum.Sum(nil)); d.info.Digest != "" && got != d.info.Digest {
-		return fmt.Errorf("%s: received %s, not %s; the download is damaged or incomplete", d.info.Path, got, d.info.Digest)
-	}
-	return nil
-}
-
-// save replaces dir+name once the whole file has arrived. dir ends with a slash.
-func (d *download) save(dir, name string, shown *progress) error {
+// saveDownload replaces dir+name once the whole file has arrived. dir ends with a slash.
+func saveDownload(d *filecopy.Download, dir, name string, shown *progress) error {
 	if info, err := os.Lstat(dir + name); err == nil && (dir == "/dev/" || info.Mode()&(fs.ModeDevice|fs.ModeNamedPipe) != 0) {
 		return fmt.Errorf("%s is a device or pipe; write to it with: skerry file cat PATH > %[1]s", dir+name)
 	}
-	return clientfile.Write(dir+name, os.FileMode(d.info.Mode&0o777), func(f *os.File) error { return d.copyTo(f, shown) })
+	return clientfile.Write(dir+name, os.FileMode(d.Info.Mode&0o777), func(f *os.File) error { return d.CopyTo(io.MultiWriter(f, shown)) })
 }

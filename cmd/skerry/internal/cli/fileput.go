@@ -14,12 +14,10 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
-	"skerry.internal/cmd/skerry/internal/tree"
+	"skerry.internal/internal/adapter/filecopy"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-const uploadChunk = 256 << 10
 
 // putter is one run of file put.
 type putter struct {
@@ -30,14 +28,14 @@ type putter struct {
 	recursive  bool
 	sensitive  bool
 	concurrent *bool
-	packer     tree.Packer
+	packer     filecopy.Packer
 }
 
 func filePut(a *app, workspace selector) *cobra.Command {
 	p := &putter{app: a, workspace: workspace}
 	c := &cobra.Command{
 		Use: "put LOCAL... [REMOTE]", Short: "Copy local files, directories or standard input (-) into the workspace", Args: cobra.MinimumNArgs(1),
-		Example: "  skerry file put data.csv input/data.csv\n  skerry file put *.csv input/\n  skerry file put -r --exclude .git project\n  seq 10 | skerry file put - numbers.txt --if-exists overwrite",
+		Example: "  skerry file put data.csv input/data.csv\n  skerry file put *.csv input/\n  skerry file put -r --exclude '*.o' project\n  seq 10 | skerry file put - numbers.txt --if-exists overwrite",
 		RunE:    func(cmd *cobra.Command, args []string) error { return p.run(cmd.Context(), args) },
 	}
 	c.Flags().BoolVarP(&p.recursive, "recursive", "r", false, "copy directories with their contents")
@@ -102,7 +100,7 @@ func (p *putter) putFile(ctx context.Context, local, remote string) error {
 	}
 	defer func() { _ = in.Close() }()
 	shown := p.app.progress(remote, info.size)
-	res, err := upload(ctx, p.api, &skerryv1.UploadHeader{Workspace: p.workspace, Path: remote, IfExists: p.ifExists, Concurrent: p.concurrent, Mode: info.mode, SizeHint: info.size,
+	res, err := filecopy.Upload(ctx, p.api.Files, &skerryv1.UploadHeader{Workspace: p.workspace, Path: remote, IfExists: p.ifExists, Concurrent: p.concurrent, Mode: info.mode, SizeHint: info.size,
 		IncludeSensitive: p.sensitive}, io.TeeReader(in, shown))
 	shown.clear()
 	if err != nil {
@@ -117,6 +115,7 @@ func (p *putter) putFile(ctx context.Context, local, remote string) error {
 
 // putAll uploads the sources as one archive, which becomes one commit.
 func (p *putter) putAll(ctx context.Context, sources []string, dest string, remote func(string) string) error {
+	p.packer.SkipGit = !p.sensitive
 	for _, source := range sources {
 		switch info, err := os.Stat(source); {
 		case err != nil:
@@ -127,6 +126,7 @@ func (p *putter) putAll(ctx context.Context, sources []string, dest string, remo
 			p.packer.Add(source, remote(source), info)
 		}
 	}
+	p.app.noteSkipped(p.packer.Repositories, "git's own files", "add --include-sensitive to copy them")
 	if p.packer.Empty() {
 		return p.app.failAll(p.packer.Skipped)
 	}
@@ -150,15 +150,7 @@ func (p *putter) putAll(ctx context.Context, sources []string, dest string, remo
 func (p *putter) sendArchive(ctx context.Context, label string) (*skerryv1.UploadFileResponse, error) {
 	shown := p.app.progress(label, p.packer.Bytes)
 	defer shown.clear()
-	r, w := io.Pipe()
-	packed := make(chan struct{})
-	go func() {
-		defer close(packed)
-		w.CloseWithError(p.packer.Pack(w, shown))
-	}()
-	res, err := upload(ctx, p.api, &skerryv1.UploadHeader{Workspace: p.workspace, IfExists: p.ifExists, Concurrent: p.concurrent, Archive: true, IncludeSensitive: p.sensitive}, r)
-	_ = r.Close()
-	<-packed
+	res, err := p.packer.Upload(ctx, p.api.Files, &skerryv1.UploadHeader{Workspace: p.workspace, IfExists: p.ifExists, Concurrent: p.concurrent, Archive: true, IncludeSensitive: p.sensitive}, shown)
 	if err != nil && strings.HasPrefix(display.Message(err), "path: is empty") {
 		return nil, errors.New("the runner is too old to receive directories or several files; upgrade runnerd")
 	}
@@ -187,28 +179,4 @@ func (a *app) openInput(name string) (*os.File, inputInfo, error) {
 		return nil, inputInfo{}, errors.Join(fmt.Errorf("%s is a directory", name), f.Close())
 	}
 	return f, inputInfo{mode: uint32(info.Mode().Perm()), size: uint64(max(info.Size(), 0))}, nil
-}
-
-func upload(ctx context.Context, c *client.Client, header *skerryv1.UploadHeader, in io.Reader) (*skerryv1.UploadFileResponse, error) {
-	stream := c.Files.UploadFile(ctx)
-	sendErr := stream.Send(&skerryv1.UploadFileRequest{Part: &skerryv1.UploadFileRequest_Header{Header: header}})
-	buf := make([]byte, uploadChunk)
-	for sendErr == nil {
-		n, err := io.ReadFull(in, buf)
-		if n > 0 {
-			sendErr = stream.Send(&skerryv1.UploadFileRequest{Part: &skerryv1.UploadFileRequest_Data{Data: buf[:n]}})
-		}
-		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-			break
-		}
-		if err != nil {
-			return nil, fmt.Errorf("read input: %w", err) // the stream is left open and so never committed
-		}
-	}
-	// A failed send means that the server has answered already: its answer says why.
-	res, err := stream.CloseAndReceive()
-	if err != nil {
-		return nil, err
-	}
-	return res.Msg, nil
 }

@@ -17,7 +17,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
-	"skerry.internal/cmd/skerry/internal/tree"
+	"skerry.internal/internal/adapter/filecopy"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/proto/ids"
@@ -144,7 +144,7 @@ func (p *instanceCopier) put(ctx context.Context, source, dest string, several b
 	if !info.IsDir() {
 		return p.putFile(ctx, source, dest)
 	}
-	packer := tree.Packer{Times: true}
+	packer := filecopy.Packer{Times: true}
 	packer.AddContents(source)
 	shown := p.app.progress(dest, packer.Bytes)
 	archive := instanceio.Pipe(func(w io.Writer) error { return packer.Pack(w, shown) })
@@ -194,7 +194,7 @@ func (p *instanceCopier) get(ctx context.Context, source, dest string, several b
 	shown := p.app.progress(source, 0)
 	defer shown.clear()
 	if isDir {
-		skipped, err := tree.UnpackContents(content, parent, name, shown)
+		skipped, err := filecopy.UnpackContents(content, parent, name, shown)
 		p.failures = append(p.failures, skipped...)
 		return err
 	}

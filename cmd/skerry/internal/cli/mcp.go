@@ -15,19 +15,27 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/adapter/filecopy"
 	"skerry.internal/internal/adapter/mcp"
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/linux/hostbind"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
+// mcpOptions are the flags of skerry mcp.
+type mcpOptions struct {
+	mcp.Config
+	localDirs []string
+}
+
 func mcpCommand(a *app) *cobra.Command {
-	var cfg mcp.Config
+	var cfg mcpOptions
 	cmd := &cobra.Command{
 		Use: "mcp", Short: "Serve the Model Context Protocol (MCP) on standard input and output", Args: cobra.NoArgs,
 		Long: "Serve the agent's tools to an MCP client that starts this command; see docs/mcp.md.\n" +
 			"The endpoint and token are found as for any other command. Executions continue after the client exits.",
-		Example: "  skerry mcp\n  SKERRY_ENDPOINT=https://skerry.example:7420 SKERRY_TOKEN=... skerry mcp",
+		Example: "  skerry mcp\n  skerry mcp --local-dir ~/project\n  SKERRY_ENDPOINT=https://skerry.example:7420 SKERRY_TOKEN=... skerry mcp",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return serveMCP(cmd.Context(), a, cfg)
 		},
@@ -35,6 +43,7 @@ func mcpCommand(a *app) *cobra.Command {
 	cmd.PersistentFlags().StringSliceVar(&cfg.Toolsets, "toolsets", nil, "also list these toolsets, such as memory,git, or all")
 	cmd.PersistentFlags().StringVar(&cfg.Profile, "profile", "", "list only a few tools (lean), or those of sciencediscovery, agentscope or relavium")
 	cmd.PersistentFlags().BoolVar(&cfg.Desktop, "desktop", false, "let the agent show notifications and read the clipboard on this machine")
+	cmd.PersistentFlags().StringArrayVar(&cfg.localDirs, "local-dir", nil, "let the agent upload from and download to this directory (repeatable)")
 	cmd.PersistentFlags().BoolVar(&cfg.Compact, "compact", false, "return short results for models, without the structured form and links")
 	cmd.AddCommand(&cobra.Command{
 		Use: "call TOOL [JSON]", Short: "Call one MCP tool and print its result", Args: cobra.RangeArgs(1, 2),
@@ -47,13 +56,19 @@ func mcpCommand(a *app) *cobra.Command {
 	return cmd
 }
 
-func mcpServer(ctx context.Context, a *app, cfg mcp.Config) (*sdk.Server, error) {
+func mcpServer(ctx context.Context, a *app, cfg mcpOptions) (*sdk.Server, error) {
 	if err := cfg.Check(); err != nil {
 		return nil, err
 	}
 	saved, err := a.loadConfig()
 	if err != nil {
 		return nil, err
+	}
+	if len(cfg.localDirs) > 0 {
+		if cfg.LocalDirs, err = filecopy.Allow(cfg.localDirs, func() hostbind.Private { return a.privatePaths(saved) }); err != nil {
+			return nil, fmt.Errorf("--local-dir: %w", err)
+		}
+		cfg.CacheDir = digestCacheDir()
 	}
 	c, err := client.New(saved)
 	if err != nil {
@@ -64,11 +79,11 @@ func mcpServer(ctx context.Context, a *app, cfg mcp.Config) (*sdk.Server, error)
 	cfg.Version, cfg.Secrets, cfg.Subscriptions = a.Version, []string{saved.Token}, mcp.Subscribed
 	cfg.Cancelled = func() bool { return ctx.Err() == nil }
 	return mcp.NewServer(mcp.Clients{Starter: c.Executions, Executions: c.Executions, Files: c.Files, Timers: c.Timers, Transfers: c.Transfers, Environments: c.Environments, NPU: c.NPU, Outputs: c.Outputs, Artifacts: c.Artifacts,
-		API: c, Inbox: followedInbox{c.Inbox}}, cfg), nil
+		API: c, Inbox: followedInbox{c.Inbox}}, cfg.Config), nil
 }
 
 // callTool makes every tool available to people, including those without a command.
-func callTool(ctx context.Context, a *app, cfg mcp.Config, name string, arguments json.RawMessage) error {
+func callTool(ctx context.Context, a *app, cfg mcpOptions, name string, arguments json.RawMessage) error {
 	if !json.Valid(arguments) {
 		return errors.New(`the arguments are not valid JSON; pass an object such as '{"path": "a.txt"}'`)
 	}
@@ -106,7 +121,7 @@ func callTool(ctx context.Context, a *app, cfg mcp.Config, name string, argument
 
 // serveMCP ends with the input, or at once with ctx: nothing is lost, since
 // what runs does not depend on this program.
-func serveMCP(ctx context.Context, a *app, cfg mcp.Config) error {
+func serveMCP(ctx context.Context, a *app, cfg mcpOptions) error {
 	server, err := mcpServer(ctx, a, cfg)
 	if err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/filecopy"
 	"skerry.internal/internal/format/skillpack"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -52,7 +53,7 @@ func skillAdd(a *app, project *string) *cobra.Command {
 				return err
 			}
 			path := ".skill-" + rand.Text() + ".tar"
-			if _, err := upload(cmd.Context(), c, &skerryv1.UploadHeader{Path: path, Concurrent: new(true)}, bytes.NewReader(archive)); err != nil {
+			if _, err := filecopy.Upload(cmd.Context(), c.Files, &skerryv1.UploadHeader{Path: path, Concurrent: new(true)}, bytes.NewReader(archive)); err != nil {
 				return err
 			}
 			defer func() { // a leftover only takes space

@@ -1,4 +1,4 @@
-package docker
+package credentialfiles
 
 import (
 	"os"
@@ -15,11 +15,11 @@ func TestTokensBesideTheContextArePrivate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := credentialsOf(client.Config{ContextFile: "ctx.json", ClusterDir: "/cluster"})
+	got := Of(client.Config{ContextFile: "ctx.json", ClusterDir: "/cluster"})
 	if want := []string{"ctx.json", "/cluster", "ctx.json.previous", "ctx.json.previous.1", "ssh/0a1b/agent.json"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if got := credentialsOf(client.Config{ClusterDir: "/cluster", SSHHost: "login"}); slices.Contains(got, "/cluster") {
+	if got := Of(client.Config{ClusterDir: "/cluster", SSHHost: "login"}); slices.Contains(got, "/cluster") {
 		t.Error("a directory of another host hides a local one")
 	}
 }

@@ -1,4 +1,4 @@
-package tree
+package filecopy
 
 import (
 	"archive/tar"

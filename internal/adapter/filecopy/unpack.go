@@ -1,8 +1,7 @@
-package tree
+package filecopy
 
 import (
 	"archive/tar"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -77,16 +76,15 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		return errors.New("the archive names a path outside its directories")
 	}
 	to, mode := path.Join(u.top, h.Name), fs.FileMode(h.Mode&0o777)
-	tmp := path.Join(path.Dir(to), ".skerry-get-"+rand.Text())
-	var err error
+	var write func(tmp string) error
 	switch h.Typeflag {
 	case tar.TypeDir:
 		u.dirs[h.Name] = true
 		return u.mkdir(to, mode)
 	case tar.TypeSymlink:
-		err = u.root.Symlink(h.Linkname, tmp)
+		write = func(tmp string) error { return u.root.Symlink(h.Linkname, tmp) }
 	case tar.TypeReg:
-		err = u.create(tmp, mode, content)
+		write = func(tmp string) error { return create(u.root, tmp, mode, copyFrom(content)) }
 	default:
 		if u.files == nil {
 			return errors.New("not a regular file, directory or symlink")
@@ -95,19 +93,12 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 			u.skipped = append(u.skipped, fmt.Errorf("%s was not copied: not a regular file, directory or symlink", to))
 			return nil
 		}
-		err = u.root.Link(path.Join(u.top, h.Linkname), tmp)
-		defer func() { _ = u.root.Remove(tmp) }() // renaming a file to its own hard link keeps both
+		write = func(tmp string) error { return u.root.Link(path.Join(u.top, h.Linkname), tmp) }
 	}
 	if u.files != nil {
 		u.files[h.Name] = h.Typeflag != tar.TypeSymlink
 	}
-	if err == nil {
-		err = u.root.Rename(tmp, to)
-	}
-	if err != nil {
-		_ = u.root.Remove(tmp)
-	}
-	return err
+	return install(u.root, to, true, write)
 }
 
 func (u *unpacker) mkdir(name string, mode fs.FileMode) error {
@@ -125,15 +116,6 @@ func (u *unpacker) mkdir(name string, mode fs.FileMode) error {
 		u.restricted = append(u.restricted, entry{name: name, mode: info.Mode() & mode})
 	}
 	return nil
-}
-
-func (u *unpacker) create(name string, mode fs.FileMode, content io.Reader) error {
-	f, err := u.root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(f, content)
-	return errors.Join(err, f.Close())
 }
 
 func (u *unpacker) restrictDirs() (err error) {

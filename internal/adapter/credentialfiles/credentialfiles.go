@@ -1,4 +1,5 @@
-package docker
+// Package credentialfiles finds the files on a client's machine that hold Skerry's tokens.
+package credentialfiles
 
 import (
 	"os"
@@ -9,8 +10,8 @@ import (
 	"skerry.internal/internal/base/clientfile"
 )
 
-// credentialsOf returns the context file, its backups, and the other tokens of a cluster from skerry up.
-func credentialsOf(cfg client.Config) []string {
+// Of returns the context file, its backups, and the other tokens of a cluster from skerry up.
+func Of(cfg client.Config) []string {
 	paths := []string{cfg.ContextFile}
 	if cfg.SSHHost == "" {
 		paths = append(paths, cfg.ClusterDir)

@@ -1,6 +1,4 @@
-// Package tree converts between local directory trees and the tar archives of
-// recursive uploads and downloads.
-package tree
+package filecopy
 
 import (
 	"archive/tar"
@@ -11,6 +9,7 @@ import (
 	"os"
 	"path"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -18,6 +17,9 @@ import (
 type Packer struct {
 	// Exclude has path.Match patterns for names to leave out, at any depth.
 	Exclude []string
+	// SkipGit leaves out each .git below an added directory, and lists it in Repositories.
+	SkipGit      bool
+	Repositories []string
 	// Times keeps modification times.
 	Times bool
 	// Bytes is the total size of the files added.
@@ -26,6 +28,8 @@ type Packer struct {
 	Skipped []error
 
 	entries []entry
+	// root, if set, contains the entries' local names.
+	root *os.Root
 }
 
 type entry struct {
@@ -73,7 +77,9 @@ func (p *Packer) AddContents(local string) {
 
 func (p *Packer) addChildren(local, prefix string, children []fs.DirEntry) {
 	for _, child := range slices.DeleteFunc(children, p.excluded) {
-		if info, err := child.Info(); err != nil {
+		if p.SkipGit && strings.EqualFold(child.Name(), ".git") {
+			p.Repositories = append(p.Repositories, path.Join(local, child.Name()))
+		} else if info, err := child.Info(); err != nil {
 			p.Skipped = append(p.Skipped, err)
 		} else {
 			p.Add(local+"/"+child.Name(), prefix+child.Name(), info)
@@ -113,7 +119,11 @@ func (p *Packer) Pack(w, progress io.Writer) error {
 }
 
 func (p *Packer) packFile(archive *tar.Writer, h *tar.Header, local string, progress io.Writer) error {
-	f, err := os.Open(local)
+	open := os.Open
+	if p.root != nil {
+		open = p.root.Open
+	}
+	f, err := open(local)
 	if err != nil {
 		p.Skipped = append(p.Skipped, err)
 		return nil

@@ -1,0 +1,110 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/adapter/filecopy"
+)
+
+func fileSync(a *app, workspace selector) *cobra.Command {
+	s := filecopy.Sync{Options: filecopy.Options{Overwrite: true}, Workspace: workspace}
+	var verbose bool
+	c := &cobra.Command{
+		Use: "sync SOURCE DEST", Short: "Copy the changes of a directory to or from the workspace", Args: cobra.ExactArgs(2),
+		Long: "Make the directory DEST like the directory SOURCE. The one in the workspace starts with a colon.\n" +
+			"Files that differ are replaced. Sensitive paths and what .gitignore files exclude are not copied, and never deleted.",
+		Example: "  skerry file sync . :project\n  skerry file sync :project/results results\n  skerry file sync --delete --dry-run . :project",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			report, err := runSync(cmd.Context(), a, s, args[0], args[1])
+			if err != nil {
+				return err
+			}
+			if err := a.printSync(report, s.DryRun, verbose || s.DryRun); err != nil {
+				return err
+			}
+			return a.failAll(report.Failures)
+		},
+	}
+	c.Flags().BoolVar(&s.Delete, "delete", false, "delete what the source lacks, except ignored and sensitive files")
+	c.Flags().BoolVarP(&s.DryRun, "dry-run", "n", false, "list the changes without making them")
+	c.Flags().BoolVar(&s.IncludeIgnored, "include-ignored", false, "also copy what .gitignore files exclude")
+	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "list the changes")
+	concurrentFlag(c, &s.Concurrent)
+	return c
+}
+
+func runSync(ctx context.Context, a *app, s filecopy.Sync, source, dest string) (*filecopy.Report, error) {
+	source, pull := strings.CutPrefix(source, ":")
+	dest, push := strings.CutPrefix(dest, ":")
+	name := dest
+	if push {
+		name = source
+	}
+	if pull == push || name == "" {
+		return nil, errors.New("name one local directory, and one in the workspace with a colon before it, as in: skerry file sync . :project")
+	}
+	cfg, err := a.loadConfig()
+	if err != nil {
+		return nil, err
+	}
+	api, err := client.New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	local, err := filecopy.OpenLocal(name, a.privatePaths(cfg))
+	if err != nil {
+		return nil, err
+	}
+	defer local.Close()
+	var shown *progress
+	defer func() { shown.clear() }()
+	s.API, s.CacheDir = filecopy.FilesAPI(api.Connection()), digestCacheDir()
+	s.Progress = func(bytes uint64) io.Writer {
+		shown = a.progress(name, bytes)
+		return shown
+	}
+	if push {
+		return s.Push(ctx, local, dest)
+	}
+	return s.Pull(ctx, source, local)
+}
+
+func (a *app) printSync(r *filecopy.Report, dryRun, list bool) error {
+	if a.json {
+		return a.printJSON(struct {
+			*filecopy.Report
+			DryRun bool `json:"dryRun"`
+			Failed int  `json:"failed"`
+		}{r, dryRun, len(r.Failures)})
+	}
+	a.noteSkipped(r.Ignored, "ignored paths", "add --include-ignored to copy them")
+	a.noteSkipped(r.Sensitive, "sensitive paths", "copy them with file put or file get and --include-sensitive")
+	a.noteSkipped(r.Special, "special files", "sockets, pipes and devices cannot be copied")
+	if len(r.Running) > 0 {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: compared committed files only; these executions are still running: %s\n", strings.Join(r.Running, ", "))
+	}
+	var out strings.Builder
+	counts := map[string]int{}
+	for _, c := range r.Changes {
+		if counts[c.Action]++; list {
+			fmt.Fprintf(&out, "%s %s%s\n", c.Action, display.OneLine(c.Path), map[string]string{"dir": "/"}[c.Type])
+		}
+	}
+	if dryRun {
+		out.WriteString("dry run: ")
+	}
+	fmt.Fprintf(&out, "%d created, %d updated, %d deleted, %d unchanged", counts["create"], counts["update"], counts["delete"], r.Unchanged)
+	if len(r.Failures) > 0 {
+		fmt.Fprintf(&out, ", %d failed", len(r.Failures))
+	}
+	_, err := fmt.Fprintf(a.stdout, "%s; %s\n", out.String(), display.Size(r.Bytes))
+	return err
+}

@@ -1,0 +1,122 @@
+package tools
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/proto/problem"
+)
+
+// laptop is a stdio server that may use the directory allowed, beside which is the directory outside.
+type laptop struct {
+	devtest.MCPSession
+	dir string
+}
+
+func newLaptop(t *testing.T, d *devtest.Dev, token string, flags ...string) laptop {
+	l := laptop{devtest.MCPSession{T: t}, t.TempDir()}
+	l.sh("mkdir allowed outside; echo secret >outside/f; echo {} >allowed/context.json")
+	cmd := exec.Command(filepath.Join(devtest.BinDir, "skerry"), append([]string{"mcp", "--local-dir", l.dir + "/allowed"}, flags...)...)
+	cmd.Env = append(d.Env(), "SKERRY_TOKEN="+token, "SKERRY_ENDPOINT="+d.Ready.Endpoint, "SKERRY_CONTEXT="+l.dir+"/allowed/context.json", "XDG_CACHE_HOME="+l.dir)
+	var err error
+	if l.ClientSession, err = sdk.NewClient(&sdk.Implementation{Name: "e2e", Version: "1"}, nil).Connect(t.Context(), &sdk.CommandTransport{Command: cmd}, nil); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	return l
+}
+
+func (l laptop) sh(script string) {
+	l.T.Helper()
+	cmd := exec.Command("sh", "-exc", script)
+	cmd.Dir = l.dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		l.T.Fatalf("%v: %s", err, out)
+	}
+}
+
+func TestLocalFilesTravelByPath(t *testing.T) {
+	t.Parallel()
+	d := devtest.Shared(t)
+	c, token := d.Agent("ann")
+	l := newLaptop(t, d, token)
+	l.sh("cd allowed; mkdir -p p/.git p/src; echo '*.png' >p/.gitignore; echo code >p/src/a.py; touch p/.env p/old.png; head -c 3000000 /dev/urandom >data.bin")
+	l.Answers("upload_files", `{"local_path": "p"}`, "uploaded 2 files", "ignored", "old.png", "sensitive: .env, .git")
+	l.Answers("upload_files", `{"local_path": "data.bin", "path": "p"}`, "p/data.bin has 3000000 bytes")
+	l.Answers("upload_files", `{"local_path": "data.bin", "path": "p/data.bin"}`, problem.AlreadyExists)
+	l.sh("echo edit >allowed/p/src/a.py")
+	l.Answers("upload_files", `{"local_path": "p"}`, problem.FileConflict, "src/a.py", "if_exists")
+	if got := c.Read(t, "p/src/a.py"); got != "code\n" {
+		t.Errorf("overwritten with %q", got)
+	}
+	l.Answers("upload_files", `{"local_path": "p", "if_exists": "overwrite"}`, "uploaded 1 files", "1 were already there")
+
+	c.Sh(t, "cd p; mkdir -p out/.git; cp data.bin out/plot.png; echo new >out/t.csv; touch out/.git/HEAD out/.envrc; ln -s ../../outside/f out/link")
+	l.Answers("read_file", `{"path": "p/data.bin"}`, "download_files")
+	l.Answers("download_files", `{"path": "p/out/plot.png"}`, "downloaded", "allowed/plot.png")
+	l.Answers("download_files", `{"path": "p/out/plot.png"}`, "downloaded")
+	l.Answers("download_files", `{"path": "p/out"}`, "downloaded 2 files", "sensitive: .envrc, .git", "symlinks", "link")
+	l.sh("cd allowed; cmp data.bin plot.png; cmp data.bin out/plot.png; test $(ls -A out | wc -l) = 2; echo mine >out/t.csv")
+	l.Answers("download_files", `{"path": "p/out"}`, problem.FileConflict, "t.csv")
+	l.Answers("download_files", `{"path": "p/out/t.csv", "local_path": "out"}`, problem.AlreadyExists, "if_exists")
+	l.sh("grep mine allowed/out/t.csv")
+	l.Answers("download_files", `{"path": "p/out/t.csv", "local_path": "out", "if_exists": "overwrite"}`, "downloaded")
+
+	c.Sh(t, "echo second >p/out/t.csv")
+	l.Good("declare_artifact", devtest.ToolArgs{"path": "p/out/t.csv", "name": "local" + d.Suffix})
+	l.Answers("download_files", `{"artifact": "local`+d.Suffix+`", "version": 1, "local_path": "a/b/t.csv"}`, "version 1")
+	l.sh("cd allowed; grep new out/t.csv; grep second a/b/t.csv; test -z \"$(find . -name '.skerry-get-*')\"")
+}
+
+func TestLocalFilesStayInTheirDirectory(t *testing.T) {
+	t.Parallel()
+	d := devtest.Shared(t)
+	c, token := d.Agent("ann")
+	l := newLaptop(t, d, token)
+	l.sh("cd allowed; mkdir .ssh d; touch .ssh/id; ln -s ../outside out; ln -s ../outside/f f; ln -s .ssh keys; ln -s ../../outside d/sub")
+	c.Sh(t, "mkdir -p d/sub; echo planted >d/sub/f; touch .env")
+	for name, reason := range map[string]string{"../outside/f": problem.PermissionDenied, l.dir + "/outside": problem.PermissionDenied, "out": problem.PermissionDenied,
+		"f": problem.PermissionDenied, "keys/id": problem.PathSensitive, ".git/hooks/x": problem.PathSensitive, "context.json": problem.PathSensitive} {
+		l.WantReason(reason, "local_path", "upload_files", devtest.ToolArgs{"local_path": name, "path": "stolen"})
+		for _, remote := range []string{"d", "d/sub/f"} {
+			l.WantReason(reason, "local_path", "download_files", devtest.ToolArgs{"local_path": name, "path": remote, "if_exists": "overwrite"})
+		}
+	}
+	l.WantReason(problem.PathSensitive, "path", "download_files", devtest.ToolArgs{"path": ".env", "local_path": "env.txt"})
+	l.Answers("upload_files", `{"local_path": ".", "path": "all"}`, "sensitive: .ssh, context.json")
+	c.Prints(t, nil, "find all -type f | wc -l", "0\n")
+	l.Answers("download_files", `{"path": "d"}`, problem.FileConflict, "sub")
+	l.Answers("download_files", `{"path": "d", "if_exists": "overwrite"}`, "downloaded 1 files")
+	if entries, _ := os.ReadDir(l.dir + "/outside"); len(entries) != 1 {
+		t.Error(entries)
+	}
+	l.sh("grep secret outside/f; grep planted allowed/d/sub/f")
+}
+
+func TestLocalFileToolsNeedTheFlag(t *testing.T) {
+	t.Parallel()
+	d := devtest.Shared(t)
+	_, token := d.Agent("ann")
+	for _, flag := range []string{"--compact", "--profile=lean", "--toolsets=all"} {
+		if names := newLaptop(t, d, token, flag).ToolNames(); !strings.Contains(names, "upload_files") || !strings.Contains(names, "download_files") {
+			t.Errorf("%s: %s", flag, names)
+		}
+	}
+	for name, s := range map[string]devtest.MCPSession{
+		"without the flag": d.MCP(t, "SKERRY_TOKEN="+token),
+		"over HTTP":        d.MCPAt(t, token, "?toolsets=all&local-dir=/"),
+		"under a policy":   newLaptop(t, d, d.PolicyToken(d.Ready.Token, "--agent", "bob"+d.Suffix, "--deny-tool", "write_file")).MCPSession,
+	} {
+		_, err := s.CallTool(t.Context(), &sdk.CallToolParams{Name: "upload_files", Arguments: map[string]any{"local_path": "."}})
+		if names := s.ToolNames(); err == nil || !strings.Contains(err.Error(), "unknown tool") || strings.Contains(names, "load_files") {
+			t.Errorf("%s: %v, %s", name, err, names)
+		}
+		s.Answers("tool_call", `{"name": "upload_files"}`, "not a tool")
+	}
+}

@@ -1,0 +1,12 @@
+// Package filecopy copies files and directories between a client's machine and a workspace,
+// for the CLI and for the tools of its MCP server.
+//
+// # Design
+//
+// A Sync gets the workspace's manifest in one stream while it scans the local directory, compares
+// content by SHA-256, and moves what differs as one archive. It keeps no record of earlier runs, so an
+// interrupted one is simply repeated. A cache of local digests only saves reading.
+//
+// What a workspace sends is hostile, and so are the paths that a model names. Every access to local
+// files goes through an os.Root, and a file appears under its name only when it is complete.
+package filecopy

@@ -1,0 +1,62 @@
+package filecopy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"strings"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// archiveNames limits the paths of one archive, in bytes.
+const archiveNames = 16 << 20
+
+// push sends the last deletions with the first archive. Most runs need one call.
+func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) error {
+	deletions, copies, progress := p.deletions, p.copies, s.progress(p.copies)
+	if p.dest.top == nil {
+		copies = append([]step{{path: ".", from: &node{mode: fs.ModeDir | 0o755}}}, copies...)
+	}
+	for len(deletions)+len(copies) > 0 {
+		header := &skerryv1.UploadHeader{Workspace: s.Workspace, Concurrent: s.Concurrent, Archive: true}
+		if s.Overwrite {
+			header.IfExists = "overwrite"
+		}
+		var some []step
+		some, deletions = batch(deletions, len(to.path)+4, batchNames)
+		for _, d := range some {
+			header.DeletePaths = append(header.DeletePaths, []byte(path.Join(to.path, d.path)))
+		}
+		packer := &Packer{root: local.dir}
+		if len(deletions) == 0 {
+			some, copies = batch(copies, len(to.path), archiveNames)
+			for _, c := range some {
+				packer.entries = append(packer.entries, entry{local: c.path, name: path.Join(to.path, c.path), mode: c.from.mode.Type() | c.mode(), target: c.from.target})
+			}
+		}
+		res, err := packer.Upload(ctx, s.API, header, progress)
+		if err != nil {
+			return err
+		}
+		p.report.refused(packer.Skipped, res.Archive, to.path)
+	}
+	return nil
+}
+
+// refused records the files that could not be opened, and what the runner left out below top.
+func (r *Report) refused(unopened []error, s *skerryv1.ArchiveSummary, top string) {
+	for _, err := range unopened {
+		at := &fs.PathError{Path: "."}
+		errors.As(err, &at)
+		r.fail(at.Path, err)
+	}
+	for _, x := range s.GetSkipped() {
+		r.fail(strings.TrimPrefix(x.Path, top+"/"), errors.New(x.Reason))
+	}
+	if listed := uint64(len(s.GetSkipped())); s.GetSkippedCount() > listed {
+		r.Failures = append(r.Failures, fmt.Errorf("%d more entries were refused", s.SkippedCount-listed))
+	}
+}

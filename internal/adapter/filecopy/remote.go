@@ -1,0 +1,106 @@
+package filecopy
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"path"
+	"strings"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// remote is a directory in one snapshot of a workspace.
+type remote struct {
+	api       Files
+	workspace *skerryv1.WorkspaceSelector
+	// path is "" for the root. list resolves its symlinks, and sets snapshot and running.
+	path     string
+	snapshot string
+	running  []string
+}
+
+func (r *remote) request(p string) *skerryv1.DownloadFileRequest {
+	return &skerryv1.DownloadFileRequest{Workspace: r.workspace, Path: path.Join(r.path, p), Snapshot: r.snapshot, Live: new(false)}
+}
+
+// list reads the manifest. A missing directory is an error only if it is required.
+func (r *remote) list(ctx context.Context, all, required bool) (side, error) {
+	req := r.request("")
+	req.Manifest, req.SkipIgnored = true, !all
+	d, err := OpenDownload(ctx, r.api, req)
+	if p := problem.Of(err); !required && p.GetReason() == problem.NotFound && p.GetField() == "path" {
+		return side{above: r.scope(nil)}, nil
+	} else if err != nil {
+		return side{}, err
+	}
+	defer d.Close()
+	r.path = strings.TrimPrefix(path.Clean("/"+cmp.Or(string(d.Info.RawPath), d.Info.Path)), "/")
+	r.snapshot, r.running = d.stream.Msg().Snapshot, d.Running
+	top := &node{mode: fs.ModeDir}
+	above, err := d.readManifest(r.path, top)
+	return side{top: top, above: r.scope(above), read: r.read}, err
+}
+
+func (r *remote) read(ctx context.Context, p string, dir *node) error {
+	req := r.request(p)
+	req.Manifest = true
+	d, err := OpenDownload(ctx, r.api, req)
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	_, err = d.readManifest(req.Path, dir)
+	return err
+}
+
+// scope applies the .gitignore files above the directory, which itself is never ignored.
+func (r *remote) scope(ignoreFiles map[string]string) (s scope) {
+	for name := range strings.FieldsFuncSeq(r.path, func(c rune) bool { return c == '/' }) {
+		s.rules = s.rules.With(s.prefix, ignoreFiles[strings.TrimSuffix(s.prefix, "/")])
+		s.prefix += name + "/"
+	}
+	s.lower = strings.ToLower(s.prefix)
+	return s
+}
+
+// readManifest fills top, the directory at, and returns the .gitignore files by directory.
+func (d *Download) readManifest(at string, top *node) (map[string]string, error) {
+	top.children = map[string]*node{}
+	dirs, ignoreFiles := map[string]*node{"": top}, map[string]string{}
+	for d.stream.Receive() {
+		for _, e := range d.stream.Msg().Manifest {
+			if err := addEntry(dirs, e); err != nil {
+				return nil, err
+			}
+		}
+		for _, f := range d.stream.Msg().IgnoreFiles {
+			ignoreFiles[string(f.Directory)] = string(f.Text)
+		}
+	}
+	for p, dir := range dirs {
+		dir.ignoreFile = ignoreFiles[path.Join(at, p)]
+	}
+	return ignoreFiles, d.stream.Err()
+}
+
+var entryTypes = map[string]fs.FileMode{"file": 0, "dir": fs.ModeDir, "symlink": fs.ModeSymlink}
+
+// addEntry adds e to its parent in dirs, whose keys are empty or end with a slash.
+func addEntry(dirs map[string]*node, e *skerryv1.ManifestEntry) error {
+	p := string(e.Path)
+	above, name := path.Split(p)
+	kind, known := entryTypes[e.Type]
+	if parent := dirs[above]; !known || parent == nil || parent.children[name] != nil || name == "" || name == "." || name == ".." {
+		return fmt.Errorf("the runner's list of files has the invalid entry %.200q; report this to an admin", p)
+	}
+	n := &node{mode: kind | fs.FileMode(e.Mode&0o777), size: int64(e.Size), target: string(e.SymlinkTarget), private: e.Sensitive}
+	copy(n.sum[:], e.Sha256)
+	if n.isDir() && !e.Ignored && !e.Sensitive {
+		n.children, dirs[p+"/"] = map[string]*node{}, n
+	}
+	dirs[above].children[name] = n
+	return nil
+}

@@ -1,0 +1,194 @@
+package filecopy
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"skerry.internal/internal/api/wspath"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Options say what a Sync may do.
+type Options struct {
+	// Overwrite replaces what differs. Otherwise that is a failure.
+	Overwrite bool
+	// Delete removes what the source lacks, unless it is ignored or sensitive.
+	Delete bool
+	// IncludeIgnored copies what .gitignore files exclude.
+	IncludeIgnored bool
+	SkipSymlinks   bool
+	DryRun         bool
+}
+
+// Sync copies the contents of a directory in one direction. It never copies, replaces or deletes
+// sensitive paths.
+type Sync struct {
+	Options
+	API       Files
+	Workspace *skerryv1.WorkspaceSelector
+	// Concurrent is that of an UploadHeader.
+	Concurrent *bool
+	// CacheDir stores the digests of local files. It may be empty.
+	CacheDir string
+	// Progress, if set, is called with the total size of the files, and returns where to count their content.
+	Progress func(bytes uint64) io.Writer
+}
+
+// Report is the result of a Sync. Its paths are relative to the copied directory.
+type Report struct {
+	Changes []Change `json:"changes"`
+	// Bytes is the size of the files in Changes that were copied.
+	Bytes uint64 `json:"bytes"`
+	// Unchanged counts files and symlinks.
+	Unchanged int `json:"unchanged"`
+	// These entries of the source were left out on purpose. A directory is listed once.
+	Ignored   []string `json:"ignored,omitempty"`
+	Sensitive []string `json:"sensitive,omitempty"`
+	Special   []string `json:"special,omitempty"`
+	// Running are the executions whose changes were not compared.
+	Running []string `json:"runningExecutions,omitempty"`
+	// Failures make the copy incomplete.
+	Failures []error `json:"-"`
+
+	failed map[string]bool
+}
+
+// Change is what a Sync did to one entry, or would do.
+type Change struct {
+	// Action is "create", "update" or "delete".
+	Action string `json:"action"`
+	// Type is "file", "dir" or "symlink".
+	Type string `json:"type"`
+	Path string `json:"path"`
+}
+
+func (r *Report) fail(p string, err error) {
+	if cause := new(fs.PathError); errors.As(err, &cause) {
+		err = cause.Err
+	}
+	r.Failures, r.failed[p] = append(r.Failures, fmt.Errorf("%s: %w", p, err)), true
+}
+
+// Push makes the workspace's directory dest like source. After an error, part of that may be done.
+func (s Sync) Push(ctx context.Context, source *Local, dest string) (*Report, error) {
+	if err := wspath.CheckLiteral("path", dest); err != nil {
+		return nil, err
+	}
+	return s.run(ctx, source, dest, true)
+}
+
+// Pull makes dest like the workspace's directory source. After an error, part of that may be done.
+func (s Sync) Pull(ctx context.Context, source string, dest *Local) (*Report, error) {
+	return s.run(ctx, dest, source, false)
+}
+
+func (s Sync) run(ctx context.Context, local *Local, dir string, push bool) (*Report, error) {
+	dir, err := wspath.Clean("path", dir)
+	if err != nil {
+		return nil, err
+	}
+	there := &remote{api: s.API, workspace: s.Workspace, path: dir}
+	p, err := s.plan(ctx, local, there, push)
+	switch {
+	case err != nil, s.DryRun:
+	case push:
+		err = s.push(ctx, p, local, there)
+	default:
+		err = s.pull(ctx, p, local, there)
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.report.Running = there.running
+	p.report.list(slices.Concat(p.deletions, p.copies))
+	return p.report, nil
+}
+
+func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) (*planner, error) {
+	var near, far side
+	digests := newDigestCache(s.CacheDir, local.Path)
+	g, both := errgroup.WithContext(ctx)
+	g.Go(func() (err error) {
+		digests.load()
+		near, err = scanLocal(both, local, push && s.IncludeIgnored)
+		return err
+	})
+	g.Go(func() (err error) {
+		far, err = there.list(both, !push && s.IncludeIgnored, !push)
+		return err
+	})
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	p := &planner{Options: s.Options, source: far, dest: near, report: &Report{Changes: []Change{}, failed: map[string]bool{}}}
+	if push {
+		p.source, p.dest = near, far
+	}
+	if p.source.top == nil {
+		return nil, local.explain(fs.ErrNotExist)
+	}
+	if s.Delete && len(p.source.top.children) == 0 && p.dest.top != nil && len(p.dest.top.children) > 0 {
+		return nil, errors.New("the source is empty, so everything in the destination would be deleted; check the direction and the workspace, or remove the destination yourself")
+	}
+	if err := p.compare(ctx, ".", p.source.top, p.dest.top, scopes{p.source.above, p.dest.above}); err != nil {
+		return nil, err
+	}
+	err := digests.fill(ctx, local.dir, p.copies, push)
+	p.settle()
+	return p, err
+}
+
+func (r *Report) list(steps []step) {
+	for _, s := range steps {
+		if r.failed[s.path] {
+			continue
+		}
+		c := Change{Action: "update", Type: cmp.Or(s.from, s.to).kind(), Path: s.path}
+		if s.from == nil {
+			c.Action = "delete"
+		} else if s.to == nil {
+			c.Action = "create"
+		}
+		r.Changes, r.Bytes = append(r.Changes, c), r.Bytes+s.bytes()
+	}
+}
+
+func (s step) bytes() uint64 {
+	if s.from == nil || !s.from.mode.IsRegular() {
+		return 0
+	}
+	return uint64(s.from.size)
+}
+
+func (s Sync) progress(copies []step) io.Writer {
+	if s.Progress == nil {
+		return io.Discard
+	}
+	var total uint64
+	for _, c := range copies {
+		total += c.bytes()
+	}
+	return s.Progress(total)
+}
+
+// Limits of one call, below those of runners and of common proxies.
+const (
+	batchEntries = 100_000
+	batchNames   = 512 << 10
+)
+
+// batch splits off the steps whose paths, each with extra bytes, fit in limit bytes.
+func batch(steps []step, extra, limit int) (first, rest []step) {
+	n := 0
+	for ; n < min(len(steps), batchEntries) && limit > 0; n++ {
+		limit -= len(steps[n].path) + extra
+	}
+	return steps[:n], steps[n:]
+}
