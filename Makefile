@@ -294,8 +294,7 @@ bench-memory: build ## Offer four times the episodes that fit in memory, beside 
 
 .PHONY: bench-sync
 bench-sync: build ## Measure skerry file sync beside rsync over ssh, with a 20 ms link (as root)
-	@deploy/scripts/setup.sh test
-	@deploy/scripts/setup.sh bench
+	@deploy/scripts/setup.sh tools
 	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/workspaces -run '^TestMeasureSync$$' $(ARGS)
 
 .PHONY: bench-network

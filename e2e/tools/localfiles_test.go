@@ -111,7 +111,7 @@ func TestLocalFileToolsNeedTheFlag(t *testing.T) {
 	for name, s := range map[string]devtest.MCPSession{
 		"without the flag": d.MCP(t, "SKERRY_TOKEN="+token),
 		"over HTTP":        d.MCPAt(t, token, "?toolsets=all&local-dir=/"),
-		"under a policy":   newLaptop(t, d, d.PolicyToken(d.Ready.Token, "--agent", "bob"+d.Suffix, "--deny-tool", "write_file")).MCPSession,
+		"under a policy":   newLaptop(t, d, d.PolicyToken("", "--agent", "bob"+d.Suffix, "--deny-tool", "write_file")).MCPSession,
 	} {
 		_, err := s.CallTool(t.Context(), &sdk.CallToolParams{Name: "upload_files", Arguments: map[string]any{"local_path": "."}})
 		if names := s.ToolNames(); err == nil || !strings.Contains(err.Error(), "unknown tool") || strings.Contains(names, "load_files") {

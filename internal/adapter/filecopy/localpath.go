@@ -52,6 +52,9 @@ func resolve(name string) (existing, rest string, err error) {
 		name, rest = filepath.Dir(name), filepath.Join(filepath.Base(name), rest)
 	}
 	existing, err = filepath.EvalSymlinks(name)
+	if err != nil && !errors.As(err, new(*fs.PathError)) { // a loop of symlinks
+		err = &fs.PathError{Op: "resolve", Path: name, Err: err}
+	}
 	return existing, rest, err
 }
 

@@ -23,12 +23,14 @@ type receiver struct {
 	progress io.Writer
 }
 
-// pull first deletes only what is in the way, so that a broken connection loses no renamed file.
+// pull first deletes only what is in the way, and the rest once everything has arrived. A broken
+// connection or a full disk then loses no renamed file.
 func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) error {
 	if err := local.makeDir(); err != nil {
 		return err
 	}
 	r := receiver{root: local.dir, report: p.report, progress: s.progress(p.copies)}
+	failed := len(r.report.failed)
 	early, late := inTheWay(p.deletions, p.copies)
 	if err := r.remove(ctx, early); err != nil {
 		return err
@@ -40,7 +42,20 @@ func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) 
 			return err
 		}
 	}
+	if len(r.report.failed) > failed {
+		r.report.keep(late)
+		return nil
+	}
 	return r.remove(ctx, late)
+}
+
+func (r *Report) keep(deletions []step) {
+	for _, d := range deletions {
+		r.failed[d.path] = true
+	}
+	if len(deletions) > 0 {
+		r.Failures = append(r.Failures, fmt.Errorf("%d entries were not deleted, because the copy is incomplete", len(deletions)))
+	}
 }
 
 // inTheWay finds the deletions at or below a path to be created. Some file systems ignore case.

@@ -1,0 +1,176 @@
+package filecopy
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io"
+	"io/fs"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// runner lists the files a and b, each with the content "new", and sends archive for them.
+type runner struct {
+	skerryv1connect.UnimplementedFileServiceHandler
+	archive []byte
+	// listErr and dataErr end the streams.
+	listErr, dataErr error
+}
+
+func (r runner) DownloadFile(_ context.Context, req *connect.Request[skerryv1.DownloadFileRequest], out *connect.ServerStream[skerryv1.DownloadFileResponse]) error {
+	out.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: &skerryv1.FileInfo{}}})
+	if !req.Msg.Manifest {
+		out.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Data{Data: r.archive}})
+		return r.dataErr
+	}
+	sum := sha256.Sum256([]byte("new"))
+	for _, name := range []string{"a", "b"} {
+		out.Send(&skerryv1.DownloadFileResponse{Manifest: []*skerryv1.ManifestEntry{{Path: []byte(name), Type: "file", Mode: 0o644, Size: 3, Sha256: sum[:]}}})
+	}
+	return r.listErr
+}
+
+func archiveOf(content string, names ...string) []byte {
+	var data bytes.Buffer
+	w := tar.NewWriter(&data)
+	for _, name := range names {
+		w.WriteHeader(&tar.Header{Name: name, Size: int64(len(content))})
+		io.WriteString(w, content)
+	}
+	w.Close()
+	return data.Bytes()
+}
+
+func writeFiles(t *testing.T, dir, content string, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		name = filepath.Join(dir, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, []byte(content), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestIncompletePullIsNoSuccess(t *testing.T) {
+	whole, lost := archiveOf("new", "a", "b"), connect.NewError(connect.CodeUnavailable, io.ErrUnexpectedEOF)
+	for name, tt := range map[string]struct {
+		runner
+		want string
+	}{
+		"complete":            {runner{archive: whole}, "a=new b=new"},
+		"broken list":         {runner{archive: whole, listErr: lost}, "b=old extra=old"},
+		"broken between":      {runner{archive: whole[:1024], dataErr: lost}, "a=new b=old extra=old"},
+		"ended between":       {runner{archive: whole[:1024]}, "a=new b=old extra=old"},
+		"broken in last file": {runner{archive: whole[:1537], dataErr: lost}, "a=new b=old extra=old"},
+		"ended in last file":  {runner{archive: whole[:1537]}, "a=new b=old extra=old"},
+		"other content":       {runner{archive: archiveOf("bad", "a", "b")}, "b=old extra=old"},
+		"other name":          {runner{archive: archiveOf("new", "a", ".bashrc")}, "a=new b=old extra=old"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, handler := skerryv1connect.NewFileServiceHandler(tt.runner)
+			server, dir := httptest.NewServer(handler), t.TempDir()
+			defer server.Close()
+			writeFiles(t, dir, "old", "b", "extra")
+			local, err := OpenLocal(dir, nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer local.Close()
+			s := Sync{Options: Options{Overwrite: true, Delete: true}, API: skerryv1connect.NewFileServiceClient(server.Client(), server.URL)}
+			if report, err := s.Pull(t.Context(), "", local); (err == nil && len(report.Failures) == 0) != (name == "complete") {
+				t.Errorf("report %+v, error %v", report, err)
+			}
+			var got []string
+			entries, _ := os.ReadDir(dir)
+			for _, e := range entries {
+				content, _ := os.ReadFile(filepath.Join(dir, e.Name()))
+				got = append(got, e.Name()+"="+string(content))
+			}
+			if strings.Join(got, " ") != tt.want {
+				t.Errorf("got %v, want %s", got, tt.want)
+			}
+		})
+	}
+}
+
+func TestUnreadableSourceDeletesNothing(t *testing.T) {
+	dir := func(children map[string]*node) *node { return &node{mode: fs.ModeDir, children: children} }
+	from := dir(map[string]*node{"closed": {mode: fs.ModeDir, err: fs.ErrPermission}})
+	to := dir(map[string]*node{"closed": dir(map[string]*node{"f": {}})})
+	p := planner{Options: Options{Delete: true}, report: &Report{failed: map[string]bool{}}}
+	if err := p.compare(t.Context(), ".", from, to, scopes{}); err != nil || len(p.deletions) > 0 || len(p.report.Failures) != 1 {
+		t.Errorf("error %v, deletions %v, failures %v", err, p.deletions, p.report.Failures)
+	}
+}
+
+func TestDigestCache(t *testing.T) {
+	dir, cacheDir := t.TempDir(), t.TempDir()
+	writeFiles(t, dir, "one", "f")
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer root.Close()
+	now := time.Now().UnixNano()
+	for _, tt := range []struct {
+		why, content string
+		stamp        stamp
+		want         string
+	}{
+		{"first read", "one", stamp{changed: 1}, "one"},
+		{"same stamp", "two", stamp{changed: 1}, "one"},
+		{"only the change time differs", "two", stamp{changed: 2}, "two"},
+		{"recent file", "one", stamp{changed: now + int64(time.Hour)}, "one"},
+		{"recent file with the same stamp", "two", stamp{changed: now + int64(time.Hour)}, "two"},
+		{"no stamp", "one", stamp{}, "one"},
+		{"still no stamp", "two", stamp{}, "two"},
+	} {
+		writeFiles(t, dir, tt.content, "f")
+		n, c := &node{stamp: tt.stamp}, newDigestCache(cacheDir, dir)
+		c.load()
+		if err := c.fill(t.Context(), root, []step{{"f", n, &node{}}}, true); err != nil || n.sum != sha256.Sum256([]byte(tt.want)) {
+			t.Errorf("%s: not the digest of %q; error %v", tt.why, tt.want, err)
+		}
+	}
+}
+
+func TestBatchesKeepEveryStep(t *testing.T) {
+	all := slices.Repeat([]step{{path: "1234"}}, 10)
+	var sizes []int
+	for rest := all; len(rest) > 0; {
+		var first []step
+		first, rest = batch(rest, 1, 20)
+		sizes = append(sizes, len(first))
+	}
+	if !slices.Equal(sizes, []int{4, 4, 2}) {
+		t.Error(sizes)
+	}
+}
+
+func FuzzManifestPaths(f *testing.F) {
+	for _, seed := range [][2]string{{"d", "d/f"}, {"..", "../f"}, {"d", "d/../../f"}, {"", "/f"}, {"d", "d//f"}, {"d", "link/f"}} {
+		f.Add(seed[0], seed[1])
+	}
+	f.Fuzz(func(t *testing.T, dir, file string) {
+		dirs := map[string]*node{"": {children: map[string]*node{}}}
+		addEntry(dirs, &skerryv1.ManifestEntry{Path: []byte("link"), Type: "symlink"})
+		addEntry(dirs, &skerryv1.ManifestEntry{Path: []byte(dir), Type: "dir"})
+		err := addEntry(dirs, &skerryv1.ManifestEntry{Path: []byte(file), Type: "file"})
+		if err == nil && (!filepath.IsLocal(file) || filepath.Clean(file) != file || strings.HasPrefix(file, "link/")) {
+			t.Errorf("accepted %q", file)
+		}
+	})
+}
