@@ -49,7 +49,8 @@ func TestLocalFilesTravelByPath(t *testing.T) {
 	l.sh("cd allowed; mkdir -p p/.git p/src; echo '*.png' >p/.gitignore; echo code >p/src/a.py; touch p/.env p/old.png; head -c 3000000 /dev/urandom >data.bin")
 	l.Answers("upload_files", `{"local_path": "p"}`, "uploaded 2 files", "ignored", "old.png", "sensitive: .env, .git")
 	l.Answers("upload_files", `{"local_path": "data.bin", "path": "p"}`, "p/data.bin has 3000000 bytes")
-	l.Answers("upload_files", `{"local_path": "data.bin", "path": "p/data.bin"}`, problem.AlreadyExists)
+	l.Answers("upload_files", `{"local_path": "data.bin", "path": "p/data.bin"}`, problem.AlreadyExists, "if_exists to overwrite\n")
+	l.Answers("upload_files", `{"local_path": ""}`, problem.InvalidArgument)
 	l.sh("echo edit >allowed/p/src/a.py")
 	l.Answers("upload_files", `{"local_path": "p"}`, problem.FileConflict, "src/a.py", "if_exists")
 	if got := c.Read(t, "p/src/a.py"); got != "code\n" {
@@ -109,7 +110,7 @@ func TestLocalFileToolsNeedTheFlag(t *testing.T) {
 		}
 	}
 	for name, s := range map[string]devtest.MCPSession{
-		"without the flag": d.MCP(t, "SKERRY_TOKEN="+token),
+		"without the flag": d.MCP(t, "SKERRY_TOKEN="+token, "SKERRY_ENDPOINT="+d.Ready.Endpoint),
 		"over HTTP":        d.MCPAt(t, token, "?toolsets=all&local-dir=/"),
 		"under a policy":   newLaptop(t, d, d.PolicyToken("", "--agent", "bob"+d.Suffix, "--deny-tool", "write_file")).MCPSession,
 	} {

@@ -18,8 +18,8 @@ import (
 	"skerry.internal/proto/problem"
 )
 
-// localField is the field of errors about a local path.
-const localField = "local_path"
+// LocalField is the field of errors about a local path.
+const LocalField = "local_path"
 
 // Local is a file or directory on the client's machine. It need not exist. Its owner must Close it.
 type Local struct {
@@ -177,6 +177,6 @@ func localError(name string, err error) error {
 
 func refusal(code connect.Code, reason, remedy, format string, args ...any) error {
 	e := problem.New(code, reason, remedy, format, args...)
-	e.Field = localField
+	e.Field = LocalField
 	return e
 }

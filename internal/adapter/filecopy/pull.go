@@ -30,7 +30,7 @@ func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) 
 		return err
 	}
 	r := receiver{root: local.dir, report: p.report, progress: s.progress(p.copies)}
-	failed := len(r.report.failed)
+	failed := len(r.report.Failures)
 	early, late := inTheWay(p.deletions, p.copies)
 	if err := r.remove(ctx, early); err != nil {
 		return err
@@ -42,7 +42,7 @@ func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) 
 			return err
 		}
 	}
-	if len(r.report.failed) > failed {
+	if len(r.report.Failures) > failed {
 		r.report.keep(late)
 		return nil
 	}

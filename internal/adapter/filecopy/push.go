@@ -54,7 +54,8 @@ func (r *Report) refused(unopened []error, s *skerryv1.ArchiveSummary, top strin
 		r.fail(at.Path, err)
 	}
 	for _, x := range s.GetSkipped() {
-		r.fail(strings.TrimPrefix(x.Path, top+"/"), errors.New(x.Reason))
+		r.fail(strings.TrimPrefix(x.Path, top+"/"), errors.New(strings.TrimPrefix(x.Reason, "path: ")))
+		r.failed["."] = r.failed["."] || x.Path == top
 	}
 	if listed := uint64(len(s.GetSkipped())); s.GetSkippedCount() > listed {
 		r.Failures = append(r.Failures, fmt.Errorf("%d more entries were refused", s.SkippedCount-listed))

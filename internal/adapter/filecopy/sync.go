@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"path"
 	"slices"
 
 	"golang.org/x/sync/errgroup"
@@ -147,7 +148,8 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 
 func (r *Report) list(steps []step) {
 	for _, s := range steps {
-		if r.failed[s.path] {
+		if r.failed[s.path] || s.from != nil && r.failed[path.Dir(s.path)] { // a runner lists a refused directory once
+			r.failed[s.path] = true
 			continue
 		}
 		c := Change{Action: "update", Type: cmp.Or(s.from, s.to).kind(), Path: s.path}

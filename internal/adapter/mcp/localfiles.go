@@ -68,6 +68,9 @@ func (l localFiles) sync(c Clients, o filecopy.Options) filecopy.Sync {
 }
 
 func (l localFiles) upload(ctx context.Context, c Clients, a uploadArgs) (*result, error) {
+	if a.LocalPath == "" {
+		return nil, problem.Invalid("local_path", "name a file or directory, or . for the whole first directory", "is empty")
+	}
 	local, err := l.dirs.Open(a.LocalPath)
 	if err != nil {
 		return nil, err
@@ -98,7 +101,9 @@ func uploadFile(ctx context.Context, api filecopy.Files, local *filecopy.Local, 
 	defer func() { _ = f.Close() }()
 	header.Mode, header.SizeHint = uint32(info.Mode().Perm()), uint64(info.Size())
 	res, err := filecopy.Upload(ctx, api, header, f)
-	if err != nil {
+	if problem.Of(err).GetReason() == problem.AlreadyExists { // the runner also suggests appending
+		return nil, problem.New(connect.CodeAlreadyExists, problem.AlreadyExists, "choose another path, or set if_exists to overwrite", "%s exists in the workspace", pathText(header.Path))
+	} else if err != nil {
 		return nil, err
 	}
 	return message(res, fmt.Sprintf("uploaded %s; %s", pathText(local.Path), committedText(res.File, res.Snapshot)))

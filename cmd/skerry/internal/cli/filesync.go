@@ -12,6 +12,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/filecopy"
+	"skerry.internal/proto/problem"
 )
 
 func fileSync(a *app, workspace selector) *cobra.Command {
@@ -25,7 +26,7 @@ func fileSync(a *app, workspace selector) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			report, err := runSync(cmd.Context(), a, s, args[0], args[1])
 			if err != nil {
-				return err
+				return syncError(cmd.Context(), err)
 			}
 			if err := a.printSync(report, s.DryRun, verbose || s.DryRun); err != nil {
 				return err
@@ -39,6 +40,16 @@ func fileSync(a *app, workspace selector) *cobra.Command {
 	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "list the changes")
 	concurrentFlag(c, &s.Concurrent)
 	return c
+}
+
+func syncError(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return errors.New("the sync was interrupted and may be incomplete; run it again to continue")
+	}
+	if local := new(problem.Error); errors.As(err, &local) && local.Field == filecopy.LocalField {
+		local.Field = "" // the message has the path
+	}
+	return err
 }
 
 func runSync(ctx context.Context, a *app, s filecopy.Sync, source, dest string) (*filecopy.Report, error) {
