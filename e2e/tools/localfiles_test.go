@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // laptop is a stdio server that may use the directory allowed, beside which is the directory outside.
@@ -109,10 +110,11 @@ func TestLocalFileToolsNeedTheFlag(t *testing.T) {
 			t.Errorf("%s: %s", flag, names)
 		}
 	}
+	limited := devtest.Succeed(t, d.Admin().Tokens.CreateToken, &skerryv1.CreateTokenRequest{Subject: "bob" + d.Suffix, Policy: &skerryv1.ToolPolicy{DeniedTools: []string{"write_file"}}})
 	for name, s := range map[string]devtest.MCPSession{
 		"without the flag": d.MCP(t, "SKERRY_TOKEN="+token, "SKERRY_ENDPOINT="+d.Ready.Endpoint),
 		"over HTTP":        d.MCPAt(t, token, "?toolsets=all&local-dir=/"),
-		"under a policy":   newLaptop(t, d, d.PolicyToken("", "--agent", "bob"+d.Suffix, "--deny-tool", "write_file")).MCPSession,
+		"under a policy":   newLaptop(t, d, limited.Secret).MCPSession,
 	} {
 		_, err := s.CallTool(t.Context(), &sdk.CallToolParams{Name: "upload_files", Arguments: map[string]any{"local_path": "."}})
 		if names := s.ToolNames(); err == nil || !strings.Contains(err.Error(), "unknown tool") || strings.Contains(names, "load_files") {
