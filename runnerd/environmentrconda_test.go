@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,28 +16,23 @@ import (
 	"skerry.internal/internal/testkit/rtest"
 )
 
-// condaR is the host's R as a conda package. Like conda-forge's, it has its home in the
-// prefix, and a compiler there that needs activation.
 func condaR(t *testing.T, version string) envmgrtest.Package {
 	t.Helper()
-	script, err := os.ReadFile(rtest.Program)
-	if err != nil {
+	return envmgrtest.Package{Name: "r-base", Version: version, Binary: true, Files: rtest.CondaFiles(t)}
+}
+
+// condaLibrary is a package of one shared library.
+func condaLibrary(t *testing.T, version string) envmgrtest.Package {
+	t.Helper()
+	name := "libnum.so." + version
+	cc := exec.CommandContext(t.Context(), "gcc", "-shared", "-Wl,-soname,"+name, "-xc", "-", "-o", filepath.Join(t.TempDir(), name))
+	cc.Stdin = strings.NewReader("int num(void) { return 3; }")
+	err := cc.Run()
+	content, missing := os.ReadFile(cc.Args[len(cc.Args)-1])
+	if err := errors.Join(err, missing); err != nil {
 		t.Fatal(err)
 	}
-	return envmgrtest.Package{Name: "r-base", Version: version, Binary: true, Files: map[string]string{
-		"bin/R":                       strings.Replace(string(script), "R_HOME_DIR=/usr/lib/R\n", "R_HOME_DIR=/opt/env/lib/R\n", 1),
-		"bin/conda-cc":                "#!/bin/sh\nexec \"${COMPILER:?not activated}\" \"$@\"\n",
-		"etc/conda/activate.d/gcc.sh": "export COMPILER=gcc\n",
-		"bin/.r-base-post-link.sh": `#!/bin/sh
-set -e
-mkdir -p "$PREFIX/lib/R/library" && cd "$PREFIX/lib/R"
-rm -rf bin etc && mkdir bin etc
-ln -sf /usr/lib/R/lib /usr/lib/R/modules .
-ln -sf /usr/lib/R/library/* library
-ln -s /usr/lib/R/bin/* bin && ln -sf /opt/env/bin/R bin/R
-cp /usr/lib/R/etc/Renviron /usr/lib/R/etc/ldpaths etc
-sed 's/^CC = .*/CC = conda-cc/' /usr/lib/R/etc/Makeconf >etc/Makeconf
-`}}
+	return envmgrtest.Package{Name: "num", Version: version, Binary: true, Files: map[string]string{"lib/" + name: string(content)}}
 }
 
 // condaRPackage is an R package without code, as conda has it.
@@ -89,46 +85,48 @@ func TestREnvironmentAboveConda(t *testing.T) {
 	t.Parallel()
 	h := newCondaRHost(t, func(c *Config) {
 		r := scienceRepository(t)
-		r.Add("user", "1.0", "lower (>= 1.0)", nil)
+		r.Add("user", "1.0", "lower (>= 1.0)", map[string]string{"NAMESPACE": "useDynLib(user)\n", "src/a.c": "int num(void);\nint use(void) { return num(); }\n",
+			"src/Makevars": "PKG_LIBS = /opt/env/lib/libnum.so.1 -Wl,-rpath,/opt/env/lib\n"})
 		r.Add("lower", "3.0", "", nil)
 		r.Index()
 		c.Environments.CRAN = r.Serve()
 	})
 	h.channel.Add(condaR(t, "4.2.2"), condaR(t, "9.0.0"), condaRPackage(t, "lower", "1.0"), condaRPackage(t, "lower", "0.5"),
-		envmgrtest.Package{Name: "bundle", Version: "1", Depends: []string{"r-lower"}})
+		condaLibrary(t, "1"), condaLibrary(t, "2"), envmgrtest.Package{Name: "bundle", Version: "1", Depends: []string{"r-lower", "num 1"}})
 	base, _ := h.make(envmgr.CreateRequest{Name: "base", Language: envmgr.R, Manager: "conda", Packages: []string{"r-base=4.2", "bundle"}})
 	env, first, err := h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "mine", Base: base.ID, Manager: "cran", Packages: []string{"user", "incode"}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	first = h.await(first)
-	wantPackages(t, first, "bundle=1 r-base=4.2.2 r-lower=1.0 incode=0.3 user=1.0")
-	if p := first.Packages[3]; env.Manager != "conda" || p.Manager != "cran" || p.SHA256 == "" || !p.Requested || first.Platform.Interpreter != "" || first.Platform.Version == "" {
+	wantPackages(t, first, "bundle=1 num=1 r-base=4.2.2 r-lower=1.0 incode=0.3 user=1.0")
+	if p := first.Packages[4]; env.Manager != "conda" || p.Manager != "cran" || p.SHA256 == "" || !p.Requested || first.Platform.Interpreter != "" || first.Platform.Version == "" {
 		t.Errorf("%+v %+v", p, first.Platform)
 	}
 
 	// conda keeps what the layer needs.
 	second := h.by("conda", env.ID, envmgr.OpUninstall, "bundle")
-	wantPackages(t, second, "r-base=4.2.2 r-lower=1.0 incode=0.3 user=1.0")
+	wantPackages(t, second, "num=1 r-base=4.2.2 r-lower=1.0 incode=0.3 user=1.0")
 	h.refuses(env.ID, second, "conda", envmgr.OpUninstall, "r-lower", "user: needs lower")
 	h.refuses(env.ID, second, "conda", envmgr.OpInstall, "r-lower=0.5", "user: needs lower (>= 1.0)")
 	h.refuses(env.ID, second, "conda", envmgr.OpInstall, "r-base=9", "cran installed incode, user for R 4.2")
+	h.refuses(env.ID, second, "conda", envmgr.OpInstall, "num=2", "user: needs libnum.so.1")
 	h.refuses(env.ID, second, "cran", envmgr.OpUninstall, "lower", "is conda's")
 
 	// The layer hides conda's package until a change names that.
 	hiding := h.cran(env.ID, envmgr.OpInstall, "lower")
-	wantPackages(t, hiding, "r-base=4.2.2 r-lower=1.0 incode=0.3 lower=3.0 user=1.0")
+	wantPackages(t, hiding, "num=1 r-base=4.2.2 r-lower=1.0 incode=0.3 lower=3.0 user=1.0")
 	run := h.start("ada", hiding.ID, 1, "R_LIBS="+envmgr.Variables(env)["R_LIBS"]+` R -s -e 'cat(incode::three(), format(packageVersion("lower")))'`)
 	if e := h.ended("ada", run); e.GetStdout().GetText() != "3 3.0" {
 		t.Errorf("%q %q", e.GetStdout().GetText(), e.GetStderr().GetText())
 	}
 	wantPackages(t, h.by("conda", env.ID, envmgr.OpInstall, "r-lower"), names(second))
-	wantPackages(t, h.changeR(env.ID, envmgr.OpUninstall, "user"), "r-base=4.2.2 r-lower=1.0 incode=0.3")
+	wantPackages(t, h.changeR(env.ID, envmgr.OpUninstall, "user"), "num=1 r-base=4.2.2 r-lower=1.0 incode=0.3")
 
 	lock := envmgr.LockOf(env, second)
 	_, again := h.make(envmgr.CreateRequest{Name: "again", Lock: &lock})
 	wantPackages(t, again, names(second))
-	if p := again.Packages[2]; p != second.Packages[2] || again.Platform != second.Platform {
+	if p := again.Packages[3]; p != second.Packages[3] || again.Platform != second.Platform {
 		t.Errorf("rebuilt %+v on %+v", p, again.Platform)
 	}
 	for _, format := range []string{envmgr.FormatRenv, envmgr.FormatEnvironment, envmgr.FormatExplicit} {

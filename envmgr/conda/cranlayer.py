@@ -12,6 +12,7 @@ Records = Dict[str, Any]
 LAYER, CONDA = "lib/R/site-library", "lib/R/library"
 DESCRIPTION = re.compile(CONDA + r"/([A-Za-z0-9.]+)/DESCRIPTION$")
 NEED = re.compile(r"([A-Za-z][A-Za-z0-9.]*)\s*(?:\(\s*([<>=!]+)\s*([^\s)]*)\s*\))?")
+SONAME = re.compile(rb"\0(lib[\w.+-]+\.so[0-9.]*)(?=\0)")
 COMPARISONS = {">=": operator.ge, ">": operator.gt, "==": operator.eq, "<=": operator.le, "<": operator.lt, "!=": operator.ne}
 
 
@@ -43,13 +44,25 @@ def provided(record: Any) -> Set[str]:
     return {found[1] for found in map(DESCRIPTION.match, record.get("files", ())) if found}
 
 
+def linked(prefix: Path) -> Dict[str, str]:
+    """The shared libraries that cran's compiled code names, as paths in the prefix, each with one of its users."""
+    return {"lib/" + name.decode(): file.parent.parent.name for file in sorted((prefix / LAYER).glob("*/libs/*.so")) for name in SONAME.findall(file.read_bytes())}
+
+
+def lost_libraries(prefix: Path, before: Records) -> List[Tuple[str, str]]:
+    """The packages whose shared library conda has removed, each with its name."""
+    used = linked(prefix)
+    return [(used[file], Path(file).name) for record in before.values() for file in record.get("files", ()) if file in used and not (prefix / file).exists()]
+
+
 def needs(prefix: Path, have: Records) -> Set[str]:
     """The conda packages that cran's packages need."""
     above = installed(prefix)
     if not above:
         return set()
     wanted = {name for p in above.values() for name, _, _ in p.needs} - set(above)
-    return {name for name, record in have.items() if name == "r-base" or wanted & provided(record)}
+    libraries = set(linked(prefix))
+    return {name for name, record in have.items() if name == "r-base" or wanted & provided(record) or not libraries.isdisjoint(record.get("files", ()))}
 
 
 def replace(prefix: Path, records: List[Any]) -> None:

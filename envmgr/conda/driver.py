@@ -229,13 +229,15 @@ def make():
 
 
 def keep_cran_layer(before: Dict[str, Any], have: Dict[str, Any]) -> None:
-    """Lets the conda packages that the change names replace cran's. The others need the same R."""
+    """Lets the conda packages that the change names replace cran's. The others need the same R and libraries."""
     if PLAN["operation"] != "uninstall":
         cranlayer.replace(PREFIX, [have[name] for name in PLAN.get("names", []) if name in have])
     above = sorted(cranlayer.installed(PREFIX))
     if above and cranlayer.minor(before) != cranlayer.minor(have):
         raise Refused(f"cran installed {', '.join(above[:20])} for R {cranlayer.minor(before)}, and they would have to be built again", "r-base",
                       "uninstall them with manager cran, change R and install them again; or create a new environment with that R")
+    for package, library in cranlayer.lost_libraries(PREFIX, before):
+        raise Refused(f"needs {library}, which this change removes", package, "uninstall it with manager cran, repeat this change and install it again")
 
 
 def scripts(have, before):
