@@ -20,7 +20,7 @@ func TestREnvironmentOfScienceDiscovery(t *testing.T) {
 	channel.Add(envmgrtest.Package{Name: "r-base", Version: "4.2.2", Binary: true, Files: rtest.CondaFiles(t)})
 	cran.Add("plain", "1.0", "", nil)
 	cran.Index()
-	workflows := mirror.Below("packages/" + rtest.Eval(t, `cat(format(tools:::.BioC_version_associated_with_R_version()))`) + "/workflows")
+	workflows := mirror.Below("packages/" + rtest.Bioconductor(t) + "/workflows")
 	workflows.Add("flow", "1.0", "", nil)
 	workflows.Index()
 	config := fmt.Sprintf("environments: {rattler: %q, allow_channels: [%q], cran: %q, bioconductor: %q}\nsandbox: {read_only: [%q]}\n",

@@ -224,7 +224,7 @@ func TestREnvironmentBioconductorRepositories(t *testing.T) {
 	rtest.Require(t)
 	cran, mirror := rtest.New(t), rtest.New(t)
 	repository(t, cran, plain)
-	release := rtest.Eval(t, `cat(format(tools:::.BioC_version_associated_with_R_version()))`)
+	release := rtest.Bioconductor(t)
 	for path, name := range map[string]string{"bioc": "soft", "data/annotation": "ann", "data/experiment": "exp", "books": "book"} {
 		repository(t, mirror.Below("packages/"+release+"/"+path), []entry{{name: name, version: "1.0"}})
 	}
@@ -242,5 +242,18 @@ func TestREnvironmentBioconductorRepositories(t *testing.T) {
 		if got != c.want || len(result.Problems) > 0 {
 			t.Errorf("%s: installed %q, with %v", c.ask, got, result.Problems)
 		}
+	}
+}
+
+func TestREnvironmentSourcesOfTheSite(t *testing.T) {
+	rtest.Require(t)
+	profile := filepath.Join(t.TempDir(), "Rprofile.site")
+	if err := os.WriteFile(profile, []byte(`options(repos = c(CRAN = "https://cran.example"), BioC_mirror = "https://bioc.example/mirror")`+"\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("R_PROFILE", profile)
+	s, err := New(Config{Interpreter: rtest.Program}).Sources(t.Context(), envmgr.Change{Bioconductor: true})
+	if err != nil || s.Repositories["CRAN"] != "https://cran.example" || s.Bioconductor != "https://bioc.example/mirror" {
+		t.Errorf("%+v %v", s, err)
 	}
 }

@@ -15,7 +15,11 @@ trust_host_certificates <- function() {
 }
 
 # The environment's Bioconductor release, then others that may have a pinned version.
-releases <- function() if (nzchar(field("releases"))) words("releases") else format(tools:::.BioC_version_associated_with_R_version())
+releases <- function() {
+  if (nzchar(field("releases"))) return(words("releases"))
+  setRepositories(ind = 2) # the only public way to R's default
+  basename(dirname(getOption("repos")[["BioCsoft"]]))
+}
 
 # The source directories of all repositories. A Bioconductor directory without releases
 # is one repository.

@@ -123,7 +123,8 @@ func hostOf(text string) (string, error) {
 
 // askSite has the host's R say what it would use, with the site's own profile: the
 // default is in no other place.
-const askSite = `r <- getOption("repos"); writeLines(c(if ("CRAN" %in% names(r)) r[["CRAN"]] else "", tools:::.expand_BioC_repository_URLs("%bm"), format(getRversion())))`
+const askSite = `repo <- function(name) if (name %in% names(getOption("repos"))) getOption("repos")[[name]] else ""; cran <- repo("CRAN"); ` +
+	`try(setRepositories(ind = 2), silent = TRUE); writeLines(c(cran, sub("/packages/[^/]*/bioc/?$", "", repo("BioCsoft")), format(getRversion())))`
 
 const siteTimeout = 30 * time.Second
 

@@ -41,6 +41,12 @@ func Eval(t testing.TB, code string, args ...string) string {
 	return string(out)
 }
 
+// Bioconductor returns the default release of the host's R.
+func Bioconductor(t testing.TB) string {
+	t.Helper()
+	return Eval(t, `setRepositories(ind = 2); cat(basename(dirname(getOption("repos"))))`)
+}
+
 // Archive returns a source package. fields are further lines of its DESCRIPTION.
 func Archive(t testing.TB, name, version, fields string, files map[string]string) []byte {
 	t.Helper()
