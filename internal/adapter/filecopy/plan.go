@@ -46,7 +46,7 @@ func (p *planner) compare(ctx context.Context, dir string, from, to *node, in sc
 	}
 	if from.err != nil || to != nil && to.err != nil {
 		p.report.fail(dir, cmp.Or(from.err, cmp.Or(to, from).err))
-		return nil
+		return nil //nolint:nilerr // reported; the rest is still copied
 	}
 	in, protected := scopes{in.source.with(from), in.dest.with(to)}, p.protected
 	for _, name := range slices.Sorted(maps.Keys(from.children)) {
@@ -62,7 +62,7 @@ func (p *planner) compare(ctx context.Context, dir string, from, to *node, in sc
 
 func (s side) open(ctx context.Context, p string, dir *node) error {
 	if dir == nil || dir.children != nil || dir.err != nil {
-		return nil
+		return nil //nolint:nilerr // compare reports it
 	}
 	return s.read(ctx, p, dir)
 }
