@@ -25,7 +25,7 @@ rm -rf bin etc && mkdir bin etc
 ln -sf /usr/lib/R/lib /usr/lib/R/modules .
 ln -sf /usr/lib/R/library/* library
 ln -s /usr/lib/R/bin/* bin && ln -sf /opt/env/bin/R bin/R
-cp /usr/lib/R/etc/Renviron /usr/lib/R/etc/ldpaths etc
+cp /usr/lib/R/etc/Renviron /usr/lib/R/etc/ldpaths /usr/lib/R/etc/repositories etc
 sed 's/^CC = .*/CC = conda-cc/' /usr/lib/R/etc/Makeconf >etc/Makeconf
 `}
 }
