@@ -56,3 +56,17 @@ func TestLockAsksItsBioconductorRelease(t *testing.T) {
 		t.Errorf("%+v", c)
 	}
 }
+
+// A Python environment can have all three layers.
+func TestStepsKeepTheLayersThatTheyDoNotList(t *testing.T) {
+	before := []Package{{Manager: "conda"}, {Manager: "cran"}, {Manager: "pip"}}
+	for layer, want := range map[string]string{"conda": "new ", "cran": "conda pip new ", "pip": "cran new "} {
+		got := ""
+		for _, p := range listedBy(layer, []Package{{Manager: "new"}}, before) {
+			got += p.Manager + " "
+		}
+		if got != want {
+			t.Errorf("%s: %q", layer, got)
+		}
+	}
+}

@@ -46,7 +46,8 @@ def provided(record: Any) -> Set[str]:
 
 def linked(prefix: Path) -> Dict[str, str]:
     """The shared libraries that cran's compiled code names, as paths in the prefix, each with one of its users."""
-    return {"lib/" + name.decode(): file.parent.parent.name for file in sorted((prefix / LAYER).glob("*/libs/*.so")) for name in SONAME.findall(file.read_bytes())}
+    files = sorted((prefix / LAYER).glob("*/libs/*.so"))
+    return {"lib/" + name.decode(): file.parent.parent.name for file in files for name in SONAME.findall(file.read_bytes())}
 
 
 def lost_libraries(prefix: Path, before: Records) -> List[Tuple[str, str]]:
