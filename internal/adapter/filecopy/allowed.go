@@ -8,7 +8,6 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/internal/api/sensitivepath"
 	"skerry.internal/internal/linux/hostbind"
 	"skerry.internal/proto/problem"
 )
@@ -75,7 +74,12 @@ func (a *Allowed) Open(name string) (*Local, error) {
 	if err != nil {
 		return nil, err
 	}
-	return openBelow(dir, resolved, existing, a.private())
+	l, err := openBelow(dir, resolved, existing, a.private())
+	if err != nil {
+		return nil, err
+	}
+	l.forModel = true
+	return l, nil
 }
 
 // check returns the real path of the directory that allows name, which is asked or its target.
@@ -97,12 +101,12 @@ func (a *Allowed) check(asked, name string) (string, error) {
 }
 
 func sensitiveBelow(dir, rel string) bool {
-	above := strings.ToLower(filepath.ToSlash(dir)) + "/"
+	in := scope{lower: strings.ToLower(filepath.ToSlash(dir)) + "/", forModel: true}
 	for name := range strings.SplitSeq(filepath.ToSlash(rel), "/") {
-		if sensitivepath.Entry(above, name) {
+		if in.sensitive(name, nil) {
 			return true
 		}
-		above += strings.ToLower(name) + "/"
+		in = in.enter(name)
 	}
 	return false
 }

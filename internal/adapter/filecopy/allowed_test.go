@@ -34,6 +34,8 @@ func TestAllowedPaths(t *testing.T) {
 		"": "/a", "d/f": "/a/d/f", "in/new/f": "/a/d/new/f", "d/../x": "/a/x", "~/a/d": "/a/d", top + "/given/d": "/a/d", top + "/.config/f": "/.config/f", ".env.example": "/a/.env.example",
 		"..": problem.PermissionDenied, "../ab/f": problem.PermissionDenied, "~/ab/missing": problem.PermissionDenied, "out/new": problem.PermissionDenied, "absolute": problem.PermissionDenied,
 		".env": problem.PathSensitive, "notes": problem.PathSensitive, "d/.GIT/hooks/x": problem.PathSensitive, ".bashrc": problem.PathSensitive, "own/new": problem.PathSensitive,
+		".ßh/id": problem.PathSensitive, ".baſhrc": problem.PathSensitive, ".proﬁle": problem.PathSensitive, ".g\u200cit/hooks/x": problem.PathSensitive,
+		".git. /hooks/x": problem.PathSensitive, ".bashrc::$DATA": problem.PathSensitive, ".mcp.json": problem.PathSensitive, "d/.claude/settings.json": problem.PathSensitive,
 		"~/.config/git/credentials": problem.PathSensitive, "dangling/config": problem.NotFound, "loop": problem.InvalidArgument, "d/f/x": problem.InvalidArgument, "a\x00": problem.InvalidArgument,
 	} {
 		l, err := a.Open(name)
@@ -63,6 +65,37 @@ func TestSymlinkMadeAfterTheCheckLeadsNowhere(t *testing.T) {
 	}
 	if err := l.Save(t.Context(), 0o644, true, func(io.Writer) error { return nil }); err == nil {
 		t.Error("wrote outside")
+	}
+}
+
+func TestDirectoryDownloadWritesNoSettings(t *testing.T) {
+	_, a := allowBesideVictim(t)
+	l, err := a.Open("new")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	s := Sync{API: serve(t, runner{only: []string{".mcp.json", ".zſhrc", "a"}, archive: archiveOf("new", "a")})}
+	if report, err := s.Pull(t.Context(), "", l); err != nil || len(report.Sensitive) != 2 || len(report.Changes) != 1 {
+		t.Errorf("report %+v, error %v", report, err)
+	}
+}
+
+func TestFailedSaveLeavesNoDirectories(t *testing.T) {
+	top, a := allowBesideVictim(t)
+	if err := os.Mkdir(top+"/a/empty", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	l, err := a.Open("empty/x/y/f")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	if err := l.Save(t.Context(), 0o644, false, func(io.Writer) error { return io.ErrUnexpectedEOF }); err == nil {
+		t.Error("saved")
+	}
+	if entries, err := os.ReadDir(top + "/a/empty"); err != nil || len(entries) > 0 {
+		t.Error(entries, err)
 	}
 }
 

@@ -26,7 +26,7 @@ type scanner struct {
 }
 
 func scanLocal(ctx context.Context, at *Local, all bool) (side, error) {
-	s := side{above: scope{lower: strings.ToLower(filepath.ToSlash(at.Path)) + "/"}}
+	s := side{above: scope{lower: strings.ToLower(filepath.ToSlash(at.Path)) + "/", forModel: at.forModel}}
 	root, err := at.root.OpenRoot(at.name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
@@ -37,7 +37,7 @@ func scanLocal(ctx context.Context, at *Local, all bool) (side, error) {
 	s.read = func(ctx context.Context, p string, dir *node) error {
 		return (&scanner{root: root, private: at.private, all: true}).scan(ctx, p, dir, scope{})
 	}
-	if err := s.above.inherit(at.Path); err != nil {
+	if s.repository, err = s.above.inherit(at.Path); err != nil {
 		return s, err
 	}
 	s.top = &node{mode: fs.ModeDir}
@@ -45,15 +45,16 @@ func scanLocal(ctx context.Context, at *Local, all bool) (side, error) {
 	return s, cmp.Or(err, s.top.err)
 }
 
-// inherit adds the rules that dir gets from the repository that contains it, if any.
-func (s *scope) inherit(dir string) error {
+// inherit adds the rules that dir gets from the repository that contains it, if any, and returns that.
+func (s *scope) inherit(dir string) (repository string, _ error) {
 	var names []string
 	for _, err := os.Lstat(filepath.Join(dir, ".git")); err != nil; _, err = os.Lstat(filepath.Join(dir, ".git")) {
 		if filepath.Dir(dir) == dir {
-			return nil
+			return "", nil
 		}
 		names, dir = append(names, filepath.Base(dir)), filepath.Dir(dir)
 	}
+	repository = dir
 	exclude, _ := os.ReadFile(filepath.Join(dir, ".git", "info", "exclude")) // .git can be a file
 	s.rules = s.rules.With("", string(exclude))
 	for _, name := range slices.Backward(names) {
@@ -61,13 +62,13 @@ func (s *scope) inherit(dir string) error {
 		if info, err := os.Lstat(file); err == nil && info.Mode().IsRegular() {
 			text, err := os.ReadFile(file)
 			if err != nil {
-				return err
+				return "", err
 			}
 			s.rules = s.rules.With(s.prefix, string(text))
 		}
 		s.prefix, dir = s.prefix+name+"/", filepath.Join(dir, name)
 	}
-	return nil
+	return repository, nil
 }
 
 func (s *scanner) scan(ctx context.Context, p string, dir *node, above scope) error {

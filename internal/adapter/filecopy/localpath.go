@@ -31,6 +31,8 @@ type Local struct {
 	dir  *os.Root // Path itself, once a Sync has opened it
 	// private has Skerry's own data and credentials below Path.
 	private []string
+	// forModel is set if a model named the path.
+	forModel bool
 }
 
 // OpenLocal opens a path that the user named. Its symlinks are followed.
@@ -115,11 +117,19 @@ func (l *Local) Open() (*os.File, fs.FileInfo, error) {
 
 // Save writes a file and its missing parents. Without overwrite, a file that exists is an error unless
 // it has the same content. A file that is replaced keeps its permissions.
-func (l *Local) Save(ctx context.Context, mode fs.FileMode, overwrite bool, fill func(io.Writer) error) error {
+func (l *Local) Save(ctx context.Context, mode fs.FileMode, overwrite bool, fill func(io.Writer) error) (err error) {
 	old, err := l.root.Lstat(l.name)
 	if err == nil && !old.Mode().IsRegular() {
 		return l.notAFile()
 	}
+	parents := l.missingParents()
+	defer func() {
+		for i := 0; err != nil && i < len(parents); i++ {
+			if info, err := l.root.Lstat(parents[i]); err == nil && info.IsDir() {
+				_ = l.root.Remove(parents[i]) // fails if another call has put a file there
+			}
+		}
+	}()
 	if err := l.root.MkdirAll(path.Dir(l.name), 0o777); err != nil {
 		return l.explain(err)
 	}
@@ -138,6 +148,17 @@ func (l *Local) Save(ctx context.Context, mode fs.FileMode, overwrite bool, fill
 		return nil
 	}
 	return refusal(connect.CodeAlreadyExists, problem.AlreadyExists, "choose another path, or set if_exists to overwrite", "%s exists with other content", l.Path)
+}
+
+// missingParents starts with the innermost.
+func (l *Local) missingParents() (dirs []string) {
+	for dir := path.Dir(l.name); dir != "."; dir = path.Dir(dir) {
+		if _, err := l.root.Lstat(dir); !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+		dirs = append(dirs, dir)
+	}
+	return dirs
 }
 
 func (l *Local) makeDir() (err error) {

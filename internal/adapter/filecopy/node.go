@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"io/fs"
-	"strings"
 
 	"skerry.internal/internal/api/sensitivepath"
 	"skerry.internal/internal/filetools/gitignore"
@@ -57,6 +56,8 @@ type side struct {
 	top *node
 	// above applies to top, before its own .gitignore.
 	above scope
+	// repository is the local git repository that contains top, if any.
+	repository string
 	// read fills a directory that was left out, with everything below it.
 	read func(ctx context.Context, p string, dir *node) error
 }
@@ -68,6 +69,8 @@ type scope struct {
 	// Each is empty or ends with a slash.
 	prefix, lower string
 	ignored       bool
+	// forModel makes the settings of other programs sensitive.
+	forModel bool
 }
 
 // with adds the rules of the scope's own directory, which may be nil.
@@ -79,7 +82,7 @@ func (s scope) with(dir *node) scope {
 }
 
 func (s scope) enter(name string) scope {
-	return scope{s.rules, s.prefix + name + "/", s.lower + strings.ToLower(name) + "/", s.ignores(name, true)}
+	return scope{s.rules, s.prefix + name + "/", s.lower + plainName(name) + "/", s.ignores(name, true), s.forModel}
 }
 
 func (s scope) ignores(name string, isDir bool) bool {
@@ -87,5 +90,6 @@ func (s scope) ignores(name string, isDir bool) bool {
 }
 
 func (s scope) sensitive(name string, n *node) bool {
-	return n != nil && n.private || sensitivepath.Entry(s.lower, name)
+	name = plainName(name)
+	return n != nil && n.private || sensitivepath.Entry(s.lower, name) || s.forModel && isSettings(name)
 }

@@ -23,6 +23,8 @@ type planner struct {
 	Options
 	source, dest side
 	report       *Report
+	// tracked returns the result of trackedPaths for the local side.
+	tracked func() map[string]fs.FileMode
 	// deletions has children before their parents, and copies has parents first. A copy
 	// between files may turn out to be unnecessary once their digests are known.
 	deletions, copies []step
@@ -69,7 +71,7 @@ func (s side) open(ctx context.Context, p string, dir *node) error {
 
 func (p *planner) entry(ctx context.Context, s step, name string, in scopes) error {
 	switch {
-	case !p.IncludeIgnored && in.source.ignores(name, s.from.isDir()):
+	case !p.IncludeIgnored && in.source.ignores(name, s.from.isDir()) && !p.isTracked(s):
 		p.report.Ignored = append(p.report.Ignored, s.path)
 	case in.sensitive(name, s.from, s.to):
 		p.report.Sensitive = append(p.report.Sensitive, s.path)
@@ -92,6 +94,11 @@ func (p *planner) entry(ctx context.Context, s step, name string, in scopes) err
 		}
 	}
 	return nil
+}
+
+func (p *planner) isTracked(s step) bool {
+	mode, ok := p.tracked()[s.path]
+	return ok && mode.IsDir() == s.from.isDir()
 }
 
 var errExists = errors.New("the destination differs, and overwriting was not requested")

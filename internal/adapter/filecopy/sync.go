@@ -9,6 +9,8 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -135,15 +137,28 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 	if p.source.top == nil {
 		return nil, local.explain(fs.ErrNotExist)
 	}
-	if s.Delete && len(p.source.top.children) == 0 && p.dest.top != nil && len(p.dest.top.children) > 0 {
-		return nil, errors.New("the source is empty, so everything in the destination would be deleted; check the direction and the workspace, or remove the destination yourself")
-	}
+	p.tracked = sync.OnceValue(func() map[string]fs.FileMode { return trackedPaths(ctx, near.repository, near.above.prefix) })
 	if err := p.compare(ctx, ".", p.source.top, p.dest.top, scopes{p.source.above, p.dest.above}); err != nil {
+		return nil, err
+	}
+	if err := s.checkDeletions(p, there.running); err != nil {
 		return nil, err
 	}
 	err := digests.fill(ctx, local.dir, p.copies, push)
 	p.settle()
 	return p, err
+}
+
+// checkDeletions refuses deletions that are probably a mistake. p still has the unchanged files.
+func (s Sync) checkDeletions(p *planner, running []string) error {
+	switch {
+	case !s.Delete || len(p.deletions) == 0:
+	case len(p.copies) == 0 && len(p.report.Failures) == 0:
+		return errors.New("the source is empty or has only skipped files, so everything in the destination would be deleted; check the direction and the workspace, or remove the destination yourself")
+	case len(running) > 0 && !s.DryRun && (s.Concurrent == nil || !*s.Concurrent):
+		return fmt.Errorf("nothing was changed, because the files of running executions cannot be compared and might be deleted; wait for %s, leave out --delete, or add --concurrent", strings.Join(running, ", "))
+	}
+	return nil
 }
 
 func (r *Report) list(steps []step) {

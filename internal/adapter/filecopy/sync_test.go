@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,16 +29,24 @@ type runner struct {
 	archive []byte
 	// listErr and dataErr end the streams.
 	listErr, dataErr error
+	// kind is the type of the requested path.
+	kind    string
+	running []string
+	// only replaces the listed names.
+	only []string
 }
 
 func (r runner) DownloadFile(_ context.Context, req *connect.Request[skerryv1.DownloadFileRequest], out *connect.ServerStream[skerryv1.DownloadFileResponse]) error {
-	out.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: &skerryv1.FileInfo{}}})
+	out.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: &skerryv1.FileInfo{Type: r.kind}}, RunningExecutions: r.running})
 	if !req.Msg.Manifest {
 		out.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Data{Data: r.archive}})
 		return r.dataErr
 	}
 	sum := sha256.Sum256([]byte("new"))
-	for _, name := range []string{"a", "b"} {
+	if r.only == nil {
+		r.only = []string{"a", "b"}
+	}
+	for _, name := range r.only {
 		out.Send(&skerryv1.DownloadFileResponse{Manifest: []*skerryv1.ManifestEntry{{Path: []byte(name), Type: "file", Mode: 0o644, Size: 3, Sha256: sum[:]}}})
 	}
 	return r.listErr
@@ -71,6 +80,9 @@ func TestIncompletePullIsNoSuccess(t *testing.T) {
 		want string
 	}{
 		"complete":            {runner{archive: whole}, "a=new b=new"},
+		"older runner":        {runner{archive: whole, kind: "file"}, "b=old extra=old"},
+		"running execution":   {runner{archive: whole, running: []string{"exec_1"}}, "b=old extra=old"},
+		"only skipped files":  {runner{only: []string{".env", ".git"}}, "b=old extra=old"},
 		"broken list":         {runner{archive: whole, listErr: lost}, "b=old extra=old"},
 		"broken between":      {runner{archive: whole[:1024], dataErr: lost}, "a=new b=old extra=old"},
 		"ended between":       {runner{archive: whole[:1024]}, "a=new b=old extra=old"},
@@ -103,6 +115,53 @@ func TestIncompletePullIsNoSuccess(t *testing.T) {
 				t.Errorf("got %v, want %s", got, tt.want)
 			}
 		})
+	}
+}
+
+func serve(t *testing.T, r runner) Files {
+	_, handler := skerryv1connect.NewFileServiceHandler(r)
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+	return skerryv1connect.NewFileServiceClient(server.Client(), server.URL)
+}
+
+func TestDeletionBesideRunningExecutions(t *testing.T) {
+	dir := t.TempDir()
+	writeFiles(t, dir, "new", "a", "b", "extra")
+	api := serve(t, runner{running: []string{"exec_1"}})
+	for _, s := range []Sync{{Options: Options{Delete: true, DryRun: true}}, {Options: Options{Delete: true}, Concurrent: new(true)}} {
+		local, err := OpenLocal(dir, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer local.Close()
+		s.API = api
+		if report, err := s.Pull(t.Context(), "", local); err != nil || !slices.Equal(report.Changes, []Change{{"delete", "file", "extra"}}) {
+			t.Errorf("report %+v, error %v", report, err)
+		}
+	}
+}
+
+func TestTrackedFilesAreNotIgnored(t *testing.T) {
+	dir := t.TempDir()
+	writeFiles(t, dir, "*.log\nbuild/\n", ".gitignore", "other.log", "p/kept.log", "p/other.log", "p/build/deep/kept", "p/build/other")
+	git := exec.Command("sh", "-ec", "git init -q; git add -f other.log p/kept.log p/build/deep/kept; git config core.fsmonitor 'touch ran'")
+	git.Dir = dir
+	if out, err := git.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	local, err := OpenLocal(dir+"/p", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer local.Close()
+	report, err := Sync{Options: Options{DryRun: true}, API: serve(t, runner{})}.Push(t.Context(), local, "p")
+	want := []Change{{"create", "dir", "build"}, {"create", "dir", "build/deep"}, {"create", "file", "build/deep/kept"}, {"create", "file", "kept.log"}}
+	if err != nil || !slices.Equal(report.Changes, want) || !slices.Equal(report.Ignored, []string{"build/other", "other.log"}) {
+		t.Errorf("report %+v, error %v", report, err)
+	}
+	if _, err := os.Stat(dir + "/ran"); err == nil {
+		t.Error("ran the repository's command")
 	}
 }
 
