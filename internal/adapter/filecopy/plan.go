@@ -30,12 +30,16 @@ type planner struct {
 	deletions, copies []step
 	// protected counts the entries that the destination's rules have saved from deletion.
 	protected int
+	// exposed counts those that would lose this protection if the source's rules were copied.
+	exposed int
 }
 
-// scopes are the same directory on both sides.
-type scopes struct{ source, dest scope }
+// scopes are the same directory on both sides. next is dest with the source's .gitignore files copied.
+type scopes struct{ source, dest, next scope }
 
-func (s scopes) enter(name string) scopes { return scopes{s.source.enter(name), s.dest.enter(name)} }
+func (s scopes) enter(name string) scopes {
+	return scopes{s.source.enter(name), s.dest.enter(name), s.next.enter(name)}
+}
 
 func (s scopes) sensitive(name string, from, to *node) bool {
 	return s.source.sensitive(name, from) || s.dest.sensitive(name, to)
@@ -50,7 +54,11 @@ func (p *planner) compare(ctx context.Context, dir string, from, to *node, in sc
 		p.report.fail(dir, cmp.Or(from.err, cmp.Or(to, from).err))
 		return nil //nolint:nilerr // reported; the rest is still copied
 	}
-	in, protected := scopes{in.source.with(from), in.dest.with(to)}, p.protected
+	rules, protected, exposed := to, p.protected, p.exposed
+	if from.child(ignoreName) != nil {
+		rules = from
+	}
+	in = scopes{in.source.with(from), in.dest.with(to), in.next.with(rules)}
 	for _, name := range slices.Sorted(maps.Keys(from.children)) {
 		if err := p.entry(ctx, step{path.Join(dir, name), from.children[name], to.child(name)}, name, in); err != nil {
 			return err
@@ -59,8 +67,15 @@ func (p *planner) compare(ctx context.Context, dir string, from, to *node, in sc
 	if p.Delete && to != nil {
 		p.deletions, _ = p.removeExtra(p.deletions, step{dir, from, to}, in, protected)
 	}
+	if p.exposed > exposed && rules == from && to.child(ignoreName) != nil && from.ignoreFile != to.ignoreFile {
+		from.child(ignoreName).err, to.child(ignoreName).err = errExposes, errExposes // settle drops the copy
+	}
 	return nil
 }
+
+const ignoreName = ".gitignore"
+
+var errExposes = errors.New("was not replaced, because the next sync would delete files that only the destination's version ignores; add its rules to the source's, or move those files away")
 
 func (s side) open(ctx context.Context, p string, dir *node) error {
 	if dir == nil || dir.children != nil || dir.err != nil {
@@ -127,13 +142,16 @@ func (p *planner) remove(steps []step, at string, n *node, in scopes) (_ []step,
 		return steps, false
 	case in.dest.ignores(name, n.isDir()):
 		p.protected++
+		if p.Delete && !in.next.ignores(name, n.isDir()) {
+			p.exposed++
+		}
 		return steps, false
 	case n.err != nil:
 		p.report.fail(at, n.err)
 		return steps, false
 	case n.isDir():
 		below := in.enter(name)
-		below.dest = below.dest.with(n)
+		below.dest, below.next = below.dest.with(n), below.next.with(n)
 		if steps, all = p.removeExtra(steps, step{path: at, to: n}, below, p.protected); !all || n.children == nil {
 			return steps, false
 		}
@@ -144,7 +162,6 @@ func (p *planner) remove(steps []step, at string, n *node, in scopes) (_ []step,
 // removeExtra is remove for the entries of a directory that the source lacks. Its .gitignore stays if
 // p.protected has grown from before, because the next run would otherwise delete what this one kept.
 func (p *planner) removeExtra(steps []step, dir step, in scopes, before int) (_ []step, all bool) {
-	const rules = ".gitignore"
 	all = true
 	remove := func(name string) {
 		if n := dir.to.children[name]; n != nil && dir.from.child(name) == nil {
@@ -154,12 +171,12 @@ func (p *planner) removeExtra(steps []step, dir step, in scopes, before int) (_ 
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(dir.to.children)) {
-		if name != rules {
+		if name != ignoreName {
 			remove(name)
 		}
 	}
 	if p.protected == before {
-		remove(rules)
+		remove(ignoreName)
 	}
 	return steps, all
 }

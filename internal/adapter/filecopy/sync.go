@@ -138,7 +138,7 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 		return nil, local.explain(fs.ErrNotExist)
 	}
 	p.tracked = sync.OnceValue(func() map[string]fs.FileMode { return trackedPaths(ctx, near.repository, near.above.prefix) })
-	if err := p.compare(ctx, ".", p.source.top, p.dest.top, scopes{p.source.above, p.dest.above}); err != nil {
+	if err := p.compare(ctx, ".", p.source.top, p.dest.top, scopes{p.source.above, p.dest.above, p.dest.above}); err != nil {
 		return nil, err
 	}
 	if err := s.checkDeletions(p, there.running); err != nil {

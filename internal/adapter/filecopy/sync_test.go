@@ -175,6 +175,32 @@ func TestUnreadableSourceDeletesNothing(t *testing.T) {
 	}
 }
 
+func TestRulesThatProtectFilesAreNotReplaced(t *testing.T) {
+	dir := func(rules string, children map[string]*node) *node {
+		children[".gitignore"] = &node{size: int64(len(rules))}
+		return &node{mode: fs.ModeDir, ignoreFile: rules, children: children}
+	}
+	for name, tt := range map[string]struct {
+		source, dest, nested, exclude string
+		kept                          bool
+	}{
+		"only the old rules": {source: "*.o", dest: "*.csv", kept: true},
+		"both rules":         {source: "*.o\n*.csv", dest: "*.csv"},
+		"a nested file":      {source: "*.o", dest: "*.so", nested: "*.csv"},
+		"the exclude file":   {source: "*.o", dest: "*.so", exclude: "*.csv"},
+	} {
+		from, to := dir(tt.source, map[string]*node{}), dir(tt.dest, map[string]*node{"data": dir(tt.nested, map[string]*node{"mine.csv": {}})})
+		p := planner{Options: Options{Delete: true, Overwrite: true}, report: &Report{failed: map[string]bool{}}}
+		above := scope{}.with(&node{ignoreFile: tt.exclude})
+		err := p.compare(t.Context(), ".", from, to, scopes{dest: above, next: above})
+		p.settle()
+		lost := slices.ContainsFunc(p.deletions, func(s step) bool { return s.path == "data/mine.csv" })
+		if err != nil || lost || (len(p.copies) == 0) != tt.kept || p.report.failed[".gitignore"] != tt.kept {
+			t.Errorf("%s: error %v, deletions %v, copies %v, failures %v", name, err, p.deletions, p.copies, p.report.Failures)
+		}
+	}
+}
+
 func TestDigestCache(t *testing.T) {
 	dir, cacheDir := t.TempDir(), t.TempDir()
 	writeFiles(t, dir, "one", "f")
