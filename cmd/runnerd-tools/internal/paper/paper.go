@@ -65,7 +65,7 @@ func Extract(ctx context.Context, workspace, path string) (*toolspec.Paper, erro
 		return nil, writeError(err)
 	}
 	defer func() { _ = os.RemoveAll(x.dir) }()
-	for _, step := range []func(context.Context) error{x.readInfo, x.writeText, x.writeTables, x.writeFigures, x.writePreviews} {
+	for _, step := range []func(context.Context) error{x.readInfo, x.readLayouts, x.writeText, x.writeTables, x.writeFigures, x.writePreviews} {
 		if err := step(ctx); errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return nil, problem.Limit("path", "120 s", splitRemedy)
 		} else if err != nil {
@@ -83,6 +83,7 @@ func Extract(ctx context.Context, workspace, path string) (*toolspec.Paper, erro
 type extraction struct {
 	pdf, dir       string
 	title, excerpt string
+	layouts        []*layout // by page
 	manifest
 }
 

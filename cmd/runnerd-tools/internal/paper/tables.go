@@ -33,17 +33,27 @@ func (b box) height() float64 { return b.bottom - b.top }
 // overlap is the shared width, or minus the horizontal distance.
 func (b box) overlap(o box) float64 { return min(b.right, o.right) - max(b.left, o.left) }
 
-func (x *extraction) writeTables(ctx context.Context) error {
+func (x *extraction) readLayouts(ctx context.Context) error {
 	out, err := x.poppler(ctx, "pdftotext", "-enc", "UTF-8", "-bbox", x.pdf, "-")
 	if err != nil {
 		return err
 	}
 	pages := strings.Split(string(out), "</page>")
 	if len(out) > maxOutput {
-		x.warn("only the first %d pages were searched for tables", len(pages)-1)
+		x.warn("only the first %d pages were searched for tables, exponents and indices", len(pages)-1)
 	}
-	for i, page := range pages {
-		for _, rows := range findTables(cellsByLine(parseWords(page))) {
+	for _, page := range pages {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		x.layouts = append(x.layouts, newLayout(parseWords(page)))
+	}
+	return nil
+}
+
+func (x *extraction) writeTables(context.Context) error {
+	for i, page := range x.layouts {
+		for _, rows := range findTables(cellsByLine(page.joined())) {
 			if len(x.Tables) == maxTables {
 				x.warn("only the first %d tables were extracted", maxTables)
 				return nil

@@ -49,6 +49,7 @@ func (x *extraction) paginate(text string) ([]byte, error) {
 	if len(text) > maxOutput || utf8.RuneCountInString(text)-x.PageCount > maxCharacters {
 		return nil, problem.Limit("path", "20000000 characters", splitRemedy)
 	}
+	text = x.markScripts(text)
 	start := fmt.Sprintf("%.500s", strings.TrimSpace(text))
 	firstLine, _, _ := strings.Cut(start, "\n")
 	x.title, x.excerpt = cmp.Or(x.title, firstLine), strings.Join(strings.Fields(start), " ")
@@ -64,4 +65,20 @@ func (x *extraction) paginate(text string) ([]byte, error) {
 		markdown = fmt.Appendf(markdown, "\n## Page %d\n\n%s\n", i+1, cmp.Or(content, "_This page has no text layer._"))
 	}
 	return markdown, nil
+}
+
+// markScripts writes exponents and indices as in TeX, and warns of what it cannot express.
+func (x *extraction) markScripts(text string) string {
+	pages := strings.SplitN(text, "\f", x.PageCount)
+	var doubtful []string
+	for i, l := range x.layouts[:min(len(x.layouts), len(pages))] {
+		var intact bool
+		if pages[i], intact = l.markText(pages[i]); !intact || l.hasStack() {
+			doubtful = append(doubtful, strconv.Itoa(i+1))
+		}
+	}
+	if len(doubtful) > 0 {
+		x.warn("fractions and other formulas are flattened, which can change their numbers; check them against the images of these pages: %s", strings.Join(doubtful, ", "))
+	}
+	return strings.Join(pages, "\f")
 }

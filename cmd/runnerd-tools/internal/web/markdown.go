@@ -46,13 +46,13 @@ func toMarkdown(source string, address *url.URL) (title, markdown string, err er
 	if err != nil {
 		return "", "", err
 	}
+	markScripts(node) // first, because the article has no styles
 	if article, err := readability.FromDocument(node, address); err == nil && article.Node != nil {
 		title, node = fmt.Sprintf("%.300s", article.Title()), article.Node
 	}
 	for n := range node.Descendants() { // inline images are long and unreadable
 		n.Attr = slices.DeleteFunc(n.Attr, func(a html.Attribute) bool { return strings.HasPrefix(a.Val, "data:") })
 	}
-	markScripts(node)
 	tables := table.NewTablePlugin(table.WithNewlineBehavior(table.NewlineBehaviorPreserve), table.WithCellPaddingBehavior(table.CellPaddingBehaviorMinimal))
 	out, err := converter.NewConverter(converter.WithPlugins(base.NewBasePlugin(), commonmark.NewCommonmarkPlugin(), tables)).
 		ConvertNode(node, converter.WithDomain(address.String()))
@@ -60,15 +60,4 @@ func toMarkdown(source string, address *url.URL) (title, markdown string, err er
 		return "", string(out), err
 	}
 	return title, "# " + title + "\n\n" + string(out), err
-}
-
-// markScripts keeps the meaning of tags that Markdown lacks: 10<sup>6</sup> is not 106.
-func markScripts(root *html.Node) {
-	marks := map[string]string{"sup": "^{", "sub": "_{", "del": "{deleted: ", "s": "{deleted: "}
-	for _, n := range slices.Collect(root.Descendants()) {
-		if mark := marks[n.Data]; n.Type == html.ElementNode && mark != "" {
-			n.InsertBefore(&html.Node{Type: html.TextNode, Data: mark}, n.FirstChild)
-			n.AppendChild(&html.Node{Type: html.TextNode, Data: "}"})
-		}
-	}
 }
