@@ -75,7 +75,7 @@ func (s *Store) recoverOpenPack(seq uint64, metaLost bool) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(filepath.Join(s.packDir(), packfile.Name(seq)), os.O_RDWR, 0)
+	f, err := os.OpenFile(filepath.Join(s.packDir(), packfile.Name(seq)), os.O_RDWR|unix.O_NOFOLLOW, 0)
 	if err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ func ParseHeader(b []byte) (packHeader, error) {
 func Name(seq uint64) string { return fmt.Sprintf("%016x%s", seq, packSuffix) }
 
 // List returns the sequence numbers of the packs in dir, ascending.
-// Files of other names are left alone.
+// Files of other names are left alone. A pack that is a symbolic link is an error.
 func List(dir string) ([]uint64, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -74,6 +74,9 @@ func List(dir string) ([]uint64, error) {
 	for _, e := range entries {
 		digits, ok := strings.CutSuffix(e.Name(), packSuffix)
 		if seq, err := strconv.ParseUint(digits, 16, 64); ok && err == nil && Name(seq) == e.Name() {
+			if e.Type()&os.ModeSymlink != 0 {
+				return nil, fmt.Errorf("the pack %s is a symbolic link, through which the store would change another file; replace the link with a copy of its target", filepath.Join(dir, e.Name()))
+			}
 			seqs = append(seqs, seq)
 		}
 	}
