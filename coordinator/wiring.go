@@ -66,6 +66,7 @@ type parts struct {
 	router      *routing.Router
 	executions  routing.ExecutionRouter
 	launcher    *routing.Launcher
+	commands    *routing.ExecutionService
 	grants      *transfer.Grants
 	director    *transfer.Director
 	relay       *transfer.Relay
@@ -159,8 +160,9 @@ func (c *Coordinator) wireRunners() {
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.history.collectLast(c.collector), CheckQuota: c.guard.Check, Holdings: c.holdings})
 	c.executions = routing.ExecutionRouter{Router: c.router, Held: c.pools.Executions}
 	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
-	c.artifacts.Recipes = artifact.RecipeSources{Execution: c.executions.Read, StorageLeft: c.guard.StorageLeft}
-	c.reruns = recipes.NewReruns(c.node, c.executionService(), c.logger)
+	c.artifacts.Recipes = artifact.Recipes{Artifacts: c.artifacts, Execution: c.executions.Read, StorageLeft: c.guard.StorageLeft}
+	c.commands = &routing.ExecutionService{Store: c.node, Router: c.router, Executions: c.executions, Launcher: c.launcher, Seen: c.seen}
+	c.reruns = recipes.NewReruns(c.node, c.commands, c.logger)
 	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.executions, Logger: c.logger}
 	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger, CancelHeld: c.pools.Executions.CancelAgents}
 	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect}
@@ -169,10 +171,6 @@ func (c *Coordinator) wireRunners() {
 		Version: c.version, Grace: c.cfg.RunnerGrace.D(), Images: images.Watcher{Index: c.locator.Index, Supplier: c.locator.Supplier}}
 	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger, Migrator: migrator}
 	wireInstances(c)
-}
-
-func (p *parts) executionService() *routing.ExecutionService {
-	return &routing.ExecutionService{Store: p.router.Store, Router: p.router, Executions: p.executions, Launcher: p.launcher, Seen: p.seen}
 }
 
 // wireImages builds the parts that copy images and stopped instances.
@@ -221,7 +219,7 @@ func (c *Coordinator) wireLeader() {
 // services registers the RPCs that have their own handlers.
 func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls := http.NewServeMux()
-	calls.Handle(rpc.NewExecutionServiceHandler(c.executionService(), opts...))
+	calls.Handle(rpc.NewExecutionServiceHandler(c.commands, opts...))
 	calls.Handle(rpc.NewFileServiceHandler(&routing.FileService{Store: c.node, Router: c.router, TraceArtifacts: artifact.TraceArtifacts}, opts...))
 	calls.Handle(rpc.NewEnvironmentServiceHandler(&routing.EnvironmentService{Store: c.node, Grants: c.grants, Router: c.router, Launcher: c.launcher}, opts...))
 	calls.Handle(rpc.NewNPUServiceHandler(&routing.NPUService{Store: c.node, Links: c.links, Router: c.router, Executions: c.executions, Launcher: c.launcher}, opts...))
@@ -229,7 +227,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	workspaces := &replication.WorkspaceService{Storage: storage, Store: c.node, Links: c.links, Mover: c.mover, Replicator: c.replicator, Router: c.router}
 	forks := &replication.ForkService{Store: c.node, Links: c.links, Issuer: c.issuer, Router: c.router, Restorer: c.restorer, Workspaces: workspaces}
 	calls.Handle(rpc.NewForkServiceHandler(forks, opts...))
-	calls.Handle(rpc.NewRecipeServiceHandler(recipes.Service{Recipes: artifact.Recipes{Artifacts: c.artifacts}, Forks: forks, Reruns: c.reruns, CheckQuota: c.guard.Check}, opts...))
+	calls.Handle(rpc.NewRecipeServiceHandler(recipes.Service{Recipes: c.artifacts.Recipes, Forks: forks, Reruns: c.reruns, CheckQuota: c.guard.Check}, opts...))
 	audits := &audit.Service{Store: c.node, Logs: c.auditLogs, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name}
 	calls.Handle(rpc.NewAuditServiceHandler(audits, opts...))
 	calls.Handle(rpc.NewMemberAuditServiceHandler(audits, opts...))

@@ -161,6 +161,9 @@ const (
 	// NoRecipe (failed_precondition): The artifact version has no recipe, and the message says why. Remedy: Write the file with a
 	// command, and declare it before the history expires.
 	NoRecipe = "NO_RECIPE"
+	// InstanceOutdated (failed_precondition): The instance runs with an earlier revision of its environment. Remedy: Stop it, and
+	// resume it with `latestEnvironment`.
+	InstanceOutdated = "INSTANCE_OUTDATED"
 	// ToolUnavailable (failed_precondition, unavailable): The tool's service is not configured, or its worker failed. Remedy: Set the
 	// key that the message names in the runner's configuration, or see the runner's log.
 	ToolUnavailable = "TOOL_UNAVAILABLE"

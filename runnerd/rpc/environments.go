@@ -11,6 +11,7 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/environments"
+	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -19,6 +20,7 @@ type environmentCalls struct {
 	environments *envmgr.Service
 	wheels       *environments.Wheels
 	workspaces   *workspace.Manager
+	instances    *instances.Manager // may be nil
 }
 
 // callerOf reads who calls; the coordinator says so.
@@ -55,8 +57,17 @@ func (s environmentCalls) answered(ctx context.Context, c envmgr.Caller, rev env
 	if err != nil {
 		return nil, nil, err
 	}
-	e, err := s.environment(ctx, env)
+	e, err := s.changed(ctx, c, env)
 	return e, apiRevision(rev, true), err
+}
+
+// changed describes an environment whose head may have moved.
+func (s environmentCalls) changed(ctx context.Context, c envmgr.Caller, env envmgr.Environment) (*skerryv1.Environment, error) {
+	e, err := s.environment(ctx, env)
+	if err == nil {
+		e.OutdatedInstances = outdatedInstances(s.instances, c.Agent, env)
+	}
+	return e, err
 }
 
 // ListEnvironments implements EnvironmentService.
@@ -231,7 +242,7 @@ func (s environmentCalls) RollbackEnvironment(ctx context.Context, req *connect.
 	if err != nil {
 		return nil, err
 	}
-	e, err := s.environment(ctx, env)
+	e, err := s.changed(ctx, c, env)
 	return connect.NewResponse(&skerryv1.RollbackEnvironmentResponse{Environment: e}), err
 }
 

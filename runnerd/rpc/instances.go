@@ -177,6 +177,14 @@ func (s instanceCalls) ResumeInstance(ctx context.Context, req *connect.Request[
 		if why := req.Header().Get(skerryv1.HeaderOnlyKnown); why != "" {
 			q.NotKnown = problem.Draining(s.submitter.name, why)
 		}
+		if req.Msg.LatestEnvironment && q.NotKnown == nil {
+			if q.NotAllowed != nil { // before the caller stops the instance
+				return q.NotAllowed
+			}
+			if err := s.submitter.useLatestEnvironment(ctx, req.Header(), x); err != nil {
+				return err
+			}
+		}
 		err := q.Apply(ctx, x)
 		if err == nil {
 			err = awaitResumed(ctx, x)

@@ -81,6 +81,7 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 	}
 	r.Hash, r.Main.Held, r.HoldMounts = hash[:], req.HoldMain || req.FilesOnly, req.HoldMounts
 	r.Main.FilesOnly = req.FilesOnly
+	r.Launch.CheckVenv = spec.Image != "" && r.Launch.Environment != ""
 	r.Waited, r.LeaseToken = instancerecord.ReadWaits(h), h.Get(instancerecord.LeaseTokenHeader)
 	return sub.instances.Start(ctx, r)
 }

@@ -155,7 +155,7 @@ func (s *Services) Handler() http.Handler {
 		connect.WithRecover(s.recovered),
 	}, wire.HandlerOptions(s.cfg.MaxRequestBytes)...)
 	c, submit, kept := &s.cfg, s.submitter(), keeper.New(s.store, s.workspaces)
-	envCalls := environmentCalls{c.Name, c.Environments, c.Wheels, s.workspaces}
+	envCalls := environmentCalls{c.Name, c.Environments, c.Wheels, s.workspaces, c.Instances}
 	commands := executions{c.Name, s.current, submit, s.engine, s.workspaces}
 	jobs := npuCalls{c.Name, c.Devices, c.Workloads, s.current, submit, s.engine, s.workspaces}
 	mux.Handle(forAgents(skerryv1connect.NewExecutionServiceHandler(commands, options...)))

@@ -40,7 +40,7 @@ type Service struct {
 	Copies       *Copies
 	Quota        quota
 	Router       router
-	Recipes      RecipeSources
+	Recipes      Recipes
 	ProjectBytes atomic.Uint64
 }
 
@@ -156,7 +156,7 @@ func (s *Service) declare(ctx context.Context, d declaration, kept *skerryv1.Kep
 		out.Message, out.Problem = e.Message, e.Proto()
 		return out
 	}
-	s.addRecipe(ctx, d, given.GetVersion())
+	s.Recipes.add(ctx, d, given.GetVersion())
 	version := cmp.Or(s.Store.Read().ArtifactVersion(given.GetVersion().GetId()), given.GetVersion())
 	out.Artifact, out.Unchanged = s.apiArtifact(given.GetArtifact(), version), given.GetVersion().GetId() != d.version
 	return out

@@ -30,75 +30,67 @@ const (
 	maxReason = 300
 )
 
-// RecipeSources are what the making of recipes needs. Without them, versions get none.
-type RecipeSources struct {
-	// Execution reads a record of the caller or a descendant, on whichever runner has it.
-	Execution func(ctx context.Context, id string, waitMS uint32) (*skerryv1.Execution, error)
-	// StorageLeft returns the bytes that the caller's storage quotas still allow.
-	StorageLeft func(ctx context.Context) uint64
-}
-
-// addRecipe gives a version that was just declared its recipe, or records why it has none.
+// add gives a version that was just declared its recipe, or records why it has none.
 // The version exists either way, so a failure here does not fail the declaration.
-func (s *Service) addRecipe(ctx context.Context, d declaration, v *raftlogv1.ArtifactVersion) {
+func (r Recipes) add(ctx context.Context, d declaration, v *raftlogv1.ArtifactVersion) {
 	ours := v.GetAgent() == auth.Caller(ctx).Subject && v.GetWorkspace() == d.to.Workspace.GetId()
-	if v.GetRecipe() != "" || !ours || s.Recipes.Execution == nil || !s.Store.Read().KeepsRecipes() {
+	if v.GetRecipe() != "" || !ours || !r.Artifacts.Store.Read().KeepsRecipes() {
 		return
 	}
 	why := "it was declared without one"
 	if !d.req.GetNoRecipe() {
 		var err error
-		if why, err = s.keepRecipe(ctx, d.to, v); err != nil {
-			s.Copies.Logger.WarnContext(ctx, "recipe not kept", "version", v.GetId(), "error", err)
+		if why, err = r.keep(ctx, d.to, v); err != nil {
+			r.Artifacts.Copies.Logger.WarnContext(ctx, "recipe not kept", "version", v.GetId(), "error", err)
 			why = fmt.Sprintf("it could not be stored (%s); declare the file again", rpcerr.From(err).Reason)
 		}
 	}
 	if why = input.Clip(why, maxReason); why == "" || why == v.GetNoRecipe() {
 		return
 	}
-	if err := s.changeRecipe(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Missing{Missing: why}}); err != nil {
-		s.Copies.Logger.WarnContext(ctx, "missing recipe not recorded", "version", v.GetId(), "error", err)
+	if err := r.change(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Missing{Missing: why}}); err != nil {
+		r.Artifacts.Copies.Logger.WarnContext(ctx, "missing recipe not recorded", "version", v.GetId(), "error", err)
 	}
 }
 
-// keepRecipe returns why there is no recipe, or "". As for a version, the runner pins first.
-func (s *Service) keepRecipe(ctx context.Context, to routing.Target, v *raftlogv1.ArtifactVersion) (why string, err error) {
+// keep returns why there is no recipe, or "". As for a version, the runner pins first.
+func (r Recipes) keep(ctx context.Context, to routing.Target, v *raftlogv1.ArtifactVersion) (why string, err error) {
 	if !to.Link.KeepsRecipes() {
 		return "its runner was too old for recipes", nil
 	}
-	id := ids.New(ids.ArtifactVersion, to.Link.Number, s.Store.Now()).String()
-	s.Copies.declaring.begin(id)
-	defer s.Copies.declaring.end(id)
-	kept, err := s.askRecipe(ctx, to, &skerryv1.KeepRecipeRequest{RecipeId: id, Agent: to.Workspace.GetAgent(), Workspace: to.Workspace.GetId(), Epoch: to.Workspace.GetEpoch(),
-		Path: v.GetPath(), Digest: v.GetDigest(), Bases: recipeBases(s.Store.Read(), v, to.Link.Name)})
+	id := ids.New(ids.ArtifactVersion, to.Link.Number, r.Artifacts.Store.Now()).String()
+	r.Artifacts.Copies.declaring.begin(id)
+	defer r.Artifacts.Copies.declaring.end(id)
+	kept, err := r.ask(ctx, to, &skerryv1.KeepRecipeRequest{RecipeId: id, Agent: to.Workspace.GetAgent(), Workspace: to.Workspace.GetId(), Epoch: to.Workspace.GetEpoch(),
+		Path: v.GetPath(), Digest: v.GetDigest(), Bases: recipeBases(r.Artifacts.Store.Read(), v, to.Link.Name)})
 	if err != nil || kept.GetMissing() != "" {
 		return kept.GetMissing(), err
 	}
-	err = s.recordRecipe(ctx, v, &raftlogv1.ArtifactVersion{Id: id, Runner: to.Link.Name, Tree: input.Clip(kept.GetTree(), input.MaxDigest), Size: kept.GetAddedBytes(),
+	err = r.record(ctx, v, &raftlogv1.ArtifactVersion{Id: id, Runner: to.Link.Name, Tree: input.Clip(kept.GetTree(), input.MaxDigest), Size: kept.GetAddedBytes(),
 		AsRecipe: &raftlogv1.RecipeRecord{Bytes: kept.GetBytes(), SharesWith: input.Clip(kept.GetBase(), input.MaxDigest)}})
 	switch {
 	case err == nil:
 		return "", nil
 	case isUnknown(err):
-		s.Copies.declaring.doubt(id)
+		r.Artifacts.Copies.declaring.doubt(id)
 		return "", err
 	}
-	s.Copies.dropVersions(ctx, to.Link, id)
+	r.Artifacts.Copies.dropVersions(ctx, to.Link, id)
 	if rpcerr.From(err).Reason == problem.LimitExceeded {
 		return fmt.Sprintf("its %s would exceed a quota; free some space and declare the file again", units.FormatSize(kept.GetAddedBytes())), nil
 	}
 	return "", err
 }
 
-// askRecipe supplies the records that the runner lacks, because the workspace has moved since.
-func (s *Service) askRecipe(ctx context.Context, to routing.Target, req *skerryv1.KeepRecipeRequest) (*skerryv1.KeepRecipeResponse, error) {
+// ask supplies the records that the runner lacks, because the workspace has moved since.
+func (r Recipes) ask(ctx context.Context, to routing.Target, req *skerryv1.KeepRecipeRequest) (*skerryv1.KeepRecipeResponse, error) {
 	keep := rpc.NewRecipeControlServiceClient(to.Link.Conn, link.BaseURL, wire.ClientOptions()...).KeepRecipe
 	res, err := routing.Forward(ctx, to, req, keep, routing.Repeatable)
 	if err != nil {
 		return nil, err
 	}
 	for _, id := range res.Msg.GetUnknownExecutions() {
-		e, err := s.Recipes.Execution(ctx, id, 0)
+		e, err := r.Execution(ctx, id, 0)
 		if err != nil {
 			return res.Msg, nil //nolint:nilerr // the response says that the record is out of reach
 		}
@@ -124,24 +116,24 @@ func recipeBases(view state.Reader, v *raftlogv1.ArtifactVersion, runner string)
 	return out[:min(len(out), maxBases)]
 }
 
-// recordRecipe refuses a recipe that would use up a quota: the agent's commands would stop.
-func (s *Service) recordRecipe(ctx context.Context, v, recipe *raftlogv1.ArtifactVersion) error {
-	op := &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Keep{Keep: recipe}, MostBytes: s.ProjectBytes.Load()}
+// record refuses a recipe that would use up a quota: the agent's commands would stop.
+func (r Recipes) record(ctx context.Context, v, recipe *raftlogv1.ArtifactVersion) error {
+	op := &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Keep{Keep: recipe}, MostBytes: r.Artifacts.ProjectBytes.Load()}
 	id := auth.Caller(ctx)
-	if recipe.GetSize() > 0 && recipe.GetSize() >= s.Recipes.StorageLeft(ctx) {
+	if recipe.GetSize() > 0 && recipe.GetSize() >= r.StorageLeft(ctx) {
 		return problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, "", "the storage quota is too small")
 	}
 	follows := &raftlogv1.ArtifactVersion{Size: recipe.GetSize(), Base: v.GetId()}
-	if err := s.artifactShare(id, &raftlogv1.DeclareArtifact{Version: follows, MostBytes: op.GetMostBytes()}); err != nil {
+	if err := r.Artifacts.artifactShare(id, &raftlogv1.DeclareArtifact{Version: follows, MostBytes: op.GetMostBytes()}); err != nil {
 		return err
 	}
-	if err := s.Quota.MakeRoom(id, op); err != nil {
+	if err := r.Artifacts.Quota.MakeRoom(id, op); err != nil {
 		return err
 	}
-	return s.changeRecipe(context.WithoutCancel(ctx), op)
+	return r.change(context.WithoutCancel(ctx), op)
 }
 
-func (s *Service) changeRecipe(ctx context.Context, op *raftlogv1.ChangeRecipe) error {
-	_, err := s.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ChangeRecipe{ChangeRecipe: op}})
+func (r Recipes) change(ctx context.Context, op *raftlogv1.ChangeRecipe) error {
+	_, err := r.Artifacts.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ChangeRecipe{ChangeRecipe: op}})
 	return err
 }

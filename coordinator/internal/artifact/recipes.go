@@ -21,8 +21,14 @@ import (
 // maxRecipeBytes limits a recipe's document. The limits of a command keep it below 2 MiB.
 const maxRecipeBytes = 4 << 20
 
-// Recipes finds, shares and releases the recipes of versions.
-type Recipes struct{ Artifacts *Service }
+// Recipes makes, finds, shares and releases the recipes of versions.
+type Recipes struct {
+	Artifacts *Service
+	// Execution reads a record of the caller or a descendant, on whichever runner has it.
+	Execution func(ctx context.Context, id string, waitMS uint32) (*skerryv1.Execution, error)
+	// StorageLeft returns the bytes that the caller's storage quotas still allow.
+	StorageLeft func(ctx context.Context) uint64
+}
 
 // Recipe is a version's recipe, as a caller may use it.
 type Recipe struct {
@@ -101,7 +107,7 @@ func (r Recipes) ShareRecipe(ctx context.Context, req *connect.Request[skerryv1.
 	case v.GetRecipe() == "":
 		return nil, noRecipe(v)
 	}
-	if err := r.Artifacts.changeRecipe(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Share{Share: req.Msg.GetShared()}}); err != nil {
+	if err := r.change(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Share{Share: req.Msg.GetShared()}}); err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&skerryv1.ShareRecipeResponse{Artifact: reference(a, v), Status: r.Artifacts.recipeStatus(v)}), nil
@@ -119,7 +125,7 @@ func (r Recipes) ReleaseRecipe(ctx context.Context, req *connect.Request[skerryv
 	}
 	if gone := recipesOf(s.Store.Read(), v); len(gone) > 0 {
 		why := fmt.Sprintf("agent %s released it", auth.Caller(ctx).Subject)
-		if err := s.changeRecipe(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Release{Release: why}}); err != nil {
+		if err := r.change(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Release{Release: why}}); err != nil {
 			return nil, err
 		}
 		s.Copies.dropDeleted(ctx, gone)

@@ -241,7 +241,8 @@ func exceeded(status *skerryv1.QuotaStatus, field string) *problem.Error {
 	q := status.GetQuota()
 	owner := ownerOf(q)
 	limit, used := fmt.Sprintf("%d bytes of storage", q.GetStorageBytes()), fmt.Sprintf("%d bytes", status.GetUsed().GetStorageBytes())
-	remedy := "delete files (a plain rm command still runs), artifacts or their recipes, reruns, instances (one that has moved keeps the space of deleted files) or images (for those of forks and builds: skerry image prune)"
+	remedy := "delete files (a plain rm command still runs), artifacts, instances (one that has moved keeps the space of deleted files) or images (for those of forks and builds: skerry image prune)"
+	remedy += ", or release recipes and delete reruns"
 	for _, l := range hourLimits {
 		if l.field == field {
 			limit, used = fmt.Sprintf("%g %s per %s", l.most(q), l.unit, cmp.Or(q.GetPeriod(), "month")), fmt.Sprintf("%.4g", l.used(status.GetUsed()))

@@ -135,7 +135,7 @@ var environmentTools = []tool{{
 		if err != nil {
 			return nil, err
 		}
-		return message(res.Environment, environmentText(res.Environment))
+		return message(res.Environment, strings.TrimSpace(environmentText(res.Environment)+"\n"+outdatedText(res.Environment)))
 	}),
 }, {
 	name: "environment_export", title: "Export an environment", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: readOnly,
@@ -204,6 +204,7 @@ func revisionText(r *skerryv1.EnvironmentRevision, head bool) string {
 // changeResult shows a revision: how its change stands and what it has.
 func changeResult(e *skerryv1.Environment, r *skerryv1.EnvironmentRevision, warnings ...string) (*result, error) {
 	out := environmentText(e) + "\n" + revisionText(r, r.GetId() == e.GetHead()) + "\n"
+	out += outdatedText(e)
 	for _, w := range warnings {
 		out += "warning: " + w + "\n"
 	}
@@ -229,4 +230,13 @@ func changeResult(e *skerryv1.Environment, r *skerryv1.EnvironmentRevision, warn
 		r.Packages = all[:listedPackages]
 	}
 	return message(&skerryv1.GetRevisionResponse{Environment: e, Revision: r}, out)
+}
+
+func outdatedText(e *skerryv1.Environment) string {
+	ids := e.GetOutdatedInstances()
+	if len(ids) == 0 {
+		return ""
+	}
+	return "instances that still have another revision, also for run_code: " + firstOf(ids, len(ids)) +
+		"\nto restart one with this revision, call instance_change with operation resume and latest_environment\n"
 }

@@ -148,6 +148,7 @@ func changeInstance(ctx context.Context, c Clients, a struct {
 	Signal    string `json:"signal,omitempty" jsonschema:"For signal and stop: such as SIGINT."`
 	Grace     uint32 `json:"stop_timeout_s,omitempty" jsonschema:"For stop: seconds from that signal to SIGKILL. Default: 10."`
 	Timeout   uint32 `json:"timeout_s,omitempty" jsonschema:"For renew, resume and fork: stop this many seconds from now."`
+	Latest    bool   `json:"latest_environment,omitempty" jsonschema:"For resume: switch to the environment's current revision. A running instance restarts: its files stay, and its processes and run_code variables end."`
 	Name      string `json:"name,omitempty" jsonschema:"For snapshot: name of the image."`
 	Count     uint32 `json:"count,omitempty" min:"1" max:"32" jsonschema:"For fork: number of copies. Default: 1."`
 	Key       string `json:"idempotency_key,omitempty" jsonschema:"For fork: the same key returns the same copies."`
@@ -170,7 +171,9 @@ func changeInstance(ctx context.Context, c Clients, a struct {
 	case "pause":
 		return changed(ctx, api.PauseInstance, &skerryv1.PauseInstanceRequest{InstanceId: id})
 	case "resume":
-		return changed(ctx, api.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: id, TimeoutS: a.Timeout})
+		return instanceio.StopIfOutdated(ctx, api, id, func() (*result, error) {
+			return changed(ctx, api.ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: id, TimeoutS: a.Timeout, LatestEnvironment: a.Latest})
+		})
 	case "stop", "signal":
 		return stopInstance(ctx, c, &skerryv1.StopInstanceRequest{InstanceId: id, Signal: a.Signal, OnlySignal: a.Operation == "signal"}, a.Grace)
 	case "snapshot":

@@ -143,6 +143,7 @@ func leastArguments(s *jsonschema.Schema) any {
 var chosenArguments = map[string]string{
 	"execution_status": `{"execution_id":"a"}`, "declare_artifact": `{"path":"a"}`, "read_artifact": `{"name":"a"}`, "copy_artifact": `{"name":"a","path":"a"}`,
 	"read_media": `{"handle":"media://sha256-` + strings.Repeat("a", 64) + `"}`, "timer_create": `{"after_ms":1,"message":"a"}`, "read_skill": `{"skillId":"a"}`,
+	"get_recipe": `{"name":"a"}`, "change_recipe": `{"name":"a","operation":"share"}`, "rerun_artifact": `{"name":"a"}`,
 	"instance_change": `{"operation":"fork","instance":"a"}`, "run_code": `{"code":"a","instance":"a"}`,
 	"tool_call": `{"name":"web_fetch","arguments":"{\"url\":\"a\"}"}`, "paper_extract_pdf": `{"path":"a"}`, "run_npu_job": `{"operation":"status","job_id":"` + ids.New(ids.Job, 1, time.Now()).String() + `"}`,
 }

@@ -17,6 +17,8 @@ const (
 	BadUser Cause = "bad_user"
 	// BadDirectory is an instance's refusal of a command's working directory.
 	BadDirectory Cause = "bad_directory"
+	// BadEnvironment is an image whose Python cannot run the environment.
+	BadEnvironment Cause = "bad_environment"
 	// ChdirFailed is a sandbox that could not be set up in its working directory.
 	ChdirFailed Cause = "chdir_failed"
 	// NoSupervisor is a command whose supervisor did not start.
@@ -32,6 +34,9 @@ const (
 	// HeadLost is a rank that was stopped because no coordinator could reach rank 0.
 	HeadLost Cause = "head_lost"
 )
+
+// CheckVenvVariable names the prefix that init tests for BadEnvironment. The command does not get it.
+const CheckVenvVariable = "SKERRY_CHECK_VENV"
 
 // Of returns the cause that err carries, or Other.
 func Of(err error) Cause {

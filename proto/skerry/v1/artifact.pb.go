@@ -1732,14 +1732,14 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\x10ArtifactSelector\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\rR\aversion\"\xe6\x01\n" +
+	"\aversion\x18\x03 \x01(\rR\aversion\"\xec\x01\n" +
 	"\x17DeclareArtifactsRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x14\n" +
 	"\x05paths\x18\x02 \x03(\tR\x05paths\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x04 \x01(\tR\vdescription\x12&\n" +
-	"\x0fbase_version_id\x18\x05 \x01(\tR\rbaseVersionId\x12\x1b\n" +
-	"\tno_recipe\x18\x06 \x01(\bR\bnoRecipe\"\x80\x01\n" +
+	"\x0fbase_version_id\x18\x05 \x01(\tR\rbaseVersionId\x12!\n" +
+	"\tno_recipe\x18\x06 \x01(\bB\x04\xea\x84\x1c\x00R\bnoRecipe\"\x80\x01\n" +
 	"\x18DeclareArtifactsResponse\x125\n" +
 	"\aresults\x18\x01 \x03(\v2\x1b.skerry.v1.DeclaredArtifactR\aresults\x12-\n" +
 	"\x12running_executions\x18\x02 \x03(\tR\x11runningExecutions\"\xbd\x01\n" +

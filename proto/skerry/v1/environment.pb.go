@@ -1832,9 +1832,12 @@ type Environment struct {
 	// The environment of another runner that it follows.
 	Origin string `protobuf:"bytes,12,opt,name=origin,proto3" json:"origin,omitempty"`
 	// The latest 100 changes of the head, oldest first.
-	Moves         []*EnvironmentMove `protobuf:"bytes,13,rep,name=moves,proto3" json:"moves,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Moves []*EnvironmentMove `protobuf:"bytes,13,rep,name=moves,proto3" json:"moves,omitempty"`
+	// In the result of a change or rollback: up to 20 instances of the caller that still have
+	// another revision. ResumeInstance with latest_environment moves one to the head.
+	OutdatedInstances []string `protobuf:"bytes,14,rep,name=outdated_instances,json=outdatedInstances,proto3" json:"outdated_instances,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Environment) Reset() {
@@ -1954,6 +1957,13 @@ func (x *Environment) GetOrigin() string {
 func (x *Environment) GetMoves() []*EnvironmentMove {
 	if x != nil {
 		return x.Moves
+	}
+	return nil
+}
+
+func (x *Environment) GetOutdatedInstances() []string {
+	if x != nil {
+		return x.OutdatedInstances
 	}
 	return nil
 }
@@ -2808,7 +2818,7 @@ const file_skerry_v1_environment_proto_rawDesc = "" +
 	"\brevision\x18\x02 \x01(\v2\x1e.skerry.v1.EnvironmentRevisionR\brevision\"A\n" +
 	"\x18DeleteEnvironmentRequest\x12%\n" +
 	"\x0eenvironment_id\x18\x01 \x01(\tR\renvironmentId\"\x1b\n" +
-	"\x19DeleteEnvironmentResponse\"\xf8\x02\n" +
+	"\x19DeleteEnvironmentResponse\"\xa7\x03\n" +
 	"\vEnvironment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -2824,7 +2834,8 @@ const file_skerry_v1_environment_proto_rawDesc = "" +
 	"headNumber\x124\n" +
 	"\acreated\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12\x16\n" +
 	"\x06origin\x18\f \x01(\tR\x06origin\x120\n" +
-	"\x05moves\x18\r \x03(\v2\x1a.skerry.v1.EnvironmentMoveR\x05moves\"\x80\x01\n" +
+	"\x05moves\x18\r \x03(\v2\x1a.skerry.v1.EnvironmentMoveR\x05moves\x12-\n" +
+	"\x12outdated_instances\x18\x0e \x03(\tR\x11outdatedInstances\"\x80\x01\n" +
 	"\x0fEnvironmentMove\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1f\n" +
 	"\vrevision_id\x18\x02 \x01(\tR\n" +

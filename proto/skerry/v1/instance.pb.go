@@ -2078,9 +2078,12 @@ type ResumeInstanceRequest struct {
 	IdempotencyKey string `protobuf:"bytes,4,opt,name=idempotency_key,json=idempotencyKey,proto3" json:"idempotency_key,omitempty"`
 	// Start a stopped instance only for file calls, which a drain allows. It runs no process until it is stopped
 	// and resumed again. An instance in another state does not change.
-	FilesOnly     bool `protobuf:"varint,5,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FilesOnly bool `protobuf:"varint,5,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
+	// Mount the current revision of its environment. An instance that runs with another one
+	// must be stopped first, and returns INSTANCE_OUTDATED.
+	LatestEnvironment bool `protobuf:"varint,6,opt,name=latest_environment,json=latestEnvironment,proto3" json:"latest_environment,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ResumeInstanceRequest) Reset() {
@@ -2144,6 +2147,13 @@ func (x *ResumeInstanceRequest) GetIdempotencyKey() string {
 func (x *ResumeInstanceRequest) GetFilesOnly() bool {
 	if x != nil {
 		return x.FilesOnly
+	}
+	return false
+}
+
+func (x *ResumeInstanceRequest) GetLatestEnvironment() bool {
+	if x != nil {
+		return x.LatestEnvironment
 	}
 	return false
 }
@@ -4039,7 +4049,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"instanceId\x12\x12\n" +
 	"\x04hold\x18\x02 \x01(\bR\x04hold\"H\n" +
 	"\x15PauseInstanceResponse\x12/\n" +
-	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xd2\x01\n" +
+	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\x89\x02\n" +
 	"\x15ResumeInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x1b\n" +
@@ -4047,7 +4057,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\thold_main\x18\x03 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\bholdMain\x12/\n" +
 	"\x0fidempotency_key\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x0eidempotencyKey\x12%\n" +
 	"\n" +
-	"files_only\x18\x05 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\tfilesOnly\"I\n" +
+	"files_only\x18\x05 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\tfilesOnly\x125\n" +
+	"\x12latest_environment\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\x11latestEnvironment\"I\n" +
 	"\x16ResumeInstanceResponse\x12/\n" +
 	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"\xcf\x01\n" +
 	"\x13StopInstanceRequest\x12\x1f\n" +

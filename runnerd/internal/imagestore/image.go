@@ -126,6 +126,13 @@ func (img *image) save(ctx context.Context, store *cas.Store) error {
 		return err
 	}
 	defer session.End()
+	if err := img.putTree(ctx, store); err != nil {
+		return err
+	}
+	return store.Pin(ctx, img.pin(), img.tree)
+}
+
+func (img *image) putTree(ctx context.Context, store *cas.Store) error {
 	img.Used = img.lastUsed()
 	data, err := json.Marshal(img.record)
 	if err != nil {
@@ -141,10 +148,8 @@ func (img *image) save(ctx context.Context, store *cas.Store) error {
 	}
 	last.Name, last.Mode = recordName, 0o444
 	dir.Entries = append(dir.Entries, last)
-	if img.tree, err = store.PutDirectory(ctx, dir); err != nil {
-		return err
-	}
-	return store.Pin(ctx, img.pin(), img.tree)
+	img.tree, err = store.PutDirectory(ctx, dir)
+	return err
 }
 
 // readImage reads an image's tree, which may come from another runner.

@@ -82,6 +82,8 @@ var transitions = []struct {
 	{CopiesFilled{}, ". . . . . . . . ."},
 	{CopyAccessed{}, ". . . . . . . . ."},
 	{CopiesSaved{}, strings.Repeat("save ", 9)},
+	{UseRevision{}, ". . . . . . . . ."},
+	{UseRevision{Revision: "rev"}, "no no no no no no save no no"},
 	{Imported{}, strings.Repeat("save ", 9)},
 	{Measured{Bytes: 1}, ". . . . . . save . ."},
 	{Tick{}, "stop hold hold stop . hold remove remove remove"},

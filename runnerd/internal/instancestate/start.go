@@ -44,6 +44,7 @@ func (e Restart) apply(t *transition) error {
 		return t.NotRunning()
 	}
 	t.Main.Held, t.Main.FilesOnly = e.HoldMain, e.FilesOnly
+	t.Launch.CheckVenv = false // whatever was installed in it, its files must stay within reach
 	t.ResumeKey = cmp.Or(e.Key, t.ResumeKey)
 	t.Launch.Timeout = cmp.Or(e.Timeout, time.Duration(t.Status.Spec.TimeoutS)*time.Second)
 	t.begin(e.ProxyOnly, e.Tier)

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/linux/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/execution"
@@ -37,6 +39,11 @@ func environmentHook(c Config) hook {
 				p.EnvPrefix = r.plan.prefix
 			} else if r.Environment != "" {
 				p.EnvPrefix = c.Prefixes().Path(r.Environment)
+			}
+			if r.CheckVenv {
+				env := map[string]string{}
+				maps.Copy(env, p.Env)
+				env[exitcause.CheckVenvVariable], p.Env = sandbox.EnvDir, env
 			}
 			return nil
 		},

@@ -37,6 +37,8 @@ type Launch struct {
 	Environment string `json:"environment,omitempty"`
 	// Image is the container image that the request selected, if any.
 	Image string `json:"image,omitempty"`
+	// CheckVenv refuses to start if the image's Python would hide the environment's packages.
+	CheckVenv bool `json:"check_venv,omitempty"`
 	// Devices, if set, are accelerators that it waits for and has for itself.
 	Devices *Devices `json:"devices,omitempty"`
 	// Job is set when the command is a workload of the operator's.

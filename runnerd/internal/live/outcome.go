@@ -57,7 +57,7 @@ var absolutePath = regexp.MustCompile(`/[^\s:;,'"()]+`)
 // host, which the daemon's log has; where the command itself could not be
 // started, the path is the agent's own.
 func Detail(exit supervisor.Exit) string {
-	refused := exit.Cause == exitcause.BadUser || exit.Cause == exitcause.BadDirectory
+	refused := exit.Cause == exitcause.BadUser || exit.Cause == exitcause.BadDirectory || exit.Cause == exitcause.BadEnvironment
 	if exit.Kind == supervisor.KindStartFailed && (exit.Code != nil || refused) {
 		return exit.Detail
 	}

@@ -44,5 +44,15 @@ func (m Mover) importImage(ctx context.Context, b bundle.Bundle, agent string) e
 	if err != nil || tree.IsZero() || m.Images == nil { // the command then fails, and names the image
 		return err
 	}
-	return imagestore.Copies{Store: m.Images}.Give(ctx, agent, tree)
+	session, err := m.Store.NewSession(ctx)
+	if err != nil {
+		return err
+	}
+	defer session.End()
+	id, own, err := imagestore.Reown(ctx, m.Store, tree, agent)
+	if err != nil {
+		return err
+	}
+	_, err = m.Images.Adopt(ctx, agent, id, own)
+	return err
 }

@@ -93,13 +93,25 @@ func (k Keeper) collect(ctx context.Context, w *workspace.Workspace, req *skerry
 		return Contents{}, err
 	}
 	c.Recipe.InputSnapshot = c.Input.String()
-	if k.Images != nil {
-		c.Image = imagestore.Copies{Store: k.Images}.Tree(w.Agent, e.GetImageId())
+	if c.Image, err = k.image(w.Agent, e.GetImageId()); err != nil {
+		return Contents{}, err
 	}
 	if c.Image.IsZero() {
 		c.Recipe.ImageId = ""
 	}
 	return c, k.addEnvironment(ctx, w.Agent, &c)
+}
+
+// image returns the tree of a stored image, or zero.
+func (k Keeper) image(agent, id string) (cas.Digest, error) {
+	if k.Images == nil || id == "" {
+		return cas.Digest{}, nil
+	}
+	found, _, err := k.Images.List(&skerryv1.ListStoredImagesRequest{Agent: agent, Image: id})
+	if err != nil || len(found) == 0 {
+		return cas.Digest{}, err
+	}
+	return cas.ParseDigest(found[0].GetTree())
 }
 
 // executions returns the records of ids, from this runner or else from given.

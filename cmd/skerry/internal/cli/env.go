@@ -227,6 +227,7 @@ func envRollback(a *app) *cobra.Command {
 		Use: "rollback ENV REVISION", Short: "Return an environment to an earlier revision", Args: cobra.ExactArgs(2), Example: "  skerry env rollback science rev_01...",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			return call(cmd, a, c.Environments.RollbackEnvironment, &skerryv1.RollbackEnvironmentRequest{EnvironmentId: args[0], RevisionId: args[1]}, func(res *skerryv1.RollbackEnvironmentResponse) error {
+				warnOutdated(a, res.Environment)
 				return a.printf("%s is at revision %d, %s\n", res.Environment.GetName(), res.Environment.GetHeadNumber(), res.Environment.GetHead())
 			})
 		}),

@@ -86,7 +86,14 @@ func changed(ctx context.Context, a *app, c *client.Client, f changeFlags, env *
 	if rev.GetState() != "ready" {
 		return &exitError{code: 1}
 	}
+	warnOutdated(a, env)
 	return nil
+}
+
+func warnOutdated(a *app, env *skerryv1.Environment) {
+	for _, id := range env.GetOutdatedInstances() {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: instance %s still has another revision; restart it with this one: skerry instance resume %[1]s --latest-environment\n", id)
+	}
 }
 
 // changeStep names what a change does now.

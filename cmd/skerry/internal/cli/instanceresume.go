@@ -36,7 +36,9 @@ func instanceResume(a *app) *cobra.Command {
 				return resumeGroup(cmd.Context(), w, c, name, req.TimeoutS)
 			}
 			req.InstanceId = args[0]
-			res, err := w.resume(cmd.Context(), c, req)
+			res, err := instanceio.StopIfOutdated(cmd.Context(), c.Instances, req.InstanceId, func() (*connect.Response[skerryv1.ResumeInstanceResponse], error) {
+				return w.resume(cmd.Context(), c, req)
+			})
 			if err != nil {
 				return err
 			}
@@ -47,6 +49,8 @@ func instanceResume(a *app) *cobra.Command {
 		}),
 	}
 	c.Flags().Var(nonEmpty{&name}, "group", "resume the members of this group, oldest first")
+	c.Flags().BoolVar(&req.LatestEnvironment, "latest-environment", false, "switch to the current revision of its environment; a running instance restarts, which ends its processes")
+	c.MarkFlagsMutuallyExclusive("group", "latest-environment")
 	w.healthyFlag(c)
 	secondsFlag(c, &req.TimeoutS, "stop after this time (default: unchanged if paused, else the instance's timeout)")
 	return c

@@ -545,6 +545,10 @@ class Environment(Message):
     moves: Sequence[EnvironmentMove] = ()
     """The latest 100 changes of the head, oldest first."""
 
+    outdated_instances: Sequence[str] = ()
+    """In the result of a change or rollback: up to 20 instances of the caller that still have
+    another revision. ResumeInstance with latest_environment moves one to the head."""
+
 
 class ListEnvironmentsResponse(Message):
     """ListEnvironmentsResponse."""

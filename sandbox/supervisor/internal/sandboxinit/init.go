@@ -92,6 +92,9 @@ func (m *meeting) prepare() error {
 			}
 		}
 	}
+	if err := m.checkVenv(); err != nil {
+		return err
+	}
 	if err := receiveSecrets(m.control, m.config.Secrets); err != nil {
 		return err
 	}

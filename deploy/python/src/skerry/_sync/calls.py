@@ -2120,6 +2120,7 @@ class InstanceService:
         hold_main: bool = False,
         idempotency_key: str = "",
         files_only: bool = False,
+        latest_environment: bool = False,
     ) -> m.ResumeInstanceResponse:
         """ResumeInstance continues a paused instance, or starts a stopped one with its files.
         It also starts a main process that was held back.
@@ -2130,6 +2131,8 @@ class InstanceService:
         idempotency_key: A repetition of the latest key only returns the record, so that a main process does not run twice.
         files_only: Start a stopped instance only for file calls, which a drain allows. It runs no process until it is stopped
             and resumed again. An instance in another state does not change.
+        latest_environment: Mount the current revision of its environment. An instance that runs with another one
+            must be stopped first, and returns INSTANCE_OUTDATED.
         """
         return self._link.start(
             "skerry.v1.InstanceService/ResumeInstance",
@@ -2139,6 +2142,7 @@ class InstanceService:
                 "holdMain": hold_main or None,
                 "idempotencyKey": idempotency_key or None,
                 "filesOnly": files_only or None,
+                "latestEnvironment": latest_environment or None,
             },
             m.ResumeInstanceResponse,
         )
