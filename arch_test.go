@@ -133,7 +133,7 @@ var coordinatorParts = map[string][]string{
 	"transfer":    {"auth", "links", "routing"},
 	"replication": {"auth", "links", "routing"},
 	"artifact":    {"auth", "links", "routing"},
-	"recipes":     {"artifact", "auth", "replication", "routing"},
+	"recipes":     {"artifact", "audit", "auth", "replication", "routing"},
 	"inbox":       {"auth", "links", "routing"},
 	"audit":       {"auth"},
 	"usage":       {"auth", "links", "routing"},

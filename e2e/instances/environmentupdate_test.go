@@ -38,9 +38,12 @@ func TestInstanceMovesToTheLatestRevision(t *testing.T) {
 	if !x.Get().Started.AsTime().Equal(started) {
 		t.Error("an instance that had the head was restarted")
 	}
-	s := m.D.MCPAt(t, m.Token, "toolsets=instances")
+	ephemeral := m.Start(&skerryv1.InstanceSpec{EnvironmentId: env, Ephemeral: true})
+	s := m.D.MCPAt(t, m.Token, "?toolsets=instances")
 	s.Shows("environment_rollback", `{"environmentId":"science","revision_id":"`+first.Id+`"}`, "still have another revision.*"+x.ID)
 	s.Shows("instance_change", `{"operation":"resume","instance":"`+x.ID+`","latest_environment":true}`, "is running")
+	m.D.Prints(m.Token, "a restart would delete it", "instance", "resume", ephemeral.ID, "--latest-environment")
+	ephemeral.Prints("echo alive", "alive\n")
 	x.Prints(show, "1.0\nfile\nkept\n")
 }
 

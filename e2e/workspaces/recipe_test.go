@@ -2,6 +2,8 @@ package workspaces
 
 import (
 	"net/http"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -76,6 +78,7 @@ func TestRecipesArePrivateUntilShared(t *testing.T) {
 	}
 	d.Prints(d.Ready.Token, "PERMISSION_DENIED", "artifact", "recipe", "plain")
 
+	d.Prints(d.CommandAs(ann, "token", "create", "--agent", "ann", "--allow-command", "ls"), "restricts run_shell", "artifact", "recipe", "plain", "--share")
 	owner.Shows("change_recipe", `{"name":"plain","operation":"share"}`, "shared")
 	owner.Shows("change_recipe", `{"name":"listing","operation":"share"}`, "shared")
 	other.Shows("change_recipe", `{"name":"plain","operation":"release"}`, "^PERMISSION_DENIED")
@@ -129,4 +132,23 @@ func TestRecipeOfAFileBesideRunningCommands(t *testing.T) {
 	c.Wait(t, long.Id)
 	d.Prints(ann, "unchanged +private", "artifact", "declare", name)
 	d.Prints(ann, "(?s)command +echo new.*other executions ran beside", "artifact", "recipe", name)
+}
+
+func TestRerunLeavesVolumesAlone(t *testing.T) {
+	t.Parallel()
+	results := t.TempDir()
+	for _, dir := range []string{filepath.Dir(results), results} {
+		if err := os.Chmod(dir, 0o777); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m := devtest.NewMachines(t, "volumes:\n  results: {path: "+results+", projects: [default], writable: true}\n")
+	d, log := m.D, filepath.Join(results, "log")
+	d.Prints(m.Token, "^$", "sh", "--volume", "results", "umask 0; echo run >> /data/results/log; echo 1 > f")
+	d.Prints(m.Token, "private", "artifact", "declare", "f")
+	d.Prints(m.Token, "(?s)exited with 1.*results, which are read-only", "artifact", "rerun", "f")
+	d.Prints(m.Token, "(?s)the bytes are the same.*may change", "artifact", "rerun", "f", "--writable-volumes")
+	if text, err := os.ReadFile(log); string(text) != "run\nrun\n" {
+		t.Errorf("the volume has %q, %v", text, err)
+	}
 }

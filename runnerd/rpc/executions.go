@@ -78,6 +78,7 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 		}
 		return nil, err
 	}
+	l.Attachments.ReadOnlyVolumes = o.GetReadOnlyVolumes()
 	l.CheckVenv = l.Image != "" && l.Environment != ""
 	l.Cleanup = cleanup.Request(req.Any())
 	id, err := s.submitter.begin(ctx, req, w, record, l)

@@ -29,7 +29,7 @@ func checkInstanceOptions(o *skerryv1.RunOptions, script string) error {
 		field string
 		set   bool
 	}{
-		{"network", o.Network != ""}, {"networkFilter", o.NetworkFilter != nil}, {"image", o.Image != ""}, {"environmentId", o.EnvironmentId != ""},
+		{"readOnlyVolumes", o.ReadOnlyVolumes}, {"network", o.Network != ""}, {"networkFilter", o.NetworkFilter != nil}, {"image", o.Image != ""}, {"environmentId", o.EnvironmentId != ""},
 		{"volumes", len(o.Volumes) > 0}, {"cpus", limits && o.Cpus != 0}, {"memory", limits && o.Memory != ""}, {"shm", limits && o.Shm != ""},
 	} {
 		if option.set {

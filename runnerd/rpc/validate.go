@@ -202,7 +202,7 @@ func (s *submitter) launch(h http.Header, argv []string, o *skerryv1.RunOptions,
 	if err := recordVariables(o, command); err != nil {
 		return l, err
 	}
-	command.StdinBytes = uint32(len(l.Stdin))
+	command.StdinBytes, command.RequireTier, command.SkillsArtifact, command.Complete = uint32(len(l.Stdin)), o.GetRequireTier(), o.GetSkillsArtifact(), true
 	if err := setInteractive(&l, o.GetInteractive()); err != nil {
 		return l, err
 	}

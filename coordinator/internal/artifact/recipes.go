@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -104,6 +105,8 @@ func (r Recipes) ShareRecipe(ctx context.Context, req *connect.Request[skerryv1.
 		return nil, err
 	case !auth.Caller(ctx).InFamily(r.Artifacts.Store.Read(), v.GetAgent()):
 		return nil, notOwner(v, "ask that agent or one of its ancestors")
+	case req.Msg.GetShared() && !auth.Caller(ctx).RunsAnyCommand(): // it gives others more than the token can read
+		return nil, toolpolicy.Denied("use a token that may call run_shell without limits", "sharing a recipe, because it restricts run_shell")
 	case v.GetRecipe() == "":
 		return nil, noRecipe(v)
 	}

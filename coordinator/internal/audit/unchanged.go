@@ -4,6 +4,17 @@ import "context"
 
 type callKey struct{}
 
+// Command gives the call in ctx a command that it starts, although its request does not contain it.
+func Command(ctx context.Context, command *skerryv1.Command) {
+	c, ok := ctx.Value(callKey{}).(*call)
+	if !ok || !c.recorder.options.Commands {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.entry.command = command
+}
+
 // Unchanged declares that the unary call in ctx only polls or repeats what is known. It
 // is then recorded like a read, unless its handler calls undo.
 func Unchanged(ctx context.Context) (undo func()) {

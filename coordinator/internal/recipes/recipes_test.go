@@ -71,7 +71,7 @@ func TestEveryRecordedOptionReachesTheRerun(t *testing.T) {
 
 func TestUnfixedNamesWhatIsOutsideTheRecipe(t *testing.T) {
 	r := &skerryv1.Recipe{Runner: "one", Devices: []*skerryv1.DeviceUse{{Kind: "ascend", Model: "910B"}, {Kind: "ascend"}}, Verdict: &skerryv1.Verdict{Kind: "timed_out"},
-		Command: &skerryv1.Command{Shell: "/skills/fit/run", Network: "pypi", Volumes: []string{"atlas"}, EnvNames: []string{"KEY", "SEED", "TOKEN"}, Env: map[string]string{"SEED": "1"}}}
+		Command: &skerryv1.Command{Complete: true, Shell: "/skills/fit/run", Network: "pypi", Volumes: []string{"atlas"}, EnvNames: []string{"KEY", "SEED", "TOKEN"}, Env: map[string]string{"SEED": "1"}}}
 	ask := &skerryv1.RerunArtifactRequest{Env: map[string]string{"SEED": "2", "KEY": "hunter2"}}
 	got := unfixedOf(r, ask, true)
 	for kind, text := range map[string]string{"devices": "2 x ascend 910B", "network": "pypi", "volumes": "atlas", "host": "ran on one", "skills": "/skills", "stopped": "timed_out",
@@ -84,7 +84,7 @@ func TestUnfixedNamesWhatIsOutsideTheRecipe(t *testing.T) {
 	if len(got) > 0 {
 		t.Errorf("also: %v", got)
 	}
-	if o := optionsOf(r, ask); o.Env["SEED"] != "2" || len(o.RecordEnv) > 0 || o.Npu != 2 || o.NpuKind != "ascend" {
+	if o := optionsOf(r, ask); o.Env["SEED"] != "2" || len(o.RecordEnv) > 0 || o.Npu != 2 || o.NpuKind != "ascend" || !o.ReadOnlyVolumes {
 		t.Errorf("the caller's values must be used, and not recorded: %v", o)
 	}
 }

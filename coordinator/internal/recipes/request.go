@@ -29,7 +29,8 @@ func optionsOf(r *skerryv1.Recipe, ask *skerryv1.RerunArtifactRequest) *skerryv1
 	o := &skerryv1.RunOptions{Background: true, IdempotencyKey: startKey, Cwd: c.GetCwd(), TimeoutS: c.GetTimeoutS(), Env: map[string]string{},
 		Network: networkOf(r, ask), Image: cmp.Or(r.GetImageId(), c.GetImage()), EnvironmentId: r.GetEnvironment().GetEnvironmentId(),
 		Cpus: c.GetCpus(), Memory: number(c.GetMemoryBytes(), ""), Shm: number(c.GetShmBytes(), ""), Grace: number(uint64(c.GetGraceS()), "s"),
-		Volumes: c.GetVolumes(), Nodes: c.GetNodes(), RankTable: c.GetRankTable()}
+		Volumes: c.GetVolumes(), Nodes: c.GetNodes(), RankTable: c.GetRankTable(), RequireTier: c.GetRequireTier(), SkillsArtifact: c.GetSkillsArtifact(),
+		ReadOnlyVolumes: len(c.GetVolumes()) > 0 && !ask.GetWritableVolumes()}
 	if o.Network == c.GetNetwork() {
 		o.NetworkFilter = c.GetNetworkFilter()
 	}

@@ -85,8 +85,11 @@ func (r *Reruns) describe(ctx context.Context, child *raftlogv1.Agent, until tim
 	return out, r.conclude(ctx, want, out)
 }
 
-// execution returns nil if the command was never submitted.
+// execution returns nil if the command was never submitted, or the fork has no token to ask with.
 func (r *Reruns) execution(ctx context.Context, id string, s *start, until time.Time) (*skerryv1.Execution, error) {
+	if len(r.store.Read().TokensOf(id)) == 0 { // the restore of a backup has dropped it, or it has expired
+		return nil, nil //nolint:nilnil // as the comment says
+	}
 	ctx, done, err := r.asChild(ctx, id, false)
 	if err != nil {
 		return nil, err
@@ -110,7 +113,7 @@ func (r *Reruns) conclude(ctx context.Context, want *raftlogv1.Rerun, out *skerr
 	e := out.GetExecution()
 	switch {
 	case e == nil:
-		out.Outcome, out.Detail = skerryv1.RerunInconclusive, "the command did not start, because the leading coordinator changed; start another rerun"
+		out.Outcome, out.Detail = skerryv1.RerunInconclusive, "the coordinators lost track of it in a change of leader or a restore, or its token has ended; start another rerun"
 		return nil
 	case !skerryv1.Terminal(e.GetState()):
 		out.Detail = "the command is " + e.GetState()

@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/artifact"
+	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/replication"
@@ -53,6 +54,7 @@ func (s Service) RerunArtifact(ctx context.Context, req *connect.Request[skerryv
 	if err != nil {
 		return nil, err
 	}
+	audit.Command(ctx, r.Document.GetCommand())
 	command := requestOf(r.Document, req.Msg)
 	if err := s.admit(ctx, optionsOf(r.Document, req.Msg)); err != nil {
 		return nil, err
@@ -98,12 +100,17 @@ func (s Service) fork(ctx context.Context, id string, r *artifact.Recipe, ask *s
 	if err := s.Forks.ChooseRunner(ctx, &fork); err != nil {
 		return err
 	}
+	var tooOld error
 	err := s.AtCopies(ctx, r, func(from routing.Target) (err error) {
+		if !from.Link.KeepsRecipes() {
+			tooOld = routing.TooOld(from.Link, "artifact", "reruns")
+			return problem.Missing("artifact", "ask the next runner")
+		}
 		prepared, err = s.Forks.PrepareRecipe(ctx, from, fork)
 		return err
 	})
 	if err != nil {
-		return err
+		return cmp.Or(tooOld, err)
 	}
 	return s.Forks.CreateRerun(ctx, prepared, fork)
 }

@@ -50,9 +50,6 @@ func (s *ForkService) ChooseRunner(ctx context.Context, f *RecipeFork) (err erro
 
 // PrepareRecipe follows ChooseRunner. It returns "not found" if from cannot offer the recipe.
 func (s *ForkService) PrepareRecipe(ctx context.Context, from routing.Target, f RecipeFork) (*PreparedFork, error) {
-	if !from.Link.KeepsRecipes() {
-		return nil, routing.TooOld(from.Link, "artifact", "reruns")
-	}
 	// A rerun can be repeated, so its workspace needs no replica.
 	from.Workspace = &raftlogv1.Workspace{Id: f.Version.GetWorkspace(), Runner: from.Link.Name, ReplicationPolicy: skerryv1.ReplicateNone}
 	return s.prepare(ctx, from, f.to, &skerryv1.ForkOffer{Agent: f.Name, Recipe: f.Version.GetRecipe(), OmitSensitive: f.OmitSensitive})

@@ -175,6 +175,7 @@ func boundCommand(c *skerryv1.Command, room int) {
 	c.Shell = clipText(mask.Text(c.Shell), room)
 	c.ScriptPath = clipText(c.ScriptPath, room)
 	c.Cwd = clipText(c.Cwd, room)
+	c.Complete = false // of no use to a model
 	c.EnvNames = clipList(c.EnvNames, room)
 	maps.DeleteFunc(c.Env, func(name, _ string) bool { return !slices.Contains(c.EnvNames, name) })
 	for name, value := range c.Env {

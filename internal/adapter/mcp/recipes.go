@@ -78,12 +78,14 @@ func changeRecipe(ctx context.Context, c Clients, a struct {
 
 type rerunArgs struct {
 	versionArgs
-	Runner  string   `json:"runner_id,omitempty" jsonschema:"Runner to use. Default: the original's."`
-	Env     []string `json:"env,omitempty" max:"100" pairs:"true" jsonschema:"Variables whose values were not recorded, each as NAME=value."`
-	Network string   `json:"network,omitempty" jsonschema:"Network policy. Default: the original's."`
-	Rerun   string   `json:"rerun_id,omitempty" jsonschema:"Wait for this rerun instead of starting one."`
-	Delete  bool     `json:"delete,omitempty" jsonschema:"With rerun_id: stop it and delete its fork."`
-	Wait    *uint32  `json:"wait_ms,omitempty" max:"30000" jsonschema:"Milliseconds to wait for the outcome. Default: 10000."`
+	Runner   string   `json:"runner_id,omitempty" jsonschema:"Runner to use. Default: the original's."`
+	Env      []string `json:"env,omitempty" max:"100" pairs:"true" jsonschema:"Variables whose values were not recorded, each as NAME=value."`
+	Network  string   `json:"network,omitempty" jsonschema:"Network policy. Default: the original's."`
+	Writable bool     `json:"writable_volumes,omitempty" jsonschema:"Let it write to volumes, where it may replace the original's files."`
+	Keep     bool     `json:"keep,omitempty" jsonschema:"Keep the fork for a day even if the bytes are the same."`
+	Rerun    string   `json:"rerun_id,omitempty" jsonschema:"Wait for this rerun instead of starting one."`
+	Delete   bool     `json:"delete,omitempty" jsonschema:"With rerun_id: stop it and delete its fork."`
+	Wait     *uint32  `json:"wait_ms,omitempty" max:"30000" jsonschema:"Milliseconds to wait for the outcome. Default: 10000."`
 }
 
 func rerunArtifact(ctx context.Context, c Clients, a rerunArgs) (*result, error) {
@@ -99,7 +101,7 @@ func rerunArtifact(ctx context.Context, c Clients, a rerunArgs) (*result, error)
 		return nil, err
 	}
 	text := rerunText(ctx, r)
-	if r.Outcome == skerryv1.RerunSame { // if this fails, the fork expires
+	if r.Outcome == skerryv1.RerunSame && !a.Keep { // if this fails, the fork expires
 		_, _ = invoke(ctx, recipes.DeleteRerun, &skerryv1.DeleteRerunRequest{RerunId: r.Id})
 	}
 	if e := r.Execution; e != nil {
@@ -125,7 +127,7 @@ func (a rerunArgs) startOrRead(ctx context.Context, recipes skerryv1connect.Reci
 	if err != nil {
 		return nil, err
 	}
-	res, err := invoke(ctx, recipes.RerunArtifact, &skerryv1.RerunArtifactRequest{Artifact: sel, Runner: a.Runner, Env: env, Network: a.Network, WaitMs: wait})
+	res, err := invoke(ctx, recipes.RerunArtifact, &skerryv1.RerunArtifactRequest{Artifact: sel, Runner: a.Runner, Env: env, Network: a.Network, WaitMs: wait, WritableVolumes: a.Writable})
 	return res.GetRerun(), err
 }
 

@@ -122,9 +122,11 @@ type RunOptions struct {
 	WaitForReader bool `protobuf:"varint,51,opt,name=wait_for_reader,json=waitForReader,proto3" json:"wait_for_reader,omitempty"`
 	// Names in env whose values are not secret. The record and an artifact's recipe have these
 	// values, and only the names of the other variables.
-	RecordEnv     []string `protobuf:"bytes,52,rep,name=record_env,json=recordEnv,proto3" json:"record_env,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RecordEnv []string `protobuf:"bytes,52,rep,name=record_env,json=recordEnv,proto3" json:"record_env,omitempty"`
+	// Mount all volumes read-only, also writable ones.
+	ReadOnlyVolumes bool `protobuf:"varint,53,opt,name=read_only_volumes,json=readOnlyVolumes,proto3" json:"read_only_volumes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RunOptions) Reset() {
@@ -407,6 +409,13 @@ func (x *RunOptions) GetRecordEnv() []string {
 		return x.RecordEnv
 	}
 	return nil
+}
+
+func (x *RunOptions) GetReadOnlyVolumes() bool {
+	if x != nil {
+		return x.ReadOnlyVolumes
+	}
+	return false
 }
 
 // NetworkFilter allows only what both it and the network policy allow.
@@ -2663,9 +2672,13 @@ type Command struct {
 	// The variables that record_env named.
 	Env map[string]string `protobuf:"bytes,37,rep,name=env,proto3" json:"env,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Size of the request's standard input, which is not recorded.
-	StdinBytes    uint32 `protobuf:"varint,38,opt,name=stdin_bytes,json=stdinBytes,proto3" json:"stdin_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	StdinBytes uint32 `protobuf:"varint,38,opt,name=stdin_bytes,json=stdinBytes,proto3" json:"stdin_bytes,omitempty"`
+	// The runner recorded the three fields above and those below. Older runners did not.
+	Complete       bool   `protobuf:"varint,39,opt,name=complete,proto3" json:"complete,omitempty"`
+	RequireTier    string `protobuf:"bytes,40,opt,name=require_tier,json=requireTier,proto3" json:"require_tier,omitempty"`
+	SkillsArtifact string `protobuf:"bytes,41,opt,name=skills_artifact,json=skillsArtifact,proto3" json:"skills_artifact,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Command) Reset() {
@@ -2878,6 +2891,27 @@ func (x *Command) GetStdinBytes() uint32 {
 		return x.StdinBytes
 	}
 	return 0
+}
+
+func (x *Command) GetComplete() bool {
+	if x != nil {
+		return x.Complete
+	}
+	return false
+}
+
+func (x *Command) GetRequireTier() string {
+	if x != nil {
+		return x.RequireTier
+	}
+	return ""
+}
+
+func (x *Command) GetSkillsArtifact() string {
+	if x != nil {
+		return x.SkillsArtifact
+	}
+	return ""
 }
 
 // Verdict says how an execution ended.
@@ -3300,7 +3334,7 @@ var File_skerry_v1_execution_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\n" +
-	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\x91\x19\n" +
+	"\x19skerry/v1/execution.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x19skerry/v1/workspace.proto\"\xc5\x19\n" +
 	"\n" +
 	"RunOptions\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x10\n" +
@@ -3348,7 +3382,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x05grace\x182 \x01(\tB\x8c\x01\xea\x84\x1c\x87\x01\b\x05\x1aMtime from SIGTERM to SIGKILL, such as 2m; the main process gets SIGTERM first*4Time to save a checkpoint after SIGTERM, such as 2m.R\x05grace\x12\x8d\x01\n" +
 	"\x0fwait_for_reader\x183 \x01(\bBe\xea\x84\x1ca\x1a_slow the command down instead of dropping unread output (default: if standard output is a file)R\rwaitForReader\x12\x8a\x01\n" +
 	"\n" +
-	"record_env\x184 \x03(\tBk\xea\x84\x1cg\b\x06\x1acname of an --env variable that is not secret: keep its value in the record, for reruns (repeatable)R\trecordEnv\x1a6\n" +
+	"record_env\x184 \x03(\tBk\xea\x84\x1cg\b\x06\x1acname of an --env variable that is not secret: keep its value in the record, for reruns (repeatable)R\trecordEnv\x122\n" +
+	"\x11read_only_volumes\x185 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\x0freadOnlyVolumes\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\n" +
@@ -3542,7 +3577,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"configPath\x12\x18\n" +
 	"\aoutputs\x18\x03 \x03(\tR\aoutputs\x12\x1f\n" +
 	"\voutput_list\x18\x04 \x01(\tR\n" +
-	"outputList\"\xcd\x06\n" +
+	"outputList\"\xb5\a\n" +
 	"\aCommand\x12\x14\n" +
 	"\x05shell\x18\x01 \x01(\tR\x05shell\x12\x1f\n" +
 	"\vscript_path\x18\x02 \x01(\tR\n" +
@@ -3576,7 +3611,10 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\tenv_names\x18$ \x03(\tR\benvNames\x12-\n" +
 	"\x03env\x18% \x03(\v2\x1b.skerry.v1.Command.EnvEntryR\x03env\x12\x1f\n" +
 	"\vstdin_bytes\x18& \x01(\rR\n" +
-	"stdinBytes\x1a6\n" +
+	"stdinBytes\x12\x1a\n" +
+	"\bcomplete\x18' \x01(\bR\bcomplete\x12!\n" +
+	"\frequire_tier\x18( \x01(\tR\vrequireTier\x12'\n" +
+	"\x0fskills_artifact\x18) \x01(\tR\x0eskillsArtifact\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa1\x03\n" +

@@ -172,7 +172,7 @@ func (x *Recipe) GetEnvironmentByName() bool {
 // Unfixed is something that a rerun cannot hold fixed.
 type Unfixed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// "variables", "stdin", "volumes", "network", "devices", "home", "skills", "host",
+	// "variables", "stdin", "record", "volumes", "network", "devices", "home", "skills", "host",
 	// "image", "environment", "concurrency", "stopped" or "sensitive_paths".
 	Kind          string `protobuf:"bytes,1,opt,name=kind,proto3" json:"kind,omitempty"`
 	Detail        string `protobuf:"bytes,2,opt,name=detail,proto3" json:"detail,omitempty"`
@@ -681,9 +681,11 @@ type RerunArtifactRequest struct {
 	// Network policy to use instead of the original's.
 	Network string `protobuf:"bytes,4,opt,name=network,proto3" json:"network,omitempty"`
 	// How long to wait for the outcome, 0..30000.
-	WaitMs        uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WaitMs uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// Let the command write to writable volumes, where it may replace the original's files.
+	WritableVolumes bool `protobuf:"varint,6,opt,name=writable_volumes,json=writableVolumes,proto3" json:"writable_volumes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RerunArtifactRequest) Reset() {
@@ -749,6 +751,13 @@ func (x *RerunArtifactRequest) GetWaitMs() uint32 {
 		return x.WaitMs
 	}
 	return 0
+}
+
+func (x *RerunArtifactRequest) GetWritableVolumes() bool {
+	if x != nil {
+		return x.WritableVolumes
+	}
+	return false
 }
 
 type RerunArtifactResponse struct {
@@ -1025,13 +1034,14 @@ const file_skerry_v1_recipe_proto_rawDesc = "" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\"\x82\x01\n" +
 	"\x15ReleaseRecipeResponse\x128\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1c.skerry.v1.ArtifactReferenceR\bartifact\x12/\n" +
-	"\x06status\x18\x02 \x01(\v2\x17.skerry.v1.RecipeStatusR\x06status\"\x8e\x02\n" +
+	"\x06status\x18\x02 \x01(\v2\x17.skerry.v1.RecipeStatusR\x06status\"\xb9\x02\n" +
 	"\x14RerunArtifactRequest\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12:\n" +
 	"\x03env\x18\x03 \x03(\v2(.skerry.v1.RerunArtifactRequest.EnvEntryR\x03env\x12\x18\n" +
 	"\anetwork\x18\x04 \x01(\tR\anetwork\x12\x17\n" +
-	"\await_ms\x18\x05 \x01(\rR\x06waitMs\x1a6\n" +
+	"\await_ms\x18\x05 \x01(\rR\x06waitMs\x12)\n" +
+	"\x10writable_volumes\x18\x06 \x01(\bR\x0fwritableVolumes\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +

@@ -18,6 +18,8 @@ func (e UseRevision) apply(t *transition) error {
 	switch {
 	case t.Launch.Environment == e.Revision:
 		return nil
+	case t.Status.Spec.Ephemeral:
+		return problem.Invalid("latestEnvironment", "copy its files out, and start another instance", "the instance is ephemeral, so a restart would delete it")
 	case t.Live():
 		refusal := problem.New(connect.CodeFailedPrecondition, problem.InstanceOutdated, "stop the instance, and repeat the call", "the instance runs with another revision of its environment")
 		refusal.Field = "latestEnvironment"

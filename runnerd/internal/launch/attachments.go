@@ -46,6 +46,7 @@ func volumeHook(accounts Accounts, log *slog.Logger) hook {
 			if err != nil {
 				return err
 			}
+			v.Writable = v.Writable && !r.Attachments.ReadOnlyVolumes
 			p.Volumes = append(p.Volumes, v)
 		}
 		return nil

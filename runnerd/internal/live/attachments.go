@@ -8,6 +8,8 @@ type Attachments struct {
 	Join string `json:"join,omitempty"`
 	// Volumes are mounted at /data/NAME.
 	Volumes []string `json:"volumes,omitempty"`
+	// ReadOnlyVolumes applies also to those that the operator made writable.
+	ReadOnlyVolumes bool `json:"read_only_volumes,omitempty"`
 	// Skills is the host directory that is mounted at /skills.
 	Skills string `json:"skills,omitempty"`
 	// PersistentHome keeps HOME between commands.

@@ -83,13 +83,16 @@ func (k Keeper) collect(ctx context.Context, w *workspace.Workspace, req *skerry
 	if err != nil {
 		return Contents{}, err
 	}
-	e := author(candidates, change.GetFile().GetMtime().AsTime())
+	e := author(candidates, change.GetRevision().GetSource(), change.GetFile().GetMtime().AsTime())
 	if err := checkRepeatable(e); err != nil {
 		return Contents{}, err
 	}
 	c := Contents{Recipe: &skerryv1.Recipe{ExecutionId: e.GetId(), Command: e.GetCommand(), Path: req.GetPath(), Environment: e.GetEnvironment(), ImageId: e.GetImageId(),
 		Runner: e.GetRunner(), Devices: e.GetDevices(), Verdict: e.GetVerdict(), Started: e.GetTimes().GetStarted(), Overlapping: e.GetOverlapping()}}
 	if c.Input, err = inputOf(ctx, k.Store, e.GetId(), change.GetRevision().GetSnapshot().GetCommit()); err != nil {
+		return Contents{}, err
+	}
+	if err := checkChanged(ctx, k.Store, c.Input, req.GetPath(), req.GetDigest()); err != nil {
 		return Contents{}, err
 	}
 	c.Recipe.InputSnapshot = c.Input.String()

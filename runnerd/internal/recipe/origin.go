@@ -63,7 +63,15 @@ func written(ctx context.Context, w *workspace.Workspace, path, digest string) (
 
 // byCommand reports whether an execution may have made a commit's change to path.
 func byCommand(r *skerryv1.Revision, path string) bool {
-	return len(authors(r)) > 0 && r.GetSource() != path // a write or an upload names its path
+	switch r.GetSourceKind() {
+	case "transfer", "artifact", "restore", "fork": // these do not say which files they wrote
+		return false
+	case "upload":
+		if r.GetSource() == "archive" {
+			return false
+		}
+	}
+	return len(authors(r)) > 0 && r.GetSource() != path
 }
 
 func authors(r *skerryv1.Revision) []string {
@@ -75,8 +83,8 @@ func authors(r *skerryv1.Revision) []string {
 
 // author chooses among the executions that ran when a file was committed. It prefers those that
 // ran at the file's modification time, and among them the latest to start: a server is older
-// than the commands beside it. Otherwise it returns the first, which made the commit.
-func author(candidates []*skerryv1.Execution, modified time.Time) *skerryv1.Execution {
+// than the commands beside it. Otherwise it returns the one that made the commit, or nil.
+func author(candidates []*skerryv1.Execution, committer string, modified time.Time) *skerryv1.Execution {
 	var best *skerryv1.Execution
 	for _, e := range candidates {
 		t := e.GetTimes()
@@ -88,7 +96,7 @@ func author(candidates []*skerryv1.Execution, modified time.Time) *skerryv1.Exec
 			best = e
 		}
 	}
-	if best == nil {
+	if best == nil && candidates[0].GetId() == committer {
 		return candidates[0]
 	}
 	return best
@@ -97,6 +105,8 @@ func author(candidates []*skerryv1.Execution, modified time.Time) *skerryv1.Exec
 // checkRepeatable refuses executions that their record does not describe in full.
 func checkRepeatable(e *skerryv1.Execution) error {
 	switch {
+	case e == nil:
+		return noRecipe("it is not known which command wrote it" + runAgain)
 	case !skerryv1.Terminal(e.GetState()):
 		return noRecipe("its command was still running; declare the file again when that has ended")
 	case e.GetCommand().GetInstance() != "":
@@ -130,4 +140,16 @@ func inputOf(ctx context.Context, store *cas.Store, execution, commit string) (c
 		at = c.Parent
 	}
 	return cas.Digest{}, nil
+}
+
+// checkChanged refuses a command whose input already has the file: any rerun of it would seem to reproduce that.
+func checkChanged(ctx context.Context, store *cas.Store, input cas.Digest, path, digest string) error {
+	if input.IsZero() {
+		return nil
+	}
+	// Any error means that the path does not lead to a file. Storing the recipe reads the tree again.
+	if before, err := store.Lookup(ctx, input, path); err == nil && before.Type == cas.TypeFile && before.Digest.String() == digest {
+		return noRecipe("it had this content before its command started" + runAgain)
+	}
+	return nil
 }

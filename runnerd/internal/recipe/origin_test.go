@@ -2,12 +2,14 @@ package recipe
 
 import (
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/cas"
+	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -18,8 +20,22 @@ func TestAuthorRanWhenTheFileWasWritten(t *testing.T) {
 	}
 	candidates := []*skerryv1.Execution{ran("committer", 50, at(51)), ran("server", 10, nil), ran("plot", 20, at(40))}
 	for written, want := range map[int64]string{15: "server", 30: "plot", 45: "server", 50: "committer", 1: "committer"} {
-		if got := author(candidates, time.Unix(written, 0)).GetId(); got != want {
+		if got := author(candidates, "committer", time.Unix(written, 0)).GetId(); got != want {
 			t.Errorf("written at %d: %s, want %s", written, got, want)
+		}
+	}
+	if got := author(candidates, "notes.txt", time.Unix(1, 0)); got != nil {
+		t.Errorf("a bystander of a write became the author of an older file: %v", got)
+	}
+}
+
+func TestCopiesBesideACommandAreNotItsWork(t *testing.T) {
+	running := []string{ids.New(ids.Execution, 1, time.Now()).String()}
+	for source, want := range map[string]bool{"upload:archive": false, "transfer:t": false, "artifact:a": false, "upload:fit.png": false, "write:fit.png": false,
+		"write:notes.txt": true, "recovery:": true} {
+		kind, detail, _ := strings.Cut(source, ":")
+		if got := byCommand(&skerryv1.Revision{SourceKind: kind, Source: detail, Overlapping: running}, "fit.png"); got != want {
+			t.Errorf("%s: %v", source, got)
 		}
 	}
 }

@@ -117,7 +117,7 @@ func markOf(w, base box) string {
 	top, bottom := (w.top-base.top)/h, (w.bottom-base.bottom)/h
 	symbol := w.height() > 1.2*h && strings.ContainsAny(w.text, "−±∓") // some fonts of symbols reach far down
 	switch {
-	case w.height() > 1.5*h:
+	case w.height() > 1.5*h, strings.Trim(w.text, ".,;:") == "": // punctuation after a formula is often in another font
 		return ""
 	case bottom < -raisedBy && top < loweredBy, top < -loweredBy && symbol:
 		return superscript

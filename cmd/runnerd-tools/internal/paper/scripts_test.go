@@ -66,6 +66,7 @@ func TestMinusIsRaisedOnlyInAnExponent(t *testing.T) {
 	base := box{top: 0, bottom: 8.6, text: "10"}
 	for minus, want := range map[box]string{
 		{top: -1.2, bottom: 8.2, text: "−"}:  "",
+		{top: 2, bottom: 9.5, text: ","}:     "",
 		{top: -0.6, bottom: 16.5, text: "−"}: "",
 		{top: -1.9, bottom: 10, text: "−6"}:  superscript,
 	} {

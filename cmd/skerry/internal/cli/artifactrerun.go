@@ -54,11 +54,12 @@ func artifactRerun(a *app) *cobra.Command {
 	flags.StringVar(&f.request.Runner, "runner", "", "runner to use (default: the original's, if it is available)")
 	flags.StringArrayVar(&f.env, "env", nil, "variable to set, as NAME=VALUE, such as one whose value was not recorded (repeatable)")
 	flags.StringVar(&f.request.Network, "network", "", "name of a network policy, or none (default: the original's)")
+	flags.BoolVar(&f.request.WritableVolumes, "writable-volumes", false, "let the command write to volumes, where it may replace the original's files")
 	flags.DurationVar(&f.wait, "wait", 0, "maximum time to wait; the rerun then continues (default: unlimited)")
 	flags.BoolVar(&f.keep, "keep", false, "keep the fork for a day, even if the bytes are the same")
 	flags.StringVar(&f.id, "id", "", "wait for this rerun instead of starting one")
 	flags.BoolVar(&f.delete, "delete", false, "with --id: stop the rerun and delete its fork")
-	for _, start := range []string{"version", "runner", "env", "network"} {
+	for _, start := range []string{"version", "runner", "env", "network", "writable-volumes"} {
 		c.MarkFlagsMutuallyExclusive("id", start)
 	}
 	return c

@@ -1068,6 +1068,13 @@ class Command(Message):
     stdin_bytes: int = 0
     """Size of the request's standard input, which is not recorded."""
 
+    complete: bool = False
+    """The runner recorded the three fields above and those below. Older runners did not."""
+
+    require_tier: str = ""
+
+    skills_artifact: str = ""
+
 
 class EnvironmentUse(Message):
     """EnvironmentUse is what an execution was given."""
@@ -1420,6 +1427,9 @@ class RunOptions(Message):
     record_env: Sequence[str] = ()
     """Names in env whose values are not secret. The record and an artifact's recipe have these
     values, and only the names of the other variables."""
+
+    read_only_volumes: bool = False
+    """Mount all volumes read-only, also writable ones."""
 
 
 class RunCommandResponse(Message):
@@ -3281,7 +3291,7 @@ class Unfixed(Message):
     """Unfixed is something that a rerun cannot hold fixed."""
 
     kind: str = ""
-    """"variables", "stdin", "volumes", "network", "devices", "home", "skills", "host",
+    """"variables", "stdin", "record", "volumes", "network", "devices", "home", "skills", "host",
     "image", "environment", "concurrency", "stopped" or "sensitive_paths"."""
 
     detail: str = ""

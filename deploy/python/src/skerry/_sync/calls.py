@@ -2659,6 +2659,7 @@ class RecipeService:
         env: Mapping[str, str] | None = None,
         network: str = "",
         wait_ms: int = 0,
+        writable_volumes: bool = False,
     ) -> m.RerunArtifactResponse:
         """RerunArtifact runs a recipe in a new fork of its input, and compares the result
         with the version. It needs a token that may run any command.
@@ -2667,6 +2668,7 @@ class RecipeService:
         env: Values for the variables that the recipe has only by name. They also replace recorded values.
         network: Network policy to use instead of the original's.
         wait_ms: How long to wait for the outcome, 0..30000.
+        writable_volumes: Let the command write to writable volumes, where it may replace the original's files.
         """
         return self._link.call(
             "skerry.v1.RecipeService/RerunArtifact",
@@ -2676,6 +2678,7 @@ class RecipeService:
                 "env": env or None,
                 "network": network or None,
                 "waitMs": wait_ms or None,
+                "writableVolumes": writable_volumes or None,
             },
             m.RerunArtifactResponse,
         )
