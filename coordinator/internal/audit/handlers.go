@@ -1,6 +1,10 @@
 package audit
 
-import "context"
+import (
+	"context"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
 
 type callKey struct{}
 
