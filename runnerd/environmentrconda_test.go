@@ -123,6 +123,12 @@ func TestREnvironmentAboveConda(t *testing.T) {
 	wantPackages(t, h.by("conda", env.ID, envmgr.OpInstall, "r-lower"), names(second))
 	wantPackages(t, h.changeR(env.ID, envmgr.OpUninstall, "user"), "num=1 r-base=4.2.2 r-lower=1.0 incode=0.3")
 
+	// A rollback restores the layer, and later changes build on it.
+	if _, err := h.environments.Rollback(t.Context(), ada, env.ID, hiding.ID); err != nil {
+		t.Fatal(err)
+	}
+	wantPackages(t, h.changeR(env.ID, envmgr.OpUninstall, "lower"), names(second))
+
 	lock := envmgr.LockOf(env, second)
 	_, again := h.make(envmgr.CreateRequest{Name: "again", Lock: &lock})
 	wantPackages(t, again, names(second))

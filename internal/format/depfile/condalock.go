@@ -203,11 +203,11 @@ func (p *parser) pipOnConda(pkg pipPackage, at string) error {
 	case location == "":
 		return refuse(at, "write the lock again with its tool", "%.80q has no URL or path", pkg.name)
 	case isLocal(location) && packageFile.MatchString(location):
-		return p.lockedLocal(location, "", options+lockedHash(hash), false, at)
+		return p.lockedLocal(location, "", options+p.lockedHash(hash, at), false, at)
 	case isLocal(location): // a directory's hash covers only its metadata
 		return p.lockedLocal(location, "", options, pkg.editable, at)
 	case direct:
-		p.Pip = append(p.Pip, Entry{pkg.name + " @ " + location + options + lockedHash(hash), at})
+		p.Pip = append(p.Pip, Entry{pkg.name + " @ " + location + options + p.lockedHash(hash, at), at})
 		return nil
 	}
 	location, fragment, _ := strings.Cut(location, "#")
@@ -253,9 +253,10 @@ func (p *parser) pipComments(text string) error {
 // commentedPackage takes a URL with a hash and the name of a release for the file of an index.
 func commentedPackage(name, location string) pipPackage {
 	bare, sha256, _ := strings.Cut(location, "#sha256=")
-	pkg := pipPackage{name: name, location: "direct+" + bare, sha256: sha256}
+	sha256, more, _ := strings.Cut(sha256, "&")
+	pkg := pipPackage{name: name, location: "direct+" + bare + prefixed("#", more), sha256: sha256}
 	file, _ := url.PathUnescape(path.Base(bare))
-	if m := releaseName.FindStringSubmatch(file); m != nil && sha256 != "" && normalKey(m[1]+m[3]) == normalKey(name) {
+	if m := releaseName.FindStringSubmatch(file); m != nil && sha256 != "" && more == "" && normalKey(m[1]+m[3]) == normalKey(name) {
 		pkg.location, pkg.version = bare, m[2]+m[4]
 	}
 	return pkg

@@ -23,6 +23,9 @@ const (
 	// maxLines counts packages and options, without comments and continuations.
 	maxLines = 20_000
 	maxLine  = 1 << 20
+	// maxName and maxIndexURL bound texts that are copied for each use.
+	maxName     = 256
+	maxIndexURL = 2048
 )
 
 // An 8 MiB pylock.toml has about 200,000 items. A package in YAML has up to five.
@@ -190,7 +193,7 @@ func (p *parser) parse(text string) error {
 		return refuse(p.Path, formats, "is conda's configuration, which lists no packages")
 	case hasLine(text, "@", explicitMark()):
 		return p.warnIfEmpty(p.explicit(text))
-	case hasLine(text, ":", lockVersionMark()) && hasLine(text, ":", lockContentMark()):
+	case isYAMLLock(text):
 		return p.warnIfEmpty(p.yamlLock(text))
 	case ext == ".yml" || ext == ".yaml":
 		return p.environment(text)
@@ -204,6 +207,20 @@ func (p *parser) parse(text string) error {
 		return p.condaList(text)
 	}
 	return p.requirements(include{name: p.Path}, text)
+}
+
+func isYAMLLock(text string) bool {
+	return hasLine(text, ":", lockVersionMark()) && hasLine(text, ":", lockContentMark())
+}
+
+// Expands reports whether a file can have pip's lines, which are the only ones for Expand.
+func Expands(name, text string) bool {
+	switch ext := strings.ToLower(path.Ext(name)); {
+	case ext == ".toml", strings.HasPrefix(strings.TrimSpace(text), "{"), isYAMLLock(text):
+		return false
+	default:
+		return ext == ".yml" || ext == ".yaml" || !hasLine(text, "[=", tomlMark())
+	}
 }
 
 // hasLine reports whether a line matches. Only lines with one of chars can, which

@@ -29,6 +29,7 @@ type releaseFile struct{ name, url, hash string }
 
 func (f releaseFile) fileName() string {
 	location, _, _ := strings.Cut(f.url, "#")
+	location, _, _ = strings.Cut(location, "?")
 	return cmp.Or(f.name, path.Base(location))
 }
 
@@ -91,10 +92,13 @@ func (p *parser) addLockIndex(r release, at string) {
 	}
 }
 
-var login = lazyre.New(`^([a-z+]+://)(?:[^/]*@)?([^/]*)(?:/t/[^/]+)?`)
+var login = lazyre.New(`^([A-Za-z+]+://)(?:[^/]*@)?([^/]*)(?:/t/[^/]+)?`)
 
-// withoutLogin removes a user, a password and conda's token. Tools write them as placeholders.
-func withoutLogin(location string) string { return login.ReplaceAllString(location, "$1$2") }
+// withoutLogin removes a user, a password, conda's token and a query, which may be a signature.
+func withoutLogin(location string) string {
+	location, _, _ = strings.Cut(login.ReplaceAllString(location, "$1$2"), "?")
+	return location
+}
 
 // gitRequirement converts a git URL as uv and pixi lock it: URL?subdirectory=DIR&tag=TAG#COMMIT.
 func gitRequirement(name, locked, at string) (string, error) {
@@ -128,10 +132,13 @@ func (p *parser) lockedLocal(name, marker, options string, editable bool, at str
 // LocalRemedy is for a path of a lock that the workspace does not have.
 const LocalRemedy = "upload the project to the workspace (skerry file put -r DIRECTORY/.), or add " + optNoLocal + " to install only its dependencies"
 
-// lockedHash returns the option for a hash of the form ALGORITHM:HEX, if pip accepts it.
-func lockedHash(hash string) string {
-	if !strongHash.MatchString(hash) {
-		return ""
+// lockedHash returns the option for an archive's hash of the form ALGORITHM:HEX, if pip accepts it.
+func (p *parser) lockedHash(hash, at string) string {
+	if strongHash.MatchString(hash) {
+		return " --hash=" + hash
 	}
-	return " --hash=" + hash
+	if hash != "" {
+		p.warn(at, "the hash %.100q is not checked: pip accepts only SHA-256, SHA-384 and SHA-512", hash)
+	}
+	return ""
 }

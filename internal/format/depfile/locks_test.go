@@ -2,6 +2,7 @@ package depfile
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"regexp"
 	"strings"
@@ -213,6 +214,7 @@ var lockCases = []struct{ text, neighbor, options, want string }{
 	{strings.Replace(uvLockText, "color-1.tar.gz", "color-1-py3-none-win32.whl", 1), "", "--all-packages", "!d/f:30: color 1 has no file for this runner"},
 	{strings.Replace(uvLockText, `name = "test" }`, `name = "num" }`, 1), "", "", `!d/f:6: the dependency "num" matches 2`},
 	{strings.Replace(uvLockText, "version = 1\n", "version = 2\n", 1), "", "", "!version 2 of uv.lock"},
+	{strings.ReplaceAll(uvLockText, "[package", "[distribution"), "", "", "!has [[distribution]] tables"},
 	{`version = 1
 requires-python = ">=3.9"
 manifest = { overrides = [{ name = "a" }], dependency-groups = { dev = [{ name = "a" }] } }
@@ -243,6 +245,8 @@ packages: [{kind: conda, url: "https://c.example/c/noarch/r-base-4-0.conda", md5
 	{strings.Replace(pixiText, `"HERE", `, "", 1), "", "", "!has no packages for this runner, which is HERE; it is for: win-64"},
 	{strings.Replace(pixiText, `python = "3.11.*"`, `python = {git = "x"}`, 1), "", "", `!d/f:6: "python" has the unsupported field "git"`},
 	{"[project]\nname = 'a'\nchannels = []", "", "", "!has no packages"},
+	{strings.Replace(pixiText, "target.linux.", "target.cluster.", 1), "", "", `!the target "cluster" is not a conda platform`},
+	{strings.Replace(pixiText, "target.linux.", `target."linux-*".`, 1), "", "", `!the target "linux-*" is not a conda platform`},
 	{pixiProjectText, "", "", "conda python lab|channel conda-forge|conda python >=3.10|conda zlib|pip six|pip draw|pip style"},
 	{pixiProjectText, "", "--no-pixi", "pip python lab|python >= 3.10|pip six|warning"},
 
@@ -252,6 +256,8 @@ packages: [{kind: conda, url: "https://c.example/c/noarch/r-base-4-0.conda", md5
 
 	{explicitText, "", "", "conda python|pip a-b==1.0 --no-deps --hash=sha256:aa|pip c-d==2.0 --no-deps --hash=sha256:bb|pip e @ git+https://g.example/e@abc --no-deps|" +
 		"pip f @ https://f.example/main.zip --no-deps|pin r-base,4,0,,"},
+	{"@EXPLICIT\n# pip a @ https://f.example/a-1.zip#sha256=aa&subdirectory=py", "", "", "conda python|pip a @ https://f.example/a-1.zip#subdirectory=py --no-deps --hash=sha256:aa"},
+	{"lock-version = '1.0'\n[[packages]]\nname = 'a'\narchive = {url = 'https://f.example/a.zip', hashes = {md5 = 'aa'}}", "", "", "pip python|pip a @ https://f.example/a.zip|warning"},
 	{"@EXPLICIT\n# pip a @ b c", "", "", "!d/f:2: is not a pip package"},
 	{"six", "", "--extra a", "!--extra does not apply"},
 	{"six", "", "--extra", "!--extra has no value"},
@@ -323,6 +329,46 @@ func TestLockLosesItsLogin(t *testing.T) {
 	}
 }
 
+func TestSignedURLsAreNotRecorded(t *testing.T) {
+	f, err := parseText("f", "lock-version = '1.0'\n[[packages]]\nname = 'a'\nversion = '1+x'\nindex = 'HTTPS://u:secret@i.example/?key=secret'\n"+
+		"wheels = [{url = 'https://f.example/a-1-py3-none-any.whl?sig=secret', hashes = {sha256 = 'aa'}}]")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if text := fmt.Sprint(*f); f.URLs["aa"] != "https://f.example/a-1-py3-none-any.whl" || strings.Contains(text, "secret") {
+		t.Error(text)
+	}
+}
+
+func TestVariablesAreExpandedOnlyForPip(t *testing.T) {
+	for _, c := range []struct {
+		name, text string
+		want       bool
+	}{
+		{"uv.lock", uvLockText, false}, {"-", pylockText, false}, {"pixi.lock", pixiLockText, false}, {"conda-lock.yml", condaLockText, false},
+		{"renv.lock", "{}", false}, {"requirements.lock", "six==1", true}, {"environment.yml", "dependencies:\n  [six]", true},
+	} {
+		if Expands(c.name, c.text) != c.want {
+			t.Errorf("%s: want %v", c.name, c.want)
+		}
+	}
+}
+
+func TestI10LongRequirementIsNotRepeatedForEachGroup(t *testing.T) {
+	var doc pixiProject
+	doc.Groups = map[string][]any{"long": {strings.Repeat("a", 100_000)}}
+	for i := range 200 {
+		doc.Groups[fmt.Sprint("g", i)] = []any{map[string]any{"include-group": "long"}}
+	}
+	size := 0
+	for _, f := range doc.manifest().Feature {
+		size += len(strings.Join(f.requirements, ""))
+	}
+	if size > MaxBytes {
+		t.Errorf("expanded to %d bytes", size)
+	}
+}
+
 func TestManifestNamesItsLock(t *testing.T) {
 	for text, locks := range map[string]string{
 		"[project]\ndependencies = ['a']":     "uv.lock pixi.lock poetry.lock pdm.lock pylock.toml conda-lock.yml Pipfile.lock",
@@ -374,6 +420,10 @@ func TestI10LocksAreLimited(t *testing.T) {
 		"lock-version = '1.0'\nenvironments = [" + numbered(`"python_version == '3.%d'",`, 200) + "]",
 		"version = 1\nrequires-python = '>=3'\nmanifest.requirements = [" + strings.Repeat("{name = 'a'},", 2000) + "]\n[[package]]\nname = 'a'\nresolution-markers = [" +
 			strings.Repeat(`"os_name == 'nt'",`, 2000) + "]",
+		"version = 1\nrequires-python = '>=3'\n[[package]]\nsource.virtual = '.'\nname = '" + strings.Repeat("a", maxName+1) + "'",
+		"version = 1\nrequires-python = '>=3'\nmanifest.requirements = [{name = 'a', extras = [" + strings.Repeat("'xxxxxxx',", 2000) + "]}]\n" +
+			strings.Repeat("[[package]]\nname = 'a'\nsource.virtual = 'a'\n", 600),
+		forHost.Replace("version: 6\nenvironments: {default: {packages: {HERE: []}, indexes: [" + strings.Repeat("a", maxIndexURL+1) + "]}}"),
 		"@EXPLICIT\n" + strings.Repeat("# pip a==1\n", maxLines+1),
 	} {
 		if _, err := parseText("f", text); err == nil || !strings.Contains(err.Error(), "over the limit") {

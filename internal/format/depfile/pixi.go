@@ -6,6 +6,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"skerry.internal/internal/base/lazyre"
 )
 
 // pixiManifest is pixi.toml, or [tool.pixi]. Its top level is the default feature.
@@ -79,7 +81,7 @@ func (doc *pixiProject) manifest() *pixiManifest {
 }
 
 // expand replaces included groups and the project's own extras with their requirements.
-// After budget items it returns one that no manager accepts.
+// After budget items, of which a long one counts as several, it returns one that no manager accepts.
 func (doc *pixiProject) expand(list []any, seen map[string]bool, budget *int) (out []string) {
 	include := func(key string, items []any) {
 		if !seen[key] {
@@ -88,12 +90,13 @@ func (doc *pixiProject) expand(list []any, seen map[string]bool, budget *int) (o
 		}
 	}
 	for _, item := range list {
-		if *budget--; *budget < 0 {
+		text, isText := item.(string)
+		group := field(item, "include-group")
+		if *budget -= 1 + (len(text)+len(group)+len(doc.Project.Name))/maxName; *budget < 0 {
 			return []string{"(too many dependencies)"}
 		}
-		switch text, isText := item.(string); {
+		switch {
 		case !isText:
-			group := field(item, "include-group")
 			include("group "+group, doc.Groups[group])
 		case normalName(text) == normalName(doc.Project.Name):
 			for extra := range strings.SplitSeq(strings.Trim(nameAndExtras.FindStringSubmatch(text)[1], "[]"), ",") {
@@ -248,7 +251,23 @@ func pixiChannel(channel string) string {
 	return channel
 }
 
+// plainTarget matches the targets that targets decides on: Linux by its conda names, and other systems.
+var plainTarget = lazyre.New(`^(unix|linux|linux-\w+|(win|osx|macos|emscripten|wasi|freebsd|zos)(-.*)?)$`)
+
+// checkTargets refuses packages under a pattern or a platform's own name, which may mean this host.
+func (p *parser) checkTargets(f pixiFeature) error {
+	for _, name := range keys(f.Target) {
+		if t := f.Target[name]; !plainTarget.MatchString(name) && len(t.Dependencies)+len(t.Host)+len(t.Build)+len(t.PyPI) > 0 {
+			return refuse(p.Path, pixiRemedy, "the target %.80q is not a conda platform", name)
+		}
+	}
+	return nil
+}
+
 func (p *parser) pixiFeature(f pixiFeature, entry func(string) Entry) error {
+	if err := p.checkTargets(f); err != nil {
+		return err
+	}
 	conda, pip := map[string]any{}, map[string]any{}
 	for _, t := range f.targets() {
 		for _, table := range []map[string]any{t.Dependencies, t.Host, t.Build} {

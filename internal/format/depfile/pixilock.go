@@ -31,6 +31,9 @@ func (p *parser) pixiLock(root node) error {
 	}
 	p.flag(optNoLocal)
 	indexes := environment.get("indexes").values()
+	if slices.ContainsFunc(indexes, func(index string) bool { return len(index) > maxIndexURL }) {
+		return refuse(p.Path, "shorten it", "the URL of an index is over the limit of %d bytes", maxIndexURL)
+	}
 	for _, pkg := range packages {
 		if err := p.pixiPackage(pkg, records, editable, indexes); err != nil {
 			return err

@@ -30,9 +30,14 @@ type lockedFile struct {
 	Hashes                        map[string]string
 }
 
-// hash returns one that pip accepts, as ALGORITHM:HEX, or "".
+// hash returns one as ALGORITHM:HEX, or "". It prefers those that pip accepts.
 func (f lockedFile) hash() string {
-	return cmp.Or(prefixed("sha256:", f.Hashes["sha256"]), prefixed("sha384:", f.Hashes["sha384"]), prefixed("sha512:", f.Hashes["sha512"]))
+	for _, algorithm := range append([]string{"sha256", "sha384", "sha512"}, keys(f.Hashes)...) {
+		if sum := f.Hashes[algorithm]; sum != "" {
+			return algorithm + ":" + sum
+		}
+	}
+	return ""
 }
 
 var (
@@ -122,9 +127,9 @@ func (p *parser) lockedPackage(pkg lockedPackage, marker, at string) error {
 		p.Pip = append(p.Pip, Entry{line + marker + options, at})
 		return nil
 	case a != nil && isLocal(a.URL):
-		return p.lockedLocal(cmp.Or(a.Path, a.URL), marker, options+lockedHash(a.hash()), false, at)
+		return p.lockedLocal(cmp.Or(a.Path, a.URL), marker, options+p.lockedHash(a.hash(), at), false, at)
 	case a != nil:
-		p.Pip = append(p.Pip, Entry{pkg.Name + " @ " + a.URL + prefixed("#subdirectory=", a.Subdirectory) + marker + options + lockedHash(a.hash()), at})
+		p.Pip = append(p.Pip, Entry{pkg.Name + " @ " + a.URL + prefixed("#subdirectory=", a.Subdirectory) + marker + options + p.lockedHash(a.hash(), at), at})
 		return nil
 	case pkg.Sdist != nil:
 		pkg.Wheels = append(pkg.Wheels, *pkg.Sdist)

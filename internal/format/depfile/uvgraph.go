@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // uvGraph is a uv.lock with the chosen roots.
@@ -164,7 +165,7 @@ func (g *uvGraph) addRequirements(groups map[string]bool) error {
 			for _, fork := range pkg.Forks {
 				size += len(fork)
 			}
-			if size += len(r.Marker); len(g.roots) > maxLines || size > MaxBytes { // each root evaluates both
+			if size += len(r.Marker) + len(strings.Join(r.Extras, " ")); len(g.roots) > maxLines || size > MaxBytes { // each root evaluates all three
 				return tooManyLines(g.path)
 			}
 			g.roots = append(g.roots, &uvEdge{Extra: r.Extras, to: pkg, holds: func(v python, active func(string) bool) bool { return wanted(v, active) && forks[pkg](v, active) }})

@@ -24,6 +24,8 @@ type uvLock struct {
 		Metadata            []any `toml:"dependency-metadata"`
 	}
 	Package []*uvPackage
+	// Distribution is the name of Package before uv 0.3.
+	Distribution []any
 }
 
 type uvRequirement struct {
@@ -76,6 +78,9 @@ func (p *parser) uvLock(text string) error {
 	if lock.Version != 1 {
 		return refuse(p.Path, uvExportRemedy, "version %d of uv.lock is not supported", lock.Version)
 	}
+	if len(lock.Distribution) > 0 {
+		return refuse(p.Path, "write the lock again with a current uv", "has [[distribution]] tables, which are not supported")
+	}
 	if len(lock.Package) > maxLines {
 		return tooManyLines(p.Path)
 	}
@@ -87,6 +92,9 @@ func (p *parser) uvLock(text string) error {
 	for i, pkg := range lock.Package {
 		if pkg.at = p.Path; len(tables) == len(lock.Package) {
 			pkg.at = tables[i].At
+		}
+		if len(pkg.Name) > maxName {
+			return refuse(pkg.at, "shorten it", "the name is over the limit of %d bytes", maxName)
 		}
 	}
 	p.RequiresPython = Entry{lock.RequiresPython, p.atOffset(text, max(0, strings.Index(text, "requires-python")))}
@@ -148,7 +156,7 @@ func (p *parser) uvPackage(pkg *uvPackage, marker, options string) error {
 	}
 	hash := ""
 	for _, f := range pkg.Wheels {
-		r.files, hash = append(r.files, releaseFile{cmp.Or(f.Filename, f.Path), f.URL, f.Hash}), lockedHash(f.Hash)
+		r.files, hash = append(r.files, releaseFile{cmp.Or(f.Filename, f.Path), f.URL, f.Hash}), f.Hash
 	}
 	switch s := pkg.Source; {
 	case s.Virtual != "":
@@ -156,13 +164,13 @@ func (p *parser) uvPackage(pkg *uvPackage, marker, options string) error {
 	case s.Editable != "" || s.Directory != "":
 		return p.lockedLocal(cmp.Or(s.Editable, s.Directory), marker, options, s.Editable != "", pkg.at)
 	case s.Path != "":
-		return p.lockedLocal(s.Path, marker, options+hash, false, pkg.at)
+		return p.lockedLocal(s.Path, marker, options+p.lockedHash(hash, pkg.at), false, pkg.at)
 	case s.Git != "":
 		line, err := gitRequirement(pkg.Name, s.Git, pkg.at)
 		p.Pip = append(p.Pip, Entry{line + marker + options, pkg.at})
 		return err
 	case s.URL != "":
-		p.Pip = append(p.Pip, Entry{pkg.Name + " @ " + s.URL + prefixed("#subdirectory=", s.Subdirectory) + marker + options + hash, pkg.at})
+		p.Pip = append(p.Pip, Entry{pkg.Name + " @ " + s.URL + prefixed("#subdirectory=", s.Subdirectory) + marker + options + p.lockedHash(hash, pkg.at), pkg.at})
 		return nil
 	case s.Registry == "":
 		return refuse(pkg.at, uvExportRemedy, "%.80q has an unknown kind of source", pkg.Name)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -91,7 +90,7 @@ func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]s
 	choice, _, _ := depfile.TakeChoice(p.options)
 	_, err = depfile.Request{Choice: choice, Exists: exists}.Parse(file, func(name string) ([]byte, error) {
 		text, err := readDependencies(name, stdin)
-		if path.Ext(name) != ".toml" && !strings.HasPrefix(strings.TrimSpace(text), "{") {
+		if depfile.Expands(name, text) {
 			text = expandVariables(text)
 		}
 		contents[name], unreadable = text, err != nil

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -22,5 +24,23 @@ func TestPipFlagsBecomePackages(t *testing.T) {
 	_, sent, err := p.read(strings.NewReader("variables:\n  A: ${V}\ndependencies:\n- pip:\n  - a==${V}\n"))
 	if want := "variables:\n  A: ${V}\ndependencies:\n- pip:\n  - a==1\n"; err != nil || sent["-"] != want {
 		t.Errorf("%q, %v", sent, err)
+	}
+}
+
+func TestLockDoesNotReadTheEnvironment(t *testing.T) {
+	t.Setenv("TOKEN", "secret")
+	for name, c := range map[string][2]string{
+		"uv.lock":           {"version = 1\nrequires-python = '>=3'\n[[package]]\nname = '${TOKEN}'", "${TOKEN}"},
+		"conda-lock.yml":    {"version: 1\npackage:\n- url: https://f.example/${TOKEN}", "${TOKEN}"},
+		"requirements.lock": {"a==${TOKEN}", "secret"},
+	} {
+		name = filepath.Join(t.TempDir(), name)
+		if err := os.WriteFile(name, []byte(c[0]), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		p := packageFlags{files: []string{name}}
+		if file, contents, err := p.read(nil); err != nil || !strings.Contains(contents[file], c[1]) {
+			t.Error(contents, err)
+		}
 	}
 }
