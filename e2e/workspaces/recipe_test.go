@@ -28,7 +28,7 @@ func TestArtifactIsRerunAfterItsHistoryExpires(t *testing.T) {
 	const fit = `echo "$SEED $(cat data)" > "$1"; echo "${KEY-}" > keyed; date +%s%N > clock`
 	d.Prints(ann, `--record-env: "SEDE" is not a variable`, "sh", "--env", "SEED=42", "--record-env", "SEDE", "true")
 	d.Prints(ann, "^$", "sh", "--cwd", "lab", "--env", "SEED=42", "--env", "KEY=hunter2", "--record-env", "SEED", fit, "fit")
-	d.Prints(ann, `fit +1 .*private, 2 ?B\n.*keyed +1 .*private, 2 ?B \(0 ?B counted\)`, "artifact", "declare", "lab/fit", "lab/keyed", "lab/clock")
+	d.Prints(ann, `^skerry: note: the recipe of lab/fit lacks the values of KEY,.*\nPATH.*\n.*fit +1 .*private, 2 ?B\n.*keyed +1 .*private, 2 ?B \(0 ?B counted\)`, "artifact", "declare", "lab/fit", "lab/keyed", "lab/clock")
 
 	head := c.Sh(t, "echo 4 > lab/data").Snapshot.Digest
 	d.Prints(ann, "snapshots removed", "workspace", "prune", "--keep", "1")
@@ -42,7 +42,7 @@ func TestArtifactIsRerunAfterItsHistoryExpires(t *testing.T) {
 	id := captured(t, d.Prints(ann, "", "artifact", "show", "fit"), `(art_\w+)`)
 	d.Visitor(t, ann).Want("artifacts/"+id, http.StatusOK, "SEED=42", "not fixed", "skerry artifact rerun "+id)
 
-	d.Prints(ann, "", "agent", "defaults", "--memory", "1000T") // today's defaults are no part of a rerun
+	d.Prints(ann, "memory", "agent", "defaults", "--memory", "1000T") // today's defaults are no part of a rerun
 	d.Prints(ann, `(?s)the bytes are the same.*not fixed: the host's programs.*not recorded: KEY$`, "artifact", "rerun", "fit")
 	d.Prints(ann, "the bytes are the same", "artifact", "rerun", "keyed", "--env", "KEY=hunter2")
 	differs := d.Prints(ann, "the bytes differ", "artifact", "rerun", "keyed")
@@ -51,6 +51,12 @@ func TestArtifactIsRerunAfterItsHistoryExpires(t *testing.T) {
 	d.Prints(ann, "^$", "artifact", "rerun", "--delete", "--id", captured(t, differs, `--id (\S+) --delete`))
 	d.Eventually("no fork is left", func() bool { return !strings.Contains(d.CommandAs(d.Ready.Token, "agent", "list"), "rerun-") })
 	d.Prints(ann, head, "workspace", "list", "--json")
+
+	d.Prints(ann, "", "agent", "defaults", "--unset", "memory")
+	c.Sh(t, "echo older > guarded")
+	d.Prints(ann, "^$", "sh", "--env", "GO=1", `[ -z "${GO-}" ] || echo newer > guarded`)
+	d.Prints(ann, "private", "artifact", "declare", "guarded")
+	d.Prints(ann, "did not change the file", "artifact", "rerun", "guarded")
 
 	d.Prints(ann, "none: agent ann released it", "artifact", "recipe", "fit", "--release")
 	d.Prints(ann, "^42 3$", "artifact", "read", "fit")
@@ -77,6 +83,8 @@ func TestRecipesArePrivateUntilShared(t *testing.T) {
 		t.Error("the page shows a private command")
 	}
 	d.Prints(d.Ready.Token, "PERMISSION_DENIED", "artifact", "recipe", "plain")
+	other.Good("run_shell", map[string]any{"command": "echo 3 > plain"})
+	other.Shows("declare_artifact", `{"path":"plain"}`, "agent ann declared these bytes first.*another name")
 
 	d.Prints(d.CommandAs(ann, "token", "create", "--agent", "ann", "--allow-command", "ls"), "restricts run_shell", "artifact", "recipe", "plain", "--share")
 	owner.Shows("change_recipe", `{"name":"plain","operation":"share"}`, "shared")

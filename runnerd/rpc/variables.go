@@ -58,7 +58,7 @@ func recordVariables(o *skerryv1.RunOptions, command *skerryv1.Command) error {
 	for _, name := range o.GetRecordEnv() {
 		value, ok := o.GetEnv()[name]
 		if !ok {
-			return problem.Invalid("options.recordEnv", "give only a name here, and set its value in env", "%.64q is not a variable of this command", strings.SplitN(name, "=", 2)[0])
+			return problem.Invalid("options.recordEnv", "give only the name of a variable that the call sets", "%.64q is not a variable of this command", strings.SplitN(name, "=", 2)[0])
 		}
 		if command.Env == nil {
 			command.Env = map[string]string{}

@@ -159,6 +159,9 @@ func (s *Service) declare(ctx context.Context, d declaration, kept *skerryv1.Kep
 	s.Recipes.add(ctx, d, given.GetVersion())
 	version := cmp.Or(s.Store.Read().ArtifactVersion(given.GetVersion().GetId()), given.GetVersion())
 	out.Artifact, out.Unchanged = s.apiArtifact(given.GetArtifact(), version), given.GetVersion().GetId() != d.version
+	if status := out.GetArtifact().GetLatest().GetRecipe(); version.GetAgent() != auth.Caller(ctx).Subject && !status.GetShared() {
+		status.Reason = fmt.Sprintf("agent %s declared these bytes first; for a recipe of your own, declare the file under another name", version.GetAgent())
+	}
 	return out
 }
 

@@ -129,7 +129,25 @@ func (r *Reruns) conclude(ctx context.Context, want *raftlogv1.Rerun, out *skerr
 		}
 	}
 	out.Outcome, out.Detail = judge(want, e, out.GetDigest())
+	if out.GetOutcome() == skerryv1.RerunDifferent && r.inherited(ctx, out.GetId(), want.GetPath()) {
+		out.Outcome, out.Detail = skerryv1.RerunMissing, "the command did not change the file, which still has the older content from the input"
+	}
 	return nil
+}
+
+// inherited reports whether a file is known to be as the fork got it.
+func (r *Reruns) inherited(ctx context.Context, id, path string) bool {
+	ctx, done, err := r.asChild(ctx, id, false)
+	if err != nil {
+		return false
+	}
+	defer done()
+	to, err := r.executions.Router.RouteSelector(ctx, nil)
+	if err != nil {
+		return false
+	}
+	res, err := routing.Forward(ctx, to, &skerryv1.GetFileProvenanceRequest{Path: "./" + path, Limit: 1}, to.Link.Files.GetFileProvenance, routing.Reads)
+	return err == nil && res.Msg.GetSource() == "fork"
 }
 
 // digest returns "" if the snapshot has no such file.

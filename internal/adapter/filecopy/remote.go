@@ -38,7 +38,7 @@ func (r *remote) list(ctx context.Context, all, required bool) (side, error) {
 	}
 	defer d.Close()
 	if d.Info.Type == "file" { // an older cluster ignores the manifest field
-		return side{}, fmt.Errorf("%s is a file, not a directory; name a directory", r.path)
+		return side{}, fmt.Errorf("%s is a file, not a directory; name a directory, or copy it as a single file", r.path)
 	}
 	r.path = strings.TrimPrefix(path.Clean("/"+cmp.Or(string(d.Info.RawPath), d.Info.Path)), "/")
 	r.snapshot, r.running = d.stream.Msg().Snapshot, d.Running

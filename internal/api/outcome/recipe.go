@@ -28,7 +28,7 @@ func Recipe(s *skerryv1.RecipeStatus) string {
 	if s.GetState() != skerryv1.ArtifactAvailable {
 		text += ", " + s.GetState()
 	}
-	return text
+	return strings.TrimSuffix(text+"; "+s.GetReason(), "; ")
 }
 
 // Fact is one labelled line. Its value may contain any text of a user.

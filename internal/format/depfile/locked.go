@@ -130,7 +130,7 @@ func (p *parser) lockedLocal(name, marker, options string, editable bool, at str
 }
 
 // LocalRemedy is for a path of a lock that the workspace does not have.
-const LocalRemedy = "upload the project to the workspace (skerry file put -r DIRECTORY/.), or add " + optNoLocal + " to install only its dependencies"
+const LocalRemedy = "upload the project (skerry file sync . :project) and name the lock in the workspace (--file :project/LOCK), or add " + optNoLocal + " to install only its dependencies"
 
 // lockedHash returns the option for an archive's hash of the form ALGORITHM:HEX, if pip accepts it.
 func (p *parser) lockedHash(hash, at string) string {

@@ -53,7 +53,7 @@ func TestInputPrecedesCheckpoints(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if last, err = store.Commit(t.Context(), cas.CommitRequest{Head: "ws", Epoch: 1, Parent: last.Commit, Tree: tree, Source: source}); err != nil {
+		if last, err = store.Commit(t.Context(), cas.CommitRequest{Head: "ws", Epoch: 1, Expect: last.Commit, Tree: tree, Source: source}); err != nil {
 			t.Fatal(err)
 		}
 		heads = append(heads, last)

@@ -52,6 +52,7 @@ func artifactDeclare(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			warnUnrecorded(cmd.Context(), a, c, res.Msg)
 			return showDeclared(a, res.Msg)
 		}),
 	}

@@ -1,6 +1,12 @@
 package cli
 
 import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
@@ -58,4 +64,26 @@ func showRecipe(a *app, res *skerryv1.GetRecipeResponse) error {
 		rows = append(rows, []string{"not fixed", u.Detail})
 	}
 	return a.table(rows)
+}
+
+// warnUnrecorded names the variables that the recipes of a declaration lack, once for each command.
+func warnUnrecorded(ctx context.Context, a *app, c *client.Client, declared *skerryv1.DeclareArtifactsResponse) {
+	recipes, seen := skerryv1connect.NewRecipeServiceClient(c.Connection()), map[string]bool{}
+	for _, d := range declared.Results {
+		v := d.GetArtifact().GetLatest()
+		if v.GetRecipe().GetState() != skerryv1.ArtifactAvailable {
+			continue
+		}
+		res, err := recipes.GetRecipe(ctx, connect.NewRequest(&skerryv1.GetRecipeRequest{Artifact: artifactNamed(d.Artifact.Id, v.Number)}))
+		if err != nil { // it is another agent's
+			continue
+		}
+		r := res.Msg.GetRecipe()
+		names := slices.DeleteFunc(r.GetCommand().GetEnvNames(), func(name string) bool { _, ok := r.Command.Env[name]; return ok })
+		if len(names) > 0 && !seen[r.ExecutionId] {
+			seen[r.ExecutionId] = true
+			_, _ = fmt.Fprintf(a.stderr, "skerry: note: the recipe of %s lacks the values of %s, so a rerun needs --env; to keep values that are not secret, release the recipe, "+
+				"delete the file, run the command with --record-env, and declare it again\n", display.OneLine(d.Path), strings.Join(names, ", "))
+		}
+	}
 }

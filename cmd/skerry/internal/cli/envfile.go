@@ -23,7 +23,7 @@ type packageFlags struct {
 }
 
 func (p *packageFlags) register(flags *pflag.FlagSet) {
-	flags.StringArrayVarP(&p.files, "file", "f", nil, "local dependency `file`, such as environment.yml, requirements.txt, pyproject.toml, uv.lock, pixi.lock or renv.lock; - for standard input")
+	flags.StringArrayVarP(&p.files, "file", "f", nil, "local dependency `file`, such as environment.yml, requirements.txt, pyproject.toml, uv.lock, pixi.lock or renv.lock; :PATH for one in the workspace; - for standard input")
 	flags.VarP(flags.Lookup("file").Value, "requirement", "r", "same as --`file`")
 	flags.StringArrayVarP(&p.editable, "editable", "e", nil, "workspace `directory` of a Python project to install in editable mode (repeatable)")
 	for name, usage := range map[string]string{
@@ -74,6 +74,11 @@ func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]s
 	}
 	if len(p.files) > 1 {
 		return "", nil, errors.New("--file: give one file; a requirements file can include others with -r")
+	}
+	if remote, ok := strings.CutPrefix(p.files[0], ":"); ok && remote != "" {
+		if _, err := os.Lstat(p.files[0]); err != nil { // a local file of that name comes first
+			return remote, nil, nil
+		}
 	}
 	file, contents = filepath.ToSlash(p.files[0]), map[string]string{}
 	unreadable := false

@@ -28,7 +28,7 @@ func fileSync(a *app, workspace selector) *cobra.Command {
 			if err != nil {
 				return syncError(cmd.Context(), err)
 			}
-			if err := a.printSync(report, s.DryRun, verbose || s.DryRun); err != nil {
+			if err := a.printSync(report, s.DryRun, verbose || s.DryRun, strings.HasPrefix(args[0], ":")); err != nil {
 				return err
 			}
 			return a.failAll(report.Failures)
@@ -88,7 +88,8 @@ func runSync(ctx context.Context, a *app, s filecopy.Sync, source, dest string) 
 	return s.Pull(ctx, source, local)
 }
 
-func (a *app) printSync(r *filecopy.Report, dryRun, list bool) error {
+// printSync always names the local files that a pull replaced or deleted, because they have no history.
+func (a *app) printSync(r *filecopy.Report, dryRun, list, pull bool) error {
 	if a.json {
 		return a.printJSON(struct {
 			*filecopy.Report
@@ -105,7 +106,7 @@ func (a *app) printSync(r *filecopy.Report, dryRun, list bool) error {
 	var out strings.Builder
 	counts := map[string]int{}
 	for _, c := range r.Changes {
-		if counts[c.Action]++; list {
+		if counts[c.Action]++; list || pull && c.Action != "create" {
 			fmt.Fprintf(&out, "%s %s%s\n", c.Action, display.OneLine(c.Path), map[string]string{"dir": "/"}[c.Type])
 		}
 	}

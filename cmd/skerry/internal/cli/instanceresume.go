@@ -37,7 +37,11 @@ func instanceResume(a *app) *cobra.Command {
 			}
 			req.InstanceId = args[0]
 			res, err := instanceio.StopIfOutdated(cmd.Context(), c.Instances, req.InstanceId, func() (*connect.Response[skerryv1.ResumeInstanceResponse], error) {
-				return w.resume(cmd.Context(), c, req)
+				res, err := w.resume(cmd.Context(), c, req)
+				if problem.Of(err).GetReason() == problem.InstanceOutdated {
+					_, _ = fmt.Fprintln(a.stderr, "skerry: restarting the instance with the current revision of its environment")
+				}
+				return res, err
 			})
 			if err != nil {
 				return err
