@@ -154,7 +154,7 @@ func (f *fileSpecs) fits(env Environment, manager string) error {
 	const remedy = "create an environment from the file, without a base, language or manager"
 	switch {
 	case len(f.Conda) > 0 && manager != "conda", len(f.cran) > 0 && manager != "cran" && manager != "conda":
-		return Refuse(Invalid, f.Path, remedy+f.CondaRemedy, "lists %s packages, which %s cannot install", f.Manager, manager)
+		return Refuse(Invalid, f.Path, remedy, "lists %s packages, which %s cannot install", f.Manager, manager)
 	case len(f.Pip)+len(f.Local) > 0 && env.Language != Python:
 		return Refuse(Invalid, f.Path, remedy, "lists pip packages, but the environment is for R")
 	}

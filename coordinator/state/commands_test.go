@@ -50,7 +50,7 @@ var vocabulary = func() map[string][]string {
 		"MovedInstance.id":                     "in_00000000000000000000000000 in_00000000000000000000000000 odd",
 		"permissions":                          "shell npu",
 		"ArtifactVersion.id held gone":         someVersions,
-		"ChangeRecipe.version_id shares_with":  someVersions,
+		"ChangeRecipe.version_id":              someVersions,
 		"version_id base":                      absent + absent + someVersions,
 		"artifact_id DeleteArtifact.id":        "art_0 art_1 art_2 art_3",
 		"DeclareArtifact.name idempotency_key": "- a",
@@ -97,6 +97,7 @@ func (g generator) fill(m protoreflect.Message, now int) {
 	for i := range fields.Len() {
 		switch f := fields.Get(i); {
 		case g.oneIn(20), f.HasOptionalKeyword() && g.oneIn(2):
+		case f.ContainingOneof() != nil && m.WhichOneof(f.ContainingOneof()) != nil && !g.oneIn(5): // or the last member would always win
 		case f.IsMap():
 			m.Mutable(f).Map().Set(g.scalar(f.MapKey()).MapKey(), g.value(f.MapValue(), m.NewField(f).Map().NewValue(), now))
 		case f.IsList():
@@ -172,8 +173,18 @@ func (g generator) asLeader(cmd *raftlogv1.Command) {
 		if v := op.DeclareArtifact.Version; v != nil {
 			v.Size = uint64(g(60))
 		}
+	case *raftlogv1.Command_RecordStore:
+		for _, f := range op.RecordStore.Findings {
+			if f.Found != nil { // a runner gets its epochs from this state, unless that is an older backup
+				f.Found.Epoch = min(f.Found.Epoch, f.Epoch)
+			}
+		}
 	case *raftlogv1.Command_ChangeRecipe:
 		op.ChangeRecipe.MostBytes = 100
+		if kept := op.ChangeRecipe.GetKeep(); kept != nil {
+			kept.Id = strings.Replace(op.ChangeRecipe.VersionId, "av_", "av_r", 1)
+			kept.AsRecipe = &raftlogv1.RecipeRecord{Bytes: uint64(g(30)), SharesWith: fmt.Sprint("av_r", g(5))}
+		}
 	case *raftlogv1.Command_PutPool:
 		op.PutPool.Spec, _ = proto.Marshal(&skerryv1.PoolSpec{MaxPilots: pick[uint32](g, 2, 1)}) // a valid message
 	case *raftlogv1.Command_ScheduleDeletion:
@@ -213,6 +224,7 @@ func (g generator) prelude() []*raftlogv1.Command {
 		{Op: &raftlogv1.Command_EndRestore{EndRestore: &raftlogv1.EndRestore{Workspace: "ws_1", Epoch: 2, Head: &raftlogv1.Head{Epoch: 2}, EnvironmentIds: []string{"a"}}}},
 		declare("av_0", "art_0", "ann", "r1", "a", "a"),
 	}
+	all = append(all, declare("av_3", "art_2", "ann", "r1", "f", "x"), declare("av_4", "art_3", "ann", "r1", "g", "x"), keepRecipe(3, 10, 10, ""), keepRecipe(4, 12, 3, "av_r3"))
 	for i, cmd := range all {
 		cmd.Id, cmd.Time = fmt.Sprint("prelude_", i), at(0)
 	}

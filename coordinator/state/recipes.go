@@ -50,6 +50,8 @@ func (p processor) addRecipe(cmd *raftlogv1.Command, v, kept *raftlogv1.Artifact
 	switch {
 	case kept.GetId() == "" || p.ArtifactVersion(kept.GetId()) != nil:
 		return refuse(problem.InvalidArgument, "id", "is empty or used")
+	case kept.GetTree() == "":
+		return refuse(problem.InvalidArgument, "tree", "is empty")
 	case p.Runner(kept.GetRunner()) == nil:
 		return refuse(problem.NoRunner, "runner", "no runner %q", kept.GetRunner())
 	case p.Agent(v.GetAgent()) == nil:
@@ -59,7 +61,8 @@ func (p processor) addRecipe(cmd *raftlogv1.Command, v, kept *raftlogv1.Artifact
 		Runner: kept.GetRunner(), Copies: []string{kept.GetRunner()}, Tree: kept.GetTree(), Digest: kept.GetTree(), AsRecipe: &raftlogv1.RecipeRecord{Bytes: kept.GetAsRecipe().GetBytes()}}
 	r.Size = r.GetAsRecipe().GetBytes()
 	if base := p.ArtifactVersion(sharesWith(kept)); base.GetAsRecipe() != nil && base.GetAgent() == v.GetAgent() {
-		r.AsRecipe.SharesWith, r.Size = base.GetId(), min(r.GetSize(), kept.GetSize())
+		shared := min(r.GetSize()-min(r.GetSize(), kept.GetSize()), base.GetAsRecipe().GetBytes()) // at most what the base has
+		r.AsRecipe.SharesWith, r.Size = base.GetId(), r.GetSize()-shared
 	}
 	usage := proto.CloneOf(p.ArtifactUsage(v.GetProject()))
 	if refusal := bytesRoom(usage, r.GetSize(), mostBytes); refusal != nil {

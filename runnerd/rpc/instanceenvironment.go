@@ -16,7 +16,7 @@ import (
 const maxOutdated = 20
 
 // useLatestEnvironment moves a stopped instance to the head of its environment.
-func (s *submitter) useLatestEnvironment(ctx context.Context, h http.Header, x *instances.Instance) error {
+func useLatestEnvironment(ctx context.Context, s *submitter, h http.Header, x *instances.Instance) error {
 	spec := x.Status().GetSpec()
 	if spec.GetEnvironmentId() == "" {
 		return problem.Invalid("latestEnvironment", "omit it, or start another instance with an environment", "the instance has no environment")

@@ -181,7 +181,7 @@ func (s instanceCalls) ResumeInstance(ctx context.Context, req *connect.Request[
 			if q.NotAllowed != nil { // before the caller stops the instance
 				return q.NotAllowed
 			}
-			if err := s.submitter.useLatestEnvironment(ctx, req.Header(), x); err != nil {
+			if err := useLatestEnvironment(ctx, s.submitter, req.Header(), x); err != nil {
 				return err
 			}
 		}

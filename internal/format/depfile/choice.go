@@ -15,11 +15,10 @@ const (
 	optAllPackages     = "--all-packages"
 	optNoLocal         = "--no-install-local"
 	optPixiEnvironment = "--pixi-environment"
-	optNoPixi          = "--no-pixi"
 )
 
 var choiceTakesValue = map[string]bool{optExtra: true, optGroup: true, optPixiEnvironment: true,
-	optNoDefaultGroups: false, optAllPackages: false, optNoLocal: false, optNoPixi: false}
+	optNoDefaultGroups: false, optAllPackages: false, optNoLocal: false}
 
 // Choice selects a part of a lock or of a pixi manifest. It has the values of each option.
 // Without options, it selects what the file's own tool installs by default.

@@ -86,8 +86,6 @@ type File struct {
 	URLs        map[string]string `json:"-"`
 	// LockedLocal reports that LocalRemedy applies to Local.
 	LockedLocal bool `json:"-"`
-	// CondaRemedy ends the remedy for an environment that cannot have conda packages.
-	CondaRemedy string `json:"-"`
 
 	Pinned []Pinned
 	// Lock is the text of a Skerry lock.

@@ -247,8 +247,9 @@ packages: [{kind: conda, url: "https://c.example/c/noarch/r-base-4-0.conda", md5
 	{"[project]\nname = 'a'\nchannels = []", "", "", "!has no packages"},
 	{strings.Replace(pixiText, "target.linux.", "target.cluster.", 1), "", "", `!the target "cluster" is not a conda platform`},
 	{strings.Replace(pixiText, "target.linux.", `target."linux-*".`, 1), "", "", `!the target "linux-*" is not a conda platform`},
-	{pixiProjectText, "", "", "conda python lab|channel conda-forge|conda python >=3.10|conda zlib|pip six|pip draw|pip style"},
-	{pixiProjectText, "", "--no-pixi", "pip python lab|python >= 3.10|pip six|warning"},
+	{pixiProjectText, "", "--pixi-environment=default", "conda python lab|channel conda-forge|conda python >=3.10|conda zlib|pip six|pip draw|pip style"},
+	{pixiProjectText, "", "", "pip python lab|python >= 3.10|pip six|warning|warning"},
+	{"[project]\nname = 'lab'\n[tool.pixi.workspace]\nchannels = ['conda-forge']\n[tool.pixi.dependencies]\nzlib = '*'", "", "", "conda python lab|channel conda-forge|conda python|conda zlib"},
 
 	{pylockText, "", "", "pip python|python >=3.10|pip a==1 ; os_name != 'posix' or os_name == 'posix' --hash=sha512:aa|links wheels"},
 	{pylockText, "", "--extra x --no-default-groups", "pip python|python >=3.10|pip a==1 ; os_name == 'posix' or os_name != 'posix' --hash=sha512:aa|links wheels"},

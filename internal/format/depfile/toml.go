@@ -41,8 +41,12 @@ func (p *parser) toml(text string) error {
 		return p.pixi(&m, p.entries(text, true))
 	}
 	p.nameLocks("uv.lock", "pixi.lock", "pylock.toml", "conda-lock.yml", "poetry.lock", "pdm.lock", "Pipfile.lock")
-	if (has("tool", "pixi", "workspace") || has("tool", "pixi", "project")) && !p.flag(optNoPixi) {
-		return p.pixiProject(text)
+	if has("tool", "pixi", "workspace") || has("tool", "pixi", "project") {
+		listed, _ := lookup(top, "project", "dependencies").([]any)
+		if p.flag(optPixiEnvironment) || len(listed) == 0 && !has("project", "dynamic") {
+			return p.pixiProject(text)
+		}
+		p.warn(p.Path, "only the dependencies in [project] are installed; for those of [tool.pixi] too, add %s=default", optPixiEnvironment)
 	}
 	if err := p.pyproject(text, p.entries(text, false)); err != nil {
 		return err
@@ -96,6 +100,5 @@ func (p *parser) pixiProject(text string) error {
 	if m.Dependencies["python"] == nil {
 		m.Dependencies["python"] = cmp.Or(strings.ReplaceAll(doc.Project.RequiresPython, " ", ""), "*")
 	}
-	p.CondaRemedy = "; " + optNoPixi + " reads only the dependencies in [project]"
 	return p.pixi(m, entry)
 }

@@ -34,7 +34,6 @@ func (p *packageFlags) register(flags *pflag.FlagSet) {
 		"no-default-groups":  "leave out a lock's default dependency groups, such as dev",
 		"no-install-local":   "leave out the packages that a lock names by path, such as the project itself",
 		"all-packages":       "install all workspace members of uv.lock",
-		"no-pixi":            "ignore [tool.pixi] in pyproject.toml",
 	} {
 		flags.BoolFunc(name, usage, func(value string) error {
 			on, err := strconv.ParseBool(value)
