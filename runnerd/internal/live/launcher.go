@@ -38,7 +38,7 @@ type Launcher interface {
 	Release(id string)
 }
 
-// ImageFile, in an execution's directory, has the ID of its stored image, because a name may move to another.
+// ImageFile is the file in an execution's directory with the ID of its stored image, because a name may move to another.
 const ImageFile = "image"
 
 // RefusedError is a launch that can't be made as it was accepted, for a reason

@@ -75,7 +75,7 @@ func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]s
 		return "", nil, errors.New("--file: give one file; a requirements file can include others with -r")
 	}
 	if remote, ok := strings.CutPrefix(p.files[0], ":"); ok && remote != "" {
-		if _, err := os.Lstat(p.files[0]); err != nil { // a local file of that name comes first
+		if local, _ := os.Lstat(p.files[0]); local == nil { // a local file of that name comes first
 			return remote, nil, nil
 		}
 	}
