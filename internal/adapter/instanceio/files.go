@@ -163,7 +163,8 @@ func Send[Req, Res any](ctx context.Context, open func(context.Context) *connect
 		if err != nil {
 			return nil, fmt.Errorf("read input: %w", err)
 		}
-		more = len(data) > 0 && stream.Send(part(data)) == nil
+		// A short read was the end. Reading a terminal again would wait for another end of file.
+		more = len(data) > 0 && stream.Send(part(data)) == nil && len(data) == chunk
 	}
 	res, err := stream.CloseAndReceive()
 	if err != nil {
