@@ -148,15 +148,19 @@ func (b *testbed) upgrade(coordinators []string) {
 		b.run("start", "--bin", bin, name)
 		b.awaitLeader()
 	}
-	for _, m := range b.awaitHealthy().Members {
-		if m.Version != nextVersion {
-			b.t.Errorf("%s has version %s after the upgrade", m.Name, m.Version)
+	// A restarted daemon reports its version after it is healthy, and a runner stays "up" during its grace period.
+	b.until("the new version of all coordinators", func() bool {
+		for _, m := range b.awaitHealthy().Members {
+			if m.Version != nextVersion {
+				return false
+			}
 		}
-	}
+		return true
+	})
+	b.until("the new version of the runner", func() bool {
+		var all struct{ Runners []struct{ Version string } }
+		b.admin("RunnerService/ListRunners", map[string]any{}, &all)
+		return all.Runners[0].Version == nextVersion
+	})
 	b.awaitRunner("r1", "up")
-	var all struct{ Runners []struct{ Version string } }
-	b.admin("RunnerService/ListRunners", map[string]any{}, &all)
-	if all.Runners[0].Version != nextVersion {
-		b.t.Errorf("runner has version %s after the upgrade", all.Runners[0].Version)
-	}
 }
