@@ -124,7 +124,7 @@ func withTLS(t *testing.T, to, caFile string) string {
 // delayed returns the address of a proxy that adds roundTrip to every exchange, and to TCP's handshake.
 func delayed(t *testing.T, to string) string {
 	return proxy(t, to, func(near, far net.Conn) {
-		time.Sleep(roundTrip)
+		time.Sleep(roundTrip) // the simulated handshake
 		go delay(near, far)
 		delay(far, near)
 	})
@@ -146,7 +146,7 @@ func delay(to, from net.Conn) {
 		}
 	}()
 	for p := range packets {
-		time.Sleep(time.Until(p.due))
+		time.Sleep(time.Until(p.due)) // the simulated latency
 		to.Write(p.data)
 	}
 	to.Close()
