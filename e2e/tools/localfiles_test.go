@@ -24,7 +24,8 @@ func newLaptop(t *testing.T, d *devtest.Dev, token string, flags ...string) lapt
 	l := laptop{devtest.MCPSession{T: t}, t.TempDir()}
 	l.sh("mkdir allowed outside; echo secret >outside/f; echo {} >allowed/context.json")
 	cmd := exec.Command(filepath.Join(devtest.BinDir, "skerry"), append([]string{"mcp", "--local-dir", l.dir + "/allowed"}, flags...)...)
-	cmd.Env = append(d.Env(), "SKERRY_TOKEN="+token, "SKERRY_ENDPOINT="+d.Ready.Endpoint, "SKERRY_CONTEXT="+l.dir+"/allowed/context.json", "XDG_CACHE_HOME="+l.dir)
+	cmd.Env = append(d.Env(), "SKERRY_TOKEN="+token, "SKERRY_ENDPOINT="+d.Ready.Endpoint, "SKERRY_CONTEXT="+l.dir+"/allowed/context.json", "XDG_CACHE_HOME="+l.dir,
+		"XDG_CONFIG_HOME="+l.dir, "GIT_CONFIG_GLOBAL="+os.DevNull, "GIT_CONFIG_NOSYSTEM=1")
 	var err error
 	if l.ClientSession, err = sdk.NewClient(&sdk.Implementation{Name: "e2e", Version: "1"}, nil).Connect(t.Context(), &sdk.CommandTransport{Command: cmd}, nil); err != nil {
 		t.Fatal(err)

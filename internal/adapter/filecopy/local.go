@@ -20,6 +20,8 @@ type scanner struct {
 	root *os.Root
 	// private are paths in root that are never read or changed.
 	private []string
+	// path is that of root.
+	path string
 	// all includes the contents of ignored directories.
 	all   bool
 	group errgroup.Group
@@ -35,40 +37,58 @@ func scanLocal(ctx context.Context, at *Local, all bool) (side, error) {
 	}
 	at.dir = root
 	s.read = func(ctx context.Context, p string, dir *node) error {
-		return (&scanner{root: root, private: at.private, all: true}).scan(ctx, p, dir, scope{})
+		return (&scanner{root: root, path: at.Path, private: at.private, all: true}).scan(ctx, p, dir, scope{})
 	}
-	if s.repository, err = s.above.inherit(at.Path); err != nil {
+	if s.above, err = s.above.inherit(ctx, at.Path); err != nil {
 		return s, err
 	}
 	s.top = &node{mode: fs.ModeDir}
-	err = (&scanner{root: root, private: at.private, all: all}).scan(ctx, ".", s.top, s.above)
+	err = (&scanner{root: root, path: at.Path, private: at.private, all: all}).scan(ctx, ".", s.top, s.above)
 	return s, cmp.Or(err, s.top.err)
 }
 
-// inherit adds the rules that dir gets from the repository that contains it, if any, and returns that.
-func (s *scope) inherit(dir string) (repository string, _ error) {
+// inherit adds the rules that dir gets from the repository that contains it. Without one, the
+// user's global ignore file applies, and git need not be installed.
+func (s scope) inherit(ctx context.Context, dir string) (scope, error) {
 	var names []string
-	for _, err := os.Lstat(filepath.Join(dir, ".git")); err != nil; _, err = os.Lstat(filepath.Join(dir, ".git")) {
+	for {
+		if _, err := os.Lstat(filepath.Join(dir, ".git")); err == nil {
+			if s = s.within(openRepository(ctx, dir)); s.repository != nil {
+				break
+			}
+		}
 		if filepath.Dir(dir) == dir {
-			return "", nil
+			return s.within(&repository{excludes: userSettings(ctx, dir).excludes}), nil
 		}
 		names, dir = append(names, filepath.Base(dir)), filepath.Dir(dir)
 	}
-	repository = dir
-	exclude, _ := os.ReadFile(filepath.Join(dir, ".git", "info", "exclude")) // .git can be a file
-	s.rules = s.rules.With("", string(exclude))
 	for _, name := range slices.Backward(names) {
-		file := filepath.Join(dir, ".gitignore")
+		file := filepath.Join(dir, ignoreName)
 		if info, err := os.Lstat(file); err == nil && info.Mode().IsRegular() {
 			text, err := os.ReadFile(file)
 			if err != nil {
-				return "", err
+				return s, err
 			}
-			s.rules = s.rules.With(s.prefix, string(text))
+			s = s.withText(string(text))
 		}
 		s.prefix, dir = s.prefix+name+"/", filepath.Join(dir, name)
 	}
-	return repository, nil
+	return s, nil
+}
+
+// unknownRules returns the error of a repository that contains dir or is below it, if one has any.
+func unknownRules(r *repository, dir *node) error {
+	if r != nil && r.err != nil {
+		return r.err
+	}
+	if dir != nil {
+		for _, n := range dir.children {
+			if err := unknownRules(n.repository, n); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (s *scanner) scan(ctx context.Context, p string, dir *node, above scope) error {
@@ -81,6 +101,9 @@ func (s *scanner) scan(ctx context.Context, p string, dir *node, above scope) er
 func (s *scanner) walk(ctx context.Context, p string, dir *node, above scope) {
 	if dir.err = cmp.Or(ctx.Err(), s.readDir(p, dir)); dir.err != nil {
 		return
+	}
+	if p != "." && dir.children[".git"] != nil {
+		dir.repository = openRepository(ctx, filepath.Join(s.path, p))
 	}
 	in := above.with(dir)
 	for name, n := range dir.children {

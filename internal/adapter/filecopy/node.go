@@ -23,6 +23,8 @@ type node struct {
 	// children is nil for a directory that has not been read, because it is ignored.
 	children   map[string]*node
 	ignoreFile string
+	// repository is set for a local working tree below the top.
+	repository *repository
 	// err is why the entry cannot be compared.
 	err error
 }
@@ -56,8 +58,6 @@ type side struct {
 	top *node
 	// above applies to top, before its own .gitignore.
 	above scope
-	// repository is the local git repository that contains top, if any.
-	repository string
 	// read fills a directory that was left out, with everything below it.
 	read func(ctx context.Context, p string, dir *node) error
 }
@@ -69,24 +69,68 @@ type scope struct {
 	// Each is empty or ends with a slash.
 	prefix, lower string
 	ignored       bool
+	// repository is nil in a workspace. Its top has the first repositoryPrefix bytes of prefix.
+	repository       *repository
+	repositoryPrefix int
 	// forModel makes the settings of other programs sensitive.
 	forModel bool
 }
 
 // with adds the rules of the scope's own directory, which may be nil.
 func (s scope) with(dir *node) scope {
-	if dir != nil && dir.ignoreFile != "" {
-		s.rules = s.rules.With(s.prefix, dir.ignoreFile)
+	if dir == nil {
+		return s
+	}
+	return s.within(dir.repository).withText(dir.ignoreFile)
+}
+
+// within makes the scope's directory the top of r, if there is one. The rules of an outer repository end there.
+func (s scope) within(r *repository) scope {
+	if r == nil {
+		return s
+	}
+	if s.inWorkingTree() {
+		s.rules = nil
+	}
+	s.repository, s.repositoryPrefix = r, len(s.prefix)
+	return s.withText(r.excludes[0]).withText(r.excludes[1])
+}
+
+func (s scope) inWorkingTree() bool { return s.repository != nil && s.repository.top != "" }
+
+func (s scope) withText(rules string) scope {
+	if rules != "" {
+		s.rules = s.rules.With(s.prefix, s.fold(rules))
 	}
 	return s
 }
 
+// fold applies core.ignoreCase, which covers only ASCII.
+func (s scope) fold(text string) string {
+	if s.repository == nil || !s.repository.ignoreCase {
+		return text
+	}
+	lower := []byte(text)
+	for i, c := range lower {
+		if 'A' <= c && c <= 'Z' {
+			lower[i] += 'a' - 'A'
+		}
+	}
+	return string(lower)
+}
+
 func (s scope) enter(name string) scope {
-	return scope{s.rules, s.prefix + name + "/", s.lower + plainName(name) + "/", s.ignores(name, true), s.forModel}
+	s.ignored = s.ignores(name, true)
+	s.prefix, s.lower = s.prefix+name+"/", s.lower+plainName(name)+"/"
+	return s
 }
 
 func (s scope) ignores(name string, isDir bool) bool {
-	return s.ignored || len(s.rules) > 0 && s.rules.Ignores(s.prefix+name, isDir)
+	return s.ignored || len(s.rules) > 0 && s.rules.Ignores(s.fold(s.prefix+name), isDir)
+}
+
+func (s scope) tracks(ctx context.Context, name string, isDir bool) bool {
+	return s.inWorkingTree() && s.repository.tracks(ctx, s.prefix[s.repositoryPrefix:]+name, isDir)
 }
 
 func (s scope) sensitive(name string, n *node) bool {

@@ -23,8 +23,6 @@ type planner struct {
 	Options
 	source, dest side
 	report       *Report
-	// tracked returns the result of trackedPaths for the local side.
-	tracked func() map[string]fs.FileMode
 	// deletions has children before their parents, and copies has parents first. A copy
 	// between files may turn out to be unnecessary once their digests are known.
 	deletions, copies []step
@@ -43,6 +41,11 @@ func (s scopes) enter(name string) scopes {
 
 func (s scopes) sensitive(name string, from, to *node) bool {
 	return s.source.sensitive(name, from) || s.dest.sensitive(name, to)
+}
+
+// tracks asks the local side.
+func (s scopes) tracks(ctx context.Context, name string, isDir bool) bool {
+	return s.source.tracks(ctx, name, isDir) || s.dest.tracks(ctx, name, isDir)
 }
 
 // compare plans the contents of a directory. to is nil if the destination lacks it.
@@ -86,7 +89,7 @@ func (s side) open(ctx context.Context, p string, dir *node) error {
 
 func (p *planner) entry(ctx context.Context, s step, name string, in scopes) error {
 	switch {
-	case !p.IncludeIgnored && in.source.ignores(name, s.from.isDir()) && !p.isTracked(s):
+	case !p.IncludeIgnored && in.source.ignores(name, s.from.isDir()) && !in.tracks(ctx, name, s.from.isDir()):
 		p.report.Ignored = append(p.report.Ignored, s.path)
 	case in.sensitive(name, s.from, s.to):
 		p.report.Sensitive = append(p.report.Sensitive, s.path)
@@ -109,11 +112,6 @@ func (p *planner) entry(ctx context.Context, s step, name string, in scopes) err
 		}
 	}
 	return nil
-}
-
-func (p *planner) isTracked(s step) bool {
-	mode, ok := p.tracked()[s.path]
-	return ok && mode.IsDir() == s.from.isDir()
 }
 
 var errExists = errors.New("the destination differs, and overwriting was not requested")

@@ -10,7 +10,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -57,6 +56,8 @@ type Report struct {
 	Special   []string `json:"special,omitempty"`
 	// Running are the executions whose changes were not compared.
 	Running []string `json:"runningExecutions,omitempty"`
+	// Warnings do not make the copy incomplete.
+	Warnings []string `json:"warnings,omitempty"`
 	// Failures make the copy incomplete.
 	Failures []error `json:"-"`
 
@@ -137,9 +138,14 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 	if p.source.top == nil {
 		return nil, local.explain(fs.ErrNotExist)
 	}
-	p.tracked = sync.OnceValue(func() map[string]fs.FileMode { return trackedPaths(ctx, near.repository, near.above.prefix) })
 	if err := p.compare(ctx, ".", p.source.top, p.dest.top, scopes{p.source.above, p.dest.above, p.dest.above}); err != nil {
 		return nil, err
+	}
+	if err := unknownRules(near.above.repository, near.top); err != nil {
+		if s.Delete && len(p.deletions) > 0 {
+			return nil, fmt.Errorf("%w; nothing was changed, because ignored files might be deleted; make git status work there, or leave out --delete", err)
+		}
+		p.report.Warnings = append(p.report.Warnings, err.Error()+"; files that it ignores may be copied")
 	}
 	if err := s.checkDeletions(p, there.running); err != nil {
 		return nil, err

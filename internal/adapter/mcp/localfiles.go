@@ -28,7 +28,7 @@ func (a overwriteArgs) overwrite() bool { return a.IfExists == "overwrite" }
 type uploadArgs struct {
 	LocalPath      string `json:"local_path" bytes:"4096" jsonschema:"File or directory on the person's machine: absolute, or relative to the first allowed directory."`
 	Path           string `json:"path,omitempty" jsonschema:"Path of the copy in the workspace. A directory's contents go directly into it. Default: the same name, in the workspace root."`
-	IncludeIgnored bool   `json:"include_ignored,omitempty" jsonschema:"For a directory: also copy what its .gitignore files exclude."`
+	IncludeIgnored bool   `json:"include_ignored,omitempty" jsonschema:"For a directory: also copy what git ignores."`
 	overwriteArgs
 	concurrentArgs
 }
@@ -189,6 +189,10 @@ func uncommittedText(running []string) string {
 	return "committed files only; repeat the call after these executions have finished: " + someOf(running) + "\n"
 }
 
+func warningText(warnings []string) string {
+	return rows(warnings, func(w string) string { return "\nwarning: " + pathText(w) })
+}
+
 // copiedResult describes the copy of a directory. One that is incomplete is an error.
 func copiedResult(r *filecopy.Report, verb, local, remote, ignoredRemedy string) (*result, error) {
 	var copied, failures []string
@@ -217,8 +221,8 @@ func copiedResult(r *filecopy.Report, verb, local, remote, ignoredRemedy string)
 			text += "\n" + list.label + ": " + someOf(list.paths)
 		}
 	}
-	return plain(object{"path": remote, "localPath": local, "copied": len(copied), "bytes": r.Bytes, "unchanged": r.Unchanged, "runningExecutions": r.Running,
-		"ignored": len(r.Ignored), "sensitive": len(r.Sensitive), "special": len(r.Special)}, uncommittedText(r.Running)+text)
+	return plain(object{"path": remote, "warnings": r.Warnings, "localPath": local, "copied": len(copied), "bytes": r.Bytes, "unchanged": r.Unchanged, "runningExecutions": r.Running,
+		"ignored": len(r.Ignored), "sensitive": len(r.Sensitive), "special": len(r.Special)}, uncommittedText(r.Running)+text+warningText(r.Warnings))
 }
 
 // namedPaths limits each list in the result of a copy.

@@ -85,6 +85,12 @@ func (a *app) noteSkipped(paths []string, what, remedy string) {
 	_, _ = fmt.Fprintf(a.stderr, "skerry: skipped %s: %s; %s\n", what, display.OneLine(list), remedy)
 }
 
+func (a *app) warnAll(warnings []string) {
+	for _, w := range warnings {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: warning: %s\n", display.OneLine(w))
+	}
+}
+
 // privatePaths returns Skerry's own data and credentials on this machine.
 func (a *app) privatePaths(cfg client.Config) hostbind.Private {
 	home, _ := os.UserHomeDir()                                       // without one, it has no files there
