@@ -77,6 +77,18 @@ func TestLocalFilesTravelByPath(t *testing.T) {
 	l.sh("cd allowed; grep new out/t.csv; grep second a/b/t.csv; test -z \"$(find . -name '.skerry-get-*')\"")
 }
 
+func TestDownloadNamesFilesThatLoseProtection(t *testing.T) {
+	t.Parallel()
+	d := devtest.Shared(t)
+	c, token := d.Agent("ann")
+	l := newLaptop(t, d, token)
+	l.sh("cd allowed; mkdir p; touch p/mine.csv; echo '*.csv' >p/.gitignore")
+	c.Sh(t, "mkdir p; echo '*.o' >p/.gitignore")
+	l.Answers("download_files", `{"path": "p", "if_exists": "overwrite"}`, problem.FileConflict, "mine.csv", "correct what is listed")
+	l.sh("grep csv allowed/p/.gitignore")
+	l.Answers("download_files", `{"path": "p/.gitignore", "local_path": "p", "if_exists": "overwrite"}`, "downloaded", "warning", "p/mine.csv")
+}
+
 func TestLocalFilesStayInTheirDirectory(t *testing.T) {
 	t.Parallel()
 	d := devtest.Shared(t)

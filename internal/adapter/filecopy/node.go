@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"io/fs"
+	"strings"
 
 	"skerry.internal/internal/api/sensitivepath"
 	"skerry.internal/internal/filetools/gitignore"
@@ -36,6 +37,16 @@ func (n *node) child(name string) *node {
 		return nil
 	}
 	return n.children[name]
+}
+
+// at returns the entry at a clean path below n, or nil.
+func (n *node) at(p string) *node {
+	for name := range strings.SplitSeq(p, "/") {
+		if name != "." {
+			n = n.child(name)
+		}
+	}
+	return n
 }
 
 func (n *node) isSpecial() bool {

@@ -28,15 +28,13 @@ type planner struct {
 	deletions, copies []step
 	// protected counts the entries that the destination's rules have saved from deletion.
 	protected int
-	// exposed counts those that would lose this protection if the source's rules were copied.
-	exposed int
 }
 
-// scopes are the same directory on both sides. next is dest with the source's .gitignore files copied.
-type scopes struct{ source, dest, next scope }
+// scopes are the same directory on both sides.
+type scopes struct{ source, dest scope }
 
 func (s scopes) enter(name string) scopes {
-	return scopes{s.source.enter(name), s.dest.enter(name), s.next.enter(name)}
+	return scopes{s.source.enter(name), s.dest.enter(name)}
 }
 
 func (s scopes) sensitive(name string, from, to *node) bool {
@@ -57,11 +55,8 @@ func (p *planner) compare(ctx context.Context, dir string, from, to *node, in sc
 		p.report.fail(dir, cmp.Or(from.err, cmp.Or(to, from).err))
 		return nil //nolint:nilerr // reported; the rest is still copied
 	}
-	rules, protected, exposed := to, p.protected, p.exposed
-	if from.child(ignoreName) != nil {
-		rules = from
-	}
-	in = scopes{in.source.with(from), in.dest.with(to), in.next.with(rules)}
+	protected := p.protected
+	in = scopes{in.source.with(from), in.dest.with(to)}
 	for _, name := range slices.Sorted(maps.Keys(from.children)) {
 		if err := p.entry(ctx, step{path.Join(dir, name), from.children[name], to.child(name)}, name, in); err != nil {
 			return err
@@ -70,15 +65,10 @@ func (p *planner) compare(ctx context.Context, dir string, from, to *node, in sc
 	if p.Delete && to != nil {
 		p.deletions, _ = p.removeExtra(p.deletions, step{dir, from, to}, in, protected)
 	}
-	if p.exposed > exposed && rules == from && to.child(ignoreName) != nil && from.ignoreFile != to.ignoreFile {
-		from.child(ignoreName).err, to.child(ignoreName).err = errExposes, errExposes // settle drops the copy
-	}
 	return nil
 }
 
 const ignoreName = ".gitignore"
-
-var errExposes = errors.New("was not replaced, because the next sync would delete files that only the destination's version ignores; add its rules to the source's, or move those files away")
 
 func (s side) open(ctx context.Context, p string, dir *node) error {
 	if dir == nil || dir.children != nil || dir.err != nil {
@@ -114,14 +104,15 @@ func (p *planner) entry(ctx context.Context, s step, name string, in scopes) err
 	return nil
 }
 
-var errExists = errors.New("the destination differs, and overwriting was not requested")
+// ErrExists is among the failures of a Sync without Overwrite.
+var ErrExists = errors.New("the destination differs, and overwriting was not requested")
 
 // makeWay deletes an entry that cannot be replaced by a rename, entirely or not at all.
 func (p *planner) makeWay(s step, in scopes) error {
 	all, ok := p.remove(nil, s.path, s.to, in)
 	switch {
 	case !p.Overwrite:
-		return errExists
+		return ErrExists
 	case !ok:
 		return fmt.Errorf("a %s cannot replace the destination, which is or contains an ignored, sensitive, special or unreadable file; move that away", s.from.kind())
 	case len(all) > 1 && !p.Delete:
@@ -140,16 +131,13 @@ func (p *planner) remove(steps []step, at string, n *node, in scopes) (_ []step,
 		return steps, false
 	case in.dest.ignores(name, n.isDir()):
 		p.protected++
-		if p.Delete && !in.next.ignores(name, n.isDir()) {
-			p.exposed++
-		}
 		return steps, false
 	case n.err != nil:
 		p.report.fail(at, n.err)
 		return steps, false
 	case n.isDir():
 		below := in.enter(name)
-		below.dest, below.next = below.dest.with(n), below.next.with(n)
+		below.dest = below.dest.with(n)
 		if steps, all = p.removeExtra(steps, step{path: at, to: n}, below, p.protected); !all || n.children == nil {
 			return steps, false
 		}
@@ -197,7 +185,7 @@ func (p *planner) settle() {
 		case same && (!p.Overwrite || s.from.target != "" || s.mode() == s.to.mode.Perm()):
 			p.report.Unchanged++
 		case !p.Overwrite:
-			p.report.fail(s.path, errExists)
+			p.report.fail(s.path, ErrExists)
 		default:
 			return false
 		}

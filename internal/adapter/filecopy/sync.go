@@ -138,21 +138,32 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 	if p.source.top == nil {
 		return nil, local.explain(fs.ErrNotExist)
 	}
-	if err := p.compare(ctx, ".", p.source.top, p.dest.top, scopes{p.source.above, p.dest.above, p.dest.above}); err != nil {
+	if err := p.compare(ctx, ".", p.source.top, p.dest.top, scopes{p.source.above, p.dest.above}); err != nil {
 		return nil, err
 	}
-	if err := unknownRules(near.above.repository, near.top); err != nil {
-		if s.Delete && len(p.deletions) > 0 {
-			return nil, fmt.Errorf("%w; nothing was changed, because ignored files might be deleted; make git status work there, or leave out --delete", err)
-		}
-		p.report.Warnings = append(p.report.Warnings, err.Error()+"; files that it ignores may be copied")
+	if err := p.checkRules(unknownRules(near.above.repository, near.top)); err != nil {
+		return nil, err
 	}
 	if err := s.checkDeletions(p, there.running); err != nil {
 		return nil, err
 	}
-	err := digests.fill(ctx, local.dir, p.copies, push)
+	if err := digests.fill(ctx, local.dir, p.copies, push); err != nil {
+		return nil, err
+	}
 	p.settle()
-	return p, err
+	return p, p.guardRules(ctx, !push || s.Delete) // unlike a workspace, local files have no history
+}
+
+// checkRules refuses deletions, and warns of copies, if the local rules may be incomplete.
+func (p *planner) checkRules(unknown error) error {
+	if unknown == nil {
+		return nil
+	}
+	if p.Delete && len(p.deletions) > 0 {
+		return fmt.Errorf("%w; nothing was changed, because ignored files might be deleted; make git status work there, or leave out --delete", unknown)
+	}
+	p.report.Warnings = append(p.report.Warnings, unknown.Error()+"; files that it ignores may be copied")
+	return nil
 }
 
 // checkDeletions refuses deletions that are probably a mistake. p still has the unchanged files.

@@ -191,9 +191,10 @@ func TestRulesThatProtectFilesAreNotReplaced(t *testing.T) {
 	} {
 		from, to := dir(tt.source, map[string]*node{}), dir(tt.dest, map[string]*node{"data": dir(tt.nested, map[string]*node{"mine.csv": {}})})
 		p := planner{Options: Options{Delete: true, Overwrite: true}, report: &Report{failed: map[string]bool{}}}
-		above := scope{}.with(&node{ignoreFile: tt.exclude})
-		err := p.compare(t.Context(), ".", from, to, scopes{dest: above, next: above})
+		p.source.top, p.dest = from, side{top: to, above: scope{}.with(&node{ignoreFile: tt.exclude})}
+		err := p.compare(t.Context(), ".", from, to, scopes{dest: p.dest.above})
 		p.settle()
+		err = errors.Join(err, p.guardRules(t.Context(), true))
 		lost := slices.ContainsFunc(p.deletions, func(s step) bool { return s.path == "data/mine.csv" })
 		if err != nil || lost || (len(p.copies) == 0) != tt.kept || p.report.failed[".gitignore"] != tt.kept {
 			t.Errorf("%s: error %v, deletions %v, copies %v, failures %v", name, err, p.deletions, p.copies, p.report.Failures)

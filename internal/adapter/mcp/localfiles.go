@@ -3,6 +3,7 @@ package mcp
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -171,6 +172,8 @@ func (l localFiles) save(ctx context.Context, a downloadArgs, mode fs.FileMode, 
 		return nil, err
 	}
 	defer local.Close()
+	var watch filecopy.RuleWatch
+	watch.Note(local.Path)
 	var file *skerryv1.FileInfo
 	if err := local.Save(ctx, mode, a.overwrite(), func(w io.Writer) (err error) {
 		file, err = fill(w)
@@ -178,8 +181,9 @@ func (l localFiles) save(ctx context.Context, a downloadArgs, mode fs.FileMode, 
 	}); err != nil {
 		return nil, err
 	}
-	return plain(object{"path": file.Path, "localPath": local.Path, "bytes": file.Size, "digest": file.Digest, "runningExecutions": running},
-		uncommittedText(running)+fmt.Sprintf("downloaded %s to %s on the person's machine: %d bytes, %s", pathText(file.Path), pathText(local.Path), file.Size, file.Digest))
+	warnings := watch.Warnings(ctx)
+	return plain(object{"path": file.Path, "localPath": local.Path, "bytes": file.Size, "digest": file.Digest, "runningExecutions": running, "warnings": warnings},
+		uncommittedText(running)+fmt.Sprintf("downloaded %s to %s on the person's machine: %d bytes, %s", pathText(file.Path), pathText(local.Path), file.Size, file.Digest)+warningText(warnings))
 }
 
 func uncommittedText(running []string) string {
@@ -210,8 +214,12 @@ func copiedResult(r *filecopy.Report, verb, local, remote, ignoredRemedy string)
 		failures = append(failures, pathText(err.Error()))
 	}
 	if len(failures) > 0 {
-		return nil, problem.New(connect.CodeFailedPrecondition, problem.FileConflict, "choose another destination, or set if_exists to overwrite if the files there may be replaced",
-			"the copy is incomplete: %s, but %d failed:\n%s", text, len(r.Failures), strings.Join(failures, "\n"))
+		remedy := "correct what is listed and repeat the call, or choose another destination"
+		if errors.Is(errors.Join(r.Failures...), filecopy.ErrExists) {
+			remedy = "choose another destination, or set if_exists to overwrite if the files there may be replaced"
+		}
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.FileConflict, remedy,
+			"the copy is incomplete: %s, but %d failed:\n%s%s", text, len(r.Failures), strings.Join(failures, "\n"), warningText(r.Warnings))
 	}
 	for _, list := range []struct {
 		label string
@@ -221,8 +229,8 @@ func copiedResult(r *filecopy.Report, verb, local, remote, ignoredRemedy string)
 			text += "\n" + list.label + ": " + someOf(list.paths)
 		}
 	}
-	return plain(object{"path": remote, "warnings": r.Warnings, "localPath": local, "copied": len(copied), "bytes": r.Bytes, "unchanged": r.Unchanged, "runningExecutions": r.Running,
-		"ignored": len(r.Ignored), "sensitive": len(r.Sensitive), "special": len(r.Special)}, uncommittedText(r.Running)+text+warningText(r.Warnings))
+	return plain(object{"path": remote, "localPath": local, "copied": len(copied), "bytes": r.Bytes, "unchanged": r.Unchanged, "runningExecutions": r.Running,
+		"ignored": len(r.Ignored), "sensitive": len(r.Sensitive), "special": len(r.Special), "warnings": r.Warnings}, uncommittedText(r.Running)+text+warningText(r.Warnings))
 }
 
 // namedPaths limits each list in the result of a copy.

@@ -99,13 +99,16 @@ func (g *getter) get(ctx context.Context, source, dest string, several bool) err
 		parent, name = dest+"/", copyName(source)
 	}
 	shown := g.app.progress(source, max(d.Info.Size, d.Archive.GetFileBytes()))
-	defer shown.clear()
+	var watch filecopy.RuleWatch
 	if isTree {
 		g.failures = append(g.failures, skippedEntries(d.Archive)...)
-		err = filecopy.Unpack(d, cmp.Or(parent, "."), name, shown)
+		err = filecopy.Unpack(d, cmp.Or(parent, "."), name, shown, &watch)
 	} else {
+		watch.Note(parent + name)
 		err = saveDownload(d, cmp.Or(parent, "./"), name, shown)
 	}
+	shown.clear()
+	g.app.warnAll(watch.Warnings(ctx))
 	if err != nil || !g.app.json {
 		return err
 	}

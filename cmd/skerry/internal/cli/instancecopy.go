@@ -191,16 +191,19 @@ func (p *instanceCopier) get(ctx context.Context, source, dest string, several b
 	if err := os.MkdirAll(parent, 0o777); err != nil {
 		return err
 	}
+	var watch filecopy.RuleWatch
+	defer func() { p.app.warnAll(watch.Warnings(ctx)) }()
 	shown := p.app.progress(source, 0)
 	defer shown.clear()
 	if isDir {
-		skipped, err := filecopy.UnpackContents(content, parent, name, shown)
+		skipped, err := filecopy.UnpackContents(content, parent, name, shown, &watch)
 		p.failures = append(p.failures, skipped...)
 		return err
 	}
 	if old, err := os.Lstat(dest); err == nil && (path.Dir(dest) == "/dev" || old.Mode()&(fs.ModeDevice|fs.ModeNamedPipe) != 0) {
 		return fmt.Errorf("%s is a device or pipe; copy to - and redirect the output", dest)
 	}
+	watch.Note(dest)
 	return clientfile.Write(dest, fs.FileMode(info.GetMode()&0o755), func(f *os.File) error {
 		_, err := io.Copy(io.MultiWriter(f, shown), content)
 		return err
