@@ -29,7 +29,8 @@ type Packer struct {
 
 	entries []entry
 	// root, if set, contains the entries' local names.
-	root *os.Root
+	root   *os.Root
+	buffer []byte
 }
 
 type entry struct {
@@ -118,28 +119,67 @@ func (p *Packer) Pack(w, progress io.Writer) error {
 	return archive.Close()
 }
 
+// heldBack is how much of a file is verified before it is written. An entry cannot be taken back.
+const heldBack = 1 << 20
+
+// packFile reads a small file again if it has changed, and at last leaves it out. A large one that
+// changes ends the archive in its middle, with ErrChanged.
 func (p *Packer) packFile(archive *tar.Writer, h *tar.Header, local string, progress io.Writer) error {
+	const attempts = 3
+	for attempt := 1; ; attempt++ {
+		f, err := p.open(local)
+		if err != nil {
+			p.Skipped = append(p.Skipped, err)
+			return nil
+		}
+		h.Typeflag, h.Size = tar.TypeReg, f.before.Size()
+		err = p.writeFile(archive, h, f, io.MultiWriter(archive, progress))
+		_ = f.Close()
+		if h.Size > heldBack || !errors.Is(err, ErrChanged) {
+			return err
+		}
+		if attempt == attempts {
+			p.Skipped = append(p.Skipped, err)
+			return nil
+		}
+	}
+}
+
+func (p *Packer) open(local string) (*steadyFile, error) {
 	open := os.Open
 	if p.root != nil {
 		open = p.root.Open
 	}
 	f, err := open(local)
 	if err != nil {
-		p.Skipped = append(p.Skipped, err)
-		return nil
+		return nil, err
 	}
-	defer func() { _ = f.Close() }()
 	info, err := f.Stat()
 	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return newSteadyFile(f, local, info), nil
+}
+
+func (p *Packer) writeFile(archive *tar.Writer, h *tar.Header, f *steadyFile, content io.Writer) error {
+	held := min(h.Size, heldBack)
+	if h.Size > held {
+		if err := archive.WriteHeader(h); err != nil {
+			return err
+		}
+		if _, err := io.Copy(content, io.LimitReader(f, h.Size-held)); err != nil { // readRest notices an early end
+			return err
+		}
+	}
+	p.buffer = slices.Grow(p.buffer[:0], int(held))[:held]
+	if err := f.readRest(p.buffer); err != nil {
 		return err
 	}
-	h.Typeflag, h.Size = tar.TypeReg, info.Size()
-	if err := archive.WriteHeader(h); err != nil {
-		return err
+	if h.Size == held {
+		if err := archive.WriteHeader(h); err != nil {
+			return err
+		}
 	}
-	_, err = io.CopyN(io.MultiWriter(archive, progress), f, h.Size)
-	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("%s shrank while it was read; copy it again", local)
-	}
+	_, err := content.Write(p.buffer)
 	return err
 }

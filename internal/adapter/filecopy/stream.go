@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
+	"slices"
 
 	"connectrpc.com/connect"
 
@@ -27,17 +28,31 @@ func FilesAPI(doer connect.HTTPClient, base string, o connect.ClientOption) File
 
 // Upload sends content. If reading it fails, nothing is committed.
 func Upload(ctx context.Context, api Files, header *skerryv1.UploadHeader, content io.Reader) (*skerryv1.UploadFileResponse, error) {
-	return instanceio.Send(ctx, api.UploadFile, &skerryv1.UploadFileRequest{Part: &skerryv1.UploadFileRequest_Header{Header: header}}, content,
+	res, err := instanceio.Send(ctx, api.UploadFile, &skerryv1.UploadFileRequest{Part: &skerryv1.UploadFileRequest_Header{Header: header}}, content,
 		func(data []byte) *skerryv1.UploadFileRequest {
 			return &skerryv1.UploadFileRequest{Part: &skerryv1.UploadFileRequest_Data{Data: data}}
 		})
+	if changed := changedFile(err); changed != nil {
+		return nil, changed
+	}
+	return res, err
 }
 
-// Upload sends the archive, and writes the files' content to progress as well.
+// Upload sends the archive, and writes the files' content to progress as well. If a large file
+// changes, that goes to Skipped, and the upload starts again without it.
 func (p *Packer) Upload(ctx context.Context, api Files, header *skerryv1.UploadHeader, progress io.Writer) (*skerryv1.UploadFileResponse, error) {
-	archive := instanceio.Pipe(func(w io.Writer) error { return p.Pack(w, progress) })
-	defer func() { _ = archive.Close() }()
-	return Upload(ctx, api, header, archive)
+	for {
+		skipped := len(p.Skipped)
+		archive := instanceio.Pipe(func(w io.Writer) error { return p.Pack(w, progress) })
+		res, err := Upload(ctx, api, header, archive)
+		_ = archive.Close()
+		changed := changedFile(err)
+		if changed == nil {
+			return res, err
+		}
+		p.Skipped = append(p.Skipped[:skipped], changed)
+		p.entries = slices.DeleteFunc(p.entries, func(e entry) bool { return e.local == changed.Path })
+	}
 }
 
 // Download reads the data that follows the header of a DownloadFile stream.

@@ -101,8 +101,10 @@ func uploadFile(ctx context.Context, api filecopy.Files, local *filecopy.Local, 
 	}
 	defer func() { _ = f.Close() }()
 	header.Mode, header.SizeHint = uint32(info.Mode().Perm()), uint64(info.Size())
-	res, err := filecopy.Upload(ctx, api, header, f)
-	if problem.Of(err).GetReason() == problem.AlreadyExists { // the runner also suggests appending
+	res, err := filecopy.Upload(ctx, api, header, filecopy.Steady(f, local.Path))
+	if errors.Is(err, filecopy.ErrChanged) {
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.FileConflict, "repeat the call when nothing writes to it", "%s: changed while it was read, and was not copied", pathText(local.Path))
+	} else if problem.Of(err).GetReason() == problem.AlreadyExists { // the runner also suggests appending
 		return nil, problem.New(connect.CodeAlreadyExists, problem.AlreadyExists, "choose another path, or set if_exists to overwrite", "%s exists in the workspace", pathText(header.Path))
 	} else if err != nil {
 		return nil, err

@@ -163,9 +163,10 @@ type inputInfo struct {
 	size uint64
 }
 
-func (a *app) openInput(name string) (*os.File, inputInfo, error) {
+// openInput opens a file or standard input. Reading a regular file fails if it changes.
+func (a *app) openInput(name string) (io.ReadCloser, inputInfo, error) {
 	if name == "-" {
-		return a.stdin, inputInfo{}, nil
+		return filecopy.Steady(a.stdin, "standard input"), inputInfo{}, nil
 	}
 	f, err := os.Open(name)
 	if err != nil {
@@ -178,5 +179,5 @@ func (a *app) openInput(name string) (*os.File, inputInfo, error) {
 	if info.IsDir() {
 		return nil, inputInfo{}, errors.Join(fmt.Errorf("%s is a directory", name), f.Close())
 	}
-	return f, inputInfo{mode: uint32(info.Mode().Perm()), size: uint64(max(info.Size(), 0))}, nil
+	return filecopy.Steady(f, name), inputInfo{mode: uint32(info.Mode().Perm()), size: uint64(max(info.Size(), 0))}, nil
 }

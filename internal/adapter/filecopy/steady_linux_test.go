@@ -1,0 +1,95 @@
+package filecopy
+
+import (
+	"archive/tar"
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func openFile(t *testing.T, name string, flag int) *os.File {
+	t.Helper()
+	f, err := os.OpenFile(name, flag, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { f.Close() })
+	return f
+}
+
+func TestSteadyNoticesChanges(t *testing.T) {
+	future := time.Now().Add(time.Hour) // the file stays recent
+	for name, change := range map[string]func(f *os.File, mapped []byte){
+		"unchanged": func(*os.File, []byte) {},
+		"rewritten": func(f *os.File, _ []byte) { f.WriteAt([]byte("NEW TEXT"), 0) },
+		"appended":  func(f *os.File, _ []byte) { f.WriteAt([]byte("more"), 8) },
+		"truncated": func(f *os.File, _ []byte) { f.Truncate(2) },
+		"time reset": func(f *os.File, _ []byte) {
+			f.WriteAt([]byte("NEW TEXT"), 0)
+			os.Chtimes(f.Name(), future, future)
+		},
+		"times not set": func(_ *os.File, mapped []byte) { copy(mapped, "NEW TEXT") },
+	} {
+		dir := t.TempDir()
+		writeFiles(t, dir, "old text", "f")
+		writer := openFile(t, dir+"/f", os.O_RDWR)
+		mapped, err := syscall.Mmap(int(writer.Fd()), 0, 8, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_SHARED)
+		if err != nil {
+			t.Fatal(err)
+		}
+		mapped[0] = 'o' // only the first write to a page sets the times
+		os.Chtimes(dir+"/f", future, future)
+		r := Steady(openFile(t, dir+"/f", os.O_RDONLY), "f")
+		r.Read(make([]byte, 4))
+		change(writer, mapped)
+		if _, err := io.ReadAll(r); errors.Is(err, ErrChanged) != (name != "unchanged") {
+			t.Errorf("%s: error %v", name, err)
+		}
+		syscall.Munmap(mapped)
+	}
+}
+
+func TestSteadyReadsGeneratedFiles(t *testing.T) {
+	if text, err := io.ReadAll(Steady(openFile(t, "/proc/sys/kernel/random/uuid", os.O_RDONLY), "f")); err != nil || len(text) == 0 {
+		t.Errorf("text %q, error %v", text, err)
+	}
+}
+
+type writerFunc func([]byte)
+
+func (w writerFunc) Write(p []byte) (int, error) {
+	w(p)
+	return len(p), nil
+}
+
+func TestArchiveNeverCompletesAChangedFile(t *testing.T) {
+	dir := t.TempDir()
+	writeFiles(t, dir, strings.Repeat("a", 2*heldBack), "f")
+	writer := openFile(t, dir+"/f", os.O_RDWR)
+	var p Packer
+	var archive bytes.Buffer
+	p.AddContents(dir)
+	err := p.Pack(&archive, writerFunc(func([]byte) { writer.WriteAt([]byte("b"), 2*heldBack) }))
+	entries := tar.NewReader(&archive)
+	entries.Next()
+	if _, cut := io.ReadAll(entries); !errors.Is(err, ErrChanged) || cut == nil {
+		t.Errorf("errors %v and %v", err, cut)
+	}
+}
+
+// A file in /sys is shorter than its size, like one that shrinks each time.
+func TestArchiveLeavesOutASmallFileThatKeepsChanging(t *testing.T) {
+	dir := t.TempDir()
+	writeFiles(t, dir, "text", "f")
+	p := Packer{entries: []entry{{local: "/sys/devices/system/cpu/online", name: "short"}, {local: dir + "/f", name: "f"}}}
+	var archive bytes.Buffer
+	err := p.Pack(&archive, io.Discard)
+	if h, _ := tar.NewReader(&archive).Next(); err != nil || h.Name != "f" || !errors.Is(errors.Join(p.Skipped...), ErrChanged) {
+		t.Errorf("error %v, first entry %v, skipped %v", err, h, p.Skipped)
+	}
+}
