@@ -73,7 +73,11 @@ func TestLocalFilesTravelByPath(t *testing.T) {
 
 	c.Sh(t, "echo second >p/out/t.csv")
 	l.Good("declare_artifact", devtest.ToolArgs{"path": "p/out/t.csv", "name": "local" + d.Suffix})
-	l.Answers("download_files", `{"artifact": "local`+d.Suffix+`", "version": 1, "local_path": "a/b/t.csv"}`, "version 1")
+	_, id, _ := strings.Cut(l.Shows("list_artifacts", `{}`, `local`+d.Suffix+` \(\w+`), "(")
+	l.Answers("download_files", `{"artifact_id": "`+id+`"}`, problem.InvalidArgument, "local_path")
+	l.Answers("download_files", `{"artifact_id": "`+id+`", "local_path": "by-id.csv"}`, "version 1", "allowed/by-id.csv")
+	l.Answers("download_files", `{"path": "p/out/t.csv", "name": "copy.csv"}`, problem.InvalidArgument, "local_path names the copy")
+	l.Answers("download_files", `{"name": "local`+d.Suffix+`", "version": 1, "local_path": "a/b/t.csv"}`, "version 1")
 	l.sh("cd allowed; grep new out/t.csv; grep second a/b/t.csv; test -z \"$(find . -name '.skerry-get-*')\"")
 }
 

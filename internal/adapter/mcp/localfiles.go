@@ -35,8 +35,9 @@ type uploadArgs struct {
 }
 
 type downloadArgs struct {
-	Path        string `json:"path,omitempty" jsonschema:"File or directory in the workspace. Set exactly one of path and artifact."`
-	Artifact    string `json:"artifact,omitempty" jsonschema:"Name of an artifact to download instead."`
+	Path        string `json:"path,omitempty" jsonschema:"File or directory in the workspace. Set exactly one of path, name and artifact_id."`
+	Name        string `json:"name,omitempty" jsonschema:"Artifact name within the project, to download an artifact instead."`
+	ID          string `json:"artifact_id,omitempty" jsonschema:"Artifact ID, instead of name. local_path must then name a file."`
 	Version     uint32 `json:"version,omitempty" min:"1" max:"2147483648" jsonschema:"Version of the artifact. Default: the latest."`
 	LocalPath   string `json:"local_path,omitempty" bytes:"4096" jsonschema:"Path of the copy: absolute, or relative to the first allowed directory. A directory's contents go directly into it. Default: the same name, in that directory."`
 	SkipIgnored bool   `json:"skip_ignored,omitempty" jsonschema:"For a directory: leave out what its .gitignore files exclude."`
@@ -53,7 +54,7 @@ type localFiles struct {
 func (l localFiles) tools() []tool {
 	return []tool{{
 		name: "download_files", title: "Download to the person's machine", toolset: "files", permission: skerryv1.PermissionFiles, effect: idempotent,
-		description: "Copy a committed workspace file or directory, or an artifact, to the person's machine. Use this to deliver plots, tables and other results of any size or format; " +
+		description: "Copy a committed workspace file or directory (path), or an artifact (name), to the person's machine. Use this to deliver plots, tables and other results of any size or format; " +
 			"the content does not pass through you, so do not print it or encode it as base64. Sensitive paths and symlinks are left out, and nothing is deleted.",
 		handler: typed(l.download),
 	}, {
@@ -128,12 +129,12 @@ func baseName(p string) string {
 
 func (l localFiles) download(ctx context.Context, c Clients, a downloadArgs) (*result, error) {
 	switch {
-	case (a.Path == "") == (a.Artifact == ""):
-		return nil, problem.Invalid("path", "use path for the workspace's files, with . for all of them, or artifact for an artifact", "exactly one of path and artifact is required")
-	case a.Artifact != "":
+	case (a.Path == "") == (a.Name+a.ID == ""):
+		return nil, problem.Invalid("path", "use path for the workspace's files, with . for all of them, or name for an artifact; local_path names the copy", "exactly one of path, name and artifact_id is required")
+	case a.Path == "":
 		return l.downloadArtifact(ctx, c, a)
 	case a.Version != 0:
-		return nil, problem.Invalid("version", "remove it", "applies only to an artifact")
+		return nil, problem.Invalid("version", "remove it, or use name instead of path", "applies only to an artifact")
 	}
 	s := l.sync(c, filecopy.Options{Overwrite: a.overwrite(), IncludeIgnored: !a.SkipIgnored, SkipSymlinks: true})
 	d, err := filecopy.OpenDownload(ctx, s.API, &skerryv1.DownloadFileRequest{Path: a.Path, Live: new(false)})
@@ -157,9 +158,13 @@ func (l localFiles) download(ctx context.Context, c Clients, a downloadArgs) (*r
 }
 
 func (l localFiles) downloadArtifact(ctx context.Context, c Clients, a downloadArgs) (*result, error) {
+	selector, err := versionArgs{ID: a.ID, Name: a.Name, Version: a.Version}.selector()
+	if err != nil {
+		return nil, err
+	}
 	return l.save(ctx, a, 0o666, nil, func(w io.Writer) (*skerryv1.FileInfo, error) {
-		v, err := filecopy.DownloadArtifact(ctx, skerryv1connect.NewArtifactServiceClient(c.API.Connection()), &skerryv1.ArtifactSelector{Name: a.Artifact, Version: a.Version}, w)
-		return &skerryv1.FileInfo{Path: fmt.Sprintf("%s, version %d", a.Artifact, v.GetNumber()), Size: v.GetSize(), Digest: v.GetDigest()}, err
+		v, err := filecopy.DownloadArtifact(ctx, skerryv1connect.NewArtifactServiceClient(c.API.Connection()), selector, w)
+		return &skerryv1.FileInfo{Path: fmt.Sprintf("%s, version %d", a.Name+a.ID, v.GetNumber()), Size: v.GetSize(), Digest: v.GetDigest()}, err
 	})
 }
 
@@ -168,7 +173,10 @@ func (l localFiles) save(ctx context.Context, a downloadArgs, mode fs.FileMode, 
 	local, err := l.dirs.Open(a.LocalPath)
 	if err == nil && (local.IsDir() || strings.HasSuffix(filepath.ToSlash(a.LocalPath), "/")) {
 		local.Close()
-		local, err = l.dirs.Open(filepath.Join(local.Path, baseName(a.Path+a.Artifact)))
+		if a.ID != "" {
+			return nil, problem.Invalid("local_path", "name the file to write, or use name instead of artifact_id", "must name a file if artifact_id is set")
+		}
+		local, err = l.dirs.Open(filepath.Join(local.Path, baseName(a.Path+a.Name)))
 	}
 	if err != nil {
 		return nil, err
