@@ -248,6 +248,11 @@ packages: [{kind: conda, url: "https://c.example/c/noarch/r-base-4-0.conda", md5
 	{strings.Replace(pixiText, "target.linux.", "target.cluster.", 1), "", "", `!the target "cluster" is not a conda platform`},
 	{strings.Replace(pixiText, "target.linux.", `target."linux-*".`, 1), "", "", `!the target "linux-*" is not a conda platform`},
 	{pixiProjectText, "", "--pixi-environment=default", "conda python lab|channel conda-forge|conda python >=3.10|conda zlib|pip six|pip draw|pip style"},
+	{pixiProjectText + "[tool.pixi.dev]\nown.path = '.'", "", "--pixi-environment=default", `!"own" is in [dev]`},
+	{pixiProjectText + "[tool.pixi.exclude-newer]\nzlib = '7d'", "", "--pixi-environment=default",
+		"conda python lab|channel conda-forge|conda python >=3.10|conda zlib|pip six|pip draw|pip style|warning"},
+	{"[workspace]\nchannels = []\ndependencies = {a = '1.*', b = {version = '2', build = 'x'}, c = '3'}\n[dependencies]\na.workspace = true\nb = {workspace = true, build = 'y'}", "", "",
+		"conda python|conda a 1.*|conda b[version='2',build='y']"},
 	{pixiProjectText, "", "", "pip python lab|python >= 3.10|pip six|warning|warning"},
 	{"[project]\nname = 'lab'\n[tool.pixi.workspace]\nchannels = ['conda-forge']\n[tool.pixi.dependencies]\nzlib = '*'", "", "", "conda python lab|channel conda-forge|conda python|conda zlib"},
 
@@ -367,6 +372,16 @@ func TestI10LongRequirementIsNotRepeatedForEachGroup(t *testing.T) {
 	}
 	if size > MaxBytes {
 		t.Errorf("expanded to %d bytes", size)
+	}
+}
+
+func TestI10LongSpecIsNotInheritedByEachFeature(t *testing.T) {
+	text, names := "[workspace]\nchannels = []\ndependencies.a = '"+strings.Repeat("1", 1<<20)+"'\n", ""
+	for i := range 100 {
+		text, names = text+fmt.Sprintf("[feature.f%d]\ndependencies.a.workspace = true\n", i), names+fmt.Sprintf("'f%d',", i)
+	}
+	if _, err := parseBeside(text+"[environments]\ndefault = ["+names+"]", "", ""); err == nil || !strings.Contains(err.Error(), "limit") {
+		t.Errorf("error %.200v", err)
 	}
 }
 

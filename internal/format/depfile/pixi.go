@@ -17,13 +17,17 @@ type pixiManifest struct {
 	Workspace, Project *pixiWorkspace
 	Feature            map[string]pixiFeature
 	Environments       map[string]any
+
+	// raw is the same table with all its keys.
+	raw map[string]any
 }
 
 type pixiWorkspace struct {
 	Name                string
 	Channels, Platforms []any
 	Options             map[string]any `toml:"pypi-options"`
-	ExcludeNewer        any            `toml:"exclude-newer"`
+	// Dependencies has the specs that others inherit.
+	Dependencies map[string]any
 }
 
 type pixiFeature struct {
@@ -37,12 +41,12 @@ type pixiFeature struct {
 }
 
 type pixiTarget struct {
-	Dependencies map[string]any
-	Host         map[string]any `toml:"host-dependencies"`
-	Build        map[string]any `toml:"build-dependencies"`
-	PyPI         map[string]any `toml:"pypi-dependencies"`
-	Constraints  map[string]any
-	Activation   struct {
+	Dependencies     map[string]any
+	Host             map[string]any `toml:"host-dependencies"`
+	Build            map[string]any `toml:"build-dependencies"`
+	PyPI             map[string]any `toml:"pypi-dependencies"`
+	Constraints, Dev map[string]any
+	Activation       struct {
 		Env     map[string]string
 		Scripts []string
 	}
@@ -144,28 +148,43 @@ func (m *pixiManifest) name(environment string) string {
 	return m.workspace().Name + "-" + environment
 }
 
-// features returns those of an environment, by priority, and one that is not defined.
-func (m *pixiManifest) features(environment string) (out []pixiFeature, missing string) {
+// featureNames returns those of an environment, by priority, and whether the default feature follows.
+func (m *pixiManifest) featureNames(environment string) (names []string, withDefault bool) {
 	table, _ := m.Environments[environment].(map[string]any)
 	seen := map[string]bool{}
 	for _, name := range append(texts(m.Environments[environment]), texts(table["features"])...) {
+		if !seen[name] {
+			seen[name], names = true, append(names, name)
+		}
+	}
+	return names, table["no-default-feature"] != true
+}
+
+// features returns those of an environment, by priority, and one that is not defined.
+func (m *pixiManifest) features(environment string) (out []pixiFeature, missing string) {
+	names, withDefault := m.featureNames(environment)
+	for _, name := range names {
 		f, ok := m.Feature[name]
 		if !ok {
 			missing = name
 		}
-		if !seen[name] {
-			seen[name], out = true, append(out, f)
-		}
+		out = append(out, f)
 	}
-	if table["no-default-feature"] != true {
+	if withDefault {
 		out = append(out, m.pixiFeature)
 	}
 	return out, missing
 }
 
+var hostTargets = []string{"unix", "linux", condaPlatform}
+
 // targets returns the tables that apply to this host. A later one overrides an earlier one.
 func (f pixiFeature) targets() []pixiTarget {
-	return []pixiTarget{f.pixiTarget, f.Target["unix"], f.Target["linux"], f.Target[condaPlatform]}
+	out := []pixiTarget{f.pixiTarget}
+	for _, name := range hostTargets {
+		out = append(out, f.Target[name])
+	}
+	return out
 }
 
 // pixi reads a manifest.
@@ -179,16 +198,11 @@ func (p *parser) pixi(m *pixiManifest, entry func(string) Entry) error {
 	if missing != "" {
 		return refuse(entry(missing).At, "define it, or remove it from the environment", "the feature %.80q is not defined", missing)
 	}
-	if table, _ := m.Environments[environment].(map[string]any); slices.ContainsFunc(keys(table), func(key string) bool {
-		return key != "features" && key != "solve-group" && key != "no-default-feature"
-	}) {
-		return refuse(p.Path, pixiRemedy, "the environment %.80q has settings other than features", environment)
+	if err := p.pixiKeys(m, environment); err != nil {
+		return err
 	}
 	p.Name = m.name(environment)
 	w := m.workspace()
-	if w.ExcludeNewer != nil {
-		p.warn(p.Path, "exclude-newer is not applied; to apply it, %s", pixiRemedy)
-	}
 	features = append(features, pixiFeature{Channels: w.Channels, Platforms: w.Platforms, Options: w.Options})
 	if err := p.pixiPlatforms(features); err != nil {
 		return err
@@ -196,7 +210,7 @@ func (p *parser) pixi(m *pixiManifest, entry func(string) Entry) error {
 	p.pixiChannels(features, entry)
 	p.flag(optNoLocal)
 	for _, f := range slices.Backward(features) {
-		if err := p.pixiFeature(f, entry); err != nil {
+		if err := p.pixiFeature(f, w, entry); err != nil {
 			return err
 		}
 	}
@@ -208,6 +222,20 @@ func (p *parser) pixi(m *pixiManifest, entry func(string) Entry) error {
 }
 
 const pixiRemedy = "give the pixi.lock that pixi lock writes"
+
+// pixiKeys names each setting that may change the environment's packages, and is not applied.
+func (p *parser) pixiKeys(m *pixiManifest, environment string) error {
+	if inline := otherKeys("", m.Environments[environment], environmentKeys); len(inline) > 0 {
+		return refuse(p.Path, "move it to a feature, or "+pixiRemedy, "the environment %.80q has the unsupported key %.40q", environment, inline[0])
+	}
+	for _, key := range slices.Compact(m.unapplied(environment)) {
+		p.warn(p.Path, "%.120q is not applied, so pixi may choose other packages; to get those, %s", key, pixiRemedy)
+	}
+	if group := m.sharedSolveGroup(environment); group != "" {
+		p.warn(p.Path, "the solve-group %.80q is not applied, so pixi may choose other versions; to get those, %s", group, pixiRemedy)
+	}
+	return nil
+}
 
 // pixiPlatforms refuses an environment that is not for this host. The last feature is the workspace.
 func (p *parser) pixiPlatforms(features []pixiFeature) error {
@@ -257,14 +285,14 @@ var plainTarget = lazyre.New(`^(unix|linux|linux-\w+|(win|osx|macos|emscripten|w
 // checkTargets refuses packages under a pattern or a platform's own name, which may mean this host.
 func (p *parser) checkTargets(f pixiFeature) error {
 	for _, name := range keys(f.Target) {
-		if t := f.Target[name]; !plainTarget.MatchString(name) && len(t.Dependencies)+len(t.Host)+len(t.Build)+len(t.PyPI) > 0 {
+		if t := f.Target[name]; !plainTarget.MatchString(name) && len(t.Dependencies)+len(t.Host)+len(t.Build)+len(t.PyPI)+len(t.Dev)+len(t.Constraints) > 0 {
 			return refuse(p.Path, pixiRemedy, "the target %.80q is not a conda platform", name)
 		}
 	}
 	return nil
 }
 
-func (p *parser) pixiFeature(f pixiFeature, entry func(string) Entry) error {
+func (p *parser) pixiFeature(f pixiFeature, w *pixiWorkspace, entry func(string) Entry) error {
 	if err := p.checkTargets(f); err != nil {
 		return err
 	}
@@ -275,15 +303,20 @@ func (p *parser) pixiFeature(f pixiFeature, entry func(string) Entry) error {
 		}
 		maps.Copy(pip, t.PyPI)
 		p.pixiActivation(t, p.Path)
-		if len(t.Constraints) > 0 {
-			p.warn(p.Path, "the constraints are not applied; to apply them, %s", pixiRemedy)
+		if len(t.Dev) > 0 {
+			name := keys(t.Dev)[0]
+			return refuse(entry(name).At, pixiRemedy+", or list them in [dependencies] instead", "%.80q is in [dev], and only pixi can find the dependencies of a source package", name)
 		}
 	}
 	if p.lineCount += len(conda) + len(pip) + len(f.requirements); p.lineCount > maxLines {
 		return tooManyLines(p.Path)
 	}
 	for _, name := range keys(conda) {
-		if err := p.pixiConda(name, conda[name], entry(name).At); err != nil {
+		spec, ok := w.inherit(name, conda[name])
+		if !ok {
+			return refuse(entry(name).At, "add it there, or give a version instead of workspace = true", "%.80q is not in [workspace.dependencies]", name)
+		}
+		if err := p.pixiConda(name, spec, entry(name).At); err != nil {
 			return err
 		}
 	}

@@ -2,6 +2,7 @@ package depfile
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -18,6 +19,26 @@ func onlyFields(name string, spec any, at string, allowed ...string) error {
 		}
 	}
 	return nil
+}
+
+// inherit resolves workspace = true. The fields beside it override those of the workspace.
+func (w *pixiWorkspace) inherit(name string, spec any) (_ any, ok bool) {
+	own, _ := spec.(map[string]any)
+	if own["workspace"] != true {
+		return spec, true
+	}
+	merged := map[string]any{}
+	switch shared := w.Dependencies[name].(type) {
+	case string:
+		merged["version"] = shared
+	case map[string]any:
+		maps.Copy(merged, shared)
+	default:
+		return nil, false
+	}
+	maps.Copy(merged, own)
+	delete(merged, "workspace")
+	return merged, true
 }
 
 func (p *parser) pixiConda(name string, spec any, at string) error {
@@ -38,6 +59,9 @@ func (p *parser) pixiConda(name string, spec any, at string) error {
 		text += "[version='" + version + "',build='" + build + "']"
 	} else if version != "*" {
 		text += " " + version
+	}
+	if p.bytes += len(text); p.bytes > 2*MaxBytes { // each feature can inherit the same long spec
+		return tooManyLines(at)
 	}
 	p.Conda = append(p.Conda, Entry{text, at})
 	return nil

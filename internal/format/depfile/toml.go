@@ -34,7 +34,7 @@ func (p *parser) toml(text string) error {
 		return refuse(p.Path, exportRemedies["Pipfile.lock"], "is a Pipfile, which is not supported")
 	case has("workspace", "channels"), has("project", "channels"), has("project", "platforms") && !has("project", "dependencies"):
 		p.nameLocks("pixi.lock")
-		var m pixiManifest
+		m := pixiManifest{raw: top}
 		if err := p.decodeTOML(text, &m); err != nil {
 			return err
 		}
@@ -44,7 +44,7 @@ func (p *parser) toml(text string) error {
 	if has("tool", "pixi", "workspace") || has("tool", "pixi", "project") {
 		listed, _ := lookup(top, "project", "dependencies").([]any)
 		if p.flag(optPixiEnvironment) || len(listed) == 0 && !has("project", "dynamic") {
-			return p.pixiProject(text)
+			return p.pixiProject(text, top)
 		}
 		p.warn(p.Path, "only the dependencies in [project] are installed; for those of [tool.pixi] too, add %s=default", optPixiEnvironment)
 	}
@@ -88,12 +88,13 @@ func (p *parser) foreignTables(top map[string]any) error {
 }
 
 // pixiProject reads a pyproject.toml with [tool.pixi].
-func (p *parser) pixiProject(text string) error {
+func (p *parser) pixiProject(text string, top map[string]any) error {
 	var doc pixiProject
 	if err := p.decodeTOML(text, &doc); err != nil {
 		return err
 	}
 	m, entry := doc.manifest(), p.entries(text, true)
+	m.raw, _ = lookup(top, "tool", "pixi").(map[string]any)
 	if m.Dependencies == nil {
 		m.Dependencies = map[string]any{}
 	}
