@@ -53,23 +53,31 @@ func TakeChoice(packages []string) (c Choice, rest []string, err error) {
 	return c, rest, nil
 }
 
-// chosen returns the values of an option, and notes that the format has it.
-func (p *parser) chosen(option string) []string {
-	p.applied[option] = true
-	return p.Choice[option]
+// chooser applies a Choice to a file.
+type chooser struct {
+	file    *File
+	options Choice
+	// applied are the options that the format has.
+	applied map[string]bool
 }
 
-func (p *parser) flag(option string) bool { return p.chosen(option) != nil }
+// chosen returns the values of an option, and notes that the format has it.
+func (c *chooser) chosen(option string) []string {
+	c.applied[option] = true
+	return c.options[option]
+}
+
+func (c *chooser) flag(option string) bool { return c.chosen(option) != nil }
 
 // chosenOf returns the normalized values of an option, which must be among those of the file.
-func (p *parser) chosenOf(option string, have []string) (out []string, err error) {
+func (c *chooser) chosenOf(option string, have []string) (out []string, err error) {
 	known := map[string]bool{}
 	for _, name := range have {
 		known[normalKey(name)] = true
 	}
-	for _, value := range p.chosen(option) {
+	for _, value := range c.chosen(option) {
 		if !known[normalKey(value)] {
-			return nil, refuse(p.Path, oneOf(have), "has no %s %.80q", strings.TrimPrefix(option, "--"), value)
+			return nil, refuse(c.file.Path, oneOf(have), "has no %s %.80q", strings.TrimPrefix(option, "--"), value)
 		}
 		out = append(out, normalKey(value))
 	}
@@ -91,11 +99,11 @@ func listed(names []string) string {
 
 func keys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// checkChoice refuses an option that the format does not have.
-func (p *parser) checkChoice() error {
-	for _, option := range keys(p.Choice) {
-		if !p.applied[option] {
-			return refuse(p.Path, "leave it out, or give the project's lock as the file", "%s does not apply to this format", option)
+// check refuses an option that the format does not have.
+func (c *chooser) check() error {
+	for _, option := range keys(c.options) {
+		if !c.applied[option] {
+			return refuse(c.file.Path, "leave it out, or give the project's lock as the file", "%s does not apply to this format", option)
 		}
 	}
 	return nil

@@ -71,7 +71,7 @@ func (p *parser) environment(text string) error {
 		}
 		p.warn(key.At, "the section %.40q is ignored", key.Text)
 	}
-	p.nameLocks("conda-lock.yml")
+	p.beside.nameLocks("conda-lock.yml")
 	p.defaultChannels()
 	p.inferLanguage()
 	return nil
@@ -284,11 +284,11 @@ func (p *parser) explicit(text string) error {
 	}
 	for _, e := range lines {
 		line := explicitLine.FindStringSubmatch(e.Text)
-		if line == nil || p.pin(line[1], line[2], line[3], e.At) != nil {
+		if line == nil || p.locked.pin(line[1], line[2], line[3], e.At) != nil {
 			return refuse(e.At, "write the file with: conda list --explicit", "is not the URL of a conda package with an optional MD5 or SHA-256")
 		}
 	}
-	err = p.pipComments(text)
+	err = p.locked.pipComments(text, p.lineCount)
 	p.inferLanguage()
 	return err
 }

@@ -85,22 +85,29 @@ func (p *parser) yamlLock(text string) error {
 	}
 	p.Manager = "conda"
 	if root := (node{document}); root.get("environments").Node != nil {
-		err = p.pixiLock(root)
+		err = (&pixiLockReader{file: &p.File, choice: p.choice, locked: p.locked, beside: p.beside}).read(root)
 	} else {
-		err = p.condaLock(root)
+		err = (&condaLockReader{file: &p.File, choice: p.choice, locked: p.locked}).read(root)
 	}
 	p.inferLanguage()
 	return err
 }
 
-func (p *parser) noPlatform(at string, have []string) error {
+func (w *lockWriter) noPlatform(at string, have []string) error {
 	return refuse(at, "add "+condaPlatform+" to the project's platforms, and lock it again", "has no packages for this runner, which is %s; it is for: %s", condaPlatform, cmp.Or(listed(have), "no platform"))
 }
 
-// condaLock selects what "conda-lock install" does. Versions 2 and 3 are those of early pixi.
-func (p *parser) condaLock(root node) error {
+// condaLockReader reads conda-lock.yml.
+type condaLockReader struct {
+	file   *File
+	choice *chooser
+	locked *lockWriter
+}
+
+// read selects what "conda-lock install" does. Versions 2 and 3 are those of early pixi.
+func (r *condaLockReader) read(root node) error {
 	if version := root.text("version"); !slices.Contains([]string{"1", "2", "3"}, version) {
-		return refuse(p.Path, "give the output of: conda-lock render --kind explicit", "version %.20q of conda-lock.yml is not supported", version)
+		return refuse(r.file.Path, "give the output of: conda-lock render --kind explicit", "version %.20q of conda-lock.yml is not supported", version)
 	}
 	var platforms, categories []string
 	var own []node
@@ -110,9 +117,9 @@ func (p *parser) condaLock(root node) error {
 		}
 	}
 	if len(own) == 0 {
-		return p.noPlatform(p.Path, platforms)
+		return r.locked.noPlatform(r.file.Path, platforms)
 	}
-	wanted, err := p.categories(categories)
+	wanted, err := r.categories(categories)
 	if err != nil {
 		return err
 	}
@@ -123,7 +130,7 @@ func (p *parser) condaLock(root node) error {
 			continue
 		}
 		seen[id] = true
-		if err := p.condaLockPackage(pkg); err != nil {
+		if err := r.addPackage(pkg); err != nil {
 			return err
 		}
 	}
@@ -138,27 +145,27 @@ func categoriesOf(pkg node) []string {
 }
 
 // categories returns main, dev and the chosen ones. conda-lock calls those extras.
-func (p *parser) categories(have []string) ([]string, error) {
+func (r *condaLockReader) categories(have []string) ([]string, error) {
 	have = slices.Compact(slices.Sorted(slices.Values(have)))
-	extras, err := p.chosenOf(optExtra, have)
-	if !p.flag(optNoDefaultGroups) {
+	extras, err := r.choice.chosenOf(optExtra, have)
+	if !r.choice.flag(optNoDefaultGroups) {
 		extras = append(extras, "dev")
 	}
-	p.flag(optNoLocal)
+	r.choice.flag(optNoLocal)
 	return append(extras, "main"), err
 }
 
-func (p *parser) condaLockPackage(pkg node) error {
-	at, hash := position(p.Path, pkg.Line), pkg.get("hash")
+func (r *condaLockReader) addPackage(pkg node) error {
+	at, hash := position(r.file.Path, pkg.Line), pkg.get("hash")
 	switch manager := pkg.text("manager"); manager {
 	case "conda":
-		return p.pin(pkg.text("url"), hash.text("sha256"), hash.text("md5"), at)
+		return r.locked.pin(pkg.text("url"), hash.text("sha256"), hash.text("md5"), at)
 	case "pip", "pypi":
 		location := pkg.text("url")
 		if source := pkg.get("source").text("url"); source != "" && !strings.HasPrefix(location, "git+") {
 			location = "direct+" + source
 		}
-		return p.pipOnConda(pipPackage{name: pkg.text("name"), version: pkg.text("version"), location: location, sha256: hash.text("sha256")}, at)
+		return r.locked.pipOnConda(pipPackage{name: pkg.text("name"), version: pkg.text("version"), location: location, sha256: hash.text("sha256")}, at)
 	default:
 		return refuse(at, "write the lock again with conda-lock", "%.40q is not a package manager", manager)
 	}
@@ -167,7 +174,7 @@ func (p *parser) condaLockPackage(pkg node) error {
 var condaArchive = lazyre.New(`^(.+)-([^-]+)-([^-]+)\.(?:conda|tar\.bz2)$`)
 
 // pin adds a conda package by its URL.
-func (p *parser) pin(location, sha256, md5, at string) error {
+func (w *lockWriter) pin(location, sha256, md5, at string) error {
 	dir, file := path.Split(withoutLogin(location))
 	file, err := url.PathUnescape(file) // an epoch is written as 1%21
 	m := condaArchive.FindStringSubmatch(file)
@@ -177,7 +184,7 @@ func (p *parser) pin(location, sha256, md5, at string) error {
 	if sha256 != "" {
 		md5 = ""
 	}
-	p.Pinned = append(p.Pinned, Pinned{Name: m[1], Version: m[2], Build: m[3], URL: dir + file, SHA256: sha256, MD5: md5, At: at})
+	w.file.Pinned = append(w.file.Pinned, Pinned{Name: m[1], Version: m[2], Build: m[3], URL: dir + file, SHA256: sha256, MD5: md5, At: at})
 	return nil
 }
 
@@ -191,28 +198,28 @@ type pipPackage struct {
 
 // pipOnConda adds a package without its dependencies, as conda-lock and pixi do: conda
 // may provide them under other names.
-func (p *parser) pipOnConda(pkg pipPackage, at string) error {
+func (w *lockWriter) pipOnConda(pkg pipPackage, at string) error {
 	const options = " --no-deps"
 	hash := prefixed("sha256:", pkg.sha256)
 	location, direct := strings.CutPrefix(pkg.location, "direct+")
 	switch {
 	case strings.HasPrefix(location, "git+"):
 		line, err := gitRequirement(pkg.name, location, at)
-		p.Pip = append(p.Pip, Entry{line + options, at})
+		w.file.Pip = append(w.file.Pip, Entry{line + options, at})
 		return err
 	case location == "":
 		return refuse(at, "write the lock again with its tool", "%.80q has no URL or path", pkg.name)
 	case isLocal(location) && packageFile.MatchString(location):
-		return p.lockedLocal(location, "", options+p.lockedHash(hash, at), false, at)
+		return w.lockedLocal(location, "", options+w.lockedHash(hash, at), false, at)
 	case isLocal(location): // a directory's hash covers only its metadata
-		return p.lockedLocal(location, "", options, pkg.editable, at)
+		return w.lockedLocal(location, "", options, pkg.editable, at)
 	case direct:
-		p.Pip = append(p.Pip, Entry{pkg.name + " @ " + location + options + p.lockedHash(hash, at), at})
+		w.file.Pip = append(w.file.Pip, Entry{pkg.name + " @ " + location + options + w.lockedHash(hash, at), at})
 		return nil
 	}
 	location, fragment, _ := strings.Cut(location, "#")
 	hash = cmp.Or(hash, strings.Replace(fragment, "=", ":", 1))
-	return p.addRelease(release{pkg.name, pkg.version, pkg.index, []releaseFile{{url: location, hash: hash}}}, "", options, at)
+	return w.addRelease(release{pkg.name, pkg.version, pkg.index, []releaseFile{{url: location, hash: hash}}}, "", options, at)
 }
 
 var (
@@ -222,16 +229,16 @@ var (
 	releaseName = lazyre.New(`^(?:([\w.]+)-([\w.!+]+)(?:-[\w.]+){3,4}\.whl|([\w.-]+)-(\d[\w.!+]*?)\.(?:tar\.\w+|tgz|zip))$`)
 )
 
-// pipComments reads the "# pip" lines that conda-lock adds to an explicit list.
-func (p *parser) pipComments(text string) error {
+// pipComments reads the "# pip" lines that conda-lock adds to an explicit list of count packages.
+func (w *lockWriter) pipComments(text string, count int) error {
 	number := 0
 	for line := range strings.SplitSeq(text, "\n") {
 		number++
 		if line = strings.TrimSpace(line); !strings.HasPrefix(line, "# pip ") || !pipLike.MatchString(line) {
 			continue
 		}
-		at, m := position(p.Path, number), pipComment.FindStringSubmatch(line)
-		if p.lineCount++; p.lineCount > maxLines {
+		at, m := position(w.file.Path, number), pipComment.FindStringSubmatch(line)
+		if count++; count > maxLines {
 			return tooManyLines(at)
 		}
 		var err error
@@ -239,9 +246,9 @@ func (p *parser) pipComments(text string) error {
 		case m == nil:
 			err = refuse(at, "write it as: # pip NAME @ URL", "is not a pip package as conda-lock writes it")
 		case m[2] == "":
-			err = p.addRelease(release{name: m[1], version: m[3], files: []releaseFile{{hash: prefixed("sha256:", m[4])}}}, "", " --no-deps", at)
+			err = w.addRelease(release{name: m[1], version: m[3], files: []releaseFile{{hash: prefixed("sha256:", m[4])}}}, "", " --no-deps", at)
 		default:
-			err = p.pipOnConda(commentedPackage(m[1], m[2]), at)
+			err = w.pipOnConda(commentedPackage(m[1], m[2]), at)
 		}
 		if err != nil {
 			return err

@@ -127,9 +127,9 @@ type Request struct {
 
 type parser struct {
 	File
-	Request
-	// applied are the options of Choice that the format has.
-	applied       map[string]bool
+	choice        *chooser
+	beside        *neighbors
+	locked        *lockWriter
 	read          ReadFunc
 	files, bytes  int
 	lineCount     int
@@ -144,13 +144,16 @@ func Parse(name string, read ReadFunc) (*File, error) { return Request{}.Parse(n
 // Parse is like the function Parse. It selects the packages for the platform that it runs on.
 func (r Request) Parse(name string, read ReadFunc) (*File, error) {
 	name = path.Clean(name)
-	p := &parser{File: File{Path: name, Manager: "pip", Language: "python", URLs: map[string]string{}}, Request: r, applied: map[string]bool{},
+	p := &parser{File: File{Path: name, Manager: "pip", Language: "python", URLs: map[string]string{}},
 		read: read, included: map[include]bool{{name: name}: true}}
+	p.choice = &chooser{file: &p.File, options: r.Choice, applied: map[string]bool{}}
+	p.beside = &neighbors{file: &p.File, exists: r.Exists, load: p.loadIncluded}
+	p.locked = &lockWriter{file: &p.File, choice: p.choice}
 	text, err := p.load(name)
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(p.parse(text), p.checkHashes(), p.checkChoice()); err != nil {
+	if err := cmp.Or(p.parse(text), p.checkHashes(), p.choice.check()); err != nil {
 		return nil, err
 	}
 	p.OnlyBinary = slices.Contains(p.Options, "--only-binary=:all:")
@@ -272,9 +275,9 @@ func (p *parser) loadIncluded(at, name string) (string, error) {
 
 const maxWarnings = 20
 
-func (p *parser) warn(at, format string, args ...any) {
-	if len(p.Warnings) < maxWarnings {
-		p.Warnings = append(p.Warnings, at+": "+fmt.Sprintf(format, args...))
+func (f *File) warn(at, format string, args ...any) {
+	if len(f.Warnings) < maxWarnings {
+		f.Warnings = append(f.Warnings, at+": "+fmt.Sprintf(format, args...))
 	}
 }
 

@@ -81,9 +81,9 @@ func (p *parser) option(in include, o Option, at string) error {
 	return nil
 }
 
-func (p *parser) addOption(o Option) {
-	if !slices.Contains(p.Options, o.String()) {
-		p.Options = append(p.Options, o.String())
+func (f *File) addOption(o Option) {
+	if !slices.Contains(f.Options, o.String()) {
+		f.Options = append(f.Options, o.String())
 	}
 }
 

@@ -18,6 +18,12 @@ type LockIndex struct {
 	Needed bool
 }
 
+// lockWriter adds the packages of any lock to a File.
+type lockWriter struct {
+	file   *File
+	choice *chooser
+}
+
 // release is a locked version of a package in an index.
 type release struct {
 	name, version, index string
@@ -45,7 +51,7 @@ func (f releaseFile) foreign() bool {
 var strongHash = lazyre.New(`^sha(256|384|512):\w+$`)
 
 // addRelease pins a release. marker and options are suffixes of its requirement.
-func (p *parser) addRelease(r release, marker, options, at string) error {
+func (w *lockWriter) addRelease(r release, marker, options, at string) error {
 	if !plainWord.MatchString(r.name) || !plainWord.MatchString(r.version) {
 		return refuse(at, "write the lock again with its tool", "%.80q %.80q is not a package with its version", r.name, r.version)
 	}
@@ -63,32 +69,32 @@ func (p *parser) addRelease(r release, marker, options, at string) error {
 			hashes.WriteString(" --hash=" + f.hash)
 		}
 		if sum, ok := strings.CutPrefix(f.hash, "sha256:"); ok && strings.HasPrefix(f.url, "http") && f.isWheel() == hasWheel {
-			p.URLs[sum] = withoutLogin(f.url)
+			w.file.URLs[sum] = withoutLogin(f.url)
 		}
 	}
 	if hashes.Len() == 0 {
-		p.warn(at, "the lock has no hash for %.80s, so only its version is checked", r.name)
+		w.file.warn(at, "the lock has no hash for %.80s, so only its version is checked", r.name)
 	}
-	p.Pip = append(p.Pip, Entry{r.name + "==" + r.version + marker + options + hashes.String(), at})
-	p.addLockIndex(r, at)
+	w.file.Pip = append(w.file.Pip, Entry{r.name + "==" + r.version + marker + options + hashes.String(), at})
+	w.addLockIndex(r, at)
 	return nil
 }
 
 var plainWord = lazyre.New(`^\w[\w.!+-]*$`)
 
-func (p *parser) addLockIndex(r release, at string) {
+func (w *lockWriter) addLockIndex(r release, at string) {
 	const maxIndexes = 16
 	index := withoutLogin(r.index)
-	i := slices.IndexFunc(p.LockIndexes, func(known LockIndex) bool { return known.Text == index })
-	if isLocal(index) || i < 0 && len(p.LockIndexes) == maxIndexes {
+	i := slices.IndexFunc(w.file.LockIndexes, func(known LockIndex) bool { return known.Text == index })
+	if isLocal(index) || i < 0 && len(w.file.LockIndexes) == maxIndexes {
 		return
 	}
 	if i < 0 {
-		i, p.LockIndexes = len(p.LockIndexes), append(p.LockIndexes, LockIndex{Entry: Entry{index, at}})
+		i, w.file.LockIndexes = len(w.file.LockIndexes), append(w.file.LockIndexes, LockIndex{Entry: Entry{index, at}})
 	}
-	if strings.Contains(r.version, "+") && !p.LockIndexes[i].Needed {
-		p.LockIndexes[i].Needed = true
-		p.warn(at, "%.80s %.80s is from %.200s, which is searched only if the runner allows it (environments.allow_indexes)", r.name, r.version, index)
+	if strings.Contains(r.version, "+") && !w.file.LockIndexes[i].Needed {
+		w.file.LockIndexes[i].Needed = true
+		w.file.warn(at, "%.80s %.80s is from %.200s, which is searched only if the runner allows it (environments.allow_indexes)", r.name, r.version, index)
 	}
 }
 
@@ -118,27 +124,34 @@ func gitRequirement(name, locked, at string) (string, error) {
 }
 
 // lockedLocal adds a directory or an archive that a lock names by its path.
-func (p *parser) lockedLocal(name, marker, options string, editable bool, at string) error {
-	if p.flag(optNoLocal) {
+func (w *lockWriter) lockedLocal(name, marker, options string, editable bool, at string) error {
+	if w.choice.flag(optNoLocal) {
 		return nil
 	}
 	if name = localName(name); !path.IsAbs(name) {
 		name = strings.TrimSuffix("./"+path.Clean(name), "/.")
 	}
-	p.FromFileDir, p.LockedLocal = true, true
-	return p.local(Entry{name + marker, at}, editable, options)
+	w.file.FromFileDir, w.file.LockedLocal = true, true
+	return w.file.local(Entry{name + marker, at}, editable, options)
 }
 
 // LocalRemedy is for a path of a lock that the workspace does not have.
 const LocalRemedy = "upload the project (skerry file sync . :project) and name the lock in the workspace (--file :project/LOCK), or add " + optNoLocal + " to install only its dependencies"
 
 // lockedHash returns the option for an archive's hash of the form ALGORITHM:HEX, if pip accepts it.
-func (p *parser) lockedHash(hash, at string) string {
+func (w *lockWriter) lockedHash(hash, at string) string {
 	if strongHash.MatchString(hash) {
 		return " --hash=" + hash
 	}
 	if hash != "" {
-		p.warn(at, "the hash %.100q is not checked: pip accepts only SHA-256, SHA-384 and SHA-512", hash)
+		w.file.warn(at, "the hash %.100q is not checked: pip accepts only SHA-256, SHA-384 and SHA-512", hash)
 	}
 	return ""
+}
+
+// addLinks adds a directory of packages once. The runner refuses more than a few.
+func (w *lockWriter) addLinks(dir, at string) {
+	if len(w.file.FindLinks) < maxFiles && !slices.ContainsFunc(w.file.FindLinks, func(l Link) bool { return l.Text == dir }) {
+		w.file.FindLinks = append(w.file.FindLinks, Link{Entry{dir, at}, path.Dir(w.file.Path)})
+	}
 }

@@ -417,8 +417,8 @@ func TestMarkersBecomeRangesOfPython(t *testing.T) {
 		"os_name == 'nt' and extra == 'a' or extra != 'b'": "",
 		"os_name == 'nt' and (extra == 'a' or extra != 'b') or 'inu' in sys_platform and python_version < '3.9'": "<3.9",
 	} {
-		p := &parser{}
-		if err := p.requireSupport("f", []string{marker}); err != nil || p.RequiresPython.Text != want {
+		p := &File{}
+		if err := (&lockWriter{file: p}).requireSupport("f", []string{marker}); err != nil || p.RequiresPython.Text != want {
 			t.Errorf("%s: %q %v", marker, p.RequiresPython.Text, err)
 		}
 	}

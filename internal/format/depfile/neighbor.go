@@ -2,19 +2,27 @@ package depfile
 
 import "path"
 
-// neighbor returns the path of a file beside the main one, and whether it exists.
-func (p *parser) neighbor(base string) (string, bool) {
-	name := path.Join(path.Dir(p.Path), base)
-	return name, p.Exists != nil && name != p.Path && p.Exists(name)
+// neighbors finds the files beside the main one.
+type neighbors struct {
+	file *File
+	// exists may be nil.
+	exists func(name string) bool
+	load   func(at, name string) (string, error)
 }
 
-// neighborTOML decodes the manifest beside a lock, if there is one.
-func (p *parser) neighborTOML(base string, into any) (found bool, err error) {
-	name, ok := p.neighbor(base)
+// find returns the path of a file beside the main one, and whether it exists.
+func (n *neighbors) find(base string) (string, bool) {
+	name := path.Join(path.Dir(n.file.Path), base)
+	return name, n.exists != nil && name != n.file.Path && n.exists(name)
+}
+
+// decode decodes the manifest beside a lock, if there is one.
+func (n *neighbors) decode(base string, into any) (found bool, err error) {
+	name, ok := n.find(base)
 	if !ok {
 		return false, nil
 	}
-	text, err := p.loadIncluded(p.Path, name)
+	text, err := n.load(n.file.Path, name)
 	if err != nil {
 		return false, err
 	}
@@ -34,14 +42,14 @@ var exportRemedies = map[string]string{
 }
 
 // nameLocks warns of each of these locks that is beside a file with loose versions.
-func (p *parser) nameLocks(bases ...string) {
+func (n *neighbors) nameLocks(bases ...string) {
 	for _, base := range bases {
-		if name, ok := p.neighbor(base); ok {
+		if name, ok := n.find(base); ok {
 			remedy := exportRemedies[base]
 			if remedy == "" {
 				remedy = "give it as the file"
 			}
-			p.warn(p.Path, "the versions in %.256s are not used; to install those, %s", name, remedy)
+			n.file.warn(n.file.Path, "the versions in %.256s are not used; to install those, %s", name, remedy)
 		}
 	}
 }

@@ -6,36 +6,46 @@ import (
 	"strings"
 )
 
-// pixiLock selects what "pixi install --frozen" does.
-func (p *parser) pixiLock(root node) error {
-	manifest, err := p.pixiNeighbor()
+// pixiLockReader reads pixi.lock.
+type pixiLockReader struct {
+	file   *File
+	choice *chooser
+	locked *lockWriter
+	beside *neighbors
+	// count is that of the packages so far.
+	count int
+}
+
+// read selects what "pixi install --frozen" does.
+func (r *pixiLockReader) read(root node) error {
+	manifest, err := r.manifest()
 	if err != nil {
 		return err
 	}
 	if version := root.text("version"); !slices.Contains([]string{"4", "5", "6", "7"}, version) {
-		return refuse(p.Path, "give the output of: pixi workspace export conda-explicit-spec", "version %.20q of pixi.lock is not supported", version)
+		return refuse(r.file.Path, "give the output of: pixi workspace export conda-explicit-spec", "version %.20q of pixi.lock is not supported", version)
 	}
-	name, err := p.pixiEnvironment(root.get("environments").keys())
+	name, err := r.choice.pixiEnvironment(root.get("environments").keys())
 	if err != nil {
 		return err
 	}
 	environment := root.get("environments").get(name)
-	packages, err := p.pixiPlatform(root, environment)
+	packages, err := r.platform(root, environment)
 	if err != nil {
 		return err
 	}
-	editable := p.pixiSettings(manifest, name)
+	editable := r.applySettings(manifest, name)
 	records := map[string]node{}
 	for _, record := range root.get("packages").list() {
 		records[cmp.Or(record.text("conda"), record.text("pypi"), record.text("url"), record.text("path"))] = record
 	}
-	p.flag(optNoLocal)
+	r.choice.flag(optNoLocal)
 	indexes := environment.get("indexes").values()
 	if slices.ContainsFunc(indexes, func(index string) bool { return len(index) > maxIndexURL }) {
-		return refuse(p.Path, "shorten it", "the URL of an index is over the limit of %d bytes", maxIndexURL)
+		return refuse(r.file.Path, "shorten it", "the URL of an index is over the limit of %d bytes", maxIndexURL)
 	}
 	for _, pkg := range packages {
-		if err := p.pixiPackage(pkg, records, editable, indexes); err != nil {
+		if err := r.addPackage(pkg, records, editable, indexes); err != nil {
 			return err
 		}
 	}
@@ -43,27 +53,27 @@ func (p *parser) pixiLock(root node) error {
 }
 
 // pixiEnvironment returns the name of the chosen one.
-func (p *parser) pixiEnvironment(have []string) (string, error) {
-	name := cmp.Or(strings.Join(p.chosen(optPixiEnvironment), ""), "default")
+func (c *chooser) pixiEnvironment(have []string) (string, error) {
+	name := cmp.Or(strings.Join(c.chosen(optPixiEnvironment), ""), "default")
 	if len(have) == 0 {
-		return "", refuse(p.Path, "write the lock again with pixi lock", "has no environments")
+		return "", refuse(c.file.Path, "write the lock again with pixi lock", "has no environments")
 	}
 	if !slices.Contains(have, name) {
-		return "", refuse(p.Path, "add "+optPixiEnvironment+" with one of: "+listed(have), "has no environment %.80q", name)
+		return "", refuse(c.file.Path, "add "+optPixiEnvironment+" with one of: "+listed(have), "has no environment %.80q", name)
 	}
-	if others := slices.DeleteFunc(slices.Clone(have), func(n string) bool { return n == name }); len(others) > 0 && !p.flag(optPixiEnvironment) {
-		p.warn(p.Path, "the default environment is installed; %s selects one of: %s", optPixiEnvironment, listed(others))
+	if others := slices.DeleteFunc(slices.Clone(have), func(n string) bool { return n == name }); len(others) > 0 && !c.flag(optPixiEnvironment) {
+		c.file.warn(c.file.Path, "the default environment is installed; %s selects one of: %s", optPixiEnvironment, listed(others))
 	}
 	return name, nil
 }
 
-// pixiPlatform returns an environment's packages for this host. Since version 7, a
+// platform returns an environment's packages for this host. Since version 7, a
 // platform can have a name of its own, and several can be for one kind of host.
-func (p *parser) pixiPlatform(root, environment node) ([]node, error) {
+func (r *pixiLockReader) platform(root, environment node) ([]node, error) {
 	byPlatform := environment.get("packages")
 	have := byPlatform.keys()
 	if len(have) == 0 {
-		return nil, refuse(p.Path, "add "+optPixiEnvironment+" with another of: "+listed(root.get("environments").keys()), "the environment has no packages")
+		return nil, refuse(r.file.Path, "add "+optPixiEnvironment+" with another of: "+listed(root.get("environments").keys()), "the environment has no packages")
 	}
 	locked := map[string]bool{}
 	for _, name := range have {
@@ -76,23 +86,23 @@ func (p *parser) pixiPlatform(root, environment node) ([]node, error) {
 		}
 	}
 	if len(fitting) == 0 && !locked[condaPlatform] {
-		return nil, p.noPlatform(position(p.Path, byPlatform.Line), have)
+		return nil, r.locked.noPlatform(position(r.file.Path, byPlatform.Line), have)
 	}
 	name := append(fitting, condaPlatform)[0]
 	if len(fitting) > 1 {
-		p.warn(p.Path, "the platform %.80s is installed, because it is the first of: %s", name, listed(fitting))
+		r.file.warn(r.file.Path, "the platform %.80s is installed, because it is the first of: %s", name, listed(fitting))
 	}
 	return byPlatform.get(name).list(), nil
 }
 
-func (p *parser) pixiPackage(pkg node, records map[string]node, editable map[string]bool, indexes []string) error {
-	at := position(p.Path, pkg.Line)
-	if p.lineCount++; p.lineCount > maxLines {
+func (r *pixiLockReader) addPackage(pkg node, records map[string]node, editable map[string]bool, indexes []string) error {
+	at := position(r.file.Path, pkg.Line)
+	if r.count++; r.count > maxLines {
 		return tooManyLines(at)
 	}
 	location := cmp.Or(pkg.text("conda"), pkg.text("pypi"))
 	if source := pkg.text("conda_source"); source != "" || pkg.text("conda") != "" && !condaArchive.MatchString(location) {
-		if source = cmp.Or(source, location); p.flag(optNoLocal) && isLocal(source) {
+		if source = cmp.Or(source, location); r.choice.flag(optNoLocal) && isLocal(source) {
 			return nil
 		}
 		return refuse(at, "publish it in a channel; "+optNoLocal+" leaves out those of the project", "%.120q is a conda package that pixi builds from source", source)
@@ -102,7 +112,7 @@ func (p *parser) pixiPackage(pkg node, records map[string]node, editable map[str
 		return refuse(at, "write the lock again with pixi lock", "%.200q is repeated, or is not in the lock's packages", withoutLogin(location))
 	}
 	if pkg.text("conda") != "" {
-		return p.pin(location, record.text("sha256"), record.text("md5"), at)
+		return r.locked.pin(location, record.text("sha256"), record.text("md5"), at)
 	}
 	name, index := record.text("name"), record.text("index")
 	for _, candidate := range indexes[:min(len(indexes), maxFiles)] { // older locks do not name it
@@ -110,7 +120,7 @@ func (p *parser) pixiPackage(pkg node, records map[string]node, editable map[str
 			index = candidate
 		}
 	}
-	return p.pipOnConda(pipPackage{name: name, version: record.text("version"), sha256: record.text("sha256"), index: index, location: location,
+	return r.locked.pipOnConda(pipPackage{name: name, version: record.text("version"), sha256: record.text("sha256"), index: index, location: location,
 		editable: record.text("editable") == "true" || editable[normalKey(name)]}, at)
 }
 
@@ -120,31 +130,31 @@ func hostOf(location string) string {
 	return host
 }
 
-// pixiNeighbor returns the manifest beside a lock, or nil.
-func (p *parser) pixiNeighbor() (*pixiManifest, error) {
+// manifest returns the manifest beside a lock, or nil.
+func (r *pixiLockReader) manifest() (*pixiManifest, error) {
 	var own pixiManifest
-	if found, err := p.neighborTOML("pixi.toml", &own); found || err != nil {
+	if found, err := r.beside.decode("pixi.toml", &own); found || err != nil {
 		return &own, err
 	}
 	var doc pixiProject
-	if found, err := p.neighborTOML("pyproject.toml", &doc); !found {
+	if found, err := r.beside.decode("pyproject.toml", &doc); !found {
 		return nil, err
 	}
 	return doc.manifest(), nil
 }
 
-// pixiSettings applies what only the manifest has, and returns the names of its editable packages.
-func (p *parser) pixiSettings(m *pixiManifest, environment string) map[string]bool {
+// applySettings applies what only the manifest has, and returns the names of its editable packages.
+func (r *pixiLockReader) applySettings(m *pixiManifest, environment string) map[string]bool {
 	editable := map[string]bool{}
 	if m == nil {
-		p.warn(p.Path, "its manifest is not beside it, so activation variables and editable installs may be missing")
+		r.file.warn(r.file.Path, "its manifest is not beside it, so activation variables and editable installs may be missing")
 		return editable
 	}
-	p.Name = m.name(environment)
+	r.file.Name = m.name(environment)
 	features, _ := m.features(environment) // the lock decides, even if the manifest has changed
 	for _, f := range slices.Backward(features) {
 		for _, t := range f.targets() {
-			p.pixiActivation(t, p.Path)
+			t.activate(r.file)
 			for name, spec := range t.PyPI {
 				table, _ := spec.(map[string]any)
 				editable[normalKey(name)] = table["editable"] == true

@@ -41,8 +41,8 @@ func (w *pixiWorkspace) inherit(name string, spec any) (_ any, ok bool) {
 	return merged, true
 }
 
-func (p *parser) pixiConda(name string, spec any, at string) error {
-	if field(spec, "path") != "" && p.flag(optNoLocal) {
+func (r *pixiReader) addConda(name string, spec any, at string) error {
+	if field(spec, "path") != "" && r.choice.flag(optNoLocal) {
 		return nil
 	}
 	if field(spec, "path") != "" {
@@ -60,14 +60,14 @@ func (p *parser) pixiConda(name string, spec any, at string) error {
 	} else if version != "*" {
 		text += " " + version
 	}
-	if p.bytes += len(text); p.bytes > 2*MaxBytes { // each feature can inherit the same long spec
+	if r.specBytes += len(text); r.specBytes > 2*MaxBytes { // each feature can inherit the same long spec
 		return tooManyLines(at)
 	}
-	p.Conda = append(p.Conda, Entry{text, at})
+	r.file.Conda = append(r.file.Conda, Entry{text, at})
 	return nil
 }
 
-func (p *parser) pixiPip(name string, spec any, at string) error {
+func (r *pixiReader) addPip(name string, spec any, at string) error {
 	if err := onlyFields(name, spec, at, "version", "extras", "index", "git", "rev", "tag", "branch", "subdirectory", "url", "path", "editable", "env-markers"); err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (p *parser) pixiPip(name string, spec any, at string) error {
 	line, subdirectory := name+extras, prefixed("#subdirectory=", field(spec, "subdirectory"))
 	switch version := textOr(spec, "version"); {
 	case field(spec, "path") != "":
-		return p.lockedLocal(field(spec, "path"), extras+marker, "", table["editable"] == true, at)
+		return r.locked.lockedLocal(field(spec, "path"), extras+marker, "", table["editable"] == true, at)
 	case field(spec, "git") != "":
 		line += " @ git+" + strings.TrimPrefix(field(spec, "git"), "git+") + prefixed("@", cmp.Or(field(spec, "rev"), field(spec, "tag"), field(spec, "branch"))) + subdirectory
 	case field(spec, "url") != "":
@@ -87,54 +87,54 @@ func (p *parser) pixiPip(name string, spec any, at string) error {
 	case version != "*" && version != "":
 		line += " " + version
 	}
-	if index := field(spec, "index"); index != "" && !slices.ContainsFunc(p.ExtraIndexes[:min(len(p.ExtraIndexes), maxFiles)], func(e Entry) bool { return e.Text == index }) {
-		p.ExtraIndexes = append(p.ExtraIndexes, Entry{index, at})
-		p.warn(at, "the index is searched for all packages; to prevent that, %s", pixiRemedy)
+	if index := field(spec, "index"); index != "" && !slices.ContainsFunc(r.file.ExtraIndexes[:min(len(r.file.ExtraIndexes), maxFiles)], func(e Entry) bool { return e.Text == index }) {
+		r.file.ExtraIndexes = append(r.file.ExtraIndexes, Entry{index, at})
+		r.file.warn(at, "the index is searched for all packages; to prevent that, %s", pixiRemedy)
 	}
-	p.Pip = append(p.Pip, Entry{line + marker, at})
+	r.file.Pip = append(r.file.Pip, Entry{line + marker, at})
 	return nil
 }
 
-func (p *parser) pixiOptions(options map[string]any, entry func(string) Entry) error {
+func (r *pixiReader) addOptions(options map[string]any) error {
 	for _, key := range keys(options) {
 		switch value := options[key]; {
 		case key == "index-url":
-			p.Index = entry(field(options, key))
+			r.file.Index = r.entry(field(options, key))
 		case key == "extra-index-urls":
 			for _, index := range texts(value) {
-				p.ExtraIndexes = append(p.ExtraIndexes, entry(index))
+				r.file.ExtraIndexes = append(r.file.ExtraIndexes, r.entry(index))
 			}
 		case key == "find-links":
 			links, _ := value.([]any)
 			for _, link := range links {
-				e := entry(cmp.Or(field(link, "path"), field(link, "url")))
-				if err := p.option(include{name: p.Path}, Option{"--find-links", e.Text}, e.At); err != nil {
+				e := r.entry(cmp.Or(field(link, "path"), field(link, "url")))
+				if err := r.pip.option(include{name: r.file.Path}, Option{"--find-links", e.Text}, e.At); err != nil {
 					return err
 				}
 			}
 		case key == "no-build-isolation" && value == true:
-			p.addOption(Option{Name: "--no-build-isolation"})
+			r.file.addOption(Option{Name: "--no-build-isolation"})
 		default:
-			p.warn(p.Path, "%.40q in pypi-options is not applied", key)
+			r.file.warn(r.file.Path, "%.40q in pypi-options is not applied", key)
 		}
 	}
 	return nil
 }
 
-// pixiActivation sets the variables that need no shell.
-func (p *parser) pixiActivation(t pixiTarget, at string) {
+// activate sets the variables that need no shell.
+func (t pixiTarget) activate(f *File) {
 	if len(t.Activation.Scripts) > 0 {
-		p.warn(at, "the activation scripts are not run")
+		f.warn(f.Path, "the activation scripts are not run")
 	}
 	for _, name := range keys(t.Activation.Env) {
 		value := t.Activation.Env[name]
-		if delete(p.Variables, name); strings.ContainsAny(value, "$`") {
-			p.warn(at, "the variable %.80s is not set: its value needs a shell", name)
+		if delete(f.Variables, name); strings.ContainsAny(value, "$`") {
+			f.warn(f.Path, "the variable %.80s is not set: its value needs a shell", name)
 			continue
 		}
-		if p.Variables == nil {
-			p.Variables = map[string]string{}
+		if f.Variables == nil {
+			f.Variables = map[string]string{}
 		}
-		p.Variables[name] = value
+		f.Variables[name] = value
 	}
 }

@@ -62,11 +62,11 @@ func (p *parser) pylock(text string, entry func(string) Entry) error {
 	}
 	p.RequiresPython = entry(lock.RequiresPython)
 	if len(lock.Environments) > 0 {
-		if err := p.requireSupport(entry(lock.Environments[0]).At, lock.Environments); err != nil {
+		if err := p.locked.requireSupport(entry(lock.Environments[0]).At, lock.Environments); err != nil {
 			return err
 		}
 	}
-	chosen, err := p.pylockChoice(lock.Extras, lock.Groups, lock.DefaultGroups)
+	chosen, err := p.choice.pylockChoice(lock.Extras, lock.Groups, lock.DefaultGroups)
 	if err != nil {
 		return err
 	}
@@ -84,13 +84,13 @@ func (p *parser) pylock(text string, entry func(string) Entry) error {
 }
 
 // pylockChoice returns the chosen names, each after the variable that has it and a space.
-func (p *parser) pylockChoice(haveExtras, haveGroups, defaults []string) (map[string]bool, error) {
-	extras, err := p.chosenOf(optExtra, haveExtras)
+func (c *chooser) pylockChoice(haveExtras, haveGroups, defaults []string) (map[string]bool, error) {
+	extras, err := c.chosenOf(optExtra, haveExtras)
 	if err != nil {
 		return nil, err
 	}
-	groups, err := p.chosenOf(optGroup, slices.Concat(haveGroups, defaults))
-	if p.flag(optNoLocal); !p.flag(optNoDefaultGroups) {
+	groups, err := c.chosenOf(optGroup, slices.Concat(haveGroups, defaults))
+	if c.flag(optNoLocal); !c.flag(optNoDefaultGroups) {
 		groups = append(groups, defaults...)
 	}
 	chosen := map[string]bool{}
@@ -121,15 +121,15 @@ func (p *parser) lockedPackage(pkg lockedPackage, marker, at string) error {
 	options := notedOptions(OptionsNote + pkg.Tool.Skerry.Options)
 	switch a := pkg.Archive; {
 	case pkg.Directory != nil:
-		return p.lockedLocal(path.Join(pkg.Directory.Path, pkg.Directory.Subdirectory), marker, options, pkg.Directory.Editable, at)
+		return p.locked.lockedLocal(path.Join(pkg.Directory.Path, pkg.Directory.Subdirectory), marker, options, pkg.Directory.Editable, at)
 	case pkg.VCS != nil:
 		line := pkg.Name + " @ " + pkg.VCS.Type + "+" + pkg.VCS.URL + "@" + pkg.VCS.Commit + prefixed("#subdirectory=", pkg.VCS.Subdirectory)
 		p.Pip = append(p.Pip, Entry{line + marker + options, at})
 		return nil
 	case a != nil && isLocal(a.URL):
-		return p.lockedLocal(cmp.Or(a.Path, a.URL), marker, options+p.lockedHash(a.hash(), at), false, at)
+		return p.locked.lockedLocal(cmp.Or(a.Path, a.URL), marker, options+p.locked.lockedHash(a.hash(), at), false, at)
 	case a != nil:
-		p.Pip = append(p.Pip, Entry{pkg.Name + " @ " + a.URL + prefixed("#subdirectory=", a.Subdirectory) + marker + options + p.lockedHash(a.hash(), at), at})
+		p.Pip = append(p.Pip, Entry{pkg.Name + " @ " + a.URL + prefixed("#subdirectory=", a.Subdirectory) + marker + options + p.locked.lockedHash(a.hash(), at), at})
 		return nil
 	case pkg.Sdist != nil:
 		pkg.Wheels = append(pkg.Wheels, *pkg.Sdist)
@@ -138,7 +138,7 @@ func (p *parser) lockedPackage(pkg lockedPackage, marker, at string) error {
 	for _, f := range pkg.Wheels {
 		r.files = append(r.files, releaseFile{cmp.Or(f.Name, f.Path), f.URL, f.hash()})
 		if f.URL == "" && f.Path != "" && !path.IsAbs(f.Path) {
-			p.addLinks(path.Dir(f.Path), at)
+			p.locked.addLinks(path.Dir(f.Path), at)
 		}
 		if m := releaseName.FindStringSubmatch(path.Base(r.files[len(r.files)-1].fileName())); m != nil {
 			r.version = cmp.Or(r.version, m[2]+m[4])
@@ -147,5 +147,5 @@ func (p *parser) lockedPackage(pkg lockedPackage, marker, at string) error {
 	if len(r.files) == 0 {
 		return refuse(at, "write the lock again with pip lock or uv export", "%.80q has no files", pkg.Name)
 	}
-	return p.addRelease(r, marker, options, at)
+	return p.locked.addRelease(r, marker, options, at)
 }

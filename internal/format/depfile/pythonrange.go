@@ -30,7 +30,7 @@ func versionMarker(starts []python, set []bool) string {
 
 // requireSupport refuses a lock whose environments include no Python on this host.
 // Otherwise it narrows requires-python to the versions that they include.
-func (p *parser) requireSupport(at string, environments []string) error {
+func (w *lockWriter) requireSupport(at string, environments []string) error {
 	m := newMarkers()
 	supported, err := m.anyOf(at, environments)
 	if err != nil {
@@ -44,10 +44,10 @@ func (p *parser) requireSupport(at string, environments []string) error {
 	if !slices.Contains(set, true) {
 		return refuse(at, "add this platform to the project's environments, and lock it again", "has no packages for this runner, which is Linux on %s; it is for: %s", machine, listed(environments))
 	}
-	written := strings.Split(strings.ReplaceAll(p.RequiresPython.Text, " ", ""), ",")
+	written := strings.Split(strings.ReplaceAll(w.file.RequiresPython.Text, " ", ""), ",")
 	more := slices.DeleteFunc(versionClauses(starts, set), func(clause string) bool { return slices.Contains(written, clause) })
 	if len(more) > 0 {
-		p.RequiresPython = Entry{strings.TrimPrefix(strings.Join(append(written, more...), ","), ","), at}
+		w.file.RequiresPython = Entry{strings.TrimPrefix(strings.Join(append(written, more...), ","), ","), at}
 	}
 	return nil
 }

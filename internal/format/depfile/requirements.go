@@ -207,7 +207,7 @@ func localName(text string) string {
 }
 
 // local adds a project directory or an archive.
-func (p *parser) local(e Entry, editable bool, options string) error {
+func (f *File) local(e Entry, editable bool, options string) error {
 	text, marker, _ := strings.Cut(e.Text, ";")
 	text = localName(strings.TrimSpace(text))
 	if path.IsAbs(text) && !inWorkspace.MatchString(text) {
@@ -216,7 +216,7 @@ func (p *parser) local(e Entry, editable bool, options string) error {
 	if editable {
 		text = "-e " + text
 	}
-	p.Local = append(p.Local, Entry{text + bothMarkers(marker, "") + options, e.At})
+	f.Local = append(f.Local, Entry{text + bothMarkers(marker, "") + options, e.At})
 	return nil
 }
 

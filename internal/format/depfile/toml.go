@@ -29,21 +29,21 @@ func (p *parser) toml(text string) error {
 	case has("metadata", "lock_version"):
 		return refuse(p.Path, exportRemedies["pdm.lock"], "is a lock of PDM, which is not supported")
 	case has("version") && has("requires-python"):
-		return p.uvLock(text)
+		return (&uvLockReader{file: &p.File, choice: p.choice, locked: p.locked, beside: p.beside, source: p}).read(text)
 	case !has("project") && (has("packages") || has("dev-packages")) && (has("source") || has("requires")):
 		return refuse(p.Path, exportRemedies["Pipfile.lock"], "is a Pipfile, which is not supported")
 	case has("workspace", "channels"), has("project", "channels"), has("project", "platforms") && !has("project", "dependencies"):
-		p.nameLocks("pixi.lock")
+		p.beside.nameLocks("pixi.lock")
 		m := pixiManifest{raw: top}
 		if err := p.decodeTOML(text, &m); err != nil {
 			return err
 		}
 		return p.pixi(&m, p.entries(text, true))
 	}
-	p.nameLocks("uv.lock", "pixi.lock", "pylock.toml", "conda-lock.yml", "poetry.lock", "pdm.lock", "Pipfile.lock")
+	p.beside.nameLocks("uv.lock", "pixi.lock", "pylock.toml", "conda-lock.yml", "poetry.lock", "pdm.lock", "Pipfile.lock")
 	if has("tool", "pixi", "workspace") || has("tool", "pixi", "project") {
 		listed, _ := lookup(top, "project", "dependencies").([]any)
-		if p.flag(optPixiEnvironment) || len(listed) == 0 && !has("project", "dynamic") {
+		if p.choice.flag(optPixiEnvironment) || len(listed) == 0 && !has("project", "dynamic") {
 			return p.pixiProject(text, top)
 		}
 		p.warn(p.Path, "only the dependencies in [project] are installed; for those of [tool.pixi] too, add %s=default", optPixiEnvironment)
@@ -85,6 +85,14 @@ func (p *parser) foreignTables(top map[string]any) error {
 		}
 	}
 	return nil
+}
+
+// pixi reads a manifest.
+func (p *parser) pixi(m *pixiManifest, entry func(string) Entry) error {
+	r := pixiReader{file: &p.File, choice: p.choice, locked: p.locked, pip: p, entry: entry, lineCount: &p.lineCount}
+	err := r.read(m)
+	p.inferLanguage()
+	return err
 }
 
 // pixiProject reads a pyproject.toml with [tool.pixi].

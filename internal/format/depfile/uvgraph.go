@@ -36,8 +36,8 @@ func conflictName(project, extra, group string) string {
 	return fmt.Sprintf("%s-%d-%s%s", kind, len(project), project, prefixed("-", extra+group))
 }
 
-func (p *parser) uvGraph(lock *uvLock, settings *uvSettings) (*uvGraph, error) {
-	g := &uvGraph{lock: lock, path: p.Path, markers: newMarkers(), byID: map[uvID][]*uvPackage{}, active: map[string]bool{}}
+func (r *uvLockReader) graph(lock *uvLock, settings *uvSettings) (*uvGraph, error) {
+	g := &uvGraph{lock: lock, path: r.file.Path, markers: newMarkers(), byID: map[uvID][]*uvPackage{}, active: map[string]bool{}}
 	for _, pkg := range lock.Package {
 		for id := range map[uvID]bool{{name: pkg.Name}: true, {pkg.Name, pkg.Version, uvSource{}}: true, {pkg.Name, "", pkg.Source}: true, {pkg.Name, pkg.Version, pkg.Source}: true} {
 			g.byID[id] = append(g.byID[id], pkg)
@@ -51,7 +51,7 @@ func (p *parser) uvGraph(lock *uvLock, settings *uvSettings) (*uvGraph, error) {
 			}
 		}
 	}
-	return g, p.uvRoots(g, settings)
+	return g, r.addRoots(g, settings)
 }
 
 func (g *uvGraph) link(at string, e *uvEdge) (err error) {
@@ -64,8 +64,8 @@ func (g *uvGraph) link(at string, e *uvEdge) (err error) {
 	return err
 }
 
-// uvProjects returns the project in the lock's directory, or else all members of the workspace.
-func (p *parser) uvProjects(lock *uvLock) []*uvPackage {
+// projects returns the project in the lock's directory, or else all members of the workspace.
+func (r *uvLockReader) projects(lock *uvLock) []*uvPackage {
 	var root, members []*uvPackage
 	isMember := map[string]bool{}
 	for _, name := range lock.Manifest.Members {
@@ -74,29 +74,29 @@ func (p *parser) uvProjects(lock *uvLock) []*uvPackage {
 	for _, pkg := range lock.Package {
 		switch dir := cmp.Or(pkg.Source.Editable, pkg.Source.Virtual, pkg.Source.Directory); {
 		case dir == ".":
-			p.Name, root = pkg.Name, append(root, pkg)
+			r.file.Name, root = pkg.Name, append(root, pkg)
 		case dir != "" && isMember[pkg.Name]:
 			members = append(members, pkg)
 		}
 	}
-	if p.flag(optAllPackages) || root == nil {
+	if r.choice.flag(optAllPackages) || root == nil {
 		return append(root, members...)
 	}
 	return root
 }
 
-func (p *parser) uvRoots(g *uvGraph, settings *uvSettings) error {
-	projects := p.uvProjects(g.lock)
+func (r *uvLockReader) addRoots(g *uvGraph, settings *uvSettings) error {
+	projects := r.projects(g.lock)
 	haveExtras, haveGroups := []string(nil), keys(g.lock.Manifest.Groups)
 	for _, pkg := range projects {
 		haveExtras = append(append(haveExtras, keys(pkg.Extras)...), pkg.Metadata.Extras...)
 		haveGroups = append(append(haveGroups, keys(pkg.Groups)...), keys(pkg.Metadata.Groups)...)
 	}
-	extras, err := p.chosenOf(optExtra, haveExtras)
+	extras, err := r.choice.chosenOf(optExtra, haveExtras)
 	if err != nil {
 		return err
 	}
-	groups, err := p.uvGroups(haveGroups, settings)
+	groups, err := r.groups(haveGroups, settings)
 	if err != nil {
 		return err
 	}
@@ -106,18 +106,18 @@ func (p *parser) uvRoots(g *uvGraph, settings *uvSettings) error {
 	if err := g.addRequirements(groups); err != nil || len(g.roots) > 0 || len(g.lock.Package) == 0 || len(haveGroups) > 0 {
 		return err
 	}
-	return refuse(p.Path, "write the lock again with uv lock", "has packages, but no project that needs them")
+	return refuse(r.file.Path, "write the lock again with uv lock", "has packages, but no project that needs them")
 }
 
-// uvGroups returns the chosen groups with the project's default ones.
-func (p *parser) uvGroups(have []string, settings *uvSettings) (map[string]bool, error) {
-	names, err := p.chosenOf(optGroup, have)
+// groups returns the chosen groups with the project's default ones.
+func (r *uvLockReader) groups(have []string, settings *uvSettings) (map[string]bool, error) {
+	names, err := r.choice.chosenOf(optGroup, have)
 	switch defaults := cmp.Or(settings, &uvSettings{}).DefaultGroups; {
-	case p.flag(optNoDefaultGroups):
+	case r.choice.flag(optNoDefaultGroups):
 	case defaults == nil:
 		names = append(names, "dev")
 		if settings == nil && slices.ContainsFunc(have, func(name string) bool { return name != "dev" }) {
-			p.warn(p.Path, "pyproject.toml is not beside it, so dev is taken as the only default group")
+			r.file.warn(r.file.Path, "pyproject.toml is not beside it, so dev is taken as the only default group")
 		}
 	case defaults == "all":
 		names = have
