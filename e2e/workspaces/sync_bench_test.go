@@ -43,7 +43,8 @@ func TestMeasureSync(t *testing.T) {
 	c, token := d.Agent("ann")
 	dir := t.TempDir()
 	endpoint := "https://" + delayed(t, withTLS(t, strings.TrimPrefix(d.Ready.Endpoint, "http://"), dir+"/ca.pem"))
-	env := append(d.Env(), "PATH="+devtest.BinDir+":"+os.Getenv("PATH"), "SKERRY_ENDPOINT="+endpoint, "SKERRY_TOKEN="+token, "SKERRY_CA_FILE="+dir+"/ca.pem", "XDG_CACHE_HOME="+dir+"/cache")
+	env := append(d.Env(), "PATH="+devtest.BinDir+":"+os.Getenv("PATH"), "SKERRY_ENDPOINT="+endpoint, "SKERRY_TOKEN="+token, "SKERRY_CA_FILE="+dir+"/ca.pem", "XDG_CACHE_HOME="+dir+"/cache",
+		"XDG_CONFIG_HOME="+dir, "GIT_CONFIG_GLOBAL="+os.DevNull, "GIT_CONFIG_NOSYSTEM=1")
 	run := func(script, want string) time.Duration {
 		cmd := exec.CommandContext(t.Context(), "bash", "-ec", script)
 		cmd.Dir, cmd.Env = dir, env

@@ -230,6 +230,7 @@ package = [
 	{strings.ReplaceAll(condaLockText, "HERE", "win-64"), "", "", "!has no packages for this runner, which is HERE; it is for: osx-64, win-64"},
 
 	{pixiLockText, "pixi.toml=" + pixiText, "--pixi-environment default", "conda python lab" + pixiPip + "|local -e . --no-deps|pin python,3.11,0,,s|MODE=1"},
+	{pixiLockText, "pixi.toml=environments.default.activation.env.A = '1'", "--pixi-environment default", "conda python" + pixiPip + "|local . --no-deps|pin python,3.11,0,,s|warning"},
 	{pixiLockText, "", "", "conda python" + pixiPip + "|local . --no-deps|pin python,3.11,0,,s|warning|warning"},
 	{pixiLockText, "", "--pixi-environment mac", "!d/f:16: has no packages for this runner, which is HERE; it is for: osx-64"},
 	{pixiLockText, "", "--pixi-environment gone", `!has no environment "gone"`},

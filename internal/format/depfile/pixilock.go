@@ -151,6 +151,11 @@ func (r *pixiLockReader) applySettings(m *pixiManifest, environment string) map[
 		return editable
 	}
 	r.file.Name = m.name(environment)
+	for _, key := range []string{"activation", "pypi-dependencies", "target"} {
+		if lookup(m.Environments[environment], key) != nil {
+			r.file.warn(r.file.Path, "%q inside the manifest's environment is not read, so activation variables and editable installs may be missing; move it to a feature", key)
+		}
+	}
 	features, _ := m.features(environment) // the lock decides, even if the manifest has changed
 	for _, f := range slices.Backward(features) {
 		for _, t := range f.targets() {
