@@ -64,6 +64,9 @@ func (s *steadyFile) Close() error { return s.file.Close() }
 // verify checks what has been read. A file in /proc differs each time, and its size is not its length.
 func (s *steadyFile) verify() error {
 	if s.recent && s.count == s.before.Size() {
+		if err := awaitWrites(s.file); err != nil {
+			return err
+		}
 		again, buffer := crc32.NewIEEE(), buffers.Get().(*[64 << 10]byte)
 		defer buffers.Put(buffer)
 		if _, err := io.CopyBuffer(again, io.NewSectionReader(s.file, 0, s.count), buffer[:]); err != nil {

@@ -6,10 +6,15 @@ import (
 	"errors"
 	"io"
 	"os"
+	"runtime"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 func openFile(t *testing.T, name string, flag int) *os.File {
@@ -51,6 +56,53 @@ func TestSteadyNoticesChanges(t *testing.T) {
 			t.Errorf("%s: error %v", name, err)
 		}
 		syscall.Munmap(mapped)
+	}
+}
+
+// On one CPU, the reader often runs while the writer is suspended in the middle of a write.
+func TestSteadyNoticesAWriteInFlight(t *testing.T) {
+	const size = 16 << 20
+	dir := t.TempDir()
+	writeFiles(t, dir, strings.Repeat("a", size), "f")
+	var allowed, one unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &allowed); err != nil {
+		t.Fatal(err)
+	}
+	for cpu := 0; one.Count() == 0; cpu++ {
+		if allowed.IsSet(cpu) {
+			one.Set(cpu)
+		}
+	}
+	pin := func() {
+		runtime.LockOSThread() // the thread ends with its goroutine
+		unix.SchedSetaffinity(0, &one)
+	}
+	var done atomic.Bool
+	var writing sync.WaitGroup
+	defer writing.Wait()
+	defer done.Store(true)
+	writer := openFile(t, dir+"/f", os.O_RDWR)
+	writing.Go(func() {
+		pin()
+		unix.Setpriority(unix.PRIO_PROCESS, unix.Gettid(), 10)
+		versions := [][]byte{bytes.Repeat([]byte("b"), size), bytes.Repeat([]byte("c"), size)}
+		for i := 0; !done.Load(); i++ {
+			writer.WriteAt(versions[i%2], 0)
+		}
+	})
+	pin()
+	content := make([]byte, size)
+	for range 25 {
+		f, err := (&Packer{}).open(dir + "/f")
+		if err != nil {
+			t.Fatal(err)
+		}
+		f.recent = true // even if this machine pauses
+		err = f.readRest(content)
+		f.Close()
+		if err == nil && bytes.Count(content, content[:1]) != size {
+			t.Fatal("accepted bytes of two versions")
+		}
 	}
 }
 

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package filecopy
+
+import "os"
+
+func awaitWrites(*os.File) error { return nil }
