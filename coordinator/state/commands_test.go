@@ -173,12 +173,6 @@ func (g generator) asLeader(cmd *raftlogv1.Command) {
 		if v := op.DeclareArtifact.Version; v != nil {
 			v.Size = uint64(g(60))
 		}
-	case *raftlogv1.Command_RecordStore:
-		for _, f := range op.RecordStore.Findings {
-			if f.Found != nil { // a runner gets its epochs from this state, unless that is an older backup
-				f.Found.Epoch = min(f.Found.Epoch, f.Epoch)
-			}
-		}
 	case *raftlogv1.Command_ChangeRecipe:
 		op.ChangeRecipe.MostBytes = 100
 		if kept := op.ChangeRecipe.GetKeep(); kept != nil {
@@ -244,5 +238,20 @@ func (g generator) sequence(length int, favoured ...protoreflect.FieldDescriptor
 	for now := range length {
 		commands = append(commands, g.command(pick(g, ops...), now))
 	}
+	if len(commands) > 0 && commands[0].GetRaiseVersion().GetVersion() < foundEpochVersion {
+		withoutLaterEpochs(commands)
+	}
 	return commands
+}
+
+// withoutLaterEpochs removes the reports that versions before foundEpochVersion
+// handle wrongly. Their logs must replay as they were applied, so that cannot change.
+func withoutLaterEpochs(commands []*raftlogv1.Command) {
+	for _, cmd := range commands {
+		for _, f := range cmd.GetRecordStore().GetFindings() {
+			if f.GetFound() != nil {
+				f.Found.Epoch = min(f.GetFound().GetEpoch(), f.GetEpoch())
+			}
+		}
+	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func reassign(workspace, to, branch string) *raftlogv1.Command {
@@ -98,6 +99,27 @@ func TestRestoredStateKnowsFormerClusters(t *testing.T) {
 	} {
 		if got := tt.s.Read().FormerClusters(); !slices.Equal(got, tt.want) {
 			t.Errorf("%s: %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+// A state from an older snapshot can be behind a runner's epoch. The runner refuses
+// epochs below the branch's fence, so the workspace must continue above the branch.
+func TestWorkspaceContinuesAboveTheEpochThatWasFound(t *testing.T) {
+	for version, want := range map[uint32]uint64{foundEpochVersion - 1: 2, foundEpochVersion: 4} {
+		l := newLog(t)
+		l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RaiseVersion{RaiseVersion: &raftlogv1.RaiseVersion{Version: version}}})
+		l.apply(register("r1"))
+		l.apply(register("r2"))
+		l.apply(create("tk_1", "agent", "ann", ""))
+		l.apply(assign("ws_ann", "ann", "r1"))
+		l.apply(heads("r1", &raftlogv1.Head{WorkspaceId: "ws_ann", Epoch: 1, Seq: 5, Commit: "recorded"}))
+		l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RecordStore{RecordStore: &raftlogv1.RecordStore{Runner: "r1", Findings: []*raftlogv1.Finding{{
+			Kind: skerryv1.CopyWorkspace, Workspace: "ws_ann", Epoch: 1, BranchId: "br_0", Found: &raftlogv1.Replica{Runner: "r1", Epoch: 3, Seq: 2, Commit: "other"}}}}}})
+		l.apply(reassign("ws_ann", "r2", "br_1"))
+		r := l.s.Read()
+		if w, b := r.Workspace("ws_ann"), r.Branch("br_1"); w.GetEpoch() != want || w.GetHead().GetEpoch() != want || b.GetEpoch() != 3 || b.GetFence() != 4 {
+			t.Errorf("version %d: workspace %v, branch %v", version, w, b)
 		}
 	}
 }

@@ -34,6 +34,9 @@ func (p processor) reassignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.Reass
 		p.keepAtHome(cmd, w)
 	}
 	old, from := w.GetRunner(), source(w)
+	if p.ActiveVersion() >= foundEpochVersion { // a state from an older snapshot can be behind the runner
+		w.Epoch = max(w.GetEpoch(), w.GetLoss().GetFound().GetEpoch())
+	}
 	w.Epoch++
 	w.Runner, w.Restore, w.Lost, w.Loss = op.GetTo(), from, false, nil
 	w.Head = &raftlogv1.Head{WorkspaceId: w.GetId(), Epoch: w.GetEpoch(), Seq: from.GetSeq(), Digest: from.GetDigest(), Commit: from.GetCommit(),

@@ -43,6 +43,8 @@ const (
 	poolProjectVersion = 9
 	// recipeVersion has recipes and the forks that rerun them.
 	recipeVersion = 9
+	// foundEpochVersion moves a workspace past the epoch of the copy that its runner reported.
+	foundEpochVersion = 9
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
