@@ -69,6 +69,16 @@ def files(sdk):
     yield from call("copy_artifact", "b.txt", name=sdk, path="b.txt")
 
 
+def recipes(sdk):
+    name = sdk + "-plot"
+    yield from call("declare_artifact", name, path="p.png", name=name)
+    yield from call("get_recipe", "seq 3000", name=name)
+    rerun = yield from call("rerun_artifact", r"rerun-\w+", name=name, keep=True, **WAIT)
+    while (yield from call("rerun_artifact", "the bytes are the same|not finished", rerun_id=rerun, **WAIT)) == "not finished":
+        pass
+    yield from call("change_recipe", "released", operation="release", name=name)
+
+
 def change(tool, **arguments):
     revision = yield from call(tool, r"rev_\w+", **arguments)
     while (yield from call("environment_history", "building|ready", revision_id=revision, **WAIT)) != "ready":
@@ -103,7 +113,7 @@ def coordination(sdk):
 
 
 def script(sdk):
-    for part in commands(), files(sdk), environments(), coordination(sdk):
+    for part in commands(), files(sdk), recipes(sdk), environments(), coordination(sdk):
         yield from part
 
 
