@@ -103,6 +103,9 @@ func InInstance(r Run, hostSystem bool) string {
 	switch {
 	case !r.Failed && !installsApt(r.Command):
 		return ""
+	case r.Environment && installs(r.Command) && (r.cannotInstall() || r.Network == "" && noNetwork):
+		return "a command cannot change the instance's environment; add packages with environment_install, " +
+			"then restart the instance with instance_change, operation resume and latest_environment"
 	case hostSystem && r.says("Read-only file system", "are you root", "sudo: command not found", `"no new privileges" flag`, "externally-managed-environment"):
 		return "an instance without an image has no root user, and its system is read-only; start an instance from an image"
 	case r.sudoIsPowerless():
@@ -145,13 +148,19 @@ func (r Run) orInstance() string {
 	return "; or start an instance from an image with instance_start, and work as root there"
 }
 
+// cannotInstall reports whether an installer was missing, or was not allowed to write.
+func (r Run) cannotInstall() bool {
+	return noPython(r.Output) ||
+		r.says("externally-managed-environment", "externally managed", "PEP 668", "Read-only file system", "is not writable", "NotWritableError", "No module named pip")
+}
+
 func (r Run) install() string {
 	switch {
 	case installsApt(r.Command) && r.says("are you root", "Permission denied", "not found", "Read-only file system", "superuser privileges"),
 		r.Failed && (r.says("are you root?", "requires superuser privilege") || installsApt(r.Command) && aptError(r.Output)):
 		return "the sandbox has no root user, and its system is read-only; " + r.addPackages() + r.orInstance()
 	case !installs(r.Command):
-	case r.says("externally-managed-environment", "externally managed", "PEP 668", "Read-only file system", "is not writable", "NotWritableError", "No module named pip"), noPython(r.Output):
+	case r.cannotInstall():
 		return "a command cannot change the installed packages; " + r.addPackages()
 	case r.Network == "" && (r.cannotResolve() || r.says("(from versions: none)", "CondaHTTPError", "unable to access index")):
 		return "the command had no network; " + r.addPackages()

@@ -65,3 +65,16 @@ func TestInstancesAreOfferedForRoot(t *testing.T) {
 		}
 	}
 }
+
+func TestAnInstancesEnvironmentIsChangedFromOutside(t *testing.T) {
+	for _, output := range []string{"No module named pip", "OSError: [Errno 30] Read-only file system", "(from versions: none)"} {
+		r := Run{Failed: true, Command: "python -m pip install numpy", Output: output, Networks: []string{"pypi"}}
+		for _, hostSystem := range []bool{false, true} {
+			for _, r.Environment = range []bool{false, true} {
+				if got := InInstance(r, hostSystem); strings.Contains(got, "latest_environment") != r.Environment {
+					t.Errorf("%+v: %q", r, got)
+				}
+			}
+		}
+	}
+}

@@ -74,7 +74,7 @@ func (h hints) of(_ context.Context, end live.Ending) string {
 		return text
 	}
 	in, run := h.x.Launch.Instance, end.Run(h.x)
-	run.OneID = in.OneID
+	run.OneID, run.Environment = in.OneID, in.HasEnvironment
 	return hint.InInstance(run, in.HostSystem)
 }
 

@@ -16,7 +16,7 @@ import (
 func (r *Record) Command(l *live.Launch, user string) {
 	own, in := &r.Launch, *r.Launch.Instance
 	in.User = RealUser(&in, cmp.Or(user, in.User))
-	in.OneID = r.Status.RootMode == rootmode.Single
+	in.OneID, in.HasEnvironment = r.Status.RootMode == rootmode.Single, own.Environment != ""
 	l.Instance, l.Concurrent = &in, true
 	l.Network, l.Direct, l.HostNetwork = own.Network, own.Direct, own.HostNetwork
 	if l.Devices == nil {

@@ -146,6 +146,8 @@ type Instance struct {
 	HostSystem bool `json:"host_system,omitempty"`
 	// OneID is set for a command if the root mode is "single". Only hints use it.
 	OneID bool `json:"one_id,omitempty"`
+	// HasEnvironment is set for a command if the instance has one. Only hints use it.
+	HasEnvironment bool `json:"has_environment,omitempty"`
 	// Leased is set for a command of skerry-lease.
 	Leased bool `json:"leased,omitempty"`
 	// Main is set for the instance's main process.
