@@ -97,7 +97,9 @@ func TestAStartsTimeIsDivided(t *testing.T) {
 	first.Halt()
 	waited := time.Since(refused)
 	req.WaitMs = nil
-	if took := devtest.Succeed(t, m.API().StartInstance, req).Instance.StartTimes; int64(took.GetQueueMs()) < waited.Milliseconds() || took.GetUnpackMs() != 0 {
+	second := devtest.Succeed(t, m.API().StartInstance, req).Instance
+	m.Adopt(second.Id)
+	if took := second.StartTimes; int64(took.GetQueueMs()) < waited.Milliseconds() || took.GetUnpackMs() != 0 {
 		t.Errorf("a start that waited for %s took %v", waited, took)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/proto/problem"
@@ -54,7 +55,9 @@ func TestStatusShowsOnlyOwnWork(t *testing.T) {
 
 	s.Join(pilot.Pilot.Name, pilot.JoinToken, "")
 	s.Eventually("the start", func() bool { return devtest.CallErr(bob.API().StartInstance, start) == nil })
+	bob.Adopt(devtest.Succeed(t, bob.API().StartInstance, start).Instance.Id)
 	for token, want := range map[string][]string{ann.Token: {"ann command"}, bob.Token: {"bob instance"}, s.Ready.Token: {"ann command", "bob instance"}} {
 		s.Eventually(fmt.Sprint(want), func() bool { return slices.Equal(workOf(t, s, token), want) })
 	}
+	devtest.Succeed(t, ann.Client().Executions.CancelExecution, &skerryv1.CancelExecutionRequest{ExecutionId: command.Id, WaitMs: devtest.Millis(30 * time.Second)})
 }
