@@ -71,11 +71,13 @@ func (m Mover) environments(ctx context.Context, w *workspace.Workspace) ([]envm
 	if m.Environments == nil {
 		return nil, nil
 	}
-	branch := ""
-	if w.Fenced() {
-		branch = w.BranchName()
+	if !w.Fenced() {
+		// Fence retires them all before it marks the workspace, and may be doing that now.
+		if active, err := m.Environments.Portables(ctx, w.Agent, ""); err != nil || len(active) > 0 {
+			return active, err
+		}
 	}
-	return m.Environments.Portables(ctx, w.Agent, branch)
+	return m.Environments.Portables(ctx, w.Agent, w.BranchName())
 }
 
 // digest parses a field of a coordinator's request. Empty text is the zero digest.
