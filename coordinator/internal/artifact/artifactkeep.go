@@ -286,6 +286,22 @@ func (s *Copies) CopyTo(ctx context.Context, v *raftlogv1.ArtifactVersion, runne
 	if err != nil {
 		return err
 	}
+	return s.pull(ctx, v, l, source)
+}
+
+// recoverLost gives a version that has no copy the tree of a file that was declared again with its bytes.
+func (s *Copies) recoverLost(ctx context.Context, v *raftlogv1.ArtifactVersion, l *links.Link, tree string) error {
+	if len(s.copiesOf(v)) > 0 {
+		return nil
+	}
+	if tree != v.GetTree() { // a version is copied by its tree, which also has the file's time and mode
+		return problem.New(connect.CodeDataLoss, problem.ArtifactLost, "declare the file under another name, or delete the artifact first",
+			"version %d has the same bytes and is lost, but the file's time or mode differs", v.GetNumber())
+	}
+	return s.pull(ctx, v, l, &skerryv1.PullSource{Runner: l.Name})
+}
+
+func (s *Copies) pull(ctx context.Context, v *raftlogv1.ArtifactVersion, l *links.Link, source *skerryv1.PullSource) error {
 	if _, err := l.Artifacts.PullArtifact(ctx, connect.NewRequest(&skerryv1.PullArtifactRequest{VersionId: v.GetId(), Tree: v.GetTree(), Source: source})); err != nil {
 		return fmt.Errorf("pull to %s: %w", l.Name, err)
 	}

@@ -148,11 +148,14 @@ func (s *Service) declare(ctx context.Context, d declaration, kept *skerryv1.Kep
 		return out
 	}
 	given, err := s.recordVersion(ctx, d, kept)
-	if given.GetVersion().GetId() != d.version && !isUnknown(err) {
+	if err == nil && given.GetVersion().GetId() != d.version {
+		err = s.Copies.recoverLost(ctx, given.GetVersion(), d.to.Link, kept.GetTree())
+	}
+	if given.GetVersion().GetId() != d.version && (given != nil || !isUnknown(err)) {
 		s.Copies.dropVersions(ctx, d.to.Link, d.version)
 	}
 	if err != nil {
-		e := rpcerr.From(err)
+		e := rpcerr.Relayed(err)
 		out.Message, out.Problem = e.Message, e.Proto()
 		return out
 	}

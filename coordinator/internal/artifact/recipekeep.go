@@ -42,7 +42,7 @@ func (r Recipes) add(ctx context.Context, d declaration, v *raftlogv1.ArtifactVe
 		var err error
 		if why, err = r.keep(ctx, d.to, v); err != nil {
 			r.Artifacts.Copies.Logger.WarnContext(ctx, "recipe not kept", "version", v.GetId(), "error", err)
-			why = fmt.Sprintf("it could not be stored (%s); declare the file again", rpcerr.From(err).Reason)
+			why = notStored(err)
 		}
 	}
 	if why = input.Clip(why, maxReason); why == "" || why == v.GetNoRecipe() {
@@ -51,6 +51,15 @@ func (r Recipes) add(ctx context.Context, d declaration, v *raftlogv1.ArtifactVe
 	if err := r.change(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Missing{Missing: why}}); err != nil {
 		r.Artifacts.Copies.Logger.WarnContext(ctx, "missing recipe not recorded", "version", v.GetId(), "error", err)
 	}
+}
+
+// notStored gives no details, because every agent of the project can read its text.
+func notStored(err error) string {
+	reason := rpcerr.Relayed(err).Reason
+	if reason == problem.LimitExceeded {
+		return "the runner had no space for it; free some and declare the file again"
+	}
+	return fmt.Sprintf("it could not be stored (%s); declare the file again", reason)
 }
 
 // keep returns why there is no recipe, or "". As for a version, the runner pins first.

@@ -4,6 +4,7 @@ package rpcerr
 import (
 	"errors"
 	"net/http"
+	"strings"
 
 	"connectrpc.com/connect"
 
@@ -22,6 +23,19 @@ func From(err error) *problem.Error {
 		return e
 	}
 	return problem.New(connect.CodeInternal, problem.Internal, "see the coordinator's log for the cause", "internal error").Because(err)
+}
+
+// Relayed is From, but it also keeps what a runner responded.
+func Relayed(err error) *problem.Error {
+	var own *problem.Error
+	var wire *connect.Error
+	p := problem.Of(err)
+	if p == nil || errors.As(err, &own) || !errors.As(err, &wire) {
+		return From(err)
+	}
+	message := strings.TrimPrefix(strings.TrimSuffix(wire.Message(), "; "+p.GetRemedy()), p.GetField()+": ")
+	e := &problem.Error{Code: wire.Code(), Reason: p.GetReason(), Message: message, Field: p.GetField(), Limit: p.GetLimit(), Retryable: p.GetRetryable()}
+	return e.WithRemedyOf(p)
 }
 
 // Unreachable reports that a runner is not connected.
