@@ -9,4 +9,5 @@
 // The child's record has what the result is compared with, and the runner has the execution, so
 // any leader can report the outcome. Only the start is in the leader's memory, because it waits
 // for the copy and may have secret variables. A rerun whose leader fails before then is inconclusive.
+// A refused start deletes its fork, so only that leader knows the cause.
 package recipes

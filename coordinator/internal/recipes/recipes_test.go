@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -105,6 +106,7 @@ func TestForksExpireADayAfterTheirEnd(t *testing.T) {
 		"still running":           {40 * day, &skerryv1.Execution{State: skerryv1.StateRunning}, nil, false},
 		"ended an hour ago":       {3 * day, ended(time.Hour), nil, false},
 		"ended two days ago":      {3 * day, ended(2 * day), nil, true},
+		"files lost":              {2 * day, nil, problem.Missing("executionId", "no such execution"), true},
 		"runner down":             {3 * day, nil, io.EOF, false},
 		"runner down for a month": {31 * day, nil, io.EOF, true},
 	} {

@@ -3,8 +3,8 @@ package recipes
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -12,7 +12,6 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/routing"
-	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -28,6 +27,8 @@ type Reruns struct {
 
 	mu     sync.Mutex
 	starts map[string]*start
+	// refusals are the ids of the starts whose forks were deleted, oldest first.
+	refusals []string
 }
 
 // NewReruns needs RunStarts and Expire as tasks of the leader.
@@ -38,8 +39,8 @@ func NewReruns(store statestore.Store, executions *routing.ExecutionService, log
 // find returns the fork of a rerun that the caller or a descendant started.
 func (r *Reruns) find(ctx context.Context, id string) (*raftlogv1.Agent, error) {
 	view, caller := r.store.Read(), auth.Caller(ctx)
-	child := view.Agent(id)
-	if child.GetRerun() == nil || child.GetDeletion() != "" || !caller.InFamily(view, child.GetParent()) || !caller.Allows(child.GetDefaultRunner()) {
+	child := cmp.Or(r.abandoned(id), view.Agent(id))
+	if !exists(child) || !caller.InFamily(view, child.GetParent()) || !caller.Allows(child.GetDefaultRunner()) {
 		e := problem.Missing("rerunId", "no rerun %.64q; its fork is deleted a day after it has ended", id)
 		e.Remedy = "start another rerun"
 		return nil, e
@@ -74,15 +75,25 @@ func (r *Reruns) describe(ctx context.Context, child *raftlogv1.Agent, until tim
 		out.Detail = cmp.Or(ws.GetHead().GetDetail(), "its files are being copied")
 		return out, nil
 	case s != nil && s.refused():
-		e := rpcerr.From(s.err)
-		out.Outcome, out.Detail = skerryv1.RerunInconclusive, "the command did not start: "+e.Message+"; "+e.Remedy
+		out.Workspace, out.Runner = "", child.GetDefaultRunner()
+		out.Outcome, out.Detail = skerryv1.RerunInconclusive, strings.TrimSuffix("the command did not start: "+s.err.Message+"; "+s.err.Remedy, "; ")
 		return out, nil
 	}
 	var err error
-	if out.Execution, err = r.execution(ctx, id, s, until); err != nil {
-		return nil, err
+	if out.Execution, err = r.execution(ctx, id, s, until); err == nil {
+		err = r.conclude(ctx, want, out)
 	}
-	return out, r.conclude(ctx, want, out)
+	if lost(err) {
+		out.Outcome, out.Detail = skerryv1.RerunInconclusive, "its runner was removed, or no longer has its files or its record; start another rerun"
+		return out, nil
+	}
+	return out, err
+}
+
+// lost reports whether an attempt to read a fork's execution or file shows that it is gone.
+func lost(err error) bool {
+	reason := problem.Of(err).GetReason()
+	return reason == problem.WorkspaceLost || reason == problem.NotFound
 }
 
 // execution returns nil if the command was never submitted, or the fork has no token to ask with.
@@ -169,12 +180,4 @@ func (r *Reruns) digest(ctx context.Context, id, path, snapshot string) (string,
 		return "", err
 	}
 	return res.Msg.GetFile().GetDigest(), nil
-}
-
-// abandon deletes a fork whose command was refused, and returns the refusal.
-func (r *Reruns) abandon(ctx context.Context, id string, refusal error) error {
-	if err := r.purge(ctx, id); err != nil && !errors.Is(err, context.Canceled) {
-		r.logger.WarnContext(ctx, "the fork of a refused rerun stays for a day", "rerun", id, "error", err)
-	}
-	return refusal
 }

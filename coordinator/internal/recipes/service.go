@@ -67,7 +67,8 @@ func (s Service) RerunArtifact(ctx context.Context, req *connect.Request[skerryv
 	}
 	s.Reruns.begin(start, command)
 	if start.await(ctx, until) && start.refused() {
-		return nil, s.Reruns.abandon(ctx, id, start.err)
+		s.Reruns.forget(id)
+		return nil, start.err
 	}
 	return connect.NewResponse(&skerryv1.RerunArtifactResponse{Rerun: s.started(ctx, id, until)}), nil
 }
@@ -76,7 +77,7 @@ func (s Service) RerunArtifact(ctx context.Context, req *connect.Request[skerryv
 func (s Service) started(ctx context.Context, id string, until time.Time) *skerryv1.Rerun {
 	out, err := s.read(ctx, id, until)
 	if err != nil {
-		return &skerryv1.Rerun{Id: id, Detail: "its state is not known: " + rpcerr.From(err).Message}
+		return &skerryv1.Rerun{Id: id, Detail: "its state is not known: " + rpcerr.Relayed(err).Message}
 	}
 	return out
 }
@@ -93,7 +94,7 @@ func (s Service) admit(ctx context.Context, o *skerryv1.RunOptions) error {
 }
 
 func (s Service) fork(ctx context.Context, id string, r *artifact.Recipe, ask *skerryv1.RerunArtifactRequest) error {
-	fork := replication.RecipeFork{Name: id, Runner: ask.GetRunner(), Version: r.Version, OmitSensitive: !r.Own, Network: networkOf(r.Document, ask),
+	fork := replication.RecipeFork{Name: id, Runner: ask.GetRunner(), Version: r.Version, OmitSensitive: !r.Own, Network: networkOf(r.Document, ask), Devices: len(r.Document.GetDevices()),
 		Rerun: &raftlogv1.Rerun{VersionId: r.Version.GetId(), Path: r.Version.GetPath(), Digest: r.Version.GetDigest(),
 			ExitCode: cmp.Or(r.Document.GetVerdict(), &skerryv1.Verdict{}).ExitCode, Unfixed: unfixedOf(r.Document, ask, r.Own)}}
 	var prepared *replication.PreparedFork

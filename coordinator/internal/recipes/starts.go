@@ -11,6 +11,7 @@ import (
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -28,7 +29,9 @@ type start struct {
 	// execution and err are set when done is closed.
 	done      chan struct{}
 	execution string
-	err       error
+	err       *problem.Error
+	// fork is the child's record, once a refusal has deleted it. Reruns.mu guards it.
+	fork *raftlogv1.Agent
 }
 
 // await reports whether the start has ended by until.
@@ -49,7 +52,7 @@ func (s *start) await(ctx context.Context, until time.Time) bool {
 
 // refused reports whether a start that has ended certainly started nothing.
 func (s *start) refused() bool {
-	return s.err != nil && rpcerr.From(s.err).Reason != problem.OutcomeUnknown
+	return s.err != nil && s.err.Reason != problem.OutcomeUnknown
 }
 
 func (r *Reruns) expect(id string) *start {
@@ -103,7 +106,9 @@ func (r *Reruns) RunStarts(ctx context.Context) {
 				s.command = nil
 				running.Go(func() {
 					defer close(s.done)
-					s.execution, s.err = r.submit(ctx, s.id, command)
+					if s.execution, s.err = r.submit(ctx, s.id, command); s.refused() {
+						r.abandon(ctx, s)
+					}
 				})
 			}
 		}
@@ -112,16 +117,19 @@ func (r *Reruns) RunStarts(ctx context.Context) {
 }
 
 // submit repeats the request while the fork's files are copied. Its key makes that safe.
-func (r *Reruns) submit(ctx context.Context, id string, command *skerryv1.HeldRequest) (execution string, err error) {
+func (r *Reruns) submit(ctx context.Context, id string, command *skerryv1.HeldRequest) (string, *problem.Error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
-		execution, err = r.submitOnce(ctx, id, command)
-		if ctx.Err() != nil && err != nil {
+		execution, err := r.submitOnce(ctx, id, command)
+		if err == nil {
+			return execution, nil
+		}
+		if ctx.Err() != nil {
 			return "", rpcerr.OutcomeUnknown("the coordinator stopped waiting for the fork's files")
 		}
-		if err == nil || !waits(rpcerr.From(err)) {
-			return execution, err
+		if e := rpcerr.Relayed(err); !waits(e) {
+			return "", forCaller(e, id, r.store.Read().Agent(id).GetDefaultRunner())
 		}
 		pause.For(ctx, startRetry)
 	}

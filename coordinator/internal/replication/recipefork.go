@@ -1,8 +1,8 @@
 package replication
 
 import (
-	"cmp"
 	"context"
+	"slices"
 
 	"connectrpc.com/connect"
 
@@ -21,12 +21,14 @@ type RecipeFork struct {
 	OmitSensitive bool
 	// Network is the policy that the child's command will name.
 	Network string
+	// Devices is the number that the command will ask for.
+	Devices int
 	Rerun   *raftlogv1.Rerun
 
 	to *links.Link
 }
 
-// ChooseRunner checks the runner of f. Without one, it prefers the version's, then the caller's.
+// ChooseRunner checks the runner of f. Without one, it prefers a healthy runner with enough devices.
 func (s *ForkService) ChooseRunner(ctx context.Context, f *RecipeFork) (err error) {
 	id, view := auth.Caller(ctx), s.Store.Read()
 	fits := func(name string) bool {
@@ -34,18 +36,39 @@ func (s *ForkService) ChooseRunner(ctx context.Context, f *RecipeFork) (err erro
 		return l != nil && l.KeepsRecipes() && id.Allows(name) && view.Runner(name).GetSchedule() == ""
 	}
 	original := view.Workspace(f.Version.GetWorkspace())
-	for _, name := range []string{original.GetHome(), f.Version.GetRunner(), original.GetRunner(), view.Agent(id.Subject).GetDefaultRunner()} {
-		if f.Runner == "" && fits(name) {
-			f.Runner = name
+	preferred := []string{original.GetHome(), f.Version.GetRunner(), original.GetRunner(), view.Agent(id.Subject).GetDefaultRunner()}
+	suits := func(name string) bool { // the pilots of a storage runner bring the devices
+		return fits(name) && (name == original.GetHome() || canRun(s.Links.Get(name), f.Devices))
+	}
+	for _, ok := range []func(string) bool{suits, fits} { // a runner that only fits says itself what it lacks
+		if f.Runner == "" {
+			f.Runner = s.choose(id.Subject, preferred, ok)
 		}
 	}
-	if f.Runner = cmp.Or(f.Runner, s.Router.Placer.Choose(&raftlogv1.Workspace{Agent: id.Subject}, fits)); f.Runner == "" {
+	if f.Runner == "" {
 		return problem.New(connect.CodeUnavailable, problem.NoRunner, "repeat the call when a runner is up", "no runner can take a rerun").Retry()
 	}
 	if f.to, err = s.destination(ctx, original, f.Runner); err == nil && !f.to.KeepsRecipes() {
 		return routing.TooOld(f.to, "runner", "reruns")
 	}
 	return err
+}
+
+func (s *ForkService) choose(agent string, preferred []string, ok func(string) bool) string {
+	if i := slices.IndexFunc(preferred, ok); i >= 0 {
+		return preferred[i]
+	}
+	return s.Router.Placer.Choose(&raftlogv1.Workspace{Agent: agent}, ok)
+}
+
+func canRun(l *links.Link, devices int) bool {
+	if l == nil || l.Inventory().LaunchProblem != "" {
+		return false
+	}
+	for _, d := range l.Inventory().Devices {
+		devices -= int(d.GetCount())
+	}
+	return devices <= 0
 }
 
 // PrepareRecipe follows ChooseRunner. It returns "not found" if from cannot offer the recipe.

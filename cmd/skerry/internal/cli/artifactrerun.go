@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"time"
 
@@ -90,7 +91,7 @@ func (f *rerunFlags) run(ctx context.Context, a *app, recipes skerryv1connect.Re
 		if f.id == "" {
 			_, _ = fmt.Fprintf(a.stderr, "skerry: started %s; if you interrupt this command, continue with: skerry artifact rerun --id %[1]s\n", id)
 		}
-		r, err = awaitRerun(ctx, recipes, id, waitMS)
+		r, err = awaitRerun(ctx, a.stderr, recipes, id, waitMS)
 	}
 	if err != nil {
 		return err
@@ -118,8 +119,9 @@ func (f *rerunFlags) start(ctx context.Context, recipes skerryv1connect.RecipeSe
 	return res.Msg.GetRerun(), nil
 }
 
-// awaitRerun continues through restarts of the daemons, until waitMS returns 0.
-func awaitRerun(ctx context.Context, recipes skerryv1connect.RecipeServiceClient, id string, waitMS func() uint32) (*skerryv1.Rerun, error) {
+// awaitRerun continues through restarts of the daemons, until waitMS returns 0. It says what the rerun waits for.
+func awaitRerun(ctx context.Context, progress io.Writer, recipes skerryv1connect.RecipeServiceClient, id string, waitMS func() uint32) (*skerryv1.Rerun, error) {
+	said := ""
 	for {
 		res, err := recipes.GetRerun(ctx, connect.NewRequest(&skerryv1.GetRerunRequest{RerunId: id, WaitMs: waitMS()}))
 		switch {
@@ -128,7 +130,18 @@ func awaitRerun(ctx context.Context, recipes skerryv1connect.RecipeServiceClient
 		case err != nil && (!client.Temporary(err) || waitMS() == 0 || !pause.For(ctx, time.Second)):
 			return nil, err
 		}
+		if state := rerunState(res, err); state != said {
+			said = state
+			_, _ = fmt.Fprintf(progress, "skerry: %s\n", display.OneLine(state))
+		}
 	}
+}
+
+func rerunState(res *connect.Response[skerryv1.GetRerunResponse], err error) string {
+	if err != nil {
+		return "still waiting: " + err.Error()
+	}
+	return res.Msg.GetRerun().GetDetail()
 }
 
 func showRerun(a *app, r *skerryv1.Rerun, deleted bool) error {
@@ -148,7 +161,7 @@ func showRerun(a *app, r *skerryv1.Rerun, deleted bool) error {
 		line("output: skerry exec logs %s", e.Id)
 		line("files:  skerry file ls --workspace %s", r.Workspace)
 	}
-	if !deleted {
+	if !deleted && r.Workspace != "" {
 		line("delete: skerry artifact rerun --id %s --delete", r.Id)
 	}
 	return a.printf("%s", out.String())
