@@ -49,7 +49,13 @@ func TestAllCoordinatorsLost(t *testing.T) {
 	b.sh(agent, "r1", "echo precious > file")
 	saved := filepath.Join(t.TempDir(), "state")
 	admin := command{b.Endpoint, b.AdminToken, b.CAFile}
+	alice := command{b.Endpoint, agent, b.CAFile}
+	b.sh(agent, "r1", "cp file early; cp file late")
+	b.must(alice, "artifact", "declare", "early")
+	b.must(alice, "artifact", "declare", "late", "--no-recipe")
 	b.must(admin, "cluster", "snapshot", saved)
+	b.must(alice, "artifact", "declare", "late")
+	b.must(admin, "cluster", "snapshot", saved+"-later")
 
 	b.run(append([]string{"kill"}, b.withRole("coordinator")...)...)
 	data := filepath.Join(b.nodeDir("c1"), "data")
@@ -75,10 +81,21 @@ func TestAllCoordinatorsLost(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = b.try("start", "--same-config", "r1")
-	alice := admin
-	alice.token = agent
+	alice.endpoint, alice.caFile = first.endpoint, first.caFile
 	b.until("the agent's file", func() bool {
 		out, err := alice.run("sh", "cat file")
 		return err == nil && out == "precious\n"
+	})
+
+	b.must(alice, "sh", "rm file early late")
+	b.must(alice, "workspace", "prune", "--keep", "1")
+	b.must(alice, "artifact", "rerun", "early")
+	if out, _ := alice.run("artifact", "rerun", "late"); !strings.Contains(out, "NO_RECIPE") {
+		t.Errorf("a recipe from after the snapshot: %s", out)
+	}
+	b.must(admin, "cluster", "restore", "--force", saved+"-later")
+	b.until("the runner has kept the later recipe", func() bool {
+		_, err := alice.run("artifact", "rerun", "late")
+		return err == nil
 	})
 }

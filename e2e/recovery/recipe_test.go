@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"net/http"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -63,18 +64,78 @@ func TestRecipeKeepsItsImageThroughADrain(t *testing.T) {
 	wantOutput(t, a, m.Token, "not fixed +the image app, which is kept by name only", "artifact", "recipe", "later")
 }
 
-func TestRerunContinuesUnderAnotherLeader(t *testing.T) {
+func TestI11RecipesAfterABackupIsRestored(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one")
-	_, ann := a.Agent("ann")
-	wantOutput(t, a, ann, "^$", "sh", "--env", "WAIT=0", `sleep "$WAIT"; echo 1 > f`)
-	wantOutput(t, a, ann, "private", "artifact", "declare", "f")
-	id := regexp.MustCompile(`rerun-\w+`).FindString(wantOutput(t, a, ann, "--delete", "artifact", "rerun", "f", "--env", "WAIT=3", "--wait", "0s"))
+	c, ann := a.Agent("ann")
+	k := &devtest.Keeper{Client: c, T: t, Env: rpc.NewEnvironmentServiceClient(&http.Client{Transport: devtest.Bearer(ann)}, a.Ready.Endpoint)}
+	workspace := c.Sh(t, "echo 3 > data").Workspace
+	k.Wheel(k.MakeEnvironment(t), "one", "alpha", "1.0")
+	wantOutput(t, a, ann, "^$", "sh", "--env", "science", `python -c 'import alpha; print(alpha.VALUE)' | cat - data > early; cp early late`)
+	wantOutput(t, a, ann, "private", "artifact", "declare", "early")
+	wantOutput(t, a, a.Ready.Token, "state of cluster", "cluster", "snapshot", a.Dir+"/state")
+	const tar = "tar --xattrs --xattrs-include='*' --numeric-owner "
+	a.RestartAfter("one", tar+"--sparse --exclude=one/images -cf backup.tar one")
+	c.Sh(t, "cp data redone")
+	wantOutput(t, a, ann, "private.*\n.*private", "artifact", "declare", "late", "redone")
+
+	a.RestartAfter("one", "mv one old; "+tar+"-xpf backup.tar")
+	a.Eventually("the loss is reported", func() bool { return strings.HasSuffix(a.CommandAs(ann, "artifact", "show", "late"), ", lost") })
+	wantOutput(t, a, ann, "release it, and declare the file again.*ARTIFACT_LOST", "artifact", "rerun", "late")
+	a.MustReassign(workspace, "", true)
+	wantOutput(t, a, ann, "released", "artifact", "recipe", "late", "--release")
+	wantOutput(t, a, ann, `unchanged +private.*counted\)$`, "artifact", "declare", "late")
+	c.Sh(t, "cp data redone")
+	wantOutput(t, a, ann, "is lost, but the file's time", "artifact", "declare", "redone")
+	wantOutput(t, a, ann, "", "artifact", "delete", "redone")
+	wantOutput(t, a, ann, "private", "artifact", "declare", "redone")
+
+	wantOutput(t, a, a.Ready.Token, "restored", "cluster", "restore", a.Dir+"/state")
+	a.Eventually("the runner is back", func() bool { return a.CommandAs(ann, "sh", "rm -f data early late; echo ok") == "ok" })
+	wantOutput(t, a, ann, "deleted", "env", "delete", "science")
+	wantOutput(t, a, ann, "snapshots removed", "workspace", "prune", "--keep", "1")
+	a.RestartAfter("one", devtest.BinDir+"/runnerd cas gc --store one/cas --keep 1")
+	wantOutput(t, a, ann, "^1.0\n3$", "artifact", "read", "late")
+	wantOutput(t, a, ann, "the bytes are the same", "artifact", "rerun", "early")
+	wantOutput(t, a, ann, "the bytes are the same", "artifact", "rerun", "late")
+}
+
+// startHeld starts a rerun of f that waits for the file "go", and returns its id and that file's path.
+func startHeld(t *testing.T, a *devtest.Apart, token string) (id, signal string) {
+	t.Helper()
+	id = regexp.MustCompile(`rerun-\w+`).FindString(wantOutput(t, a, token, "--delete", "artifact", "rerun", "f", "--env", "HOLD=1", "--wait", "0s"))
+	var found []string
 	a.Eventually("it has started", func() bool {
-		return strings.Contains(a.CommandAs(ann, "artifact", "rerun", "--id", id, "--wait", "0s", "--keep"), "output: ")
+		found = regexp.MustCompile(`(?s)on (\w+): the command is running.*--workspace (\S+)`).FindStringSubmatch(a.CommandAs(token, "artifact", "rerun", "--id", id, "--wait", "0s"))
+		return found != nil
 	})
-	a.Head.Kill()
-	a.Head.Start()
-	a.Up("one")
-	wantOutput(t, a, ann, "the bytes are the same", "artifact", "rerun", "--id", id)
+	return id, filepath.Join(a.Dir, found[1], "workspaces", found[2], "tree", "go")
+}
+
+const held = `[ -z "${HOLD-}" ] || until [ -e go ]; do sleep 0.05; done; echo 1 > f`
+
+func TestI2RecipesAndRerunsSurviveKill9(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "", "one")
+	c, ann := a.Agent("ann")
+	crash := func() {
+		a.Head.Kill()
+		a.Nodes["one"].Kill()
+		a.Head.Start()
+		a.Nodes["one"].Start()
+		a.Up("one")
+	}
+	c.Sh(t, held)
+	wantOutput(t, a, ann, "private", "artifact", "declare", "f")
+	crash()
+	id, signal := startHeld(t, a, ann)
+	crash()
+	devtest.WriteFile(t, signal, "")
+	wantOutput(t, a, ann, "the bytes are the same", "artifact", "rerun", "--id", id, "--keep")
+
+	a.RestartAfter("one", "rm -r one")
+	wantOutput(t, a, ann, `"outcome":\s*"inconclusive"`, "artifact", "rerun", "--id", id, "--json")
+	a.Crash("one")
+	wantOutput(t, a, a.Ready.Token, "removed", "runner", "remove", "--force", "one")
+	wantOutput(t, a, ann, `"outcome":\s*"inconclusive"`, "artifact", "rerun", "--id", id, "--json")
 }

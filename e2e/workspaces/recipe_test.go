@@ -1,6 +1,8 @@
 package workspaces
 
 import (
+	"crypto/rand"
+	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -9,6 +11,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/imagetest"
 )
 
 func captured(t *testing.T, text, pattern string) string {
@@ -159,4 +162,94 @@ func TestRerunLeavesVolumesAlone(t *testing.T) {
 	if text, err := os.ReadFile(log); string(text) != "run\nrun\n" {
 		t.Errorf("the volume has %q, %v", text, err)
 	}
+}
+
+func TestI10RecipesAndRerunsOnAFullDisk(t *testing.T) {
+	t.Parallel()
+	a := devtest.NewApart(t, "")
+	disk := a.Dir + "/one"
+	if err := os.Mkdir(disk, 0o711); err != nil {
+		t.Fatal(err)
+	}
+	devtest.MountTmpfs(t, disk, "300m")
+	a.More = map[string]string{"one": "store: {min_free: 64MiB}\n"}
+	a.Node("one")
+	a.Up("one")
+	a.OnHost("ln one/cas/reserve one/held") // or a garbage collection frees it for a moment
+	c, ann := a.Agent("ann")
+	d := a.Dev
+	want := func(pattern string, args ...string) string {
+		t.Helper()
+		return captured(t, d.CommandAs(ann, args...), "(?s)(^.*"+pattern+".*$)")
+	}
+	c.Sh(t, "head -c 24M /dev/urandom > data")
+	// The comment makes the recipes too large for the space that the store has allocated ahead.
+	c.Sh(t, `[ -z "${HOLD-}" ] || until [ -e go ]; do sleep 0.05; done; touch {1..49}; cat data > f || true # `+noise(16_000))
+	declare := []string{"artifact", "declare"}
+	for i := 1; i < 50; i++ {
+		declare = append(declare, fmt.Sprint(i))
+	}
+	declare = append(declare, "f")
+	devtest.ShrinkDisk(t, disk, 96<<10) // enough for the versions
+	want(`\nf [^\n]*none: the runner had no space for it`, declare...)
+	want("available +none", "artifact", "show", "f")
+	devtest.ShrinkDisk(t, disk, 200<<20)
+	if out := want("unchanged +private", declare...); strings.Count(out, "private") != 50 {
+		t.Fatal(out)
+	}
+
+	devtest.ShrinkDisk(t, disk, 86<<20) // the fork fits, but leaves too little
+	d.Eventually("the runner sees that, and refuses the command", func() bool {
+		return strings.Contains(d.CommandAs(ann, "artifact", "rerun", "f", "--wait", "1m"), "; free some space, or choose another runner")
+	})
+	d.Eventually("its files are deleted", func() bool { return len(a.Entries("one/workspaces")) == 1 })
+	a.AwaitDeletions()
+
+	devtest.ShrinkDisk(t, disk, 4<<20)
+	id := captured(t, want("--delete", "artifact", "rerun", "f", "--env", "HOLD=1", "--wait", "0s"), `(rerun-\w+)`)
+	await := func(state string) (out string) {
+		t.Helper()
+		d.Eventually(state, func() bool {
+			out = d.CommandAs(ann, "artifact", "rerun", "--id", id, "--wait", "0s")
+			return strings.Contains(out, state)
+		})
+		return out
+	}
+	await("the last attempt failed")
+	devtest.ShrinkDisk(t, disk, 200<<20)
+	workspace := captured(t, await("the command is running"), `--workspace (\S+)`)
+
+	devtest.ShrinkDisk(t, disk, 0)
+	devtest.WriteFile(t, disk+"/workspaces/"+workspace+"/tree/go", "")
+	await("a fault of the cluster ended the command (host_disk)")
+	devtest.ShrinkDisk(t, disk, 200<<20)
+	want("the bytes are the same", "artifact", "rerun", "f")
+	want("the bytes are the same", "artifact", "rerun", "1")
+}
+
+func noise(n int) (text string) {
+	for len(text) < n {
+		text += rand.Text()
+	}
+	return text
+}
+
+func TestRerunWithOneID(t *testing.T) {
+	t.Parallel()
+	d := devtest.NewSingleIDDev(t, nil)
+	m := d.MachinesOf(t, "ann")
+	m.Load("app", imagetest.Bash(t))
+	d.Prints(m.Token, "", "env", "create", "--name", "science", "--language", "python")
+	d.Prints(m.Token, "^$", "sh", "mkdir fixed; echo 3 > fixed/data; echo 4 > closed; chmod 0 closed; chmod 555 fixed")
+	d.Prints(m.Token, "^$", "sh", "--env", "science", `python -c 'import sys; assert sys.prefix != sys.base_prefix'; stat -c '%a %u' fixed closed > modes`)
+	d.Prints(m.Token, "^$", "sh", "--image", "app", `echo "$(<fixed/data) $UID" > seen`)
+	d.Prints(m.Token, "private.*\n.*private", "artifact", "declare", "modes", "seen")
+	d.Prints(m.Token, "deleted", "image", "delete", "app")
+	d.Prints(m.Token, "deleted", "env", "delete", "science")
+	d.Prints(m.Token, "the bytes are the same", "artifact", "rerun", "modes")
+	d.Prints(m.Token, "the bytes are the same", "artifact", "rerun", "seen")
+	d.Eventually("the forks' files are deleted", func() bool {
+		left, err := os.ReadDir(d.Dir + "/data/runner/workspaces")
+		return err == nil && len(left) == 1
+	})
 }
