@@ -32,7 +32,7 @@ func TestSteadyNoticesChanges(t *testing.T) {
 	for name, change := range map[string]func(f *os.File, mapped []byte){
 		"unchanged": func(*os.File, []byte) {},
 		"rewritten": func(f *os.File, _ []byte) { f.WriteAt([]byte("NEW TEXT"), 0) },
-		"appended":  func(f *os.File, _ []byte) { f.WriteAt([]byte("more"), 8) },
+		"extended":  func(f *os.File, _ []byte) { f.WriteAt([]byte("NEW TEXT and more"), 0) },
 		"truncated": func(f *os.File, _ []byte) { f.Truncate(2) },
 		"time reset": func(f *os.File, _ []byte) {
 			f.WriteAt([]byte("NEW TEXT"), 0)
@@ -56,6 +56,24 @@ func TestSteadyNoticesChanges(t *testing.T) {
 			t.Errorf("%s: error %v", name, err)
 		}
 		syscall.Munmap(mapped)
+	}
+}
+
+// A log, or a file whose attributes change, is copied from where the input stands.
+func TestSteadyAcceptsWhatKeepsTheBytes(t *testing.T) {
+	for want, change := range map[string]func(f *os.File){
+		"d textmore": func(f *os.File) { f.WriteAt([]byte("more"), 8) },
+		"d text":     func(f *os.File) { f.Chmod(0o400); os.Remove(f.Name()) },
+	} {
+		dir := t.TempDir()
+		writeFiles(t, dir, "old text", "f")
+		input := openFile(t, dir+"/f", os.O_RDONLY)
+		input.Seek(2, io.SeekStart)
+		r := Steady(input, "f")
+		change(openFile(t, dir+"/f", os.O_RDWR))
+		if text, err := io.ReadAll(r); err != nil || string(text) != want {
+			t.Errorf("text %q, error %v, want %q", text, err, want)
+		}
 	}
 }
 
@@ -126,11 +144,26 @@ func TestArchiveNeverCompletesAChangedFile(t *testing.T) {
 	var p Packer
 	var archive bytes.Buffer
 	p.AddContents(dir)
-	err := p.Pack(&archive, writerFunc(func([]byte) { writer.WriteAt([]byte("b"), 2*heldBack) }))
+	err := p.Pack(&archive, writerFunc(func([]byte) { writer.WriteAt([]byte("b"), 0) }))
 	entries := tar.NewReader(&archive)
 	entries.Next()
 	if _, cut := io.ReadAll(entries); !errors.Is(err, ErrChanged) || cut == nil {
 		t.Errorf("errors %v and %v", err, cut)
+	}
+}
+
+func TestArchiveHasAGrowingFileUpToItsFirstSize(t *testing.T) {
+	dir, content := t.TempDir(), strings.Repeat("a", 2*heldBack)
+	writeFiles(t, dir, content, "f")
+	writer := openFile(t, dir+"/f", os.O_WRONLY|os.O_APPEND)
+	var p Packer
+	var archive bytes.Buffer
+	p.AddContents(dir)
+	err := p.Pack(&archive, writerFunc(func([]byte) { writer.WriteString("b") }))
+	entries := tar.NewReader(&archive)
+	entries.Next()
+	if got, cut := io.ReadAll(entries); err != nil || cut != nil || len(p.Skipped) > 0 || string(got) != content {
+		t.Errorf("%d bytes, errors %v and %v, skipped %v", len(got), err, cut, p.Skipped)
 	}
 }
 

@@ -163,7 +163,7 @@ type inputInfo struct {
 	size uint64
 }
 
-// openInput opens a file or standard input. Reading a regular file fails if it changes.
+// openInput opens a file or standard input. Reading a regular file fails if it is rewritten.
 func (a *app) openInput(name string) (io.ReadCloser, inputInfo, error) {
 	if name == "-" {
 		return filecopy.Steady(a.stdin, "standard input"), inputInfo{}, nil
