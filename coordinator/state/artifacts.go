@@ -42,6 +42,9 @@ func (p processor) declareArtifact(cmd *raftlogv1.Command, op *raftlogv1.Declare
 		return refusal
 	}
 	if latest := p.ArtifactVersion(a.GetLatest()); latest.GetDigest() == v.GetDigest() {
+		if p.staysLost(latest, v.GetTree()) {
+			return p.addVersion(cmd, agent.GetProject(), a, op)
+		}
 		if op.GetDescription() != "" && op.GetDescription() != a.GetDescription() {
 			a = proto.CloneOf(a)
 			a.Description = op.GetDescription()
@@ -53,6 +56,12 @@ func (p processor) declareArtifact(cmd *raftlogv1.Command, op *raftlogv1.Declare
 		return refusal
 	}
 	return p.addVersion(cmd, agent.GetProject(), a, op)
+}
+
+// staysLost reports whether no runner has v, and tree cannot take its place: a tree also has the file's time and mode.
+func (p processor) staysLost(v *raftlogv1.ArtifactVersion, tree string) bool {
+	return p.ActiveVersion() >= redeclareVersion && v.GetTree() != tree &&
+		!slices.ContainsFunc(v.GetCopies(), func(runner string) bool { return p.Runner(runner) != nil })
 }
 
 // artifactFor finds the artifact that a declaration is about; nil: a new one.

@@ -249,3 +249,26 @@ func TestRestoredStateKeepsArtifacts(t *testing.T) {
 		t.Errorf("usage %v", r.ArtifactUsage("p"))
 	}
 }
+
+func TestSameBytesFollowALostVersion(t *testing.T) {
+	for _, c := range []struct {
+		version    uint32
+		lost       bool
+		tree, want string
+	}{{redeclareVersion, true, "new", "av_2"}, {redeclareVersion, true, "old", "av_1"}, {redeclareVersion, false, "new", "av_1"}, {redeclareVersion - 1, true, "new", "av_1"}} {
+		l := newLog(t)
+		l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RaiseVersion{RaiseVersion: &raftlogv1.RaiseVersion{Version: c.version}}})
+		l.apply(register("r1"))
+		l.apply(create("tk_1", "agent", "ann", ""))
+		first, second := declare("av_1", "art_1", "ann", "r1", "f", "x"), declare("av_2", "art_2", "ann", "r1", "f", "x")
+		first.GetDeclareArtifact().Version.Tree = "old"
+		second.GetDeclareArtifact().Version.Tree, second.GetDeclareArtifact().Version.Workspace = c.tree, "ws_other"
+		l.apply(first)
+		if c.lost {
+			l.apply(copies("r1", nil, []string{"av_1"}))
+		}
+		if got := l.apply(second); got.GetArtifactDeclared().GetVersion().GetId() != c.want {
+			t.Errorf("%+v: %v", c, got)
+		}
+	}
+}

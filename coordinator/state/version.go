@@ -45,6 +45,8 @@ const (
 	recipeVersion = 9
 	// foundEpochVersion moves a workspace past the epoch of the copy that its runner reported.
 	foundEpochVersion = 9
+	// redeclareVersion lets a new artifact version follow a lost one with the same bytes.
+	redeclareVersion = 9
 )
 
 // CommandVersion is the version of the cluster from which on a command may be

@@ -86,9 +86,8 @@ func TestI11RecipesAfterABackupIsRestored(t *testing.T) {
 	wantOutput(t, a, ann, "released", "artifact", "recipe", "late", "--release")
 	wantOutput(t, a, ann, `unchanged +private.*counted\)$`, "artifact", "declare", "late")
 	c.Sh(t, "cp data redone")
-	wantOutput(t, a, ann, "is lost, but the file's time", "artifact", "declare", "redone")
-	wantOutput(t, a, ann, "", "artifact", "delete", "redone")
 	wantOutput(t, a, ann, "private", "artifact", "declare", "redone")
+	wantOutput(t, a, ann, "^3$", "artifact", "read", "redone", "--version", "2")
 
 	wantOutput(t, a, a.Ready.Token, "restored", "cluster", "restore", a.Dir+"/state")
 	a.Eventually("the runner is back", func() bool { return a.CommandAs(ann, "sh", "rm -f data early late; echo ok") == "ok" })

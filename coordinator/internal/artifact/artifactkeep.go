@@ -294,7 +294,7 @@ func (s *Copies) recoverLost(ctx context.Context, v *raftlogv1.ArtifactVersion, 
 	if len(s.copiesOf(v)) > 0 {
 		return nil
 	}
-	if tree != v.GetTree() { // a version is copied by its tree, which also has the file's time and mode
+	if tree != v.GetTree() { // until all coordinators are upgraded; the state then adds a version
 		return problem.New(connect.CodeDataLoss, problem.ArtifactLost, "declare the file under another name, or delete the artifact first",
 			"version %d has the same bytes and is lost, but the file's time or mode differs", v.GetNumber())
 	}
