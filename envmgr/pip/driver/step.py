@@ -12,6 +12,8 @@ CERTIFICATES = SCRATCH / "ca.pem"
 
 UNREACHABLE = "ask the runner's admin: the source is not among the hosts that installs may reach (environments.extra_hosts)"
 UNKNOWN = "check the name and version, or use another index"
+if PLAN.get("offline"):
+    UNKNOWN = "check the name and version; this runner is offline (environments.offline), so upload a wheel to the workspace and give its path"
 MISMATCH = "repeat the call: the download was cut, or the file is not the one that was locked"
 CONFLICT = "loosen the versions; to replace an earlier request, name that package too; to ignore a package's requirements, install it with --no-deps"
 UNBUILT = "choose a version with a wheel, or see the log; if the build imports an installed package, add --no-build-isolation to the packages"
