@@ -24,7 +24,7 @@ func TestInstanceMovesToTheLatestRevision(t *testing.T) {
 	x := m.Start(&skerryv1.InstanceSpec{EnvironmentId: "science", Env: map[string]string{"MINE": "kept"}})
 	const show = `python -c 'import alpha; print(alpha.VALUE)'; cat ~/file; echo $MINE`
 	x.Prints("echo file > ~/file", "")
-	m.D.Prints(m.Token, "skerry env install, then .*skerry instance resume --latest-environment", "sh", "--instance", x.ID, "python -m pip install --retries=0 beta")
+	m.D.Prints(m.Token, "skerry env install, then .*skerry instance resume ID --latest-environment", "sh", "--instance", x.ID, "python -m pip install --retries=0 beta")
 	file, content := devtest.PureWheel("alpha", "2.0")
 	m.D.Prints(m.Token, "", "file", "put", devtest.WriteFile(t, t.TempDir()+"/"+file, string(content)), file)
 	m.D.Prints(m.Token, "skerry instance resume "+x.ID+" --latest-environment", "env", "install", "science", "./"+file)

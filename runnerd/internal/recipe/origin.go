@@ -31,7 +31,7 @@ func (e *noRecipeError) Error() string { return e.why }
 
 func noRecipe(why string) error { return &noRecipeError{why: why} }
 
-const runAgain = "; delete the file, run its command again and declare it"
+const runAgain = "; delete the file in a separate command, run its command again and declare it"
 
 var errExpired = noRecipe("the history from before its command has expired" + runAgain)
 

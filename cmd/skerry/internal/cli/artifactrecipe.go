@@ -83,7 +83,7 @@ func warnUnrecorded(ctx context.Context, a *app, c *client.Client, declared *ske
 		if len(names) > 0 && !seen[r.ExecutionId] {
 			seen[r.ExecutionId] = true
 			_, _ = fmt.Fprintf(a.stderr, "skerry: note: the recipe of %s lacks the values of %s, so a rerun needs --env; to keep values that are not secret, release the recipe, "+
-				"delete the file, run the command with --record-env, and declare it again\n", display.OneLine(d.Path), strings.Join(names, ", "))
+				"delete the file in a separate command, run the command with --record-env, and declare it again\n", display.OneLine(d.Path), strings.Join(names, ", "))
 		}
 	}
 }

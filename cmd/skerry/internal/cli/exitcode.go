@@ -43,7 +43,7 @@ func inCLITerms(hint string) string {
 	return strings.NewReplacer("environment_create", "skerry env create", "environment_install", "skerry env install", "environment_list", "skerry env list",
 		"environment_id", "--env", "shell_mode", "--shell-mode", "persistent_home", "--persistent-home", "timeout_s", "--timeout", "scriptPath", "--script",
 		"set join", "set --join", "set network", "set --network", "set npu", "set --npu", "set shm", "set --shm", "set memory", "set --memory",
-		"instance_change, operation resume and latest_environment", "skerry instance resume --latest-environment",
+		"instance_change, operation resume and latest_environment", "skerry instance resume ID --latest-environment",
 		"instance_start", "skerry instance start", "with user ", "with --user ",
 		"with background and concurrent", "with --background and --concurrent").Replace(hint)
 }
