@@ -90,7 +90,7 @@ func (m *manifest) describe(ctx context.Context, p string, e cas.Entry) *skerryv
 	if x.Sensitive = m.view.floor().CheckRead("", p) != nil; x.Sensitive {
 		return x
 	}
-	x.Mode = e.Mode
+	x.Mode, x.ModifiedNs = e.Mode, e.MTime.UnixNano()
 	switch e.Type {
 	case cas.TypeFile:
 		x.Size = uint64(e.Size)

@@ -133,7 +133,7 @@ func (s *scanner) readDir(p string, dir *node) error {
 	}
 	dir.children = make(map[string]*node, len(infos))
 	for _, info := range infos {
-		n := &node{mode: info.Mode(), size: info.Size(), stamp: stampOf(info)}
+		n := &node{mode: info.Mode(), size: info.Size(), modified: info.ModTime(), stamp: stampOf(info)}
 		n.private = len(s.private) > 0 && slices.Contains(s.private, path.Join(p, info.Name()))
 		if n.mode.Type() == fs.ModeSymlink {
 			n.target, n.err = s.root.Readlink(path.Join(p, info.Name()))

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"io/fs"
 	"strings"
+	"time"
 
 	"skerry.internal/internal/api/sensitivepath"
 	"skerry.internal/internal/filetools/gitignore"
@@ -15,6 +16,8 @@ type node struct {
 	mode   fs.FileMode // with its type
 	size   int64
 	target string
+	// modified is by the clock of the side's own machine.
+	modified time.Time
 	// sum is known for a workspace's file, and for a local one that was compared.
 	sum   [sha256.Size]byte
 	stamp stamp

@@ -107,12 +107,20 @@ func (p *planner) entry(ctx context.Context, s step, name string, in scopes) err
 // ErrExists is among the failures of a Sync without Overwrite.
 var ErrExists = errors.New("the destination differs, and overwriting was not requested")
 
+var errNewer = errors.New("kept, because it was changed after the workspace's copy; upload it, move it away, or add --overwrite-newer")
+
+func (p *planner) keeps(s step) bool {
+	return p.KeepNewer && s.to.mode.IsRegular() && s.to.modified.After(s.from.modified)
+}
+
 // makeWay deletes an entry that cannot be replaced by a rename, entirely or not at all.
 func (p *planner) makeWay(s step, in scopes) error {
 	all, ok := p.remove(nil, s.path, s.to, in)
 	switch {
 	case !p.Overwrite:
 		return ErrExists
+	case p.keeps(s):
+		return errNewer
 	case !ok:
 		return fmt.Errorf("a %s cannot replace the destination, which is or contains an ignored, sensitive, special or unreadable file; move that away", s.from.kind())
 	case len(all) > 1 && !p.Delete:
@@ -186,6 +194,8 @@ func (p *planner) settle() {
 			p.report.Unchanged++
 		case !p.Overwrite:
 			p.report.fail(s.path, ErrExists)
+		case !same && p.keeps(s):
+			p.report.fail(s.path, errNewer)
 		default:
 			return false
 		}

@@ -14,6 +14,7 @@ import (
 	"path"
 	"path/filepath"
 	"strings"
+	"time"
 )
 
 // receiver writes the planned entries, and no others.
@@ -155,7 +156,8 @@ func (r receiver) writeFile(name string, c step, content io.Reader) error {
 	if !bytes.Equal(sum.Sum(nil), c.from.sum[:]) {
 		return errors.New("the download is damaged; repeat it")
 	}
-	if c.to != nil && c.to.mode.IsRegular() { // the umask applies only to new files
+	_ = r.root.Chtimes(name, time.Time{}, c.from.modified) // without it, KeepNewer may take the copy for a local edit
+	if c.to != nil && c.to.mode.IsRegular() {              // the umask applies only to new files
 		return r.root.Chmod(name, c.mode())
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 	"strings"
+	"time"
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -99,7 +100,7 @@ func addEntry(dirs map[string]*node, e *skerryv1.ManifestEntry) error {
 	if parent := dirs[above]; !known || parent == nil || parent.children[name] != nil || name == "" || name == "." || name == ".." {
 		return fmt.Errorf("the runner's list of files has the invalid entry %.200q; report this to an admin", p)
 	}
-	n := &node{mode: kind | fs.FileMode(e.Mode&0o777), size: int64(e.Size), target: string(e.SymlinkTarget), private: e.Sensitive}
+	n := &node{mode: kind | fs.FileMode(e.Mode&0o777), size: int64(e.Size), modified: time.Unix(0, e.ModifiedNs), target: string(e.SymlinkTarget), private: e.Sensitive}
 	copy(n.sum[:], e.Sha256)
 	if n.isDir() && !e.Ignored && !e.Sensitive {
 		n.children, dirs[p+"/"] = map[string]*node{}, n

@@ -21,6 +21,8 @@ import (
 type Options struct {
 	// Overwrite replaces what differs. Otherwise that is a failure.
 	Overwrite bool
+	// KeepNewer makes it a failure to replace a file that was changed after its source.
+	KeepNewer bool
 	// Delete removes what the source lacks, unless it is ignored or sensitive.
 	Delete bool
 	// IncludeIgnored copies what .gitignore files exclude.

@@ -1409,7 +1409,9 @@ type ManifestEntry struct {
 	// The entry may hold credentials. Only its path and type are set, and its contents are left out.
 	Sensitive bool `protobuf:"varint,7,opt,name=sensitive,proto3" json:"sensitive,omitempty"`
 	// The directory's contents are left out because of skip_ignored.
-	Ignored       bool `protobuf:"varint,8,opt,name=ignored,proto3" json:"ignored,omitempty"`
+	Ignored bool `protobuf:"varint,8,opt,name=ignored,proto3" json:"ignored,omitempty"`
+	// Time of the last change, in nanoseconds since 1970.
+	ModifiedNs    int64 `protobuf:"varint,9,opt,name=modified_ns,json=modifiedNs,proto3" json:"modified_ns,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1498,6 +1500,13 @@ func (x *ManifestEntry) GetIgnored() bool {
 		return x.Ignored
 	}
 	return false
+}
+
+func (x *ManifestEntry) GetModifiedNs() int64 {
+	if x != nil {
+		return x.ModifiedNs
+	}
+	return 0
 }
 
 // IgnoreFile is a .gitignore file.
@@ -3036,7 +3045,7 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\bmanifest\x18\x05 \x03(\v2\x18.skerry.v1.ManifestEntryR\bmanifest\x128\n" +
 	"\fignore_files\x18\x06 \x03(\v2\x15.skerry.v1.IgnoreFileR\vignoreFiles\x12\x1a\n" +
 	"\bsnapshot\x18\a \x01(\tR\bsnapshotB\x06\n" +
-	"\x04part\"\xd6\x01\n" +
+	"\x04part\"\xf7\x01\n" +
 	"\rManifestEntry\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\fR\x04path\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12\x12\n" +
@@ -3045,7 +3054,9 @@ const file_skerry_v1_file_proto_rawDesc = "" +
 	"\x06sha256\x18\x05 \x01(\fR\x06sha256\x12%\n" +
 	"\x0esymlink_target\x18\x06 \x01(\fR\rsymlinkTarget\x12\x1c\n" +
 	"\tsensitive\x18\a \x01(\bR\tsensitive\x12\x18\n" +
-	"\aignored\x18\b \x01(\bR\aignored\">\n" +
+	"\aignored\x18\b \x01(\bR\aignored\x12\x1f\n" +
+	"\vmodified_ns\x18\t \x01(\x03R\n" +
+	"modifiedNs\">\n" +
 	"\n" +
 	"IgnoreFile\x12\x1c\n" +
 	"\tdirectory\x18\x01 \x01(\fR\tdirectory\x12\x12\n" +

@@ -17,18 +17,20 @@ import (
 
 func fileSync(a *app, workspace selector) *cobra.Command {
 	s := filecopy.Sync{Options: filecopy.Options{Overwrite: true}, Workspace: workspace}
-	var verbose bool
+	var verbose, overwriteNewer bool
 	c := &cobra.Command{
 		Use: "sync SOURCE DEST", Short: "Copy the changes of a directory to or from the workspace", Args: cobra.ExactArgs(2),
 		Long: "Make the directory DEST like the directory SOURCE. The one in the workspace starts with a colon.\n" +
-			"Files that differ are replaced. Sensitive paths and what git ignores are not copied, and never deleted.",
+			"Files that differ are replaced, except newer local ones. Sensitive paths and what git ignores are not copied, and never deleted.",
 		Example: "  skerry file sync . :project\n  skerry file sync :project/results results\n  skerry file sync --delete --dry-run . :project",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			pull := strings.HasPrefix(args[0], ":")
+			s.KeepNewer = pull && !overwriteNewer // unlike a workspace, local files have no history
 			report, err := runSync(cmd.Context(), a, s, args[0], args[1])
 			if err != nil {
 				return syncError(cmd.Context(), err)
 			}
-			if err := a.printSync(report, s.DryRun, verbose || s.DryRun, strings.HasPrefix(args[0], ":")); err != nil {
+			if err := a.printSync(report, s.DryRun, verbose || s.DryRun, pull); err != nil {
 				return err
 			}
 			return a.failAll(report.Failures)
@@ -37,6 +39,7 @@ func fileSync(a *app, workspace selector) *cobra.Command {
 	c.Flags().BoolVar(&s.Delete, "delete", false, "delete what the source lacks, except ignored and sensitive files")
 	c.Flags().BoolVarP(&s.DryRun, "dry-run", "n", false, "list the changes without making them")
 	c.Flags().BoolVar(&s.IncludeIgnored, "include-ignored", false, "also copy what git ignores")
+	c.Flags().BoolVar(&overwriteNewer, "overwrite-newer", false, "also replace local files that were changed after the workspace's")
 	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "list the changes")
 	concurrentFlag(c, &s.Concurrent)
 	return c

@@ -1669,6 +1669,9 @@ class ManifestEntry(Message):
     ignored: bool = False
     """The directory's contents are left out because of skip_ignored."""
 
+    modified_ns: int = 0
+    """Time of the last change, in nanoseconds since 1970."""
+
 
 class IgnoreFile(Message):
     """IgnoreFile is a .gitignore file."""
