@@ -207,6 +207,12 @@ conda_tool renv lib/R/library/renv/DESCRIPTION --no-deps 'r-renv=1.1.5=r43*'
 conda_tool docker bin/docker-compose docker-cli=29.5.2 docker-compose=5.5.1
 # PyPI's wheels of PyTorch depend on gigabytes of CUDA libraries.
 conda_tool torch bin/torchrun python=3.12 'pytorch=2.13.0=cpu_generic*'
+# The bytecode of copied files is stale, and a sandbox cannot replace it. Each import would take twice as long.
+if [ -e $tools/torch/bin/python ] && [ ! -e $tools/torch/compiled ]; then
+	need_root "PyTorch's bytecode"
+	"${sudo[@]}" $tools/torch/bin/python -E -c 'import torch.distributed.run, torch.utils.data'
+	"${sudo[@]}" touch $tools/torch/compiled
+fi
 
 # Docker's daemon is the reference of differential tests. It is only unpacked, so the host gets no service.
 docker_engine() {

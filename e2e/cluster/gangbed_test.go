@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -183,12 +184,18 @@ func (u user) log(id string) string {
 	return u.skerry("exec", "logs", "--stream", "stdout", id)
 }
 
-// awaitLine waits until every rank has printed a line.
+// awaitLine waits until the first ranks have printed a line. They must keep running.
 func (u user) awaitLine(id string, nodes int, line string) {
 	u.t.Helper()
-	u.until(fmt.Sprintf("%q from %d ranks of %s", line, nodes, id), func() bool {
-		if e := u.status(id); skerryv1.Terminal(e.State) {
-			u.t.Fatalf("it has ended: %v", e)
+	u.awaitLineWithin(patience, id, nodes, line)
+}
+
+func (u user) awaitLineWithin(limit time.Duration, id string, nodes int, line string) {
+	u.t.Helper()
+	ended := func(r *skerryv1.Rank) bool { return int(r.Rank) < nodes && skerryv1.Terminal(r.State) }
+	u.within(limit, fmt.Sprintf("%q from %d ranks of %s", line, nodes, id), func() bool {
+		if e := u.status(id); skerryv1.Terminal(e.State) || slices.ContainsFunc(e.Ranks, ended) {
+			u.t.Fatalf("a rank has ended: %v\n%s", e, u.log(id))
 		}
 		return strings.Count(u.log(id), "] "+line+"\n") == nodes
 	})

@@ -155,10 +155,15 @@ const patience = 90 * time.Second
 
 func (b *testbed) until(what string, cond func() bool) {
 	b.t.Helper()
-	deadline := time.Now().Add(patience)
+	b.within(patience, what, cond)
+}
+
+func (b *testbed) within(limit time.Duration, what string, cond func() bool) {
+	b.t.Helper()
+	deadline := time.Now().Add(limit)
 	for !cond() {
 		if time.Now().After(deadline) {
-			b.t.Fatalf("no %s within %v", what, patience)
+			b.t.Fatalf("no %s within %v", what, limit)
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
