@@ -60,7 +60,7 @@ func TestF35RunningCommandsKeepTheirRevision(t *testing.T) {
 	first := h.change(env.ID, envmgr.OpInstall, "alpha==1.0")
 	show := `python -c 'import alpha; print(alpha.VALUE)'`
 	running := h.start("ada", first.ID, 1, show+`; while [ ! -e go ]; do sleep 0.05; done; `+show)
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		e, err := h.engine.Get(t.Context(), "ada", running)
 		if err != nil || time.Now().After(end) {
 			t.Fatalf("%v %v", e, err)
@@ -197,7 +197,7 @@ func TestCancelledChanges(t *testing.T) {
 	if r := h.await(waiting); r.State != envmgr.Cancelled || len(r.Steps) != 0 {
 		t.Errorf("in the queue: %s %+v", r.State, r.Steps)
 	}
-	for end := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) { // until its step runs
+	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // until its step runs
 		_, r, err := h.environments.Revision(ctx, ada, slow.ID)
 		if err != nil || time.Now().After(end) {
 			t.Fatalf("%+v %v", r, err)

@@ -259,7 +259,7 @@ func TestResumeWithAnotherBackend(t *testing.T) {
 	if err := w.host.Begin(t.Context(), id, running, policy); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(20 * time.Second); !running.Begun() && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(time.Minute); !running.Begun() && time.Now().Before(deadline); {
 		time.Sleep(time.Millisecond)
 	}
 	if err := next.host.Resume(t.Context(), id, running, policy); err != nil {

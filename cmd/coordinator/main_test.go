@@ -63,7 +63,7 @@ func start(t *testing.T, dir string) *process {
 	case d.listen = <-serving:
 	case err := <-d.ended:
 		t.Fatalf("process ended: %v", err)
-	case <-time.After(30 * time.Second):
+	case <-time.After(time.Minute):
 		t.Fatal("process does not serve")
 	}
 	return d

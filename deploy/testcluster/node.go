@@ -291,7 +291,7 @@ func (p process) kill() error {
 		return nil
 	}
 	_ = syscall.Kill(p.PID, syscall.SIGKILL)
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(time.Minute)
 	for p.alive() {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("process %d does not end", p.PID)

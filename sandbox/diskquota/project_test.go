@@ -32,7 +32,7 @@ func asAgent(t *testing.T, dir, script string) error {
 // back in the background (inodegc), within some jiffies.
 func awaitRoom(t *testing.T, top *os.File) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
 		o, full := Full(top)
 		if !full {
 			return

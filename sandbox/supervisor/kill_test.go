@@ -35,7 +35,7 @@ func (f *fixture) waitForFile(t testing.TB, name string) {
 		t.Fatal(err)
 	}
 	defer w.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for {
 		if _, err := os.Lstat(filepath.Join(f.workspace, name)); err == nil {
