@@ -53,25 +53,17 @@ func (c *digestCache) load() {
 	}
 }
 
-// fill sets the digest, or the error, of each local file whose step needs it.
-func (c *digestCache) fill(ctx context.Context, root *os.Root, steps []step, push bool) error {
+// fill sets the digest, or the error, of each local file.
+func (c *digestCache) fill(ctx context.Context, root *os.Root, files map[string]*node) error {
 	var g errgroup.Group
 	g.SetLimit(2 * runtime.GOMAXPROCS(0))
-	var compared []*node
 	stale := false
-	for _, s := range steps {
-		if !s.needsDigests() {
-			continue
-		}
-		n, cached := s.to, false
-		if push {
-			n = s.from
-		}
-		compared = append(compared, n)
+	for name, n := range files {
+		var cached bool
 		if n.sum, cached = c.known[n.stamp]; !cached || n.stamp == (stamp{}) {
 			stale = true
 			g.Go(func() error {
-				n.sum, n.err = digestOf(ctx, root, s.path)
+				n.sum, n.err = digestOf(ctx, root, name)
 				return ctx.Err()
 			})
 		}
@@ -80,13 +72,13 @@ func (c *digestCache) fill(ctx context.Context, root *os.Root, steps []step, pus
 		return err
 	}
 	if stale && c.file != "" {
-		c.save(compared)
+		c.save(files)
 	}
 	return nil
 }
 
 // save ignores errors, because the next run can read the files again.
-func (c *digestCache) save(files []*node) {
+func (c *digestCache) save(files map[string]*node) {
 	data, settled := make([]byte, 0, len(files)*recordSize), c.began.Add(-settleTime).UnixNano()
 	for _, n := range files {
 		if s := n.stamp; n.err == nil && s != (stamp{}) && s.changed < settled {

@@ -4,8 +4,9 @@
 // # Design
 //
 // A Sync gets the workspace's manifest in one stream while it scans the local directory, compares
-// content by SHA-256, and moves what differs as one archive. It keeps no record of earlier runs, so an
-// interrupted one is simply repeated. A cache of local digests only saves reading.
+// content by SHA-256, and moves what differs as one archive. An interrupted one is simply repeated.
+// A cache of local digests only saves reading. Local files have no history, so a Sync also records the
+// content that it has copied, and a download removes no other content unless it is told to.
 //
 // What a workspace sends is hostile, and so are the paths that a model names. Every access to local
 // files goes through an os.Root, and a file appears under its name only when it is complete.

@@ -13,10 +13,9 @@ import (
 
 // node is an entry on one side of a Sync.
 type node struct {
-	mode   fs.FileMode // with its type
-	size   int64
-	target string
-	// modified is by the clock of the side's own machine.
+	mode     fs.FileMode // with its type
+	size     int64
+	target   string
 	modified time.Time
 	// sum is known for a workspace's file, and for a local one that was compared.
 	sum   [sha256.Size]byte

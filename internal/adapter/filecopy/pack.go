@@ -2,6 +2,7 @@ package filecopy
 
 import (
 	"archive/tar"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -29,7 +30,9 @@ type Packer struct {
 
 	entries []entry
 	// root, if set, contains the entries' local names.
-	root   *os.Root
+	root *os.Root
+	// sent, if set, gets the content of each packed file, by its local name.
+	sent   versions
 	buffer []byte
 }
 
@@ -133,8 +136,15 @@ func (p *Packer) packFile(archive *tar.Writer, h *tar.Header, local string, prog
 			return nil
 		}
 		h.Typeflag, h.Size = tar.TypeReg, f.before.Size()
-		err = p.writeFile(archive, h, f, io.MultiWriter(archive, progress))
+		content, sum := io.MultiWriter(archive, progress), sha256.New()
+		if p.sent != nil {
+			content = io.MultiWriter(content, sum)
+		}
+		err = p.writeFile(archive, h, f, content)
 		_ = f.Close()
+		if err == nil && p.sent != nil {
+			p.sent[local] = version{h.Size, [sha256.Size]byte(sum.Sum(nil))}
+		}
 		if h.Size > heldBack || !errors.Is(err, ErrChanged) {
 			return err
 		}

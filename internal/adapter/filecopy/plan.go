@@ -23,6 +23,7 @@ type planner struct {
 	Options
 	source, dest side
 	report       *Report
+	synced       *syncedFiles
 	// deletions has children before their parents, and copies has parents first. A copy
 	// between files may turn out to be unnecessary once their digests are known.
 	deletions, copies []step
@@ -107,20 +108,12 @@ func (p *planner) entry(ctx context.Context, s step, name string, in scopes) err
 // ErrExists is among the failures of a Sync without Overwrite.
 var ErrExists = errors.New("the destination differs, and overwriting was not requested")
 
-var errNewer = errors.New("kept, because it was changed after the workspace's copy; upload it, move it away, or add --overwrite-newer")
-
-func (p *planner) keeps(s step) bool {
-	return p.KeepNewer && s.to.mode.IsRegular() && s.to.modified.After(s.from.modified)
-}
-
 // makeWay deletes an entry that cannot be replaced by a rename, entirely or not at all.
 func (p *planner) makeWay(s step, in scopes) error {
 	all, ok := p.remove(nil, s.path, s.to, in)
 	switch {
 	case !p.Overwrite:
 		return ErrExists
-	case p.keeps(s):
-		return errNewer
 	case !ok:
 		return fmt.Errorf("a %s cannot replace the destination, which is or contains an ignored, sensitive, special or unreadable file; move that away", s.from.kind())
 	case len(all) > 1 && !p.Delete:
@@ -177,7 +170,20 @@ func (p *planner) removeExtra(steps []step, dir step, in scopes, before int) (_ 
 
 // needsDigests reports whether only their content can tell two files apart.
 func (s step) needsDigests() bool {
-	return s.to != nil && s.from.mode.IsRegular() && s.to.mode.IsRegular() && s.from.size == s.to.size
+	return s.from != nil && s.to != nil && s.from.mode.IsRegular() && s.to.mode.IsRegular() && s.from.size == s.to.size
+}
+
+// toHash returns the local files whose digests the plan needs, by path.
+func (p *planner) toHash(push bool) map[string]*node {
+	files := map[string]*node{}
+	for _, s := range slices.Concat(p.copies, p.deletions) {
+		if push && s.needsDigests() {
+			files[s.path] = s.from
+		} else if s.needsDigests() || p.mayBeSynced(s) {
+			files[s.path] = s.to
+		}
+	}
+	return files
 }
 
 // settle removes the copies that would change nothing, and those that may not be made.
@@ -191,11 +197,13 @@ func (p *planner) settle() {
 		case err != nil:
 			p.report.fail(s.path, err)
 		case same && (!p.Overwrite || s.from.target != "" || s.mode() == s.to.mode.Perm()):
-			p.report.Unchanged++
+			if p.report.Unchanged++; s.from.mode.IsRegular() {
+				p.synced.now[s.path] = s.from.version()
+			}
 		case !p.Overwrite:
 			p.report.fail(s.path, ErrExists)
-		case !same && p.keeps(s):
-			p.report.fail(s.path, errNewer)
+		case !same && p.losesEdit(s):
+			p.keepEdit(s)
 		default:
 			return false
 		}

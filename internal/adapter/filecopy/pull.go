@@ -22,6 +22,10 @@ type receiver struct {
 	root     *os.Root
 	report   *Report
 	progress io.Writer
+	// keepEdits is that of Options.
+	keepEdits bool
+	// written gets the files that have arrived.
+	written versions
 }
 
 // pull first deletes only what is in the way, and the rest once everything has arrived. A broken
@@ -30,7 +34,7 @@ func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) 
 	if err := local.makeDir(); err != nil {
 		return err
 	}
-	r := receiver{root: local.dir, report: p.report, progress: s.progress(p.copies)}
+	r := receiver{root: local.dir, report: p.report, progress: s.progress(p.copies), keepEdits: p.KeepEdits, written: p.synced.now}
 	failed := len(r.report.Failures)
 	early, late := inTheWay(p.deletions, p.copies)
 	if err := r.remove(ctx, early); err != nil {
@@ -86,11 +90,21 @@ func (r receiver) remove(ctx context.Context, deletions []step) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := r.root.Remove(d.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := r.check(d); err != nil {
+			r.report.fail(d.path, err)
+		} else if err := r.root.Remove(d.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			r.report.fail(d.path, err)
 		}
 	}
 	return nil
+}
+
+// check comes immediately before a file is replaced or deleted.
+func (r receiver) check(s step) error {
+	if !r.keepEdits {
+		return nil
+	}
+	return checkUnedited(r.root, s)
 }
 
 func (r receiver) download(ctx context.Context, from *remote, copies []step) error {
@@ -120,6 +134,8 @@ func (r receiver) unpack(data io.Reader, copies []step) error {
 			r.report.failed[c.path] = true
 		} else if err := r.write(c, archive); err != nil {
 			r.report.fail(c.path, err)
+		} else if c.from.mode.IsRegular() {
+			r.written[c.path] = c.from.version()
 		}
 	}
 	if _, err := archive.Next(); !errors.Is(err, io.EOF) { // the last file may be cut short
@@ -136,11 +152,11 @@ func (r receiver) write(c step, content io.Reader) (err error) {
 	case c.from.isDir():
 		err = r.root.Mkdir(c.path, c.mode()|0o700)
 	case c.from.mode.IsRegular():
-		err = install(r.root, c.path, c.to != nil, func(tmp string) error { return r.writeFile(tmp, c, content) })
+		err = install(r.root, c.path, c.to != nil, func(tmp string) error { return cmp.Or(r.writeFile(tmp, c, content), r.check(c)) })
 	case c.to == nil:
 		err = r.root.Symlink(c.from.target, c.path)
 	default:
-		err = install(r.root, c.path, true, func(tmp string) error { return r.root.Symlink(c.from.target, tmp) })
+		err = install(r.root, c.path, true, func(tmp string) error { return cmp.Or(r.root.Symlink(c.from.target, tmp), r.check(c)) })
 	}
 	if errors.Is(err, fs.ErrExist) {
 		return errors.New("the name is taken, perhaps with another spelling; rename one of them")
@@ -156,7 +172,7 @@ func (r receiver) writeFile(name string, c step, content io.Reader) error {
 	if !bytes.Equal(sum.Sum(nil), c.from.sum[:]) {
 		return errors.New("the download is damaged; repeat it")
 	}
-	_ = r.root.Chtimes(name, time.Time{}, c.from.modified) // without it, KeepNewer may take the copy for a local edit
+	_ = r.root.Chtimes(name, time.Time{}, c.from.modified) // some file systems refuse it
 	if c.to != nil && c.to.mode.IsRegular() {              // the umask applies only to new files
 		return r.root.Chmod(name, c.mode())
 	}

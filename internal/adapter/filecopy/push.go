@@ -30,7 +30,7 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 		for _, d := range some {
 			header.DeletePaths = append(header.DeletePaths, []byte(path.Join(to.path, d.path)))
 		}
-		packer := &Packer{root: local.dir}
+		packer := &Packer{root: local.dir, sent: versions{}}
 		if len(deletions) == 0 {
 			some, copies = batch(copies, len(to.path), archiveNames)
 			for _, c := range some {
@@ -42,8 +42,24 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 			return err
 		}
 		p.report.refused(packer.Skipped, res.Archive, to.path)
+		if uint64(len(res.Archive.GetSkipped())) < res.Archive.GetSkippedCount() {
+			continue // any file may be among those that the runner did not list
+		}
+		for name, v := range packer.sent {
+			if !p.report.failedAt(name) {
+				p.synced.now[name] = v
+			}
+		}
 	}
 	return nil
+}
+
+// failedAt reports whether an entry or a directory above it has failed.
+func (r *Report) failedAt(p string) bool {
+	for p != "." && !r.failed[p] {
+		p = path.Dir(p)
+	}
+	return r.failed[p]
 }
 
 // refused records the files that could not be opened, and what the runner left out below top.

@@ -21,8 +21,8 @@ import (
 type Options struct {
 	// Overwrite replaces what differs. Otherwise that is a failure.
 	Overwrite bool
-	// KeepNewer makes it a failure to replace a file that was changed after its source.
-	KeepNewer bool
+	// KeepEdits makes a download keep the local files whose content no Sync has copied.
+	KeepEdits bool
 	// Delete removes what the source lacks, unless it is ignored or sensitive.
 	Delete bool
 	// IncludeIgnored copies what .gitignore files exclude.
@@ -39,7 +39,7 @@ type Sync struct {
 	Workspace *skerryv1.WorkspaceSelector
 	// Concurrent is that of an UploadHeader.
 	Concurrent *bool
-	// CacheDir stores the digests of local files. It may be empty.
+	// CacheDir stores the digests of local files, and what has been synced. It may be empty.
 	CacheDir string
 	// Progress, if set, is called with the total size of the files, and returns where to count their content.
 	Progress func(bytes uint64) io.Writer
@@ -56,6 +56,8 @@ type Report struct {
 	Ignored   []string `json:"ignored,omitempty"`
 	Sensitive []string `json:"sensitive,omitempty"`
 	Special   []string `json:"special,omitempty"`
+	// Edited are the local files that a download has kept, because only they have changed.
+	Edited []string `json:"edited,omitempty"`
 	// Running are the executions whose changes were not compared.
 	Running []string `json:"runningExecutions,omitempty"`
 	// Warnings do not make the copy incomplete.
@@ -102,12 +104,15 @@ func (s Sync) run(ctx context.Context, local *Local, dir string, push bool) (*Re
 	}
 	there := &remote{api: s.API, workspace: s.Workspace, path: dir}
 	p, err := s.plan(ctx, local, there, push)
-	switch {
-	case err != nil, s.DryRun:
-	case push:
-		err = s.push(ctx, p, local, there)
-	default:
-		err = s.pull(ctx, p, local, there)
+	if err == nil && !s.DryRun {
+		if push {
+			err = s.push(ctx, p, local, there)
+		} else {
+			err = s.pull(ctx, p, local, there)
+		}
+		if err := p.synced.save(); err != nil {
+			p.report.Warnings = append(p.report.Warnings, "this sync was not recorded, so a later download will not replace its files: "+err.Error())
+		}
 	}
 	if err != nil {
 		return nil, err
@@ -134,6 +139,7 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 		return nil, err
 	}
 	p := &planner{Options: s.Options, source: far, dest: near, report: &Report{Changes: []Change{}, failed: map[string]bool{}}}
+	p.KeepEdits, p.synced = s.KeepEdits && !push, newSyncedFiles(s.CacheDir, local)
 	if push {
 		p.source, p.dest = near, far
 	}
@@ -149,10 +155,11 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 	if err := s.checkDeletions(p, there.running); err != nil {
 		return nil, err
 	}
-	if err := digests.fill(ctx, local.dir, p.copies, push); err != nil {
+	if err := digests.fill(ctx, local.dir, p.toHash(push)); err != nil {
 		return nil, err
 	}
 	p.settle()
+	p.spareEdits()
 	return p, p.guardRules(ctx, !push || s.Delete) // unlike a workspace, local files have no history
 }
 

@@ -34,10 +34,12 @@ type runner struct {
 	running []string
 	// only replaces the listed names.
 	only []string
+	// summary is the result of an upload.
+	summary *skerryv1.ArchiveSummary
 }
 
 func (r runner) DownloadFile(_ context.Context, req *connect.Request[skerryv1.DownloadFileRequest], out *connect.ServerStream[skerryv1.DownloadFileResponse]) error {
-	out.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: &skerryv1.FileInfo{Type: r.kind}}, RunningExecutions: r.running})
+	out.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: &skerryv1.FileInfo{Path: req.Msg.Path, Type: r.kind}}, RunningExecutions: r.running})
 	if !req.Msg.Manifest {
 		out.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Data{Data: r.archive}})
 		return r.dataErr
@@ -227,7 +229,7 @@ func TestDigestCache(t *testing.T) {
 		writeFiles(t, dir, tt.content, "f")
 		n, c := &node{stamp: tt.stamp}, newDigestCache(cacheDir, dir)
 		c.load()
-		if err := c.fill(t.Context(), root, []step{{"f", n, &node{}}}, true); err != nil || n.sum != sha256.Sum256([]byte(tt.want)) {
+		if err := c.fill(t.Context(), root, map[string]*node{"f": n}); err != nil || n.sum != sha256.Sum256([]byte(tt.want)) {
 			t.Errorf("%s: not the digest of %q; error %v", tt.why, tt.want, err)
 		}
 	}
