@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	errUnsynced   = errors.New("kept, because no sync has copied its present content; move it away, or add --discard-local")
+	errUnsynced   = errors.New("kept, because it may have local edits; move it away or delete it, and sync again")
 	errEditedLate = errors.New("kept, because it was changed during the sync; run it again")
 )
 
@@ -55,6 +55,22 @@ func (p *planner) spareEdits() {
 		}
 		return stays[s.path]
 	})
+}
+
+// warnOfReverts names the files that an upload replaces, although the workspace has changed them.
+func (p *planner) warnOfReverts() {
+	var changed []string
+	for _, s := range p.copies {
+		if s.to == nil || !s.to.mode.IsRegular() || s.from.version() == s.to.version() {
+			continue
+		}
+		if synced := p.synced.of(s.path); len(synced) > 0 && !slices.Contains(synced, s.to.version()) {
+			changed = append(changed, s.path)
+		}
+	}
+	if len(changed) > 0 {
+		p.report.Warnings = append(p.report.Warnings, "the upload replaces files that changed in the workspace after the last sync: "+firstNames(changed)+"; its history has them")
+	}
 }
 
 // checkUnedited fails if the file that a step removes has changed since the scan.

@@ -39,12 +39,15 @@ func TestDownloadRemovesOnlyWhatWasUploaded(t *testing.T) {
 	for name, tt := range map[string]struct {
 		upload runner
 		dryRun bool
+		// runner is that of the upload.
+		runner string
 		// damage gets the record, and during the local directory after the download has been planned.
 		damage, during func(t *testing.T, path string)
 		want           string
 	}{
 		"uploaded":           {want: "a=new b=new"},
 		"dry run":            {dryRun: true, want: all},
+		"another runner":     {runner: "other", want: all},
 		"failed upload":      {upload: runner{dataErr: io.ErrUnexpectedEOF}, want: all},
 		"refused file":       {upload: runner{summary: &skerryv1.ArchiveSummary{Skipped: refusedB, SkippedCount: 1}}, want: "a=new b=old"},
 		"unlisted refusals":  {upload: runner{summary: &skerryv1.ArchiveSummary{Skipped: refusedB, SkippedCount: 2}}, want: all},
@@ -56,13 +59,13 @@ func TestDownloadRemovesOnlyWhatWasUploaded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir, cache := t.TempDir(), t.TempDir()
 			writeFiles(t, dir, "old", "a", "b", "extra")
-			up := Sync{Options: Options{Overwrite: true, DryRun: tt.dryRun}, API: serve(t, tt.upload), CacheDir: cache}
+			up := Sync{Options: Options{Overwrite: true, DryRun: tt.dryRun}, API: serve(t, tt.upload), Workspace: &skerryv1.WorkspaceSelector{Runner: tt.runner}, CacheDir: cache}
 			local := openDir(t, dir)
 			if _, err := up.Push(t.Context(), local, "p"); (err != nil) != (tt.upload.dataErr != nil) {
 				t.Fatal(err)
 			}
 			if tt.damage != nil {
-				tt.damage(t, newSyncedFiles(cache, local).file(local.Path))
+				tt.damage(t, newSyncedFiles(cache, local, &remote{}).file(pair{local.Path, "p"}))
 			}
 			down := Sync{Options: Options{Overwrite: true, Delete: true, KeepEdits: true}, API: serve(t, runner{archive: archiveOf("new", "a", "b")}), CacheDir: cache}
 			if name == "refused file" {

@@ -23,12 +23,13 @@ type scanner struct {
 	// path is that of root.
 	path string
 	// all includes the contents of ignored directories.
-	all   bool
-	group errgroup.Group
+	all     bool
+	partial *partialFiles
+	group   errgroup.Group
 }
 
 func scanLocal(ctx context.Context, at *Local, all bool) (side, error) {
-	s := side{above: scope{lower: strings.ToLower(filepath.ToSlash(at.Path)) + "/", forModel: at.forModel}}
+	s := side{above: scope{lower: strings.ToLower(filepath.ToSlash(at.Path)) + "/", forModel: at.forModel}, partial: &partialFiles{}}
 	root, err := at.root.OpenRoot(at.name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, nil
@@ -37,13 +38,13 @@ func scanLocal(ctx context.Context, at *Local, all bool) (side, error) {
 	}
 	at.dir = root
 	s.read = func(ctx context.Context, p string, dir *node) error {
-		return (&scanner{root: root, path: at.Path, private: at.private, all: true}).scan(ctx, p, dir, scope{})
+		return (&scanner{root: root, path: at.Path, private: at.private, all: true, partial: s.partial}).scan(ctx, p, dir, scope{})
 	}
 	if s.above, err = s.above.inherit(ctx, at.Path); err != nil {
 		return s, err
 	}
 	s.top = &node{mode: fs.ModeDir}
-	err = (&scanner{root: root, path: at.Path, private: at.private, all: all}).scan(ctx, ".", s.top, s.above)
+	err = (&scanner{root: root, path: at.Path, private: at.private, all: all, partial: s.partial}).scan(ctx, ".", s.top, s.above)
 	return s, cmp.Or(err, s.top.err)
 }
 
@@ -133,6 +134,10 @@ func (s *scanner) readDir(p string, dir *node) error {
 	}
 	dir.children = make(map[string]*node, len(infos))
 	for _, info := range infos {
+		if !info.IsDir() && strings.HasPrefix(info.Name(), partialPrefix) {
+			s.partial.add(path.Join(p, info.Name()))
+			continue
+		}
 		n := &node{mode: info.Mode(), size: info.Size(), modified: info.ModTime(), stamp: stampOf(info)}
 		n.private = len(s.private) > 0 && slices.Contains(s.private, path.Join(p, info.Name()))
 		if n.mode.Type() == fs.ModeSymlink {

@@ -73,6 +73,8 @@ type side struct {
 	above scope
 	// read fills a directory that was left out, with everything below it.
 	read func(ctx context.Context, p string, dir *node) error
+	// partial lists the temporary files of downloads, which the local tree leaves out.
+	partial *partialFiles
 }
 
 // scope classifies the names in one directory of a side.

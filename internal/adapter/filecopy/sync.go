@@ -139,7 +139,7 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 		return nil, err
 	}
 	p := &planner{Options: s.Options, source: far, dest: near, report: &Report{Changes: []Change{}, failed: map[string]bool{}}}
-	p.KeepEdits, p.synced = s.KeepEdits && !push, newSyncedFiles(s.CacheDir, local)
+	p.KeepEdits, p.synced = s.KeepEdits && !push, newSyncedFiles(s.CacheDir, local, there)
 	if push {
 		p.source, p.dest = near, far
 	}
@@ -160,6 +160,10 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 	}
 	p.settle()
 	p.spareEdits()
+	if push {
+		p.warnOfReverts()
+	}
+	p.report.Warnings = append(p.report.Warnings, near.partial.warnings()...)
 	return p, p.guardRules(ctx, !push || s.Delete) // unlike a workspace, local files have no history
 }
 

@@ -21,7 +21,7 @@ func fileSync(a *app, workspace selector) *cobra.Command {
 	c := &cobra.Command{
 		Use: "sync SOURCE DEST", Short: "Copy the changes of a directory to or from the workspace", Args: cobra.ExactArgs(2),
 		Long: "Make the directory DEST like the directory SOURCE. The one in the workspace starts with a colon.\n" +
-			"A download keeps local content that no sync has copied. Sensitive paths and what git ignores are not copied, and never deleted.",
+			"A download keeps local edits. Sensitive paths and what git ignores are not copied, and never deleted.",
 		Example: "  skerry file sync . :project\n  skerry file sync :project/results results\n  skerry file sync --delete --dry-run . :project",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			pull := strings.HasPrefix(args[0], ":")
@@ -39,7 +39,7 @@ func fileSync(a *app, workspace selector) *cobra.Command {
 	c.Flags().BoolVar(&s.Delete, "delete", false, "delete what the source lacks, except ignored and sensitive files")
 	c.Flags().BoolVarP(&s.DryRun, "dry-run", "n", false, "list the changes without making them")
 	c.Flags().BoolVar(&s.IncludeIgnored, "include-ignored", false, "also copy what git ignores")
-	c.Flags().BoolVar(&discardLocal, "discard-local", false, "also replace or delete local content that no sync has copied")
+	c.Flags().BoolVar(&discardLocal, "discard-local", false, "also replace or delete local files that may have edits")
 	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "list the changes")
 	concurrentFlag(c, &s.Concurrent)
 	return c
@@ -103,7 +103,7 @@ func (a *app) printSync(r *filecopy.Report, dryRun, list, pull bool) error {
 	a.noteSkipped(r.Ignored, "ignored paths", "add --include-ignored to copy them")
 	a.noteSkipped(r.Sensitive, "sensitive paths", "copy them with file put or file get and --include-sensitive")
 	a.noteSkipped(r.Special, "special files", "sockets, pipes and devices cannot be copied")
-	a.noteSkipped(r.Edited, "files that changed only here", "add --discard-local to restore the workspace's")
+	a.noteSkipped(r.Edited, "files that changed only here", "to get the workspace's, delete them and sync again")
 	a.warnAll(r.Warnings)
 	if len(r.Running) > 0 {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: compared committed files only; these executions are still running: %s\n", strings.Join(r.Running, ", "))
