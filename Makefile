@@ -152,10 +152,10 @@ test-long: ## Run the suites that are too slow for CI (SUITE=NAME for one of tho
 	@$(MAKE) --no-print-directory -j1 $(addprefix test-,$(or $(SUITE),$(LONG_SUITES)))
 
 # The race detector does not slow installers down, so their tests run only once, with it.
-# These tests mostly compute. More concurrent packages would only make each test slower.
+# These tests mostly compute. More concurrent packages would only make each test slower. The longest starts first.
 test-tools: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
 test-tools: setup build-tests #: Run the tests with Slurm, a browser, SDKs and package installers (installs them)
-	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' $(filter-out ./runnerd/,$(TOOL_PACKAGES))
+	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' ./e2e/dockerdiff/ $(filter-out ./runnerd/ ./e2e/dockerdiff/,$(TOOL_PACKAGES))
 	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' ./runnerd
 
 test-sample: SAMPLE := $(shell echo $$RANDOM)
