@@ -13,9 +13,9 @@ var (
 	errEditedLate = errors.New("kept, because it was changed during the sync; run it again")
 )
 
-// endangers reports whether a step of a download removes content that may exist nowhere else.
+// endangers reports whether a step of a download removes a file that may have been edited. Emptying one is an edit.
 func (p *planner) endangers(s step) bool {
-	return p.KeepEdits && s.to != nil && s.to.mode.IsRegular() && s.to.size > 0
+	return p.KeepEdits && s.to != nil && s.to.mode.IsRegular() && (s.to.size > 0 || len(p.synced.of(s.path)) > 0)
 }
 
 // mayBeSynced reports whether only its digest can tell that a local file is safe to remove.

@@ -41,9 +41,9 @@ func TestDownloadRemovesOnlyWhatWasUploaded(t *testing.T) {
 		dryRun bool
 		// runner is that of the upload.
 		runner string
-		// damage gets the record, and during the local directory after the download has been planned.
-		damage, during func(t *testing.T, path string)
-		want           string
+		// damage gets the record. edit and during get the local directory, before and after the download is planned.
+		damage, edit, during func(t *testing.T, path string)
+		want                 string
 	}{
 		"uploaded":           {want: "a=new b=new"},
 		"dry run":            {dryRun: true, want: all},
@@ -53,6 +53,7 @@ func TestDownloadRemovesOnlyWhatWasUploaded(t *testing.T) {
 		"unlisted refusals":  {upload: runner{summary: &skerryv1.ArchiveSummary{Skipped: refusedB, SkippedCount: 2}}, want: all},
 		"refused directory":  {upload: runner{summary: &skerryv1.ArchiveSummary{Skipped: []*skerryv1.Skipped{{Path: "p"}}, SkippedCount: 1}}, want: all},
 		"damaged record":     {damage: func(t *testing.T, file string) { writeFiles(t, "", "junk", file) }, want: all},
+		"emptied":            {edit: func(t *testing.T, dir string) { writeFiles(t, dir, "", "extra") }, want: "a=new b=new extra="},
 		"edit in a download": {during: func(t *testing.T, dir string) { writeFiles(t, dir, "mine", "b") }, want: "a=new b=mine extra=old"},
 		"edit before delete": {during: func(t *testing.T, dir string) { writeFiles(t, dir, "mine", "extra") }, want: "a=new b=new extra=mine"},
 	} {
@@ -66,6 +67,9 @@ func TestDownloadRemovesOnlyWhatWasUploaded(t *testing.T) {
 			}
 			if tt.damage != nil {
 				tt.damage(t, newSyncedFiles(cache, local, &remote{}).file(pair{local.Path, "p"}))
+			}
+			if tt.edit != nil {
+				tt.edit(t, dir)
 			}
 			down := Sync{Options: Options{Overwrite: true, Delete: true, KeepEdits: true}, API: serve(t, runner{archive: archiveOf("new", "a", "b")}), CacheDir: cache}
 			if name == "refused file" {
