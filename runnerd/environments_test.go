@@ -158,7 +158,8 @@ func openEnvironmentHost(t *testing.T, dir string, x *index, change func(*Config
 
 func (h *environmentHost) await(rev envmgr.Revision) envmgr.Revision {
 	h.t.Helper()
-	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); {
+	// With the race detector, storing a real conda environment takes minutes on a busy machine.
+	for end := time.Now().Add(10 * time.Minute); time.Now().Before(end); {
 		_, r, err := h.environments.Await(h.t.Context(), envmgr.Caller{Admin: true}, rev.ID, 10*time.Second)
 		if err != nil {
 			h.t.Fatal(err)
@@ -167,7 +168,7 @@ func (h *environmentHost) await(rev envmgr.Revision) envmgr.Revision {
 			return r
 		}
 	}
-	h.t.Fatal("revision still builds after 2 minutes")
+	h.t.Fatal("revision still builds after 10 minutes")
 	return rev
 }
 
