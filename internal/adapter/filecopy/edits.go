@@ -51,7 +51,7 @@ func (p *planner) spareEdits() {
 	})
 	p.copies = slices.DeleteFunc(p.copies, func(s step) bool {
 		if stays[s.path] && !p.report.failed[s.path] {
-			p.report.fail(s.path, errors.New("was not copied, because the directory of that name has files that were kept"))
+			p.report.fail(s.path, errors.New("was not copied, because the directory of that name has files that were kept; move it away, and sync again"))
 		}
 		return stays[s.path]
 	})
