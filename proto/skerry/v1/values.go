@@ -203,7 +203,8 @@ const AllProjects = "*"
 // Level 3 adds skills and network filters.
 // Level 4 adds instances, images and gangs.
 // Level 5 adds groups, main processes, named volumes, build records and layer trees.
-const APILevel = 5
+// Level 6 adds bind grants, the options of containers, handovers, recipes and the history.
+const APILevel = 6
 
 // Values of RunOptions.ShellMode.
 const (
