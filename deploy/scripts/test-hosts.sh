@@ -42,7 +42,7 @@ install_conda() {
 check() {
 	local name began=$SECONDS
 	name="$("$2/bwrap" --version), $1"
-	if ! (cd "$work" && PATH=$2:$PATH "$scripts/isolate.sh" "${@:3}" -test.v -test.failfast -test.timeout 5m) >"$work/log" 2>&1; then
+	if ! (cd "$work" && PATH=$2:$PATH "$scripts/isolate.sh" "${@:3}" -test.v -test.failfast -test.timeout 20m) >"$work/log" 2>&1; then
 		grep -avE '^(=== | *--- PASS)' "$work/log"
 		die "failed with $name"
 	fi

@@ -22,13 +22,15 @@ import (
 )
 
 type options struct {
-	out, tags, wrapper           string
-	run, skip, parallel, timeout string
-	name, base, commit, linter   string
-	part, label                  string
-	jobs                         int
-	race, quick, dry             bool
-	packages                     []string
+	out, tags, wrapper         string
+	run, skip, parallel        string
+	timeout                    time.Duration
+	ci                         ciRun
+	name, base, commit, linter string
+	part, label                string
+	jobs                       int
+	race, quick, dry           bool
+	packages                   []string
 }
 
 func main() {
@@ -39,9 +41,10 @@ func main() {
 	flag.StringVar(&o.tags, "tags", "", "build tags")
 	flag.BoolVar(&o.race, "race", false, "use the race detector")
 	flag.StringVar(&o.wrapper, "exec", "", "program that starts each test binary")
-	for name, value := range map[string]*string{"run": &o.run, "skip": &o.skip, "parallel": &o.parallel, "timeout": &o.timeout} {
+	for name, value := range map[string]*string{"run": &o.run, "skip": &o.skip, "parallel": &o.parallel} {
 		flag.StringVar(value, name, "", "as in go test")
 	}
+	flag.DurationVar(&o.timeout, "timeout", 0, "as in go test")
 	flag.StringVar(&o.label, "label", "", "save the results as BINARY.LABEL.json")
 	flag.StringVar(&o.part, "part", "", "run one part of split.txt: short or rest")
 	flag.StringVar(&o.name, "name", "", "run only this test, or TEST/SUBTEST")
@@ -52,6 +55,10 @@ func main() {
 	flag.BoolVar(&o.dry, "n", false, "with -quick: only print the selection")
 	flag.Parse()
 	o.packages = flag.Args()
+	var err error
+	if o.ci, err = takeCIRun(); err != nil {
+		log.Fatal("testrun: ", err)
+	}
 
 	run := o.runAll
 	if o.quick {
@@ -216,7 +223,7 @@ func (s suite) test(pattern func(importPath string) string) ([]*result, error) {
 	slots := make(chan struct{}, s.jobs)
 	for _, b := range s.binaries {
 		args := []string{"-test.v=test2json", "-test.paniconexit0"}
-		for name, value := range map[string]string{"run": pattern(b.importPath), "skip": s.skip, "parallel": s.parallel, "timeout": s.timeout} {
+		for name, value := range map[string]string{"run": pattern(b.importPath), "skip": s.skip, "parallel": s.parallel} {
 			if value != "" {
 				args = append(args, "-test."+name+"="+value)
 			}
@@ -225,6 +232,7 @@ func (s suite) test(pattern func(importPath string) string) ([]*result, error) {
 			b.results = b.file + "." + s.label + ".json"
 		}
 		slots <- struct{}{}
+		args = append(args, "-test.timeout="+s.ci.timeout(s.timeout).String())
 		running.Go(func() {
 			r := b.run(s.wrapper, args)
 			<-slots
@@ -232,6 +240,9 @@ func (s suite) test(pattern func(importPath string) string) ([]*result, error) {
 			defer mu.Unlock()
 			results = append(results, r)
 			r.print(os.Stdout)
+			if err := s.ci.record(r); err != nil {
+				log.Print("testrun: ", err)
+			}
 		})
 	}
 	running.Wait()

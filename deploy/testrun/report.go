@@ -26,6 +26,8 @@ type test struct {
 	name string
 	// outcome is pass, fail or skip, or empty if the test did not finish.
 	outcome string
+	// paused is set while a parallel test waits for its turn.
+	paused  bool
 	seconds float64
 	output  []string
 }
@@ -33,7 +35,11 @@ type test struct {
 var (
 	framing = regexp.MustCompile(`^\s*(=== [A-Z]+ |--- (PASS|FAIL|SKIP): )`)
 	logged  = regexp.MustCompile(`^\s+\S+\.go:\d+: `)
+	crashed = regexp.MustCompile(`^(panic:|fatal error:|WARNING: DATA RACE)`)
 )
+
+// briefLines is how many of a failed test's last lines a summary has.
+const briefLines = 12
 
 func parse(name string, events []byte) *result {
 	r := &result{name: name, tests: []*test{{}}}
@@ -54,6 +60,8 @@ func parse(name string, events []byte) *result {
 		switch e.Action {
 		case "pass", "fail", "skip":
 			t.outcome, t.seconds = e.Action, e.Elapsed
+		case "pause", "cont":
+			t.paused = e.Action == "pause"
 		case "output":
 			if !framing.MatchString(e.Output) {
 				t.output = append(t.output, strings.TrimSuffix(e.Output, "\n"))
@@ -76,18 +84,35 @@ func (r *result) print(w io.Writer) {
 	}
 }
 
-// printFailures prints the last lines of each test that did not pass, and every line
-// that starts one of its messages or a panic.
+// printFailures prints each test that failed, or that was running when its binary ended.
 func (r *result) printFailures(w io.Writer, last int) {
 	for _, t := range r.tests {
-		if t.outcome == "pass" && t.name != "" || t.outcome == "skip" || t.outcome == "" && len(t.output) == 0 {
+		if t.outcome == "pass" && t.name != "" || t.outcome == "skip" || t.paused && len(t.output) == 0 {
 			continue
 		}
-		fmt.Fprintf(w, "--- FAIL: %s %s\n", r.name, cmp.Or(t.name, fmt.Sprintf("(%v)", r.err)))
-		for i, line := range t.output {
-			if i >= len(t.output)-last || logged.MatchString(line) || strings.HasPrefix(line, "panic:") || strings.HasPrefix(line, "fatal error:") {
-				fmt.Fprintf(w, "%.1000s\n", line)
-			}
+		name := cmp.Or(t.name, fmt.Sprintf("(%v)", r.err))
+		if t.outcome == "" && t.name != "" {
+			name += " (did not finish)"
+		}
+		fmt.Fprintf(w, "--- FAIL: %s %s\n", r.name, name)
+		t.printOutput(w, last)
+	}
+}
+
+// printOutput prints the last lines, and the start of each message, panic and data race.
+func (t *test) printOutput(w io.Writer, last int) {
+	const messageLines, crashLines = 4, 25
+	until := 0
+	for i, line := range t.output {
+		if crashed.MatchString(line) {
+			until = i + crashLines
+		} else if logged.MatchString(line) {
+			until = max(until, i+messageLines)
+		}
+		if i < until || i >= len(t.output)-last {
+			fmt.Fprintf(w, "%.1000s\n", line)
+		} else if i == until {
+			fmt.Fprintln(w, "    ...")
 		}
 	}
 }
@@ -142,7 +167,7 @@ func summarize(w io.Writer, results []*result, wall time.Duration) bool {
 	}
 	failed := slices.DeleteFunc(slices.Clone(results), func(r *result) bool { return !r.failed() })
 	for _, r := range failed {
-		r.printFailures(w, 12)
+		r.printFailures(w, briefLines)
 	}
 	fmt.Fprintf(w, "%d tests in %.0f s, %.0f s of CPU; %d of %d packages failed\n", len(tests), wall.Seconds(), cpu.Seconds(), len(failed), len(results))
 	return len(failed) == 0 && len(tests) > 0
