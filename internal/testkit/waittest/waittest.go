@@ -3,6 +3,7 @@
 // and a wait that does fail leaves time for its report, the cleanup and the other tests.
 //
 // A condition that can no longer hold, for example because a process has exited, should call t.Fatal.
+// WhileRunning does that for a child process.
 // Inside a synctest bubble, use synctest.Wait instead of this package.
 package waittest
 
@@ -20,7 +21,9 @@ const (
 	withoutDeadline = time.Hour
 
 	firstPause = time.Millisecond
-	lastPause  = 100 * time.Millisecond
+	lastPause  = 20 * time.Millisecond
+	// A check that takes long, such as one that starts a program, gets a longer pause, up to costlyPause.
+	costlyPause = 200 * time.Millisecond
 )
 
 // Limit returns how long a wait that starts now may take.
@@ -77,14 +80,14 @@ func Until(t testing.TB, what string, holds func() bool) {
 func Poll(t testing.TB, check func() error) error {
 	t.Helper()
 	deadline := Deadline(t)
-	for pause := firstPause; ; pause = min(pause*3/2, lastPause) {
+	for pause := firstPause; ; pause = min(pause*5/4, lastPause) {
 		// The last check starts after the deadline, so that a slow one does not end the wait with an old result.
-		late := time.Now().After(deadline)
+		began := time.Now()
 		err := check()
-		if err == nil || late {
+		if err == nil || began.After(deadline) {
 			return err
 		}
-		time.Sleep(pause)
+		time.Sleep(max(pause, min(3*time.Since(began), costlyPause)))
 	}
 }
 
