@@ -231,7 +231,7 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	}
 	limits := cgroup.Limits{MemoryBytes: int64(spec.Limits.MemoryBytes), CPUs: spec.Limits.CPUs, CPUShares: p.CPUShares, SurviveOOM: p.Serve}
 	// Entering a group can take 10 ms: none for what a resource limit does too.
-	if !h.processesByRlimit || p.writableRoot() && p.Root.Layer.IDs.Ranged() { // the resource limit counts per user
+	if !h.processesByRlimit || p.writableRoot() && (p.Root.Layer.IDs.Ranged() || p.Profile.MaxProcesses > 0) { // the resource limit counts per user
 		limits.MaxProcs = int64(spec.Limits.MaxProcs)
 	}
 	spec.SharedProcs = h.sharedProcessLimit(p)

@@ -70,7 +70,7 @@ func (p Policy) sharesHostFiles() bool {
 
 // needsHostGroups reports whether a user of the sandbox may need them for its mounts or devices.
 func (p Policy) needsHostGroups() bool {
-	return os.Getuid() == 0 && p.sharesHostFiles() || p.hasVolumes() || len(p.Devices) > 0
+	return os.Getuid() == 0 && p.sharesHostFiles() || p.hasVolumes() || len(p.DeviceGroups) > 0
 }
 
 // rootSpec is Policy.Spec with the image as the root.
@@ -173,7 +173,7 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 	if p.writableRoot() {
 		image.Root, image.Entry.Capabilities = &supervisor.Root{Layer: *p.Root.Layer, IDs: p.rootIDs(), MountIDs: p.mountIDs()}, rootCapabilities
 		image.Entry.SetID, image.Sysctls = p.Root.Layer.IDs.Ranged(), p.rootSysctls()
-		image.Entry.ReadOnly = p.Root.ReadOnly
+		image.Entry.ReadOnly, image.Nest = p.Root.ReadOnly, p.Profile.ProcessOne != ""
 		var err error
 		if image.Files, err = p.sudoFiles(); err != nil {
 			return supervisor.Spec{}, err

@@ -26,6 +26,8 @@ type Image struct {
 	Sysctls map[string]string
 	// Scratch has host directories, and needs Root too.
 	Scratch []supervisor.Scratch
+	// Nest sets that field of the Entry from the document. It needs Root.
+	Nest bool
 }
 
 // ImageCommand is Command for a document whose root is an image.
@@ -57,8 +59,24 @@ func (t *translation) entry(filter []byte) ([]string, error) {
 		}
 		e.Scratch = append(e.Scratch, v)
 	}
+	if t.image.Nest {
+		e.Nest = t.nest()
+	}
 	data, err := json.Marshal(e)
 	return []string{"enter", t.addFile(supervisor.FileArg{Name: "entry", Data: data})}, err
+}
+
+func (t *translation) nest() *supervisor.Nest {
+	n := &supervisor.Nest{ReadOnly: t.spec.Linux.ReadonlyPaths}
+	for _, m := range t.spec.Mounts {
+		if strings.HasPrefix(m.Destination, "/proc/") {
+			n.Covered = append(n.Covered, m.Destination)
+		}
+	}
+	for name := range exposed(t.spec) {
+		n.Covered = append(n.Covered, name)
+	}
+	return n
 }
 
 // ownsUsers reports whether the supervisor makes the user namespace.

@@ -28,6 +28,7 @@ type (
 	Input         = wire.Input
 	Limits        = wire.Limits
 	LogLimits     = wire.LogLimits
+	Nest          = wire.Nest
 	Parts         = wire.Parts
 	Process       = wire.Process
 	Profile       = wire.Profile
@@ -69,6 +70,8 @@ const (
 	FilterFile          = wire.FilterFile
 	JoinedFlag          = wire.JoinedFlag
 	ScopedFlag          = wire.ScopedFlag
+	OneIsMain           = wire.OneIsMain
+	OneIsReaper         = wire.OneIsReaper
 	MarkEnv             = execdir.MarkEnv
 	DefaultGrace        = wire.DefaultGrace
 	DefaultDrain        = wire.DefaultDrain

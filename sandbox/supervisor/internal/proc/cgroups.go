@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -66,6 +67,19 @@ func (g Cgroups) Enter(pid int) error {
 	for _, dir := range g {
 		if err := writeCgroup(dir.Path, "cgroup.procs", strconv.Itoa(pid)); err != nil {
 			return fmt.Errorf("enter cgroup: %w", err)
+		}
+	}
+	return nil
+}
+
+// LimitProcesses replaces the limit of the group that has one.
+func (g Cgroups) LimitProcesses(limit uint64) error {
+	for _, dir := range g {
+		if !slices.Contains(dir.Controllers, "pids") {
+			continue
+		}
+		if err := writeCgroup(dir.Path, "pids.max", strconv.FormatUint(limit, 10)); err != nil {
+			return fmt.Errorf("limit cgroup: %w", err)
 		}
 	}
 	return nil

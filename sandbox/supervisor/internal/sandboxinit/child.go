@@ -17,11 +17,15 @@ import (
 //go:norace
 //go:nosplit
 func fork(plan *leaderPlan) (int, syscall.Errno) {
-	all, old := ^uint64(0), uint64(0)
+	all, old, flags := ^uint64(0), uint64(0), uintptr(unix.SIGCHLD)
+	if plan.ownParent {
+		flags |= unix.CLONE_FILES
+	}
 	syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK,
 		uintptr(unsafe.Pointer(&all)), uintptr(unsafe.Pointer(&old)), 8, 0, 0)
-	pid, _, errno := syscall.RawSyscall6(unix.SYS_CLONE, uintptr(unix.SIGCHLD), 0, 0, 0, 0, 0)
+	pid, _, errno := syscall.RawSyscall6(unix.SYS_CLONE, flags, 0, 0, 0, 0, 0)
 	if pid == 0 && errno == 0 {
+		takePlaceInTree(plan)
 		becomeLeader(plan)
 	}
 	syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK,
@@ -61,6 +65,11 @@ func becomeLeader(p *leaderPlan) {
 	}
 	if stage, errno := takeIdentity(p); errno != 0 {
 		giveUp(p, stage, errno)
+	}
+	if p.noNewPrivileges {
+		if _, _, errno = syscall.RawSyscall6(unix.SYS_PRCTL, unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0, 0); errno != 0 {
+			giveUp(p, stageCapabilities, errno)
+		}
 	}
 	if p.control != 0 {
 		_, _, errno = syscall.RawSyscall6(unix.SYS_SENDTO, p.control, uintptr(unsafe.Pointer(&p.message[0])), 1, unix.MSG_NOSIGNAL, 0, 0)

@@ -16,6 +16,11 @@
 // command's socket from the supervisor, so the instance's root can neither signal, trace nor
 // send it a message.
 //
+// A main process is process 1 of a PID namespace below init's, and later commands start in there too.
+// Init stays outside, so they can neither see nor signal it, and its own /proc has them all. It makes that
+// namespace only when the main process starts, because process 1 must be the first in it; see nestPermit.
+// Without such a namespace, each command gets a parent other than init; see becomeParent.
+//
 // A command's processes are those with its value of RLIMIT_LOCKS, which Linux ignores and
 // children inherit. A cgroup per command is slow and not always available, and root could kill
 // a subreaper.

@@ -61,6 +61,13 @@ func Enter(args []string) error {
 		}
 		args = slices.Delete(args, i, i+1)
 	}
+	if e.Nest != nil {
+		permit, err := permitNest(&e)
+		if err != nil {
+			return fmt.Errorf("prepare the main process's namespace: %w", err)
+		}
+		args = slices.Insert(args, slices.Index(args, "init")+1, permit...)
+	}
 	if err := confine(&e); err != nil {
 		return err
 	}
@@ -70,7 +77,7 @@ func Enter(args []string) error {
 
 // confine leaves the calling thread with the privileges and the filter of init.
 func confine(e *wire.Entry) error {
-	if err := keepCapabilities(e.Capabilities); err != nil {
+	if err := keepCapabilities(e.Capabilities, e.Nest != nil); err != nil {
 		return fmt.Errorf("drop capabilities: %w", err)
 	}
 	if !e.SetID {
@@ -226,8 +233,15 @@ func replaceFile(name, text string) {
 }
 
 // keepCapabilities removes all others from every set of the calling thread. CAP_SYS_ADMIN stays
-// until the next exec, because loading a filter may need it.
-func keepCapabilities(mask uint64) error {
+// until the next exec, because loading a filter may need it. With nests, it stays for one more program.
+func keepCapabilities(mask uint64, nests bool) error {
+	var inheritable uint32
+	if nests {
+		inheritable = 1 << unix.CAP_SYS_ADMIN
+		if err := passAdmin(); err != nil { // the kernel allows that only while the bounding set has it
+			return err
+		}
+	}
 	for capability := range uintptr(64) {
 		if mask&(1<<capability) != 0 {
 			continue
@@ -240,6 +254,6 @@ func keepCapabilities(mask uint64) error {
 	}
 	mask |= 1 << unix.CAP_SYS_ADMIN
 	low, high := uint32(mask), uint32(mask>>32)
-	sets := [2]unix.CapUserData{{Effective: low, Permitted: low}, {Effective: high, Permitted: high}} // which also empties the ambient set
+	sets := [2]unix.CapUserData{{Effective: low, Permitted: low, Inheritable: inheritable}, {Effective: high, Permitted: high}} // which also empties the ambient set
 	return unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0])
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"syscall"
@@ -33,6 +34,9 @@ func Init(args []string) error {
 	if len(args) > 0 && args[0] == wire.ScopedFlag {
 		return restartScoped(args[1:])
 	}
+	if len(args) > 1 && args[0] == reapFlag {
+		os.Exit(runReaper(args[1:]))
+	}
 	m, err := meetShim(args)
 	if err != nil {
 		return err
@@ -41,16 +45,15 @@ func Init(args []string) error {
 	if err := wire.Send(control, []byte{wire.MsgHello}); err != nil {
 		return err
 	}
-	leader := 0
+	var c *command
 	if err = m.prepare(); err == nil && config.Serve {
 		return m.serve()
 	} else if err == nil {
-		leader, err = m.start()
+		c, err = m.start()
 	}
 	if err != nil {
 		return errors.Join(err, wire.Send(control, asStartFailure(err).Encode()))
 	}
-	c := &command{control: control, leader: leader, terminal: isTerminal(config.Input)}
 	go c.obey()
 	if config.Threads > 0 {
 		go watchThreads(config.Threads, func(map[int]int) {
@@ -124,20 +127,21 @@ func sendNetlink(control int) error {
 	return wire.Send(control, []byte{wire.MsgNetlink}, files...)
 }
 
-// start returns the command's pid once it runs.
-func (m *meeting) start() (int, error) {
+// start returns the command once it runs.
+func (m *meeting) start() (*command, error) {
 	input, err := openInput(m.control, m.config.Input)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
-	leader, err := m.startLeader(input)
-	if err == nil {
-		input.leaderHasIt()
+	leader, plan, err := m.startLeader(input)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil && m.command != nil && m.command.ReportPID {
-		err = wire.Send(m.control, binary.LittleEndian.AppendUint32([]byte{wire.MsgPID}, uint32(leader)))
+	input.leaderHasIt()
+	if m.command != nil && m.command.ReportPID {
+		err = wire.Send(m.control, binary.LittleEndian.AppendUint32([]byte{wire.MsgPID}, uint32(plan.ownPID)))
 	}
-	return leader, err
+	return &command{control: m.control, leader: leader, terminal: isTerminal(m.config.Input), signals: plan.signals}, err
 }
 
 func parseInitArgs(args []string) (control int, argv []string, err error) {
@@ -191,6 +195,7 @@ func ignoreSignals() {
 type command struct {
 	control, leader int
 	terminal        bool
+	signals         *mainSignals
 	// inGrace: the leader's end starts no drain time.
 	inGrace atomic.Bool
 }
@@ -207,13 +212,19 @@ func (c *command) obey() {
 			os.Exit(1)
 		case buf[0] == wire.MsgTermMain:
 			c.inGrace.Store(true)
-			go mainFirst{leader: c.leader, members: others, terminal: c.terminal}.run()
-		case buf[0] > wire.MsgSignal:
-			signalEach([]int{c.leader}, unix.Signal(buf[0]-wire.MsgSignal))
+			go mainFirst{leader: c.leader, members: c.members, terminal: c.terminal}.run()
+		case isSignalOrder(buf[0]):
+			c.signals.obey(c.leader, buf[0])
 		default:
 			obeyMessage(c.control, buf[:n], false)
 		}
 	}
+}
+
+// members lists the command's own processes.
+func (c *command) members() []int {
+	parent := parentOf(c.leader)
+	return slices.DeleteFunc(others(), func(pid int) bool { return pid == parent })
 }
 
 func obeyMessage(control int, msg []byte, onlyOwnPorts bool) {
@@ -260,7 +271,7 @@ func (c *command) reap(drain time.Duration) error {
 		if pid != c.leader {
 			continue
 		}
-		if err := wire.Send(c.control, wire.LeaderEnd{Status: status, MaxRSS: usage.Maxrss << 10}.Encode()); err != nil {
+		if err := wire.Send(c.control, wire.LeaderEnd{Status: c.signals.status(status), MaxRSS: usage.Maxrss << 10}.Encode()); err != nil {
 			return err
 		}
 		if errors.Is(unix.Waitid(unix.P_ALL, 0, nil, unix.WEXITED|unix.WNOHANG|unix.WNOWAIT|unix.WALL, nil), unix.ECHILD) {

@@ -26,6 +26,9 @@ type instance struct {
 	freezer freezer
 	score   oomScore
 	aliases *aliases
+	nest    *nest
+	// stopped is closed when stopping is set.
+	stopped chan struct{}
 	// overLimit is the mark of the last command that was killed for its number of threads.
 	overLimit atomic.Uint64
 
@@ -48,7 +51,10 @@ const spareThreads = 5
 // serve takes the place of a leader: it enters the cgroups, and its children inherit them.
 func (m *meeting) serve() error {
 	in := &instance{control: m.control, config: m.config, defaults: *m.command, changed: make(chan struct{}, 1),
-		leaders: map[int]chan ending{}, marks: newMarks(), score: m.score, aliases: newAliases()}
+		leaders: map[int]chan ending{}, marks: newMarks(), score: m.score, aliases: newAliases(), nest: m.nest, stopped: make(chan struct{})}
+	if in.defaults.Profile.MaxProcesses > 0 { // the shim adds init's threads to that limit, so no more may follow
+		reserveThreads(2 * spareThreads)
+	}
 	if err := wire.Send(m.control, []byte{wire.MsgReady}); err != nil {
 		return err
 	}
@@ -102,6 +108,9 @@ func (in *instance) obey() {
 			}
 		case wire.MsgTerm, wire.MsgKill:
 			in.mu.Lock()
+			if !in.stopping {
+				close(in.stopped)
+			}
 			in.stopping = true
 			in.mu.Unlock()
 			in.wake()
@@ -145,6 +154,10 @@ func (in *instance) reap() (sum wire.Usage) {
 	}
 }
 
+func errStopping() error {
+	return refusal(exitcause.InstanceStopped, errors.New("the instance is stopping"))
+}
+
 // fork starts a leader, and returns where its end will be reported.
 func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err error) {
 	in.freezer.mu.Lock()
@@ -152,7 +165,7 @@ func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err er
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.stopping {
-		return 0, nil, refusal(exitcause.InstanceStopped, errors.New("the instance is stopping"))
+		return 0, nil, errStopping()
 	}
 	plan.mark = in.marks.next()
 	plan.limits = append(plan.limits, rlimitArg{unix.RLIMIT_LOCKS, [2]uint64{plan.mark, plan.mark}})

@@ -49,6 +49,14 @@ type leaderPlan struct {
 	cwd      [unix.PathMax]byte
 	noMask   uint64
 	report   [2]uint32 // stage and errno
+	// Its place in the process tree; see planPlaced.
+	nest      *nest
+	newProc   *procPlan // set if it is process 1 of nest
+	ownParent bool
+	ownPID    int // its id as it sees it, once it has started
+	signals   *mainSignals
+	// noNewPrivileges sets that flag.
+	noNewPrivileges bool
 }
 
 type rlimitArg struct {
@@ -66,17 +74,20 @@ const (
 	stageCapabilities
 	stageChdir
 	stageUser
+	stageFork
+	stageProc
+	// stagePlaced is no failure. It comes with the leader's own id.
+	stagePlaced
 )
 
 // startLeader forks the leader into a session of its own and returns when it
 // executes argv or failed to. A fork of our own, not os/exec, because resource
 // limits and the handshake with the shim have to happen in the child alone:
 // init itself must never run into the limits of the code that it watches.
-func (m *meeting) startLeader(in leaderInput) (pid int, err error) {
-	var plan *leaderPlan
+func (m *meeting) startLeader(in leaderInput) (pid int, plan *leaderPlan, err error) {
 	if m.command != nil {
 		m.argv = m.command.Args
-		plan, err = planCommand(*m.command, m.config.Limits, newAliases())
+		plan, err = planPlaced(*m.command, m.config.Limits, newAliases(), m.nest)
 	} else {
 		plan, err = newLeaderPlan(wire.LookPath(m.argv[0], os.Getenv("PATH")), m.argv, os.Environ(), m.config.Limits)
 	}
@@ -84,14 +95,14 @@ func (m *meeting) startLeader(in leaderInput) (pid int, err error) {
 		err = plan.expectImage(m.config.Image)
 	}
 	if err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	plan.control, plan.tasks = uintptr(m.control), m.config.Tasks
 	plan.setInput(in)
 	pid, err = plan.start()
 	closeAll(m.config.Tasks)
 	if err != nil {
-		return 0, err
+		return 0, nil, err
 	}
 	if m.config.Late > 0 {
 		go receiveLateSecrets(m.config.Late)
@@ -99,7 +110,7 @@ func (m *meeting) startLeader(in leaderInput) (pid int, err error) {
 	if err = plan.awaitExec(m.argv[0]); err != nil {
 		_, _ = syscall.Wait4(pid, nil, 0, nil)
 	}
-	return pid, nameFromImage(err, m.config.Image)
+	return pid, plan, nameFromImage(err, m.config.Image)
 }
 
 // start forks the leader. Call awaitExec after it.
@@ -110,18 +121,21 @@ func (p *leaderPlan) start() (int, error) {
 	}
 	wire.ResizePipe(pipe[0], wire.SignalPipe)
 	p.reports, p.failures = pipe[0], uintptr(pipe[1])
-	pid, errno := fork(p)
+	pid, errno := p.forkInPlace()
 	runtime.KeepAlive(p)
 	unix.Close(pipe[1])
-	if errno != 0 {
-		unix.Close(pipe[0])
-		return 0, &wire.StartFailure{Errno: errno, What: "fork"}
+	err := p.forkFailure(errno)
+	if err == nil {
+		pid, err = p.awaitPlace(pid)
 	}
-	return pid, nil
+	if err != nil {
+		unix.Close(pipe[0])
+	}
+	return pid, err
 }
 
 func newLeaderPlan(paths, argv, environ []string, limits []wire.Rlimit) (*leaderPlan, error) {
-	plan := &leaderPlan{message: [1]byte{wire.MsgReady}, caps: newCapabilityDrop()}
+	plan := &leaderPlan{message: [1]byte{wire.MsgReady}, caps: newCapabilityDrop(), signals: &mainSignals{}}
 	for _, l := range limits {
 		v := l.Value
 		var now syscall.Rlimit
@@ -173,11 +187,10 @@ func (p *leaderPlan) executes() bool {
 // that exec succeeded and closed it.
 func (p *leaderPlan) awaitExec(program string) error {
 	defer unix.Close(p.reports)
-	var b [8]byte
-	if n, _ := read(p.reports, b[:]); n != len(b) {
+	report, failed := p.readReport()
+	if !failed {
 		return nil
 	}
-	report := (*[2]uint32)(unsafe.Pointer(&b[0]))
 	if err := p.explain(report[0], syscall.Errno(report[1])); err != nil {
 		return err
 	}
@@ -189,6 +202,13 @@ func (p *leaderPlan) awaitExec(program string) error {
 		what = wire.FailedChdir
 	}
 	return &wire.StartFailure{Errno: syscall.Errno(report[1]), What: what}
+}
+
+// readReport returns the child's next stage and its number, or false at the end of the pipe.
+func (p *leaderPlan) readReport() (report [2]uint32, found bool) {
+	var b [8]byte
+	n, _ := read(p.reports, b[:])
+	return [2]uint32{binary.NativeEndian.Uint32(b[:]), binary.NativeEndian.Uint32(b[4:])}, n == len(b)
 }
 
 // expectImage makes the leader read its command from fd once it may start.

@@ -26,6 +26,7 @@ type meeting struct {
 	rights  []int         // descriptors that came with the configuration
 	command *wire.Command // nil: argv is the command
 	score   oomScore
+	nest    *nest
 }
 
 // meetShim gets init's configuration by the inherited control socket, or by one
@@ -33,6 +34,14 @@ type meeting struct {
 func meetShim(args []string) (meeting, error) {
 	if len(args) > 1 && args[0] == connectFlag {
 		return meetByConnection(args[1:])
+	}
+	var below *nest
+	if len(args) > 1 && args[0] == nestFlag {
+		var err error
+		if below, err = openNest(args[1]); err != nil {
+			return meeting{}, fmt.Errorf("prepare the main process's namespace: %w", err)
+		}
+		args = args[2:]
 	}
 	if len(args) > 1 && args[0] == wire.JoinedFlag {
 		args = args[1:]
@@ -59,7 +68,7 @@ func meetShim(args []string) (meeting, error) {
 		return meeting{}, fmt.Errorf("read control: %w", err)
 	}
 	config, err := wire.ParseInitConfig(buf[:n])
-	return meeting{control: control, argv: argv, config: config, score: score}, err
+	return meeting{control: control, argv: argv, config: config, score: score, nest: below}, err
 }
 
 // meetByConnection expects PATH -- PROGRAM ARGS...

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -23,6 +24,22 @@ func (p *leaderPlan) addUlimits(ulimits []wire.Ulimit) {
 			}
 		}
 		p.limits = append(p.limits, rlimitArg{uintptr(u.Resource), [2]uint64{min(u.Soft, hard), hard}})
+	}
+}
+
+// restrict applies the rest of a profile.
+func (p *leaderPlan) restrict(profile wire.Profile) {
+	p.noNewPrivileges = profile.NoNewPrivileges
+	// RLIMIT_NPROC counts each user's threads, and root's include init's.
+	if profile.MaxProcesses == 0 || p.alias != nil || p.user == nil || p.user.UID != 0 {
+		return
+	}
+	for i, l := range p.limits {
+		if l.resource == unix.RLIMIT_NPROC && l.value[0] == profile.MaxProcesses {
+			own, _ := proc.Numbers("/proc/self/task") // without them, the limit is lower
+			limit := profile.MaxProcesses + uint64(len(own))
+			p.limits[i].value = [2]uint64{limit, limit}
+		}
 	}
 }
 

@@ -22,6 +22,7 @@ type session struct {
 	mark     uint64
 	terminal bool
 	orders   <-chan byte
+	signals  *mainSignals
 	// inGrace: the command's other processes may outlive the leader.
 	inGrace bool
 	// onlyOwnPorts: the instance has the host's network.
@@ -77,7 +78,7 @@ func closeAll(fds []int) {
 
 // run returns an error only if the command did not start.
 func (s *session) run(in *instance, c wire.Command, m meeting) error {
-	plan, err := planCommand(c, in.config.Limits, in.aliases)
+	plan, err := planPlaced(c, in.config.Limits, in.aliases, in.nest)
 	input := noInput
 	if err == nil {
 		input, err = openInput(s.control, m.config.Input)
@@ -96,13 +97,19 @@ func (s *session) run(in *instance, c wire.Command, m meeting) error {
 	if err != nil {
 		return err
 	}
-	s.mark, s.terminal = plan.mark, input.terminal
+	s.mark, s.terminal, s.signals = plan.mark, input.terminal, plan.signals
 	if c.ReportPID && (!c.ConfirmExec || plan.executes()) {
-		_ = wire.Send(s.control, binary.LittleEndian.AppendUint32([]byte{wire.MsgPID}, uint32(s.leader))) // the caller may have left
+		_ = wire.Send(s.control, binary.LittleEndian.AppendUint32([]byte{wire.MsgPID}, uint32(plan.ownPID))) // the caller may have left
 	}
 	end, stopped := s.await(ended, c.KillRest)
 	if err := plan.awaitExec(c.Args[0]); err != nil {
 		return err
+	}
+	if stopped == nil && plan.diedWithNest(end.status) { // the shim must know the cause before it learns of this end
+		select {
+		case <-in.stopped:
+		case <-s.orders:
+		}
 	}
 	if in.overLimit.Load() == s.mark {
 		_ = wire.Send(s.control, []byte{wire.MsgTooMany}) // the caller may have left
@@ -110,7 +117,7 @@ func (s *session) run(in *instance, c wire.Command, m meeting) error {
 	}
 	var usage wire.Usage
 	wire.AddUsage(&usage, &end.usage)
-	_ = wire.Send(s.control, wire.LeaderEnd{Status: end.status, MaxRSS: usage.MaxRSSBytes}.Encode()) // the caller may have left
+	_ = wire.Send(s.control, wire.LeaderEnd{Status: s.signals.status(end.status), MaxRSS: usage.MaxRSSBytes}.Encode()) // the caller may have left
 	_ = wire.Send(s.control, wire.EncodeUsage(usage))
 	if stopped != nil {
 		s.awaitRest(stopped)
@@ -208,17 +215,22 @@ func (s *session) obey(order byte) {
 	case wire.MsgResume:
 		_ = s.freezer.act(wire.ActionResume) // it knows that action
 	default:
-		if order > wire.MsgSignal && s.leader != 0 {
-			signalEach([]int{s.leader}, unix.Signal(order-wire.MsgSignal))
+		if isSignalOrder(order) && s.leader != 0 {
+			s.freezer.mu.Lock() // it may stop the process for a moment
+			defer s.freezer.mu.Unlock()
+			s.signals.obey(s.leader, order)
 		}
 	}
 }
 
-// processes includes a leader that has no mark yet.
+// processes includes a leader that has no mark yet, and the leader's own parent, which a pause stops too.
 func (s *session) processes() []int {
 	pids := marked(s.mark)
 	if s.leader != 0 && !slices.Contains(pids, s.leader) {
 		pids = append(pids, s.leader)
+	}
+	if parent := parentOf(s.leader); parent != 0 {
+		pids = append(pids, parent)
 	}
 	return pids
 }

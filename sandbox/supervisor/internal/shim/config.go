@@ -2,6 +2,7 @@ package shim
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -31,7 +32,7 @@ func configFor(s *wire.Spec) wire.InitConfig {
 		}
 	}
 	if s.SharedProcs > 0 {
-		c.Threads = int(s.Limits.MaxProcs)
+		c.Threads = int(processLimit(s))
 	}
 	return c
 }
@@ -48,12 +49,21 @@ func rlimits(s *wire.Spec) []wire.Rlimit {
 	add(unix.RLIMIT_NOFILE, s.Limits.NoFile)
 	add(unix.RLIMIT_FSIZE, s.Limits.FileSize)
 	if !limitedByCgroup(s, "pids") {
-		add(unix.RLIMIT_NPROC, max(s.Limits.MaxProcs, s.SharedProcs))
+		add(unix.RLIMIT_NPROC, max(processLimit(s), s.SharedProcs))
 	}
 	if !limitedByCgroup(s, "memory") {
 		add(unix.RLIMIT_DATA, s.Limits.MemoryBytes)
 	}
 	return limits
+}
+
+// processLimit is the lower of the sandbox's limit and its profile's.
+func processLimit(s *wire.Spec) uint64 {
+	if s.Command == nil || s.Command.Profile.MaxProcesses == 0 {
+		return s.Limits.MaxProcs
+	}
+	own := s.Command.Profile.MaxProcesses
+	return min(own, cmp.Or(s.Limits.MaxProcs, own))
 }
 
 func limitedByCgroup(s *wire.Spec, controller string) bool {

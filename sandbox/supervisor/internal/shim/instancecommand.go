@@ -72,7 +72,16 @@ func (c *instanceCommand) startSession() (err error) {
 		return err
 	}
 	fds := table.descriptors()
+	p.spec.Command.Role = roleOf(&p.spec)
 	return wire.StartSession(p.child.control, p.spec.Command, p.spec.Input, int(fds[0]), int(fds[1]), int(fds[2]))
+}
+
+// roleOf is for the command of an instance.
+func roleOf(spec *wire.Spec) wire.Role {
+	if spec.Main != nil {
+		return wire.RoleMain
+	}
+	return wire.RoleExec
 }
 
 func (c *instanceCommand) descriptors() (end, event int) {

@@ -23,6 +23,8 @@ type instanceSandbox struct {
 	drained int
 	// afterMain is set once the loop has seen the end of the main process.
 	afterMain bool
+	// mainWaits is set while the stop of the main process waits for the graceful commands.
+	mainWaits bool
 	// mainConn leads to the shim of a main process in a second sandbox; or it is -1.
 	mainConn int
 }
@@ -185,14 +187,25 @@ func (in *instance) relayStop(conn, event int) {
 }
 
 // terminate stops the main process, then the commands with their own grace time, and then the rest.
+// The end of process 1 kills those commands, so they stop before a main process that has that id.
 func (s *instanceSandbox) terminate() {
 	s.shared.stopped.Store(new(s.p.out.reason))
 	_ = s.cgroups.Thaw() // frozen processes can still be killed
 	s.p.deadline = time.Time{}
-	wake(s.shared.main.stop)
+	if s.mainIsProcessOne() && !s.afterMain {
+		s.drained = s.shared.graceful.stop()
+		s.mainWaits = s.drained >= 0
+	}
+	if !s.mainWaits {
+		wake(s.shared.main.stop)
+	}
 	if !s.shared.main.taken.Load() {
 		s.stopGraceful()
 	}
+}
+
+func (s *instanceSandbox) mainIsProcessOne() bool {
+	return s.shared.main.taken.Load() && s.mainConn < 0 && s.p.spec.Command.Profile.ProcessOne != ""
 }
 
 func (s *instanceSandbox) stopGraceful() {
@@ -225,6 +238,11 @@ func (s *instanceSandbox) onEvent() {
 		return
 	}
 	s.drained = -1
+	if s.mainWaits {
+		s.mainWaits = false
+		wake(s.shared.main.stop)
+		return
+	}
 	s.stopRest()
 }
 

@@ -155,6 +155,9 @@ func addControl(t *fdTable, spec *wire.Spec, l *launched) error {
 	}
 	if spec.Command != nil {
 		spec.Command.OOMScores = scoresFor(spec)
+		if sharesRoot(spec) {
+			spec.Command.Role = roleOf(spec)
+		}
 		command, err := wire.JSONFile("command", spec.Command)
 		if err != nil {
 			return err

@@ -18,7 +18,9 @@ func (m mainSignals) terminate() {
 		p.kill()
 		return
 	}
-	_ = m.signal(p.spec.Main.Signal) // the kill still follows
+	// After a failure of these, the kill still follows.
+	_ = wire.Send(p.child.control, []byte{wire.MsgStopping})
+	_ = m.signal(p.spec.Main.Signal)
 	p.killAt = earliest(p.killAt, time.Now().Add(p.spec.Main.Timeout))
 }
 

@@ -116,6 +116,9 @@ func (s *sandbox) confine(pid int) bool {
 	if err := setAffinity(pid, p.spec.CPUs); err != nil {
 		p.notes = append(p.notes, err.Error())
 	}
+	if err == nil {
+		err = s.lowerProcessLimit(pid)
+	}
 	if err == nil && p.spec.Join != "" {
 		err = checkJoined(pid, p.spec.Join)
 	}
@@ -129,6 +132,23 @@ func (s *sandbox) confine(pid int) bool {
 		p.breakOff(err.Error())
 	}
 	return err == nil
+}
+
+// lowerProcessLimit applies a profile's limit to the cgroups. An instance's leader is init, whose threads do not count.
+func (s *sandbox) lowerProcessLimit(leader int) error {
+	spec := &s.p.spec
+	limit := processLimit(spec)
+	if limit == spec.Limits.MaxProcs {
+		return nil
+	}
+	if spec.Serve {
+		threads, err := proc.Numbers(fmt.Sprintf("/proc/%d/task", leader))
+		if err != nil {
+			return err
+		}
+		limit = min(limit+uint64(len(threads)), spec.Limits.MaxProcs)
+	}
+	return s.cgroups.LimitProcesses(limit)
 }
 
 // letGo makes the sandbox findable after a crash, and then lets the leader run.

@@ -75,6 +75,8 @@ type Command struct {
 	SudoUser string `json:"sudoUser,omitempty"`
 	// OOMScores are set by the shim, for an instance.
 	OOMScores OOMScores `json:"oomScores,omitzero"`
+	// Role is set by the shim, for the command of an instance.
+	Role Role `json:"role,omitempty"`
 	// KillRest ends the command's background processes with it.
 	KillRest bool `json:"killRest,omitempty"`
 	// ReportPID asks for MsgPID.
@@ -84,6 +86,17 @@ type Command struct {
 	// Action, if set, is done instead of a program.
 	Action string `json:"action,omitempty"`
 }
+
+// Role says where init puts a command in the process tree. Without one, the command is init's child.
+type Role string
+
+// The roles of an instance's commands.
+const (
+	// RoleMain is process 1 if Profile.ProcessOne is set.
+	RoleMain Role = "main"
+	// RoleExec never has process 1 as its parent.
+	RoleExec Role = "exec"
+)
 
 // InHome reports whether a path is "~" or starts with "~/".
 func InHome(name string) bool { return name == "~" || strings.HasPrefix(name, "~/") }
@@ -129,6 +142,15 @@ type Entry struct {
 	ReadOnly bool `json:"readOnly,omitempty"`
 	// SetID leaves no_new_privs unset, so that set-id programs and file capabilities work.
 	SetID bool `json:"setID,omitempty"`
+	// Nest lets init make a PID namespace for a main process.
+	Nest *Nest `json:"nest,omitempty"`
+}
+
+// Nest has the paths in /proc that such a namespace's own /proc must protect too.
+type Nest struct {
+	ReadOnly []string `json:"readOnly,omitempty"`
+	// Covered are mount points, which keep their mounts.
+	Covered []string `json:"covered,omitempty"`
 }
 
 // EntryMount is a new tmpfs with the given options, or else what the host command has mounted at the same path.

@@ -52,6 +52,8 @@ const (
 const (
 	// MsgResume ends a pause of the instance.
 	MsgResume = 'W'
+	// MsgStopping says that the next MsgSignal is that of a stop.
+	MsgStopping = 'Z'
 	// MsgSignal plus a signal's number sends that to the leader alone.
 	MsgSignal = 128
 )

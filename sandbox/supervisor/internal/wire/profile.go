@@ -8,9 +8,24 @@ type Profile struct {
 	Ulimits []Ulimit `json:"ulimits,omitempty"`
 	// Groups are further supplementary groups, by name or number.
 	Groups []string `json:"groups,omitempty"`
-	// DockerDefaults leaves out the default variables that Docker does not set.
+	// DockerDefaults leaves out the default variables that Docker does not set, and lets process 1
+	// survive the signals that it does not handle.
 	DockerDefaults bool `json:"dockerDefaults,omitempty"`
+	// NoNewPrivileges keeps set-id programs and file capabilities from taking effect.
+	NoNewPrivileges bool `json:"noNewPrivileges,omitempty"`
+	// MaxProcesses lowers Limits.MaxProcs, and does not count init's threads.
+	MaxProcesses uint64 `json:"maxProcesses,omitempty"`
+	// ProcessOne is OneIsMain or OneIsReaper if the main process starts a PID namespace, which needs
+	// Entry.Nest. Otherwise process 1 is the sandbox's init.
+	ProcessOne string `json:"processOne,omitempty"`
 }
+
+// Values of Profile.ProcessOne.
+const (
+	OneIsMain = "main"
+	// OneIsReaper is a program that starts the main process, as with docker run --init.
+	OneIsReaper = "reaper"
+)
 
 // Ulimit is a resource limit of each process.
 type Ulimit struct {
