@@ -15,14 +15,14 @@ import (
 // Allowed are the local directories in which a model may name paths.
 type Allowed struct {
 	dirs    []allowedDir
-	private func() hostbind.Private
+	private func() (hostbind.Private, error)
 }
 
 // allowedDir has an absolute path as the user spelled it, and without symlinks.
 type allowedDir struct{ given, real string }
 
 // Allow checks the directories, of which there is at least one. private lists what stays hidden in them.
-func Allow(dirs []string, private func() hostbind.Private) (*Allowed, error) {
+func Allow(dirs []string, private func() (hostbind.Private, error)) (*Allowed, error) {
 	a := &Allowed{private: private}
 	for _, dir := range dirs {
 		given, err := filepath.Abs(expandHome(dir))
@@ -74,7 +74,11 @@ func (a *Allowed) Open(name string) (*Local, error) {
 	if err != nil {
 		return nil, err
 	}
-	l, err := openBelow(dir, resolved, existing, a.private())
+	private, err := a.private()
+	if err != nil {
+		return nil, err
+	}
+	l, err := openBelow(dir, resolved, existing, private)
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,7 @@ func allowBesideVictim(t *testing.T) (top string, _ *Allowed) {
 			t.Fatal(err)
 		}
 	}
-	a, err := Allow([]string{top + "/given", top + "/.config"}, func() hostbind.Private { return hostbind.Private{top + "/a/own"} })
+	a, err := Allow([]string{top + "/given", top + "/.config"}, func() (hostbind.Private, error) { return hostbind.Private{top + "/a/own"}, nil })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,19 @@ import (
 
 const maxGrantBytes = 4 << 20
 
+// memberBits prove that a file's owner is in its group. The kernel removes the set-gid bit from a file
+// that the group can execute if a non-member creates, changes or writes it. Without the execute bit,
+// a non-member can create such a file in a set-gid directory.
+const memberBits = os.ModeSetgid | 0o010
+
+// Group is the primary group of the process that wrote a grant.
+type Group struct {
+	// ID is -1 if the grant names none.
+	ID int
+	// Proven is false for the grant of an earlier release, whose mode proves nothing.
+	Proven bool
+}
+
 // Grant allows the mounts of one instance, which its agent starts with an idempotency key.
 type Grant struct {
 	Agent, Key string
@@ -113,9 +126,9 @@ func (n Name) writeTo(dir string, data []byte) error {
 	}
 	defer func() { _ = os.Remove(f.Name()) }()
 	_, err = f.Write(data)
-	// Only a member of the file's group can set this bit. Only a root daemon needs that proof.
+	// Only a root daemon needs this proof.
 	_ = f.Chown(-1, os.Getgid())
-	_ = f.Chmod(0o600 | os.ModeSetgid)
+	_ = f.Chmod(0o600 | memberBits)
 	if err := errors.Join(err, f.Close()); err != nil {
 		return err
 	}
@@ -129,28 +142,29 @@ func (n Name) Remove() {
 	}
 }
 
-// Read returns the grant in one of Dirs, and the group of the process that wrote it, or -1 if that is not proven.
-func (n Name) Read(dir string) (g Grant, gid int, err error) {
+// Read returns the grant in one of Dirs.
+func (n Name) Read(dir string) (g Grant, group Group, err error) {
 	Refresh(dir)
 	if _, err := statOwn(dir, n.UID); err != nil {
-		return g, 0, err
+		return g, group, err
 	}
 	f, err := os.OpenFile(filepath.Join(dir, n.file()), os.O_RDONLY|syscall.O_NONBLOCK|noFollow, 0)
 	if err != nil {
-		return g, 0, err
+		return g, group, err
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return g, 0, err
+		return g, group, err
 	}
 	uid, gid := ownerOf(info)
 	if uid != n.UID || info.Mode()&(os.ModeType|0o022) != 0 {
-		return g, 0, os.ErrPermission
+		return g, group, os.ErrPermission
 	}
+	group = Group{ID: gid, Proven: info.Mode()&memberBits == memberBits}
 	if info.Mode()&os.ModeSetgid == 0 {
-		gid = -1
+		group.ID = -1
 	}
 	err = json.NewDecoder(io.LimitReader(f, maxGrantBytes)).Decode(&g)
-	return g, gid, err
+	return g, group, err
 }

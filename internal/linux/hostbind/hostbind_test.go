@@ -16,6 +16,13 @@ func must(t *testing.T, err error) {
 	}
 }
 
+func privateOf(t *testing.T, home string) Private {
+	t.Helper()
+	paths, err := PrivateOf(os.Getuid(), home)
+	must(t, err)
+	return paths
+}
+
 func TestSame(t *testing.T) {
 	disk, nfs := FileSystem{"login", 1, "ext4", "/dev/sda1"}, FileSystem{"login", 2, "nfs4", "files:/home"}
 	for name, c := range map[string]struct {
@@ -59,11 +66,11 @@ func TestBelow(t *testing.T) {
 func TestRegisteredPathsArePrivateWhileTheyExist(t *testing.T) {
 	dir := t.TempDir()
 	Register(slog.Default(), dir)
-	if !slices.Contains(PrivateOf(os.Getuid(), ""), dir) {
+	if !slices.Contains(privateOf(t, ""), dir) {
 		t.Error("it is not private")
 	}
 	must(t, os.Remove(dir))
-	if slices.Contains(PrivateOf(os.Getuid(), ""), dir) {
+	if slices.Contains(privateOf(t, ""), dir) {
 		t.Error("it is still private")
 	}
 }
@@ -100,7 +107,7 @@ func TestEveryDefaultClusterIsPrivate(t *testing.T) {
 		must(t, os.MkdirAll(dir, 0o700))
 		info, err := os.Stat(dir)
 		must(t, err)
-		if _, err := PrivateOf(os.Getuid(), home).Below(dir, info); !errors.Is(err, ErrPrivate) {
+		if _, err := privateOf(t, home).Below(dir, info); !errors.Is(err, ErrPrivate) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -26,7 +26,8 @@ type FileSystem struct {
 var sharedTypes = strings.Fields(`nfs nfs4 lustre gpfs beegfs ceph panfs wekafs dpc cifs smb3 afs pvfs2 gfs2 ocfs2 dvs virtiofs 9p
 	fuse.ceph-fuse fuse.glusterfs fuse.juicefs fuse.daos fuse.quobyte`)
 
-func (f FileSystem) shared() bool { return slices.Contains(sharedTypes, f.Type) }
+// Shared reports whether it is a network file system.
+func (f FileSystem) Shared() bool { return slices.Contains(sharedTypes, f.Type) }
 
 // Same reports whether two hosts describe one file. Local disks never match, because nodes
 // that were installed from one image have equal inodes and times. One side may be the file server.
@@ -36,8 +37,8 @@ func (i Identity) Same(other Identity) bool {
 		return false
 	case i.Boot == other.Boot && i.Device == other.Device:
 		return true
-	case i.shared() && other.shared() && i.Server == other.Server && strings.Contains(i.Server, ":/"):
+	case i.Shared() && other.Shared() && i.Server == other.Server && strings.Contains(i.Server, ":/"):
 		return true
 	}
-	return (i.shared() || other.shared()) && i.Changed == other.Changed
+	return (i.Shared() || other.Shared()) && i.Changed == other.Changed
 }

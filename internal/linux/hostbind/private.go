@@ -28,6 +28,16 @@ func Absolute(paths ...string) (all Private) {
 	return all
 }
 
+// withTargets adds where the paths lead now, because a container can remove a link on the way.
+func (p Private) withTargets() Private {
+	for _, name := range p {
+		if target, err := filepath.EvalSymlinks(name); err == nil && target != name {
+			p = append(p, target)
+		}
+	}
+	return p
+}
+
 const registeredSuffix = ".private"
 
 // Register hides paths from the binds of the calling user's listeners on this host, for as long as they exist.
@@ -42,8 +52,10 @@ func register(paths []string) error {
 	if err := MakeDir(dir); err != nil {
 		return err
 	}
-	registered(os.Getuid())
-	for _, name := range Absolute(paths...) {
+	if _, err := registered(os.Getuid()); err != nil {
+		return err
+	}
+	for _, name := range Absolute(paths...).withTargets() {
 		err := os.Symlink(name, fmt.Sprintf("%s/%.16x%s", dir, sha256.Sum256([]byte(name)), registeredSuffix))
 		if err != nil && !errors.Is(err, os.ErrExist) {
 			return err
@@ -53,44 +65,82 @@ func register(paths []string) error {
 }
 
 // registered also forgets the paths that are gone, if they are the caller's.
-func registered(uid int) (paths Private) {
-	if _, err := statOwn(LocalDir(uid), uid); err != nil {
-		return nil
+func registered(uid int) (paths Private, _ error) {
+	dir := LocalDir(uid)
+	info, err := os.Lstat(dir)
+	if err != nil {
+		return nil, unlessMissing(err)
 	}
-	links, _ := filepath.Glob(LocalDir(uid) + "/*" + registeredSuffix) // the pattern is valid
-	for _, link := range links {
+	if owner, _ := ownerOf(info); owner != uid || !info.IsDir() { // Register cannot have used it
+		return nil, nil
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, unlessMissing(err)
+	}
+	for _, entry := range entries {
+		if entry.Type() != os.ModeSymlink || !strings.HasSuffix(entry.Name(), registeredSuffix) {
+			continue
+		}
+		link := filepath.Join(dir, entry.Name())
 		if _, err := os.Stat(link); errors.Is(err, os.ErrNotExist) && uid == os.Getuid() {
 			_ = os.Remove(link)
-		} else if target, err := os.Readlink(link); err == nil {
+			continue
+		}
+		target, err := os.Readlink(link)
+		if err == nil {
 			paths = append(paths, target)
+		} else if unlessMissing(err) != nil {
+			return nil, err
 		}
 	}
-	return paths
+	return paths, nil
+}
+
+func unlessMissing(err error) error {
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	return err
 }
 
 // PrivateOf returns a user's default and registered paths, which include Dirs.
-func PrivateOf(uid int, home string) Private {
-	paths := append(registered(uid), "/etc/skerry", "/var/lib/skerry")
+func PrivateOf(uid int, home string) (Private, error) {
+	paths, err := registered(uid)
+	if err != nil {
+		return nil, fmt.Errorf("find Skerry's own files: %w", err)
+	}
+	paths = append(paths, "/etc/skerry", "/var/lib/skerry")
 	if filepath.IsAbs(home) {
 		paths = append(paths, filepath.Join(home, ".config", "skerry"), filepath.Join(home, ".local", "share", "skerry"))
 	}
-	return append(paths, Dirs(uid, home)...)
+	return append(paths, Dirs(uid, home)...), nil
 }
 
 // Below returns the outermost paths that are in source, relative to it and sorted. It compares
-// inodes, because links and the host's mounts can give a directory several paths. It fails if source is no longer info.
+// inodes, because links and the host's mounts can give a directory several paths. It fails if source
+// is no longer info, or if it cannot tell where one of the paths leads.
 func (p Private) Below(source string, info os.FileInfo) (names []string, _ error) {
-	above := ancestors(source)
+	above, err := chainOf(source)
+	if err != nil {
+		return nil, err
+	}
 	if len(above) == 0 || !os.SameFile(above[0].info, info) {
 		return nil, &os.PathError{Op: "check", Path: source, Err: syscall.ESTALE}
 	}
 	for _, name := range p {
-		chain := ancestors(name)
-		if len(chain) > 0 && slices.ContainsFunc(above, chain[0].same) {
+		hidden, closed, err := hiddenChain(name)
+		switch {
+		case err != nil:
+			return nil, err
+		case len(hidden) == 0:
+		case closed && hidden[0].same(above[0]):
+			return nil, &ClosedError{filepath.Base(source)}
+		case above.has(hidden[0]):
 			return nil, ErrPrivate
-		}
-		if i := slices.IndexFunc(chain, above[0].same); i > 0 {
-			names = append(names, strings.TrimPrefix(chain[0].path[len(chain[i].path):], "/"))
+		case hidden.has(above[0]):
+			top := hidden[slices.IndexFunc(hidden, above[0].same)]
+			names = append(names, strings.TrimPrefix(hidden[0].path[len(top.path):], "/"))
 		}
 	}
 	slices.Sort(names)
@@ -100,33 +150,23 @@ func (p Private) Below(source string, info os.FileInfo) (names []string, _ error
 	}), nil
 }
 
-// Within reports whether name is dir or is inside it, and exists.
-func Within(name, dir string) bool {
-	info, err := os.Stat(dir)
-	return err == nil && slices.ContainsFunc(ancestors(name), place{info: info}.same)
-}
-
-type place struct {
-	path string
-	info os.FileInfo
-}
-
-func (p place) same(other place) bool { return os.SameFile(p.info, other.info) }
-
-// ancestors starts with the file itself. It is empty if that cannot be reached.
-func ancestors(name string) (chain []place) {
-	name, err := filepath.EvalSymlinks(name)
-	if err != nil || !filepath.IsAbs(name) {
-		return nil
+// Within reports whether name exists, and is one of dirs or is inside one.
+func Within(name string, dirs ...string) (bool, error) {
+	above, err := chainOf(name)
+	if err != nil || len(above) == 0 {
+		return false, err
 	}
-	for ; ; name = filepath.Dir(name) {
-		info, err := os.Lstat(name)
+	for _, dir := range dirs {
+		outer, err := chainOf(dir)
+		if errors.Is(err, os.ErrPermission) { // the path to name leads through no closed directory
+			continue
+		}
 		if err != nil {
-			return chain
+			return false, err
 		}
-		chain = append(chain, place{name, info})
-		if name == filepath.Dir(name) {
-			return chain
+		if len(outer) > 0 && above.has(outer[0]) {
+			return true, nil
 		}
 	}
+	return false, nil
 }

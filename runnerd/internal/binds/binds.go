@@ -86,7 +86,11 @@ func (r *Resolver) resolve(ctx context.Context, s Settings, q Request, plan *Pla
 	if err != nil {
 		return err
 	}
-	s.Private = slices.Concat(s.Private, grant.Private, hostbind.PrivateOf(user.UID, user.home))
+	own, err := hostbind.PrivateOf(user.UID, user.home)
+	if err != nil {
+		return unavailable(grantField, err)
+	}
+	s.Private = slices.Concat(s.Private, grant.Private, own)
 	for _, m := range q.Mounts {
 		if err := (source{r, s, user, &m}).resolve(ctx, grant); err != nil {
 			return err
@@ -103,24 +107,39 @@ func (r *Resolver) resolve(ctx context.Context, s Settings, q Request, plan *Pla
 // readGrant also sets the user's primary group.
 func (u *user) readGrant(s Settings, name hostbind.Name, q Request) (grant hostbind.Grant, _ error) {
 	for _, dir := range hostbind.Dirs(u.UID, u.home) {
-		var gid int
+		var group hostbind.Group
 		err := u.do(func() (err error) {
-			if slices.ContainsFunc(s.Volumes, func(volume string) bool { return hostbind.Within(dir, volume) }) {
+			forgeable, err := hostbind.Within(dir, s.Volumes...)
+			if err != nil {
+				return err
+			}
+			if forgeable {
 				return os.ErrPermission
 			}
-			grant, gid, err = name.Read(dir)
+			grant, group, err = name.Read(dir)
 			return err
 		})
 		if err != nil && !isAbsent(err) {
 			return grant, unavailable(grantField, err)
 		}
-		if err == nil && grant.Agent == q.Agent && grant.Key == q.Key && q.Key != "" && (gid >= 0 || !isRoot()) {
-			u.setGroup(gid)
+		if err == nil && grant.Agent == q.Agent && grant.Key == q.Key && q.Key != "" && (group.ID >= 0 || !isRoot()) {
+			u.setGroup(u.primaryGroup(group))
 			return grant, nil
 		}
 	}
 	return grant, unsupported(grantField, "run the listener on the runner's host, or on one with the same home directory, which must not be in a writable volume",
 		"the runner finds no proof of the listener's Unix user")
+}
+
+// primaryGroup checks a group that is not proven against the user database. That lists the primary group first.
+func (u *user) primaryGroup(claimed hostbind.Group) int {
+	switch {
+	case claimed.Proven, u.UID == 0, slices.Contains(u.Groups, claimed.ID):
+		return claimed.ID
+	case len(u.Groups) > 0:
+		return u.Groups[0]
+	}
+	return noGroup
 }
 
 func isRoot() bool { return os.Getuid() == 0 }

@@ -81,7 +81,11 @@ func (s source) checkPlace(f *os.File) error {
 	} else if err != nil {
 		return unavailable(s.field(), err)
 	}
-	if s.mount.Host.Hidden, err = s.settings.Private.Below(name, info); errors.Is(err, hostbind.ErrPrivate) {
+	s.mount.Host.Hidden, err = s.settings.Private.Below(name, info)
+	if _, closed := errors.AsType[*hostbind.ClosedError](err); closed {
+		return problem.Invalid(s.field(), "open that directory with chmod u+rwx", "the source cannot be mounted, because %v", err)
+	}
+	if errors.Is(err, hostbind.ErrPrivate) {
 		return problem.Invalid(s.field(), remedy, "the source cannot be mounted, because %v", err)
 	} else if err != nil {
 		return unavailable(s.field(), err)

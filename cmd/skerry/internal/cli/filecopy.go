@@ -92,10 +92,11 @@ func (a *app) warnAll(warnings []string) {
 }
 
 // privatePaths returns Skerry's own data and credentials on this machine.
-func (a *app) privatePaths(cfg client.Config) hostbind.Private {
+func (a *app) privatePaths(cfg client.Config) (hostbind.Private, error) {
 	home, _ := os.UserHomeDir()                                       // without one, it has no files there
 	cfg.ContextFile, _ = clientfile.ContextPath(a.config.ContextFile) // likewise
-	return append(hostbind.PrivateOf(os.Getuid(), home), hostbind.Absolute(credentialfiles.Of(cfg)...)...)
+	paths, err := hostbind.PrivateOf(os.Getuid(), home)
+	return append(paths, hostbind.Absolute(credentialfiles.Of(cfg)...)...), err
 }
 
 // digestCacheDir returns where a sync remembers the digests of local files, or "".

@@ -73,7 +73,11 @@ func runSync(ctx context.Context, a *app, s filecopy.Sync, source, dest string) 
 	if err != nil {
 		return nil, err
 	}
-	local, err := filecopy.OpenLocal(name, a.privatePaths(cfg))
+	private, err := a.privatePaths(cfg)
+	if err != nil {
+		return nil, err
+	}
+	local, err := filecopy.OpenLocal(name, private)
 	if err != nil {
 		return nil, err
 	}

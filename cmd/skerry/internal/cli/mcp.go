@@ -65,7 +65,7 @@ func mcpServer(ctx context.Context, a *app, cfg mcpOptions) (*sdk.Server, error)
 		return nil, err
 	}
 	if len(cfg.localDirs) > 0 {
-		if cfg.LocalDirs, err = filecopy.Allow(cfg.localDirs, func() hostbind.Private { return a.privatePaths(saved) }); err != nil {
+		if cfg.LocalDirs, err = filecopy.Allow(cfg.localDirs, func() (hostbind.Private, error) { return a.privatePaths(saved) }); err != nil {
 			return nil, fmt.Errorf("--local-dir: %w", err)
 		}
 		cfg.CacheDir = digestCacheDir()

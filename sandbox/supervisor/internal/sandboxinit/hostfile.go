@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -20,8 +21,12 @@ func (s scratch) mountHostFile() error {
 	}
 	pinned := map[string]bool{}
 	for _, name := range s.Host.Hidden {
-		// What the sandbox's root cannot reach needs no cover.
-		if err := hide(source, name, pinned); err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EACCES) {
+		err := hide(source, name, pinned)
+		for errors.Is(err, unix.EACCES) && strings.Contains(name, "/") { // a closed directory can be opened later
+			name = path.Dir(name)
+			err = hide(source, name, pinned)
+		}
+		if err != nil && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("hide Skerry's files: %w", err)
 		}
 	}

@@ -37,6 +37,8 @@ type record struct {
 	Mounts  []container.MountPoint
 	Binds   []files.Bind
 	Mounted []*skerryv1.InstanceMount
+	// Writes has the inodes of the directories that it has bound writable.
+	Writes []uint64 `json:",omitempty"`
 	// Anonymous are the volumes that docker rm -v removes.
 	Anonymous []string
 	Chips     uint32

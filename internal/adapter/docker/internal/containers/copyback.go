@@ -22,7 +22,10 @@ type outcome struct {
 func copyBack(b *box) error {
 	r := b.get()
 	own := cmp.Or(r.Uncopied, &outcome{r.ExitCode, r.Error})
-	cause := copies{b}.finish(own)
+	cause := links{b}.beginCopyBack()
+	if cause == nil {
+		cause = copies{b}.finish(own)
+	}
 	if err := b.ctx.Err(); err != nil {
 		return err
 	}
@@ -61,6 +64,7 @@ func repeatCopyBack(b *box) error {
 		return nil
 	}
 	err := copyBack(b)
+	links{b}.end()
 	b.note(func(*record) {})
 	lifecycle{b}.autoRemove()
 	return err

@@ -2,6 +2,7 @@ package containers
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -39,10 +40,21 @@ func (h hostPaths) allow() error {
 		bind, _ := parseBind(text) // it was checked at the creation
 		source := filepath.Clean(bind.Source)
 		if slices.ContainsFunc(r.Mounted, func(m *skerryv1.InstanceMount) bool { return m.HostPath == source }) {
-			_ = os.MkdirAll(source, 0o755) // it may be a file, and Allow reports one that is missing
+			if err := h.recreate(source); err != nil {
+				return err
+			}
 		}
 	}
 	return h.b.t.cfg.Binds.Allow(h.b.id, instance(h).key(), r.Mounted)
+}
+
+// recreate makes a source that is missing. Allow reports a failure.
+func (h hostPaths) recreate(source string) error {
+	if _, err := os.Lstat(source); !errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	_ = os.MkdirAll(source, 0o755)
+	return links(h).begin(forMain)
 }
 
 // refresh lets the client find the results that another host has just written.

@@ -58,6 +58,9 @@ const (
 
 // boot creates or resumes the instance, and returns it when it is no longer starting.
 func (i instance) boot(ctx context.Context, why purpose) (*skerryv1.Instance, error) {
+	if err := links(i).begin(why); err != nil {
+		return nil, err
+	}
 	in, err := i.bootOnce(ctx, why)
 	if r := i.b.get(); mustRun(in, err) != nil && len(r.Binds) > 0 && r.Instance != "" && len(r.Runs) == 0 { // its copies must be filled again
 		res, _ := protocol.Call(ctx, i.api().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: r.Instance})
@@ -329,6 +332,7 @@ func (i instance) whileHeld(r *http.Request, use func() error) error {
 
 // rest is halt for an instance whose copies may have changed.
 func (i instance) rest() {
+	defer links(i).end()
 	i.halt()
 	if r := i.b.get(); len(r.Binds) > 0 && r.Uncopied == nil && copyBack(i.b) != nil {
 		i.b.note(func(*record) {})

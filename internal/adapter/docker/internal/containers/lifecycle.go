@@ -144,6 +144,7 @@ func (l lifecycle) failed(in *skerryv1.Instance, cause error) {
 	if len(b.get().Binds) > 0 {
 		_ = copyBack(b) // the record has the failure
 	}
+	links(l).end()
 	b.note(func(r *record) { r.ends++ })
 	l.autoRemove()
 }
@@ -226,6 +227,7 @@ func (l lifecycle) finish() {
 			return
 		}
 	}
+	links(l).end()
 	if b.get().OOMKilled {
 		b.event(events.ActionOOM)
 	}

@@ -136,6 +136,9 @@ func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesRespo
 	if o := m.BindOptions; o != nil && o.Propagation != "" && !strings.HasSuffix(string(o.Propagation), "private") {
 		d.warn("Skerry does not apply the bind propagation %.64s", o.Propagation)
 	}
+	if _, err := resolveSource(m.Source); err != nil {
+		return err
+	}
 	list, err := shared()
 	if err != nil {
 		return err

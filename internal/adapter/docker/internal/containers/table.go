@@ -17,6 +17,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 
+	"skerry.internal/internal/adapter/docker/internal/bindlinks"
 	"skerry.internal/internal/adapter/docker/internal/files"
 	"skerry.internal/internal/adapter/docker/internal/hostmounts"
 	"skerry.internal/internal/adapter/docker/internal/images"
@@ -66,7 +67,11 @@ func (t *Table) Open(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	t.copies, err = files.Open(files.Config{Dir: filepath.Join(cfg.Dir, copiesDir), API: cfg.API.InstanceFiles, Hidden: cfg.Binds.Private(), Warn: cfg.Warn})
+	private, err := cfg.Binds.Private()
+	if err != nil {
+		return err
+	}
+	t.copies, err = files.Open(files.Config{Dir: filepath.Join(cfg.Dir, copiesDir), API: cfg.API.InstanceFiles, Hidden: private, Warn: cfg.Warn})
 	if err != nil {
 		return err
 	}
@@ -76,8 +81,12 @@ func (t *Table) Open(ctx context.Context, cfg Config) error {
 		}
 	}
 	for _, b := range t.where(everyRecord) {
+		links{b}.adopt()
+	}
+	for _, b := range t.where(everyRecord) {
 		lifecycle{b}.recover()
 	}
+	go bindlinks.Prune(time.Now())
 	return nil
 }
 

@@ -6,9 +6,11 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
+	"skerry.internal/internal/adapter/docker/internal/bindlinks"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -102,11 +104,17 @@ func (s *Store) Plan(container string, l Layout) (specs []*skerryv1.InstanceMoun
 }
 
 func (s *Store) resolve(b Bind) (mount, error) {
+	checked, err := bindlinks.Resolve(b.Source)
+	if err != nil {
+		return mount{}, err
+	}
 	m := mount{Bind: b, Top: nameOf(b.Source)}
 	info, err := os.Stat(b.Source)
 	switch {
 	case err != nil:
 		return m, err
+	case "/"+m.Top != checked.Path && runtime.GOOS != "windows":
+		return m, errors.New("it was changed during the start; try again")
 	case !info.IsDir() && !info.Mode().IsRegular() || m.Top == "":
 		return m, errors.New("a socket, pipe, device or the root cannot be copied; name an ordinary file or directory")
 	case withinAny(m.Top, s.hidden):
@@ -114,6 +122,14 @@ func (s *Store) resolve(b Bind) (mount, error) {
 	}
 	m.IsFile = !info.IsDir()
 	return m, nil
+}
+
+// Writable returns the client's paths to which a container's changes are still to be copied.
+func (s *Store) Writable(container string) (paths []string) {
+	for _, m := range s.user(container).writable() {
+		paths = append(paths, "/"+m.Top)
+	}
+	return paths
 }
 
 // assignVolumes adds a user. Its unrelated binds share two new volumes, because each volume costs

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 
+	"skerry.internal/internal/adapter/docker/internal/bindlinks"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/linux/hostbind"
 	"skerry.internal/internal/linux/hostprobe"
@@ -49,8 +50,9 @@ type Policy struct {
 }
 
 // Private returns the paths that no container may get.
-func (p *Policy) Private() hostbind.Private {
-	return slices.Concat(p.Own, hostbind.PrivateOf(os.Getuid(), os.Getenv("HOME")))
+func (p *Policy) Private() (hostbind.Private, error) {
+	paths, err := hostbind.PrivateOf(os.Getuid(), os.Getenv("HOME"))
+	return slices.Concat(p.Own, paths), err
 }
 
 // GrantOf returns the name of a container's grant.
@@ -74,17 +76,28 @@ func (r *Refusal) Error() string {
 
 // Allow writes a container's grant for the mounts that have a host path. Each start needs a new one.
 func (p *Policy) Allow(container, key string, mounts []*skerryv1.InstanceMount) error {
-	grant := hostbind.Grant{Agent: p.Agent, Key: key, Sources: map[string]hostbind.Source{}, Private: p.Private()}
+	private, err := p.Private()
+	if err != nil {
+		return err
+	}
+	grant := hostbind.Grant{Agent: p.Agent, Key: key, Sources: map[string]hostbind.Source{}, Private: private}
 	for _, m := range mounts {
 		if m.HostPath == "" {
 			continue
 		}
-		id, err := identify(m.HostPath)
+		checked, err := bindlinks.Resolve(m.HostPath)
+		if err != nil {
+			return err
+		}
+		id, opened, err := identify(m.HostPath)
 		if hostprobe.Inconclusive(err) {
 			return fmt.Errorf("check the bind mount %s: %w", m.HostPath, err)
 		}
 		if err != nil {
 			return &Refusal{Mount: m, Why: err.Error()}
+		}
+		if opened != checked.Path {
+			return fmt.Errorf("the bind mount %s was changed during the start; try again", m.HostPath)
 		}
 		grant.Sources[m.HostPath] = hostbind.Source{Identity: id, Writable: !m.ReadOnly || grant.Sources[m.HostPath].Writable}
 	}
@@ -94,14 +107,13 @@ func (p *Policy) Allow(container, key string, mounts []*skerryv1.InstanceMount) 
 	return nil
 }
 
-func identify(name string) (hostbind.Identity, error) {
+func identify(name string) (_ hostbind.Identity, resolved string, _ error) {
 	f, err := hostbind.Open(name)
 	if err != nil {
-		return hostbind.Identity{}, err
+		return hostbind.Identity{}, "", err
 	}
 	defer f.Close()
-	id, _, err := hostbind.Identify(f)
-	return id, err
+	return hostbind.Identify(f)
 }
 
 // RefusalOf returns nil unless a start with these mounts failed because one cannot be mounted there.

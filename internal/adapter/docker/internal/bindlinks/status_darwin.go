@@ -1,0 +1,3 @@
+package bindlinks
+
+func statusOf(name string) (status, error) { return plainStatusOf(name) }
