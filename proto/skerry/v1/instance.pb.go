@@ -107,7 +107,14 @@ type InstanceSpec struct {
 	// Give it the runner's own network, by a host policy that the token has. An empty network selects the first by name.
 	HostNetwork bool `protobuf:"varint,38,opt,name=host_network,json=hostNetwork,proto3" json:"host_network,omitempty"`
 	// Without shm, /dev/shm has half of the largest size that the runner allows, or the default if that is more.
-	LargeShm      bool `protobuf:"varint,39,opt,name=large_shm,json=largeShm,proto3" json:"large_shm,omitempty"`
+	LargeShm bool `protobuf:"varint,39,opt,name=large_shm,json=largeShm,proto3" json:"large_shm,omitempty"`
+	// Make process 1 a small init that starts the main process, passes signals on and reaps orphans.
+	// Otherwise an image's main process is process 1. With docker_defaults, that needs an explicit false.
+	Init *bool `protobuf:"varint,50,opt,name=init,proto3,oneof" json:"init,omitempty"`
+	// Keep set-id programs, file capabilities and sudo from giving any command more rights. It needs an image.
+	NoNewPrivileges bool `protobuf:"varint,51,opt,name=no_new_privileges,json=noNewPrivileges,proto3" json:"no_new_privileges,omitempty"`
+	// Limit of its processes and threads together, lowered to the runner's. It needs an image. 0: the runner's.
+	MaxProcesses  uint32 `protobuf:"varint,52,opt,name=max_processes,json=maxProcesses,proto3" json:"max_processes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -413,6 +420,27 @@ func (x *InstanceSpec) GetLargeShm() bool {
 		return x.LargeShm
 	}
 	return false
+}
+
+func (x *InstanceSpec) GetInit() bool {
+	if x != nil && x.Init != nil {
+		return *x.Init
+	}
+	return false
+}
+
+func (x *InstanceSpec) GetNoNewPrivileges() bool {
+	if x != nil {
+		return x.NoNewPrivileges
+	}
+	return false
+}
+
+func (x *InstanceSpec) GetMaxProcesses() uint32 {
+	if x != nil {
+		return x.MaxProcesses
+	}
+	return 0
 }
 
 // Ulimit is a resource limit, in the units of setrlimit(2).
@@ -854,8 +882,11 @@ type Instance struct {
 	PilotEnds *timestamppb.Timestamp `protobuf:"bytes,35,opt,name=pilot_ends,json=pilotEnds,proto3" json:"pilot_ends,omitempty"`
 	// What its latest run had in place of a network namespace: "no-sockets" or "host-network". Empty if it had one.
 	NetworkFallback string `protobuf:"bytes,41,opt,name=network_fallback,json=networkFallback,proto3" json:"network_fallback,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The restrictions of its spec that the runner could not fully enforce in its latest run. It maps a
+	// field's JSON name to what applies instead.
+	Unenforced    map[string]string `protobuf:"bytes,50,rep,name=unenforced,proto3" json:"unenforced,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Instance) Reset() {
@@ -1117,6 +1148,13 @@ func (x *Instance) GetNetworkFallback() string {
 		return x.NetworkFallback
 	}
 	return ""
+}
+
+func (x *Instance) GetUnenforced() map[string]string {
+	if x != nil {
+		return x.Unenforced
+	}
+	return nil
 }
 
 // InstanceFault says that an instance's results may not be its task's.
@@ -1848,7 +1886,10 @@ type UpdateInstanceRequest struct {
 	// Apply timeout_s only if that is later than the current end.
 	OnlyExtend bool `protobuf:"varint,5,opt,name=only_extend,json=onlyExtend,proto3" json:"only_extend,omitempty"`
 	// The client has saved the changes in a stopped instance's copies, so a drain may move it without them.
-	CopiesSaved   bool `protobuf:"varint,6,opt,name=copies_saved,json=copiesSaved,proto3" json:"copies_saved,omitempty"`
+	CopiesSaved bool `protobuf:"varint,6,opt,name=copies_saved,json=copiesSaved,proto3" json:"copies_saved,omitempty"`
+	// Replaces the network policy, the group and the aliases, also while it runs. The instance loses
+	// the access that those gave, including its open connections. It needs an image.
+	Network       *InstanceNetwork `protobuf:"bytes,7,opt,name=network,proto3" json:"network,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1925,6 +1966,77 @@ func (x *UpdateInstanceRequest) GetCopiesSaved() bool {
 	return false
 }
 
+func (x *UpdateInstanceRequest) GetNetwork() *InstanceNetwork {
+	if x != nil {
+		return x.Network
+	}
+	return nil
+}
+
+// InstanceNetwork is what an instance is connected to.
+type InstanceNetwork struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A policy with an allowlist, or "none". Empty: the runner's default. Its variables,
+	// secrets and CA change at the next start.
+	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	// Empty: none. Any members of the group must be on the instance's runner.
+	Group         string   `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	Aliases       []string `protobuf:"bytes,3,rep,name=aliases,proto3" json:"aliases,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstanceNetwork) Reset() {
+	*x = InstanceNetwork{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstanceNetwork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstanceNetwork) ProtoMessage() {}
+
+func (x *InstanceNetwork) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstanceNetwork.ProtoReflect.Descriptor instead.
+func (*InstanceNetwork) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *InstanceNetwork) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *InstanceNetwork) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *InstanceNetwork) GetAliases() []string {
+	if x != nil {
+		return x.Aliases
+	}
+	return nil
+}
+
 type UpdateInstanceResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Instance      *Instance              `protobuf:"bytes,1,opt,name=instance,proto3" json:"instance,omitempty"`
@@ -1934,7 +2046,7 @@ type UpdateInstanceResponse struct {
 
 func (x *UpdateInstanceResponse) Reset() {
 	*x = UpdateInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1946,7 +2058,7 @@ func (x *UpdateInstanceResponse) String() string {
 func (*UpdateInstanceResponse) ProtoMessage() {}
 
 func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1959,7 +2071,7 @@ func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateInstanceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *UpdateInstanceResponse) GetInstance() *Instance {
@@ -1980,7 +2092,7 @@ type PauseInstanceRequest struct {
 
 func (x *PauseInstanceRequest) Reset() {
 	*x = PauseInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1992,7 +2104,7 @@ func (x *PauseInstanceRequest) String() string {
 func (*PauseInstanceRequest) ProtoMessage() {}
 
 func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2005,7 +2117,7 @@ func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceRequest.ProtoReflect.Descriptor instead.
 func (*PauseInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PauseInstanceRequest) GetInstanceId() string {
@@ -2031,7 +2143,7 @@ type PauseInstanceResponse struct {
 
 func (x *PauseInstanceResponse) Reset() {
 	*x = PauseInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2043,7 +2155,7 @@ func (x *PauseInstanceResponse) String() string {
 func (*PauseInstanceResponse) ProtoMessage() {}
 
 func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2056,7 +2168,7 @@ func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceResponse.ProtoReflect.Descriptor instead.
 func (*PauseInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PauseInstanceResponse) GetInstance() *Instance {
@@ -2088,7 +2200,7 @@ type ResumeInstanceRequest struct {
 
 func (x *ResumeInstanceRequest) Reset() {
 	*x = ResumeInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2212,7 @@ func (x *ResumeInstanceRequest) String() string {
 func (*ResumeInstanceRequest) ProtoMessage() {}
 
 func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2225,7 @@ func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ResumeInstanceRequest) GetInstanceId() string {
@@ -2167,7 +2279,7 @@ type ResumeInstanceResponse struct {
 
 func (x *ResumeInstanceResponse) Reset() {
 	*x = ResumeInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2179,7 +2291,7 @@ func (x *ResumeInstanceResponse) String() string {
 func (*ResumeInstanceResponse) ProtoMessage() {}
 
 func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2192,7 +2304,7 @@ func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ResumeInstanceResponse) GetInstance() *Instance {
@@ -2219,7 +2331,7 @@ type StopInstanceRequest struct {
 
 func (x *StopInstanceRequest) Reset() {
 	*x = StopInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2231,7 +2343,7 @@ func (x *StopInstanceRequest) String() string {
 func (*StopInstanceRequest) ProtoMessage() {}
 
 func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2244,7 +2356,7 @@ func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceRequest.ProtoReflect.Descriptor instead.
 func (*StopInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *StopInstanceRequest) GetInstanceId() string {
@@ -2291,7 +2403,7 @@ type StopInstanceResponse struct {
 
 func (x *StopInstanceResponse) Reset() {
 	*x = StopInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +2415,7 @@ func (x *StopInstanceResponse) String() string {
 func (*StopInstanceResponse) ProtoMessage() {}
 
 func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +2428,7 @@ func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceResponse.ProtoReflect.Descriptor instead.
 func (*StopInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *StopInstanceResponse) GetInstance() *Instance {
@@ -2335,7 +2447,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2347,7 +2459,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2360,7 +2472,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *DeleteInstanceRequest) GetInstanceId() string {
@@ -2378,7 +2490,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +2502,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +2515,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
 }
 
 type SnapshotInstanceRequest struct {
@@ -2420,7 +2532,7 @@ type SnapshotInstanceRequest struct {
 
 func (x *SnapshotInstanceRequest) Reset() {
 	*x = SnapshotInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2432,7 +2544,7 @@ func (x *SnapshotInstanceRequest) String() string {
 func (*SnapshotInstanceRequest) ProtoMessage() {}
 
 func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2445,7 +2557,7 @@ func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SnapshotInstanceRequest) GetInstanceId() string {
@@ -2478,7 +2590,7 @@ type SnapshotInstanceResponse struct {
 
 func (x *SnapshotInstanceResponse) Reset() {
 	*x = SnapshotInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2490,7 +2602,7 @@ func (x *SnapshotInstanceResponse) String() string {
 func (*SnapshotInstanceResponse) ProtoMessage() {}
 
 func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2503,7 +2615,7 @@ func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceResponse.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SnapshotInstanceResponse) GetImage() *Image {
@@ -2535,7 +2647,7 @@ type ForkInstanceRequest struct {
 
 func (x *ForkInstanceRequest) Reset() {
 	*x = ForkInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2547,7 +2659,7 @@ func (x *ForkInstanceRequest) String() string {
 func (*ForkInstanceRequest) ProtoMessage() {}
 
 func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2560,7 +2672,7 @@ func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ForkInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ForkInstanceRequest) GetInstanceId() string {
@@ -2630,7 +2742,7 @@ type ForkInstanceResponse struct {
 
 func (x *ForkInstanceResponse) Reset() {
 	*x = ForkInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2754,7 @@ func (x *ForkInstanceResponse) String() string {
 func (*ForkInstanceResponse) ProtoMessage() {}
 
 func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2767,7 @@ func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ForkInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ForkInstanceResponse) GetInstances() []*Instance {
@@ -2699,7 +2811,7 @@ type InstanceFile struct {
 
 func (x *InstanceFile) Reset() {
 	*x = InstanceFile{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2711,7 +2823,7 @@ func (x *InstanceFile) String() string {
 func (*InstanceFile) ProtoMessage() {}
 
 func (x *InstanceFile) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2724,7 +2836,7 @@ func (x *InstanceFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFile.ProtoReflect.Descriptor instead.
 func (*InstanceFile) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *InstanceFile) GetName() string {
@@ -2833,7 +2945,7 @@ type ListInstanceFilesRequest struct {
 
 func (x *ListInstanceFilesRequest) Reset() {
 	*x = ListInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2845,7 +2957,7 @@ func (x *ListInstanceFilesRequest) String() string {
 func (*ListInstanceFilesRequest) ProtoMessage() {}
 
 func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2858,7 +2970,7 @@ func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListInstanceFilesRequest) GetInstanceId() string {
@@ -2931,7 +3043,7 @@ type ListInstanceFilesResponse struct {
 
 func (x *ListInstanceFilesResponse) Reset() {
 	*x = ListInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2943,7 +3055,7 @@ func (x *ListInstanceFilesResponse) String() string {
 func (*ListInstanceFilesResponse) ProtoMessage() {}
 
 func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2956,7 +3068,7 @@ func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListInstanceFilesResponse) GetFile() *InstanceFile {
@@ -3001,7 +3113,7 @@ type DownloadInstanceFileRequest struct {
 
 func (x *DownloadInstanceFileRequest) Reset() {
 	*x = DownloadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3013,7 +3125,7 @@ func (x *DownloadInstanceFileRequest) String() string {
 func (*DownloadInstanceFileRequest) ProtoMessage() {}
 
 func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3026,7 +3138,7 @@ func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DownloadInstanceFileRequest) GetInstanceId() string {
@@ -3100,7 +3212,7 @@ type CopyQuery struct {
 
 func (x *CopyQuery) Reset() {
 	*x = CopyQuery{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3112,7 +3224,7 @@ func (x *CopyQuery) String() string {
 func (*CopyQuery) ProtoMessage() {}
 
 func (x *CopyQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3125,7 +3237,7 @@ func (x *CopyQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyQuery.ProtoReflect.Descriptor instead.
 func (*CopyQuery) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CopyQuery) GetVolume() string {
@@ -3158,7 +3270,7 @@ type DownloadInstanceFileResponse struct {
 
 func (x *DownloadInstanceFileResponse) Reset() {
 	*x = DownloadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3170,7 +3282,7 @@ func (x *DownloadInstanceFileResponse) String() string {
 func (*DownloadInstanceFileResponse) ProtoMessage() {}
 
 func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3183,7 +3295,7 @@ func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DownloadInstanceFileResponse) GetData() []byte {
@@ -3217,7 +3329,7 @@ type WriteInstanceFileRequest struct {
 
 func (x *WriteInstanceFileRequest) Reset() {
 	*x = WriteInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3341,7 @@ func (x *WriteInstanceFileRequest) String() string {
 func (*WriteInstanceFileRequest) ProtoMessage() {}
 
 func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3354,7 @@ func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WriteInstanceFileRequest) GetInstanceId() string {
@@ -3320,7 +3432,7 @@ type WriteInstanceFileResponse struct {
 
 func (x *WriteInstanceFileResponse) Reset() {
 	*x = WriteInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3332,7 +3444,7 @@ func (x *WriteInstanceFileResponse) String() string {
 func (*WriteInstanceFileResponse) ProtoMessage() {}
 
 func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3345,7 +3457,7 @@ func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WriteInstanceFileResponse) GetSize() uint64 {
@@ -3374,7 +3486,7 @@ type UploadInstanceFileRequest struct {
 
 func (x *UploadInstanceFileRequest) Reset() {
 	*x = UploadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[37]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3386,7 +3498,7 @@ func (x *UploadInstanceFileRequest) String() string {
 func (*UploadInstanceFileRequest) ProtoMessage() {}
 
 func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[37]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3399,7 +3511,7 @@ func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UploadInstanceFileRequest) GetHeader() *WriteInstanceFileRequest {
@@ -3428,7 +3540,7 @@ type UploadInstanceFileResponse struct {
 
 func (x *UploadInstanceFileResponse) Reset() {
 	*x = UploadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[38]
+	mi := &file_skerry_v1_instance_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3440,7 +3552,7 @@ func (x *UploadInstanceFileResponse) String() string {
 func (*UploadInstanceFileResponse) ProtoMessage() {}
 
 func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[38]
+	mi := &file_skerry_v1_instance_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3453,7 +3565,7 @@ func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *UploadInstanceFileResponse) GetSize() uint64 {
@@ -3487,7 +3599,7 @@ type ChangeInstanceFileRequest struct {
 
 func (x *ChangeInstanceFileRequest) Reset() {
 	*x = ChangeInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[39]
+	mi := &file_skerry_v1_instance_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3499,7 +3611,7 @@ func (x *ChangeInstanceFileRequest) String() string {
 func (*ChangeInstanceFileRequest) ProtoMessage() {}
 
 func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[39]
+	mi := &file_skerry_v1_instance_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3512,7 +3624,7 @@ func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{39}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ChangeInstanceFileRequest) GetInstanceId() string {
@@ -3567,7 +3679,7 @@ type ChangeInstanceFileResponse struct {
 
 func (x *ChangeInstanceFileResponse) Reset() {
 	*x = ChangeInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[40]
+	mi := &file_skerry_v1_instance_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3579,7 +3691,7 @@ func (x *ChangeInstanceFileResponse) String() string {
 func (*ChangeInstanceFileResponse) ProtoMessage() {}
 
 func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[40]
+	mi := &file_skerry_v1_instance_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3592,7 +3704,7 @@ func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{40}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ChangeInstanceFileResponse) GetFile() *InstanceFile {
@@ -3625,7 +3737,7 @@ type WatchInstanceFilesRequest struct {
 
 func (x *WatchInstanceFilesRequest) Reset() {
 	*x = WatchInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[41]
+	mi := &file_skerry_v1_instance_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3637,7 +3749,7 @@ func (x *WatchInstanceFilesRequest) String() string {
 func (*WatchInstanceFilesRequest) ProtoMessage() {}
 
 func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[41]
+	mi := &file_skerry_v1_instance_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3650,7 +3762,7 @@ func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{41}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WatchInstanceFilesRequest) GetInstanceId() string {
@@ -3726,7 +3838,7 @@ type WatchInstanceFilesResponse struct {
 
 func (x *WatchInstanceFilesResponse) Reset() {
 	*x = WatchInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[42]
+	mi := &file_skerry_v1_instance_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3738,7 +3850,7 @@ func (x *WatchInstanceFilesResponse) String() string {
 func (*WatchInstanceFilesResponse) ProtoMessage() {}
 
 func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[42]
+	mi := &file_skerry_v1_instance_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3751,7 +3863,7 @@ func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{42}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WatchInstanceFilesResponse) GetWatchId() string {
@@ -3783,7 +3895,7 @@ type InstanceFileEvent struct {
 
 func (x *InstanceFileEvent) Reset() {
 	*x = InstanceFileEvent{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[43]
+	mi := &file_skerry_v1_instance_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3795,7 +3907,7 @@ func (x *InstanceFileEvent) String() string {
 func (*InstanceFileEvent) ProtoMessage() {}
 
 func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[43]
+	mi := &file_skerry_v1_instance_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3808,7 +3920,7 @@ func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFileEvent.ProtoReflect.Descriptor instead.
 func (*InstanceFileEvent) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{43}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *InstanceFileEvent) GetName() string {
@@ -3836,7 +3948,7 @@ var File_skerry_v1_instance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\x9e\f\n" +
+	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xa9\r\n" +
 	"\fInstanceSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.skerry.v1.InstanceSpec.LabelsEntryR\x06labels\x12\x1b\n" +
@@ -3880,13 +3992,17 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x03npu\x18$ \x01(\rB\x06\xea\x84\x1c\x02\b\x06R\x03npu\x12!\n" +
 	"\bnpu_kind\x18% \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\anpuKind\x12)\n" +
 	"\fhost_network\x18& \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\vhostNetwork\x12#\n" +
-	"\tlarge_shm\x18' \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\blargeShm\x1a9\n" +
+	"\tlarge_shm\x18' \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\blargeShm\x12\x1f\n" +
+	"\x04init\x182 \x01(\bB\x06\xea\x84\x1c\x02\b\aH\x00R\x04init\x88\x01\x01\x122\n" +
+	"\x11no_new_privileges\x183 \x01(\bB\x06\xea\x84\x1c\x02\b\aR\x0fnoNewPrivileges\x12+\n" +
+	"\rmax_processes\x184 \x01(\rB\x06\xea\x84\x1c\x02\b\aR\fmaxProcesses\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"D\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\a\n" +
+	"\x05_init\"D\n" +
 	"\x06Ulimit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04soft\x18\x02 \x01(\x03R\x04soft\x12\x12\n" +
@@ -3922,7 +4038,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\bfailures\x18\x02 \x01(\rR\bfailures\x12\x1b\n" +
 	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12\x16\n" +
 	"\x06output\x18\x04 \x01(\tR\x06output\x124\n" +
-	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xb0\t\n" +
+	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xb4\n" +
+	"\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -3962,7 +4079,13 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\tfrom_pool\x18( \x01(\tR\bfromPool\x129\n" +
 	"\n" +
 	"pilot_ends\x18# \x01(\v2\x1a.google.protobuf.TimestampR\tpilotEnds\x12)\n" +
-	"\x10network_fallback\x18) \x01(\tR\x0fnetworkFallbackB\f\n" +
+	"\x10network_fallback\x18) \x01(\tR\x0fnetworkFallback\x12C\n" +
+	"\n" +
+	"unenforced\x182 \x03(\v2#.skerry.v1.Instance.UnenforcedEntryR\n" +
+	"unenforced\x1a=\n" +
+	"\x0fUnenforcedEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
 	"\n" +
 	"_exit_code\"m\n" +
 	"\rInstanceFault\x12\x14\n" +
@@ -4032,7 +4155,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\tcpu_limit\x18\x02 \x01(\x01R\bcpuLimit\x12!\n" +
 	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\x12,\n" +
 	"\x12memory_limit_bytes\x18\x04 \x01(\x04R\x10memoryLimitBytes\x12(\n" +
-	"\x10disk_limit_bytes\x18\x05 \x01(\x04R\x0ediskLimitBytes\"\x94\x02\n" +
+	"\x10disk_limit_bytes\x18\x05 \x01(\x04R\x0ediskLimitBytes\"\xd2\x02\n" +
 	"\x15UpdateInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x1b\n" +
@@ -4041,7 +4164,12 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x14clear_network_filter\x18\x04 \x01(\bR\x12clearNetworkFilter\x12\x1f\n" +
 	"\vonly_extend\x18\x05 \x01(\bR\n" +
 	"onlyExtend\x12)\n" +
-	"\fcopies_saved\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\vcopiesSaved\"I\n" +
+	"\fcopies_saved\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\vcopiesSaved\x12<\n" +
+	"\anetwork\x18\a \x01(\v2\x1a.skerry.v1.InstanceNetworkB\x06\xea\x84\x1c\x02\b\aR\anetwork\"q\n" +
+	"\x0fInstanceNetwork\x12\x1e\n" +
+	"\x06policy\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\x06policy\x12\x1c\n" +
+	"\x05group\x18\x02 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\x05group\x12 \n" +
+	"\aaliases\x18\x03 \x03(\tB\x06\xea\x84\x1c\x02\b\aR\aaliases\"I\n" +
 	"\x16UpdateInstanceResponse\x12/\n" +
 	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\"K\n" +
 	"\x14PauseInstanceRequest\x12\x1f\n" +
@@ -4210,7 +4338,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x01 \x03\x12X\n" +
 	"\vGetInstance\x12\x1d.skerry.v1.GetInstanceRequest\x1a\x1e.skerry.v1.GetInstanceResponse\"\n" +
 	"\xe2\x84\x1c\x06\b\x01\x18\x01 \v\x12h\n" +
-	"\x0eUpdateInstance\x12 .skerry.v1.UpdateInstanceRequest\x1a!.skerry.v1.UpdateInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \v\x12e\n" +
+	"\x0eUpdateInstance\x12 .skerry.v1.UpdateInstanceRequest\x1a!.skerry.v1.UpdateInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \x03\x12e\n" +
 	"\rPauseInstance\x12\x1f.skerry.v1.PauseInstanceRequest\x1a .skerry.v1.PauseInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \v\x12h\n" +
 	"\x0eResumeInstance\x12 .skerry.v1.ResumeInstanceRequest\x1a!.skerry.v1.ResumeInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x05 \x03\x12b\n" +
 	"\fStopInstance\x12\x1e.skerry.v1.StopInstanceRequest\x1a\x1f.skerry.v1.StopInstanceResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \v\x12h\n" +
@@ -4237,7 +4365,7 @@ func file_skerry_v1_instance_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_instance_proto_rawDescData
 }
 
-var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_skerry_v1_instance_proto_goTypes = []any{
 	(*InstanceSpec)(nil),                 // 0: skerry.v1.InstanceSpec
 	(*Ulimit)(nil),                       // 1: skerry.v1.Ulimit
@@ -4255,132 +4383,136 @@ var file_skerry_v1_instance_proto_goTypes = []any{
 	(*GetInstanceResponse)(nil),          // 13: skerry.v1.GetInstanceResponse
 	(*InstanceUsage)(nil),                // 14: skerry.v1.InstanceUsage
 	(*UpdateInstanceRequest)(nil),        // 15: skerry.v1.UpdateInstanceRequest
-	(*UpdateInstanceResponse)(nil),       // 16: skerry.v1.UpdateInstanceResponse
-	(*PauseInstanceRequest)(nil),         // 17: skerry.v1.PauseInstanceRequest
-	(*PauseInstanceResponse)(nil),        // 18: skerry.v1.PauseInstanceResponse
-	(*ResumeInstanceRequest)(nil),        // 19: skerry.v1.ResumeInstanceRequest
-	(*ResumeInstanceResponse)(nil),       // 20: skerry.v1.ResumeInstanceResponse
-	(*StopInstanceRequest)(nil),          // 21: skerry.v1.StopInstanceRequest
-	(*StopInstanceResponse)(nil),         // 22: skerry.v1.StopInstanceResponse
-	(*DeleteInstanceRequest)(nil),        // 23: skerry.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 24: skerry.v1.DeleteInstanceResponse
-	(*SnapshotInstanceRequest)(nil),      // 25: skerry.v1.SnapshotInstanceRequest
-	(*SnapshotInstanceResponse)(nil),     // 26: skerry.v1.SnapshotInstanceResponse
-	(*ForkInstanceRequest)(nil),          // 27: skerry.v1.ForkInstanceRequest
-	(*ForkInstanceResponse)(nil),         // 28: skerry.v1.ForkInstanceResponse
-	(*InstanceFile)(nil),                 // 29: skerry.v1.InstanceFile
-	(*ListInstanceFilesRequest)(nil),     // 30: skerry.v1.ListInstanceFilesRequest
-	(*ListInstanceFilesResponse)(nil),    // 31: skerry.v1.ListInstanceFilesResponse
-	(*DownloadInstanceFileRequest)(nil),  // 32: skerry.v1.DownloadInstanceFileRequest
-	(*CopyQuery)(nil),                    // 33: skerry.v1.CopyQuery
-	(*DownloadInstanceFileResponse)(nil), // 34: skerry.v1.DownloadInstanceFileResponse
-	(*WriteInstanceFileRequest)(nil),     // 35: skerry.v1.WriteInstanceFileRequest
-	(*WriteInstanceFileResponse)(nil),    // 36: skerry.v1.WriteInstanceFileResponse
-	(*UploadInstanceFileRequest)(nil),    // 37: skerry.v1.UploadInstanceFileRequest
-	(*UploadInstanceFileResponse)(nil),   // 38: skerry.v1.UploadInstanceFileResponse
-	(*ChangeInstanceFileRequest)(nil),    // 39: skerry.v1.ChangeInstanceFileRequest
-	(*ChangeInstanceFileResponse)(nil),   // 40: skerry.v1.ChangeInstanceFileResponse
-	(*WatchInstanceFilesRequest)(nil),    // 41: skerry.v1.WatchInstanceFilesRequest
-	(*WatchInstanceFilesResponse)(nil),   // 42: skerry.v1.WatchInstanceFilesResponse
-	(*InstanceFileEvent)(nil),            // 43: skerry.v1.InstanceFileEvent
-	nil,                                  // 44: skerry.v1.InstanceSpec.LabelsEntry
-	nil,                                  // 45: skerry.v1.InstanceSpec.EnvEntry
-	nil,                                  // 46: skerry.v1.ListInstancesRequest.LabelsEntry
-	nil,                                  // 47: skerry.v1.ForkInstanceRequest.LabelsEntry
-	nil,                                  // 48: skerry.v1.InstanceFile.AttributesEntry
-	nil,                                  // 49: skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	(*NetworkFilter)(nil),                // 50: skerry.v1.NetworkFilter
-	(*HealthCheck)(nil),                  // 51: skerry.v1.HealthCheck
-	(*Interactive)(nil),                  // 52: skerry.v1.Interactive
-	(*timestamppb.Timestamp)(nil),        // 53: google.protobuf.Timestamp
-	(*ImageConfig)(nil),                  // 54: skerry.v1.ImageConfig
-	(*Image)(nil),                        // 55: skerry.v1.Image
+	(*InstanceNetwork)(nil),              // 16: skerry.v1.InstanceNetwork
+	(*UpdateInstanceResponse)(nil),       // 17: skerry.v1.UpdateInstanceResponse
+	(*PauseInstanceRequest)(nil),         // 18: skerry.v1.PauseInstanceRequest
+	(*PauseInstanceResponse)(nil),        // 19: skerry.v1.PauseInstanceResponse
+	(*ResumeInstanceRequest)(nil),        // 20: skerry.v1.ResumeInstanceRequest
+	(*ResumeInstanceResponse)(nil),       // 21: skerry.v1.ResumeInstanceResponse
+	(*StopInstanceRequest)(nil),          // 22: skerry.v1.StopInstanceRequest
+	(*StopInstanceResponse)(nil),         // 23: skerry.v1.StopInstanceResponse
+	(*DeleteInstanceRequest)(nil),        // 24: skerry.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 25: skerry.v1.DeleteInstanceResponse
+	(*SnapshotInstanceRequest)(nil),      // 26: skerry.v1.SnapshotInstanceRequest
+	(*SnapshotInstanceResponse)(nil),     // 27: skerry.v1.SnapshotInstanceResponse
+	(*ForkInstanceRequest)(nil),          // 28: skerry.v1.ForkInstanceRequest
+	(*ForkInstanceResponse)(nil),         // 29: skerry.v1.ForkInstanceResponse
+	(*InstanceFile)(nil),                 // 30: skerry.v1.InstanceFile
+	(*ListInstanceFilesRequest)(nil),     // 31: skerry.v1.ListInstanceFilesRequest
+	(*ListInstanceFilesResponse)(nil),    // 32: skerry.v1.ListInstanceFilesResponse
+	(*DownloadInstanceFileRequest)(nil),  // 33: skerry.v1.DownloadInstanceFileRequest
+	(*CopyQuery)(nil),                    // 34: skerry.v1.CopyQuery
+	(*DownloadInstanceFileResponse)(nil), // 35: skerry.v1.DownloadInstanceFileResponse
+	(*WriteInstanceFileRequest)(nil),     // 36: skerry.v1.WriteInstanceFileRequest
+	(*WriteInstanceFileResponse)(nil),    // 37: skerry.v1.WriteInstanceFileResponse
+	(*UploadInstanceFileRequest)(nil),    // 38: skerry.v1.UploadInstanceFileRequest
+	(*UploadInstanceFileResponse)(nil),   // 39: skerry.v1.UploadInstanceFileResponse
+	(*ChangeInstanceFileRequest)(nil),    // 40: skerry.v1.ChangeInstanceFileRequest
+	(*ChangeInstanceFileResponse)(nil),   // 41: skerry.v1.ChangeInstanceFileResponse
+	(*WatchInstanceFilesRequest)(nil),    // 42: skerry.v1.WatchInstanceFilesRequest
+	(*WatchInstanceFilesResponse)(nil),   // 43: skerry.v1.WatchInstanceFilesResponse
+	(*InstanceFileEvent)(nil),            // 44: skerry.v1.InstanceFileEvent
+	nil,                                  // 45: skerry.v1.InstanceSpec.LabelsEntry
+	nil,                                  // 46: skerry.v1.InstanceSpec.EnvEntry
+	nil,                                  // 47: skerry.v1.Instance.UnenforcedEntry
+	nil,                                  // 48: skerry.v1.ListInstancesRequest.LabelsEntry
+	nil,                                  // 49: skerry.v1.ForkInstanceRequest.LabelsEntry
+	nil,                                  // 50: skerry.v1.InstanceFile.AttributesEntry
+	nil,                                  // 51: skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	(*NetworkFilter)(nil),                // 52: skerry.v1.NetworkFilter
+	(*HealthCheck)(nil),                  // 53: skerry.v1.HealthCheck
+	(*Interactive)(nil),                  // 54: skerry.v1.Interactive
+	(*timestamppb.Timestamp)(nil),        // 55: google.protobuf.Timestamp
+	(*ImageConfig)(nil),                  // 56: skerry.v1.ImageConfig
+	(*Image)(nil),                        // 57: skerry.v1.Image
 }
 var file_skerry_v1_instance_proto_depIdxs = []int32{
-	44, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
-	50, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
-	45, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
+	45, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
+	52, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
+	46, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
 	3,  // 3: skerry.v1.InstanceSpec.main:type_name -> skerry.v1.MainProcess
-	51, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
+	53, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
 	2,  // 5: skerry.v1.InstanceSpec.mounts:type_name -> skerry.v1.InstanceMount
 	1,  // 6: skerry.v1.InstanceSpec.ulimits:type_name -> skerry.v1.Ulimit
-	52, // 7: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
-	53, // 8: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
+	54, // 7: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
+	55, // 8: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
 	0,  // 9: skerry.v1.Instance.spec:type_name -> skerry.v1.InstanceSpec
-	53, // 10: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
-	53, // 11: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
-	53, // 12: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
-	53, // 13: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
+	55, // 10: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	55, // 11: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
+	55, // 12: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
+	55, // 13: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
 	4,  // 14: skerry.v1.Instance.health:type_name -> skerry.v1.InstanceHealth
 	6,  // 15: skerry.v1.Instance.fault:type_name -> skerry.v1.InstanceFault
 	7,  // 16: skerry.v1.Instance.start_times:type_name -> skerry.v1.StartTimes
 	14, // 17: skerry.v1.Instance.usage:type_name -> skerry.v1.InstanceUsage
-	53, // 18: skerry.v1.Instance.pilot_ends:type_name -> google.protobuf.Timestamp
-	53, // 19: skerry.v1.InstanceFault.time:type_name -> google.protobuf.Timestamp
-	0,  // 20: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
-	5,  // 21: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
-	46, // 22: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
-	5,  // 23: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
-	5,  // 24: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
-	14, // 25: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
-	50, // 26: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
-	5,  // 27: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 28: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 29: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 30: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
-	54, // 31: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
-	55, // 32: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
-	47, // 33: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
-	5,  // 34: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
-	55, // 35: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
-	53, // 36: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
-	48, // 37: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
-	29, // 38: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
-	29, // 39: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
-	29, // 40: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
-	33, // 41: skerry.v1.DownloadInstanceFileRequest.copy:type_name -> skerry.v1.CopyQuery
-	49, // 42: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	35, // 43: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
-	29, // 44: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
-	43, // 45: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
-	29, // 46: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
-	8,  // 47: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
-	10, // 48: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
-	12, // 49: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
-	15, // 50: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
-	17, // 51: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
-	19, // 52: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
-	21, // 53: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
-	23, // 54: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
-	25, // 55: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
-	27, // 56: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
-	30, // 57: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
-	32, // 58: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
-	35, // 59: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
-	37, // 60: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
-	39, // 61: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
-	41, // 62: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
-	9,  // 63: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
-	11, // 64: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
-	13, // 65: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
-	16, // 66: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
-	18, // 67: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
-	20, // 68: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
-	22, // 69: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
-	24, // 70: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
-	26, // 71: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
-	28, // 72: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
-	31, // 73: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
-	34, // 74: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
-	36, // 75: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
-	38, // 76: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
-	40, // 77: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
-	42, // 78: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
-	63, // [63:79] is the sub-list for method output_type
-	47, // [47:63] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	55, // 18: skerry.v1.Instance.pilot_ends:type_name -> google.protobuf.Timestamp
+	47, // 19: skerry.v1.Instance.unenforced:type_name -> skerry.v1.Instance.UnenforcedEntry
+	55, // 20: skerry.v1.InstanceFault.time:type_name -> google.protobuf.Timestamp
+	0,  // 21: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
+	5,  // 22: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
+	48, // 23: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
+	5,  // 24: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
+	5,  // 25: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
+	14, // 26: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
+	52, // 27: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
+	16, // 28: skerry.v1.UpdateInstanceRequest.network:type_name -> skerry.v1.InstanceNetwork
+	5,  // 29: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 30: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 31: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 32: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
+	56, // 33: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
+	57, // 34: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
+	49, // 35: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
+	5,  // 36: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
+	57, // 37: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
+	55, // 38: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
+	50, // 39: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
+	30, // 40: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
+	30, // 41: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
+	30, // 42: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
+	34, // 43: skerry.v1.DownloadInstanceFileRequest.copy:type_name -> skerry.v1.CopyQuery
+	51, // 44: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	36, // 45: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
+	30, // 46: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
+	44, // 47: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
+	30, // 48: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
+	8,  // 49: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
+	10, // 50: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
+	12, // 51: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
+	15, // 52: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
+	18, // 53: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
+	20, // 54: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
+	22, // 55: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
+	24, // 56: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
+	26, // 57: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
+	28, // 58: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
+	31, // 59: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
+	33, // 60: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
+	36, // 61: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
+	38, // 62: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
+	40, // 63: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
+	42, // 64: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
+	9,  // 65: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
+	11, // 66: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
+	13, // 67: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
+	17, // 68: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
+	19, // 69: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
+	21, // 70: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
+	23, // 71: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
+	25, // 72: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
+	27, // 73: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
+	29, // 74: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
+	32, // 75: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
+	35, // 76: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
+	37, // 77: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
+	39, // 78: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
+	41, // 79: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
+	43, // 80: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
+	65, // [65:81] is the sub-list for method output_type
+	49, // [49:65] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instance_proto_init() }
@@ -4391,19 +4523,20 @@ func file_skerry_v1_instance_proto_init() {
 	file_skerry_v1_execution_proto_init()
 	file_skerry_v1_image_proto_init()
 	file_skerry_v1_rule_proto_init()
+	file_skerry_v1_instance_proto_msgTypes[0].OneofWrappers = []any{}
 	file_skerry_v1_instance_proto_msgTypes[3].OneofWrappers = []any{}
 	file_skerry_v1_instance_proto_msgTypes[5].OneofWrappers = []any{}
 	file_skerry_v1_instance_proto_msgTypes[8].OneofWrappers = []any{}
 	file_skerry_v1_instance_proto_msgTypes[12].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[21].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[27].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[22].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[28].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_instance_proto_rawDesc), len(file_skerry_v1_instance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   50,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -2685,6 +2685,16 @@ class InstanceSpec(Message):
     large_shm: bool = False
     """Without shm, /dev/shm has half of the largest size that the runner allows, or the default if that is more."""
 
+    init: bool | None = None
+    """Make process 1 a small init that starts the main process, passes signals on and reaps orphans.
+    Otherwise an image's main process is process 1. With docker_defaults, that needs an explicit false."""
+
+    no_new_privileges: bool = False
+    """Keep set-id programs, file capabilities and sudo from giving any command more rights. It needs an image."""
+
+    max_processes: int = 0
+    """Limit of its processes and threads together, lowered to the runner's. It needs an image. 0: the runner's."""
+
 
 class InstanceHealth(Message):
     """InstanceHealth is the result of an instance's health checks since its last start."""
@@ -2810,6 +2820,10 @@ class Instance(Message):
     network_fallback: str = ""
     """What its latest run had in place of a network namespace: "no-sockets" or "host-network". Empty if it had one."""
 
+    unenforced: Mapping[str, str] = MappingProxyType({})
+    """The restrictions of its spec that the runner could not fully enforce in its latest run. It maps a
+    field's JSON name to what applies instead."""
+
 
 class StartInstanceResponse(Message):
     """StartInstanceResponse."""
@@ -2844,6 +2858,19 @@ class UpdateInstanceResponse(Message):
     """UpdateInstanceResponse."""
 
     instance: Instance = unset(Instance)
+
+
+class InstanceNetwork(Message):
+    """InstanceNetwork is what an instance is connected to."""
+
+    policy: str = ""
+    """A policy with an allowlist, or "none". Empty: the runner's default. Its variables,
+    secrets and CA change at the next start."""
+
+    group: str = ""
+    """Empty: none. Any members of the group must be on the instance's runner."""
+
+    aliases: Sequence[str] = ()
 
 
 class PauseInstanceResponse(Message):

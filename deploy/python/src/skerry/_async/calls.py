@@ -2071,14 +2071,17 @@ class InstanceService:
         clear_network_filter: bool = False,
         only_extend: bool = False,
         copies_saved: bool = False,
+        network: m.InstanceNetwork | None = None,
     ) -> m.UpdateInstanceResponse:
-        """UpdateInstance renews the timeout or changes the network filter.
+        """UpdateInstance renews the timeout, or changes the network or its filter.
 
         timeout_s: Stop this many seconds from now. 0 leaves the timeout as it is.
         network_filter: Replaces the filter. Open connections that it does not allow are closed.
         clear_network_filter: Removes the filter, so that the whole policy applies.
         only_extend: Apply timeout_s only if that is later than the current end.
         copies_saved: The client has saved the changes in a stopped instance's copies, so a drain may move it without them.
+        network: Replaces the network policy, the group and the aliases, also while it runs. The instance loses
+            the access that those gave, including its open connections. It needs an image.
         """
         return await self._link.call(
             "skerry.v1.InstanceService/UpdateInstance",
@@ -2089,6 +2092,7 @@ class InstanceService:
                 "clearNetworkFilter": clear_network_filter or None,
                 "onlyExtend": only_extend or None,
                 "copiesSaved": copies_saved or None,
+                "network": network,
             },
             m.UpdateInstanceResponse,
         )
