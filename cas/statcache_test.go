@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // TestRacyEdit (F25): an edit that keeps size and mtime, made at once after
@@ -37,12 +39,7 @@ func TestRacyEdit(t *testing.T) {
 // last change.
 func waitUntilSettled(t *testing.T, s *Store, work string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
-		if res := snapshot(t, s, work, "k"); res.NewFiles == 0 {
-			return
-		}
-	}
-	t.Fatal("files at rest are read again and again")
+	waittest.Until(t, "files at rest are not read again", func() bool { return snapshot(t, s, work, "k").NewFiles == 0 })
 }
 
 // TestTouchedFileSettles (F25): neither a touch nor a time far in the future

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/membership"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	pki "skerry.internal/proto/identity"
 )
 
@@ -64,9 +65,9 @@ func TestStoppedClusterFormsAgain(t *testing.T) {
 			f := startFleet(t, 3)
 			secret, nodes := f.mustToken("agent", "ann"), f.running()
 			for _, n := range nodes {
-				f.until(n.name+" knows all members", func() bool { return len(n.state.Read().Members()) == 3 })
+				waittest.Until(f.t, n.name+" knows all members", func() bool { return len(n.state.Read().Members()) == 3 })
 				if tt.snapshot {
-					f.until(n.name+" has a snapshot", func() bool { return n.node.Raft.Snapshot().Error() == nil })
+					waittest.Until(f.t, n.name+" has a snapshot", func() bool { return n.node.Raft.Snapshot().Error() == nil })
 				}
 			}
 			for _, n := range nodes {
@@ -83,7 +84,7 @@ func TestStoppedClusterFormsAgain(t *testing.T) {
 			}
 			for _, n := range nodes {
 				n.awaitRecorded(nodes)
-				f.until("a verified call through "+n.name, func() bool { return n.list(t.Context(), secret) == nil })
+				waittest.Until(f.t, "a verified call through "+n.name, func() bool { return n.list(t.Context(), secret) == nil })
 			}
 			f.leader().stop()
 			f.mustToken("agent", "bob")
@@ -113,7 +114,7 @@ func TestMovedMajorityFormsWithoutTheFirstMember(t *testing.T) {
 	}
 	for _, n := range majority {
 		n.awaitRecorded(majority)
-		f.until("a verified call through "+n.name, func() bool { return n.list(t.Context(), secret) == nil })
+		waittest.Until(f.t, "a verified call through "+n.name, func() bool { return n.list(t.Context(), secret) == nil })
 	}
 	f.node("c1").start()
 	f.node("c1").awaitRecorded(nodes)
@@ -123,13 +124,13 @@ func TestMovedMajorityFormsWithoutTheFirstMember(t *testing.T) {
 func (n *node) awaitRecorded(nodes []*node) {
 	n.fleet.t.Helper()
 	for _, other := range nodes {
-		n.fleet.until(other.name+" has the addresses of "+n.name, func() bool {
+		waittest.Until(n.fleet.t, other.name+" has the addresses of "+n.name, func() bool {
 			s, _ := other.node.Server(raft.ServerID(n.name))
 			return string(s.Address) == n.cfg.Cluster.Listen && s.Suffrage == raft.Voter && other.state.Read().Member(n.name).GetEndpoint() == n.cfg.Advertise
 		})
 	}
 	host, _, _ := net.SplitHostPort(n.cfg.Listen)
-	n.fleet.until(n.name+" has a current certificate", func() bool {
+	waittest.Until(n.fleet.t, n.name+" has a current certificate", func() bool {
 		return n.identity.Covers([]string{host}) && time.Now().Before(n.identity.NotAfter())
 	})
 }

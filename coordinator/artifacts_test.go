@@ -18,6 +18,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/coordinatortest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -201,7 +202,7 @@ func TestArtifactsOfRunnersThatAreAway(t *testing.T) {
 		t.Errorf("copied %v", copied)
 	}
 	stop()
-	k.until("r1 is away", func() bool { return k.links.Get("r1") == nil })
+	waittest.Until(k.t, "r1 is away", func() bool { return k.links.Get("r1") == nil })
 	_, err := ann.read(named("f"))
 	if p := problem.Of(err); p.GetReason() != problem.RunnerUnreachable || !p.GetRetryable() || !strings.Contains(err.Error(), "r1") {
 		t.Errorf("away: %v", err)
@@ -212,7 +213,7 @@ func TestArtifactsOfRunnersThatAreAway(t *testing.T) {
 	if _, err := ann.read(named("f")); problem.Of(err).GetReason() != problem.ArtifactLost {
 		t.Errorf("removed: %v", err)
 	}
-	k.until("it is forgotten", func() bool { return len(k.state.Read().ArtifactVersion(v.GetId()).GetCopies()) == 0 })
+	waittest.Until(k.t, "it is forgotten", func() bool { return len(k.state.Read().ArtifactVersion(v.GetId()).GetCopies()) == 0 })
 	list := must[skerryv1.GetArtifactResponse](t)(ann.GetArtifact(t.Context(), connect.NewRequest(&skerryv1.GetArtifactRequest{Artifact: named("f")}))).GetVersions()
 	if len(list) != 1 || list[0].GetState() != skerryv1.ArtifactLost || list[0].GetId() != v.GetId() {
 		t.Errorf("versions %v", list)
@@ -228,16 +229,16 @@ func TestArtifactsAreCopiedWhereWorkspacesAre(t *testing.T) {
 	r1 := newNamed("r1")
 	stop := k.run(r1)
 	k.runner("r2")
-	k.until("a grant key", func() bool { return len(k.state.Read().GrantKeys()) > 0 })
+	waittest.Until(k.t, "a grant key", func() bool { return len(k.state.Read().GrantKeys()) > 0 })
 	ann := k.sharer(t, agentOf("ann", "p"))
 	v := ann.declare(&skerryv1.DeclareArtifactsRequest{}, "r1", "f")[0].GetArtifact().GetLatest()
-	k.until("a copy", func() bool { return len(k.state.Read().ArtifactVersion(v.GetId()).GetCopies()) == 2 })
+	waittest.Until(k.t, "a copy", func() bool { return len(k.state.Read().ArtifactVersion(v.GetId()).GetCopies()) == 2 })
 	r1.LoseVersion(v.GetId()) // which is not noticed yet
 	if text := ann.download(named("f"), 1); text != "ulled from r1" {
 		t.Errorf("downloaded %q", text)
 	}
 	stop()
-	k.until("r1 is away", func() bool { return k.links.Get("r1") == nil })
+	waittest.Until(k.t, "r1 is away", func() bool { return k.links.Get("r1") == nil })
 	if text, err := ann.read(named("f")); err != nil || text != "pulled from r1" {
 		t.Errorf("read %q %v", text, err)
 	}
@@ -256,7 +257,7 @@ func TestRunnersKeepWhatIsRecorded(t *testing.T) {
 		versions = append(versions, got.GetArtifact().GetLatest().GetId())
 	}
 	stop()
-	k.until("r1 is away", func() bool { return k.links.Get("r1") == nil })
+	waittest.Until(k.t, "r1 is away", func() bool { return k.links.Get("r1") == nil })
 	r1.KeepVersion(ids.New(ids.ArtifactVersion, 1, time.Now()).String(), "left over")
 	former := ids.New(ids.ArtifactVersion, 1, time.Now().Add(-time.Hour)).String()
 	r1.KeepVersion(former, "declared before there was this cluster")
@@ -264,11 +265,11 @@ func TestRunnersKeepWhatIsRecorded(t *testing.T) {
 	r2.KeepVersion(versions[2], "c")
 	k.run(r1)
 	k.run(r2)
-	k.until("copies are right", func() bool {
+	waittest.Until(k.t, "copies are right", func() bool {
 		view := k.state.Read()
 		return len(view.ArtifactVersion(versions[1]).GetCopies()) == 0 && slices.Equal(view.ArtifactVersion(versions[2]).GetCopies(), []string{"r1", "r2"})
 	})
-	k.until("the rest is dropped", func() bool { return len(r1.Versions()) == 4 })
+	waittest.Until(k.t, "the rest is dropped", func() bool { return len(r1.Versions()) == 4 })
 	want := []string{former, versions[0], versions[2], versions[3]}
 	slices.Sort(want) // ids of one moment have no order
 	if !slices.Equal(r1.Versions(), want) {
@@ -347,14 +348,16 @@ func TestAKillBeforeTheRecordLeavesNothing(t *testing.T) {
 	go func() { ended <- r1.Run(ctx, url, token) }()
 	ann := sharer{rpc.NewArtifactServiceClient(bearer{plainClient(t, true), secret}, url), t}
 	kept := ""
-	for deadline := time.Now().Add(time.Minute); kept == ""; time.Sleep(2 * time.Millisecond) { // until the runner is linked, which nothing here signals
+	waittest.For(t, "the runner's link", func() error {
 		res, err := ann.DeclareArtifacts(t.Context(), connect.NewRequest(&skerryv1.DeclareArtifactsRequest{Paths: []string{"a"}}))
-		if err == nil {
-			kept = res.Msg.GetResults()[0].GetArtifact().GetLatest().GetId()
-		} else if time.Now().After(deadline) {
-			t.Fatal(err)
+		if err != nil {
+			return err
 		}
-	}
+		if kept = res.Msg.GetResults()[0].GetArtifact().GetLatest().GetId(); kept == "" {
+			return fmt.Errorf("no version: %v", res.Msg)
+		}
+		return nil
+	})
 	deadly.Store(true)
 	if _, err := ann.DeclareArtifacts(t.Context(), connect.NewRequest(&skerryv1.DeclareArtifactsRequest{Paths: []string{"b"}})); err == nil || len(r1.Versions()) != 2 {
 		t.Fatalf("declared: %v, kept %v", err, r1.Versions())
@@ -365,7 +368,7 @@ func TestAKillBeforeTheRecordLeavesNothing(t *testing.T) {
 	}
 	k := startWith(t, testConfig(dir))
 	k.run(r1)
-	k.until("nothing is left over", func() bool { return len(r1.Versions()) == 1 })
+	waittest.Until(k.t, "nothing is left over", func() bool { return len(r1.Versions()) == 1 })
 	if r1.Versions()[0] != kept || !slices.Equal(k.state.Read().ArtifactVersion(kept).GetCopies(), []string{"r1"}) {
 		t.Errorf("kept %v", r1.Versions())
 	}

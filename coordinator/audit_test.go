@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -37,7 +38,7 @@ func TestAuditIsCompleteAcrossLeaders(t *testing.T) {
 	create := func() {
 		for range 3 {
 			name := fmt.Sprint("agent", len(want))
-			f.until("a token through a follower", func() bool { _, err := f.followers()[0].token("agent", name); return err == nil })
+			waittest.Until(f.t, "a token through a follower", func() bool { _, err := f.followers()[0].token("agent", name); return err == nil })
 			want = slices.Insert(want, 0, name)
 		}
 	}
@@ -64,13 +65,13 @@ func TestAuditIsCompleteAcrossLeaders(t *testing.T) {
 	old := f.leader()
 	old.stop()
 	create()
-	f.until("a list that names the stopped coordinator", func() bool {
+	waittest.Until(f.t, "a list that names the stopped coordinator", func() bool {
 		got, missing := list()
 		return slices.Equal(missing, []string{old.name}) && len(got) >= 3 && slices.Equal(got[:3], want[:3])
 	})
 	old.start()
-	f.until("all records, newest first", func() bool { got, missing := list(); return len(missing) == 0 && slices.Equal(got, want) })
-	f.until("six intact logs", func() bool {
+	waittest.Until(f.t, "all records, newest first", func() bool { got, missing := list(); return len(missing) == 0 && slices.Equal(got, want) })
+	waittest.Until(f.t, "six intact logs", func() bool {
 		n := f.leader()
 		res, err := rpc.NewAuditServiceClient(bearer{n.client(true), f.admin}, n.cfg.Advertise).VerifyAudit(t.Context(), connect.NewRequest(&skerryv1.VerifyAuditRequest{}))
 		return err == nil && res.Msg.GetIntact() && len(res.Msg.GetLogs()) == 6
@@ -80,7 +81,7 @@ func TestAuditIsCompleteAcrossLeaders(t *testing.T) {
 func TestAuditSkipsPolls(t *testing.T) {
 	e := newEstate(t)
 	admin, bob, id := bearer{e.h2, e.token("admin", "root")}, bearer{e.h2, ""}, e.identityOf(e.token("agent", "bob"))
-	e.until("a worker's credential", func() bool {
+	waittest.Until(e.t, "a worker's credential", func() bool {
 		credential, err := auth.Delegate(e.node, id)
 		bob = bearer{e.h2, credential}
 		return err == nil

@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -55,7 +56,7 @@ func (n *node) restoreFrom(t *testing.T, info *skerryv1.SnapshotInfo, data []byt
 // again and repeats it. A restore may be repeated at will.
 func (n *node) mustRestore(t *testing.T, info *skerryv1.SnapshotInfo, data []byte, force bool) {
 	t.Helper()
-	n.fleet.until("the snapshot is restored", func() bool {
+	waittest.Until(n.fleet.t, "the snapshot is restored", func() bool {
 		err := n.restoreFrom(t, info, data, force)
 		reason := problem.Of(err).GetReason()
 		if err != nil && reason != problem.NotLeader && reason != problem.OutcomeUnknown {
@@ -112,7 +113,7 @@ func TestSnapshotsAreSavedAndRestored(t *testing.T) {
 	}
 	follower.mustRestore(t, info, data, false)
 	for _, n := range f.running() {
-		f.until(n.name+" has the restored state", func() bool {
+		waittest.Until(f.t, n.name+" has the restored state", func() bool {
 			return n.list(t.Context(), kept) == nil && problem.Of(n.list(t.Context(), later)).GetReason() == problem.Unauthenticated
 		})
 	}
@@ -141,6 +142,6 @@ func TestRestoreKeepsRunnerTokens(t *testing.T) {
 	if token := n.state.Read().Token(id); token.GetRevoked() == nil {
 		t.Errorf("a runner's revoked token is valid again: %v", token)
 	}
-	f.until("the runner has connected again", func() bool { l := n.links.Get("later"); return l != nil && l != before })
+	waittest.Until(f.t, "the runner has connected again", func() bool { l := n.links.Get("later"); return l != nil && l != before })
 	f.awaitRunner("later")
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -39,7 +40,7 @@ func awaitReason(t *testing.T, what string, ended <-chan error, reason, says str
 		if p := problem.Of(err); p.GetReason() != reason || !strings.Contains(err.Error(), says) {
 			t.Errorf("%s: %v, want %s %q", what, err, reason, says)
 		}
-	case <-time.After(time.Minute):
+	case <-time.After(waittest.Limit(t)):
 		t.Errorf("%s goes on", what)
 	}
 }
@@ -76,13 +77,13 @@ func TestRevocationEndsCallsUnderWay(t *testing.T) {
 		}
 		streams <- watch.Err()
 	}()
-	k.until("upload under way", func() bool { return k.limiter.InFlight.Load() >= 4 })
+	waittest.Until(k.t, "upload under way", func() bool { return k.limiter.InFlight.Load() >= 4 })
 	admin := k.as(k.token("admin", "root"))
 	must[skerryv1.RevokeTokenResponse](t)(admin.tokens.RevokeToken(t.Context(), connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: idOf(secret)})))
 	awaitReason(t, "unary call", unary, problem.Unauthenticated, "revoked")
 	awaitReason(t, "stream", streams, problem.Unauthenticated, "revoked")
 	// The calls end one by one, and an upload that is closed first would succeed.
-	k.until("only bob's call is in flight", func() bool { return k.limiter.InFlight.Load() == 1 })
+	waittest.Until(k.t, "only bob's call is in flight", func() bool { return k.limiter.InFlight.Load() == 1 })
 	go func() { _, err := upload.CloseAndReceive(); streams <- err }()
 	awaitReason(t, "upload", streams, problem.Unauthenticated, "revoked")
 	if n := k.limiter.InFlight.Load(); n != 1 {
@@ -123,11 +124,11 @@ func TestRevocationEndsLinks(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx, k.url, token) }()
-	k.until("link", func() bool { return k.links.Get("r1") != nil })
+	waittest.Until(k.t, "link", func() bool { return k.links.Get("r1") != nil })
 	if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_RevokeToken{RevokeToken: &raftlogv1.RevokeToken{Id: idOf(token)}}}); err != nil {
 		t.Fatal(err)
 	}
-	k.until("link cut", func() bool { return k.links.Get("r1") == nil })
+	waittest.Until(k.t, "link cut", func() bool { return k.links.Get("r1") == nil })
 	cancel()
 	<-done
 }
@@ -147,7 +148,7 @@ func TestTokensAreForgottenAfterThirtyDays(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); k.issuer.PruneTokens(ctx) }()
-	k.until("old token gone", func() bool { return k.state.Read().Token(old.GetId()) == nil })
+	waittest.Until(k.t, "old token gone", func() bool { return k.state.Read().Token(old.GetId()) == nil })
 	cancel()
 	<-done
 	if k.state.Read().Token(young.GetId()) == nil {

@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -36,7 +37,7 @@ func TestTimersUnderClocksThatDiffer(t *testing.T) {
 	}
 	create(first, time.Second, "soon")
 	create(first, 30*time.Second, "later")
-	f.until("the first has fired", func() bool { return len(inbox()) == 1 })
+	waittest.Until(f.t, "the first has fired", func() bool { return len(inbox()) == 1 })
 	for _, n := range f.followers() {
 		n.ahead.Store(int64(-90 * time.Second))
 	}
@@ -45,15 +46,15 @@ func TestTimersUnderClocksThatDiffer(t *testing.T) {
 	// By its clock the first is not due for a long time yet, and has fired; the
 	// other is due in three minutes.
 	create(second, time.Second, "of the second")
-	f.until("its own has fired", func() bool { return len(inbox()) == 2 })
+	waittest.Until(f.t, "its own has fired", func() bool { return len(inbox()) == 2 })
 	if got := inbox(); got[0] != "soon" || got[1] != "of the second" {
 		t.Fatalf("fired %q", got)
 	}
 	second.ahead.Store(int64(5 * time.Minute)) // noticed within clockCheck
-	f.until("all have fired", func() bool { return len(inbox()) == 3 })
+	waittest.Until(f.t, "all have fired", func() bool { return len(inbox()) == 3 })
 	second.ahead.Store(int64(-time.Hour))
 	create(second, time.Second, "last")
-	f.until("the last has fired", func() bool { return len(inbox()) == 4 })
+	waittest.Until(f.t, "the last has fired", func() bool { return len(inbox()) == 4 })
 	if got := inbox(); len(got) != 4 || got[2] != "later" || got[3] != "last" {
 		t.Errorf("fired %q", got)
 	}
@@ -81,7 +82,7 @@ func TestTokenEndsWhenTheClockJumps(t *testing.T) {
 		}
 		ended <- stream.Err()
 	}()
-	k.until("the call is under way", func() bool {
+	waittest.Until(k.t, "the call is under way", func() bool {
 		return len(k.authorizer.Calls.Keys()) > 0
 	})
 	ahead.Store(int64(2 * time.Hour))
@@ -90,7 +91,7 @@ func TestTokenEndsWhenTheClockJumps(t *testing.T) {
 		if p := problem.Of(err); p == nil || p.GetReason() != problem.Unauthenticated {
 			t.Errorf("the call ended with %v", err)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(waittest.Limit(t)):
 		t.Error("the call goes on after its token has expired")
 	}
 	if _, err := ann.inbox.ReadInbox(t.Context(), read(0, 0)); connect.CodeOf(err) != connect.CodeUnauthenticated {

@@ -23,6 +23,7 @@ import (
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	pki "skerry.internal/proto/identity"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -81,7 +82,7 @@ func startFleetWith(t testing.TB, n int, configure func(*Config)) *fleet {
 	f.configure = configure
 	first := f.add("c1", func(cfg *Config) { cfg.Cluster.Bootstrap = true })
 	first.start()
-	f.until("c1 leads", first.leadership.Leads)
+	waittest.Until(f.t, "c1 leads", first.leadership.Leads)
 	secret, err := os.ReadFile(filepath.Join(first.cfg.DataDir, AdminTokenFile))
 	if err != nil {
 		t.Fatal(err)
@@ -188,7 +189,7 @@ func (f *fleet) node(name string) *node { return f.nodes[name] }
 func (f *fleet) leader() *node {
 	f.t.Helper()
 	var found *node
-	f.until("a leader", func() bool {
+	waittest.Until(f.t, "a leader", func() bool {
 		found = nil
 		for _, n := range f.running() {
 			if n.leadership.Leads() && (found == nil || n.node.Raft.CurrentTerm() > found.node.Raft.CurrentTerm()) {
@@ -215,7 +216,7 @@ func (f *fleet) followers() []*node {
 
 func (f *fleet) awaitVoters(n int) {
 	f.t.Helper()
-	f.until(fmt.Sprintf("%d voters everywhere", n), func() bool {
+	waittest.Until(f.t, fmt.Sprintf("%d voters everywhere", n), func() bool {
 		for _, node := range f.running() {
 			if countServers(node.node.Servers(), true) != float64(n) || !node.Ready() {
 				return false
@@ -223,17 +224,6 @@ func (f *fleet) awaitVoters(n int) {
 		}
 		return true
 	})
-}
-
-func (f *fleet) until(what string, cond func() bool) {
-	f.t.Helper()
-	deadline := time.Now().Add(40 * time.Second)
-	for !cond() {
-		if time.Now().After(deadline) {
-			f.t.Fatalf("still waiting for: %s", what)
-		}
-		time.Sleep(2 * time.Millisecond)
-	}
 }
 
 func (f *fleet) stopAll() {
@@ -294,7 +284,7 @@ func (n *node) end() {
 	if n.ended = <-n.served; n.ended != nil && !errors.Is(n.ended, ErrRemoved) {
 		n.fleet.t.Errorf("%s: serve: %v", n.name, n.ended)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), waittest.Limit(n.fleet.t))
 	defer cancel()
 	if err := n.Close(ctx); err != nil {
 		n.fleet.t.Errorf("%s: close: %v", n.name, err)
@@ -498,7 +488,7 @@ func (n *node) token(role, subject string) (string, error) {
 func (f *fleet) mustToken(role, subject string) string {
 	f.t.Helper()
 	var secret string
-	f.until("a token", func() bool {
+	waittest.Until(f.t, "a token", func() bool {
 		s, err := f.leader().token(role, subject)
 		secret = s
 		return err == nil

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -45,12 +46,12 @@ func TestConsoleOnAFollower(t *testing.T) {
 			n.kill()
 		}
 	}
-	f.until("the page reports that there is no leader", func() bool {
+	waittest.Until(f.t, "the page reports that there is no leader", func() bool {
 		status, body := get("executions")
 		return status == http.StatusServiceUnavailable && strings.Contains(body, "This page cannot be shown") && strings.Contains(body, "leader")
 	})
 	other.start()
-	f.until("the session continues", func() bool {
+	waittest.Until(f.t, "the session continues", func() bool {
 		_, body := get("executions")
 		return strings.Contains(body, "<h1>Executions</h1>")
 	})

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/coordinatortest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -36,7 +37,7 @@ func TestMeasureConsole(t *testing.T) {
 		})
 	}
 	admin := k.token(skerryv1.RoleAdmin, "admin")
-	k.until("all runners have reported", func() bool {
+	waittest.Until(k.t, "all runners have reported", func() bool {
 		var queued uint32
 		for _, l := range k.links.All() {
 			queued += l.Queued.Load()

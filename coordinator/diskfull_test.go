@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -62,18 +63,18 @@ func TestVoterWithFullDiskIsUnhealthy(t *testing.T) {
 				full, other = other, full
 			}
 			status := other.clusterAPI()
-			f.until("a healthy cluster", func() bool { return f.reportsFull(status, "") })
+			waittest.Until(f.t, "a healthy cluster", func() bool { return f.reportsFull(status, "") })
 			free := fillDisk(t, full.cfg.DataDir)
-			f.until("the idle cluster reports the disk", func() bool { return f.reportsFull(status, full.name) })
+			waittest.Until(f.t, "the idle cluster reports the disk", func() bool { return f.reportsFull(status, full.name) })
 			var secret string
-			f.until("the others commit without it", func() bool {
+			waittest.Until(f.t, "the others commit without it", func() bool {
 				secret = f.mustToken("agent", "ann")
 				return full.node.Raft.LastIndex()+20 < other.node.Raft.LastIndex()
 			})
-			f.until("the busy cluster reports the disk", func() bool { return f.reportsFull(status, full.name) })
+			waittest.Until(f.t, "the busy cluster reports the disk", func() bool { return f.reportsFull(status, full.name) })
 			free()
-			f.until("it catches up", func() bool { return full.issuer.Valid(secret, "agent", "ann") })
-			f.until("a healthy cluster again", func() bool { return f.reportsFull(status, "") })
+			waittest.Until(f.t, "it catches up", func() bool { return full.issuer.Valid(secret, "agent", "ann") })
+			waittest.Until(f.t, "a healthy cluster again", func() bool { return f.reportsFull(status, "") })
 		})
 	}
 }
@@ -92,9 +93,9 @@ func TestLoneCoordinatorReportsFullDisk(t *testing.T) {
 		return strings.ReplaceAll(body, ": true", ":true")
 	}
 	free := fillDisk(t, dir)
-	k.until("a failed write", func() bool { return !write() })
-	k.until("a refusal with the cause", func() bool { return !write() && strings.Contains(status(), "is not the leader (disk full") })
+	waittest.Until(k.t, "a failed write", func() bool { return !write() })
+	waittest.Until(k.t, "a refusal with the cause", func() bool { return !write() && strings.Contains(status(), "is not the leader (disk full") })
 	free()
-	k.until("a successful write", write)
-	k.until("a healthy status", func() bool { return strings.Contains(status(), `"healthy":true`) })
+	waittest.Until(k.t, "a successful write", write)
+	waittest.Until(k.t, "a healthy status", func() bool { return strings.Contains(status(), `"healthy":true`) })
 }

@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -32,7 +33,7 @@ func TestListsNameARunnerThatIsDown(t *testing.T) {
 	jobs := must[skerryv1.ListJobsResponse](t)(npu("ann").ListJobs(t.Context(), connect.NewRequest(&skerryv1.ListJobsRequest{})))
 	check("jobs of both runners", len(jobs.GetJobs()), 2, jobs.GetUnreachableRunners())
 	stop()
-	k.until("r2 gone", func() bool { return k.links.Get("r2") == nil })
+	waittest.Until(k.t, "r2 gone", func() bool { return k.links.Get("r2") == nil })
 
 	listed := must[skerryv1.ListExecutionsResponse](t)
 	all := listed(boss.executions.ListExecutions(t.Context(), connect.NewRequest(&skerryv1.ListExecutionsRequest{Everybody: true})))

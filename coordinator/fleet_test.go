@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -36,14 +37,14 @@ func TestI9AcknowledgedSurvivesAnyMinority(t *testing.T) {
 		gone := f.leader()
 		began := time.Now()
 		f.isolate(gone.name)
-		f.until("another leads", func() bool { return f.leader() != gone })
+		waittest.Until(f.t, "another leads", func() bool { return f.leader() != gone })
 		secrets = append(secrets, f.mustToken("agent", fmt.Sprintf("after%d", round)))
 		t.Logf("fail-over took %v", time.Since(began))
 		gone.kill()
 		for _, n := range f.running() {
 			for _, secret := range secrets {
 				var err error
-				f.until("an answer of the leader", func() bool { // a busy machine may elect another
+				waittest.Until(f.t, "an answer of the leader", func() bool { // a busy machine may elect another
 					err = n.list(t.Context(), secret)
 					return problem.Of(err).GetReason() != problem.NotLeader
 				})
@@ -57,7 +58,7 @@ func TestI9AcknowledgedSurvivesAnyMinority(t *testing.T) {
 	}
 	for _, n := range f.running() {
 		// Raft's applied index counts the entries that are only queued for the state.
-		f.until(n.name+" has caught up", func() bool { return len(n.state.Read().Tokens()) > len(secrets) })
+		waittest.Until(f.t, n.name+" has caught up", func() bool { return len(n.state.Read().Tokens()) > len(secrets) })
 		if got := len(n.state.Read().Tokens()); got != len(secrets)+1 {
 			t.Errorf("%s has %d tokens, want %d", n.name, got, len(secrets)+1)
 		}
@@ -87,7 +88,7 @@ func TestF46DeposedLeaderRefusesReads(t *testing.T) {
 				work.Go(func() {
 					for stop.Err() == nil {
 						began := time.Now()
-						ctx, cancel := context.WithTimeout(stop, 3*time.Second)
+						ctx, cancel := context.WithTimeout(stop, 3*time.Second) // short, so that the load moves on from a member that is cut off
 						err := old.list(ctx, secret)
 						cancel()
 						mu.Lock()
@@ -103,7 +104,7 @@ func TestF46DeposedLeaderRefusesReads(t *testing.T) {
 				})
 			}
 			f.cutOff(old.name, way)
-			f.until("the revocation is acknowledged", func() bool {
+			waittest.Until(f.t, "the revocation is acknowledged", func() bool {
 				for _, n := range f.running() {
 					if n == old || !n.leadership.Leads() {
 						continue
@@ -116,10 +117,9 @@ func TestF46DeposedLeaderRefusesReads(t *testing.T) {
 			mu.Lock()
 			revoked = time.Now()
 			mu.Unlock()
-			f.until("calls after the revocation have returned", func() bool { return lateCalls.Load() >= 4 })
+			waittest.Until(f.t, "calls after the revocation have returned", func() bool { return lateCalls.Load() >= 4 })
 			if way == "both" {
-				ctx, cancel := context.WithTimeout(t.Context(), fleetWait+5*time.Second)
-				defer cancel()
+				ctx := waittest.Context(t)
 				if p := problem.Of(old.list(ctx, secret)); p.GetReason() != problem.NotLeader || !p.GetRetryable() {
 					t.Errorf("cut off: %v", p)
 				}
@@ -127,7 +127,7 @@ func TestF46DeposedLeaderRefusesReads(t *testing.T) {
 			knocking()
 			work.Wait()
 			f.heal()
-			f.until("the old leader follows", func() bool {
+			waittest.Until(f.t, "the old leader follows", func() bool {
 				return problem.Of(old.list(t.Context(), secret)).GetReason() == problem.Unauthenticated
 			})
 		})
@@ -163,7 +163,7 @@ func TestF44LeaderWithStalledDiskGivesWay(t *testing.T) {
 		hung <- err
 	}()
 	began := time.Now()
-	f.until("another leads", func() bool {
+	waittest.Until(f.t, "another leads", func() bool {
 		for _, n := range f.running() {
 			if n != old && n.leadership.Leads() {
 				return true
@@ -185,7 +185,7 @@ func TestF44LeaderWithStalledDiskGivesWay(t *testing.T) {
 		if p := problem.Of(err); p.GetReason() != problem.OutcomeUnknown {
 			t.Errorf("the call that met the stall: %v", err)
 		}
-	case <-time.After(20 * time.Second):
+	case <-time.After(waittest.Limit(t)):
 		t.Fatal("the call that met the stall hangs")
 	}
 	// The stalled one does not answer by itself; it may pass calls on.
@@ -193,8 +193,8 @@ func TestF44LeaderWithStalledDiskGivesWay(t *testing.T) {
 		t.Error("the stalled leader answers calls")
 	}
 	old.disk.release()
-	f.until("the old leader follows", func() bool { return !old.node.Stall.Stalled.Load() && old.list(t.Context(), secret) == nil })
-	f.until("the old leader has all", func() bool { return old.node.Raft.AppliedIndex() >= f.leader().node.Raft.CommitIndex() })
+	waittest.Until(f.t, "the old leader follows", func() bool { return !old.node.Stall.Stalled.Load() && old.list(t.Context(), secret) == nil })
+	waittest.Until(f.t, "the old leader has all", func() bool { return old.node.Raft.AppliedIndex() >= f.leader().node.Raft.CommitIndex() })
 }
 
 // A stall that the others did not survive either ends with the stall.
@@ -205,7 +205,7 @@ func TestStalledLeaderGoesOnWhereNobodyElseCan(t *testing.T) {
 	old.disk.hang()
 	other.disk.hang()
 	go func() { _, _ = old.token("agent", "lost") }()
-	f.until("the stall is noticed", func() bool { return old.node.Stall.Stalled.Load() })
+	waittest.Until(f.t, "the stall is noticed", func() bool { return old.node.Stall.Stalled.Load() })
 	old.disk.release()
 	other.disk.release()
 	f.mustToken("agent", "ann")
@@ -221,7 +221,7 @@ func TestOneWayPartitionsLeaveOneLeader(t *testing.T) {
 	f.cutWay(deaf.name, leader.name)
 	f.mustToken("agent", "bob")
 	f.heal()
-	f.until("all know one leader", func() bool {
+	waittest.Until(f.t, "all know one leader", func() bool {
 		seen := map[string]bool{}
 		for _, n := range f.running() {
 			seen[n.leadership.LeaderEndpoint()] = true
@@ -237,14 +237,13 @@ func TestNoMajorityNoAnswers(t *testing.T) {
 	left := f.running()[2]
 	f.running()[1].kill()
 	f.running()[0].kill()
-	f.until("the last one does not lead", func() bool { return !left.leadership.Leads() && !left.Ready() })
-	ctx, cancel := context.WithTimeout(t.Context(), 10*fleetWait) // its expiry is no NOT_LEADER
-	defer cancel()
+	waittest.Until(f.t, "the last one does not lead", func() bool { return !left.leadership.Leads() && !left.Ready() })
+	ctx := waittest.Context(t)
 	if p := problem.Of(left.list(ctx, secret)); p.GetReason() != problem.NotLeader || !p.GetRetryable() {
 		t.Errorf("read: %v", p)
 	}
 	f.node("c1").start()
-	f.until("a majority goes on", func() bool { return left.list(t.Context(), secret) == nil })
+	waittest.Until(f.t, "a majority goes on", func() bool { return left.list(t.Context(), secret) == nil })
 }
 
 // A deposed leader's links end, and its runners reach the next one.
@@ -269,6 +268,6 @@ func TestRunnersFollowTheLeader(t *testing.T) {
 	if _, err := old.clusterAPI().TransferLeadership(t.Context(), connect.NewRequest(&skerryv1.TransferLeadershipRequest{})); err != nil {
 		t.Fatal(err)
 	}
-	f.until("another leads", func() bool { return f.leader() != old })
+	waittest.Until(f.t, "another leads", func() bool { return f.leader() != old })
 	f.awaitRunner("r1")
 }

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/internal/testkit/waittest"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -143,12 +144,12 @@ func BenchmarkFailOver(b *testing.B) {
 		old := f.leader()
 		began := time.Now()
 		f.isolate(old.name)
-		f.until("another leads", func() bool { return f.leader() != old })
+		waittest.Until(f.t, "another leads", func() bool { return f.leader() != old })
 		f.mustToken("agent", "ann")
 		took := time.Since(began)
 		longest, sum = max(longest, took), sum+took
 		f.heal()
-		f.until("the old leader follows", func() bool { return !old.leadership.Leads() && old.Ready() })
+		waittest.Until(f.t, "the old leader follows", func() bool { return !old.leadership.Leads() && old.Ready() })
 	}
 	b.ReportMetric(sum.Seconds()/float64(b.N), "s/fail-over")
 	b.ReportMetric(longest.Seconds(), "s-longest")

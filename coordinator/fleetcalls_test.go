@@ -17,6 +17,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/coordinator/coordinatortest"
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/internal/testkit/waittest"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
@@ -35,7 +36,7 @@ func (f *fleet) runner(name string, endpoints ...string) *coordinatortest.Runner
 
 func (f *fleet) awaitRunner(name string) {
 	f.t.Helper()
-	f.until("runner "+name+" up", func() bool {
+	waittest.Until(f.t, "runner "+name+" up", func() bool {
 		leader := f.leader()
 		return leader.links.Get(name) != nil && leader.state.Read().Runner(name).GetState() == skerryv1.RunnerUp
 	})
@@ -218,7 +219,7 @@ func TestCallsEndTypedWhenLeadershipIsLost(t *testing.T) {
 			if p.GetReason() != problem.OutcomeUnknown {
 				t.Errorf("%s: %v", end.what, end.err)
 			}
-		case <-time.After(20 * time.Second):
+		case <-time.After(waittest.Limit(t)):
 			t.Fatal("a call hangs")
 		}
 	}

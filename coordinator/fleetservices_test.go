@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/coordinatortest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -38,9 +39,9 @@ func TestTimersFireOnceOverAFailOver(t *testing.T) {
 			}
 			set[timer.Msg.GetTimer().GetId()] = true
 		}
-		f.until("some have fired", func() bool { return len(f.tolds("ann")) > 30*round+5 })
+		waittest.Until(f.t, "some have fired", func() bool { return len(f.tolds("ann")) > 30*round+5 })
 		leader.kill()
-		f.until("all have fired", func() bool { return len(f.leader().state.Read().TimersOf("ann")) == 0 })
+		waittest.Until(f.t, "all have fired", func() bool { return len(f.leader().state.Read().TimersOf("ann")) == 0 })
 		leader.start()
 		f.awaitVoters(3)
 	}
@@ -74,12 +75,12 @@ func TestEndsComeOnceOverAFailOver(t *testing.T) {
 	for range 2 {
 		end(20)
 		leader := f.leader()
-		f.until("some are taken", func() bool { return len(f.tolds("ann")) >= len(ended)-20+1 })
+		waittest.Until(f.t, "some are taken", func() bool { return len(f.tolds("ann")) >= len(ended)-20+1 })
 		end(20)
 		leader.kill()
 		end(20)
 		f.awaitRunner("r1")
-		f.until("all are told", func() bool { return len(f.tolds("ann")) == len(ended) })
+		waittest.Until(f.t, "all are told", func() bool { return len(f.tolds("ann")) == len(ended) })
 		leader.start()
 		f.awaitVoters(3)
 	}
@@ -125,5 +126,5 @@ func TestDrainGoesOnOverAFailOver(t *testing.T) {
 		t.Errorf("after the fail-over: %v", got)
 	}
 	r.SetLive(0)
-	f.until("drained", func() bool { return f.leader().state.Read().Runner("r1").GetSchedule() == skerryv1.RunnerDrained })
+	waittest.Until(f.t, "drained", func() bool { return f.leader().state.Read().Runner("r1").GetSchedule() == skerryv1.RunnerDrained })
 }

@@ -14,6 +14,7 @@ import (
 
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/internal/telemetry/panics"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -84,7 +85,7 @@ func TestI3BrokenLinkIsOutcomeUnknown(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			k.until("link up", func() bool { l := k.links.Get("r1"); return l != nil && !l.Ended() })
+			waittest.Until(k.t, "link up", func() bool { l := k.links.Get("r1"); return l != nil && !l.Ended() })
 			failed := make(chan error, 1)
 			go func() { failed <- tt.call() }()
 			<-reached
@@ -247,9 +248,9 @@ func TestI4BrokenUploadIsNotCommitted(t *testing.T) {
 		if err := errors.Join(up.Send(upstream(path)), up.Send(piece([]byte("half of it")))); err != nil {
 			t.Fatal(err)
 		}
-		k.until("upload at runner", func() bool { return r.StartedUploads() > i })
+		waittest.Until(k.t, "upload at runner", func() bool { return r.StartedUploads() > i })
 		cancel()
-		k.until("broken upload noticed", func() bool { return len(r.BrokenUploads()) > i })
+		waittest.Until(k.t, "broken upload noticed", func() bool { return len(r.BrokenUploads()) > i })
 		if r.File(path) != nil {
 			t.Fatalf("%s was committed", path)
 		}

@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -106,9 +107,9 @@ func TestAGroupWaitsForItsRunnerAcrossLeaders(t *testing.T) {
 	secret := k.token("agent", "ann")
 	ann := k.instancesAs(secret)
 	ann.start(memberOf("g", "a"))
-	k.until("a has reported the group", func() bool { return k.links.Census("a").HasGroup("ann", "g") })
+	waittest.Until(k.t, "a has reported the group", func() bool { return k.links.Census("a").HasGroup("ann", "g") })
 	stopA()
-	k.until("a is disconnected", func() bool { return k.links.Get("a") == nil })
+	waittest.Until(k.t, "a is disconnected", func() bool { return k.links.Get("a") == nil })
 	_, err := ann.try(memberOf("g", ""))
 	wantProblem(t, err, problem.RunnerUnreachable, `group "g" is on runner "a"`)
 	ann.wantOn("b", memberOf("other", ""))

@@ -20,6 +20,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/coordinator/coordinatortest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -93,7 +94,7 @@ func startWithDeps(t testing.TB, cfg Config, deps Deps) *cluster {
 		if err := <-served; err != nil {
 			t.Errorf("serve: %v", err)
 		}
-		closing, done := context.WithTimeout(context.Background(), time.Minute)
+		closing, done := context.WithTimeout(context.Background(), waittest.Limit(t))
 		defer done()
 		if err := c.Close(closing); err != nil {
 			t.Errorf("close: %v", err)
@@ -212,22 +213,10 @@ func (k *cluster) run(r *coordinatortest.Runner) (stop func()) {
 		}
 	})
 	k.t.Cleanup(stop)
-	k.until("runner "+name+" up", func() bool {
+	waittest.Until(k.t, "runner "+name+" up", func() bool {
 		return k.state.Read().Runner(name).GetState() == skerryv1.RunnerUp && k.links.Get(name) != nil
 	})
 	return stop
-}
-
-// until waits for a condition that other goroutines bring about.
-func (k *cluster) until(what string, cond func() bool) {
-	k.t.Helper()
-	deadline := time.Now().Add(time.Minute)
-	for !cond() {
-		if time.Now().After(deadline) {
-			k.t.Fatalf("still waiting for: %s", what)
-		}
-		time.Sleep(2 * time.Millisecond) // between looks at a condition that nothing signals, until the deadline
-	}
 }
 
 func shell(command string) *connect.Request[skerryv1.RunShellRequest] {

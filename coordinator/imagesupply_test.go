@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/coordinator/coordinatortest"
 	"skerry.internal/internal/testkit/imagesim"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -52,7 +53,7 @@ func newSupplySite(k *cluster, during func(context.Context, imagesim.Transfer) e
 		}
 		return during(ctx, t)
 	}
-	k.until("the leader can sign grants", func() bool { return len(k.state.Read().GrantKeys()) > 0 })
+	waittest.Until(k.t, "the leader can sign grants", func() bool { return len(k.state.Read().GrantKeys()) > 0 })
 	return s
 }
 
@@ -100,7 +101,7 @@ func (s *supplySite) serve(r *coordinatortest.Runner, store *imagesim.Store) {
 	ctx := s.t.Context()
 	running.Go(func() { _ = link.Run(ctx, cfg, counting, slog.New(slog.DiscardHandler)) })
 	s.t.Cleanup(running.Wait)
-	s.until(name+" is up", func() bool { return s.links.Get(name) != nil })
+	waittest.Until(s.t, name+" is up", func() bool { return s.links.Get(name) != nil })
 }
 
 func (s *supplySite) startFrom(image, runner string) (on string, err error) {
@@ -148,7 +149,7 @@ func TestSupplyDownloadsEachLayerAndManifestOnce(t *testing.T) {
 		s.use(&work, store, taskImage(n%3))
 	}
 	for n := range 3 {
-		s.until("the other layers arrive while the base is downloaded", func() bool { return len(s.sent(imagesim.Layer(taskImage(n), 0).Digest)) == 2 })
+		waittest.Until(s.t, "the other layers arrive while the base is downloaded", func() bool { return len(s.sent(imagesim.Layer(taskImage(n), 0).Digest)) == 2 })
 	}
 	if _, err := s.startFrom(taskImage(0), "r0"); err != nil { // it does not wait
 		t.Error(err)
@@ -189,9 +190,9 @@ func TestSupplyOfAHundredRunnersSparesTheSource(t *testing.T) {
 			}
 		})
 	}
-	s.until("the source is busy", func() bool { return fromSource.Load() >= 4 })
+	waittest.Until(s.t, "the source is busy", func() bool { return fromSource.Load() >= 4 })
 	close(first)
-	s.until("all but the source's receivers are done", func() bool { return done.Load() >= 96 })
+	waittest.Until(s.t, "all but the source's receivers are done", func() bool { return done.Load() >= 96 })
 	if n := fromSource.Load(); n > 5 {
 		t.Errorf("the source began %d copies", n)
 	}
@@ -216,7 +217,7 @@ func TestSupplyFallsBackOnOtherSourcesAndTheRegistry(t *testing.T) {
 	s.join("frozen", false, taskImage(0))
 	var work sync.WaitGroup
 	s.use(&work, s.join("a", true), taskImage(1))
-	s.until("a copy hangs", func() bool { return s.sent(baseLayer.Digest)["frozen"] == 1 })
+	waittest.Until(s.t, "a copy hangs", func() bool { return s.sent(baseLayer.Digest)["frozen"] == 1 })
 	s.links.Get("frozen").Conn.Close()
 	work.Wait()
 	s.wantSent(baseLayer.Digest, map[string]int{"broken": 1, "frozen": 1, "": 1})

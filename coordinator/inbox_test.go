@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -167,7 +168,7 @@ func TestEndsAreDeliveredOnce(t *testing.T) {
 	if got := entries(page.GetEntries()); len(got) != 1 || got[0] != "execution_end "+unseen || !strings.Contains(page.GetEntries()[0].GetText(), "failed (exit code 0): true") {
 		t.Fatalf("inbox %v", page)
 	}
-	k.until("all ends taken", func() bool { return k.state.Read().Runner("r1").GetEndSeq() == 4 })
+	waittest.Until(k.t, "all ends taken", func() bool { return k.state.Read().Runner("r1").GetEndSeq() == 4 })
 	stop()
 	k.stop()
 	k = startWith(t, cfg)
@@ -175,7 +176,7 @@ func TestEndsAreDeliveredOnce(t *testing.T) {
 	k.run(r)
 	missed := ids.New(ids.Execution, number, time.Now()).String()
 	r.End("ann", missed, skerryv1.StateCompleted)
-	k.until("the new end", func() bool { return k.state.Read().Runner("r1").GetEndSeq() == 5 })
+	waittest.Until(k.t, "the new end", func() bool { return k.state.Read().Runner("r1").GetEndSeq() == 5 })
 	page = must[skerryv1.ReadInboxResponse](t)(ann.inbox.ReadInbox(t.Context(), read(0, 0)))
 	if got := fmt.Sprint(entries(page.GetEntries())); got != fmt.Sprint([]string{"execution_end " + unseen, "execution_end " + missed}) {
 		t.Errorf("inbox after the restart: %v", got)
@@ -199,12 +200,12 @@ func TestEndsOfANewLog(t *testing.T) {
 	}
 	end()
 	end()
-	k.until("two ends", func() bool { return k.state.Read().Inbox("ann").GetLast() == 2 })
+	waittest.Until(k.t, "two ends", func() bool { return k.state.Read().Inbox("ann").GetLast() == 2 })
 	stop()
 	r.LoseEnds("another")
 	third := end()
 	k.run(r)
-	k.until("the end of the new log", func() bool { return k.state.Read().Inbox("ann").GetLast() == 3 })
+	waittest.Until(k.t, "the end of the new log", func() bool { return k.state.Read().Inbox("ann").GetLast() == 3 })
 	if list := k.state.Read().Entries("ann", 2, -1); list[0].GetId() != third {
 		t.Errorf("entry %v", list)
 	}
@@ -223,7 +224,7 @@ func TestTheEndOfAnExecutionCancelsItsTimers(t *testing.T) {
 	must[skerryv1.CreateTimerResponse](t)(ann.timers.CreateTimer(t.Context(), newTimerRequest(3_600_000, "m", ex.GetId())))
 	other := must[skerryv1.CreateTimerResponse](t)(ann.timers.CreateTimer(t.Context(), newTimerRequest(3_600_000, "m", ""))).GetTimer()
 	r.End("ann", ex.GetId(), skerryv1.StateCompleted)
-	k.until("timer cancelled", func() bool { return len(k.state.Read().TimersOf("ann")) == 1 })
+	waittest.Until(k.t, "timer cancelled", func() bool { return len(k.state.Read().TimersOf("ann")) == 1 })
 	if left := k.state.Read().TimersOf("ann"); left[0].GetId() != other.GetId() {
 		t.Errorf("left %v", left)
 	}
@@ -248,7 +249,7 @@ func TestTimersOfEndedExecutionsAreFoundByTheNextLeader(t *testing.T) {
 
 	k = startWith(t, cfg)
 	defer k.run(r)()
-	k.until("timer cancelled", func() bool { return len(k.state.Read().TimersOf("ann")) == 1 })
+	waittest.Until(k.t, "timer cancelled", func() bool { return len(k.state.Read().TimersOf("ann")) == 1 })
 	if left := k.state.Read().TimersOf("ann"); left[0].GetId() != other.GetId() {
 		t.Errorf("left %v", left)
 	}
@@ -269,7 +270,7 @@ func TestTimersFireOnceOverARestart(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); k.timers.FireTimers(ctx) }()
-	k.until("all fired", func() bool { return len(k.state.Read().TimersOf("ann")) == 0 })
+	waittest.Until(k.t, "all fired", func() bool { return len(k.state.Read().TimersOf("ann")) == 0 })
 	cancel()
 	<-done
 	if box := k.state.Read().Inbox("ann"); box.GetLast() != 20 {

@@ -11,6 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -274,7 +275,7 @@ func TestCommandsOfInstancesNeedNoWorkspace(t *testing.T) {
 	}
 	must[skerryv1.DeleteInstanceResponse](t)(instances.DeleteInstance(t.Context(), connect.NewRequest(&skerryv1.DeleteInstanceRequest{InstanceId: id})))
 	stop()
-	k.until("the runner is down", func() bool { return k.links.Get("a") == nil })
+	waittest.Until(k.t, "the runner is down", func() bool { return k.links.Get("a") == nil })
 	_, err := child.executions.GetExecution(t.Context(), get(ex.GetId()))
 	wantProblem(t, err, problem.RunnerUnreachable, "")
 	k.run(r)
@@ -288,7 +289,7 @@ func TestCommandsOfInstancesNeedNoWorkspace(t *testing.T) {
 		t.Errorf("listed %v", list)
 	}
 	r.End("child", r.AddExecution("child", k.node.Now()), skerryv1.StateCompleted)
-	k.until("the completion is in the inbox", func() bool { return len(k.state.Read().Entries("child", 0, -1)) == 1 })
+	waittest.Until(k.t, "the completion is in the inbox", func() bool { return len(k.state.Read().Entries("child", 0, -1)) == 1 })
 	if len(k.state.Read().WorkspacesOfAgent("child")) > 0 {
 		t.Error("the agent got a workspace")
 	}
@@ -365,7 +366,7 @@ func TestQuotaOfInstances(t *testing.T) {
 	ann.stop(first)
 	ann.start(&startRequest{})
 	wantProblem(t, ann.resume(first), problem.QuotaExceeded, "")
-	k.until("the quota shows its use", func() bool {
+	waittest.Until(k.t, "the quota shows its use", func() bool {
 		res, err := rpc.NewUsageServiceClient(bearer{k.h2, parent}, k.url).ListQuotas(t.Context(), connect.NewRequest(&skerryv1.ListQuotasRequest{}))
 		return must[skerryv1.ListQuotasResponse](t)(res, err).GetQuotas()[0].GetUsed().GetInstances() == 5
 	})
@@ -381,7 +382,7 @@ func TestADrainWaitsForInstancesAndStopsThemAtItsDeadline(t *testing.T) {
 		return must[skerryv1.DrainRunnerResponse](t)(admin.runners.DrainRunner(t.Context(),
 			connect.NewRequest(&skerryv1.DrainRunnerRequest{Runner: "a", DeadlineS: &deadlineS, WaitMs: waitMS}))).GetRunner()
 	}
-	k.until("the drain has counted the instance", func() bool {
+	waittest.Until(k.t, "the drain has counted the instance", func() bool {
 		r := drain(3600, 1500)
 		if r.GetSchedule() != skerryv1.RunnerDraining {
 			t.Fatalf("runner %v", r)
@@ -415,10 +416,10 @@ func TestArchivingStopsInstancesOnARunnerThatWasDown(t *testing.T) {
 	archived, other := k.instancesAs(k.token("agent", "ann")).start(&startRequest{}), k.instancesAs(k.token("agent", "bob")).start(&startRequest{})
 	stop()
 	must[skerryv1.ArchiveAgentResponse](t)(k.as(token).agents.ArchiveAgent(t.Context(), connect.NewRequest(&skerryv1.ArchiveAgentRequest{Agent: "ann"})))
-	k.until("the runner is down", func() bool { return k.links.Get("a") == nil })
+	waittest.Until(k.t, "the runner is down", func() bool { return k.links.Get("a") == nil })
 	k.run(r)
 	admin := k.instancesAs(token)
-	k.until("the instance stops", func() bool { return admin.get(archived.GetId()).GetDetail() == "the agent was archived" })
+	waittest.Until(k.t, "the instance stops", func() bool { return admin.get(archived.GetId()).GetDetail() == "the agent was archived" })
 	if got := admin.get(other.GetId()); got.GetState() != skerryv1.InstanceRunning {
 		t.Errorf("another agent's instance: %v", got)
 	}
@@ -432,7 +433,7 @@ func TestConsoleListsAndStopsInstances(t *testing.T) {
 	browser := plainClient(t, false)
 	get := signIn(t, browser, k.url, k.token("admin", "root"))
 	for page, want := range map[string]string{"instances": "task=&lt;b&gt;one", "instances?runner=a": id, "runners/a": "1 of 5", "agents/ann": id} {
-		k.until(page+" shows "+want, func() bool {
+		waittest.Until(k.t, page+" shows "+want, func() bool {
 			_, body := get(page)
 			return strings.Contains(body, want)
 		})

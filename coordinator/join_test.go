@@ -17,6 +17,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/enroll"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
@@ -160,7 +161,7 @@ func TestDenialEndsLinksAndIsForEver(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- link.Run(ctx, runner, fake.Handler(ctx), slog.New(slog.DiscardHandler)) }()
 	<-up
-	k.until("link", func() bool { return k.links.Get("r1") != nil })
+	waittest.Until(k.t, "link", func() bool { return k.links.Get("r1") != nil })
 	must[skerryv1.DenyMemberResponse](t)(k.joins().DenyMember(t.Context(), connect.NewRequest(&skerryv1.DenyMemberRequest{Role: "runner", Name: "r1"})))
 	<-ended
 	if err := <-done; err != nil {
@@ -261,7 +262,7 @@ func TestRotationOfTheAuthority(t *testing.T) {
 	if certs, err := pki.ParseCertificates(id.Authorities()); err != nil || len(certs) != 1 {
 		t.Errorf("the member trusts %d authorities (%v)", len(certs), err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // short, because the renewal must not succeed
 	defer cancel()
 	if err := enroll.Renew(ctx, old, k.enrolling("r2")); err == nil {
 		t.Error("a member that did not follow is let in")
@@ -277,7 +278,7 @@ func TestMembersSeeTheClustersCertificate(t *testing.T) {
 	}
 	_ = conn.Close()
 	id := k.join("r1")
-	conn, err = tls.DialWithDialer(&net.Dialer{Timeout: time.Minute}, "tcp", address, id.ClientTLS(pki.RoleCoordinator))
+	conn, err = tls.DialWithDialer(&net.Dialer{Timeout: waittest.Limit(t)}, "tcp", address, id.ClientTLS(pki.RoleCoordinator))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -102,7 +103,7 @@ func TestRecoveryOnEveryMember(t *testing.T) {
 	f := startFleet(t, 3)
 	agent := f.mustToken("agent", "ann")
 	for _, n := range f.running() {
-		f.until("a token from "+n.name, func() bool {
+		waittest.Until(f.t, "a token from "+n.name, func() bool {
 			secret, err := IssueAdminToken(t.Context(), n.cfg.DataDir, "admin")
 			return err == nil && f.leader().issuer.Valid(secret, "admin", "admin")
 		})

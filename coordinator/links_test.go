@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/replication"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -37,9 +38,9 @@ func TestRunnerComesAndGoes(t *testing.T) {
 		t.Errorf("up: %v", got)
 	}
 	r.Report(&skerryv1.WatchWorkspacesResponse{Running: 1, Queued: 7})
-	k.until("load reported", func() bool { return k.listRunners(ann)["r1"].GetQueued() == 7 })
+	waittest.Until(k.t, "load reported", func() bool { return k.listRunners(ann)["r1"].GetQueued() == 7 })
 	stop()
-	k.until("r1 down", func() bool { return k.state.Read().Runner("r1").GetState() == "down" })
+	waittest.Until(k.t, "r1 down", func() bool { return k.state.Read().Runner("r1").GetState() == "down" })
 	if got := k.listRunners(ann)["r1"]; got.GetState() != "down" || got.GetRunning() != 0 || got.GetLastSeen() == nil {
 		t.Errorf("down: %v", got)
 	}
@@ -56,7 +57,7 @@ func TestRunnerComesAndGoes(t *testing.T) {
 
 // settledIndex returns the log's index after the first grant key, which a leader adds in the background.
 func (k *cluster) settledIndex() uint64 {
-	k.until("the grant key", func() bool { return len(k.state.Read().GrantKeys()) > 0 })
+	waittest.Until(k.t, "the grant key", func() bool { return len(k.state.Read().GrantKeys()) > 0 })
 	return k.node.Raft.LastIndex()
 }
 
@@ -68,7 +69,7 @@ func TestShortBreakIsNotCommitted(t *testing.T) {
 	r := k.runner("r1")
 	applied := k.settledIndex()
 	_ = k.links.Get("r1").Conn.Close()
-	k.until("second link", func() bool { return r.Attached() == 2 && k.links.Get("r1") != nil })
+	waittest.Until(k.t, "second link", func() bool { return r.Attached() == 2 && k.links.Get("r1") != nil })
 	if got := k.node.Raft.LastIndex(); got != applied {
 		t.Errorf("%d log entries for a break", got-applied)
 	}
@@ -89,7 +90,7 @@ func TestSecondLinkIsRefusedUntilTheFirstEnds(t *testing.T) {
 	first.Close()
 	k.runner("r1")
 	live := k.links.Get("r1")
-	k.until("a duplicate is refused", func() bool {
+	waittest.Until(k.t, "a duplicate is refused", func() bool {
 		_, _, err := link.Dial(t.Context(), cfg)
 		return errors.As(err, &refused) && refused.Status == http.StatusConflict
 	})
@@ -169,7 +170,7 @@ func TestRevokedTokenCutsLink(t *testing.T) {
 	must[skerryv1.RevokeTokenResponse](t)(admin.tokens.RevokeToken(t.Context(),
 		connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: live.TokenID})))
 	<-live.Conn.Done()
-	k.until("r1 down", func() bool { return k.state.Read().Runner("r1").GetState() == "down" })
+	waittest.Until(k.t, "r1 down", func() bool { return k.state.Read().Runner("r1").GetState() == "down" })
 }
 
 func TestExpiredTokenEndsLink(t *testing.T) {
@@ -208,12 +209,12 @@ func TestHeadsAreCommittedOnce(t *testing.T) {
 		t.Errorf("before any commit: %v", ws)
 	}
 	report(state(1, 1, "d1", "ready"))
-	k.until("first head", func() bool { return head().GetHead().GetDigest() == "d1" })
+	waittest.Until(k.t, "first head", func() bool { return head().GetHead().GetDigest() == "d1" })
 	applied := k.settledIndex()
 	// Repeats, stale and forged ones, and one for a workspace that is not this runner's.
 	report(state(1, 1, "d1", "ready"), state(0, 1, "d0", "ready"), state(9, 2, "d9", "ready"), &skerryv1.Workspace{Id: "ws_x", Epoch: 1})
 	report(state(2, 1, "d2", "needs_repair"))
-	k.until("second head", func() bool { return head().GetHead().GetDigest() == "d2" })
+	waittest.Until(k.t, "second head", func() bool { return head().GetHead().GetDigest() == "d2" })
 	if ws := head(); ws.GetState() != "needs_repair" || ws.GetDetail() != "d" || ws.GetHead().GetParent() != "p" || ws.GetHead().GetSeq() != 2 {
 		t.Errorf("head %v", ws)
 	}
@@ -222,9 +223,9 @@ func TestHeadsAreCommittedOnce(t *testing.T) {
 	}
 	// A link that comes anew reports everything again, which is no news.
 	_ = k.links.Get("r1").Conn.Close()
-	k.until("second link", func() bool { return r.Attached() == 2 && k.links.Get("r1") != nil })
+	waittest.Until(k.t, "second link", func() bool { return r.Attached() == 2 && k.links.Get("r1") != nil })
 	report(state(3, 1, "d3", "ready"))
-	k.until("third head", func() bool { return head().GetHead().GetDigest() == "d3" })
+	waittest.Until(k.t, "third head", func() bool { return head().GetHead().GetDigest() == "d3" })
 }
 
 // While all places for commands of heads are taken, news wait and newer ones
@@ -244,14 +245,14 @@ func TestHeadsOfAllRunnersAreBounded(t *testing.T) {
 		r.Report(&skerryv1.WatchWorkspacesResponse{Workspaces: []*skerryv1.Workspace{{Id: id, Epoch: 1, State: "ready",
 			Head: &skerryv1.Snapshot{Seq: seq + 1, Digest: digest, Commit: digest}}}, Running: uint32(seq)})
 	}
-	k.until("the last report has come", func() bool { l := k.links.Get("r1"); return l != nil && l.Running.Load() == 19 })
+	waittest.Until(k.t, "the last report has come", func() bool { l := k.links.Get("r1"); return l != nil && l.Running.Load() == 19 })
 	if head := k.state.Read().Workspace(id).GetHead(); head != nil {
 		t.Fatalf("committed without a place: %v", head)
 	}
 	for range taken {
 		<-k.heads.Slots
 	}
-	k.until("the last head", func() bool { return k.state.Read().Workspace(id).GetHead().GetDigest() == "d19" })
+	waittest.Until(k.t, "the last head", func() bool { return k.state.Read().Workspace(id).GetHead().GetDigest() == "d19" })
 	if n := k.node.Raft.LastIndex() - applied; n != 1 {
 		t.Errorf("%d log entries, want 1", n)
 	}

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -25,7 +26,7 @@ func TestTransferFromARemovedRunnerEnds(t *testing.T) {
 	source := must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), shellOn("a", ""))).GetExecution().GetWorkspace()
 	target := must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), shellOn("b", ""))).GetExecution().GetWorkspace()
 	stop()
-	k.until("a away", func() bool { return k.links.Get("a") == nil })
+	waittest.Until(k.t, "a away", func() bool { return k.links.Get("a") == nil })
 	id := ids.New(ids.Transfer, 2, time.Now()).String()
 	if _, err := k.node.Apply(t.Context(), &raftlogv1.Command{Op: &raftlogv1.Command_CreateTransfer{CreateTransfer: &raftlogv1.CreateTransfer{
 		Transfer: &raftlogv1.Transfer{Id: id, Agent: "ann", Source: source, SourceRunner: "a", SourceEpoch: 1, Target: target, TargetRunner: "b", TargetEpoch: 1,
@@ -35,7 +36,7 @@ func TestTransferFromARemovedRunnerEnds(t *testing.T) {
 	if _, err := admin.runners.RemoveRunner(t.Context(), connect.NewRequest(&skerryv1.RemoveRunnerRequest{Runner: "a", Force: true})); err != nil {
 		t.Fatal(err)
 	}
-	k.until("end of the transfer", func() bool { return k.state.Read().Transfer(id).GetState() == skerryv1.StateFailed })
+	waittest.Until(k.t, "end of the transfer", func() bool { return k.state.Read().Transfer(id).GetState() == skerryv1.StateFailed })
 	if got := k.state.Read().Transfer(id).GetReason(); got != problem.WorkspaceLost {
 		t.Errorf("failed for %s", got)
 	}
@@ -108,13 +109,13 @@ func TestRunningTransferFromARemovedRunnerEnds(t *testing.T) {
 			transfers := rpc.NewTransferServiceClient(bearer{k.h2, k.token("agent", "ann")}, k.url)
 			id := must[skerryv1.StartTransferResponse](t)(transfers.StartTransfer(t.Context(), connect.NewRequest(&skerryv1.StartTransferRequest{Source: source, Target: target,
 				SourceSnapshot: "sha256:1", Mappings: []*skerryv1.TransferMapping{{Source: "x", Target: "y"}}}))).GetTransfer().GetId()
-			k.until("the transfer begun", func() bool { return k.state.Read().Transfer(id).GetState() == skerryv1.StateRunning })
+			waittest.Until(k.t, "the transfer begun", func() bool { return k.state.Read().Transfer(id).GetState() == skerryv1.StateRunning })
 			stop()
-			k.until("a away", func() bool { return k.links.Get("a") == nil })
+			waittest.Until(k.t, "a away", func() bool { return k.links.Get("a") == nil })
 			if _, err := admin.runners.RemoveRunner(t.Context(), connect.NewRequest(&skerryv1.RemoveRunnerRequest{Runner: "a", Force: true})); err != nil {
 				t.Fatal(err)
 			}
-			k.until("end of the transfer", func() bool { return k.state.Read().Transfer(id).GetState() == c.state })
+			waittest.Until(k.t, "end of the transfer", func() bool { return k.state.Read().Transfer(id).GetState() == c.state })
 			got := k.state.Read().Transfer(id)
 			if got.GetReason() != problem.WorkspaceLost || !proto.Equal(got.GetCounts(), c.want) {
 				t.Errorf("ended for %q with %v, want %v", got.GetReason(), got.GetCounts(), c.want)
@@ -143,7 +144,7 @@ func TestWorkspacesOfAbsentRunnersAreNotListedAsReady(t *testing.T) {
 	}
 	check(skerryv1.WorkspaceReady)
 	stop()
-	k.until("a away", func() bool { return k.links.Get("a") == nil })
+	waittest.Until(k.t, "a away", func() bool { return k.links.Get("a") == nil })
 	check(skerryv1.WorkspaceUnreachable)
 	if _, err := admin.runners.RemoveRunner(t.Context(), connect.NewRequest(&skerryv1.RemoveRunnerRequest{Runner: "a", Force: true})); err != nil {
 		t.Fatal(err)

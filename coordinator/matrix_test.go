@@ -20,6 +20,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
@@ -325,7 +326,7 @@ func (e *estate) clean(answer string) (leak string) {
 // refusal and all that was answered.
 func (e *estate) call(procedure, token, body string, limit time.Duration) (reason, answer string) {
 	e.t.Helper()
-	ctx, cancel := context.WithTimeout(e.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(e.t.Context(), waittest.Limit(e.t))
 	defer cancel()
 	method := methods()[procedure]
 	streams := method.IsStreamingClient() || method.IsStreamingServer()

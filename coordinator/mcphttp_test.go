@@ -14,6 +14,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -129,7 +130,7 @@ func TestMCPListsWhatThereIs(t *testing.T) {
 		t.Error("a tool that is not offered runs")
 	}
 	r.Report(&skerryv1.WatchWorkspacesResponse{Inventory: true, Serves: []string{skerryv1.PermissionFiles, skerryv1.PermissionShell, skerryv1.PermissionEnvironments}})
-	k.until("the runner's offer is known", func() bool { return !slices.Contains(toolNames(t, all), "run_npu_job") })
+	waittest.Until(k.t, "the runner's offer is known", func() bool { return !slices.Contains(toolNames(t, all), "run_npu_job") })
 	if got := toolNames(t, all); !slices.Contains(got, "environment_list") || !slices.Contains(got, "run_shell") {
 		t.Errorf("without chips: %q", got)
 	}

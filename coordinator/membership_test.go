@@ -21,6 +21,7 @@ import (
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/membership"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/testkit/waittest"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -31,7 +32,7 @@ func (f *fleet) remove(name string) error {
 	f.t.Helper()
 	var err error
 	doubt := false // a busy host can cost the leader its lease during the call
-	f.until("an answer of the leader", func() bool {
+	waittest.Until(f.t, "an answer of the leader", func() bool {
 		_, err = f.leader().clusterAPI().RemoveMember(f.t.Context(), connect.NewRequest(&skerryv1.RemoveMemberRequest{Name: name}))
 		reason := problem.Of(err).GetReason()
 		if doubt && reason == problem.NotFound {
@@ -48,7 +49,7 @@ func (f *fleet) status() *skerryv1.GetClusterStatusResponse {
 	n := f.running()[len(f.running())-1]
 	var res *connect.Response[skerryv1.GetClusterStatusResponse]
 	var err error
-	f.until("an answer of the leader", func() bool {
+	waittest.Until(f.t, "an answer of the leader", func() bool {
 		res, err = n.clusterAPI().GetClusterStatus(f.t.Context(), connect.NewRequest(&skerryv1.GetClusterStatusRequest{}))
 		return problem.Of(err).GetReason() != problem.NotLeader
 	})
@@ -58,7 +59,7 @@ func (f *fleet) status() *skerryv1.GetClusterStatusResponse {
 func TestMembersJoinLeaveAndComeBack(t *testing.T) {
 	f := startFleet(t, 3)
 	var status *skerryv1.GetClusterStatusResponse
-	f.until("a healthy cluster", func() bool { // a busy machine may elect another leader
+	waittest.Until(f.t, "a healthy cluster", func() bool { // a busy machine may elect another leader
 		status = f.status()
 		return status.GetHealthy() && status.GetLeader() == f.leader().name
 	})
@@ -94,7 +95,7 @@ func TestMembersJoinLeaveAndComeBack(t *testing.T) {
 	}
 	// With its old data it is not let in again.
 	gone.start()
-	f.until("the removed one stops", func() bool {
+	waittest.Until(f.t, "the removed one stops", func() bool {
 		select {
 		case <-gone.node.Removed:
 			return true
@@ -132,7 +133,7 @@ func TestDeniedMemberIsCutOff(t *testing.T) {
 		t.Fatal(err)
 	}
 	var last uint64
-	f.until("the denied one falls behind", func() bool {
+	waittest.Until(f.t, "the denied one falls behind", func() bool {
 		f.mustToken("agent", fmt.Sprint("a", last))
 		behind := f.node(denied).node.Raft.LastIndex() == last
 		last = f.node(denied).node.Raft.LastIndex()
@@ -141,7 +142,7 @@ func TestDeniedMemberIsCutOff(t *testing.T) {
 	if err := f.remove(denied); err != nil {
 		t.Fatal(err)
 	}
-	f.until("two voters", func() bool { return len(f.leader().node.Servers()) == 2 })
+	waittest.Until(f.t, "two voters", func() bool { return len(f.leader().node.Servers()) == 2 })
 }
 
 // A runner whose link lasts is told where the coordinators are now.
@@ -150,11 +151,11 @@ func TestRunnersAreToldOfNewCoordinators(t *testing.T) {
 	r := f.runner("r1", f.leader().cfg.Advertise)
 	f.join("n4")
 	f.awaitVoters(4)
-	f.until("the runner is told of four", func() bool { return len(r.Coordinators()) == 4 || r.Attached() > 1 })
+	waittest.Until(f.t, "the runner is told of four", func() bool { return len(r.Coordinators()) == 4 || r.Attached() > 1 })
 	if err := f.remove(f.followers()[0].name); err != nil {
 		t.Fatal(err)
 	}
-	f.until("the runner is told of three", func() bool { return len(r.Coordinators()) == 3 || r.Attached() > 1 })
+	waittest.Until(f.t, "the runner is told of three", func() bool { return len(r.Coordinators()) == 3 || r.Attached() > 1 })
 }
 
 func TestRemovalKeepsAMajority(t *testing.T) {
@@ -162,7 +163,7 @@ func TestRemovalKeepsAMajority(t *testing.T) {
 	dead := f.followers()[0]
 	dead.kill()
 	alive := f.followers()[0]
-	f.until("the dead one is known to be dead", func() bool { return f.status().GetFailureTolerance() == 0 })
+	waittest.Until(f.t, "the dead one is known to be dead", func() bool { return f.status().GetFailureTolerance() == 0 })
 	if err := f.remove(alive.name); problem.Of(err).GetReason() != problem.QuorumAtRisk {
 		t.Errorf("removing one of the two that live: %v", err)
 	}
@@ -172,7 +173,7 @@ func TestRemovalKeepsAMajority(t *testing.T) {
 	f.awaitVoters(2)
 	// What was removed while it was away learns of it when it comes back.
 	dead.start()
-	f.until("it stops", func() bool {
+	waittest.Until(f.t, "it stops", func() bool {
 		select {
 		case <-dead.node.Removed:
 			return true
@@ -201,11 +202,11 @@ func TestMemberMovesToAnotherAddress(t *testing.T) {
 	f.names[moved.cfg.Listen], f.names[moved.cfg.Cluster.Listen] = moved.name, moved.name
 	f.mu.Unlock()
 	moved.start()
-	f.until("it is configured at its new address", func() bool {
+	waittest.Until(f.t, "it is configured at its new address", func() bool {
 		s, found := f.leader().node.Server(raft.ServerID(moved.name))
 		return found && string(s.Address) == moved.cfg.Cluster.Listen && s.Suffrage == raft.Voter
 	})
-	f.until("it has caught up", func() bool {
+	waittest.Until(f.t, "it has caught up", func() bool {
 		return moved.Ready() && moved.node.Raft.AppliedIndex() >= f.leader().node.Raft.CommitIndex()
 	})
 }
@@ -222,7 +223,7 @@ func TestLoneBecomesACluster(t *testing.T) {
 	f.admin = secret
 	first := f.add("coordinator-1", func(c *Config) { c.DataDir = cfg.DataDir })
 	first.start()
-	f.until("it leads", first.leadership.Leads)
+	waittest.Until(f.t, "it leads", first.leadership.Leads)
 	if first.ClusterID() != id {
 		t.Errorf("cluster %s became %s", id, first.ClusterID())
 	}
@@ -281,7 +282,7 @@ func TestF45FollowerCatchesUpBySnapshot(t *testing.T) {
 	}
 	fill(300)
 	last := away.node.Raft.LastIndex()
-	f.until("the log no longer reaches back", func() bool {
+	waittest.Until(f.t, "the log no longer reaches back", func() bool {
 		first, err := leader.node.Store.FirstIndex()
 		return err == nil && first > last+1
 	})
@@ -294,7 +295,7 @@ func TestF45FollowerCatchesUpBySnapshot(t *testing.T) {
 	t.Logf("raft.db: %d bytes after 300 entries, %d after %d more of %d bytes", before, size(), entries, entry)
 	away.start()
 	var want, got bytes.Buffer
-	f.until("it has caught up", func() bool {
+	waittest.Until(f.t, "it has caught up", func() bool {
 		want.Reset()
 		got.Reset()
 		leader.writeRunners(&want)
@@ -317,7 +318,7 @@ func TestOldMemberHoldsTheVersionBack(t *testing.T) {
 	lone := f.add("c1", func(cfg *Config) { cfg.Cluster.Bootstrap = true })
 	lone.command.Store(state.HighestCommand + 1) // a program of the future, whose cluster
 	lone.start()
-	f.until("c1 leads", lone.leadership.Leads)
+	waittest.Until(f.t, "c1 leads", lone.leadership.Leads)
 	secret, err := os.ReadFile(filepath.Join(lone.cfg.DataDir, AdminTokenFile))
 	if err != nil {
 		t.Fatal(err)
@@ -344,14 +345,14 @@ func TestVersionRisesWithTheLastMember(t *testing.T) {
 	checksAs(t, leader.node, future, state.HighestCommand, "")
 	// The leader's program is upgraded first: nothing new may pass yet.
 	leader.command.Store(state.HighestCommand + 1)
-	f.until("the leader says so", func() bool {
+	waittest.Until(f.t, "the leader says so", func() bool {
 		return leader.state.Read().Member(leader.name).GetCommandVersion() == state.HighestCommand+1
 	})
 	if got := leader.state.Read().ActiveVersion(); got != state.HighestCommand {
 		t.Errorf("at %d with an old voter", got)
 	}
 	old.command.Store(state.HighestCommand + 1)
-	f.until("the version rises everywhere", func() bool {
+	waittest.Until(f.t, "the version rises everywhere", func() bool {
 		return leader.state.Read().ActiveVersion() == state.HighestCommand+1 && old.state.Read().ActiveVersion() == state.HighestCommand+1
 	})
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"testing"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -62,9 +63,9 @@ func TestANamedVolumeKeepsItsRunnerAcrossLeaders(t *testing.T) {
 	refused(withVolumes("g", "", "v"), problem.NoRunner, `named volume "v" is on runner "a", but group "g" is on runner "b"`)
 	refused(withVolumes("", "", "new", "v", "w"), problem.NoRunner, `named volume "w" is on runner "b", but named volume "v" is on runner "a"`)
 	refused(withVolumes("", "b", "v"), problem.InvalidArgument, `named volume "v" is on runner "a"`)
-	k.until("a has reported the volume", func() bool { return k.links.Census("a").HasNamedVolume("ann", "v") })
+	waittest.Until(k.t, "a has reported the volume", func() bool { return k.links.Census("a").HasNamedVolume("ann", "v") })
 	stopA()
-	k.until("a is disconnected", func() bool { return k.links.Get("a") == nil })
+	waittest.Until(k.t, "a is disconnected", func() bool { return k.links.Get("a") == nil })
 	refused(withVolumes("", "", "v"), problem.RunnerUnreachable, `named volume "v" is on runner "a"`)
 	ann.wantOn("b", withVolumes("", "", "new"))
 	stopB()

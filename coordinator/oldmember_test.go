@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/reflect/protorange"
 
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -61,7 +62,7 @@ func startAtVersion5(t *testing.T) (f *fleet, old *node) {
 	first := f.add("c1", func(cfg *Config) { cfg.Cluster.Bootstrap = true })
 	first.command.Store(5)
 	first.start()
-	f.until("c1 leads", first.leadership.Leads)
+	waittest.Until(f.t, "c1 leads", first.leadership.Leads)
 	secret, err := os.ReadFile(filepath.Join(first.cfg.DataDir, AdminTokenFile))
 	if err != nil {
 		t.Fatal(err)
@@ -72,7 +73,7 @@ func startAtVersion5(t *testing.T) (f *fleet, old *node) {
 	old.start()
 	f.awaitVoters(2)
 	first.command.Store(state.HighestCommand)
-	f.until("c1 is upgraded", func() bool { return old.state.Read().Member("c1").GetCommandVersion() == state.HighestCommand })
+	waittest.Until(f.t, "c1 is upgraded", func() bool { return old.state.Read().Member("c1").GetCommandVersion() == state.HighestCommand })
 	return f, old
 }
 
@@ -119,14 +120,14 @@ func TestVersion6WaitsForTheLastMember(t *testing.T) {
 	r1 := f.runner("r1", f.endpoints()...)
 	f.mustToken("agent", "ann")
 	var ws *raftlogv1.Workspace
-	f.until("a workspace", func() bool {
+	waittest.Until(f.t, "a workspace", func() bool {
 		ws, _ = f.leader().router.CommitWorkspace(ctx, "ann", "r1", 1)
 		return ws != nil
 	})
 	report := func(seq uint64) *raftlogv1.Head {
 		r1.Report(&skerryv1.WatchWorkspacesResponse{Workspaces: []*skerryv1.Workspace{{Id: ws.GetId(), Epoch: 1, State: skerryv1.WorkspaceReady,
 			Head: &skerryv1.Snapshot{Seq: seq, Digest: "d", Commit: "c"}, Usage: &skerryv1.WorkspaceUsage{Bytes: 7, Entries: 1}}}})
-		f.until("the head", func() bool { return old.state.Read().Workspace(ws.GetId()).GetHead().GetSeq() == seq })
+		waittest.Until(f.t, "the head", func() bool { return old.state.Read().Workspace(ws.GetId()).GetHead().GetSeq() == seq })
 		return old.state.Read().Workspace(ws.GetId()).GetHead()
 	}
 	report(1)
@@ -143,7 +144,7 @@ func TestVersion6WaitsForTheLastMember(t *testing.T) {
 		"restore": restoreOf(t, old.clusterAPI()),
 	} {
 		var err error
-		f.until(name+" reaches a leader", func() bool {
+		waittest.Until(f.t, name+" reaches a leader", func() bool {
 			err = call()
 			return !slices.Contains([]string{problem.NotLeader, problem.OutcomeUnknown}, problem.Of(err).GetReason())
 		})
@@ -151,12 +152,12 @@ func TestVersion6WaitsForTheLastMember(t *testing.T) {
 			t.Fatalf("%s: %v", name, err)
 		}
 	}
-	f.until("a plain drain", func() bool {
+	waittest.Until(f.t, "a plain drain", func() bool {
 		return old.state.Read().Runner("r1").GetSchedule() == skerryv1.RunnerDrained ||
 			failure(ctx, admin.runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "r1", WaitMs: 5000})() == nil &&
 				f.leader().state.Read().Runner("r1").GetSchedule() == skerryv1.RunnerDrained
 	})
-	f.until("the storage runner tries again", func() bool { return store.Attached() > 1 })
+	waittest.Until(f.t, "the storage runner tries again", func() bool { return store.Attached() > 1 })
 	if r := old.state.Read().Runner("store"); r.GetState() == skerryv1.RunnerUp {
 		t.Errorf("the storage runner: %v", r)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -16,7 +17,7 @@ func TestDefaultsReachEveryRouteAndOldRunnersRefuseThem(t *testing.T) {
 	old := newNamed("old")
 	old.APILevel = 0
 	e.run(old)
-	e.until("the runner is up", func() bool { return e.links.Get("old") != nil })
+	waittest.Until(e.t, "the runner is up", func() bool { return e.links.Get("old") != nil })
 	ann := e.token("agent", "ann")
 	const set, refused = "DefaultsService/SetAgentDefaults", problem.Unsupported
 	for _, step := range []struct{ call, body, reason, text string }{
@@ -68,7 +69,7 @@ func TestPlacementUsesVolumesAndCapacity(t *testing.T) {
 	} {
 		report.Inventory = true
 		k.runner(name).Report(report)
-		k.until("the report arrives", func() bool { return k.links.Get(name).Inventory().Capacity != nil })
+		waittest.Until(k.t, "the report arrives", func() bool { return k.links.Get(name).Inventory().Capacity != nil })
 	}
 	for _, c := range []struct{ agent, defaults, options, runner, text string }{
 		{"volume", `{}`, `{"volumes":["data"],"cpus":1}`, "b", ""},

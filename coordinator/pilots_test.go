@@ -19,6 +19,7 @@ import (
 	"skerry.internal/coordinator/internal/membership"
 	"skerry.internal/coordinator/internal/pools"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/enroll"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
@@ -126,13 +127,13 @@ func (k *cluster) trip(ctx context.Context, service *pools.Service, agent string
 func TestPilotsLeaveNothingInTheState(t *testing.T) {
 	const agents = 10
 	k := secured(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	var storage sync.WaitGroup
 	defer storage.Wait()
 	defer cancel()
 	store := k.join("store")
 	storage.Go(func() { _ = k.simulatedRunner(ctx, store, "store") })
-	k.until("the storage runner", func() bool { return k.links.Get("store") != nil })
+	waittest.Until(k.t, "the storage runner", func() bool { return k.links.Get("store") != nil })
 	service := k.pools.Service((&membership.JoinService{Store: k.node}).NewRunnerToken)
 	must[skerryv1.UpdatePoolResponse](t)(service.UpdatePool(ctx, connect.NewRequest(&skerryv1.UpdatePoolRequest{Spec: &skerryv1.PoolSpec{Name: "sim", MaxPilots: agents}})))
 	for i := range agents {

@@ -3,13 +3,15 @@ package coordinator
 import (
 	"testing"
 	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // All see one leader; the leader alone tells of the others and of runners, so
 // that sums over coordinators are right.
 func TestMetricsOfACluster(t *testing.T) {
 	f := startFleet(t, 3)
-	f.until("three healthy voters", func() bool { return f.sum("raft_members_healthy") == 3 })
+	waittest.Until(f.t, "three healthy voters", func() bool { return f.sum("raft_members_healthy") == 3 })
 	for name, want := range map[string]float64{"raft_leader": 1, "raft_has_leader": 3, "raft_members voter": 9, "raft_members non_voter": 0,
 		"raft_stalled": 0, "coordinator_runners up": 0, "coordinator_replicas_behind": 0} {
 		if got := f.sum(name); got != want {
@@ -30,9 +32,9 @@ func TestMetricsOfACluster(t *testing.T) {
 		}
 	}
 	f.followers()[0].kill()
-	f.until("an unhealthy voter", func() bool { return f.sum("raft_members_healthy") == 2 })
+	waittest.Until(f.t, "an unhealthy voter", func() bool { return f.sum("raft_members_healthy") == 2 })
 	f.leader().kill()
-	f.until("no leader, nobody healthy", func() bool { return f.sum("raft_leader") == 0 && f.sum("raft_members_healthy") == 0 })
+	waittest.Until(f.t, "no leader, nobody healthy", func() bool { return f.sum("raft_leader") == 0 && f.sum("raft_members_healthy") == 0 })
 }
 
 // sum of a series over all coordinators that run.

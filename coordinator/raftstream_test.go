@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/internal/testkit/waittest"
 	pki "skerry.internal/proto/identity"
 )
 
@@ -15,7 +16,7 @@ import (
 func TestSilentConnectionsDontHoldUpMembers(t *testing.T) {
 	f := startFleet(t, 3)
 	to, from := f.followers()[0], f.followers()[1]
-	stranger := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, Timeout: 10 * time.Second}
+	stranger := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, Timeout: waittest.Limit(t)}
 	for range consensus.MaxHandshakes + 100 {
 		conn, err := stranger.DialContext(t.Context(), "tcp", to.cfg.Cluster.Listen)
 		if err != nil {
@@ -28,7 +29,7 @@ func TestSilentConnectionsDontHoldUpMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = raw.Close() }()
-	if err := raw.SetDeadline(time.Now().Add(consensus.RaftHandshake / 2)); err != nil {
+	if err := raw.SetDeadline(time.Now().Add(consensus.RaftHandshake / 2)); err != nil { // below the server's own timer
 		t.Fatal(err)
 	}
 	if err := tls.Client(raw, from.identity.ClientTLS(pki.RoleCoordinator)).HandshakeContext(t.Context()); err != nil {

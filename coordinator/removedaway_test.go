@@ -3,6 +3,8 @@ package coordinator
 import (
 	"errors"
 	"testing"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // One that was cut off when it was removed has no word of it in its log: it asked
@@ -11,12 +13,12 @@ func TestRemovedWhileCutOffStops(t *testing.T) {
 	f := startFleet(t, 3)
 	gone := f.followers()[0]
 	f.isolate(gone.name)
-	f.until("its absence is noticed", func() bool { _, id := gone.node.Raft.LeaderWithID(); return id == "" })
+	waittest.Until(f.t, "its absence is noticed", func() bool { _, id := gone.node.Raft.LeaderWithID(); return id == "" })
 	if err := f.remove(gone.name); err != nil {
 		t.Fatal(err)
 	}
 	f.heal()
-	f.until("the removed one stops", func() bool {
+	waittest.Until(f.t, "the removed one stops", func() bool {
 		select {
 		case <-gone.node.Removed:
 			return true

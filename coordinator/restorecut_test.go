@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -33,11 +34,7 @@ func restoreCut(t *testing.T, f *fleet, leader *node, cut func()) error {
 		t.Fatal("the leader had not restored it when it was cut off")
 	}
 	leader.restoring = nil
-	select {
-	case err = <-leader.served:
-	case <-time.After(time.Minute):
-		t.Fatal("the leader goes on")
-	}
+	err = waittest.Receive(t, "the leader's end", leader.served)
 	leader.served <- nil // for end
 	leader.stop()
 	return err
@@ -71,7 +68,7 @@ func TestI9RestoreThatOnlyTheLeaderSaw(t *testing.T) {
 			t.Errorf("with another state than the cluster's it ended with %v", err)
 		}
 		leader.served <- nil
-	case <-time.After(20 * time.Second):
+	case <-time.After(waittest.Limit(t)):
 		t.Error("it goes on with another state than the cluster's")
 	}
 	leader.stop()
@@ -92,9 +89,9 @@ func TestRestoreThatWasTakenAfterAll(t *testing.T) {
 	}
 	leader.start()
 	others[0].start() // which can't lead: its log is older
-	f.until("the one that was cut off leads", leader.leadership.Leads)
+	waittest.Until(f.t, "the one that was cut off leads", leader.leadership.Leads)
 	others[1].start()
-	f.until("all have the restored state", func() bool {
+	waittest.Until(f.t, "all have the restored state", func() bool {
 		for _, n := range f.running() {
 			if n.state.Read().Agent("after") != nil || n.state.Read().Cluster().GetLineage() != leader.state.Read().Cluster().GetLineage() {
 				return false

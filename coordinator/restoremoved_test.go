@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/replication"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -45,13 +46,13 @@ func TestWorkspacesThatCannotBeRestoredHoldUpNoOthers(t *testing.T) {
 			k.run(good)
 			if away {
 				stop()
-				k.until("stuck away", func() bool { return k.links.Get("stuck") == nil })
+				waittest.Until(k.t, "stuck away", func() bool { return k.links.Get("stuck") == nil })
 			}
 			for i := range 2 * replication.RestoresAtOnce {
 				k.move(fmt.Sprintf("a%02d", i), "old", "stuck")
 			}
 			last := k.move("zoe", "old", "good")
-			k.until("the last one restored", func() bool { return k.state.Read().Workspace(last).GetRestore() == nil })
+			waittest.Until(k.t, "the last one restored", func() bool { return k.state.Read().Workspace(last).GetRestore() == nil })
 		})
 	}
 }

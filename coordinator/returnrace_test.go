@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -18,15 +19,15 @@ func TestARunnerThatReturnsAsItIsMarkedDownIsUp(t *testing.T) {
 	disk.hang()
 	t.Cleanup(disk.release)
 	stop()
-	k.until("r1 is away", func() bool { return k.links.Get("r1") == nil })
-	k.until("markDown waits for the log", func() bool { return disk.held.Load() > 0 })
+	waittest.Until(k.t, "r1 is away", func() bool { return k.links.Get("r1") == nil })
+	waittest.Until(k.t, "markDown waits for the log", func() bool { return disk.held.Load() > 0 })
 	ended := make(chan error, 1)
 	go func() { ended <- r1.Run(t.Context(), k.url, token) }()
 	t.Cleanup(func() { <-ended })
-	k.until("r1 is linked again", func() bool { return k.links.Get("r1") != nil })
+	waittest.Until(k.t, "r1 is linked again", func() bool { return k.links.Get("r1") != nil })
 	disk.release()
 	if err := k.node.Raft.Barrier(10 * time.Second).Error(); err != nil { // all that waited is applied
 		t.Fatal(err)
 	}
-	k.until("r1 is up", func() bool { return k.state.Read().Runner("r1").GetState() == skerryv1.RunnerUp })
+	waittest.Until(k.t, "r1 is up", func() bool { return k.state.Read().Runner("r1").GetState() == skerryv1.RunnerUp })
 }

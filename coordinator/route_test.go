@@ -11,6 +11,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -122,7 +123,7 @@ func TestSelectors(t *testing.T) {
 		t.Errorf("unknown runner: %v", p)
 	}
 	stopSecond()
-	k.until("r2 gone", func() bool { return k.links.Get("r2") == nil })
+	waittest.Until(k.t, "r2 gone", func() bool { return k.links.Get("r2") == nil })
 	_, err = list(ann, "", "r2")
 	if p := problem.Of(err); p.GetReason() != problem.RunnerUnreachable || !p.GetRetryable() {
 		t.Errorf("runner down: %v", err)
@@ -221,7 +222,7 @@ func TestListExecutionsMergesRunners(t *testing.T) {
 		}
 	}
 	stop()
-	k.until("r2 gone", func() bool { return k.links.Get("r2") == nil })
+	waittest.Until(k.t, "r2 gone", func() bool { return k.links.Get("r2") == nil })
 	if _, err := list(&skerryv1.ListExecutionsRequest{}); problem.Of(err).GetReason() != problem.RunnerUnreachable {
 		t.Errorf("a runner's executions were left out silently: %v", err)
 	}

@@ -7,6 +7,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -65,7 +66,7 @@ func TestDrainWaitsForWhatRuns(t *testing.T) {
 		t.Errorf("a new execution: %v", err)
 	}
 	must[skerryv1.ListFilesResponse](t)(ann.files.ListFiles(t.Context(), connect.NewRequest(&skerryv1.ListFilesRequest{})))
-	k.until("drain sees what runs", func() bool {
+	waittest.Until(k.t, "drain sees what runs", func() bool {
 		listed := must[skerryv1.ListRunnersResponse](t)(admin.runners.ListRunners(t.Context(), connect.NewRequest(&skerryv1.ListRunnersRequest{})))
 		return listed.GetRunners()[0].GetDrain().GetRemaining() == 2
 	})
@@ -87,16 +88,16 @@ func TestDrainAtTheDeadline(t *testing.T) {
 	k.runner("c")
 	admin := k.as(k.token("admin", "root"))
 	must[skerryv1.DrainRunnerResponse](t)(admin.runners.DrainRunner(t.Context(), drain(&skerryv1.DrainRunnerRequest{Runner: "a", DeadlineS: proto.Uint32(0)})))
-	k.until("cancelled", func() bool {
+	waittest.Until(k.t, "cancelled", func() bool {
 		return len(a.Cancelled()) > 0 && k.state.Read().Runner("a").GetDrain().GetCancelled() == 3
 	})
 	a.SetLive(0)
-	k.until("drained", func() bool { return k.schedule("a") == "drained" })
+	waittest.Until(k.t, "drained", func() bool { return k.schedule("a") == "drained" })
 	if d := k.state.Read().Runner("a").GetDrain(); d.GetCancelled() != 3 || d.GetLeft() != 0 || !strings.Contains(d.GetDetail(), "cancelled 3") {
 		t.Errorf("drain %v", d)
 	}
 	must[skerryv1.DrainRunnerResponse](t)(admin.runners.DrainRunner(t.Context(), drain(&skerryv1.DrainRunnerRequest{Runner: "b", DeadlineS: proto.Uint32(0), LeaveRunning: true})))
-	k.until("left", func() bool { return k.schedule("b") == "drained" })
+	waittest.Until(k.t, "left", func() bool { return k.schedule("b") == "drained" })
 	if d := k.state.Read().Runner("b").GetDrain(); d.GetLeft() != 2 || d.GetCancelled() != 0 || len(b.Cancelled()) != 0 {
 		t.Errorf("drain %v", d)
 	}
@@ -107,10 +108,10 @@ func TestDrainOfARunnerThatIsAway(t *testing.T) {
 	k := start(t)
 	stop := k.run(newNamed("a"))
 	stop()
-	k.until("down", func() bool { return k.links.Get("a") == nil })
+	waittest.Until(k.t, "down", func() bool { return k.links.Get("a") == nil })
 	admin := k.as(k.token("admin", "root"))
 	must[skerryv1.DrainRunnerResponse](t)(admin.runners.DrainRunner(t.Context(), drain(&skerryv1.DrainRunnerRequest{Runner: "a", DeadlineS: proto.Uint32(1)})))
-	k.until("drained", func() bool { return k.schedule("a") == "drained" })
+	waittest.Until(k.t, "drained", func() bool { return k.schedule("a") == "drained" })
 	if d := k.state.Read().Runner("a").GetDrain(); !strings.Contains(d.GetDetail(), "may still be running") {
 		t.Errorf("drain %v", d)
 	}
@@ -125,7 +126,7 @@ func TestRemoveRunner(t *testing.T) {
 	ex := must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), shellOn("a", ""))).GetExecution()
 	r.Report(&skerryv1.WatchWorkspacesResponse{Workspaces: []*skerryv1.Workspace{{Id: ex.GetWorkspace(), Epoch: 1, State: "ready",
 		Head: &skerryv1.Snapshot{Seq: 1, Digest: "sha256:1", Commit: "sha256:2"}}}})
-	k.until("head", func() bool { return k.state.Read().Workspace(ex.GetWorkspace()).GetHead().GetSeq() == 1 })
+	waittest.Until(k.t, "head", func() bool { return k.state.Read().Workspace(ex.GetWorkspace()).GetHead().GetSeq() == 1 })
 	remove := func(force bool) (*skerryv1.RemoveRunnerResponse, error) {
 		res, err := admin.runners.RemoveRunner(t.Context(), connect.NewRequest(&skerryv1.RemoveRunnerRequest{Runner: "a", Force: force}))
 		if err != nil {
@@ -144,7 +145,7 @@ func TestRemoveRunner(t *testing.T) {
 	if err != nil || len(res.GetLostWorkspaces()) != 1 || res.GetLostWorkspaces()[0] != ex.GetWorkspace() {
 		t.Fatalf("%v, %v", res, err)
 	}
-	k.until("link cut", func() bool { return k.links.Get("a") == nil })
+	waittest.Until(k.t, "link cut", func() bool { return k.links.Get("a") == nil })
 	stop()
 	if _, err := ann.executions.RunShell(t.Context(), shell("true")); problem.Of(err).GetReason() != problem.WorkspaceLost {
 		t.Errorf("a call to the lost workspace: %v", err)

@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/coordinator/coordinatortest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -72,7 +73,7 @@ func TestServeWithTLS(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	served := make(chan error, 1)
 	go func() { served <- link.Serve(ctx, conn, coordinatortest.NewRunner("r1").Handler(ctx)) }()
-	k.until("runner up", func() bool { return k.RunnersUp() == 1 })
+	waittest.Until(k.t, "runner up", func() bool { return k.RunnersUp() == 1 })
 	token := k.token("agent", "ann")
 	for _, h2 := range []bool{false, true} {
 		transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12}, ForceAttemptHTTP2: h2}

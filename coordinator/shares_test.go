@@ -13,6 +13,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/gateway"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -38,7 +39,7 @@ func TestAnAgentAndItsChildrenHaveAShareOfTheCalls(t *testing.T) {
 			_, _ = k.as(token).inbox.ReadInbox(ctx, connect.NewRequest(&skerryv1.ReadInboxRequest{WaitMs: 30_000}))
 		})
 	}
-	k.until("all wait", func() bool { return k.authorizer.Shares.Of("agent ann") == auth.LeastShare })
+	waittest.Until(k.t, "all wait", func() bool { return k.authorizer.Shares.Of("agent ann") == auth.LeastShare })
 	for name, token := range map[string]string{"agent": ann, "child": made.Msg.GetSecret()} {
 		status, text := k.post(rpc.WorkspaceServiceListWorkspacesProcedure, token, `{}`)
 		if status != 429 || !strings.Contains(text, "64 concurrent calls") || !strings.Contains(text, problem.LimitExceeded) {
@@ -50,7 +51,7 @@ func TestAnAgentAndItsChildrenHaveAShareOfTheCalls(t *testing.T) {
 	}
 	cancel()
 	all.Wait()
-	k.until("the share is free", func() bool {
+	waittest.Until(k.t, "the share is free", func() bool {
 		status, _ := k.post(rpc.WorkspaceServiceListWorkspacesProcedure, ann, `{}`)
 		return status == 200
 	})
@@ -80,7 +81,7 @@ func TestCallersWithoutATokenHaveAShareOfTheCalls(t *testing.T) {
 			}
 		})
 	}
-	k.until("all wait", func() bool { return k.authorizer.Shares.Of(auth.Anonymous) == auth.LeastShare })
+	waittest.Until(k.t, "all wait", func() bool { return k.authorizer.Shares.Of(auth.Anonymous) == auth.LeastShare })
 	if status, text := k.post(rpc.JoinServiceJoinProcedure, "", `{}`); status != 429 || !strings.Contains(text, "without a certificate") {
 		t.Errorf("beyond their share: %d %s", status, text)
 	}

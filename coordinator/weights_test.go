@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/inbox"
 	"skerry.internal/coordinator/internal/transfer"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -80,7 +81,7 @@ func TestOneFamilyLeavesTransfersToOthers(t *testing.T) {
 		places[name] = must[skerryv1.RunShellResponse](t)(k.as(token).executions.RunShell(t.Context(), shellOn("a", ""))).GetExecution().GetWorkspace()
 	}
 	stop()
-	k.until("a away", func() bool { return k.links.Get("a") == nil })
+	waittest.Until(k.t, "a away", func() bool { return k.links.Get("a") == nil })
 	for i := range transfer.FamilyTransfers / state.MaxActiveTransfers {
 		kid := fmt.Sprintf("kid%d", i)
 		must[skerryv1.CreateTokenResponse](t)(k.as(ann).tokens.CreateToken(t.Context(), createToken(&skerryv1.CreateTokenRequest{Subject: kid})))

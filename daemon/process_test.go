@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -26,7 +26,7 @@ func TestWatchdogFollowsTheProbe(t *testing.T) {
 	expect := func(want string) {
 		t.Helper()
 		b := make([]byte, 256)
-		_ = socket.SetReadDeadline(time.Now().Add(time.Minute))
+		_ = socket.SetReadDeadline(waittest.Deadline(t))
 		if n, err := socket.Read(b); err != nil || string(b[:n]) != want {
 			t.Fatalf("systemd got %q, %v; want %q", b[:n], err, want)
 		}

@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // largeInstall is large enough for an interim tree.
@@ -28,18 +28,9 @@ func openHeldHost(t *testing.T, dir string) (h scriptHost, release func()) {
 	return h, release
 }
 
-func (h scriptHost) until(what string, holds func() bool) {
-	h.t.Helper()
-	for end := time.Now().Add(time.Minute); !holds(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			h.t.Fatalf("still waiting until %s", what)
-		}
-	}
-}
-
 func (h scriptHost) untilRemoved(dir string) {
 	h.t.Helper()
-	h.until(dir+" is removed", func() bool {
+	waittest.Until(h.t, dir+" is removed", func() bool {
 		_, err := os.Lstat(dir)
 		return errors.Is(err, os.ErrNotExist)
 	})
@@ -49,7 +40,7 @@ func (h scriptHost) untilRemoved(dir string) {
 func (h scriptHost) startReader(rev envmgr.Revision) (finish func(scriptHost) string) {
 	h.t.Helper()
 	id := h.start("ada", rev.ID, 1, "echo evil >/opt/env/file; cat /opt/env/file; until [ -e go ]; do sleep 0.02; done; cat /opt/env/file")
-	h.until("the command runs", func() bool { return h.find("ada", id).GetStdout().GetText() != "" })
+	waittest.Until(h.t, "the command runs", func() bool { return h.find("ada", id).GetStdout().GetText() != "" })
 	signal := h.workspaces.Open(h.agents["ada"]).Tree() + "/go"
 	return func(h scriptHost) string {
 		if err := os.WriteFile(signal, nil, 0o600); err != nil {

@@ -23,6 +23,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -158,17 +159,14 @@ func openEnvironmentHost(t *testing.T, dir string, x *index, change func(*Config
 
 func (h *environmentHost) await(rev envmgr.Revision) envmgr.Revision {
 	h.t.Helper()
-	// With the race detector, storing a real conda environment takes minutes on a busy machine.
-	for end := time.Now().Add(10 * time.Minute); time.Now().Before(end); {
+	waittest.Until(h.t, "the build of "+rev.ID+" ends", func() bool {
 		_, r, err := h.environments.Await(h.t.Context(), envmgr.Caller{Admin: true}, rev.ID, 10*time.Second)
 		if err != nil {
 			h.t.Fatal(err)
 		}
-		if r.State != envmgr.Building {
-			return r
-		}
-	}
-	h.t.Fatal("revision still builds after 10 minutes")
+		rev = r
+		return r.State != envmgr.Building
+	})
 	return rev
 }
 

@@ -2,7 +2,6 @@ package runnerd
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -39,8 +39,7 @@ func (h *environmentHost) start(agent, revision string, key int64, command strin
 
 func (h *environmentHost) ended(agent, id string) *skerryv1.Execution {
 	h.t.Helper()
-	ctx, cancel := context.WithTimeout(h.t.Context(), time.Minute)
-	defer cancel()
+	ctx := waittest.Context(h.t)
 	e, err := h.engine.AwaitEnd(ctx, agent, id)
 	if err != nil {
 		h.t.Fatal(err)
@@ -60,15 +59,13 @@ func TestF35RunningCommandsKeepTheirRevision(t *testing.T) {
 	first := h.change(env.ID, envmgr.OpInstall, "alpha==1.0")
 	show := `python -c 'import alpha; print(alpha.VALUE)'`
 	running := h.start("ada", first.ID, 1, show+`; while [ ! -e go ]; do sleep 0.05; done; `+show)
-	for end := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+	waittest.Until(t, "the command's first line", func() bool {
 		e, err := h.engine.Get(t.Context(), "ada", running)
-		if err != nil || time.Now().After(end) {
+		if err != nil || skerryv1.Terminal(e.GetState()) {
 			t.Fatalf("%v %v", e, err)
 		}
-		if e.GetStdout().GetText() == "1\n" {
-			break
-		}
-	}
+		return e.GetStdout().GetText() == "1\n"
+	})
 	second := h.change(env.ID, envmgr.OpInstall, "alpha==2.0")
 	if second.State != envmgr.Ready {
 		t.Fatalf("%+v", second.Failure)
@@ -197,15 +194,13 @@ func TestCancelledChanges(t *testing.T) {
 	if r := h.await(waiting); r.State != envmgr.Cancelled || len(r.Steps) != 0 {
 		t.Errorf("in the queue: %s %+v", r.State, r.Steps)
 	}
-	for end := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) { // until its step runs
+	waittest.Until(t, "the slow change's step runs", func() bool {
 		_, r, err := h.environments.Revision(ctx, ada, slow.ID)
-		if err != nil || time.Now().After(end) {
+		if err != nil {
 			t.Fatalf("%+v %v", r, err)
 		}
-		if len(r.Steps) == 1 && h.find("ada", r.Steps[0].Execution).GetState() == skerryv1.StateRunning {
-			break
-		}
-	}
+		return len(r.Steps) == 1 && h.find("ada", r.Steps[0].Execution).GetState() == skerryv1.StateRunning
+	})
 	if err := h.environments.Cancel(ctx, ada, slow.ID); err != nil {
 		t.Fatal(err)
 	}

@@ -22,6 +22,7 @@ import (
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/envmgrtest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
@@ -85,7 +86,7 @@ type faultReport struct {
 // crashingDaemon opens the daemon at dir, asks for the commands, each under a
 // key of its own, and waits for their ends.
 func crashingDaemon(dir string, managers []envmgr.Manager, ask func(*faultReport, context.Context, *Daemon) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithCancel(context.Background()) // the parent process has the deadline
 	defer cancel()
 	cfg := DefaultConfig()
 	cfg.DataDir, cfg.Name, cfg.Sandbox.Shim = filepath.Join(dir, "data"), "node1", os.Getenv(faultShimEnv)
@@ -191,7 +192,7 @@ type faultyDaemon []string
 // at runs the daemon in a process of its own, to crash at a step.
 func (f faultyDaemon) at(t *testing.T, dir string, step int) (crashed bool, output string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0])
+	cmd := exec.CommandContext(waittest.Context(t), os.Args[0])
 	cmd.Env = append(os.Environ(), faultDirEnv+"="+dir, faultShimEnv+"="+shimBinary, fmt.Sprintf("%s=%d", faultStepEnv, step))
 	cmd.Env = append(cmd.Env, f...)
 	out, err := cmd.CombinedOutput()
@@ -245,11 +246,12 @@ func TestI3KilledAtEveryStepOnContainerd(t *testing.T) {
 	// Only the steps from "started" to "released" involve a container.
 	from, to := slices.Index(want, "started")+1, slices.Index(want, "released")+1
 	faultyDaemon{faultCtrdEnv + "=" + c.Address}.killAtEach(t, want, suitetest.Size(from, 1), suitetest.Size(to, len(want)))
-	for deadline := time.Now().Add(20 * time.Second); len(c.Shims()) > 0; time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("containers left: %s", c.Ctr("skerry", "containers", "list"))
+	waittest.For(t, "no container is left", func() error {
+		if len(c.Shims()) > 0 {
+			return errors.New(c.Ctr("skerry", "containers", "list"))
 		}
-	}
+		return nil
+	})
 }
 
 // killAtEach crashes at each step in a range. Each command makes the wanted steps.

@@ -3,6 +3,7 @@ package runnerd
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/instances"
@@ -75,11 +77,12 @@ func (h *instanceHost) supervisor() supervisor.Instance {
 
 func (h *instanceHost) await(what string, done func() bool) {
 	h.t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			h.t.Fatalf("waited for %s: %v", what, h.instance().Status())
+	waittest.For(h.t, what, func() error {
+		if !done() {
+			return fmt.Errorf("the instance is %v", h.instance().Status())
 		}
-	}
+		return nil
+	})
 }
 
 // awaitState returns the instance's detail.

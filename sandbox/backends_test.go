@@ -1,7 +1,6 @@
 package sandbox
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/sandboxtest"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -90,8 +90,7 @@ func (w *world) begin(t testing.TB, policy Policy, change func(dir string, spec 
 // end waits for the verdict and removes what is left.
 func (b *begun) end(t testing.TB) result {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := waittest.Context(t)
 	exit, err := b.Wait(ctx)
 	if err != nil {
 		t.Fatal(err)

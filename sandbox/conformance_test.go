@@ -1,7 +1,6 @@
 package sandbox
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -248,9 +248,8 @@ func conformLost(t *testing.T, w *world) {
 // conformMany: 64 at once, each with its own end, and nothing stays of them.
 func conformMany(t *testing.T, w *world) {
 	w.shell(t, "true")
-	for deadline := time.Now().Add(time.Minute); processesOf(shimBinary) > 0 && time.Now().Before(deadline); {
-		time.Sleep(time.Millisecond) // a supervisor outlives its verdict a little
-	}
+	// A supervisor outlives its verdict a little.
+	waittest.Until(t, "no supervisor is left", func() bool { return processesOf(shimBinary) == 0 })
 	before := w.traces(t)
 	var wg sync.WaitGroup
 	for i := range suitetest.Size(8, 64) {
@@ -264,15 +263,12 @@ func conformMany(t *testing.T, w *world) {
 		})
 	}
 	wg.Wait()
-	var after []string
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		if after = w.traces(t); slices.Equal(before, after) {
-			break
+	waittest.For(t, "nothing is left behind", func() error {
+		if after := w.traces(t); !slices.Equal(before, after) {
+			return fmt.Errorf("had %q, have %q", before, after)
 		}
-		if time.Now().After(deadline) {
-			t.Fatalf("left behind: had %q, have %q", before, after)
-		}
-	}
+		return nil
+	})
 	assertNoGroups(t, w.host)
 }
 
@@ -309,8 +305,7 @@ func processesOf(program string) (n int) {
 
 func awaitLeader(t *testing.T, b *begun) supervisor.Status {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := waittest.Context(t)
 	for {
 		s, err := b.Status(ctx)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -151,11 +152,12 @@ func TestInstanceTerminalPauseAndRenewal(t *testing.T) {
 func (m machine) awaitChildren(t *testing.T, pattern string) {
 	t.Helper()
 	want := regexp.MustCompile(pattern)
-	for deadline := time.Now().Add(time.Minute); !want.MatchString(m.childStates(t)); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the states of paused processes are %q, want %s", m.childStates(t), pattern)
+	waittest.For(t, "processes in the states "+pattern, func() error {
+		if states := m.childStates(t); !want.MatchString(states) {
+			return fmt.Errorf("they are %q", states)
 		}
-	}
+		return nil
+	})
 }
 
 // childStates returns the state of each child of init, or F for one that is frozen.

@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/sandboxtest"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -99,8 +100,7 @@ func (w *world) startInstance(t *testing.T, root layer.Root, change func(*Policy
 
 func (m machine) stop(t *testing.T) supervisor.Exit {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
+	ctx := waittest.Context(t)
 	if err := m.Cancel(ctx, "the test is over"); err != nil {
 		t.Error(err)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/sandboxtest"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -230,7 +231,7 @@ func TestProcessorsAreSpread(t *testing.T) {
 func assertNoGroups(t *testing.T, h *Host) {
 	t.Helper()
 	for _, dir := range h.layout.V1 {
-		await(t, "the teardown of pooled sandboxes", func() bool {
+		waittest.Until(t, "the teardown of pooled sandboxes", func() bool {
 			left, _ := filepath.Glob(filepath.Join(dir, fmt.Sprintf("prepared_%d_*", os.Getpid())))
 			return len(left) == 0
 		})

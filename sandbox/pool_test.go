@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -33,19 +34,10 @@ func newPool(t testing.TB, dir string, idle time.Duration) testPool {
 	return testPool{p, dir}
 }
 
-func await(t testing.TB, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
-
 func (p testPool) prepare(t testing.TB, spec supervisor.Spec) {
 	t.Helper()
 	p.Prepare(t.Context(), "key", spec)
-	await(t, "a prepared sandbox", func() bool { return p.Ready() == 1 })
+	waittest.Until(t, "a prepared sandbox", func() bool { return p.Ready() == 1 })
 }
 
 func (p testPool) start(t testing.TB, dir string, spec supervisor.Spec, want supervisor.LaunchPath) *supervisor.Handle {
@@ -118,7 +110,7 @@ func TestI7PoolDiscardsOutdatedSandboxes(t *testing.T) {
 			t.Errorf("%+v", r)
 		}
 	}
-	await(t, "the removal of outdated sandboxes", func() bool { return len(p.unused()) == 0 })
+	waittest.Until(t, "the removal of outdated sandboxes", func() bool { return len(p.unused()) == 0 })
 }
 
 func TestPoolRunsTheNewCommandOnce(t *testing.T) {
@@ -153,14 +145,14 @@ func TestPoolIsLimited(t *testing.T) {
 	for _, key := range []string{"b", "c", "c"} {
 		p.Prepare(t.Context(), key, spec)
 	}
-	await(t, "an eviction", func() bool { return p.Ready() == 2 && len(p.unused()) == 2 })
+	waittest.Until(t, "an eviction", func() bool { return p.Ready() == 2 && len(p.unused()) == 2 })
 	p.shell(t, w, "true", supervisor.PathCold)
 	if p.Close(); len(p.unused()) > 0 {
 		t.Errorf("left after Close: %v", p.unused())
 	}
 	p = newPool(t, p.dir, 300*time.Millisecond)
-	await(t, "a sandbox", func() bool { p.Prepare(t.Context(), "key", spec); return len(p.unused()) > 0 })
-	await(t, "its expiry", func() bool { return len(p.unused()) == 0 })
+	waittest.Until(t, "a sandbox", func() bool { p.Prepare(t.Context(), "key", spec); return len(p.unused()) > 0 })
+	waittest.Until(t, "its expiry", func() bool { return len(p.unused()) == 0 })
 }
 
 func TestPoolReplacesAKilledSandbox(t *testing.T) {
@@ -180,7 +172,7 @@ func TestPoolReplacesAKilledSandbox(t *testing.T) {
 	if r := p.shell(t, w, "echo ran", supervisor.PathCold); r.stdout != "ran\n" {
 		t.Errorf("%+v", r)
 	}
-	await(t, "the cleanup", func() bool { return len(p.unused()) == 0 })
+	waittest.Until(t, "the cleanup", func() bool { return len(p.unused()) == 0 })
 	assertNoGroups(t, w.host)
 }
 

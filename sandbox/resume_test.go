@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/containerd"
 	"skerry.internal/sandbox/sandboxtest"
 	"skerry.internal/sandbox/supervisor"
@@ -92,8 +93,7 @@ func TestBeginWithoutContainerd(t *testing.T) {
 	if err := w.host.Begin(t.Context(), "ex_gone", h, w.policy); !errors.Is(err, containerd.ErrUnavailable) {
 		t.Errorf("%v", err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 40*time.Second)
-	defer cancel()
+	ctx := waittest.Context(t)
 	exit, err := h.Wait(ctx)
 	if err != nil || exit.Kind != supervisor.KindStartFailed || !strings.Contains(exit.Detail, "containerd is not available") {
 		t.Errorf("%+v, %v", exit, err)
@@ -138,7 +138,7 @@ func TestBeginWithFrozenContainerd(t *testing.T) {
 				if name == "begin" && err == nil {
 					t.Error("no error tells of a container that was not made")
 				}
-			case <-time.After(20 * time.Second):
+			case <-time.After(waittest.Limit(t)):
 				t.Fatal("it still waits for containerd")
 			}
 			thaw()
@@ -177,11 +177,7 @@ func TestEndRemovesGroupsOfRunc(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(group, "cgroup.procs"), []byte(fmt.Sprint(left.Process.Pid)), 0o600); err != nil {
 		t.Error(err)
 	}
-	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-		if err = w.host.End(t.Context(), id); err == nil || time.Now().After(deadline) {
-			break
-		}
-	}
+	err = waittest.Poll(t, func() error { return w.host.End(t.Context(), id) })
 	if _, gone := os.Stat(group); err != nil || gone == nil {
 		t.Errorf("the group is there: %v", err)
 	}
@@ -259,9 +255,7 @@ func TestResumeWithAnotherBackend(t *testing.T) {
 	if err := w.host.Begin(t.Context(), id, running, policy); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(time.Minute); !running.Begun() && time.Now().Before(deadline); {
-		time.Sleep(time.Millisecond)
-	}
+	waittest.Until(t, "the execution begins", running.Begun)
 	if err := next.host.Resume(t.Context(), id, running, policy); err != nil {
 		t.Error(err)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // collect runs a collection that spares nothing it need not.
@@ -80,17 +81,14 @@ func TestServerLetsGoOfTrees(t *testing.T) {
 			writeFile(t, filepath.Join(dir, "f"), noise(2, 500))
 			snapshot(t, from, dir, "ws")
 			end(server)
-			for deadline := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) { // the timer is the server's
+			waittest.Until(t, "the server's timer releases the tree", func() bool {
 				collect(t, from)
-				if has, err := from.Has(t.Context(), root); err != nil {
+				has, err := from.Has(t.Context(), root)
+				if err != nil {
 					t.Fatal(err)
-				} else if !has {
-					return
 				}
-				if time.Now().After(deadline) {
-					t.Fatal("the tree is still kept")
-				}
-			}
+				return !has
+			})
 		})
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -63,7 +64,7 @@ func start(t *testing.T, dir string) *process {
 	case d.listen = <-serving:
 	case err := <-d.ended:
 		t.Fatalf("process ended: %v", err)
-	case <-time.After(time.Minute):
+	case <-time.After(waittest.Limit(t)):
 		t.Fatal("process does not serve")
 	}
 	return d

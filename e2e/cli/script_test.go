@@ -11,12 +11,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -37,8 +37,11 @@ func TestScripts(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
 	testscript.Run(t, testscript.Params{
-		Dir:   "testdata/script",
-		Setup: func(env *testscript.Env) error { return scriptSetup(d, env) },
+		Dir: "testdata/script",
+		Setup: func(env *testscript.Env) error {
+			env.Values[testKey{}] = t
+			return scriptSetup(d, env)
+		},
 		Cmds: map[string]func(*testscript.TestScript, bool, []string){
 			"await": scriptAwait, "code": scriptCode, "doctor": scriptDoctor, "has": scriptHas, "is": scriptIs, "setenv": scriptSetenv, "setout": scriptSetout,
 		},
@@ -72,14 +75,25 @@ func scriptAwait(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: await TEXT PROGRAM ARGS...")
 	}
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+	waittest.For(scriptFailure{ts.Value(testKey{}).(*testing.T), ts}, args[0], func() error {
 		ts.Check(ts.Exec(args[1], args[2:]...))
-		if strings.Contains(ts.ReadFile("stdout"), args[0]) {
-			return
+		if out := ts.ReadFile("stdout"); !strings.Contains(out, args[0]) {
+			return errors.New(out)
 		}
-	}
-	ts.Fatalf("no %q within a minute", args[0])
+		return nil
+	})
 }
+
+// testKey is the key of TestScripts's T among a script's values.
+type testKey struct{}
+
+// scriptFailure has the deadline of TestScripts, and fails only one script.
+type scriptFailure struct {
+	*testing.T
+	script *testscript.TestScript
+}
+
+func (s scriptFailure) Fatalf(format string, args ...any) { s.script.Fatalf(format, args...) }
 
 func scriptDoctor(ts *testscript.TestScript, _ bool, args []string) {
 	argv := append([]string{"skerry", "doctor"}, args...)

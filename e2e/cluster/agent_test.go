@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // seeded is the source of chance of a test. SKERRY_SEED repeats a run.
@@ -88,7 +90,7 @@ func (b *testbed) start(token, command string, opts map[string]any) execution {
 func (b *testbed) ended(token, id string) execution {
 	b.t.Helper()
 	var out struct{ Execution execution }
-	b.until("end of "+id, func() bool {
+	waittest.Until(b.t, "end of "+id, func() bool {
 		out.Execution = execution{}
 		o := b.agents.call(b.t.Context(), b.Endpoint, token, "ExecutionService/GetExecution", map[string]any{"executionId": id, "waitMs": 5000}, &out)
 		return o.kind == done && out.Execution.ended()
@@ -143,7 +145,7 @@ func (b *testbed) runnerState(name string) string {
 
 func (b *testbed) awaitRunner(name, state string) {
 	b.t.Helper()
-	b.until(name+" "+state, func() bool { return b.runnerState(name) == state })
+	waittest.Until(b.t, name+" "+state, func() bool { return b.runnerState(name) == state })
 }
 
 // nodeDir is where a node has its data.

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 func TestI11DamagedReplicaIsBehindUntilItIsRepaired(t *testing.T) {
@@ -19,16 +20,16 @@ func TestI11DamagedReplicaIsBehindUntilItIsRepaired(t *testing.T) {
 		ws := b.workspaces(ada)[0]
 		return ws.Head.Seq > 0 && ws.Replication.Seq == ws.Head.Seq
 	}
-	b.until("a current replica", current)
+	waittest.Until(b.t, "a current replica", current)
 	b.run("stop", "r1")
 	suitetest.DamageStore(t, filepath.Join(b.nodeDir("r2"), "data", "cas"), func(stored []byte) bool { return string(stored) == "precious" })
 	wantBehind := func() {
 		t.Helper()
-		b.until("a replica that is behind", func() bool {
+		waittest.Until(b.t, "a replica that is behind", func() bool {
 			list, _ := b.asAdmin().run("workspace", "list", "--all")
 			return strings.Contains(list, `the replica is behind: runner "r2" has damage in its content, and no connected runner has a good copy`)
 		})
-		b.until("metrics of the damage", func() bool {
+		waittest.Until(b.t, "metrics of the damage", func() bool {
 			return strings.Contains(b.metricsOf(b.Leader), "\nskerry_coordinator_replicas_behind 1\n") &&
 				strings.Contains(b.metricsOf(b.Leader), "\nskerry_coordinator_damaged_runners 1\n") &&
 				strings.Contains(b.metricsOf("r2"), "\nskerry_runner_store_damaged_objects 1\n")
@@ -49,7 +50,7 @@ func TestI11DamagedReplicaIsBehindUntilItIsRepaired(t *testing.T) {
 	wantBehind()
 
 	b.run("start", "r1")
-	b.until("the repair", current)
+	waittest.Until(b.t, "the repair", current)
 	b.run("stop", "r1")
 	b.admin("WorkspaceService/ReassignWorkspace", map[string]any{"workspace": id}, nil)
 	if text := b.read(ada, map[string]any{"runner": "r2"}, "f"); text != "precious" {

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // command runs skerry as a user of one coordinator and gives what it prints.
@@ -64,7 +66,7 @@ func TestAllCoordinatorsLost(t *testing.T) {
 	}
 	_ = b.try("start", "c1") // it waits for a cluster that it can't know any more
 	first := command{endpoint: b.endpointOf("c1"), caFile: filepath.Join(data, "tls", "identity.pem")}
-	b.until("admin token of the new cluster", func() bool {
+	waittest.Until(b.t, "admin token of the new cluster", func() bool {
 		text, err := os.ReadFile(filepath.Join(data, "admin.token"))
 		first.token = strings.TrimSpace(string(text))
 		return err == nil && first.token != ""
@@ -82,7 +84,7 @@ func TestAllCoordinatorsLost(t *testing.T) {
 	}
 	_ = b.try("start", "--same-config", "r1")
 	alice.endpoint, alice.caFile = first.endpoint, first.caFile
-	b.until("the agent's file", func() bool {
+	waittest.Until(b.t, "the agent's file", func() bool {
 		out, err := alice.run("sh", "cat file")
 		return err == nil && out == "precious\n"
 	})
@@ -94,7 +96,7 @@ func TestAllCoordinatorsLost(t *testing.T) {
 		t.Errorf("a recipe from after the snapshot: %s", out)
 	}
 	b.must(admin, "cluster", "restore", "--force", saved+"-later")
-	b.until("the runner has kept the later recipe", func() bool {
+	waittest.Until(b.t, "the runner has kept the later recipe", func() bool {
 		_, err := alice.run("artifact", "rerun", "late")
 		return err == nil
 	})

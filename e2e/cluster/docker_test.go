@@ -11,6 +11,7 @@ import (
 	"skerry.internal/e2e/internal/dockertest"
 	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 func dockerOn(b *testbed) *dockertest.Listener {
@@ -42,7 +43,7 @@ func TestDockerClientsThroughKills(t *testing.T) {
 	faults = append(faults, slices.Repeat([]func(){crash, restart, restart}, suitetest.Size(1, 20))...)
 	for _, fault := range append(faults, func() { l.Shell("touch enough") }) {
 		before := episodes()
-		b.until("progress", func() bool { return len(done) > 0 || episodes() >= before+2 })
+		waittest.Until(b.t, "progress", func() bool { return len(done) > 0 || episodes() >= before+2 })
 		fault()
 	}
 	if err := <-done; err != nil {
@@ -50,7 +51,7 @@ func TestDockerClientsThroughKills(t *testing.T) {
 	}
 	l.Expect("echo left $(docker ps -aq).", "left .")
 	for _, n := range b.Nodes {
-		b.until("no instance on "+n.Name, func() bool {
+		waittest.Until(b.t, "no instance on "+n.Name, func() bool {
 			left, _ := filepath.Glob(filepath.Join(n.Dir, "*", "instances", "*"))
 			return len(left) == 0
 		})

@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/e2e/internal/e2btest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 func TestE2BEpisodesThroughKills(t *testing.T) {
@@ -23,7 +24,7 @@ func TestE2BEpisodesThroughKills(t *testing.T) {
 	go func() { done <- e2btest.Each(episodes, parallel, h.Episode) }()
 	faults := []func(){l.Restart, func() { b.run("kill", b.awaitLeader()) }, func() { b.run("kill", "r1"); b.run("start", "r1") }, l.Restart}
 	for i, fault := range faults {
-		b.until("progress", func() bool {
+		waittest.Until(b.t, "progress", func() bool {
 			return len(done) > 0 || h.Progress.Load() >= int64((i+1)*episodes*e2btest.Commands/(2*len(faults)))
 		})
 		fault()
@@ -32,7 +33,7 @@ func TestE2BEpisodesThroughKills(t *testing.T) {
 		t.Errorf("with %d broken connections: %v", h.Broken.Load(), err)
 	}
 	for _, n := range b.Nodes {
-		b.until("no instance on "+n.Name, func() bool {
+		waittest.Until(b.t, "no instance on "+n.Name, func() bool {
 			left, _ := filepath.Glob(filepath.Join(n.Dir, "*", "instances", "*"))
 			used, _ := filepath.Glob(filepath.Join(n.Dir, "*", "instances"))
 			return len(left) == 0 && (len(used) == 1 || n.Role != "runner")

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // repeater is an agent that makes the same call again and again with one key, at
@@ -66,7 +68,7 @@ func TestI6CutOffRunnerIsFenced(t *testing.T) {
 	agent := b.newAgent("alice")
 	b.sh(agent, "r1", "echo base > f; mkdir d; echo kept > d/kept")
 	ws := b.workspaceOn(agent, "r1")
-	b.until("replica", func() bool {
+	waittest.Until(b.t, "replica", func() bool {
 		ws = b.workspaceOn(agent, "r1")
 		return ws.Replication.Seq == ws.Head.Seq && ws.Replication.Digest == ws.Head.Digest && ws.Head.Seq > 0
 	})
@@ -75,7 +77,7 @@ func TestI6CutOffRunnerIsFenced(t *testing.T) {
 	var first struct{ Execution execution }
 	b.as(agent, "ExecutionService/RunShell", again.request, &first)
 	end := again.begin()
-	b.until("it runs", func() bool { return strings.Contains(b.onDisk("r1", "lines"), "1\n") })
+	waittest.Until(b.t, "it runs", func() bool { return strings.Contains(b.onDisk("r1", "lines"), "1\n") })
 
 	b.run("partition", "r1", strings.Join(b.withRole("coordinator"), ","))
 	b.awaitRunner("r1", "down")
@@ -87,7 +89,7 @@ func TestI6CutOffRunnerIsFenced(t *testing.T) {
 	if moved.Workspace.Epoch != ws.Epoch+1 || moved.Workspace.Runner != ws.Replication.Runner || moved.Branch.State != "away" {
 		t.Fatalf("moved: %+v, replica was on %s", moved, ws.Replication.Runner)
 	}
-	b.until("restored", func() bool { return b.workspaces(agent)[0].State == "ready" })
+	waittest.Until(b.t, "restored", func() bool { return b.workspaces(agent)[0].State == "ready" })
 	e := b.ended(agent, b.start(agent, "cat f d/kept; echo moved > f; echo new > only-new", map[string]any{"firstUse": true}).ID)
 	if e.Runner != moved.Workspace.Runner || e.Stdout.Text != "base\nkept\n" || e.Snapshot.Seq != ws.Head.Seq+2 { // the other runner has adopted it by a commit
 		t.Fatalf("after the move: on %s, %q, %+v after %+v", e.Runner, e.Stdout.Text, e.Snapshot, ws.Head)
@@ -96,7 +98,7 @@ func TestI6CutOffRunnerIsFenced(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(data, "workspaces", ws.ID, "tree", "go"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	b.until("its end on the old side", func() bool {
+	waittest.Until(b.t, "its end on the old side", func() bool {
 		_, err := os.Stat(filepath.Join(data, "executions", first.Execution.ID, "exit.json"))
 		return err == nil
 	})
@@ -113,7 +115,7 @@ func TestI6CutOffRunnerIsFenced(t *testing.T) {
 			Head              snapshot
 		}
 	}
-	b.until("branch", func() bool {
+	waittest.Until(b.t, "branch", func() bool {
 		b.as(agent, "WorkspaceService/ListBranches", map[string]any{}, &all)
 		return len(all.Branches) == 1 && all.Branches[0].State == "kept" && all.Branches[0].Head.Digest == got.Snapshot.Digest
 	})

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -78,7 +79,7 @@ func gangRankFails(_ *gangbed, u user) {
 	u.awaitLine(id, 3, "up")
 	u.release("fail")
 	inbox := func() string { return u.skerry("inbox", "--keep") }
-	u.until("an inbox entry", func() bool { return strings.Contains(inbox(), id) }) // waiting for the record would suppress it
+	waittest.Until(u.t, "an inbox entry", func() bool { return strings.Contains(inbox(), id) }) // waiting for the record would suppress it
 	e := u.await(id, skerryv1.StateFailed)
 	if v := e.Verdict; v.GetRank() != 2 || v.GetExitCode() != 7 {
 		u.t.Errorf("verdict %v", v)
@@ -100,7 +101,7 @@ func gangRankFails(_ *gangbed, u user) {
 	}
 	u.release("markers")
 	for _, marker := range markers {
-		u.until("an inbox entry", func() bool { return strings.Contains(inbox(), marker) })
+		waittest.Until(u.t, "an inbox entry", func() bool { return strings.Contains(inbox(), marker) })
 	}
 	if u.wantAll(inbox(), "rank 2"); strings.Count(inbox(), "execution_end") != 1+len(markers) {
 		u.t.Errorf("want one entry for the gang:\n%s", inbox())
@@ -129,7 +130,7 @@ func gangIsCancelled(g *gangbed, u user) {
 		}
 	}
 	var usage skerryv1.GetUsageResponse
-	u.until("one execution with the device hours of all ranks", func() bool {
+	waittest.Until(u.t, "one execution with the device hours of all ranks", func() bool {
 		u.into(&usage, "usage")
 		return usage.GetTotal().GetDeviceHours() >= leased.Hours() && usage.GetTotal().GetExecutions() == 1
 	})
@@ -139,7 +140,7 @@ func gangIsCancelled(g *gangbed, u user) {
 func gangsCompete(g *gangbed, u user) {
 	other := g.newUser(u.t, "rival")
 	u.skerry("sh", "--runner", "r2", "--npu", "1", "--volume", "shared", "--background", waitFor("small"))
-	u.until("a lease", func() bool { return len(u.leases("r2")) == 1 })
+	waittest.Until(u.t, "a lease", func() bool { return len(u.leases("r2")) == 1 })
 	order := filepath.Join(u.volume, "order")
 	noError(u.t, errors.Join(os.WriteFile(order, nil, 0o666), os.Chmod(order, 0o666)))
 	written := func() string {
@@ -150,7 +151,7 @@ func gangsCompete(g *gangbed, u user) {
 	const line = "printf $NAME >>/data/shared/order; sleep 0.5; printf $NAME >>/data/shared/order"
 	a, b := u.startGang(3, line, "--npu", "2", "--env", "NAME=a"), other.startGang(3, line, "--npu", "2", "--env", "NAME=b", "--runner", "r3")
 	admin := g.asAdmin(u.t)
-	u.until("both gangs waiting without chips", func() bool {
+	waittest.Until(u.t, "both gangs waiting without chips", func() bool {
 		return strings.Contains(u.status(a).WaitingFor, "devices") && strings.Contains(other.status(b).WaitingFor, "devices") && len(admin.leases(threeRunners...)) == 1
 	})
 	if got := written(); got != "" {

@@ -13,12 +13,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -187,13 +187,8 @@ func (u user) log(id string) string {
 // awaitLine waits until the first ranks have printed a line. They must keep running.
 func (u user) awaitLine(id string, nodes int, line string) {
 	u.t.Helper()
-	u.awaitLineWithin(patience, id, nodes, line)
-}
-
-func (u user) awaitLineWithin(limit time.Duration, id string, nodes int, line string) {
-	u.t.Helper()
 	ended := func(r *skerryv1.Rank) bool { return int(r.Rank) < nodes && skerryv1.Terminal(r.State) }
-	u.within(limit, fmt.Sprintf("%q from %d ranks of %s", line, nodes, id), func() bool {
+	waittest.Until(u.t, fmt.Sprintf("%q from %d ranks of %s", line, nodes, id), func() bool {
 		if e := u.status(id); skerryv1.Terminal(e.State) || slices.ContainsFunc(e.Ranks, ended) {
 			u.t.Fatalf("a rank has ended: %v\n%s", e, u.log(id))
 		}
@@ -223,7 +218,7 @@ func (u user) leases(runners ...string) (all []*skerryv1.DeviceLease) {
 
 func (u user) awaitFreeChips(runners ...string) {
 	u.t.Helper()
-	u.until("free chips", func() bool { return len(u.leases(runners...)) == 0 })
+	waittest.Until(u.t, "free chips", func() bool { return len(u.leases(runners...)) == 0 })
 }
 
 // console signs in and returns a page.

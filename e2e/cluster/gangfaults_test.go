@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -18,7 +19,7 @@ func gangSurvivesRestarts(_ *gangbed, u user) {
 		u.testbed.run("start", node)
 		u.awaitLeader()
 		var before int
-		u.until("more output of each rank after the restart of "+node, func() bool {
+		waittest.Until(u.t, "more output of each rank after the restart of "+node, func() bool {
 			out, err := u.command.run("exec", "logs", id)
 			if err == nil && before == 0 {
 				before = len(out)

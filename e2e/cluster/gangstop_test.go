@@ -21,7 +21,7 @@ func savesWith(u user, bin string, saving time.Duration) {
 1) torchrun --nnodes 1 --node-rank 0 --master-addr 127.0.0.1 checkpoint.py /data/shared/save;;
 2) %s; exit 7;;
 esac`, bin, waitFor("crash")), "--grace", "10m")
-	u.awaitLineWithin(5*time.Minute, id, 2, "training") // rank 1 imports PyTorch twice, which takes seconds of CPU time
+	u.awaitLine(id, 2, "training")
 	u.release("crash")
 	u.awaitLine(id, 2, "stopping")
 	time.Sleep(saving)

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // restartWith restarts a runner with a changed configuration.
@@ -44,7 +46,7 @@ func (b *testbed) wantExecutions(token string, n int) {
 			Executions int `json:",string"`
 		}
 	}
-	b.until(fmt.Sprintf("usage of %d executions", n), func() bool {
+	waittest.Until(b.t, fmt.Sprintf("usage of %d executions", n), func() bool {
 		b.as(token, "UsageService/GetUsage", map[string]any{"firstDay": time.Now().UTC().AddDate(0, 0, -1).Format(time.DateOnly)}, &usage)
 		return usage.Total.Executions >= n
 	})
@@ -74,7 +76,7 @@ func TestHeldWorkMigrationAndUsageSurviveTheLeader(t *testing.T) {
 	type m = map[string]any
 	b := up(t, "--runners", "3")
 	b.restartWith("r3", func(text string) string { return text + "storage_only: true\n" })
-	b.until("a storage runner", func() bool { r := b.runnerStatus("r3"); return r.StorageOnly && r.State == "up" })
+	waittest.Until(b.t, "a storage runner", func() bool { r := b.runnerStatus("r3"); return r.StorageOnly && r.State == "up" })
 	b.admin("PoolService/UpdatePool", m{"spec": m{"name": "cpu", "slots": 1, "maxPilots": 1}}, nil)
 	ada, bob := b.newAgent("ada"), b.newAgent("bob")
 	const command = "echo ran >> count"
@@ -84,7 +86,7 @@ func TestHeldWorkMigrationAndUsageSurviveTheLeader(t *testing.T) {
 	b.wantExecutions(ada, 1)
 	// The migration cannot end while this runs.
 	long := b.start(ada, "echo running; sleep 600", m{"runner": "r1", "background": true})
-	b.until("a running command", func() bool {
+	waittest.Until(b.t, "a running command", func() bool {
 		var got struct{ Execution execution }
 		b.as(ada, "ExecutionService/GetExecution", m{"executionId": long.ID}, &got)
 		return got.Execution.State == "running"
@@ -101,7 +103,7 @@ func TestHeldWorkMigrationAndUsageSurviveTheLeader(t *testing.T) {
 		t.Errorf("after the leader change: %+v", r)
 	}
 	b.as(ada, "ExecutionService/CancelExecution", m{"executionId": long.ID}, nil)
-	b.until("the end of the migration", func() bool { return b.runnerStatus("r1").Schedule == "drained" })
+	waittest.Until(b.t, "the end of the migration", func() bool { return b.runnerStatus("r1").Schedule == "drained" })
 	b.wantExecutions(ada, 2)
 	b.sh(ada, "r2", "grep kept f")
 	b.wantExecutions(ada, 3)
@@ -112,7 +114,7 @@ func TestHeldWorkMigrationAndUsageSurviveTheLeader(t *testing.T) {
 	}
 	b.sh(bob, "r3", `test "$(cat count)" = ran`)
 	b.admin("PoolService/EndPilot", m{"pilot": pilot}, nil)
-	b.until("the end of the pilot", func() bool { return b.runnerStatus(pilot).Name == "" })
+	waittest.Until(b.t, "the end of the pilot", func() bool { return b.runnerStatus(pilot).Name == "" })
 	b.wantExecutions(bob, 2)
 	b.wantExecutions(ada, 3)
 }

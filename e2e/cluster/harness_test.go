@@ -14,7 +14,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 const tool = "../../deploy/testcluster/testcluster"
@@ -89,7 +90,7 @@ func (b *testbed) killQuietly(name string) error {
 }
 
 func (b *testbed) try(args ...string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), waittest.Limit(b.t))
 	defer cancel()
 	cmd := exec.CommandContext(ctx, tool, append([]string{"--dir", b.dir}, args...)...)
 	var out, errs bytes.Buffer
@@ -147,26 +148,8 @@ func (b *testbed) followers() (out []string) {
 // awaitLeader waits until a coordinator leads and gives its name.
 func (b *testbed) awaitLeader() string {
 	b.t.Helper()
-	b.until("a leader", func() bool { b.run("status"); return b.Leader != "" })
+	waittest.Until(b.t, "a leader", func() bool { b.run("status"); return b.Leader != "" })
 	return b.Leader
-}
-
-const patience = 90 * time.Second
-
-func (b *testbed) until(what string, cond func() bool) {
-	b.t.Helper()
-	b.within(patience, what, cond)
-}
-
-func (b *testbed) within(limit time.Duration, what string, cond func() bool) {
-	b.t.Helper()
-	deadline := time.Now().Add(limit)
-	for !cond() {
-		if time.Now().After(deadline) {
-			b.t.Fatalf("no %s within %v", what, limit)
-		}
-		time.Sleep(50 * time.Millisecond)
-	}
 }
 
 // admin makes a call as an admin that must succeed; it is repeated for as long as
@@ -179,7 +162,7 @@ func (b *testbed) admin(method string, in, out any) {
 func (b *testbed) as(token, method string, in, out any) {
 	b.t.Helper()
 	var last outcome
-	b.until(method, func() bool {
+	waittest.Until(b.t, method, func() bool {
 		last = b.agents.call(b.t.Context(), b.Endpoint, token, method, in, out)
 		if last.kind == refused && !last.retryable {
 			b.t.Fatalf("%s: %s", method, last)

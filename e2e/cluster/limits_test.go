@@ -3,6 +3,8 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // F49: the workspaces of a runner that stays down are assigned anew from their
@@ -26,12 +28,12 @@ func TestLostRunnersWorkspacesAreReassigned(t *testing.T) {
 		}
 		return l
 	}
-	b.until("the head is replicated", func() bool {
+	waittest.Until(b.t, "the head is replicated", func() bool {
 		ws := find().Workspaces[0]
 		return ws.Head.Seq != "" && ws.Replication.Seq == ws.Head.Seq && ws.Replication.Runner != ""
 	})
 	b.run("kill", "r1")
-	b.until("it is on another runner", func() bool { ws := find().Workspaces[0]; return ws.Runner != "r1" && ws.State == "ready" })
+	waittest.Until(b.t, "it is on another runner", func() bool { ws := find().Workspaces[0]; return ws.Runner != "r1" && ws.State == "ready" })
 	var out struct{ Execution execution }
 	b.as(secret, "ExecutionService/RunShell", map[string]any{"command": "cat f", "options": map[string]any{"idempotencyKey": "read", "firstUse": true}}, &out)
 	if text := b.ended(secret, out.Execution.ID).Stdout.Text; text != "kept\n" {
@@ -60,7 +62,7 @@ func TestTransfersKeepToTheBandwidth(t *testing.T) {
 	b.as(secret, "TransferService/StartTransfer", map[string]any{"source": ids["r1"], "target": ids["r2"], "idempotencyKey": "copy",
 		"mappings": []map[string]any{{"source": "f", "target": "copy"}}}, &started)
 	var got struct{ Transfer transfer }
-	b.until("the transfer has ended", func() bool {
+	waittest.Until(b.t, "the transfer has ended", func() bool {
 		b.as(secret, "TransferService/GetTransfer", map[string]any{"transferId": started.Transfer.ID}, &got)
 		return got.Transfer.ended()
 	})

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 type clusterStatus struct {
@@ -114,7 +116,7 @@ func (b *testbed) stopped() (out []string) {
 func (b *testbed) awaitHealthy() (s clusterStatus) {
 	b.t.Helper()
 	want := len(b.withRole("coordinator"))
-	b.until("health", func() bool {
+	waittest.Until(b.t, "health", func() bool {
 		s = clusterStatus{}
 		o := b.agents.call(b.t.Context(), b.Endpoint, b.AdminToken, "ClusterService/GetClusterStatus", map[string]any{}, &s)
 		return o.kind == done && s.Healthy && len(s.Members) == want && s.FailureTolerance == (want-1)/2
@@ -149,7 +151,7 @@ func (b *testbed) upgrade(coordinators []string) {
 		b.awaitLeader()
 	}
 	// A restarted daemon reports its version after it is healthy, and a runner stays "up" during its grace period.
-	b.until("the new version of all coordinators", func() bool {
+	waittest.Until(b.t, "the new version of all coordinators", func() bool {
 		for _, m := range b.awaitHealthy().Members {
 			if m.Version != nextVersion {
 				return false
@@ -157,7 +159,7 @@ func (b *testbed) upgrade(coordinators []string) {
 		}
 		return true
 	})
-	b.until("the new version of the runner", func() bool {
+	waittest.Until(b.t, "the new version of the runner", func() bool {
 		var all struct{ Runners []struct{ Version string } }
 		b.admin("RunnerService/ListRunners", map[string]any{}, &all)
 		return all.Runners[0].Version == nextVersion

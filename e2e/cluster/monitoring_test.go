@@ -11,6 +11,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 const (
@@ -37,7 +39,7 @@ func TestMonitoringOfARealCluster(t *testing.T) {
 	b := up(t, "--runners", "2", "--runner-yaml", "network: {policies: {web: {allow: ['localhost:8080'], public: true}}}\nenvironments: {offline: true}\nstore: {collect_every: 1s, scrub_every: 2s}\nnpu: {drivers: [fake, ascend], fake: 3, fake_state: "+chips+"}\n"+secretSettings)
 	b.scheduleSnapshots()
 	p := b.newProm()
-	b.until("a scrape of both runners", func() bool { // an increase needs a sample from before the work
+	waittest.Until(b.t, "a scrape of both runners", func() bool { // an increase needs a sample from before the work
 		got, err := p.values("skerry_runner_environment_change_seconds_count")
 		return err == nil && len(got) == 2
 	})
@@ -52,7 +54,7 @@ func TestMonitoringOfARealCluster(t *testing.T) {
 			t.Errorf("no data: %v", missing)
 		}
 	}()
-	b.until("data of all queries", func() bool {
+	waittest.Until(b.t, "data of all queries", func() bool {
 		w.round()
 		clear(missing)
 		for _, panel := range panels {
@@ -72,7 +74,7 @@ func TestMonitoringOfARealCluster(t *testing.T) {
 	for expr, want := range map[string]float64{"sum(skerry_raft_leader)": 1, "sum(skerry_raft_members_healthy)": 3, `max(skerry_raft_members{state="voter"})`: 3,
 		`sum(skerry_coordinator_runners{state="up"})`: 2, "sum(skerry_runner_attached)": 2, `sum(up{job=~"skerry-.*"})`: 5, "count(skerry_build_info)": 5,
 		"count(skerry_certificate_expires_timestamp_seconds - time() > 3600)": 8, `sum(skerry_npu_unavailable{device="fake2"})`: 2} {
-		b.until(fmt.Sprint(expr, " = ", want), func() bool { // any one scrape can time out
+		waittest.Until(b.t, fmt.Sprint(expr, " = ", want), func() bool { // any one scrape can time out
 			got, err := p.values(expr)
 			return err == nil && len(got) == 1 && got[0] == want
 		})
@@ -143,7 +145,7 @@ func (w *work) round() {
 // checkRules wants all rules to be evaluated, and no alarm where all is well.
 func (b *testbed) checkRules(t *testing.T, p *prom) {
 	var rules []promRule
-	b.until("evaluation of all rules", func() bool {
+	waittest.Until(b.t, "evaluation of all rules", func() bool {
 		rules = p.rules()
 		return !slices.ContainsFunc(rules, func(r promRule) bool { return r.Health == "unknown" })
 	})
@@ -157,7 +159,7 @@ func (b *testbed) checkRules(t *testing.T, p *prom) {
 		if r.Type != "recording" || strings.Contains(r.Name, "failures") {
 			continue
 		}
-		b.until("record of "+r.Name, func() bool {
+		waittest.Until(b.t, "record of "+r.Name, func() bool {
 			values, err := p.values(r.Name)
 			return err == nil && len(values) > 0
 		})

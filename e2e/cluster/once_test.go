@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 type inboxEntry struct {
@@ -21,7 +23,7 @@ func (b *testbed) inbox(endpoint, token string) (entries []inboxEntry) {
 		Entries []inboxEntry
 		More    bool
 	}
-	b.until("inbox", func() bool {
+	waittest.Until(b.t, "inbox", func() bool {
 		o := b.agents.call(b.t.Context(), endpoint, token, "InboxService/ReadInbox", map[string]any{"limit": 200}, &out)
 		return o.kind == done
 	})
@@ -63,7 +65,7 @@ func TestF50TimersAndEndsAreToldOnce(t *testing.T) {
 		time.Sleep(upTo(random, 100, 800))
 	}
 	b.awaitLeader()
-	b.until("all entries", func() bool { return len(b.inbox(b.Endpoint, agent)) >= len(want) })
+	waittest.Until(b.t, "all entries", func() bool { return len(b.inbox(b.Endpoint, agent)) >= len(want) })
 	time.Sleep(1500 * time.Millisecond) // what is told twice has the time for it
 	entries := b.inbox(b.Endpoint, agent)
 	told := map[string]int{}
@@ -105,7 +107,7 @@ func TestF46ReadAfterWriteAnywhere(t *testing.T) {
 		writer := coordinators[random.IntN(len(coordinators))]
 		message := fmt.Sprint("timer ", i)
 		var o outcome
-		b.until("a write", func() bool {
+		waittest.Until(b.t, "a write", func() bool {
 			o = b.agents.call(t.Context(), b.endpointOf(writer), agent, "TimerService/CreateTimer", map[string]any{"afterMs": "36000000", "message": message}, nil)
 			return o.kind == done
 		})
@@ -161,7 +163,7 @@ func (b *testbed) lostAnswers(agent string) {
 				"options": map[string]any{"idempotencyKey": fmt.Sprint(role, i), "waitMs": 5000}}
 			calls.Go(func() {
 				endpoint := b.endpointOf(name)
-				for try, began := 0, time.Now(); time.Since(began) < patience; try++ {
+				for try, end := 0, waittest.Deadline(t); time.Now().Before(end); try++ {
 					var out struct{ Execution execution }
 					o := b.agents.call(t.Context(), endpoint, agent, "ExecutionService/RunShell", request, &out)
 					if id := out.Execution.ID; o.kind == done {
@@ -181,7 +183,7 @@ func (b *testbed) lostAnswers(agent string) {
 					endpoint = b.endpointOf(b.withRole("coordinator")[try%3])
 					time.Sleep(100 * time.Millisecond)
 				}
-				t.Errorf("%s %d: no answer within %v", role, i, patience)
+				t.Errorf("%s %d: no response", role, i)
 			})
 		}
 		time.Sleep(upTo(random, 0, 350))

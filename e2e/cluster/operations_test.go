@@ -11,6 +11,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // secretSettings has credentials where operators put them. No call uses these services.
@@ -30,7 +32,7 @@ func (b *testbed) editConfig(edit func(string) string, nodes ...string) (outcome
 			b.t.Fatal(err)
 		}
 	}
-	b.until("a reload of all nodes", func() bool { // an election can interrupt it
+	waittest.Until(b.t, "a reload of all nodes", func() bool { // an election can interrupt it
 		var err error
 		outcome, err = b.asAdmin().run(append([]string{"daemon", "reload"}, nodes...)...)
 		return err == nil
@@ -55,7 +57,7 @@ func (b *testbed) snapshotPaths() (paths []string) {
 
 // checkScheduledRestore restores a scheduled snapshot, which must have agent but no later one.
 func (b *testbed) checkScheduledRestore(t *testing.T, agent string) {
-	b.until("a second snapshot", func() bool { return len(b.snapshotPaths()) > 1 })
+	waittest.Until(b.t, "a second snapshot", func() bool { return len(b.snapshotPaths()) > 1 })
 	b.editConfig(func(text string) string { return strings.Replace(text, frequentSnapshots, "", 1) }, b.withRole("coordinator")...)
 	path := b.snapshotPaths()[0]
 	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
@@ -67,7 +69,7 @@ func (b *testbed) checkScheduledRestore(t *testing.T, agent string) {
 	later := command{b.Endpoint, b.newAgent("later"), b.CAFile}
 	b.must(b.asAdmin(), "cluster", "restore", path)
 	b.as(agent, "TokenService/GetOwnToken", map[string]any{}, nil)
-	b.until("refusal of the later token", func() bool {
+	waittest.Until(b.t, "refusal of the later token", func() bool {
 		out, _ := later.run("token", "show")
 		return strings.Contains(out, "UNAUTHENTICATED")
 	})
@@ -95,7 +97,7 @@ func (b *testbed) checkBundle(t *testing.T, agent string) {
 	b.run("kill", down, "r2")
 	file := filepath.Join(t.TempDir(), "bundle.tar.gz")
 	var summary struct{ Missing []struct{ Name string } }
-	b.until("a bundle that lacks only the killed nodes", func() bool {
+	waittest.Until(b.t, "a bundle that lacks only the killed nodes", func() bool {
 		out, err := command{strings.Join(b.Endpoints, ","), b.AdminToken, b.CAFile}.run("debug", "bundle", "--json", "-o", file)
 		return err == nil && json.Unmarshal([]byte(out), &summary) == nil && len(summary.Missing) == 2
 	})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // Operators crash, reimage, restore, copy and replace runners in a seeded order.
@@ -176,7 +177,7 @@ func (w *writer) write(awaitReplica bool) {
 	var out struct{ Snapshot snapshot }
 	w.b.as(w.token, "FileService/WriteFile", map[string]any{"path": name, "text": name, "ifExists": "overwrite"}, &out)
 	w.files[name] = out.Snapshot.Seq
-	w.b.until("replica", func() bool {
+	waittest.Until(w.b.t, "replica", func() bool {
 		r := w.workspace().Replication
 		w.replicated = r.Seq
 		return !awaitReplica || w.policy == "none" || r.Digest == out.Snapshot.Digest
@@ -187,14 +188,14 @@ func (w *writer) check() {
 	t := w.b.t
 	var ws workspace
 	settled := func() bool { ws = w.workspace(); return ws.State == "ready" || ws.State == "lost" }
-	w.b.until("settled workspace", settled)
+	waittest.Until(w.b.t, "settled workspace", settled)
 	if ws.State == "lost" {
 		got := w.b.agents.call(t.Context(), w.b.Endpoint, w.token, "FileService/ListFiles", map[string]any{}, nil)
 		if !w.atRisk || got.reason != "WORKSPACE_LOST" {
 			t.Fatalf("%s: lost; at risk: %v; a read gives %s", w.policy, w.atRisk, got)
 		}
 		w.b.admin("WorkspaceService/ReassignWorkspace", map[string]any{"workspace": ws.ID, "acceptLoss": true}, nil)
-		w.b.until("recovered workspace", settled)
+		waittest.Until(w.b.t, "recovered workspace", settled)
 	}
 	restored, reported := w.restoredFrom()
 	var out struct{ Execution execution }

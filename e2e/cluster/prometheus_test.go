@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // prom is a real Prometheus that scrapes a cluster each second.
@@ -57,7 +58,7 @@ func (b *testbed) newProm() *prom {
 		}
 	})
 	p := &prom{b.t, "http://" + address}
-	b.until("prometheus", func() bool {
+	waittest.Until(b.t, "prometheus", func() bool {
 		res, err := http.Get(p.url + "/-/ready")
 		if err != nil {
 			return false

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"testing"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 type holder struct{ Role, Name, Serial, Generation string }
@@ -32,7 +34,7 @@ func TestRunnerBehindAProxy(t *testing.T) {
 	}
 
 	before := b.holder(behind)
-	b.until("rotation", func() bool {
+	waittest.Until(b.t, "rotation", func() bool {
 		var out struct{ Authority struct{ Phase string } }
 		b.admin("JoinService/GetAuthority", map[string]any{}, &out)
 		if now := b.holder(behind); now.Serial != before.Serial && out.Authority.Phase == "steady" {
@@ -70,7 +72,7 @@ func (b *testbed) copy(token, from, to, path string) transfer {
 	b.as(token, "TransferService/StartTransfer", map[string]any{"source": b.workspaceOn(token, from).ID, "target": b.workspaceOn(token, to).ID,
 		"mappings": []map[string]any{{"source": path, "target": path}}, "idempotencyKey": from + to}, &out)
 	id := out.Transfer.ID
-	b.until("end of the transfer", func() bool {
+	waittest.Until(b.t, "end of the transfer", func() bool {
 		b.as(token, "TransferService/GetTransfer", map[string]any{"transferId": id, "waitMs": 2000, "fileLimit": 1}, &out)
 		return out.Transfer.ended()
 	})

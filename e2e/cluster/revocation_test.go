@@ -16,6 +16,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -145,7 +146,7 @@ func TestRevocationEndsWhatGoesOn(t *testing.T) {
 func (b *testbed) revokedTokens() {
 	t := b.t
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
 	type token struct {
 		Secret string
@@ -156,7 +157,7 @@ func (b *testbed) revokedTokens() {
 	var revoked, expiring token
 	b.admin("TokenService/CreateToken", map[string]any{"subject": "alice"}, &revoked)
 	server := b.start(revoked.Secret, echoServer, map[string]any{"runner": "r1"})
-	b.until("server", func() bool {
+	waittest.Until(b.t, "server", func() bool {
 		var out struct{ Records []struct{ Data []byte } }
 		b.as(revoked.Secret, "ExecutionService/ReadExecutionLogs", map[string]any{"executionId": server.ID}, &out)
 		return len(out.Records) > 0
@@ -210,8 +211,8 @@ func (b *testbed) deniedRunner(name string) {
 		t.Errorf("the denied runner was there for %v", took)
 	}
 	b.run("kill", name)
-	_ = b.try("start", name) // whether it stays up is its own affair
-	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	_ = b.try("start", name)                                                                                 // whether it stays up is its own affair
+	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(100 * time.Millisecond) { // short, because nothing must happen
 		if b.runnerState(name) == "up" {
 			t.Fatal("the denied runner is back")
 		}
@@ -248,7 +249,7 @@ func (b *testbed) deniedCoordinator(name string) {
 		}
 		return true
 	}
-	b.until(name+" without a part", func() bool { return !healthy() })
+	waittest.Until(b.t, name+" without a part", func() bool { return !healthy() })
 	t.Logf("denied coordinator is out after %v", time.Since(at).Round(100*time.Millisecond))
 	if took := time.Since(at); took > 2*soon {
 		t.Errorf("the denied coordinator took part for %v", took)

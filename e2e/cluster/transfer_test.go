@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 type transfer struct {
@@ -69,7 +70,7 @@ func (b *testbed) outcomes(token, id string) map[string]string {
 			Files                           []struct{ Path, State string }
 			NextPageToken, FilesUnavailable string
 		}
-		b.until("outcomes of "+id, func() bool {
+		waittest.Until(b.t, "outcomes of "+id, func() bool {
 			out.FilesUnavailable, out.Files, out.NextPageToken = "", nil, ""
 			b.as(token, "TransferService/GetTransfer", map[string]any{"transferId": id, "fileLimit": 1000, "pageToken": page}, &out)
 			return out.FilesUnavailable == ""
@@ -157,7 +158,7 @@ func (j *job) over() bool {
 func (j *job) check(want map[string]entry) {
 	t := j.b.t
 	t.Helper()
-	j.b.until("end of the transfer to "+j.to, j.over)
+	waittest.Until(j.b.t, "end of the transfer to "+j.to, j.over)
 	t.Logf("%s: %s %s %v %v", j.to, j.last.State, j.last.Route, j.last.Counts, j.last.Problem)
 	// None is told when a runner that was killed had all content by then.
 	if j.last.Route != j.route && j.last.Route != "" {

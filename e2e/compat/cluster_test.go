@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,9 +16,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // cluster is a coordinator, c1, and two runners on loopback. Runner r1
@@ -30,7 +31,8 @@ type cluster struct {
 	metrics          map[string]string // base URLs by daemon name
 	runners          []string
 	daemons          []*exec.Cmd
-	release          int // in an upgrade, the index of the release that writes the data
+	release          int    // in an upgrade, the index of the release that writes the data
+	home             string // in an upgrade, the directory in which r1 mounts binds
 }
 
 // newCluster starts the programs in bin, with more configuration by daemon name.
@@ -73,13 +75,17 @@ func (c *cluster) start(program, name string) {
 	cmd.Stderr = new(bytes.Buffer)
 	check(c.t, cmd.Start())
 	c.daemons = append(c.daemons, cmd)
-	ready := eventually(func() bool {
+	waittest.WhileRunning(c.t, cmd.Process, name+" is ready", func() error {
 		res, err := http.Get(c.metrics[name] + "/readyz")
-		return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
+		if err != nil {
+			return err
+		}
+		defer res.Body.Close()
+		if res.StatusCode != http.StatusOK {
+			return errors.New(res.Status)
+		}
+		return nil
 	})
-	if !ready {
-		c.t.Fatalf("%s did not become ready", name)
-	}
 }
 
 func (c *cluster) startRunners() {
@@ -153,9 +159,12 @@ func (c *cluster) expect(pattern, token string, args ...string) string {
 // await repeats a CLI command until its output matches pattern.
 func (c *cluster) await(pattern, token string, args ...string) {
 	c.t.Helper()
-	if !eventually(func() bool { return regexp.MustCompile(pattern).MatchString(c.skerry(token, args...)) }) {
-		c.expect(pattern, token, args...)
-	}
+	waittest.For(c.t, fmt.Sprintf("%s from skerry %q", pattern, args), func() error {
+		if out := c.skerry(token, args...); !regexp.MustCompile(pattern).MatchString(out) {
+			return errors.New(out)
+		}
+		return nil
+	})
 }
 
 // refused runs a CLI command that must fail for a reason.
@@ -190,16 +199,4 @@ func (c *cluster) request(t *testing.T, method, url, body string) (status int, t
 	data, err := io.ReadAll(res.Body)
 	check(t, err)
 	return res.StatusCode, string(data)
-}
-
-// eventually polls ok and reports whether it became true.
-func eventually(ok func() bool) bool {
-	pause := 20 * time.Millisecond
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(pause) {
-		if ok() {
-			return true
-		}
-		pause = min(2*pause, time.Second) // most polls start a program
-	}
-	return false
 }

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"encoding/json"
+	"fmt"
 	"maps"
 	"os"
 	"os/exec"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 const (
@@ -73,9 +75,12 @@ func (s *containers) run(name, script string) {
 }
 
 func (s *containers) awaitRun(name string, number int) {
-	if !eventually(func() bool { return strings.Count(s.docker.logs(name), "ready") == number }) {
-		s.t.Fatalf("%s printed %q", name, s.docker.logs(name))
-	}
+	waittest.For(s.t, fmt.Sprint("run ", number, " of ", name), func() error {
+		if log := s.docker.logs(name); strings.Count(log, "ready") != number {
+			return fmt.Errorf("it printed %q", log)
+		}
+		return nil
+	})
 }
 
 func (s *containers) failToCopyBack() {

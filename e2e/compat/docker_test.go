@@ -28,7 +28,11 @@ func (c *cluster) listenForDocker(t *testing.T, token string) *dockerListener {
 }
 
 func (c *cluster) listenForDockerOn(t *testing.T, token, runner string) *dockerListener {
-	l := &dockerListener{t: t, bin: c.bin, cmd: c.command(token, "docker", "--json", "--runner", runner)}
+	return startDockerListener(t, c.bin, c.command(token, "docker", "--json", "--runner", runner))
+}
+
+func startDockerListener(t *testing.T, bin string, cmd *exec.Cmd) *dockerListener {
+	l := &dockerListener{t: t, bin: bin, cmd: cmd}
 	l.cmd.Stderr = new(strings.Builder)
 	out, err := l.cmd.StdoutPipe()
 	check(t, err)

@@ -7,9 +7,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"skerry.internal/e2e/internal/releasetest"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // firstWithCurrentCommands is the index of the first release that knows every command of the Raft log.
@@ -29,8 +29,8 @@ func TestReleasesRefuseNewerData(t *testing.T) {
 			}
 			c.upgrade(currentBinaries(t))
 			c.skerry(c.admin, "sh", "--runner", "r1", "echo newer > file")
-			if i < firstWithCurrentCommands && !eventually(func() bool { _, err := os.Stat(before[0]); return err != nil }) {
-				t.Error("the release's snapshot remains")
+			if i < firstWithCurrentCommands {
+				waittest.Until(t, "the release's snapshot is removed", func() bool { _, err := os.Stat(before[0]); return err != nil })
 			}
 			c.stop()
 			c.refusesToStart(old+"/runnerd", "r1", "start a newer runnerd")
@@ -49,7 +49,7 @@ func TestReleasesRefuseNewerData(t *testing.T) {
 
 func (c *cluster) refusesToStart(program, name, want string) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(c.t.Context(), waittest.Limit(c.t))
 	defer cancel()
 	out, err := exec.CommandContext(ctx, program, "--config", filepath.Join(c.dir, name+".yaml")).CombinedOutput()
 	if err == nil || ctx.Err() != nil || !strings.Contains(string(out), want) || strings.Contains(string(out), "panic") {

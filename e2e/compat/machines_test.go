@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/e2e/internal/e2btest"
 	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // hostNetwork is the policy that gangs need, as runner configuration.
@@ -66,7 +67,7 @@ func (s *machines) writeTemplates() {
 		l.call("POST /v3/templates", `{"name": "`+name+`"}`, &b)
 		path := "/templates/" + b.TemplateID + "/builds/" + b.BuildID
 		l.call("POST /v2"+path, recipe, nil)
-		eventually(func() bool {
+		waittest.Until(s.t, "the build of "+name+" ends", func() bool {
 			l.call("GET "+path+"/status", "", &b)
 			return b.Status != "building"
 		})

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"skerry.internal/internal/testkit/waittest"
 	_ "skerry.internal/proto/skerry/peer/v1"
 	_ "skerry.internal/proto/skerry/v1"
 )
@@ -40,7 +42,12 @@ func TestReferenceMetricsAndServers(t *testing.T) {
 	t.Run("docker", func(t *testing.T) { checkList(t, "docker", c.dockerRoutes(t)) })
 	c.exercisePool(t)
 	t.Run("metrics", func(t *testing.T) {
-		eventually(func() bool { return len(breaks(promised(t, "metrics"), c.scrape(t))) == 0 })
+		waittest.For(t, "all promised metrics", func() error {
+			if missing := breaks(promised(t, "metrics"), c.scrape(t)); len(missing) > 0 {
+				return errors.New(strings.Join(missing, "\n"))
+			}
+			return nil
+		})
 		checkList(t, "metrics", c.scrape(t))
 	})
 	t.Run("reference", c.metricReference)
@@ -51,7 +58,7 @@ func (c *cluster) exercisePool(t *testing.T) {
 	c.call("PoolService/UpdatePool", `{"spec": {"name": "cpu", "maxPilots": 1}}`)
 	pilot := pilotName.FindString(c.call("PoolService/CreatePilot", `{"pool": "cpu"}`))
 	c.call("PoolService/EndPilot", `{"pilot": "`+pilot+`"}`)
-	eventually(func() bool { return strings.Contains(strings.Join(c.scrape(t), " "), "pool_pilots_ended_total") })
+	waittest.Until(t, "the pilot's end is counted", func() bool { return strings.Contains(strings.Join(c.scrape(t), " "), "pool_pilots_ended_total") })
 }
 
 var pilotName = regexp.MustCompile(`cpu-pilot-\w+`)

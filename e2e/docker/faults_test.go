@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +13,7 @@ import (
 	"skerry.internal/e2e/internal/dockertest"
 	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -52,15 +54,17 @@ func wrapped(l *dockertest.Listener, sdk, flags, name string) *job {
 
 func (j *job) await(text string) {
 	j.t.Helper()
-	for limit := time.Now().Add(3 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
+	waittest.For(j.t, text, func() error {
 		ended := len(j.done) > 0
-		if strings.Contains(j.out.String(), text) {
-			return
+		out := j.out.String()
+		if strings.Contains(out, text) {
+			return nil
 		}
-		if ended || time.Now().After(limit) {
-			j.t.Fatalf("no %q in:\n%s", text, j.out.String())
+		if ended {
+			j.t.Fatalf("no %q in:\n%s", text, out)
 		}
-	}
+		return errors.New(out)
+	})
 }
 
 func (j *job) finish() {

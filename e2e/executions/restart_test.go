@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -186,11 +187,7 @@ func TestStopIsPrompt(t *testing.T) {
 		defer close(stopped)
 		d.Stop()
 	}()
-	select {
-	case <-stopped:
-	case <-time.After(30 * time.Second):
-		t.Fatal("skerry dev does not stop")
-	}
+	waittest.Receive(t, "skerry dev stops", stopped)
 	<-followed
 	d.Start()
 	c = d.Admin()

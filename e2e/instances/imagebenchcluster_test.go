@@ -19,6 +19,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -184,12 +185,7 @@ var uncompressedBytes = regexp.MustCompile(`(?m)^\w+_uncompressed_bytes [1-9]`)
 func (c *imageCluster) settle() {
 	began := time.Now()
 	for _, d := range c.runners {
-		for uncompressedBytes.MatchString(d.Metrics()) {
-			if time.Since(began) > 10*time.Minute {
-				c.t.Fatal("background compression does not finish")
-			}
-			time.Sleep(200 * time.Millisecond)
-		}
+		waittest.Until(c.t, "background compression ends", func() bool { return !uncompressedBytes.MatchString(d.Metrics()) })
 	}
 	if waited := time.Since(began); waited > time.Second {
 		c.t.Logf("waited %.1f s for background compression", waited.Seconds())

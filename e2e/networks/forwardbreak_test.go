@@ -15,6 +15,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -137,7 +138,7 @@ func TestIdleForwardIsClosed(t *testing.T) {
 	d := devtest.NewWith(t, []string{"--runner-config", file})
 	c, token := d.Agent("forwarder")
 	e := d.Judge(c)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
 	s, err := d.OpenPort(ctx, token, e.Id, 9000)
 	if err != nil {

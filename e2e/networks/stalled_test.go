@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -42,14 +43,13 @@ func TestStalledForwardsHoldUpNobody(t *testing.T) {
 	other, _ := d.Agent("bystander")
 	works := func(what string) {
 		t.Helper()
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		defer cancel()
+		ctx := waittest.Context(t)
 		res, err := other.Executions.RunShell(ctx, connect.NewRequest(&skerryv1.RunShellRequest{Command: "head -c 100000 /dev/zero | tr '\\0' a"}))
 		if err != nil || len(res.Msg.Execution.Stdout.Text) == 0 {
 			t.Fatalf("%s: another agent's call: %v, %v", what, res, err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
 	for port, what := range map[uint32]string{9000: "a server that does not read", 9001: "clients that do not read"} {
 		for range 30 {

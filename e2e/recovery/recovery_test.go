@@ -9,11 +9,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -109,7 +109,7 @@ func TestSecondDaemonIsRefusedAndKillsNothing(t *testing.T) {
 	a.Eventually("it runs", func() bool { return c.Log(t, running.Id, "") != "" })
 	a.OnHost("cp -a one copy")
 	for _, dir := range []string{"copy", "empty"} {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 		second := exec.CommandContext(ctx, filepath.Join(devtest.BinDir, "runnerd"), "--config", a.Dir+"/one.yaml", "--data-dir", a.Dir+"/"+dir)
 		out, err := second.CombinedOutput()
 		cancel()

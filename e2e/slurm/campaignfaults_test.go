@@ -12,6 +12,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -134,13 +135,13 @@ func (c *campaign) killPilot(p *skerryv1.Pilot) {
 	pids := c.root("scontrol listpids " + p.Job.Id + " | awk 'NR > 1 { print $1 }' | xargs")
 	dir := c.root("ps -ww -o args -p '" + pids + "' | grep pilot-daemon | grep -o '" + c.scratch + "/[^/]*'")
 	c.root("kill -STOP " + pids + " || true; kill -KILL " + pids + " || true")
-	c.until("the removal of its files", func() bool { return os.RemoveAll(dir) == nil })
+	waittest.Until(c.t, "the removal of its files", func() bool { return os.RemoveAll(dir) == nil })
 }
 
 // busy returns a runner whose name has a prefix. Each running instance gives its runner one chance.
 func (c *campaign) busy(prefix string) (name string) {
 	draw := c.random.Float64()
-	c.until("an instance on "+prefix, func() bool {
+	waittest.Until(c.t, "an instance on "+prefix, func() bool {
 		list := &skerryv1.ListInstancesResponse{}
 		c.json("ann instance list --state running --json", list)
 		found := slices.DeleteFunc(list.Instances, func(in *skerryv1.Instance) bool { return !strings.HasPrefix(in.Runner, prefix) })

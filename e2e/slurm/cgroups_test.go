@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -58,7 +59,7 @@ func confinedSite(t *testing.T) (s *site, gres string) {
 		cgroupConf += "CgroupPlugin=cgroup/v1\n"
 		c.write(c.dir+"/nest", nestCgroups)
 		t.Cleanup(func() {
-			c.until("the cgroups' removal", func() bool { return c.rootCommand(unnestCgroups).Run() == nil })
+			waittest.Until(c.t, "the cgroups' removal", func() bool { return c.rootCommand(unnestCgroups).Run() == nil })
 		})
 	} else if *disposable {
 		cgroupConf += "CgroupPlugin=cgroup/v2\nIgnoreSystemd=yes\nEnableControllers=yes\n"

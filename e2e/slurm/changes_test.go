@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -16,7 +17,7 @@ const short = "time_limit: 2, handover: 30s, idle_timeout: 1h"
 // outlives waits until a time after the pilot's original cutoff, and expects that its execution still runs.
 func (s *site) outlives(pilot *skerryv1.Pilot, execution string) {
 	s.t.Helper()
-	s.until("the original cutoff", func() bool { return time.Until(pilot.Expires.AsTime()) < 20*time.Second })
+	waittest.Until(s.t, "the original cutoff", func() bool { return time.Until(pilot.Expires.AsTime()) < 20*time.Second })
 	now := s.untilPool("a later end", func(p *skerryv1.Pool) bool {
 		return len(p.Ended) > 0 || p.Pilots[0].State == skerryv1.PilotUp && p.Pilots[0].Expires.AsTime().Sub(pilot.Expires.AsTime()) > time.Minute
 	})
@@ -62,8 +63,8 @@ func TestSlurmFaultSuspension(t *testing.T) {
 	s, pilot, execution := busySite(t, "ProctrackType=proctrack/linuxproc", short)
 	s.root("scontrol suspend " + pilot.Job.Id)
 	// A coordinator gives up on an unwatched pilot two minutes after its end.
-	s.until("the original end", func() bool { return time.Since(pilot.Expires.AsTime()) > 0 })
-	s.until("the coordinator's patience", func() bool { return time.Since(pilot.Expires.AsTime()) > 130*time.Second })
+	waittest.Until(s.t, "the original end", func() bool { return time.Since(pilot.Expires.AsTime()) > 0 })
+	waittest.Until(s.t, "the coordinator's patience", func() bool { return time.Since(pilot.Expires.AsTime()) > 130*time.Second })
 	s.root("scontrol resume " + pilot.Job.Id)
 	s.outlives(pilot, execution)
 }
@@ -100,7 +101,7 @@ func TestSlurmFaultNoHandover(t *testing.T) {
 	s, pilot, _ := busySite(t, "", lasting+", handover: 1s")
 	s.killStore()
 	s.run("scancel " + pilot.Job.Id)
-	s.until("the pilot's exit", func() bool { return len(s.jobProcesses()) == 0 })
+	waittest.Until(s.t, "the pilot's exit", func() bool { return len(s.jobProcesses()) == 0 })
 	rescue := "cat $(sed -n 's/.*not handed over.* directory=//p' pools.state/work/" + pilot.Name + ".log)/*/tree/second"
 	s.want(rescue, "partial")
 

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/e2e/internal/dockertest"
 	"skerry.internal/e2e/internal/harnesstest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -23,10 +24,10 @@ func TestHarnessesWithDocker(t *testing.T) {
 	harnesses := images.Docker(t)
 	withDev := func(h *host, shell func(string) *exec.Cmd) {
 		data := h.output(shell("mktemp -d /var/tmp/skerry-harness-XXXXXX"))
-		h.t.Cleanup(func() { h.until("the removal of "+data, func() bool { return os.RemoveAll(data) == nil }) })
+		h.t.Cleanup(func() { waittest.Until(h.t, "the removal of "+data, func() bool { return os.RemoveAll(data) == nil }) })
 		h.write(h.dir+"/runnerd.yaml", images.Registry+images.Policy)
 		h.start("dev", shell(fmt.Sprintf("exec skerry dev --data %s --listen %s --runner-config %s/runnerd.yaml --ready-file ready", data, suitetest.FreeAddress(h.t), h.dir)))
-		h.until("skerry dev", func() bool { return shell("test -e ready").Run() == nil })
+		waittest.Until(h.t, "skerry dev", func() bool { return shell("test -e ready").Run() == nil })
 		harnesses.Run(h.t, shell, "", "range")
 	}
 	t.Run("root", func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -86,7 +87,7 @@ func TestSlurmFaultTimeLimitReplacesThePilot(t *testing.T) {
 func TestSlurmFaultNodeFailure(t *testing.T) {
 	t.Parallel()
 	s, pilot, execution := busySite(t, "SlurmdTimeout=20", lasting)
-	s.until("the replica", func() bool {
+	waittest.Until(s.t, "the replica", func() bool {
 		res := &skerryv1.ListWorkspacesResponse{}
 		s.json("ann workspace list --json", res)
 		w := res.Workspaces[0]

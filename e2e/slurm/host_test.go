@@ -11,7 +11,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // host runs shell commands as root, or as an ordinary user in that user's home.
@@ -106,22 +107,9 @@ func (h *host) start(name string, cmd *exec.Cmd) (kill func()) {
 	return kill
 }
 
-func (h *host) until(what string, ok func() bool) {
-	h.t.Helper()
-	deadline := time.Now().Add(4 * time.Minute)
-	if end, limited := h.t.Deadline(); limited && end.Before(deadline) {
-		deadline = end.Add(-5 * time.Second) // leaves time to print the logs
-	}
-	for ; !ok(); time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			h.t.Fatalf("timed out waiting for: %s", what)
-		}
-	}
-}
-
 func (h *host) await(line string) {
 	h.t.Helper()
-	h.until(line, func() bool { return h.command(line).Run() == nil })
+	waittest.Until(h.t, line, func() bool { return h.command(line).Run() == nil })
 }
 
 // processes returns the command lines of the user's processes, by id.

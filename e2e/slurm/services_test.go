@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -69,14 +70,14 @@ func diskDir(h *host, owner int) string {
 	dir, err := os.MkdirTemp("/var/tmp", "skerry-services-")
 	h.check(err)
 	h.check(os.Chown(dir, owner, owner))
-	h.t.Cleanup(func() { h.until("the removal of "+dir, func() bool { return os.RemoveAll(dir) == nil }) })
+	h.t.Cleanup(func() { waittest.Until(h.t, "the removal of "+dir, func() bool { return os.RemoveAll(dir) == nil }) })
 	return dir
 }
 
 func (s servers) useFromDev(h *host, shell func(string) *exec.Cmd, data string) {
 	h.write(h.dir+"/runnerd.yaml", s.registry.Config()+mirrorPolicy)
 	h.start("dev", shell(fmt.Sprintf("exec skerry dev --data %s --listen %s --runner-config %s/runnerd.yaml --ready-file ready", data, suitetest.FreeAddress(h.t), h.dir)))
-	h.until("skerry dev", func() bool { return shell("test -e ready").Run() == nil })
+	waittest.Until(h.t, "skerry dev", func() bool { return shell("test -e ready").Run() == nil })
 	s.use(h, shell, "MODE=range ON=")
 }
 

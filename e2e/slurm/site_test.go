@@ -14,6 +14,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -82,7 +83,7 @@ func (s *site) provision() {
 
 func (s *site) untilPool(what string, ok func(*skerryv1.Pool) bool) (pool *skerryv1.Pool) {
 	s.t.Helper()
-	s.until(what, func() bool {
+	waittest.Until(s.t, what, func() bool {
 		res, err := s.pools.ListPools(s.t.Context(), connect.NewRequest(&skerryv1.ListPoolsRequest{}))
 		if err != nil || len(res.Msg.Pools) == 0 {
 			return false
@@ -121,7 +122,7 @@ func (s *site) empty() {
 	s.t.Helper()
 	s.untilPool("no pilots", func(p *skerryv1.Pool) bool { return len(p.Pilots) == 0 })
 	s.await(`test -z "$(squeue --noheader --format=%j | grep pilot)"`)
-	s.until("the end of the jobs' processes", func() bool { return len(s.jobProcesses()) == 0 })
+	waittest.Until(s.t, "the end of the jobs' processes", func() bool { return len(s.jobProcesses()) == 0 })
 	s.want("mkdir -p "+s.scratch+"; ls -A "+s.scratch, "")
 	s.want("skerry runner list | grep -c pilot || true", "0")
 }
@@ -165,7 +166,7 @@ func (s *site) json(line string, into proto.Message) {
 func (s *site) execution(id, state string) *skerryv1.Execution {
 	s.t.Helper()
 	e := &skerryv1.Execution{}
-	s.until(id+" "+state, func() bool {
+	waittest.Until(s.t, id+" "+state, func() bool {
 		out, err := s.command("ann exec status --json " + id).Output()
 		if err != nil { // its runner is down
 			return false

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 const upDir = ".local/share/skerry/up"
@@ -52,7 +54,7 @@ func (h *host) kill(text string) {
 	if len(killed) == 0 {
 		h.t.Fatalf("no process has %q", text)
 	}
-	h.until("the end of "+text, func() bool {
+	waittest.Until(h.t, "the end of "+text, func() bool {
 		return !slices.ContainsFunc(killed, func(pid int) bool { return syscall.Kill(pid, 0) == nil })
 	})
 }
@@ -61,7 +63,7 @@ func (h *host) killDaemons() { h.t.Helper(); h.kill("--config " + h.home + "/" +
 
 func (h *host) nothingRuns() {
 	h.t.Helper()
-	h.until("no process", func() bool { return len(h.processes()) == 0 })
+	waittest.Until(h.t, "no process", func() bool { return len(h.processes()) == 0 })
 }
 
 // background starts a command that prints "started", and waits for that.

@@ -28,7 +28,7 @@ type Host struct {
 	Hanging func(t *testing.T) npu.Driver
 }
 
-// patience bounds what should take no time at all.
+// patience bounds what should take no time at all. It must stay below the time that a Hanging tool takes.
 const patience = 30 * time.Second
 
 // Run runs all tests.

@@ -2,6 +2,7 @@ package tool
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -9,34 +10,32 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/npu"
 )
 
 // pidOf waits until a script has written its process number.
 func pidOf(t *testing.T, file string) int {
 	t.Helper()
-	for range 6000 {
-		if b, err := os.ReadFile(file); err == nil && strings.HasSuffix(string(b), "\n") {
-			pid, err := strconv.Atoi(strings.TrimSpace(string(b)))
-			if err != nil {
-				t.Fatal(err)
-			}
-			return pid
-		}
-		time.Sleep(10 * time.Millisecond)
+	var text []byte
+	waittest.Until(t, "the script starts", func() bool {
+		text, _ = os.ReadFile(file)
+		return strings.HasSuffix(string(text), "\n")
+	})
+	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("the script did not start")
-	return 0
+	return pid
 }
 
-func gone(pid int) bool {
-	for range 6000 {
-		if state, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)); err != nil || strings.Contains(string(state), ") Z ") {
-			return true
+func gone(t *testing.T, pid int) bool {
+	return waittest.Poll(t, func() error {
+		if state, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)); err == nil && !strings.Contains(string(state), ") Z ") {
+			return errors.New("it runs")
 		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	return false
+		return nil
+	}) == nil
 }
 
 // A tool that hangs is asked again and again: each child left would add up.
@@ -45,7 +44,7 @@ func TestNoChildIsLeft(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			file := t.TempDir() + "/pid"
 			_, _, _ = Command{Path: "/bin/sh", Args: []string{"-c", script}, Env: []string{"PID=" + file}, Timeout: 3 * time.Second, Stuck: new(Stuck)}.Run(t.Context())
-			if pid := pidOf(t, file); !gone(pid) {
+			if pid := pidOf(t, file); !gone(t, pid) {
 				t.Errorf("the tool's child %d lives on", pid)
 			}
 		})
@@ -61,13 +60,7 @@ func TestToolThatCannotBeKilled(t *testing.T) {
 	thaw := func() { _ = os.WriteFile(group+"/freezer.state", []byte("THAWED"), 0o644) }
 	t.Cleanup(func() {
 		thaw()
-		for range 6000 {
-			if os.Remove(group) == nil {
-				return
-			}
-			time.Sleep(10 * time.Millisecond)
-		}
-		t.Error("the group is not empty")
+		waittest.For(t, "the group is empty", func() error { return os.Remove(group) })
 	})
 	script := "echo FROZEN >" + group + "/freezer.state; echo $$ >" + group + "/tasks; sleep 600"
 	c := Command{Path: "/bin/sh", Args: []string{"-c", script}, Timeout: 3 * time.Second, Stuck: new(Stuck)}
@@ -78,13 +71,10 @@ func TestToolThatCannotBeKilled(t *testing.T) {
 	}
 	thaw()
 	c.Path, c.Args = "/bin/true", nil
-	for range 6000 {
-		if _, _, fault := c.Run(t.Context()); fault == nil {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	t.Error("the tool is not asked again when the earlier run has ended")
+	waittest.Until(t, "the tool is asked again when the earlier run has ended", func() bool {
+		_, _, fault := c.Run(t.Context())
+		return fault == nil
+	})
 }
 
 func TestRun(t *testing.T) {

@@ -16,7 +16,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // tunnels is an HTTP proxy that connects callers with the password, and counts them.
@@ -192,12 +193,7 @@ func TestRunLearnsCoordinators(t *testing.T) {
 		t.Errorf("told of %q", got)
 	}
 	first.Close()
-	select {
-	case client := <-links:
-		_ = client.Close()
-	case <-time.After(time.Minute):
-		t.Fatal("no link with the second")
-	}
+	_ = waittest.Receive(t, "a link with the second", links).Close()
 }
 
 // Who dials is told that it is refused, so that it can get a better certificate.
@@ -207,11 +203,7 @@ func TestRunTellsOfARefusal(t *testing.T) {
 	stop := background(t, RunConfig{Endpoints: []string{server.URL}, Name: "r1", Token: func() (string, error) { return "bad", nil },
 		OnDenied: func() { refused <- struct{}{} }})
 	defer stop()
-	select {
-	case <-refused:
-	case <-time.After(time.Minute):
-		t.Fatal("nobody was told")
-	}
+	waittest.Receive(t, "the report of the refusal", refused)
 }
 
 // background runs Run until stop.

@@ -6,6 +6,8 @@ import (
 	"net/http/httptest"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // A proxy whose server answers early is done with the call while its transport
@@ -43,11 +45,7 @@ func TestBodyMayBeReadAfterItsCall(t *testing.T) {
 			close(returned)
 			end(out)
 			_ = res.Body.Close()
-			select {
-			case <-read:
-			case <-time.After(time.Minute):
-				t.Fatal("the body is still being read")
-			}
+			waittest.Receive(t, "the body is no longer read", read)
 		})
 	}
 }

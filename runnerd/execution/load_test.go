@@ -6,6 +6,7 @@ import (
 
 	"skerry.internal/runnerd/workspace"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -29,7 +30,7 @@ func TestLoadIsToldWhenAnExecutionHasEnded(t *testing.T) {
 	if _, err := b.engine.AwaitEnd(t.Context(), "a", id); err != nil {
 		t.Fatal(err)
 	}
-	timeout := time.After(time.Minute)
+	timeout := time.After(waittest.Limit(t))
 	for last := -1; last != 0; {
 		select {
 		case last = <-told:

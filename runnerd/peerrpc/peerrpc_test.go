@@ -22,6 +22,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/peer"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	peerv1 "skerry.internal/proto/skerry/peer/v1"
@@ -257,20 +258,17 @@ func (s *source) blobs(t *testing.T) (b peer.Batch) {
 // freed waits until the grant's only place is free.
 func freed(t *testing.T, c *Client, root cas.Digest) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) { // the place is the server's
+	waittest.For(t, "the server frees the place", func() error {
 		s, err := c.Fetch(t.Context(), peer.Batch{Directories: []cas.Digest{root}})
 		if err == nil {
 			_, err = s.Next()
 			_ = s.Close()
 		}
-		if err == nil {
-			return
-		}
-		if peer.ReasonOf(err) != peer.Busy {
+		if err != nil && peer.ReasonOf(err) != peer.Busy {
 			t.Fatal(err)
 		}
-	}
-	t.Fatal("the place is still taken")
+		return err
+	})
 }
 
 // TestSlowReaderLosesItsPlace: a receiver that stops reading is cut off.

@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/grant"
 	"skerry.internal/proto/identity"
 	"skerry.internal/proto/ids"
@@ -281,7 +282,7 @@ func TestGrantsAreChecked(t *testing.T) {
 		t.Fatal(err)
 	}
 	s, err := b.Run(t.Context(), spec, 500*time.Millisecond)
-	for end := time.Now().Add(time.Minute); err == nil && s.State == "queued" && time.Now().Before(end); {
+	for end := waittest.Deadline(t); err == nil && s.State == "queued" && time.Now().Before(end); {
 		s, err = b.Run(t.Context(), spec, 500*time.Millisecond)
 	}
 	if err != nil || s.State != "running" {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // putDeferred stores a megabyte that waits for compression.
@@ -24,7 +26,7 @@ func TestBacklogIsCompressedInTheBackground(t *testing.T) {
 	b := newBed(t, Config{})
 	b.putDeferred(t)
 	b.Start()
-	eventually(t, "compressed", func() bool { return b.store.Uncompressed() == 0 })
+	waittest.Until(t, "compressed", func() bool { return b.store.Uncompressed() == 0 })
 	if stats, err := b.store.Stats(t.Context()); err != nil || stats.PackBytes > 1<<19 {
 		t.Errorf("%+v, %v", stats, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 )
 
@@ -95,16 +96,6 @@ func (b *bed) commits(t *testing.T, n int) {
 	}
 }
 
-// eventually waits for a condition that a background goroutine brings about.
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !cond(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("still not:", what)
-		}
-	}
-}
-
 func TestCollectionsKeepTheLatestSnapshots(t *testing.T) {
 	b := newBed(t, Config{KeepSnapshots: 3, MinSnapshots: 2})
 	b.commits(t, 10)
@@ -141,7 +132,7 @@ func TestCollectionsHappenWhenTheyAreDue(t *testing.T) {
 	b.record.values[metaCollected] = old
 	b.commits(t, 2)
 	b.Start()
-	eventually(t, "collected", func() bool {
+	waittest.Until(t, "collected", func() bool {
 		at, _ := b.record.Meta(t.Context(), metaCollected)
 		return at != old && testutil.ToFloat64(b.metrics.collections.WithLabelValues("ok")) == 1
 	})
@@ -150,7 +141,7 @@ func TestCollectionsHappenWhenTheyAreDue(t *testing.T) {
 func TestANewStoreIsNotCollectedAtOnce(t *testing.T) {
 	b := newBed(t, Config{CollectEvery: time.Hour, MinSnapshots: 2})
 	b.Start()
-	eventually(t, "recorded", func() bool { at, _ := b.record.Meta(t.Context(), metaCollected); return at != "" })
+	waittest.Until(t, "recorded", func() bool { at, _ := b.record.Meta(t.Context(), metaCollected); return at != "" })
 	b.Close()
 	if n := testutil.ToFloat64(b.metrics.collections.WithLabelValues("ok")); n != 0 {
 		t.Fatalf("%v collections", n)
@@ -188,7 +179,7 @@ func TestScrubFindsDamage(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.Start()
-	eventually(t, "scrubbed", func() bool { return testutil.ToFloat64(b.metrics.scrubbed) > 0 })
+	waittest.Until(t, "scrubbed", func() bool { return testutil.ToFloat64(b.metrics.scrubbed) > 0 })
 	if n := testutil.ToFloat64(b.metrics.damaged); n != 1 {
 		t.Fatalf("%v damaged records counted", n)
 	}
@@ -239,7 +230,7 @@ func TestPressureMakesRoom(t *testing.T) {
 		t.Fatal("a store of 2 MB is admitted with a bound of 900 kB")
 	}
 	b.Start()
-	eventually(t, "room", func() bool { return b.Admit(t.Context()) == nil })
+	waittest.Until(t, "room", func() bool { return b.Admit(t.Context()) == nil })
 }
 
 // Who made room is not refused by what was seen a moment before.

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 )
 
@@ -45,7 +46,7 @@ func TestGlobHostilePatternIsBounded(t *testing.T) {
 		if got {
 			t.Fatal("matched")
 		}
-	case <-time.After(30 * time.Second):
+	case <-time.After(waittest.Limit(t)):
 		t.Fatal("exponential")
 	}
 }

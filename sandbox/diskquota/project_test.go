@@ -7,7 +7,8 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
-	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 const (
@@ -32,15 +33,12 @@ func asAgent(t *testing.T, dir, script string) error {
 // back in the background (inodegc), within some jiffies.
 func awaitRoom(t *testing.T, top *os.File) {
 	t.Helper()
-	for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
-		o, full := Full(top)
-		if !full {
-			return
+	waittest.For(t, "free space after the removal", func() error {
+		if o, full := Full(top); full {
+			return fmt.Errorf("still full: %+v", o)
 		}
-		if time.Now().After(end) {
-			t.Fatalf("10 s after the removal still full: %+v", o)
-		}
-	}
+		return nil
+	})
 }
 
 func TestProjectQuotaIsNotEverywhere(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/internal/linux/sandboxnet"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/internal/canarytest"
 	"skerry.internal/sandbox/sandboxtest"
@@ -316,8 +317,8 @@ func TestNothingIsLeftBySandboxes(t *testing.T) {
 	for i := range suitetest.Size(20, 200) {
 		one(i + 1)
 	}
-	eventually(t, "no connection is open", func() bool { return f.conns.Load() == 0 })
-	eventually(t, "descriptors are as before", func() bool { return open(t) <= descriptors })
+	waittest.Until(t, "no connection is open", func() bool { return f.conns.Load() == 0 })
+	waittest.Until(t, "descriptors are as before", func() bool { return open(t) <= descriptors })
 	entries, err := os.ReadDir(f.cfg.Dir)
 	if err != nil || len(entries) != 1 {
 		t.Errorf("%d directories left, %v", len(entries)-1, err)

@@ -18,9 +18,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"skerry.internal/internal/linux/sandboxnet"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -57,7 +57,7 @@ func (l *caught) Accept() (net.Conn, error) {
 }
 
 // dialDirect connects as a client that has the name's address, perhaps from before a change of the filter.
-func (f *fixture) dialDirect(to target, first string) (net.Conn, error) {
+func (f *fixture) dialDirect(t testing.TB, to target, first string) (net.Conn, error) {
 	r := f.router()
 	if to.host != "" {
 		to.addr = r.s.names.address(to.host)
@@ -71,7 +71,7 @@ func (f *fixture) dialDirect(to target, first string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = c.SetDeadline(time.Now().Add(time.Minute))
+	_ = c.SetDeadline(waittest.Deadline(t))
 	_, err = io.WriteString(c, first)
 	r.s.accept(&caught{Listener: l, to: netip.AddrPortFrom(to.addr, to.port)}, r.entrance())
 	return c, err
@@ -83,7 +83,7 @@ func (f *fixture) connectTo(t *testing.T, hostPort, first string) net.Conn {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c, err := f.dialDirect(to, first)
+	c, err := f.dialDirect(t, to, first)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func (f *fixture) bypassProxy(t testing.TB) string {
 	wg.Go(func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
 			wg.Go(func() {
-				if err := f.bypass(c); err != nil {
+				if err := f.bypass(t, c); err != nil {
 					t.Error(err)
 				}
 			})
@@ -112,7 +112,7 @@ func (f *fixture) bypassProxy(t testing.TB) string {
 	return dir
 }
 
-func (f *fixture) bypass(client net.Conn) error {
+func (f *fixture) bypass(t testing.TB, client net.Conn) error {
 	defer client.Close()
 	r := bufio.NewReader(client)
 	head, err := readHead(r)
@@ -129,7 +129,7 @@ func (f *fixture) bypass(client net.Conn) error {
 		first = ""
 		_, _ = io.WriteString(client, established)
 	}
-	server, err := f.dialDirect(q.target, first)
+	server, err := f.dialDirect(t, q.target, first)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -27,6 +29,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/sandboxtest"
 )
@@ -141,7 +144,7 @@ func dialUnix(t testing.TB, dir string) net.Conn {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	_ = c.SetDeadline(time.Now().Add(time.Minute))
+	_ = c.SetDeadline(waittest.Deadline(t))
 	return c
 }
 
@@ -214,18 +217,14 @@ func (s *syncBuffer) String() string {
 // await waits for a line of the gateway's log.
 func (s *syncBuffer) await(t testing.TB, parts ...string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	waittest.For(t, fmt.Sprintf("a line with %q in the log", parts), func() error {
 		for line := range strings.Lines(s.String()) {
-			all := true
-			for _, part := range parts {
-				all = all && strings.Contains(line, part)
-			}
-			if all {
-				return
+			if !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(line, part) }) {
+				return nil
 			}
 		}
-	}
-	t.Fatalf("no line with %q in the log:\n%s", parts, s.String())
+		return errors.New(s.String())
+	})
 }
 
 // web serves HTTP on loopback.

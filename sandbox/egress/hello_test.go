@@ -10,7 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // retryRequest is the record of a HelloRetryRequest, as far as it matters here.
@@ -43,7 +44,7 @@ func TestSecondHelloIsCheckedToo(t *testing.T) {
 			}
 			heard := make(chan []byte, 1)
 			address := raw(t, func(conn net.Conn) {
-				_ = conn.SetDeadline(time.Now().Add(time.Minute)) // or a name that passes is waited for
+				_ = conn.SetDeadline(waittest.Deadline(t)) // or a name that passes is waited for
 				got := make([]byte, len(first))
 				_, _ = io.ReadFull(conn, got)
 				_, _ = conn.Write(retryRequest())

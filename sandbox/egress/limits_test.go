@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 func TestConnectionLimits(t *testing.T) {
@@ -37,17 +39,8 @@ func TestConnectionLimits(t *testing.T) {
 	for _, c := range held {
 		c.Close()
 	}
-	eventually(t, "room again", func() bool { return f.conns.Load() == 1 })
+	waittest.Until(t, "room again", func() bool { return f.conns.Load() == 1 })
 	wantRefused(t, f.get(t, "http://a.example/"), http.StatusForbidden, reasonRemoved)
-}
-
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("did not come: %s", what)
-		}
-	}
 }
 
 func TestByteLimits(t *testing.T) {
@@ -244,8 +237,8 @@ func TestNothingIsLeft(t *testing.T) {
 		half.Close()
 		c.Close()
 	}
-	eventually(t, "no connection is open", func() bool { return f.conns.Load() == 0 })
-	eventually(t, "goroutines and descriptors are as before", func() bool { return open(t) <= descriptors && runtime.NumGoroutine() <= goroutines })
+	waittest.Until(t, "no connection is open", func() bool { return f.conns.Load() == 0 })
+	waittest.Until(t, "goroutines and descriptors are as before", func() bool { return open(t) <= descriptors && runtime.NumGoroutine() <= goroutines })
 	entries, err := os.ReadDir(f.cfg.Dir)
 	if err != nil || len(entries) != 1 {
 		t.Errorf("%v, %v", entries, err)

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // Containerd is a private containerd of one test: its own root, state and socket.
@@ -82,15 +84,14 @@ func (c *Containerd) Start() {
 	if err := c.cmd.Start(); err != nil {
 		c.t.Fatal(err)
 	}
-	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		_, err = c.ctr(ctx, "version")
-		cancel()
-		if err == nil {
-			return
+	waittest.WhileRunning(c.t, c.cmd.Process, "containerd responds", func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second) // one attempt
+		defer cancel()
+		if _, err := c.ctr(ctx, "version"); err != nil {
+			return fmt.Errorf("%w\n%s", err, c.Log())
 		}
-	}
-	c.t.Fatalf("containerd does not respond: %v\n%s", err, c.Log())
+		return nil
+	})
 }
 
 // Kill is kill -9. What it runs goes on.

@@ -1,8 +1,8 @@
 package supervisor
 
 import (
-	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -69,8 +70,7 @@ func (g *guest) enter(t *testing.T) *exec.Cmd {
 
 func (g *guest) await(t *testing.T, h *Handle) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := waittest.Context(t)
 	if err := h.AwaitDoor(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -189,12 +189,12 @@ func TestGuestAbort(t *testing.T) {
 
 func (g *guest) untilOutput(t *testing.T, want string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
-		if out, _ := g.output(t); strings.HasPrefix(out, want) {
-			return
+	waittest.For(t, "the output "+want, func() error {
+		if out, _ := g.output(t); !strings.HasPrefix(out, want) {
+			return fmt.Errorf("got %q", out)
 		}
-	}
-	t.Fatalf("no output %q", want)
+		return nil
+	})
 }
 
 // Nobody but the first process of a name space, of the agent's user, comes in.

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
@@ -62,7 +63,7 @@ func (y *typist) close() {
 // await waits until the output has text, and gives all of it so far.
 func (f *fixture) await(t testing.TB, text string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
 	var all bytes.Buffer
 	for page, err := range OpenLog(f.dir).Follow(ctx, 0) {
@@ -188,20 +189,15 @@ func TestInputClosedByTheCommand(t *testing.T) {
 	f := interactive(t, nil, "sh", "-c", "exec <&-; echo closed; sleep 30")
 	h := f.start(t)
 	f.await(t, "closed")
-	deadline := time.Now().Add(time.Minute)
-	for offset := uint64(0); ; {
+	var offset uint64
+	waittest.Until(t, "the closed input is noticed", func() bool {
 		s, err := h.WriteInput(t.Context(), InputChunk{Offset: offset, Data: []byte("x")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s.Closed {
-			break
-		}
 		offset = s.Accepted
-		if time.Now().After(deadline) {
-			t.Fatal("the closed input is not noticed")
-		}
-	}
+		return s.Closed
+	})
 	if status, err := h.Status(t.Context()); err != nil || status.State != StateRunning {
 		t.Errorf("the shim after it: %+v, %v", status, err)
 	}

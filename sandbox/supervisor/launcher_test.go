@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -75,13 +75,13 @@ func TestLauncherCloseLeavesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Close()
-	left := children(t)
-	for deadline := time.Now().Add(time.Minute); len(left) != 1 && time.Now().Before(deadline); left = children(t) {
-		time.Sleep(time.Millisecond) // a shim of the test before may not be reaped yet
-	}
-	if len(left) != 1 {
-		t.Errorf("children after close: %v, want the running execution's shim alone", left)
-	}
+	// A shim of the test before may not be reaped yet.
+	waittest.For(t, "the running execution's shim is the only child", func() error {
+		if left := children(t); len(left) != 1 {
+			return fmt.Errorf("the children are %v", left)
+		}
+		return nil
+	})
 	if err := h.Cancel(t.Context(), "over"); err != nil {
 		t.Fatal(err)
 	}

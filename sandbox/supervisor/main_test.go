@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -12,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -113,8 +113,7 @@ func (f *fixture) start(t testing.TB) *Handle {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
+		ctx := waittest.Context(t)
 		_ = h.Cancel(ctx, "the test is over")
 		if _, err := h.Wait(ctx); err != nil && ctx.Err() != nil {
 			t.Errorf("the shim outlives the test: %v", err)
@@ -145,8 +144,7 @@ func (f *fixture) runToLimit(t testing.TB, limit time.Duration, ready string) Ex
 
 func wait(t testing.TB, h *Handle) Exit {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
-	defer cancel()
+	ctx := waittest.Context(t)
 	exit, err := h.Wait(ctx)
 	if err != nil {
 		t.Fatalf("wait: %v", err)

@@ -1,7 +1,6 @@
 package supervisor
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -16,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
@@ -77,9 +77,7 @@ func TestShimKilledDuringSetUp(t *testing.T) {
 		}
 		// Where bubblewrap died with the shim, its child is told by the kernel, and goes
 		// a moment later; no command ran in it.
-		for deadline := time.Now().Add(10 * time.Second); len(f.ghosts(t)) > 0 && time.Now().Before(deadline); {
-			time.Sleep(5 * time.Millisecond)
-		}
+		waittest.Until(t, "the sandbox's processes end", func() bool { return len(f.ghosts(t)) == 0 })
 		f.assertNoGhost(t)
 		if n := strayCount(t, f.dir); n != 0 {
 			t.Fatalf("after %d us: %d processes left", 300*i, n)
@@ -306,8 +304,7 @@ func children(t *testing.T) []string {
 func TestIdleShimIsSmall(t *testing.T) {
 	f := newFixture(t, "sh", "-c", "head -c 20000000 /dev/zero; echo up; sleep 1000")
 	h := f.start(t)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := waittest.Context(t)
 	seen := uint64(0)
 	for page, err := range OpenLog(f.dir).Follow(ctx, 0) {
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/sandboxtest"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 )
@@ -42,7 +43,7 @@ func TestF14FollowAndWaitWithoutInotify(t *testing.T) {
 	started := f.start(t)
 	exhaustInotify(t)
 	attached := &Handle{dir: started.Dir()} // as found after a restart
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
 	var got []byte
 	for page, err := range OpenLog(f.dir).Follow(ctx, 0) {
@@ -82,8 +83,7 @@ func TestWaitOutlastsALackOfDescriptors(t *testing.T) {
 	}
 	timer := time.AfterFunc(300*time.Millisecond, restore)
 	defer timer.Stop()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
+	ctx := waittest.Context(t)
 	exit, err := attached.Wait(ctx)
 	restore()
 	if err != nil || exit.Kind != KindExited || *exit.Code != 3 {
@@ -104,8 +104,7 @@ func TestWaitNoticesAnUnlockWithoutAnEvent(t *testing.T) {
 		t.Fatal("not locked: ", err)
 	}
 	time.AfterFunc(200*time.Millisecond, func() { _ = unix.Flock(fd, unix.LOCK_UN) })
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
+	ctx := waittest.Context(t)
 	if err := awaitUnlock(ctx, dir); err != nil {
 		t.Error(err)
 	}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/iotest"
 	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 func TestReplayGivesTheBodyAgain(t *testing.T) {
@@ -86,7 +88,7 @@ func TestRelayedCallEndsBeforeItsBodyIsClosed(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-	case <-time.After(time.Minute):
+	case <-time.After(waittest.Limit(t)):
 		t.Error("Close waits for a caller that leaves its stream open")
 	}
 }

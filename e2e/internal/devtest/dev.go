@@ -15,11 +15,11 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/sandboxtest"
 )
@@ -141,7 +141,7 @@ func (d *Dev) Start() {
 	if err := d.Cmd.Start(); err != nil {
 		d.T.Fatal(err)
 	}
-	d.Eventually("skerry dev is ready", func() bool {
+	d.UntilStarted(d.Cmd, "skerry dev is ready", func() bool {
 		b, err := os.ReadFile(file)
 		if errors.Is(err, fs.ErrNotExist) {
 			return false
@@ -190,15 +190,28 @@ func (d *Dev) Stop() {
 // Eventually waits for something that no event tells of from outside.
 func (d *Dev) Eventually(what string, ok func() bool) {
 	d.T.Helper()
-	pause := 5 * time.Millisecond
-	for deadline := time.Now().Add(60 * time.Second); time.Now().Before(deadline); time.Sleep(pause) {
-		if ok() {
-			return
-		}
-		pause = min(pause*5/4, 100*time.Millisecond)
-	}
-	d.T.Fatalf("did not come: %s\n%s", what, d.Log.String())
+	waittest.For(d.T, what, d.withLog(ok))
 }
+
+// UntilStarted is Eventually for something that needs a process. It fails as soon as that has exited.
+func (d *Dev) UntilStarted(cmd *exec.Cmd, what string, ok func() bool) {
+	d.T.Helper()
+	waittest.WhileRunning(d.T, cmd.Process, what, d.withLog(ok))
+}
+
+func (d *Dev) withLog(ok func() bool) func() error {
+	return func() error {
+		if !ok() {
+			return logError{&d.Log}
+		}
+		return nil
+	}
+}
+
+// logError copies a log only when it is printed.
+type logError struct{ log *Output }
+
+func (e logError) Error() string { return "the log has:\n" + e.log.String() }
 
 const OrdinaryUID = 54377
 

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // Console is a skerry command that runs in a terminal of the test's own.
@@ -119,7 +121,7 @@ func (c *Console) End() int {
 		if err != nil && !errors.As(err, &exit) {
 			c.D.T.Fatal(err)
 		}
-	case <-time.After(60 * time.Second):
+	case <-time.After(waittest.Limit(c.D.T)):
 		text := c.Text()
 		c.D.T.Fatalf("the command does not end; last on the terminal: %q", text[max(0, len(text)-200):])
 	}

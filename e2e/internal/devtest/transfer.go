@@ -1,13 +1,15 @@
 package devtest
 
 import (
+	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -112,18 +114,16 @@ func (m *Mover) Transfer(t testing.TB, req *skerryv1.StartTransferRequest, mappi
 func (m *Mover) Ended(t testing.TB, id string) (*skerryv1.Transfer, map[string]*skerryv1.TransferFile) {
 	t.Helper()
 	var last *skerryv1.Transfer
-	for deadline := time.Now().Add(3 * time.Minute); ; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("transfer does not end: %v", last)
-		}
+	waittest.For(t, "the transfer ends", func() error {
 		res, err := m.Tr.GetTransfer(t.Context(), connect.NewRequest(&skerryv1.GetTransferRequest{TransferId: id, WaitMs: 2000, FileLimit: 1}))
 		if err != nil {
-			continue
+			return err
 		}
-		if last = res.Msg.Transfer; skerryv1.TransferEnded(last.State) {
-			break
+		if last = res.Msg.Transfer; !skerryv1.TransferEnded(last.State) {
+			return fmt.Errorf("it is %v", last)
 		}
-	}
+		return nil
+	})
 	return last, m.outcomes(t, id)
 }
 
@@ -131,15 +131,15 @@ func (m *Mover) outcomes(t testing.TB, id string) map[string]*skerryv1.TransferF
 	t.Helper()
 	all := map[string]*skerryv1.TransferFile{}
 	token := ""
-	for deadline := time.Now().Add(time.Minute); ; {
-		res, err := m.Tr.GetTransfer(t.Context(), connect.NewRequest(&skerryv1.GetTransferRequest{TransferId: id, FileLimit: 1000, PageToken: token}))
-		if err != nil || res.Msg.FilesUnavailable != "" {
-			if time.Now().After(deadline) {
-				t.Fatalf("files: %v %v", err, res)
+	for {
+		var res *connect.Response[skerryv1.GetTransferResponse]
+		waittest.For(t, "the transfer's files", func() (err error) {
+			res, err = m.Tr.GetTransfer(t.Context(), connect.NewRequest(&skerryv1.GetTransferRequest{TransferId: id, FileLimit: 1000, PageToken: token}))
+			if err == nil && res.Msg.FilesUnavailable != "" {
+				return errors.New(res.Msg.FilesUnavailable)
 			}
-			time.Sleep(50 * time.Millisecond)
-			continue
-		}
+			return err
+		})
 		for _, f := range res.Msg.Files {
 			if all[f.Path] != nil {
 				t.Fatalf("%s has two outcomes", f.Path)

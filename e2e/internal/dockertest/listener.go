@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // These are made by deploy/scripts/setup.sh.
@@ -148,13 +149,9 @@ func (l *Listener) Command(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// run gives up shortly before the test's deadline, so that a script that hangs shows its output.
+// run gives up before the test's deadline, so that a script that hangs shows its output.
 func (l *Listener) run(args ...string) (stdout, stderr string, err error) {
-	limit := time.Hour
-	if deadline, ok := l.T.Deadline(); ok {
-		limit = time.Until(deadline) * 4 / 5
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	ctx, cancel := context.WithTimeout(context.Background(), waittest.Limit(l.T))
 	defer cancel()
 	var said strings.Builder
 	cmd := l.Command(ctx, args...)

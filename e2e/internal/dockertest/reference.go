@@ -43,7 +43,7 @@ func Reference(t *testing.T, env ...string) *Listener {
 		d.Eventually("Docker's cgroups are removed", func() bool { return removeCgroup(cgroup) })
 		d.RemoveData(dir)
 	})
-	d.Eventually("Docker's daemon is ready", func() bool { return l.Command(t.Context(), "docker", "version").Run() == nil })
+	d.UntilStarted(d.Cmd, "Docker's daemon is ready", func() bool { return l.Command(t.Context(), "docker", "version").Run() == nil })
 	t.Log(l.Run("docker", "info", "--format", "the reference is Docker {{.ServerVersion}} with {{.Driver}}"))
 	return l
 }

@@ -79,7 +79,7 @@ func (h *Harness) send(route, body string, header ...string) (*http.Response, er
 func (h *Harness) persist(try func() (again bool, err error)) error {
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		again, err := try()
-		if !again || time.Since(began) > time.Minute {
+		if !again || time.Since(began) > time.Minute { // the patience of the harness that this imitates
 			return err
 		}
 		h.Broken.Add(1)

@@ -9,6 +9,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -20,6 +21,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/testkit/waittest"
 )
 
 const secret = "listener-secret"
@@ -116,7 +119,7 @@ func (l *Listener) Send(ctx context.Context, route string, body any, headers ...
 
 // Call is Send with the control plane's five attempts after 503.
 func (l *Listener) Call(route string, body any, headers ...string) (r Response) {
-	ctx, cancel := context.WithTimeout(l.t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(l.t.Context(), waittest.Limit(l.t))
 	defer cancel()
 	for range 5 {
 		if r = l.Send(ctx, route, body, headers...); r.Status != http.StatusServiceUnavailable {
@@ -148,11 +151,14 @@ func (r Response) Field(name string) string {
 // Await polls a route until its response has part.
 func (l *Listener) Await(route, part string) Response {
 	l.t.Helper()
-	for deadline := time.Now().Add(90 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		if r := l.Call(route, nil); r.Status != http.StatusOK || strings.Contains(r.Body, part) || time.Now().After(deadline) {
-			return r.Want(http.StatusOK, part)
+	var r Response
+	waittest.For(l.t, part+" from "+route, func() error {
+		if r = l.Call(route, nil); r.Status == http.StatusOK && !strings.Contains(r.Body, part) {
+			return errors.New(r.Body)
 		}
-	}
+		return nil
+	})
+	return r.Want(http.StatusOK, part)
 }
 
 // Epoch returns a permission epoch without network access.

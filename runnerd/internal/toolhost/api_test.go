@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"skerry.internal/internal/api/toolspec"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // toServer sends requests to a server. It responds to /early itself, without reading the body.
@@ -48,7 +48,7 @@ func dialAPI(t *testing.T, handler http.HandlerFunc) (send func(string), receive
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = conn.Close() })
-	_ = conn.SetDeadline(time.Now().Add(time.Minute))
+	_ = conn.SetDeadline(waittest.Deadline(t))
 	in := bufio.NewReader(conn)
 	return func(text string) { _, _ = io.WriteString(conn, text) }, func() (*http.Response, error) { return http.ReadResponse(in, nil) }
 }

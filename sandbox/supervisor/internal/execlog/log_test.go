@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
@@ -187,7 +188,7 @@ func TestF14FollowMissesAndRepeatsNothing(t *testing.T) {
 		}
 		w.end(t, dir)
 	}()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
 	defer cancel()
 	var cursor, seen, dropped uint64
 	eof := false
