@@ -85,18 +85,22 @@ lint: bin/tools/golangci-lint ## Check style, import rules and common mistakes
 # run concurrently than there are CPUs. The longest packages start first.
 TEST_JOBS ?= $(shell echo $$(($$(nproc) + 3)))
 TEST_PARALLEL ?= 3
+# For each package. A wait that fails takes a quarter of what is left of it.
+TEST_TIMEOUT ?= $(if $(RUN),20m,45m)
 LONGEST := $(if $(filter ./...,$(PACKAGES)),./sandbox ./cas ./runnerd ./coordinator ./e2e/... ./sandbox/supervisor)
 # As root, a missing prerequisite fails a test, and each package gets its own namespaces.
 # An ordinary user's test skips.
 ISOLATE = $(if $(shell deploy/scripts/isolate.sh true 2>/dev/null && echo yes),-exec '$(CURDIR)/deploy/scripts/isolate.sh')
 RUN_TESTS = $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_BIN='$(CURDIR)/bin' \
-	bin/testrun -label $@ $(ISOLATE) -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout 45m
+	bin/testrun -label $@ $(ISOLATE) -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout $(TEST_TIMEOUT)
 # make test-all runs these last. They need Slurm, Chromium, Node, other
 # projects' SDKs or R, or they spend their time in pip, uv and conda.
 CLIENT_TESTS := DockerClients\w*|E2BSDKs|NginxWith\w+|Clients|PythonClient|ConsoleInABrowser|MCPRunCode|E2BInterpreter|ScaleFromZero|ScriptByHand|UpOnSlurm|UpOverSSH|OfficialMCPServerAsSource|OfficialServersRestart|FindDownloadAndExtractAPaper|EvolveRaisesAHeldOutScore|GangsWithPyTorch
 INSTALLER_TESTS := (Pip|OldestPip|Conda[A-Z]|RealConda|F40Conda|Rattler|UV|REnvironment|Renv|InstallScripts)\w*|LockWithSomeDigests|SameLockIsBuiltOnce|BuildTreeIsReused|ReadOnlyPrefixCanBeChanged|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision|AptInAnInstance
 TOOL_TESTS := Test($(CLIENT_TESTS)|$(INSTALLER_TESTS))
-TOOL_PACKAGES = $(sort $(dir $(shell grep -rlE --include='*_test.go' '^func $(TOOL_TESTS)\b' .)))
+# Of those, these run PyTorch or Chromium, or build a real conda environment. Each runs alone, without the race detector.
+HEAVY_TESTS := Test(GangsWithPyTorch|ConsoleInABrowser|CondaTutorial|F40Conda\w+|RealCondaPackages|Conda(Environment|LockWithPipPackages|WithoutHostPython|PackageIsReplacedByPip)|PipOnCondaWithoutPip|REnvironmentAboveConda|RenvLockGetsItsRAndBioconductor|REnvironmentOfScienceDiscovery)
+packages_with = $(sort $(dir $(shell grep -rlE --include='*_test.go' '^func $(1)\b' .)))
 
 # Only the command line sets these, because the names are common in environments.
 RUN :=
@@ -136,6 +140,7 @@ test-all: setup build-tests ## Run what make test leaves out: faults, old releas
 .PHONY: quick
 quick: LDFLAGS = -s -w -X main.version=dev
 quick: TEST_PARALLEL = 4
+quick: TEST_TIMEOUT = 20m
 quick: $(if $(DRY),build-testrun,build-tests bin/tools/golangci-lint) ## Lint and test the current change (BASE=REV or COMMIT=REV for another; DRY=1 only lists the tests)
 	@$(if $(DRY),,deploy/scripts/setup.sh test && deploy/scripts/setup.sh lint)
 	@SKERRY_SAMPLE='$(SAMPLE)' GOFLAGS="$$(go env GOFLAGS) -trimpath" $(RUN_TESTS) -skip '^$(TOOL_TESTS)$$' \
@@ -155,8 +160,9 @@ test-long: ## Run the suites that are too slow for CI (SUITE=NAME for one of tho
 # These tests mostly compute. More concurrent packages would only make each test slower. The longest starts first.
 test-tools: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
 test-tools: setup build-tests #: Run the tests with Slurm, a browser, SDKs and package installers (installs them)
-	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' ./e2e/dockerdiff/ $(filter-out ./runnerd/ ./e2e/dockerdiff/,$(TOOL_PACKAGES))
-	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' ./runnerd
+	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' -skip '^$(HEAVY_TESTS)$$' ./e2e/dockerdiff/ $(filter-out ./runnerd/ ./e2e/dockerdiff/,$(call packages_with,$(TOOL_TESTS)))
+	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' -skip '^$(HEAVY_TESTS)$$' ./runnerd
+	@$(RUN_TESTS) -label test-heavy -p 1 -parallel 1 -run '^$(HEAVY_TESTS)$$' $(call packages_with,$(HEAVY_TESTS))
 
 test-sample: SAMPLE := $(shell echo $$RANDOM)
 test-sample: build-tests #: Run all packages with a random sample of crash points and backends
@@ -284,7 +290,7 @@ bench-docker: setup build ## Measure Docker's clients with Skerry, Docker and Po
 	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/instances -run '$(or $(value RUN),^TestMeasureDocker)' $(ARGS)
 
 .PHONY: bench-release
-RELEASE := 5a26d2f
+RELEASE := c85bef22
 bench-release: build ## Compare the rates of commands and episodes with those of a release (RELEASE=1d45e1d for another)
 	@deploy/scripts/setup.sh test
 	@deploy/scripts/fetch-modules.sh
