@@ -14,6 +14,7 @@ import (
 
 	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/internal/base/rendezvous"
+	"skerry.internal/internal/base/trustdir"
 	"skerry.internal/internal/format/textfile"
 )
 
@@ -38,6 +39,18 @@ type Config struct {
 	// ClusterAdmin makes Save record that Token is the admin token of ClusterDir.
 	// skerry up can write such a context again, so it may be replaced without a backup.
 	ClusterAdmin bool
+	// ServerCert is the PEM certificate of a skerry dev, and is part of the context file. Connections to
+	// http endpoints then use TLS, and only the server that has its key gets a request.
+	ServerCert string
+
+	// savedBy is set if Token is from a context file. It is that file's owner.
+	savedBy owner
+}
+
+// owner is a user of this host, if known is set.
+type owner struct {
+	known bool
+	uid   int
 }
 
 // savedContext is the content of the context file.
@@ -46,13 +59,18 @@ type savedContext struct {
 	Token       string `json:"token"`
 	CAFile      string `json:"ca_file,omitempty"`
 	MembersFile string `json:"members_file,omitempty"`
+	ServerCert  string `json:"server_cert,omitempty"`
 	rendezvous.Place
 	rendezvous.AdminMark
+
+	owner owner
 }
 
 // LoadConfig fills the empty fields of c as the skerry command does: from
 // SKERRY_ENDPOINT, SKERRY_TOKEN and SKERRY_CA_FILE, then from the context file.
 // A saved token or CA file is used only for the endpoints that it was saved with.
+// A saved token goes to a plain loopback port only if the server has the key of ServerCert,
+// or without one, belongs to the caller, root or the owner of the context file.
 // If a setting is ignored because it is set but empty, the default [slog] logger
 // gets a warning with the identity that is used instead.
 func LoadConfig(c Config) (Config, error) {
@@ -100,12 +118,16 @@ func (c Config) filled() (Config, error) {
 	if c.Endpoint != "" && c.Token != "" {
 		return c, c.check()
 	}
-	saved, err := c.read()
+	saved, err := c.readTrusted()
 	if err != nil {
 		return c, err
 	}
 	known := saved.endpoints()
 	if within(c.Endpoint, known) {
+		if c.Token == "" {
+			c.savedBy = saved.owner
+		}
+		c.ServerCert = cmp.Or(c.ServerCert, saved.ServerCert)
 		c.Token, c.CAFile, c.MembersFile = cmp.Or(c.Token, saved.Token), cmp.Or(c.CAFile, saved.CAFile), cmp.Or(c.MembersFile, saved.MembersFile)
 		if c.ClusterDir == "" {
 			c.ClusterDir, c.SSHHost = saved.Dir, saved.Host
@@ -127,7 +149,10 @@ func (c Config) Save() (path string, err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", fmt.Errorf("write context: %w", err)
 	}
-	next := savedContext{Endpoint: c.Endpoint, Token: c.Token, CAFile: c.CAFile, MembersFile: c.MembersFile, Place: c.place()}
+	if err := trustdir.Check(path); err != nil {
+		return "", fmt.Errorf("write context: %w", err)
+	}
+	next := savedContext{Endpoint: c.Endpoint, Token: c.Token, CAFile: c.CAFile, MembersFile: c.MembersFile, ServerCert: c.ServerCert, Place: c.place()}
 	if c.ClusterAdmin {
 		next.AdminMark = rendezvous.MarkAdmin(c.Token)
 	}
@@ -146,6 +171,40 @@ func (s savedContext) write(path string) error {
 }
 
 func (c Config) path() (string, error) { return clientfile.ContextPath(c.ContextFile) }
+
+// readTrusted refuses a context, or its cluster's directory, that another user can change.
+// The exception is the owner of a file that the caller has named.
+func (c Config) readTrusted() (savedContext, error) {
+	path, err := c.path()
+	if err != nil {
+		return savedContext{}, err
+	}
+	info, err := os.Stat(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return savedContext{}, nil
+	}
+	uid := trustdir.Owner(path)
+	var named []int
+	if c.ContextFile != "" || os.Getenv("SKERRY_CONTEXT") != "" {
+		named = []int{uid}
+	}
+	if err == nil && info.Mode()&fs.ModeCharDevice == 0 { // /dev/null means no context
+		if err := trustdir.Check(path, named...); err != nil {
+			return savedContext{}, fmt.Errorf("read context: %w", err)
+		}
+	}
+	saved, err := c.read()
+	if err != nil {
+		return saved, err
+	}
+	saved.owner = owner{known: true, uid: uid}
+	if saved.Dir != "" && saved.Host == "" {
+		if err := trustdir.Check(saved.Dir, named...); err != nil {
+			return savedContext{}, fmt.Errorf("the cluster of context %s: %w", path, err)
+		}
+	}
+	return saved, nil
+}
 
 func (c Config) read() (saved savedContext, err error) {
 	path, err := c.path()

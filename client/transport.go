@@ -51,6 +51,9 @@ func newTransport(cfg Config) (*transport, error) {
 		calls.Proxy, calls.DialContext, calls.TLSClientConfig.ServerName = nil, cfg.place().Dialer(), "localhost"
 		calls.MaxConnsPerHost = 4 // otherwise a burst of first calls starts one ssh each
 	}
+	if err := requireProof(calls, cfg); err != nil {
+		return nil, err
+	}
 	duplex := calls.Clone()
 	duplex.Protocols = new(http.Protocols)
 	duplex.Protocols.SetHTTP2(true)

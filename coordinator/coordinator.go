@@ -23,6 +23,7 @@ import (
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/base/dirlock"
 	"skerry.internal/internal/base/endpoint"
+	"skerry.internal/internal/base/trustdir"
 	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/enroll"
 	pki "skerry.internal/proto/identity"
@@ -133,6 +134,9 @@ func New(ctx context.Context, cfg Config, deps Deps) (_ *Coordinator, err error)
 		return nil, fmt.Errorf("%w: %w", ErrDataDirInUse, err)
 	} else if err != nil {
 		return nil, fmt.Errorf("data_dir: %w", err)
+	}
+	if err := trustdir.Check(cfg.DataDir); err != nil { // no refusal, because container volumes are often writable by a group
+		c.logger.Warn("other users can change data_dir", "err", err)
 	}
 	defer func() {
 		if err != nil {

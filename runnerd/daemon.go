@@ -25,6 +25,7 @@ import (
 	"skerry.internal/envmgr"
 	"skerry.internal/internal/base/dirlock"
 	"skerry.internal/internal/base/endpoint"
+	"skerry.internal/internal/base/trustdir"
 	"skerry.internal/internal/telemetry/tracing"
 	"skerry.internal/proto/identity"
 	"skerry.internal/proto/ids"
@@ -170,6 +171,9 @@ func (d *Daemon) open(ctx context.Context) (err error) {
 	cfg := d.cfg
 	if d.lock, err = lockDataDir(cfg); err != nil {
 		return fmt.Errorf("data_dir: %w", err)
+	}
+	if err := trustdir.Check(cfg.DataDir); err != nil { // no refusal, because container volumes are often writable by a group
+		d.deps.Logger.Warn("other users can change data_dir", "err", err)
 	}
 	for _, warning := range cfg.warnings() {
 		d.deps.Logger.Warn("doubtful configuration", "detail", warning)

@@ -21,7 +21,7 @@ func publicDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "broken")
 	if err == nil {
-		err = os.Chmod(dir, 0o777)
+		err = os.Chmod(dir, 0o777|os.ModeSticky)
 	}
 	if err != nil {
 		t.Fatal(err)

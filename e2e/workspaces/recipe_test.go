@@ -148,8 +148,8 @@ func TestRecipeOfAFileBesideRunningCommands(t *testing.T) {
 func TestRerunLeavesVolumesAlone(t *testing.T) {
 	t.Parallel()
 	results := t.TempDir()
-	for _, dir := range []string{filepath.Dir(results), results} {
-		if err := os.Chmod(dir, 0o777); err != nil {
+	for dir, mode := range map[string]os.FileMode{filepath.Dir(results): 0o755, results: 0o777} {
+		if err := os.Chmod(dir, mode); err != nil {
 			t.Fatal(err)
 		}
 	}

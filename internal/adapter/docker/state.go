@@ -17,6 +17,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/records"
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/base/trustdir"
 	"skerry.internal/internal/linux/hostbind"
 )
 
@@ -57,8 +58,8 @@ func openState(cfg Config, agent string) (*state, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
+	if err := trustdir.Make(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("the listener's state, beside the context file: %w", err)
 	}
 	s := &state{dir: dir}
 	if err := s.acquire(); err != nil {
@@ -101,7 +102,7 @@ func (s *state) volumeDir() string { return filepath.Join(s.agentDir(), "volumes
 func (s *state) socketPath() string {
 	const longestBase = 50
 	base := os.TempDir()
-	if hidden := hostbind.LocalDir(os.Getuid()); s.HiddenSocket && hostbind.MakeDir(hidden) == nil {
+	if hidden, err := hostbind.OwnDir(); s.HiddenSocket && err == nil {
 		base = hidden
 	} else if len(base) > longestBase {
 		base = "/tmp"
@@ -112,6 +113,9 @@ func (s *state) socketPath() string {
 // listen makes the socket's directory itself, so that no other user can have prepared it.
 func (s *state) listen() (net.Listener, error) {
 	name := s.socketPath()
+	if err := checkHidden(name); err != nil {
+		return nil, err
+	}
 	err := os.RemoveAll(filepath.Dir(name))
 	if err == nil {
 		err = os.Mkdir(filepath.Dir(name), 0o700)
@@ -119,11 +123,30 @@ func (s *state) listen() (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make the socket's directory: %w; set TMPDIR to a directory of your own", err)
 	}
+	if err := trustdir.Check(filepath.Dir(name)); err != nil {
+		return nil, fmt.Errorf("the socket's directory: %w", err)
+	}
 	socket, err := net.Listen("unix", name)
 	if err != nil {
 		return nil, err
 	}
 	return socket, os.Chmod(name, 0o600)
+}
+
+// checkHidden refuses to serve if binds could show Skerry's own files, or the socket.
+func checkHidden(socket string) error {
+	const longestSocket = 107
+	dir, err := hostbind.OwnDir()
+	local := hostbind.LocalDir(os.Getuid())
+	switch {
+	case errors.Is(err, errors.ErrUnsupported):
+		return nil
+	case err != nil:
+		return fmt.Errorf("no private directory: %w; set HOME to a directory of your own, or ask root to remove %s", err, local)
+	case dir != local && len(socket) > longestSocket:
+		return fmt.Errorf("%s is not yours, and %s is too long for a socket; set HOME to a shorter path, or ask root to remove the former", local, dir)
+	}
+	return nil
 }
 
 // sweepOthers erases the temporary listeners that were killed. Locks are trusted only on their own host.

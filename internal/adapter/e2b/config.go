@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/base/trustdir"
 	"skerry.internal/internal/format/textfile"
 	"skerry.internal/internal/format/units"
 )
@@ -91,6 +92,9 @@ func (c *Config) checkDomain(endpoints string) error {
 func (c *Config) secret() (string, error) {
 	if c.Run != "" && c.SecretFile == "" {
 		return rand.Text() + rand.Text(), nil
+	}
+	if err := trustdir.Check(c.SecretFile); err != nil {
+		return "", fmt.Errorf("secret_file: %w", err)
 	}
 	return readSecret(c.SecretFile)
 }

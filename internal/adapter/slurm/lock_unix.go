@@ -11,11 +11,12 @@ import (
 	"syscall"
 
 	"skerry.internal/internal/base/dirlock"
+	"skerry.internal/internal/base/trustdir"
 )
 
 // lockDir keeps a second provisioner from using a directory. Older releases know only the flock.
 func lockDir(dir string) (unlock func(), err error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := trustdir.Make(dir, 0o700); err != nil {
 		return nil, err
 	}
 	lock, err := dirlock.Acquire(dir)

@@ -20,6 +20,7 @@ import (
 
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/shellword"
+	"skerry.internal/internal/base/trustdir"
 )
 
 const (
@@ -29,6 +30,9 @@ const (
 	StateFile = "up.json"
 	// DialCommand is the hidden command that calls Relay.
 	DialCommand = "up-dial"
+	// IsOwnProgram is a shell condition. It holds if the user has made the link $p, which has Program's name.
+	// It comes before the program's own checks, which would be too late if another user had put it there.
+	IsOwnProgram = `[ -n "$(find "$p" -prune -user "$(id -u)" 2>/dev/null)" ]`
 )
 
 // Place is where a cluster's directory is. Its keys are part of the context file.
@@ -87,6 +91,9 @@ func otherHost(dir string) string {
 
 // Relay connects in and out to the cluster in dir, until either side ends.
 func Relay(ctx context.Context, dir string, in io.Reader, out io.Writer) error {
+	if err := trustdir.Check(dir); err != nil {
+		return err
+	}
 	conn, err := dial(ctx, dir)
 	if err != nil {
 		return errors.Unwrap(err)

@@ -68,6 +68,9 @@ const (
 	loginLimit = time.Minute
 )
 
+// runOwn runs a cluster's program. After a purge of scratch space, another user may have its path.
+const runOwn = `p=$1; ` + IsOwnProgram + ` && exec "$@"; echo "skerry: $p is missing or belongs to another user; run: skerry up" >&2; exit 1`
+
 // tunnel starts one ssh at a time.
 type tunnel struct {
 	Place
@@ -93,7 +96,7 @@ func (t *tunnel) open(ctx context.Context) (net.Conn, error) {
 	login, cancel := context.WithTimeout(ctx, loginLimit)
 	defer cancel()
 	defer context.AfterFunc(login, kill)()
-	cmd := SSH(life, t.Host, true, path.Join(t.Dir, Program), DialCommand, t.Dir)
+	cmd := SSH(life, t.Host, true, "sh", "-c", runOwn, "sh", path.Join(t.Dir, Program), DialCommand, t.Dir)
 	var stderr bytes.Buffer
 	pipe, output := io.Pipe()
 	// After Ctrl-C, the client still needs its connection to clean up.

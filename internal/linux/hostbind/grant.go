@@ -85,6 +85,19 @@ func MakeDir(dir string) error {
 	return err
 }
 
+// OwnDir returns the first of the caller's Dirs that MakeDir accepts, because any user can take the name of LocalDir.
+func OwnDir() (string, error) {
+	var failures []error
+	for _, dir := range ownDirs() {
+		err := MakeDir(dir)
+		if err == nil {
+			return dir, nil
+		}
+		failures = append(failures, err)
+	}
+	return "", errors.Join(failures...)
+}
+
 // statOwn follows no link, and fails unless only the user can change the file.
 func statOwn(name string, uid int) (os.FileInfo, error) {
 	info, err := os.Lstat(name)

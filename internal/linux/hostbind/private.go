@@ -48,11 +48,11 @@ func Register(log *slog.Logger, paths ...string) {
 }
 
 func register(paths []string) error {
-	dir := LocalDir(os.Getuid())
-	if err := MakeDir(dir); err != nil {
+	dir, err := OwnDir()
+	if err != nil {
 		return err
 	}
-	if _, err := registered(os.Getuid()); err != nil {
+	if _, err := registered(dir, os.Getuid()); err != nil {
 		return err
 	}
 	for _, name := range Absolute(paths...).withTargets() {
@@ -64,9 +64,8 @@ func register(paths []string) error {
 	return nil
 }
 
-// registered also forgets the paths that are gone, if they are the caller's.
-func registered(uid int) (paths Private, _ error) {
-	dir := LocalDir(uid)
+// registered reads one of a user's Dirs. It also forgets the paths that are gone, if they are the caller's on this host.
+func registered(dir string, uid int) (paths Private, _ error) {
 	info, err := os.Lstat(dir)
 	if err != nil {
 		return nil, unlessMissing(err)
@@ -83,7 +82,7 @@ func registered(uid int) (paths Private, _ error) {
 			continue
 		}
 		link := filepath.Join(dir, entry.Name())
-		if _, err := os.Stat(link); errors.Is(err, os.ErrNotExist) && uid == os.Getuid() {
+		if _, err := os.Stat(link); errors.Is(err, os.ErrNotExist) && dir == LocalDir(os.Getuid()) {
 			_ = os.Remove(link)
 			continue
 		}
@@ -98,7 +97,7 @@ func registered(uid int) (paths Private, _ error) {
 }
 
 func unlessMissing(err error) error {
-	if errors.Is(err, os.ErrNotExist) {
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) {
 		return nil
 	}
 	return err
@@ -106,9 +105,17 @@ func unlessMissing(err error) error {
 
 // PrivateOf returns a user's default and registered paths, which include Dirs.
 func PrivateOf(uid int, home string) (Private, error) {
-	paths, err := registered(uid)
-	if err != nil {
-		return nil, fmt.Errorf("find Skerry's own files: %w", err)
+	dirs := Dirs(uid, home)
+	if uid != os.Getuid() { // root may be unable to read the home, and the user's grant has these paths
+		dirs = dirs[:1]
+	}
+	var paths Private
+	for _, dir := range dirs {
+		more, err := registered(dir, uid)
+		if err != nil {
+			return nil, fmt.Errorf("find Skerry's own files: %w", err)
+		}
+		paths = append(paths, more...)
 	}
 	paths = append(paths, "/etc/skerry", "/var/lib/skerry")
 	if filepath.IsAbs(home) {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/base/trustdir"
 	"skerry.internal/internal/linux/layer"
 )
 
@@ -45,6 +46,9 @@ func NewScratch(parent string) (*Scratch, error) {
 	path, err := os.MkdirTemp(parent, scratchPrefix)
 	if err != nil {
 		return nil, err
+	}
+	if err := trustdir.Check(path); err != nil {
+		return nil, errors.Join(fmt.Errorf("the pool's scratch: %w", err), os.Remove(path))
 	}
 	s := &Scratch{}
 	if s.dir, err = lock(path); err != nil {

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/credentialfiles"
 	"skerry.internal/internal/base/clientfile"
+	"skerry.internal/internal/base/trustdir"
 	"skerry.internal/internal/linux/hostbind"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -100,12 +101,17 @@ func (a *app) privatePaths(cfg client.Config) (hostbind.Private, error) {
 }
 
 // digestCacheDir returns where a sync remembers the digests of local files, or "".
-func digestCacheDir() string {
+func (a *app) digestCacheDir() string {
 	dir, err := os.UserCacheDir()
 	if err != nil {
 		return ""
 	}
-	return filepath.Join(dir, "skerry", "sync")
+	dir = filepath.Join(dir, "skerry", "sync")
+	if err := trustdir.Check(dir); err != nil { // its records decide which local files a download replaces
+		_, _ = fmt.Fprintf(a.stderr, "skerry: warning: syncs are not recorded: %v\n", err)
+		return ""
+	}
+	return dir
 }
 
 // failAll prints every error of a copy that continued past them.

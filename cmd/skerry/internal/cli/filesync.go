@@ -84,7 +84,7 @@ func runSync(ctx context.Context, a *app, s filecopy.Sync, source, dest string) 
 	defer local.Close()
 	var shown *progress
 	defer func() { shown.clear() }()
-	s.API, s.CacheDir = filecopy.FilesAPI(api.Connection()), digestCacheDir()
+	s.API, s.CacheDir = filecopy.FilesAPI(api.Connection()), a.digestCacheDir()
 	s.Progress = func(bytes uint64) io.Writer {
 		shown = a.progress(name, bytes)
 		return shown

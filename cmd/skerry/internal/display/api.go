@@ -13,6 +13,7 @@ import (
 	"skerry.internal/internal/api/outcome"
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/rendezvous"
+	"skerry.internal/internal/base/serverproof"
 	"skerry.internal/internal/telemetry/mask"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -28,6 +29,8 @@ func Message(err error) string {
 	text := wireError.Message()
 	if unreachable, ok := errors.AsType[*rendezvous.Error](err); ok {
 		text = unreachable.Error()
+	} else if unproved, ok := errors.AsType[*serverproof.Error](err); ok {
+		text = unproved.Error()
 	} else if wireError.Code() == connect.CodeUnavailable && problem.Of(err) == nil {
 		text = "the coordinator cannot be reached: " + text + "; " + unreachableRemedy(err)
 	} else if problem.Of(err) == nil && connectionLost(wireError) {

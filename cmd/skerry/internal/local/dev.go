@@ -27,6 +27,8 @@ import (
 	"skerry.internal/daemon"
 	"skerry.internal/internal/adapter/e2b"
 	"skerry.internal/internal/base/clientfile"
+	"skerry.internal/internal/base/serverproof"
+	"skerry.internal/internal/base/trustdir"
 	"skerry.internal/internal/linux/hostbind"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd"
@@ -53,6 +55,8 @@ type devServer struct {
 	process *daemon.Process
 	coord   *coordinator.Coordinator
 	runner  *runnerd.Daemon
+	// identity proves this server to the clients of its context file.
+	identity serverproof.Identity
 }
 
 // Host implements cli.Host.
@@ -77,7 +81,7 @@ func (Host) Dev(ctx context.Context, f cli.DevOptions) error {
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(data, 0o711); err != nil {
+	if err := makeTrusted(data, f); err != nil {
 		return err
 	}
 	if f.ReadyFile != "" { // an old one would tell a lie
@@ -102,6 +106,23 @@ func (Host) Dev(ctx context.Context, f cli.DevOptions) error {
 		return err
 	}
 	return errors.Join(s.serve(ctx, f, api, metrics, data), s.close())
+}
+
+// makeTrusted creates the data directory, unless another user can change that or the files that name this server.
+func makeTrusted(data string, f cli.DevOptions) error {
+	context, _ := clientfile.ContextPath(f.ContextFile) // a host without a home has none
+	for _, file := range [][2]string{{"--context", context}, {"--ready-file", f.ReadyFile}} {
+		if file[1] == "" || file[1] == os.DevNull {
+			continue
+		}
+		if err := trustdir.Check(file[1]); err != nil {
+			return fmt.Errorf("%s: %w", file[0], err)
+		}
+	}
+	if err := trustdir.Make(data, 0o711); err != nil {
+		return fmt.Errorf("--data: %w", err)
+	}
+	return nil
 }
 
 func (s *devServer) open(ctx context.Context, data string, f cli.DevOptions, endpoint string) (err error) {
@@ -207,6 +228,9 @@ func (s *devServer) serve(ctx context.Context, f cli.DevOptions, api, metrics ne
 	if err != nil {
 		return err
 	}
+	if s.identity, err = serverproof.LoadIdentity(filepath.Join(data, "coordinator", "dev-identity.pem")); err != nil {
+		return err
+	}
 	r := ready{Endpoint: endpoint, Token: token, MetricsURL: "http://" + metrics.Addr().String() + "/metrics", PID: os.Getpid()}
 	group, ctx := errgroup.WithContext(ctx)
 	if f.E2B || f.E2BConfig != "" {
@@ -218,7 +242,7 @@ func (s *devServer) serve(ctx context.Context, f cli.DevOptions, api, metrics ne
 		group.Go(func() error { return l.Serve(ctx) })
 	}
 	group.Go(func() error { return s.process.Run(ctx) })
-	group.Go(func() error { return s.coord.Serve(ctx, api) })
+	group.Go(func() error { return s.coord.Serve(ctx, s.identity.Listener(api)) })
 	group.Go(func() error { return daemon.ServeMetrics(ctx, metrics, s.process.Registry, s.coord.HealthHandler()) })
 	group.Go(func() error {
 		return s.runner.Run(ctx, func() (string, error) { return runnerToken, nil })
@@ -234,7 +258,7 @@ func (s *devServer) listenE2B(file, data string, r ready) (*e2b.Listener, error)
 		return nil, err
 	}
 	cfg.SecretFile, cfg.Domain = cmp.Or(cfg.SecretFile, filepath.Join(data, "e2b.secret")), cmp.Or(cfg.Domain, "sandbox.localhost:0")
-	return e2b.Listen(cfg, client.Config{Endpoint: r.Endpoint, Token: r.Token}, s.log)
+	return e2b.Listen(cfg, client.Config{Endpoint: r.Endpoint, Token: r.Token, ServerCert: s.identity.Certificate()}, s.log)
 }
 
 // announce waits until a call would succeed and then says so.
@@ -242,7 +266,7 @@ func (s *devServer) announce(ctx context.Context, f cli.DevOptions, r ready) err
 	if err := s.runner.AwaitAttached(ctx); err != nil {
 		return nil //nolint:nilerr // stopped before it was ready
 	}
-	path, err := client.Config{Endpoint: r.Endpoint, Token: r.Token, ContextFile: f.ContextFile}.Save()
+	path, err := client.Config{Endpoint: r.Endpoint, Token: r.Token, ServerCert: s.identity.Certificate(), ContextFile: f.ContextFile}.Save()
 	if err != nil { // a host without a home can still use the ready file
 		s.log.Warn("context not saved", "err", err)
 	}

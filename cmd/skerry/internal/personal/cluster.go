@@ -19,6 +19,7 @@ import (
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/rendezvous"
 	"skerry.internal/internal/base/shellword"
+	"skerry.internal/internal/base/trustdir"
 	"skerry.internal/internal/format/slurm"
 	"skerry.internal/internal/linux/hostbind"
 )
@@ -73,7 +74,29 @@ func Open(dir string, progress io.Writer) (c *Cluster, err error) {
 	if c.self, err = os.Executable(); err != nil {
 		return nil, err
 	}
+	if err := c.checkTrust(); err != nil {
+		return nil, err
+	}
 	return c, c.readState()
+}
+
+// checkTrust refuses a directory that another user can change. It covers the entries too, because
+// they may be links, or date from a time when the directory was open.
+func (c *Cluster) checkTrust() error {
+	if err := trustdir.Check(c.Dir); err != nil {
+		return fmt.Errorf("--dir: %w", err)
+	}
+	entries, _ := os.ReadDir(c.Dir) // it need not exist
+	for _, entry := range entries {
+		// The program may be another user's installation.
+		if entry.Name() == rendezvous.Program {
+			continue
+		}
+		if err := trustdir.Check(c.path(entry.Name())); err != nil {
+			return fmt.Errorf("--dir: %w", err)
+		}
+	}
+	return nil
 }
 
 // Exists reports whether Up has created the cluster.
@@ -141,6 +164,9 @@ func (c *Cluster) lock() (unlock func(), _ error) {
 	}
 	if err := os.MkdirAll(c.Dir, 0o711); err != nil { // sandboxes may run as other users
 		return nil, fmt.Errorf("--dir: %w; name a directory that you can write", err)
+	}
+	if err := c.checkTrust(); err != nil { // another user may have created it since Open
+		return nil, err
 	}
 	lock, err := dirlock.Acquire(c.Dir)
 	if held, ok := errors.AsType[*dirlock.HeldError](err); ok {

@@ -86,7 +86,7 @@ type Site struct {
 
 // inspect must agree with the default of skerry up --dir.
 const inspect = `d=${XDG_DATA_HOME:-$HOME/.local/share}/skerry; [ "$(id -u)" != 0 ] || d=/var/lib/skerry; p=${2:-$d/up}/` + rendezvous.Program +
-	`; [ -x "$p" ] || p=; printf '%s\n' "$1" "$(uname -sm)" "$p" "$d/programs"; ls "$d/programs" 2>/dev/null; true`
+	`; [ -x "$p" ] && ` + rendezvous.IsOwnProgram + ` || p=; printf '%s\n' "$1" "$(uname -sm)" "$p" "$d/programs"; ls "$d/programs" 2>/dev/null; true`
 
 // Inspect describes the host, and the cluster in dir. An empty dir is the default one.
 func (h Host) Inspect(ctx context.Context, dir string) (Site, error) {

@@ -11,6 +11,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from . import _proof, _trust
+
 _LOOPBACK = r"localhost|127(\.\d+){3}|\[::1\]"
 
 
@@ -21,9 +23,22 @@ class Context:
     endpoints: tuple[str, ...]
     token: str = field(repr=False)
     ca_file: str = ""
+    server_cert: str = field(default="", repr=False)
+    """The PEM certificate of a skerry dev. Only the server that has its key gets a request."""
+    saved_by: int | None = None
+    """The owner of the context file, if the token is from there."""
+
+    def urls(self) -> tuple[str, ...]:
+        """The endpoints as they are called. skerry dev accepts TLS on its plain port."""
+        return tuple(re.sub(r"^http:", "https:", e) for e in self.endpoints) if self._pinned() else self.endpoints
+
+    def _pinned(self) -> bool:
+        return bool(self.server_cert) and any(e.startswith("http:") for e in self.endpoints)
 
     def tls(self) -> ssl.SSLContext | bool:
-        """What to trust: the CA alone where there is one, else as httpx does."""
+        """What to trust: skerry dev's certificate or the CA alone where there is one, else as httpx does."""
+        if self._pinned():
+            return _proof.pinned(self.server_cert)
         try:
             return ssl.create_default_context(cafile=self.ca_file) if self.ca_file else True
         except OSError as e:
@@ -48,6 +63,8 @@ def resolve(endpoint: str = OMITTED, token: str = OMITTED, ca_file: str = "", co
     endpoint = endpoint or os.environ.get("SKERRY_ENDPOINT", "")
     endpoint = ",".join(_complete(one.strip(), bool(ca_file)) for one in endpoint.split(","))
     token = (token or os.environ.get("SKERRY_TOKEN", "")).removeprefix("\ufeff").strip()
+    server_cert = ""
+    saved_by: int | None = None
     if not (endpoint and token):
         variables = {"token": "SKERRY_TOKEN", "endpoint": "SKERRY_ENDPOINT", "context_file": "SKERRY_CONTEXT"}
         empty += [variable for name, variable in variables.items() if not given[name] and _blank(os.environ.get(variable, "unset"))]
@@ -55,6 +72,9 @@ def resolve(endpoint: str = OMITTED, token: str = OMITTED, ca_file: str = "", co
         known = _ordered(_split(saved.get("endpoint", "")), _members(saved))
         # A token goes only to the endpoint that it was saved with.
         if set(_split(endpoint)) <= set(known):
+            server_cert = saved.get("server_cert", "")
+            if saved and not token:
+                saved_by = int(saved["owner"])
             token = token or saved.get("token", "")
             ca_file = ca_file or saved.get("ca_file", "")
         endpoint = endpoint or ",".join(known)
@@ -71,7 +91,7 @@ def resolve(endpoint: str = OMITTED, token: str = OMITTED, ca_file: str = "", co
         known_id = re.match(r"sk_([^_]*)_", token)
         identity = f"token tk_{known_id[1]}" if known_id else "a token without an id"
         warnings.warn(f"set but empty: {', '.join(empty)}; acting as {identity} at {endpoint}", RuntimeWarning, stacklevel=3)
-    return Context(endpoints, token, ca_file)
+    return Context(endpoints, token, ca_file, server_cert, saved_by)
 
 
 def _blank(text: str) -> bool:
@@ -102,14 +122,17 @@ def _check(endpoint: str, alone: bool) -> None:
 
 
 def _saved(context_file: str) -> dict[str, str]:
-    path = Path(context_file or os.environ.get("SKERRY_CONTEXT") or _default())
+    named = context_file or os.environ.get("SKERRY_CONTEXT")
+    path = Path(named or _default())
     try:
+        owner = path.stat().st_uid
+        _trust.check(path, owner if named else None)
         text = path.read_bytes()
     except FileNotFoundError:
         return {}
     try:
         saved = json.loads(text)
-        return {key: str(saved.get(key, "")) for key in ("endpoint", "token", "ca_file", "members_file")}
+        return {key: str(saved.get(key, "")) for key in ("endpoint", "token", "ca_file", "members_file", "server_cert")} | {"owner": str(owner)}
     except (ValueError, AttributeError) as e:
         raise ValueError(f"read context {path}: {e}; correct it, or delete it and set SKERRY_ENDPOINT and SKERRY_TOKEN") from None
 

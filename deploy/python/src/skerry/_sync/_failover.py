@@ -10,6 +10,8 @@ from typing import Any, cast
 
 import httpx
 
+from .. import _archive
+from .._proof import UNPROVED, owner_problem
 from .._watchdog import LONG_S, PROBE_S, Endpoint, Flight, Watchdog
 from ..context import Context
 from ..errors import UNAVAILABLE, SkerryError, lost
@@ -26,7 +28,9 @@ class Failover:
     """Probes /readyz before a call, so that a hung endpoint never receives it."""
 
     def __init__(self, context: Context, timeout: float) -> None:
-        self._endpoints = [Endpoint(url) for url in context.endpoints]
+        self._endpoints = [Endpoint(url) for url in context.urls()]
+        self._saved_by = context.saved_by
+        self._pinned = context.urls() != context.endpoints
         self._first = 0
         # No proxy of the environment gets what stays on this machine.
         options: dict[str, Any] = {"verify": context.tls(), "mounts": dict.fromkeys(_DIRECT)}
@@ -53,6 +57,8 @@ class Failover:
             except httpx.TransportError as e:
                 self._leave(endpoint)
                 unsent = isinstance(e, httpx.ConnectError | httpx.ConnectTimeout)
+                if self._pinned and unsent and _refused_tls(e):
+                    raise SkerryError(f"{endpoint.url}: {UNPROVED}", reason=UNAVAILABLE, code="unavailable", retryable=False) from e
                 if left and (safe or unsent) and not _untrusted(e):
                     continue
                 raise (_unavailable({endpoint: e}) if unsent else lost(words(e))) from e
@@ -107,11 +113,18 @@ class Failover:
         return unready
 
     def _trace(self, endpoint: Endpoint) -> dict[str, Any]:
+        check_owner = self._saved_by if endpoint.url.startswith("http:") else None
+
         def trace(event: str, info: dict[str, Any]) -> None:
+            if check_owner is not None and event.endswith(".connect_tcp.complete"):
+                stream = info["return_value"]
+                if problem := _archive.in_place(owner_problem, stream.get_extra_info("server_addr"), stream.get_extra_info("client_addr"), check_owner):
+                    stream.close()
+                    raise SkerryError(f"{endpoint.url}: {problem}", reason=UNAVAILABLE, code="unavailable", retryable=False)
             if event.endswith((".connect_tcp.complete", ".start_tls.complete")):
                 self._watchdog.connected(endpoint, info["return_value"].get_extra_info("socket"))
 
-        return {"trace": trace} if len(self._endpoints) > 1 else {}
+        return {"trace": trace} if len(self._endpoints) > 1 or check_owner is not None else {}
 
 
 class _Body(httpx.SyncByteStream):
@@ -141,6 +154,13 @@ def words(e: Exception) -> str:
 def _unavailable(failures: dict[Endpoint, Exception]) -> SkerryError:
     text = "; ".join(f"{endpoint.url}: {words(e)}" for endpoint, e in failures.items())
     return SkerryError(text, reason=UNAVAILABLE, code="unavailable", retryable=not any(map(_untrusted, failures.values())))
+
+
+def _refused_tls(e: BaseException | None) -> bool:
+    """Whether a server responded to a handshake, but not as the one that was expected."""
+    while e is not None and not isinstance(e, ssl.SSLError):
+        e = e.__cause__ or e.__context__
+    return e is not None and not isinstance(e, ssl.SSLEOFError | ssl.SSLWantReadError)
 
 
 def _untrusted(e: BaseException | None) -> bool:
