@@ -70,7 +70,7 @@ func (p Policy) sharesHostFiles() bool {
 
 // needsHostGroups reports whether a user of the sandbox may need them for its mounts or devices.
 func (p Policy) needsHostGroups() bool {
-	return os.Getuid() == 0 && p.sharesHostFiles() || p.hasVolumes() || len(p.DeviceGroups) > 0
+	return p.sharesOwnedFiles() || p.hasVolumes() || len(p.DeviceGroups) > 0
 }
 
 // rootSpec is Policy.Spec with the image as the root.
@@ -229,7 +229,7 @@ func (p Policy) takeCommand(doc *specs.Spec) *supervisor.Command {
 		return nil
 	}
 	c := &supervisor.Command{Args: p.Args, Shell: p.Shell, Env: doc.Process.Env, Cwd: doc.Process.Cwd, User: p.User,
-		KeepGroups: p.withoutBindUser().needsHostGroups(), RootKeepsGroups: p.bindsNeedGroups(), OwnerGroups: p.ownerGroups()}
+		KeepGroups: p.withoutBindUser().needsHostGroups(), RootKeepsGroups: p.bindsNeedGroups(), OwnerGroups: append(p.ownerGroups(), p.needlessGroups()...)}
 	if p.writableRoot() { // init sets them for the user
 		chosen := p.envWithImage(p.Root.Env)
 		c.Env = slices.DeleteFunc(c.Env, func(pair string) bool {

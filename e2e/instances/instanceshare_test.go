@@ -114,6 +114,12 @@ func TestI10AFamilysInstancesShareOneCPUWeight(t *testing.T) {
 // newOrdinaryDev starts skerry dev as a user that nothing else has, with a subuid range or without.
 func newOrdinaryDev(t *testing.T, uid int, ranged bool, args ...string) *devtest.Dev {
 	t.Helper()
+	return newDevInGroups(t, uid, ranged, "--clear-groups", args...)
+}
+
+// newDevInGroups takes setpriv's option for the supplementary groups.
+func newDevInGroups(t *testing.T, uid int, ranged bool, groups string, args ...string) *devtest.Dev {
+	t.Helper()
 	if os.Getuid() != 0 {
 		t.Skip("only root can start the daemon as another user")
 	}
@@ -126,7 +132,7 @@ func newOrdinaryDev(t *testing.T, uid int, ranged bool, args ...string) *devtest
 		script += `echo UID:1173741824:65536 >"$0/ids"; mount --bind "$0/ids" /etc/subuid; mount --bind "$0/ids" /etc/subgid
 			echo ordinary:x:UID:UID::/:/bin/sh | cat /etc/passwd - >"$0/passwd"; mount --bind "$0/passwd" /etc/passwd;`
 	}
-	script = strings.ReplaceAll(script+`exec setpriv --reuid UID --regid UID --clear-groups "$0/skerry" "$@"`, "UID", strconv.Itoa(uid))
+	script = strings.ReplaceAll(script+`exec setpriv --reuid UID --regid UID `+groups+` "$0/skerry" "$@"`, "UID", strconv.Itoa(uid))
 	d := &devtest.Dev{T: t, Dir: dir, Wrapper: []string{"unshare", "--mount", "sh", "-ec", script, dir}, Args: args}
 	t.Cleanup(func() { d.Kill(); d.RemoveData(dir) })
 	d.Start()

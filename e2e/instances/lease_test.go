@@ -20,8 +20,10 @@ func TestALeaseRunsLikeAChild(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(*testing.T) *devtest.Dev{
 		"default": func(t *testing.T) *devtest.Dev { return devtest.NewWith(t, []string{"--fake-npus", "2"}) },
-		"range":   func(t *testing.T) *devtest.Dev { return newOrdinaryDev(t, 54571, true, "--fake-npus", "2") },
-		"single":  func(t *testing.T) *devtest.Dev { return devtest.NewSingleIDDev(t, nil, "--fake-npus", "2") },
+		"range": func(t *testing.T) *devtest.Dev {
+			return newDevInGroups(t, 54571, true, "--groups UID", "--fake-npus", "2")
+		},
+		"single": func(t *testing.T) *devtest.Dev { return devtest.NewSingleIDDev(t, nil, "--fake-npus", "2") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -37,8 +39,7 @@ func TestALeaseRunsLikeAChild(t *testing.T) {
 
 func checkLease(x devtest.Machine) {
 	x.Prints(`sh -lc "skerry-lease --npu 2 -- ls /dev" | grep npu; ls /dev | grep -c npu; :`, "fakenpu0\nfakenpu1\n0\n")
-	// With devices, a root daemon adds the agent's group, 65536.
-	x.Prints(`cd /tmp; umask 027; unset HOME; export A=$(printf 'a\377'); echo 'id | sed s/=65536,/=/; pwd; umask; echo "$A $1 ${HOME-none}"; cat; echo e >&2; echo f >&7; exit 75' >show; chmod +x show
+	x.Prints(`cd /tmp; umask 027; unset HOME; export A=$(printf 'a\377'); echo 'id; pwd; umask; echo "$A $1 ${HOME-none}"; cat; echo e >&2; echo f >&7; exit 75' >show; chmod +x show
 		echo in | ./show "$A" >direct 2>&1 7>&1; echo in | skerry-lease ./show "$A" >leased 2>&1 7>&1; echo $?; cmp direct leased || cat direct leased`, "75\n")
 	x.Prints(`FAKE_VISIBLE_DEVICES=5 skerry-lease skerry-lease sh -c 'echo $FAKE_VISIBLE_DEVICES; skerry-lease --npu 2 true; echo $?; kill -SEGV $$'; echo $?
 		skerry-lease missing; echo $?; skerry-lease /etc/passwd; echo $?; skerry-lease --npu 3 true; echo $?`, "0\n125\n139\n127\n126\n125\n")
@@ -119,6 +120,18 @@ func TestALeaseStaysWithinItsTokensRights(t *testing.T) {
 	x.Prints(attempt, "ran\ncode 0\n")
 	devtest.Succeed(t, skerryv1connect.NewUsageServiceClient(d.Connection(d.Ready.Token)).SetQuota, &skerryv1.SetQuotaRequest{Quota: &skerryv1.Quota{Agent: "ann", DeviceHours: new(0.0)}})
 	x.Prints(attempt, "device hours\ncode 125\n")
+}
+
+// A login has its primary group among its supplementary ones, and that is the image's group 0.
+func TestI7ALeaseHasOnlyItsCallersGroups(t *testing.T) {
+	t.Parallel()
+	d := newDevInGroups(t, 54573, true, "--groups UID,54574", "--fake-npus", "1")
+	d.AwaitChips(t, "f")
+	m := d.Machines(t, d.Ready.Token)
+	image := m.Load("box", leaseImage(t).With(t, imagetest.Text("hidden-tests", 0o640, "answers\n")))
+	const look = "id -G; cat /hidden-tests 2>/dev/null || echo denied"
+	m.Start(&skerryv1.InstanceSpec{Image: image, User: "ann", LeaseNpu: 1}).Prints("skerry-lease sh -c '"+look+"'", "1000 77\ndenied\n")
+	m.Start(&skerryv1.InstanceSpec{Image: image, User: "ann", Npu: 1}).Prints(look, "1000 77\ndenied\n")
 }
 
 // With this /etc/passwd, the name that ann's skerry-lease claims is root's.
