@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
+	"strconv"
 	"time"
 
 	"skerry.internal/coordinator/internal/auth"
@@ -12,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/rules"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/internal/api/options"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
@@ -52,6 +54,7 @@ func (s *Proxy) Leading(next http.Handler) http.Handler {
 		if t := s.Leadership.ConfirmedTenure(r.Context()); t != nil {
 			ctx, cancel := t.Until(r.Context())
 			defer cancel()
+			w.Header().Set(options.LevelHeader, strconv.Itoa(int(options.Level())))
 			next.ServeHTTP(w, r.WithContext(ctx))
 			return
 		}

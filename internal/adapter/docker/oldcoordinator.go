@@ -2,13 +2,15 @@ package docker
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
+	"strconv"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/client"
-	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/options"
 	"skerry.internal/proto/ids"
@@ -17,28 +19,46 @@ import (
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-// levelWithoutHistory is the highest API level of a coordinator that keeps no history of instances.
-const levelWithoutHistory = 5
+// The API levels of the coordinators that do not send options.LevelHeader.
+const levelWithoutHistory, levelWithHistory = 5, 6
 
 // guardOldCoordinator makes api refuse the starts of which its coordinator would silently ignore a part.
 func guardOldCoordinator(ctx context.Context, api *client.Client) error {
-	oldest := ids.New(ids.Instance, 0, time.Unix(0, 0)).String() // for a first page, the coordinator would ask its runners
-	_, err := protocol.Call(ctx, api.History.ListInstanceHistory, &skerryv1.ListInstanceHistoryRequest{Limit: 1, PageToken: oldest})
-	if connect.CodeOf(err) == connect.CodeUnimplemented {
-		api.Instances = oldCoordinator{api.Instances}
-	} else if instanceio.IsOutage(err) { // any other error shows that it knows the call
-		return err
+	level, err := coordinatorLevel(ctx, api)
+	if err == nil && level < options.Level() {
+		api.Instances = oldCoordinator{api.Instances, level}
 	}
-	return nil
+	return err
+}
+
+func coordinatorLevel(ctx context.Context, api *client.Client) (uint32, error) {
+	oldest := ids.New(ids.Instance, 0, time.Unix(0, 0)).String() // for a first page, the coordinator would ask its runners
+	res, err := instanceio.Retry(ctx, func(bool) (*connect.Response[skerryv1.ListInstanceHistoryResponse], error) {
+		return api.History.ListInstanceHistory(ctx, connect.NewRequest(&skerryv1.ListInstanceHistoryRequest{Limit: 1, PageToken: oldest}))
+	})
+	var header http.Header
+	switch refusal, refused := errors.AsType[*connect.Error](err); {
+	case err == nil:
+		header = res.Header()
+	case !refused || instanceio.IsOutage(err):
+		return 0, err
+	case refusal.Code() == connect.CodeUnimplemented:
+		return levelWithoutHistory, nil
+	default: // any other error shows that it knows the call
+		header = refusal.Meta()
+	}
+	level, _ := strconv.ParseUint(header.Get(options.LevelHeader), 10, 32)
+	return max(uint32(level), levelWithHistory), nil
 }
 
 // oldCoordinator refuses a field as a current coordinator does for an older runner, so the same fallbacks apply.
 type oldCoordinator struct {
 	skerryv1connect.InstanceServiceClient
+	level uint32
 }
 
 func (c oldCoordinator) StartInstance(ctx context.Context, req *connect.Request[skerryv1.StartInstanceRequest]) (*connect.Response[skerryv1.StartInstanceResponse], error) {
-	field := newerField(req.Msg)
+	field := newerField(req.Msg, c.level)
 	if field == "" {
 		return c.InstanceServiceClient.StartInstance(ctx, req)
 	}
@@ -47,16 +67,16 @@ func (c oldCoordinator) StartInstance(ctx context.Context, req *connect.Request[
 	return nil, problem.Connect(e)
 }
 
-func newerField(req *skerryv1.StartInstanceRequest) string {
-	if f := options.Unsupported(req.Spec, levelWithoutHistory); f != nil {
+func newerField(req *skerryv1.StartInstanceRequest, level uint32) string {
+	if f := options.Unsupported(req.Spec, level); f != nil {
 		return "spec." + f.JSONName()
 	}
 	for i, m := range req.Spec.GetMounts() {
-		if f := options.Unsupported(m, levelWithoutHistory); f != nil {
+		if f := options.Unsupported(m, level); f != nil {
 			return fmt.Sprintf("spec.mounts[%d].%s", i, f.JSONName())
 		}
 	}
-	if f := options.Unsupported(req, levelWithoutHistory); f != nil {
+	if f := options.Unsupported(req, level); f != nil {
 		return f.JSONName()
 	}
 	return ""
