@@ -12,8 +12,10 @@ import (
 	"skerry.internal/runnerd/internal/instancehost"
 	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/internal/occupancy"
+	"skerry.internal/runnerd/internal/profilespec"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/cgroup"
 )
 
 // Instances limits long-lived sandboxes; see docs/instances.md.
@@ -81,6 +83,7 @@ func instanceConfig(d *Daemon) instances.Config {
 		Records: journal.Instances{Journal: d.journal}, Journal: d.journal, Images: d.imageStore, Launcher: d.launcher,
 		ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits, Health: d.disk, HostFails: shared.HostFails, Chips: shared.Leases, Log: log, Metrics: d.deps.Metrics,
 		Memory: memoryGauge(d), Kills: shared.Kills, Cutoff: d.allocation.Cutoff, Tier: d.launcher.Tier(),
+		Cgroups:    profilespec.Cgroups{Memory: d.host.HasCgroup(cgroup.Memory), CPU: d.host.HasCgroup(cgroup.CPU), Pids: d.host.HasCgroup(cgroup.Pids)},
 		Roots:      instancehost.Roots{Images: d.imageStore, Prefixes: d.prefixes, Launcher: d.launcher, Shim: d.shim, Log: log},
 		Volumes:    volumeDirs(d),
 		Disk:       instancehost.Disk{Dir: dir},

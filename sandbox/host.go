@@ -142,6 +142,9 @@ func (h *Host) Close() error {
 // Report says what was found when the host was opened.
 func (h *Host) Report() Report { return h.report }
 
+// HasCgroup reports whether sandboxes get a cgroup with a controller, such as cgroup.Pids.
+func (h *Host) HasCgroup(controller string) bool { return h.layout.Has(controller) }
+
 // ErrID says that an execution's id can't name a control group.
 var ErrID = errors.New("execution id must be of letters, digits, '_' and '-' only")
 

@@ -137,5 +137,5 @@ func TestDockerClientsAfterARestart(t *testing.T) {
 	s.Start()
 	other.Close()
 	s.Expect(until+`until_ok curl -f `+address+`/hostname; docker wait ends || true; docker inspect -f '{{.State.ExitCode}} {{.State.FinishedAt}}' ends`,
-		"143 "+ends.Get().Stopped.AsTime().Format(time.RFC3339Nano))
+		"137 "+ends.Get().Stopped.AsTime().Format(time.RFC3339Nano))
 }

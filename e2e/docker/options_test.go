@@ -32,6 +32,15 @@ func TestDockerClientsGetGroupsAndCPUShares(t *testing.T) {
 	}
 }
 
+func TestDockerClientsLearnWhatARunnerCannotEnforce(t *testing.T) {
+	t.Parallel()
+	s := dockertest.Config{Users: dockertest.OneID}.Start(t)
+	s.Expect(`docker run -d --name box --pids-limit 50 --cpus 1 --security-opt no-new-privileges $IMAGE sleep 1000
+		skerry instance show $(docker inspect -f '{{.NetworkSettings.SandboxID}}' box)`, "not enforced", "cpus: ", "maxProcesses: ", "noNewPrivileges: ")
+	s.Stop()
+	devtest.WantTexts(t, s.Log.String(), "--pids-limit is not fully enforced", "--cpus is not", "--security-opt no-new-privileges is not")
+}
+
 func applyOptions(t *testing.T, s dockertest.Site) {
 	s.Expect(`docker pull -q $IMAGE
 		caps() { docker run --rm "$@" $IMAGE awk '/CapEff|CapBnd/ { printf "%s ", substr($2, 9) }' /proc/self/status; }
@@ -47,7 +56,7 @@ func applyOptions(t *testing.T, s dockertest.Site) {
 	s.Expect(`echo quiet $(docker run --rm --read-only --cap-drop ALL --ulimit memlock=-1 --group-add 7 --cpu-shares 512 \
 		--log-driver none --blkio-weight 10 --memory-reservation 9m --security-opt label=disable -p 0.0.0.0::80 $IMAGE true 2>&1).`, "quiet .")
 	s.Stop()
-	devtest.WantTexts(t, s.Log.String(), "BlkioWeight", "LogConfig", "SecurityOpt", "127.0.0.1")
+	devtest.WantTexts(t, s.Log.String(), "BlkioWeight", "LogConfig", "SecurityOpt", "label=disable", "127.0.0.1")
 }
 
 func TestDockerClientsGetDockersVariables(t *testing.T) {

@@ -50,7 +50,7 @@ def episode(api, name):
     while again(api.logs, name) != b"up\n":
         time.sleep(0.1)
     again(api.stop, name)
-    assert again(api.wait, name) == {"StatusCode": 143}
+    assert again(api.wait, name) == {"StatusCode": 137}
     lines = (out / "log").read_text().split()
     assert len(lines) == len(set(lines)) and steps | {"main"} <= set(lines), (name, lines, steps)
     again(api.remove_container, name, done=404)

@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -32,6 +33,7 @@ type serviceArgs struct {
 	Main        bool     `json:"main,omitempty" jsonschema:"Run the image's ENTRYPOINT and CMD as the main process. The instance stops when that ends."`
 	Entrypoint  []string `json:"entrypoint,omitempty" max:"256" jsonschema:"Replaces ENTRYPOINT, and implies main."`
 	Cmd         []string `json:"cmd,omitempty" max:"256" jsonschema:"Replaces CMD, and implies main."`
+	Init        bool     `json:"init,omitempty" jsonschema:"Run main under an init that reaps orphans, not as process 1."`
 	StopSignal  string   `json:"stop_signal,omitempty" jsonschema:"What a stop sends to the main process. Default: the image's, or SIGTERM."`
 	HealthCmd   string   `json:"health_cmd,omitempty" jsonschema:"Shell command that succeeds when it is ready, or none. The start waits for it. Default with main: the image's."`
 	HealthEvery uint32   `json:"health_interval_s,omitempty" max:"86400" jsonschema:"Seconds between checks. Default with health_cmd: 2."`
@@ -46,6 +48,9 @@ func (a serviceArgs) apply(s *skerryv1.InstanceSpec) error {
 		s.Main = &skerryv1.MainProcess{Entrypoint: a.Entrypoint, Cmd: a.Cmd, StopSignal: a.StopSignal}
 	} else if a.StopSignal != "" {
 		return problem.Invalid("stop_signal", "set main or cmd", "needs a main process")
+	}
+	if a.Init {
+		s.Init = &a.Init
 	}
 	return nil
 }
@@ -101,6 +106,9 @@ func oneInstance(res proto.Message, in *skerryv1.Instance) (*result, error) {
 	text := instanceText(in)
 	if in.ProxyOnly != "" {
 		text += "only programs that follow the proxy variables reach the network: " + pathText(clipText(in.ProxyOnly, 300)) + "\n"
+	}
+	for _, restriction := range instancerecord.Unenforced(in) {
+		text += "not fully enforced: " + clipText(restriction, 300) + "\n"
 	}
 	if in.Health.GetExitCode() != 0 {
 		text += fmt.Sprintf("its last health check exited with %d: %s\n", in.Health.ExitCode, in.Health.Output)

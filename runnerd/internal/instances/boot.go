@@ -51,7 +51,8 @@ func (r *Run) start(ctx context.Context) error {
 	x.Note(instancestate.Launching{Execution: x.m.cfg.IDs.Next(ids.Execution), WritesCopies: x.mounts.WritesCopies()})
 	first := x.Record().FirstRun
 	checkUser := first && x.Record().Status.Spec.User != "" // later, root must be able to repair /etc/passwd
-	return r.sandbox.Start(ctx, checkUser, func() error { return x.Apply(ctx, instancestate.Spawning{First: first}) })
+	spawning := instancestate.Spawning{First: first, Unenforced: x.m.cfg.Cgroups.Unenforced(x.Record().Status)}
+	return r.sandbox.Start(ctx, checkUser, func() error { return x.Apply(ctx, spawning) })
 }
 
 // create makes the writable layer and the volumes, after pulling the image if necessary.

@@ -17,6 +17,7 @@ import (
 	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/layeruse"
 	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/profilespec"
 	"skerry.internal/runnerd/internal/supervised"
 	"skerry.internal/runnerd/internal/volumes"
 	"skerry.internal/runnerd/upkeep"
@@ -61,8 +62,9 @@ type Config struct {
 	Volumes  volumes.Dirs
 	Disk     layeruse.Disk
 	Memory   Memory
-	// Tier is that of the runner's sandboxes.
-	Tier string
+	// Tier and Cgroups are those of the runner's sandboxes.
+	Tier    string
+	Cgroups profilespec.Cgroups
 	// Kills may be nil.
 	Kills *hostmemory.Kills
 	// Cutoff returns when a pilot stops all work, or nil.

@@ -106,11 +106,16 @@ func (e Launching) apply(t *transition) error {
 }
 
 // Spawning comes immediately before the supervisor exists, so that a later daemon finds it.
-type Spawning struct{ First bool }
+type Spawning struct {
+	First bool
+	// Unenforced becomes that field of the status.
+	Unenforced map[string]string
+}
 
 func (e Spawning) apply(t *transition) error {
 	if t.Is(skerryv1.InstanceStarting) {
 		t.Run.First, t.Preparing = e.First, false
+		t.Status.Unenforced = e.Unenforced
 		t.do(Save)
 	}
 	return nil

@@ -34,7 +34,11 @@ func instanceRootHook() hook {
 		in, box := r.Instance, r.Instance.Sandbox
 		p.Cwd, p.User, p.Shell, p.SudoUser = r.Cwd, in.User, in.Shell, box.SudoUser
 		p.Profile, p.CPUShares = box.Profile, box.CPUShares
+		if !p.Serve && in.Main == nil {
+			p.Profile.ProcessOne = ""
+		}
 		if in.HostSystem {
+			p.Profile.ProcessOne = ""
 			p.Home, p.Tmp = filepath.Join(box.Root.Path(), sandbox.HomeDir), filepath.Join(box.Root.Path(), "tmp")
 		} else {
 			p.Root = &sandbox.Root{Layer: &box.Root, Env: box.ImageEnv, Scratch: box.Scratch, ReadOnly: box.ReadOnlyRoot}

@@ -28,12 +28,13 @@ var resources = map[string]int{
 
 var groupPattern = lazyre.New(`^[^:\x00\n]{1,64}$`)
 
-// Parse reads dropCapabilities, ulimits, extraGroups and dockerDefaults.
+// Parse reads dropCapabilities, ulimits, extraGroups, dockerDefaults, init, noNewPrivileges and maxProcesses.
 func Parse(spec *skerryv1.InstanceSpec) (p supervisor.Profile, err error) {
 	if spec.Image == "" {
 		return p, CheckWithoutImage(spec)
 	}
-	p = supervisor.Profile{Groups: spec.ExtraGroups, DockerDefaults: spec.DockerDefaults}
+	p = supervisor.Profile{Groups: spec.ExtraGroups, DockerDefaults: spec.DockerDefaults, ProcessOne: processOne(spec),
+		NoNewPrivileges: spec.NoNewPrivileges, MaxProcesses: uint64(spec.MaxProcesses)}
 	if p.DropCapabilities, err = parseCapabilities(spec.DropCapabilities); err != nil {
 		return p, err
 	}
@@ -41,6 +42,18 @@ func Parse(spec *skerryv1.InstanceSpec) (p supervisor.Profile, err error) {
 		return p, err
 	}
 	return p, checkGroups(spec.ExtraGroups)
+}
+
+func processOne(spec *skerryv1.InstanceSpec) string {
+	switch {
+	case spec.Main == nil:
+		return ""
+	case spec.GetInit():
+		return supervisor.OneIsReaper
+	case spec.Init == nil && spec.DockerDefaults: // an older listener does not say whether its container has --init
+		return ""
+	}
+	return supervisor.OneIsMain
 }
 
 // CheckWithoutImage refuses those fields for an instance that has the host's system.
@@ -55,6 +68,10 @@ func CheckWithoutImage(spec *skerryv1.InstanceSpec) error {
 		field = "spec.extraGroups"
 	case spec.DockerDefaults:
 		field = "spec.dockerDefaults"
+	case spec.NoNewPrivileges:
+		field = "spec.noNewPrivileges"
+	case spec.MaxProcesses > 0:
+		field = "spec.maxProcesses"
 	default:
 		return nil
 	}

@@ -33,6 +33,7 @@ func mainFlags(c *cobra.Command, s *skerryv1.InstanceSpec) {
 	flags.StringVar(&main.StopSignal, "stop-signal", "", "signal that a stop sends to the main process (default: the image's, or SIGTERM)")
 	flags.Var(wholeUnits{time.Second, func(n uint32) { main.StopTimeoutS = &n }}, "stop-timeout", "time from that signal to SIGKILL (default: 10s)")
 	flags.Uint32Var(&main.Npu, "main-npu", 0, "number of devices that the main process holds")
+	withInit := flags.Bool("init", false, "run the main process under an init that reaps orphans, instead of as process 1")
 	c.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) > 0 && c.ArgsLenAtDash() != 0 {
 			return fmt.Errorf("unexpected argument %q; put a command after --, or use --image IMAGE or --entrypoint=PROGRAM", args[0])
@@ -43,8 +44,11 @@ func mainFlags(c *cobra.Command, s *skerryv1.InstanceSpec) {
 		main.Cmd = args
 		if flags.Changed("entrypoint") || len(args) > 0 {
 			s.Main = main
-		} else if proto.Size(main) > 0 {
-			return errors.New("--main-npu, --stop-signal and --stop-timeout need a main process; add --entrypoint, or a command after --")
+		} else if proto.Size(main) > 0 || *withInit {
+			return errors.New("--init, --main-npu, --stop-signal and --stop-timeout need a main process; add --entrypoint, or a command after --")
+		}
+		if *withInit {
+			s.Init = withInit
 		}
 		return nil
 	}

@@ -21,15 +21,16 @@ func (s *site) wantListed(query, want string) {
 
 func TestARefusedContainerIsNotCreated(t *testing.T) {
 	for config, want := range map[string]string{
-		`"Entrypoint":[""]`:                      "no command specified",
-		`"WorkingDir":"here"`:                    "absolute path",
-		`"Labels":{"skerry.chips":"both"}`:       "skerry.chips",
-		`"StopSignal":"NONE"`:                    "invalid signal",
-		`"HostConfig":{"Privileged":true}`:       "--privileged",
-		`"HostConfig":{"NetworkMode":"nowhere"}`: "nowhere",
-		restartPolicy("sometimes", 0):            "invalid restart policy",
-		restartPolicy("always", 3):               "invalid restart policy",
-		restartPolicy("on-failure", -1):          "invalid restart policy",
+		`"Entrypoint":[""]`:                                        "no command specified",
+		`"WorkingDir":"here"`:                                      "absolute path",
+		`"Labels":{"skerry.chips":"both"}`:                         "skerry.chips",
+		`"StopSignal":"NONE"`:                                      "invalid signal",
+		`"HostConfig":{"Privileged":true}`:                         "--privileged",
+		`"HostConfig":{"NetworkMode":"nowhere"}`:                   "nowhere",
+		`"HostConfig":{"SecurityOpt":["no-new-privileges=maybe"]}`: "no-new-privileges=maybe",
+		restartPolicy("sometimes", 0):                              "invalid restart policy",
+		restartPolicy("always", 3):                                 "invalid restart policy",
+		restartPolicy("on-failure", -1):                            "invalid restart policy",
 	} {
 		runInSite(t, want, func(s *site) {
 			s.contains(s.call("POST /containers/create", createBody(config), http.StatusBadRequest), want)
@@ -51,6 +52,29 @@ func TestTheInstanceGetsTheContainersSettings(t *testing.T) {
 			s.equal("resources", []any{spec.Memory, spec.Cpus, spec.Network}, "[8192K 1.5 none]")
 		})
 	})
+}
+
+func TestRestrictionsReachTheInstanceOrAreNamed(t *testing.T) {
+	for config, want := range map[string]string{
+		`"SecurityOpt":["no-new-privileges"],"PidsLimit":20`:                 "[true 20 false]",
+		`"SecurityOpt":["no-new-privileges:true"],"PidsLimit":-1`:            "[true 0 false]",
+		`"SecurityOpt":["no-new-privileges","no-new-privileges=false"]`:      "[false 0 false]",
+		`"SecurityOpt":["label=disable"],"Init":true,"PidsLimit":9999999999`: "[false 4294967295 true]",
+	} {
+		runInSite(t, want, func(s *site) {
+			s.contains(s.call("POST /containers/create", createBody(`"HostConfig":{`+config+`}`), http.StatusCreated), `"Warnings":[]`)
+			s.run(`"HostConfig":{` + config + `}`)
+			s.onCluster(func(c *fakeCluster) {
+				spec := c.instances[0].Spec
+				s.equal("restrictions", []any{spec.NoNewPrivileges, spec.MaxProcesses, *spec.Init}, want)
+			})
+		})
+	}
+	for option, want := range map[string]string{"apparmor=strict": "apparmor=strict", `seccomp={\"defaultAction\":1}`: "seccomp=PROFILE"} {
+		runInSite(t, want, func(s *site) {
+			s.contains(s.call("POST /containers/create", createBody(`"HostConfig":{"SecurityOpt":["`+option+`"]}`), http.StatusCreated), want)
+		})
+	}
 }
 
 func TestNamesAndFilters(t *testing.T) {

@@ -280,6 +280,7 @@ func (i instance) settle(ctx context.Context, in *skerryv1.Instance) (*skerryv1.
 		}
 		in = res.Instance
 	}
+	i.b.t.warnUnenforced(in)
 	return in, nil
 }
 

@@ -11,22 +11,18 @@ import (
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/vendors"
-	"skerry.internal/internal/base/lazyre"
 )
 
 // applied are the fields of HostConfig that take effect, or that are checked by themselves. Any other
 // that is set gets a warning, also one that a later version of the API adds.
 var applied = strings.Fields(`Binds Mounts ContainerIDFile LogConfig NetworkMode PortBindings PublishAllPorts RestartPolicy AutoRemove ConsoleSize
 	Annotations CapAdd CapDrop GroupAdd ReadonlyRootfs ExtraHosts CgroupnsMode IpcMode ShmSize Init Isolation VolumeDriver VolumesFrom Tmpfs
-	Resources Memory MemorySwap MemorySwappiness NanoCPUs CPUPeriod CPUQuota CPUShares Ulimits DeviceRequests Devices Privileged`)
+	Resources Memory MemorySwap MemorySwappiness NanoCPUs CPUPeriod CPUQuota CPUShares Ulimits DeviceRequests Devices Privileged PidsLimit SecurityOpt`)
 
 // harmless are the other fields that affect only speed, or the host's own bookkeeping.
 var harmless = strings.Fields(`LogConfig Cgroup CgroupParent OomScoreAdj MemoryReservation MemorySwap MemorySwappiness CpusetMems
 	CPURealtimePeriod CPURealtimeRuntime CPUCount CPUPercent IOMaximumIOps IOMaximumBandwidth
 	BlkioWeight BlkioWeightDevice BlkioDeviceReadBps BlkioDeviceWriteBps BlkioDeviceReadIOps BlkioDeviceWriteIOps`)
-
-// hostLabels matches the security options that only lift the host's SELinux or AppArmor rules.
-var hostLabels = lazyre.New(`^(label[=:].*|disable|apparmor[=:]unconfined)$`)
 
 const (
 	orIgnorePrivileged = "or start skerry docker with --ignore-privileged to run without the privilege"
@@ -63,6 +59,9 @@ func (d *draft) checkOptions() error {
 		return err
 	}
 	if err := d.checkProfile(); err != nil {
+		return err
+	}
+	if err := d.checkSecurityOptions(); err != nil {
 		return err
 	}
 	for _, name := range d.unapplied() {
@@ -107,13 +106,8 @@ func (d *draft) unapplied() (names []string) {
 // isHarmless reports whether a container has the same result without an option.
 func (d *draft) isHarmless(name string) bool {
 	h := &d.HostConfig
-	switch name {
-	case "PidsLimit":
-		return *h.PidsLimit < 0
-	case "Runtime":
+	if name == "Runtime" {
 		return h.Runtime == "runc" || h.Runtime == "io.containerd.runc.v2"
-	case "SecurityOpt":
-		return !slices.ContainsFunc(h.SecurityOpt, func(option string) bool { return !hostLabels.MatchString(option) })
 	}
 	return slices.Contains(harmless, name)
 }

@@ -19,7 +19,8 @@ const allCapabilities = "ALL"
 
 // newerOptions only got a warning before runners could apply them, so an older runner still starts the container.
 var newerOptions = instanceio.Optional{"dockerDefaults": "Docker's default variables", "readOnlyRoot": "--read-only", "dropCapabilities": "--cap-drop",
-	"ulimits": "--ulimit", "extraGroups": "--group-add", "cpuShares": "--cpu-shares"}
+	"ulimits": "--ulimit", "extraGroups": "--group-add", "cpuShares": "--cpu-shares", "init": "Docker's process 1",
+	"noNewPrivileges": "--security-opt " + noNewPrivileges, "maxProcesses": "--pids-limit"}
 
 // checkProfile leaves ulimits and groups to the start, as Docker does.
 func (d *draft) checkProfile() error {
@@ -48,6 +49,11 @@ func addProfile(s *skerryv1.InstanceSpec, h *container.HostConfig) {
 	s.ReadOnlyRoot = h.ReadonlyRootfs
 	s.DropCapabilities = dropped(h.CapAdd, h.CapDrop)
 	s.ExtraGroups = h.GroupAdd
+	s.Init = new(h.Init != nil && *h.Init)
+	s.NoNewPrivileges = hasNoNewPrivileges(h.SecurityOpt)
+	if h.PidsLimit != nil {
+		s.MaxProcesses = uint32(min(max(*h.PidsLimit, 0), math.MaxUint32))
+	}
 	s.CpuShares = uint32(min(max(h.CPUShares, 0), math.MaxUint32))
 	for _, u := range h.Ulimits {
 		if u == nil || strings.EqualFold(u.Name, "locks") { // Linux ignores that one
