@@ -9,8 +9,7 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
-// resolvConf lets glibc wait 25 s for a daemon that restarts. Without a router, a query fails immediately.
-var resolvConf = "nameserver " + sandboxnet.Resolver.String() + "\noptions attempts:5\n"
+const resolvConf = sandboxnet.ResolvConf
 
 // link returns what the supervisor sets up, or nil.
 func (p Policy) link() *sandboxnet.Link {
@@ -38,15 +37,23 @@ func (p Policy) addNames(entry *supervisor.Entry) {
 	}
 	lines := []string{"127.0.0.1\tlocalhost", "::1\tlocalhost ip6-localhost ip6-loopback"}
 	entry.Hosts = slices.Clone(p.Hosts)
-	switch {
-	case p.Link.Member.Number != 0:
-		entry.Hosts = append(entry.Hosts, p.Link.Address().String()+"\t"+name)
-	case name != defaultHostname:
-		entry.Hosts = append(entry.Hosts, "127.0.1.1\t"+name)
-	default:
+	if line := OwnHostsLine(p.Link, name); line != "" {
+		entry.Hosts = append(entry.Hosts, line)
+	} else {
 		lines = append(lines, "127.0.1.1\t"+name)
 	}
 	entry.Lines = map[string][]string{"/etc/hosts": lines}
+}
+
+// OwnHostsLine returns the line of /etc/hosts for an instance's host name, or "" if all instances have the same one.
+func OwnHostsLine(link sandboxnet.Link, hostname string) string {
+	switch {
+	case link.Member.Number != 0:
+		return link.Address().String() + "\t" + hostname
+	case hostname != "" && hostname != defaultHostname:
+		return "127.0.1.1\t" + hostname
+	}
+	return ""
 }
 
 // directScript connects to a listener of the router.

@@ -46,7 +46,7 @@ func TestDockerClientsFollowNoLinkOfAContainer(t *testing.T) {
 func TestDockerClientsCannotUncoverAFileByClosingItsParent(t *testing.T) {
 	t.Parallel()
 	s := dockertest.Config{Users: dockertest.OneID}.Start(t)
-	s.Expect(runOnce+`docker pull -q $IMAGE; echo hidden >~/.config/skerry/token
+	s.Expect(runOnce+`docker pull -q $IMAGE; mkdir -p ~/.config/skerry; echo hidden >~/.config/skerry/token
 		read='chmod 700 /h/.config; echo read $(cat /h/.config/skerry/token 2>&-).'
 		run -v $HOME:/h $IMAGE chmod 000 /h/.config; fails run -v $HOME:/h $IMAGE sh -c "$read"
 		chmod u+rwx ~/.config; run -v $HOME:/h $IMAGE sh -c "$read"`, `".config" is above Skerry's own data`, "chmod u+rwx", "read .\n")

@@ -6,12 +6,13 @@ import (
 	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/sandbox/supervisor"
 )
 
 // causes is what the daemon's Instances add to that released interface.
 type causes interface {
 	StopWhere(match func(agent, workspace string) bool, cause, reason string) int
-	Attribute(ctx context.Context, instance string, v *skerryv1.Verdict)
+	Attribute(ctx context.Context, instance string, exit supervisor.Exit, v *skerryv1.Verdict)
 }
 
 func (w *InstanceWork) stopWhere(match func(agent, workspace string) bool, cause, reason string) int {
@@ -22,9 +23,9 @@ func (w *InstanceWork) stopWhere(match func(agent, workspace string) bool, cause
 }
 
 // attribute gives a result its owner. One that the cluster owns is never a success (I12).
-func (w *InstanceWork) attribute(ctx context.Context, x *live.Execution, result *skerryv1.Execution) {
+func (w *InstanceWork) attribute(ctx context.Context, x *live.Execution, exit supervisor.Exit, result *skerryv1.Execution) {
 	if all, ok := w.Instances.(causes); ok && x.Plan.RunsIn != "" {
-		all.Attribute(ctx, x.Plan.RunsIn, result.Verdict)
+		all.Attribute(ctx, x.Plan.RunsIn, exit, result.Verdict)
 	}
 	if ending.Complete(result.Verdict).Owner == ending.Cluster && result.State == skerryv1.StateCompleted {
 		result.State = skerryv1.StateFailed

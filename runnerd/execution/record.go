@@ -50,7 +50,7 @@ func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspac
 	}
 	end.fault.Mark(result.Verdict)
 	x.Plan.Group.Conclude(result)
-	e.Instances.attribute(e.ctx, x, result)
+	e.Instances.attribute(e.ctx, x, end.Exit, result)
 	result.Verdict.Hint = x.Plan.Hint(e.ctx, live.Ending{Verdict: result.Verdict, Cause: end.Cause, Stdout: stdout.GetText(), Stderr: stderr.GetText()})
 	r := x.Record()
 	r.State, r.Verdict, r.Ranks = result.State, result.Verdict, result.Ranks

@@ -138,7 +138,10 @@ func (s instanceCalls) UpdateInstance(ctx context.Context, req *connect.Request[
 		return nil, renameField(err, "")
 	}
 	in, err := s.change(req.Header(), q.InstanceId, func(x *instances.Instance) (err error) {
-		if filter != nil || q.ClearNetworkFilter {
+		if q.Network != nil {
+			err = connectInstance(ctx, s.submitter, req.Header(), x, q.Network)
+		}
+		if err == nil && (filter != nil || q.ClearNetworkFilter) {
 			if err = s.submitter.checkInstanceAccess(req.Header(), x); err == nil {
 				err = x.Filter(ctx, filter, q.NetworkFilter)
 			}

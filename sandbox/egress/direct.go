@@ -39,33 +39,54 @@ func (p *Policy) Link() (link sandboxnet.Link) {
 // ServeRouter serves the DNS queries and direct connections of an open execution, until its Release.
 // It calls sockets in the background, and closes them. peers returns the members of its group.
 func (g *Gateway) ServeRouter(execution string, sockets func(context.Context) ([]*os.File, error), peers func() []sandboxnet.Peer) {
+	g.inSession(execution, func(s *session) {
+		s.linking.Lock()
+		defer s.linking.Unlock()
+		s.openRouter(sockets, peers)
+	})
+}
+
+// inSession runs work in the background, unless the execution has no session.
+func (g *Gateway) inSession(execution string, work func(*session)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	s := g.sessions[execution]
-	if s == nil {
-		return
+	if s := g.sessions[execution]; s != nil {
+		s.handlers.Go(func() { work(s) })
 	}
-	s.handlers.Go(func() {
-		files, err := sockets(s.ctx)
-		if len(files) > 0 {
-			err = (&router{s: s, peers: peers}).start(files)
+}
+
+// openRouter replaces an earlier router, and ends its connections. It needs linking.
+func (s *session) openRouter(sockets func(context.Context) ([]*os.File, error), peers func() []sandboxnet.Peer) {
+	if s.router != nil {
+		s.router.stop()
+		s.router = nil
+	}
+	files, err := sockets(s.ctx)
+	if len(files) > 0 {
+		r := &router{s: s, peers: peers}
+		r.ctx, r.stop = context.WithCancel(s.ctx)
+		if err = r.start(files); err == nil {
+			s.router = r
 		}
-		if err != nil && s.ctx.Err() == nil {
-			g.log.Error("sandbox has only the proxy", "execution", execution, "err", err)
-		}
-	})
+	}
+	if err != nil && s.ctx.Err() == nil {
+		s.g.log.Error("sandbox has only the proxy", "execution", s.execution, "err", err)
+	}
 }
 
 // router is the gateway's side of a sandbox's router.
 type router struct {
 	s     *session
 	peers func() []sandboxnet.Peer
+	dns   net.PacketConn
+	ctx   context.Context //nolint:containedctx // the lifetime of its link
+	stop  context.CancelFunc
 }
 
 // start takes the sockets of a sandboxnet.Router.
 func (r *router) start(files []*os.File) error {
 	s := r.s
-	keep := func(socket io.Closer) { context.AfterFunc(s.ctx, func() { _ = socket.Close() }) }
+	keep := func(socket io.Closer) { context.AfterFunc(r.ctx, func() { _ = socket.Close() }) }
 	for _, f := range files {
 		keep(f)
 	}
@@ -87,13 +108,15 @@ func (r *router) start(files []*os.File) error {
 	}
 	keep(dns)
 	files[sandboxnet.DNSSocket].Close()
-	s.handlers.Go(func() { r.serveDNS(dns) })
+	r.dns = dns
+	s.handlers.Go(r.serveDNS)
 	files[sandboxnet.UnusedSocket].Close()
 	return nil
 }
 
 func (r *router) entrance() entrance {
 	return entrance{direct: true, serve: func(x *exchange, client bufferedConn) {
+		defer context.AfterFunc(r.ctx, func() { _ = client.Close() })()
 		x.serveDirect(client, r.target(addressOf(client.LocalAddr())))
 	}}
 }

@@ -27,7 +27,7 @@ import (
 func (f *fixture) router(peers ...sandboxnet.Peer) *router {
 	f.Gateway.mu.Lock()
 	defer f.Gateway.mu.Unlock()
-	return &router{s: f.sessions["ex_1"], peers: func() []sandboxnet.Peer { return peers }}
+	return &router{s: f.sessions["ex_1"], ctx: f.sessions["ex_1"].ctx, peers: func() []sandboxnet.Peer { return peers }}
 }
 
 // caught is a listener of the router, with one connection.

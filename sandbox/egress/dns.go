@@ -27,22 +27,26 @@ const (
 )
 
 // serveDNS answers all queries itself. It passes none on, so their other content never leaves the host.
-func (r *router) serveDNS(conn net.PacketConn) {
+func (r *router) serveDNS() {
 	pace, slots := rate.NewLimiter(queryRate, queryRate), make(chan struct{}, maxQueries)
-	for pace.Wait(r.s.ctx) == nil {
+	for pace.Wait(r.ctx) == nil {
 		query := make([]byte, 512)
-		n, from, err := conn.ReadFrom(query)
+		n, from, err := r.dns.ReadFrom(query)
 		if err != nil {
 			continue
 		}
 		slots <- struct{}{}
 		r.s.handlers.Go(func() {
 			defer func() { <-slots }()
-			defer r.s.recoverPanic()
-			if response := r.respond(query[:n]); response != nil {
-				_, _ = conn.WriteTo(response, from) // the client asks again
-			}
+			r.reply(query[:n], from)
 		})
+	}
+}
+
+func (r *router) reply(query []byte, client net.Addr) {
+	defer r.s.recoverPanic()
+	if response := r.respond(query); response != nil {
+		_, _ = r.dns.WriteTo(response, client) // the client asks again
 	}
 }
 

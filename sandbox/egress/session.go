@@ -51,6 +51,11 @@ type session struct {
 	suppressed atomic.Int64
 	handlers   sync.WaitGroup
 
+	presence presence
+	// linking orders the changes of router, which may be nil.
+	linking sync.Mutex
+	router  *router
+
 	mu          sync.Mutex
 	connections map[*connection]bool
 	// counted is when the byte counts last started from zero.
@@ -103,15 +108,20 @@ func (s *session) accept(l net.Listener, e entrance) {
 			_ = s.pace.WaitN(s.ctx, acceptRate/10)
 			continue
 		}
-		x := s.newExchange()
-		x.mute = e.direct
-		if r := s.admit(); r != nil {
-			x.turnAway(conn, r)
-		} else {
-			s.handlers.Go(func() { s.handle(x, conn, e) })
-		}
+		s.take(conn, e)
 		_ = s.pace.Wait(s.ctx) // its error is the end, seen above
 	}
+}
+
+func (s *session) take(conn net.Conn, e entrance) {
+	x := s.newExchange()
+	x.mute = e.direct
+	if r := s.admit(); r != nil {
+		x.turnAway(conn, r)
+		return
+	}
+	s.reportConnections()
+	s.handlers.Go(func() { s.handle(x, conn, e) })
 }
 
 func (s *session) newExchange() *exchange {
@@ -134,6 +144,7 @@ func (s *session) admit() *refusal {
 func (s *session) leave() {
 	s.conns.Add(-1)
 	s.g.conns.Add(-1)
+	s.reportConnections()
 }
 
 // turnAway answers without having read anything.

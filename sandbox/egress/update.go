@@ -18,6 +18,7 @@ func (g *Gateway) Update(id string, p *Policy) {
 	defer s.mu.Unlock()
 	p = p.withDefaults()
 	s.policy.Store(p)
+	s.reportPolicy()
 	for c := range s.connections {
 		if c.refusal(p) != nil {
 			c.revoke()

@@ -45,6 +45,7 @@ const (
 	Operator         = "operator"
 	DeviceFault      = "device_fault"
 	DeviceBusy       = "device_busy"
+	DaemonDown       = "daemon_down"
 )
 
 var owners = map[string]string{
@@ -53,7 +54,7 @@ var owners = map[string]string{
 	Requested: Caller,
 	Drain:     Cluster, PilotEnded: Cluster, RunnerLost: Cluster, Reboot: Cluster, Lost: Cluster, HostMemory: Cluster, HostDisk: Cluster,
 	ImageUnavailable: Cluster, ImageDamaged: Cluster, RunnerError: Cluster, NoCapacity: Cluster, Unreachable: Cluster, FilesLost: Cluster, Fenced: Cluster, Operator: Cluster,
-	DeviceFault: Cluster, DeviceBusy: Cluster,
+	DeviceFault: Cluster, DeviceBusy: Cluster, DaemonDown: Cluster,
 }
 
 // Owner returns "" for an unknown cause.

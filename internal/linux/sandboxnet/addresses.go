@@ -17,6 +17,9 @@ var (
 	Mapped = netip.PrefixFrom(netip.AddrFrom4([4]byte{198, 19}), 16)
 )
 
+// ResolvConf names the Resolver, and lets glibc wait 25 s for a daemon that restarts. Without a router, a query fails immediately.
+const ResolvConf = "nameserver 172.27.83.1\noptions attempts:5\n"
+
 // Address returns the address of the member with a number.
 func Address(number uint8) netip.Addr { return netip.AddrFrom4([4]byte{172, 27, 83, number}) }
 

@@ -27,8 +27,9 @@
 // of a link have one hardware address and do not use ARP, because the table of neighbors is
 // limited for the whole host.
 //
-// The supervisor holds the router and the sockets. Queries and connections therefore wait while the
-// daemon restarts, and the kernel removes the router after its last member.
+// The supervisor holds the router and the sockets, and serves them while the daemon is down (package
+// outage). The kernel removes the router after its last member. A running sandbox changes its group
+// by getting a new link, so nothing inside it can undo that.
 //
 // An ordinary user has every capability in the user namespaces that it owns, also from outside.
 // Only the creation of a socket needs a process inside.

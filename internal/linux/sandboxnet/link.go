@@ -15,6 +15,10 @@ type Link struct {
 	// Ports are those of the policy's rules, and Listed are its rules for addresses.
 	Ports  []uint16         `json:"ports,omitempty"`
 	Listed []netip.AddrPort `json:"listed,omitempty"`
+	// Names are the member's, as in Peer.
+	Names []string `json:"names,omitempty"`
+	// Generation counts the earlier links of a running sandbox.
+	Generation int `json:"-"`
 }
 
 // Address returns that of the sandbox's interface.

@@ -32,7 +32,7 @@ const (
 	backlog = 256
 )
 
-// Router is one sandbox's part of a router. Its descriptors stay open until the process ends.
+// Router is one sandbox's part of a router. Its descriptors stay open until Close, or until the process ends.
 type Router struct {
 	// Namespace lets other members join.
 	Namespace int
@@ -59,12 +59,35 @@ func OpenRouter(namespace *os.File, link Link) (*Router, error) {
 	if err != nil {
 		return nil, fmt.Errorf("enter a network namespace: %w", err)
 	}
-	// A new index keeps the sockets apart from those of the member's previous run.
-	r := &Router{Sockets: fds[1:], link: link, netlink: Netlink(fds[0]), name: fmt.Sprint("member", link.Member.Number), index: insideIndex + os.Getpid()}
+	// A new index keeps the sockets apart from those of the member's previous run or link.
+	const maxPID, generations = 1 << 22, 500
+	index := insideIndex + os.Getpid() + link.Generation%generations*maxPID
+	r := &Router{Sockets: fds[1:], link: link, netlink: Netlink(fds[0]), name: fmt.Sprint("member", link.Member.Number), index: index, Namespace: -1}
 	if err := r.configure(); err != nil {
+		r.closeDescriptors()
 		return nil, fmt.Errorf("configure a network namespace: %w", err)
 	}
 	return r, nil
+}
+
+// Number returns the member's.
+func (r *Router) Number() uint8 { return r.link.Member.Number }
+
+// Serves reports whether a link differs from the router's in no more than its names.
+func (r *Router) Serves(l Link) bool {
+	return l.Routed && l.Member == r.link.Member && slices.Equal(l.Ports, r.link.Ports) && slices.Equal(l.Listed, r.link.Listed)
+}
+
+// Close removes the sandbox's interface. No packet passes when it returns.
+func (r *Router) Close() error {
+	defer r.closeDescriptors()
+	return r.netlink.removeLink(r.name)
+}
+
+func (r *Router) closeDescriptors() {
+	for _, fd := range slices.Concat(r.Sockets, []int{int(r.netlink), r.Namespace}) {
+		_ = unix.Close(fd)
+	}
 }
 
 func (r *Router) configure() (err error) {

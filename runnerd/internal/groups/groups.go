@@ -24,7 +24,7 @@ type Member struct {
 	Instance, Agent string
 	// Name is the one that the agent gave to the group.
 	Name string
-	// Group is the group's id, and Number is the member's address. Add chooses both if Group is "".
+	// Group is the group's id, and Number is the member's address. Add chooses both if Group is "", and then prefers Number.
 	Group  string
 	Number uint8
 	// Hosts are its DNS names. A member that shares the address of another has none.
@@ -46,10 +46,13 @@ func (g *group) exists() bool {
 	return slices.ContainsFunc(g.members, func(m *Member) bool { return !m.Deleting })
 }
 
-func (g *group) freeNumber() (uint8, error) {
+func (g *group) freeNumber(preferred uint8) (uint8, error) {
 	var taken [256]bool
 	for _, m := range g.members {
 		taken[m.Number] = true
+	}
+	if preferred != 0 && !taken[preferred] {
+		return preferred, nil
 	}
 	for n := uint8(sandboxnet.FirstMember); n <= sandboxnet.LastMember; n++ {
 		if !taken[n] {
@@ -80,6 +83,7 @@ func (r *Registry) NetDir(id string) string { return filepath.Join(r.dir, id, "n
 func (r *Registry) VolumeDir(id string) string { return filepath.Join(r.dir, id, "layer") }
 
 // Add returns the member with its group and number. It fails only if it must choose those.
+// It replaces the instance's entry in that group. One in another group stays until Leave.
 func (r *Registry) Add(m Member) (_ Member, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -90,7 +94,7 @@ func (r *Registry) Add(m Member) (_ Member, err error) {
 	g := cmp.Or(r.byID[id], &group{agent: m.Agent, name: m.Name})
 	if m.Group == "" {
 		m.Group = id
-		if m.Number, err = g.freeNumber(); err != nil {
+		if m.Number, err = g.freeNumber(m.Number); err != nil {
 			return m, err
 		}
 	}
@@ -98,6 +102,7 @@ func (r *Registry) Add(m Member) (_ Member, err error) {
 	for i, name := range m.Hosts {
 		m.Hosts[i] = strings.ToLower(strings.TrimSuffix(name, "."))
 	}
+	g.members = slices.DeleteFunc(g.members, func(other *Member) bool { return other.Instance == m.Instance })
 	g.members = append(g.members, &m)
 	r.byID[id] = g
 	r.members[m.Instance] = &m
@@ -111,7 +116,21 @@ func (r *Registry) find(m Member) string {
 			return id
 		}
 	}
-	return "group-" + m.Instance
+	id := "group-" + m.Instance
+	for n := 2; r.byID[id] != nil; n++ { // it has left a group that it founded
+		id = fmt.Sprint("group-", m.Instance, "-", n)
+	}
+	return id
+}
+
+// Member returns an instance's latest entry.
+func (r *Registry) Member(instance string) (_ Member, found bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if m := r.members[instance]; m != nil {
+		return *m, true
+	}
+	return Member{}, false
 }
 
 // Update does nothing for an instance that is in no group.
@@ -127,7 +146,9 @@ func (r *Registry) Update(instance string, s State) {
 func (r *Registry) Leave(id, instance string) (empty bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.members, instance)
+	if m := r.members[instance]; m != nil && m.Group == id {
+		delete(r.members, instance)
+	}
 	g := r.byID[id]
 	if g == nil {
 		return false

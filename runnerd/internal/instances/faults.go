@@ -13,6 +13,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instancecmd"
 	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -26,7 +27,7 @@ func (x *Instance) publish(before, r *instancestate.Record) {
 
 // Attribute gives a command that its instance's end has cut off the cause of that end. It marks the
 // instance if the cluster owns the verdict.
-func (m *Manager) Attribute(ctx context.Context, id string, v *skerryv1.Verdict) {
+func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit, v *skerryv1.Verdict) {
 	x := m.get(id)
 	if x == nil {
 		return
@@ -34,6 +35,11 @@ func (m *Manager) Attribute(ctx context.Context, id string, v *skerryv1.Verdict)
 	if v.Owner == "" && (v.Reason == problem.InstanceNotRunning || v.Kind == skerryv1.VerdictLost) {
 		if cause := x.awaitStopCause(ctx); cause != "" {
 			ending.Mark(v, cause)
+		}
+	}
+	if !exit.Started.IsZero() {
+		if detail := findOutage(x.Record(), exit.Started, exit.Ended); detail != "" {
+			live.Fault{Cause: ending.DaemonDown, Detail: detail}.Mark(v)
 		}
 	}
 	if owner, cause := ending.OfVerdict(v); owner == ending.Cluster {

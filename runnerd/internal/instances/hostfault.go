@@ -46,6 +46,7 @@ func watchFiles(ctx context.Context, m *Manager) {
 		for _, x := range m.where(func(r *instancestate.Record) bool { return !r.Deleting }) {
 			if x.Record().Run.Fault == "" {
 				MarkLostFiles(ctx, m, x.id)
+				markOutage(x)
 			}
 			if x.stale.Swap(false) {
 				_ = x.save(ctx) // a failure sets stale again
@@ -108,6 +109,7 @@ func (r *Run) blame(cause, detail string) string {
 func (r *Run) examine(exit supervisor.Exit) supervisor.Exit {
 	m := r.Instance.m
 	MarkLostFiles(m.tasks.ctx, m, r.Instance.id)
+	markOutage(r.Instance)
 	r.examineChips(m.tasks.ctx, exit)
 	hostFails := m.cfg.HostFails
 	switch {

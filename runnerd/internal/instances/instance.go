@@ -149,6 +149,8 @@ func (x *Instance) runEffect(ctx context.Context, effect instancestate.Effect, s
 		return s.run.sandbox.Renew(ctx, s.record.Run.Renewal)
 	case instancestate.UpdateNetwork:
 		return x.m.cfg.Launcher.UpdateNetwork(x.id, s.record.Launch)
+	case instancestate.Relink:
+		return s.run.relink(ctx)
 	case instancestate.StopSandbox:
 		s.run.stop(*s.record.Run.Stop)
 	case instancestate.Boot:

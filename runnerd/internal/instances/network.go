@@ -58,7 +58,7 @@ func (m *Manager) enterNetwork(r *instancestate.Record) error {
 	case s.Spec.Join != "":
 		box.Join = m.dir(s.Spec.Join, "run")
 	case s.Spec.Group != "":
-		box.Hostname = cmp.Or(box.Hostname, strings.ToLower(strings.ReplaceAll(s.Id, "_", "-")))
+		box.Hostname = cmp.Or(box.Hostname, memberHostname(s.Id))
 		member.Hosts = append([]string{box.Hostname}, s.Spec.Aliases...)
 	}
 	s.Hostname = cmp.Or(box.Hostname, defaultHostname)
@@ -71,8 +71,11 @@ func (m *Manager) enterNetwork(r *instancestate.Record) error {
 	}
 	r.Group, s.Address = member.Group, sandboxnet.Address(member.Number).String()
 	box.Member.Number, box.Member.Dir = member.Number, m.groups.NetDir(r.Group)
+	box.Names = member.Hosts
 	return nil
 }
+
+func memberHostname(id string) string { return strings.ToLower(strings.ReplaceAll(id, "_", "-")) }
 
 func (m *Manager) volumeOwner(r *instancestate.Record) volumes.Owner {
 	o := volumes.Owner{Agent: r.Status.Agent, Group: r.Group}

@@ -89,6 +89,7 @@ func (r *Run) recover(ctx context.Context, hasFiles bool) func() {
 			x.Note(instancestate.Fault{Cause: ending.HostDisk, Detail: trouble})
 		}
 	}
+	markOutage(x)
 	found := instancestate.Recovered{Tier: m.cfg.Tier, ProxyOnly: m.proxyOnly(record)}
 	if record.MayHaveSupervisor() {
 		found.Supervisor, found.Exited.Exit = r.sandbox.Attach(ctx)
@@ -123,6 +124,9 @@ func (r *Run) adopt() {
 		_ = r.sandbox.Pause(ctx) // it may be stopping
 	default:
 		err = r.sandbox.Resume(ctx)
+	}
+	if err == nil && x.Record().Launch.Relinked { // or before the supervisor had a new network
+		_ = r.relink(ctx) // it logs a failure
 	}
 	<-x.busy
 	if err == nil {

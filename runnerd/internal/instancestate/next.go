@@ -54,6 +54,8 @@ const (
 	StopSandbox   Effect = "stop"
 	// UpdateNetwork applies the network filter.
 	UpdateNetwork Effect = "network"
+	// Relink applies the network policy and the group.
+	Relink Effect = "relink"
 	// Hold pauses an instance whose timeout has passed, or else stops it.
 	Hold Effect = "hold"
 	// Finish releases what the run held, and ends with Ended.

@@ -78,6 +78,7 @@ var transitions = []struct {
 	{Renew{}, "no deadline deadline deadline no no no no no"},
 	{Renewed{}, "save save save save save save . . ."},
 	{Filter{}, "no" + strings.Repeat(" network,save", 8)},
+	{Connect{To: &skerryv1.InstanceNetwork{}}, strings.Repeat("save,relink ", 6) + "save save no"},
 	{KeyUsed{Key: "k"}, strings.Repeat("save ", 9)},
 	{CopiesFilled{}, ". . . . . . . . ."},
 	{CopyAccessed{}, ". . . . . . . . ."},

@@ -30,9 +30,13 @@ type Record struct {
 	ResumeKey string `json:"resume_key,omitempty"`
 	// LeaseToken is the id of the token for which its processes lease devices.
 	LeaseToken string `json:"lease_token,omitempty"`
-	// Group is the id of its group, or "". Volumes names the volume of each scratch mount. Neither changes.
+	// Group is the id of its group, or "". Volumes names the volume of each scratch mount. With those, neither changes.
 	Group   string   `json:"group,omitempty"`
 	Volumes []string `json:"volumes,omitempty"`
+	// LastNumber is the one that it had in an earlier group, and gets again if that is free.
+	LastNumber uint8 `json:"last_number,omitempty"`
+	// HadProxy is set if the latest run had a policy before a Connect, and so can use the proxy.
+	HadProxy bool `json:"had_proxy,omitempty"`
 	// Named has the named volume of each further mount in InstanceSandbox.Scratch. It does not change either.
 	Named  []string `json:"named,omitempty"`
 	Copies Copies   `json:"copies,omitzero"`

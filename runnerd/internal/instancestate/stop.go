@@ -128,6 +128,7 @@ func (e Ended) apply(t *transition) error {
 	t.attribute(e.Main)
 	t.Copies.used = t.now
 	t.Run, t.FirstRun = Run{}, false
+	t.Launch.Relinked, t.HadProxy = false, false
 	t.do(Save)
 	switch {
 	case t.Deleting, notStarted && !expired: // the caller must be able to read why a start failed

@@ -149,7 +149,7 @@ func (l *Launcher) apply(r *request) (p sandbox.Policy, err error) {
 
 // Begin implements execution.Launcher.
 func (l *Launcher) Begin(ctx context.Context, id string, w *workspace.Workspace, launch execution.Launch, h *supervisor.Handle, found bool) error {
-	l.serveRouter(id, launch, h)
+	l.serveNetwork(id, launch, h)
 	if !h.Connects() || found && h.Begun() {
 		return nil
 	}

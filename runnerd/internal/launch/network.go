@@ -72,7 +72,18 @@ func (r *request) network() (n Network, removed bool, err error) {
 		n.Policy = new(*n.Policy)
 		n.Policy.BytePeriod = r.plan.bytePeriod
 	}
+	if r.usesAnothersProxy() && n.Policy != nil {
+		n.Policy = new(*n.Policy)
+		n.Policy.Allow, n.Policy.AnyName = nil, false
+	}
 	return n, removed, err
+}
+
+// usesAnothersProxy is true for a sandbox on the network of an instance. Its own socket must allow
+// nothing, or it would keep the access that the instance loses.
+func (r *request) usesAnothersProxy() bool {
+	in := r.Instance
+	return in != nil && in.Sandbox != nil && (r.plan.sharesRouter || in.Sandbox.Join != "")
 }
 
 func reachByGrant(r *request) (Network, bool, error) {

@@ -13,13 +13,13 @@ import (
 
 // routerHook gives a sandbox DNS and direct connections. It follows networkHook, which releases both.
 func routerHook(c Config) hook {
-	// open gives a member without a policy a session too, which answers its DNS queries.
+	// open gives a member without a policy a session too, which answers its DNS queries. An instance
+	// that has lost its policy still has the proxy.
 	open := func(r *request) error {
-		if !r.Direct {
+		if !r.Direct && !r.Relinked {
 			return nil
 		}
-		nothing := &egress.Policy{Name: skerryv1.NetworkNone, Narrows: &egress.Policy{}} // otherwise it counts as removed
-		_, err := c.Gateway.OpenFor(r.id, nothing, r.gatewayGroup())                     // one that is open stays
+		_, err := c.Gateway.OpenFor(r.id, noPolicy(), r.gatewayGroup()) // one that is open stays
 		return err
 	}
 	return hook{
@@ -39,6 +39,7 @@ func memberHook() hook {
 	return hook{apply: func(r *request, p *sandbox.Policy) error {
 		box := r.Instance.Sandbox
 		p.Link.Member, p.Hostname, p.Hosts = box.Member, box.Hostname, box.Hosts
+		p.Link.Names = box.Names
 		return nil
 	}}
 }
@@ -48,18 +49,34 @@ func (l *Launcher) direct(launch execution.Launch, p plan) bool {
 	return !launch.HostNetwork && (launch.Direct || p.namesHosts && l.ProxyOnly() == "")
 }
 
-// serveRouter connects a supervisor's router to the gateway.
-func (l *Launcher) serveRouter(id string, launch execution.Launch, h *supervisor.Handle) {
+// serveNetwork connects a supervisor to the daemon's services, for which it stands in during an outage.
+func (l *Launcher) serveNetwork(id string, launch execution.Launch, h *supervisor.Handle) {
 	p := l.planOf(id, launch)
-	if !l.direct(launch, p) || p.sharesRouter {
+	if p.sharesRouter {
 		return
 	}
-	l.cfg.Gateway.ServeRouter(id, h.RouterSockets, func() []sandboxnet.Peer {
+	var peers func() []sandboxnet.Peer
+	if l.direct(launch, p) {
+		peers = p.peersOf(id)
+	}
+	l.cfg.Gateway.Serve(id, h, peers)
+	if in := launch.Instance; in != nil && in.Sandbox.Leases && l.cfg.Leases != nil {
+		l.cfg.Leases.Attend(id, h)
+	}
+}
+
+func (p plan) peersOf(id string) func() []sandboxnet.Peer {
+	return func() []sandboxnet.Peer {
 		if p.peers == nil {
 			return nil
 		}
 		return p.peers(id)
-	})
+	}
+}
+
+// noPolicy allows nothing. Without Narrows, it would count as removed.
+func noPolicy() *egress.Policy {
+	return &egress.Policy{Name: skerryv1.NetworkNone, Narrows: &egress.Policy{}}
 }
 
 // ProxyOnly says why the host's sandboxes cannot have a router, or returns "".

@@ -9,6 +9,7 @@ import (
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/linux/dirsocket"
 	"skerry.internal/internal/linux/lease"
+	"skerry.internal/internal/linux/outage"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -32,14 +33,16 @@ type Server struct {
 	started chan struct{}
 	tasks   sync.WaitGroup
 
-	mu     sync.Mutex
-	stops  map[string]context.CancelFunc
-	closed bool
+	mu    sync.Mutex
+	stops map[string]context.CancelFunc
+	// attends has the function that connects each instance's supervisor.
+	attends map[string]func(Supervisor)
+	closed  bool
 }
 
 // New returns a Server whose callers wait for Start. The caller closes it.
 func New() *Server {
-	return &Server{started: make(chan struct{}), stops: map[string]context.CancelFunc{}}
+	return &Server{started: make(chan struct{}), stops: map[string]context.CancelFunc{}, attends: map[string]func(Supervisor){}}
 }
 
 // Start must follow the recovery of executions.
@@ -63,8 +66,35 @@ func (s *Server) Open(instance, dir string) error {
 		return nil
 	}
 	s.stops[instance] = stop
+	s.attends[instance] = func(supervisor Supervisor) { attend(ctx, supervisor, listener) }
 	s.tasks.Go(func() { s.serve(ctx, instance, dir, listener) })
 	return nil
+}
+
+// Supervisor is that of an instance.
+type Supervisor interface {
+	Attend(context.Context, outage.Kind) (*outage.Presence, []outage.Request, error)
+}
+
+// Attend lets the supervisor of an open instance hold its callers while the daemon is down.
+func (s *Server) Attend(instance string, supervisor Supervisor) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if attend := s.attends[instance]; attend != nil && !s.closed {
+		s.tasks.Go(func() { attend(supervisor) })
+	}
+}
+
+// attend gets no requests, because the callers repeat theirs.
+func attend(ctx context.Context, supervisor Supervisor, listener *net.UnixListener) {
+	presence, _, _ := supervisor.Attend(ctx, outage.Lease) // the callers then wait by themselves
+	if presence == nil {
+		return
+	}
+	context.AfterFunc(ctx, func() { _ = presence.Close() })
+	if listener != nil {
+		_ = presence.Share(outage.Lease, listener) // the instance may have ended
+	}
 }
 
 // listen returns nil if it fails, as on a full disk. The listener ends with ctx.
@@ -98,6 +128,7 @@ func (s *Server) Release(instance string) {
 	if stop := s.stops[instance]; stop != nil {
 		stop()
 		delete(s.stops, instance)
+		delete(s.attends, instance)
 	}
 }
 

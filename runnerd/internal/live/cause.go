@@ -3,6 +3,7 @@ package live
 import (
 	"context"
 	"errors"
+	"path/filepath"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/exitcause"
+	"skerry.internal/internal/linux/outage"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/health"
@@ -102,6 +104,9 @@ func (r Runtime) FaultOf(x *Execution, exit supervisor.Exit, startErr error, sin
 			return Fault{ending.ImageDamaged, lost}
 		}
 	}
+	if detail := outageOf(x, exit); detail != "" {
+		return Fault{ending.DaemonDown, detail}
+	}
 	switch {
 	case !notSetUp, x.Plan.Served, errors.Is(startErr, supervisor.ErrNotRunning): // an instance can break its own commands
 	case startErr != nil:
@@ -110,6 +115,19 @@ func (r Runtime) FaultOf(x *Execution, exit supervisor.Exit, startErr error, sin
 		return Fault{Cause: ending.RunnerError}
 	}
 	return Fault{}
+}
+
+// outageOf describes a request of a command's sandbox that failed because the daemon was down, or returns "".
+// An instance judges its own commands.
+func outageOf(x *Execution, exit supervisor.Exit) string {
+	h := x.Process.Handle()
+	if h == nil || x.Launch.Instance != nil || exit.Started.IsZero() {
+		return ""
+	}
+	if join := x.Launch.Attachments.Join; join != "" {
+		return outage.Find(exit.Started, exit.Ended, filepath.Join(filepath.Dir(h.Dir()), join))
+	}
+	return outage.Find(exit.Started, time.Time{}, h.Dir())
 }
 
 // diskTrouble returns what the disk has done to a command, or "". late says that a stall can explain its end.

@@ -39,6 +39,8 @@ type Launch struct {
 	Image string `json:"image,omitempty"`
 	// CheckVenv refuses to start if the image's Python would hide the environment's packages.
 	CheckVenv bool `json:"check_venv,omitempty"`
+	// Relinked is set if an instance's network has changed since its sandbox started.
+	Relinked bool `json:"relinked,omitempty"`
 	// Devices, if set, are accelerators that it waits for and has for itself.
 	Devices *Devices `json:"devices,omitempty"`
 	// Job is set when the command is a workload of the operator's.
@@ -173,6 +175,8 @@ type InstanceSandbox struct {
 	Hosts    []string `json:"hosts,omitempty"`
 	// Member is the zero value unless the instance is in a group.
 	Member sandboxnet.Member `json:"member,omitzero"`
+	// Names are the member's, which each daemon derives from the spec.
+	Names []string `json:"-"`
 	// Join is the supervisor's directory of the instance whose network this one shares, or "".
 	Join    string               `json:"join,omitempty"`
 	Scratch []supervisor.Scratch `json:"scratch,omitempty"`

@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/outage"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -21,15 +22,11 @@ const (
 	forwardQueue  = 128
 	forwardBuffer = 16 << 10
 	// gatewayPatience is how long a connection waits for a gateway that is not
-	// there: its daemon restarts.
+	// there, and for which the supervisor does not stand in yet.
 	gatewayPatience = 10 * time.Second
 	gatewayPoll     = 50 * time.Millisecond
 	lingerTime      = time.Second
 )
-
-// gatewayGone is what a client hears when the gateway stays away.
-const gatewayGone = "HTTP/1.1 503 Skerry egress gateway is not running\r\nContent-Type: text/plain\r\nRetry-After: 10\r\nConnection: close\r\n\r\n" +
-	"The runner's egress gateway does not respond: its daemon is restarting. Try again in some seconds.\n"
 
 // forwarder serves one Forward in init. It uses no package net, which would
 // make every shim larger and slower to start; the runtime's poller works for
@@ -106,7 +103,7 @@ func (f *forwarder) serve(client *os.File) {
 	}
 	gateway, err := f.dial()
 	if err != nil {
-		_, _ = client.WriteString(gatewayGone)
+		_, _ = client.WriteString(outage.GatewayDown)
 		return
 	}
 	defer gateway.Close()

@@ -107,7 +107,9 @@ func (m *meeting) prepare() error {
 			return err
 		}
 		if m.config.Serve {
-			f.local = &localProxy{inGroup: m.config.Group, hostPorts: m.config.HostPorts}
+			m.proxy = &localProxy{hostPorts: m.config.HostPorts}
+			m.proxy.inGroup.Store(m.config.Group)
+			f.local = m.proxy
 		}
 		go f.run()
 	}

@@ -26,6 +26,7 @@ type instance struct {
 	freezer freezer
 	score   oomScore
 	aliases *aliases
+	proxy   *localProxy
 	nest    *nest
 	// stopped is closed when stopping is set.
 	stopped chan struct{}
@@ -51,7 +52,7 @@ const spareThreads = 5
 // serve takes the place of a leader: it enters the cgroups, and its children inherit them.
 func (m *meeting) serve() error {
 	in := &instance{control: m.control, config: m.config, defaults: *m.command, changed: make(chan struct{}, 1),
-		leaders: map[int]chan ending{}, marks: newMarks(), score: m.score, aliases: newAliases(), nest: m.nest, stopped: make(chan struct{})}
+		leaders: map[int]chan ending{}, marks: newMarks(), score: m.score, aliases: newAliases(), nest: m.nest, proxy: m.proxy, stopped: make(chan struct{})}
 	if in.defaults.Profile.MaxProcesses > 0 { // the shim adds init's threads to that limit, so no more may follow
 		reserveThreads(2 * spareThreads)
 	}

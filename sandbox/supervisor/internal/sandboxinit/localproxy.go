@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 )
@@ -18,7 +19,7 @@ import (
 // send them because no_proxy cannot list a name that is added later. It connects only where the
 // client itself could, so it enforces nothing.
 type localProxy struct {
-	inGroup bool
+	inGroup atomic.Bool
 	// hostPorts are the ports of the host's loopback that the policy opens.
 	hostPorts []int
 }
@@ -44,7 +45,7 @@ func (l *localProxy) serve(client *os.File, r *bufio.Reader) bool {
 	if mayBeHost && slices.Contains(l.hostPorts, q.port) {
 		return false
 	}
-	addresses, local := localAddresses(q.host, l.inGroup)
+	addresses, local := localAddresses(q.host, l.inGroup.Load())
 	for _, address := range addresses {
 		if server, err := dialAddress(address, q.port); err == nil {
 			relayLocal(client, r, server, q)

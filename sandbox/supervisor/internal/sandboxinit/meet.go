@@ -20,6 +20,8 @@ const connectFlag = "--connect"
 
 // meeting is what init has of the shim.
 type meeting struct {
+	// proxy is nil unless it is an instance with a network policy.
+	proxy   *localProxy
 	control int
 	argv    []string
 	config  wire.InitConfig

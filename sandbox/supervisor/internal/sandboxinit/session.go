@@ -44,7 +44,7 @@ func (in *instance) runSession(control int) {
 		closeAll(m.rights)
 	case c.Action != "":
 		closeAll(m.rights)
-		if err = in.freezer.act(c.Action); err == nil {
+		if err = in.act(c); err == nil {
 			_ = wire.Send(control, wire.LeaderEnd{}.Encode())
 		}
 	default:

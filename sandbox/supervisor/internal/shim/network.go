@@ -2,109 +2,101 @@ package shim
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/outage"
 	"skerry.internal/internal/linux/sandboxnet"
-	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
-// network is the shim's side of Spec.Link.
+// network is the shim's side of Spec.Link, and stands in for the daemon.
 type network struct {
-	// group is the directory of the sandbox's group, opened before the stage can cover it.
-	group  *os.File
+	// group is opened before the stage can cover it. It is the zero value outside a group.
+	group  group
 	router *sandboxnet.Router
-}
+	// inside configures an instance's own namespace, for a later link. generation counts those.
+	inside     *sandboxnet.Netlink
+	generation int
 
-// routerHolder is a member's file in the group's directory.
-type routerHolder struct {
-	BootID    string  `json:"bootId"`
-	Shim      proc.ID `json:"shim"`
-	Namespace int     `json:"namespace"`
+	log             outage.Log
+	gateway, leases outage.Watch
 }
 
 func (n *network) openGroup(link *sandboxnet.Link) (err error) {
 	if link != nil && link.Member.Dir != "" {
-		n.group, err = os.Open(link.Member.Dir)
+		n.group.dir, err = os.Open(link.Member.Dir)
 	}
 	return networkError(err)
 }
 
 // openRouter needs the process's identity.
-func (n *network) openRouter(p *process) (err error) {
-	switch link := p.spec.Link; {
-	case link == nil || !link.Routed:
-	case n.group == nil:
-		n.router, err = sandboxnet.OpenRouter(nil, *link)
+func (n *network) openRouter(p *process) error {
+	n.log.Dir = p.dir
+	if link := p.spec.Link; link != nil && link.Routed {
+		return networkError(n.open(p, *link))
+	}
+	return nil
+}
+
+func (n *network) open(p *process, link sandboxnet.Link) (err error) {
+	if n.group.dir == nil {
+		n.router, err = sandboxnet.OpenRouter(nil, link)
+	} else {
+		n.router, err = n.group.join(link, holderOf(p))
+	}
+	return err
+}
+
+func holderOf(p *process) routerHolder {
+	return routerHolder{BootID: p.identity.BootID, Shim: p.identity.Shim}
+}
+
+// describe returns what another goroutine needs to stand in for the gateway.
+func (n *network) describe(p *process) outage.Sandbox {
+	members := func() ([]sandboxnet.Peer, bool) { return nil, true }
+	if group, bootID := n.group, p.identity.BootID; group.dir != nil {
+		members = func() ([]sandboxnet.Peer, bool) { return group.members(bootID) }
+	}
+	return outage.Sandbox{Log: &n.log, Router: n.router, Init: p.identity.Init.PID, Members: members}
+}
+
+// serve takes over conn if the request is about the network.
+func (n *network) serve(p *process, conn int, request []byte) (handled bool) {
+	switch {
+	case bytes.HasPrefix(request, []byte(wire.AskSocket)):
+		n.gateway.Abandon() // a daemon of an earlier release does not attend first
+		n.sendSocket(conn, request)
+	case string(request) == wire.AskAttend:
+		n.gateway.Attend(conn, n.describe(p))
+	case string(request) == wire.AskAttendLeases:
+		n.leases.Attend(conn, outage.Sandbox{Log: &n.log})
+	case string(request) == wire.AskLink && p.spec.Serve:
+		n.serveLink(p, conn)
 	default:
-		err = n.shareRouter(*link, routerHolder{BootID: p.identity.BootID, Shim: p.identity.Shim})
+		return false
 	}
-	return networkError(err)
+	return true
 }
 
-// shareRouter takes the router of a member that still runs, or creates it.
-func (n *network) shareRouter(link sandboxnet.Link, self routerHolder) (err error) {
-	defer n.group.Close() // which releases the lock
-	if err := unix.Flock(int(n.group.Fd()), unix.LOCK_EX); err != nil {
-		return os.NewSyscallError("flock", err)
-	}
-	dir := fmt.Sprint("/proc/self/fd/", n.group.Fd())
-	namespace, err := findRouter(dir, self.BootID)
-	if err != nil {
-		return err
-	}
-	if namespace != nil {
-		defer namespace.Close()
-	}
-	if n.router, err = sandboxnet.OpenRouter(namespace, link); err != nil {
-		return err
-	}
-	self.Namespace = n.router.Namespace
-	return os.WriteFile(filepath.Join(dir, strconv.Itoa(int(link.Member.Number))), encode(self), 0o600)
-}
-
-// findRouter returns nil if no member runs.
-func findRouter(dir, bootID string) (*os.File, error) {
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return nil, err
-	}
-	for _, entry := range entries {
-		data, err := os.ReadFile(filepath.Join(dir, entry.Name()))
-		if err != nil {
-			return nil, err
-		}
-		var holder routerHolder
-		if json.Unmarshal(data, &holder) != nil || holder.BootID != bootID || !holder.exists() {
-			continue // a member that could not write its file did not start
-		}
-		namespace, err := os.Open(fmt.Sprintf("/proc/%d/fd/%d", holder.Shim.PID, holder.Namespace))
-		switch {
-		case isGone(err) || os.IsPermission(err): // it is exiting
-		case err != nil || holder.exists():
-			return namespace, err
-		default: // its pid was reused
-			namespace.Close()
-		}
-	}
-	return nil, nil
-}
-
-func (h routerHolder) exists() bool {
-	now, _, _ := proc.Identify(h.Shim.PID)
-	return now == h.Shim
+// close records the requests that still wait for the daemon.
+func (n *network) close() {
+	n.gateway.Close()
+	n.leases.Close()
 }
 
 // connect configures the sandbox through the socket that its init has sent.
 func (n *network) connect(p *process, inside sandboxnet.Netlink) {
 	if p.leader != 0 || p.out.broken != "" || p.out.cause != "" {
 		return
+	}
+	if p.spec.Serve {
+		if fd, err := unix.FcntlInt(uintptr(inside), unix.F_DUPFD_CLOEXEC, 0); err == nil { // relink reports its lack
+			n.inside = new(sandboxnet.Netlink(fd))
+		}
 	}
 	if n.router == nil {
 		_ = inside.AddLoopbackAddress() // a host that refuses it can still run the sandbox

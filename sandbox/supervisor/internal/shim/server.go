@@ -94,8 +94,7 @@ func (s *server) react(conn int, request []byte, file int) []byte {
 			return encode(wire.ConnectReply{Refusal: wire.RefusedMalformed})
 		}
 		return encode(wire.ConnectReply{Refusal: s.p.input.resize(w)})
-	case bytes.HasPrefix(request, []byte(wire.AskSocket)):
-		s.p.network.sendSocket(conn, request)
+	case s.p.network.serve(s.p, conn, request):
 		return nil
 	case bytes.HasPrefix(request, []byte(wire.AskConnect)):
 		if refusal := s.p.connects.ask(s.p, conn, request); refusal != "" {

@@ -86,13 +86,17 @@ func endpoints(r *record) map[string]*network.EndpointSettings {
 // networkEvents reports that a container enters its networks at a start, or leaves them at its end.
 func (b *box) networkEvents(action events.Action) {
 	for name, endpoint := range b.get().Networks {
-		attributes := map[string]string{"name": name, "container": b.id, "type": "bridge"}
-		if name == network.NetworkNone {
-			attributes["type"] = "null"
-		}
-		if name == network.NetworkHost {
-			attributes["type"] = name
-		}
-		b.t.cfg.Events.Add(events.NetworkEventType, action, endpoint.NetworkID, attributes)
+		b.networkEvent(action, name, endpoint)
 	}
+}
+
+func (b *box) networkEvent(action events.Action, name string, endpoint *network.EndpointSettings) {
+	attributes := map[string]string{"name": name, "container": b.id, "type": "bridge"}
+	if name == network.NetworkNone {
+		attributes["type"] = "null"
+	}
+	if name == network.NetworkHost {
+		attributes["type"] = name
+	}
+	b.t.cfg.Events.Add(events.NetworkEventType, action, endpoint.NetworkID, attributes)
 }

@@ -33,6 +33,8 @@ type record struct {
 	Env        map[string]string
 	HostConfig container.HostConfig
 	Networks   map[string]*network.EndpointSettings
+	// NextNetworks is set while a call may be replacing Networks.
+	NextNetworks *map[string]*network.EndpointSettings `json:",omitempty"`
 	// Mounts is what inspect shows. Binds are copied, and Mounted are the instance's.
 	Mounts  []container.MountPoint
 	Binds   []files.Bind
@@ -129,9 +131,11 @@ type box struct {
 	t   *Table
 	id  string
 	ctx context.Context //nolint:containedctx // the table's, with the container's patience
-	// busy is held while the instance is started, prepared for file calls, or removed. It guards ports.
-	busy  sync.Mutex
-	ports ports
+	// busy is held while the instance is started, prepared for file calls, or removed. It guards ports, and
+	// endForwards, which closes their connections.
+	busy        sync.Mutex
+	ports       ports
+	endForwards context.CancelFunc
 	// copying orders the transfers of its copies.
 	copying sync.Mutex
 	saving  sync.Mutex
@@ -146,7 +150,7 @@ type box struct {
 }
 
 func newBox(t *Table, r record) (*box, error) {
-	b := &box{t: t, id: r.ID, record: r, changed: make(chan struct{}), abort: func() {}}
+	b := &box{t: t, id: r.ID, record: r, changed: make(chan struct{}), abort: func() {}, endForwards: func() {}}
 	b.ctx = (&instanceio.Patience{Limit: faults{b}.patience}).Apply(t.ctx)
 	return b, adopt(b)
 }

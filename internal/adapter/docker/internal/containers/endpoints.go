@@ -2,12 +2,8 @@ package containers
 
 import (
 	"cmp"
-	"maps"
-	"net/http"
-	"path"
 
 	"github.com/moby/moby/api/types/container"
-	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/network"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
@@ -94,43 +90,4 @@ func (t *Table) placeOf(r *record) (group, policy string, _ error) {
 		}
 	}
 	return group, policy, nil
-}
-
-// changeNetworks serves connect and disconnect.
-func (t *Table) changeNetworks(w http.ResponseWriter, r *http.Request) error {
-	var q network.ConnectRequest
-	if err := protocol.Decode(r, &q); err != nil {
-		return err
-	}
-	found, err := t.cfg.Networks.Find(r.PathValue("id"))
-	if err != nil {
-		return err
-	}
-	b, err := t.find(q.Container)
-	if err != nil {
-		return err
-	}
-	b.busy.Lock()
-	defer b.busy.Unlock()
-	d := &draft{t: t, record: *b.get()}
-	if d.Requested || d.HostConfig.NetworkMode.IsContainer() {
-		return protocol.Unsupported("a change of networks after a container's first start or copy, or for one that shares another's", "create the container with --network")
-	}
-	action := events.Action(path.Base(r.URL.Path))
-	if action == events.ActionDisconnect && d.Networks[found.Name] == nil {
-		return protocol.Errorf(http.StatusInternalServerError, "container %s is not connected to the network %s; docker inspect lists its networks", b.id, found.Name)
-	}
-	d.Networks = maps.Clone(d.Networks)
-	delete(d.Networks, found.Name)
-	if action == events.ActionConnect {
-		if err := d.connect(found.Name, q.EndpointConfig); err != nil {
-			return err
-		}
-	}
-	if _, _, err := t.placeOf(&d.record); err != nil {
-		return err
-	}
-	t.cfg.Warn(d.warnings...)
-	b.update(func(r *record) { r.Networks = d.Networks })
-	return protocol.Done(w, http.StatusOK, b.save())
 }

@@ -83,7 +83,10 @@ func (l lifecycle) conclude(in *skerryv1.Instance, err error) error {
 
 func (l lifecycle) launch(ctx context.Context, r *record) (*skerryv1.Instance, error) {
 	i := instance(l)
-	if err := l.openPorts(wantedPorts(r)); err != nil {
+	if err := wiring(l).apply(ctx); err != nil {
+		return nil, err
+	}
+	if err := l.openPorts(wantedPorts(l.b.get())); err != nil {
 		return nil, err
 	}
 	if !r.Held && r.StartKey != "" && r.Instance == "" { // the earlier listener's call may yet have arrived
@@ -159,13 +162,14 @@ func (l lifecycle) began(in *skerryv1.Instance) {
 	})
 	l.b.networkEvents(events.ActionConnect)
 	l.b.event(events.ActionStart)
-	l.b.ports.serve(l.b.ctx, l.b.t.cfg.Cluster, in.Id)
+	l.b.servePorts(in.Id)
 	go watcher(l).run(in)
 }
 
 // recover continues what an earlier listener was doing.
 func (l lifecycle) recover() {
 	b, r := l.b, l.b.get()
+	defer wiring(l).recover()
 	switch {
 	case r.Ending:
 		go l.finish()
@@ -323,6 +327,7 @@ func (l lifecycle) remove(ctx context.Context, force bool) error {
 func (l lifecycle) forget() {
 	b := l.b
 	hostmounts.GrantOf(b.id).Remove()
+	b.endForwards()
 	b.event(events.ActionDestroy)
 	b.note(func(r *record) {
 		r.removed = true

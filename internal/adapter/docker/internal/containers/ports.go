@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/network"
@@ -46,7 +48,7 @@ func hostPorts(binding network.PortBinding) (network.PortRange, error) {
 // wantedPorts includes the exposed ports, which have no binding unless all are published.
 func wantedPorts(r *record) network.PortMap {
 	wanted := network.PortMap{}
-	if r.onHost() {
+	if r.onHost() || r.cutOff() {
 		return wanted
 	}
 	for port := range r.Config.ExposedPorts {
@@ -92,6 +94,17 @@ func listen(binding network.PortBinding) (l *net.TCPListener, err error) {
 	return l, err
 }
 
+// servePorts needs busy.
+func (b *box) servePorts(instance string) {
+	b.endForwards()
+	if len(b.ports) == 0 {
+		return
+	}
+	ctx, cancel := context.WithCancel(b.ctx)
+	b.endForwards = cancel
+	b.ports.serve(ctx, b.t.cfg.Cluster, instance)
+}
+
 // serve forwards connections until close.
 func (p ports) serve(ctx context.Context, c *protocol.Cluster, instance string) {
 	for l, port := range p {
@@ -119,7 +132,7 @@ func (l lifecycle) reopenPorts(during *record) error {
 	b := l.b
 	b.busy.Lock()
 	defer b.busy.Unlock()
-	if b.get().ends > during.ends {
+	if r := b.get(); r.ends > during.ends || !maps.EqualFunc(r.Ports, during.Ports, slices.Equal) {
 		return nil
 	}
 	open, _, err := openPorts(during.Ports)
@@ -129,6 +142,6 @@ func (l lifecycle) reopenPorts(during *record) error {
 		return err
 	}
 	b.ports = open
-	open.serve(b.ctx, b.t.cfg.Cluster, during.Instance)
+	b.servePorts(during.Instance)
 	return nil
 }

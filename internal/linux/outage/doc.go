@@ -1,0 +1,17 @@
+// Package outage lets a supervisor stand in for the daemon, and records the requests of its sandbox
+// that fail because the daemon is down (I12).
+//
+// # Design
+//
+// The daemon keeps a connection to the supervisor, and passes it its listening sockets. When that
+// connection ends, the supervisor answers the lookups that need no daemon, and holds all other
+// requests. The next daemon takes those that still wait, so they succeed and nothing is recorded.
+//
+// A request has failed if its client leaves, if the supervisor refuses it after a while, or if the sandbox
+// ends first. A request for a host that the policy denies would have failed anyway. A connection that
+// was open when the daemon stopped counts too, because nobody outside it can tell whether it was idle.
+//
+// A resolver sends nothing when it gives up, but closes its socket. The sandbox's table of sockets shows that.
+//
+// The record is a file in the supervisor's directory, so it outlasts the sandbox.
+package outage
