@@ -21,6 +21,7 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/envmgrtest"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
@@ -352,7 +353,7 @@ func checkFaults(t *testing.T, r faultReport, when string) {
 	}
 	for n, e := range r.Executions {
 		state := skerryv1.StateCompleted
-		if n > 0 {
+		if n > 0 || e.Verdict.Cause == ending.DaemonDown { // the crash may have broken askGateway's connection
 			state = skerryv1.StateFailed
 		}
 		if e.State != state || e.Verdict.Kind != skerryv1.VerdictExited || int(e.Verdict.GetExitCode()) != n {

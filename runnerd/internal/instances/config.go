@@ -118,6 +118,7 @@ type Launcher interface {
 	WaitingFor(lease string) string
 	CheckBinds(context.Context, binds.Request) error
 	UpdateNetwork(id string, l live.Launch) error
+	Relink(ctx context.Context, id string, l live.Launch, in supervisor.Instance) error
 }
 
 // Roots makes the writable roots. A first run calls Plan and Create, and a later one Reopen.

@@ -12,7 +12,6 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/groups"
 	"skerry.internal/runnerd/internal/instancestate"
-	"skerry.internal/runnerd/internal/live"
 	"skerry.internal/sandbox/supervisor"
 )
 
@@ -115,14 +114,10 @@ func reserve(x *Instance, to *skerryv1.InstanceNetwork, shared instancestate.Pla
 	return shared, nil
 }
 
-type relinker interface {
-	Relink(ctx context.Context, id string, l live.Launch, in supervisor.Instance) error
-}
-
 // relink applies the record's network to the sandbox. One that has ended gets it at its next start.
 func (r *Run) relink(ctx context.Context) error {
 	x := r.Instance
-	err := x.m.cfg.Launcher.(relinker).Relink(ctx, x.id, x.Record().Launch, r.Handle())
+	err := x.m.cfg.Launcher.Relink(ctx, x.id, x.Record().Launch, r.Handle())
 	if err == nil || errors.Is(err, supervisor.ErrNotRunning) {
 		return nil
 	}

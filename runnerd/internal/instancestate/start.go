@@ -59,11 +59,7 @@ func (t *transition) begin(proxyOnly, tier string) {
 		s.NetworkFallback = ""
 	}
 	t.requestChips()
-	if t.HasPolicy() {
-		s.ProxyOnly = proxyOnly
-	}
-	// A member of a group fails to start without a router.
-	t.Launch.Direct = s.Spec.Group != "" || t.HasPolicy() && proxyOnly == ""
+	t.chooseRouter(proxyOnly)
 	t.Main.Previous = cmp.Or(s.MainExecution, t.Main.Previous)
 	t.Main.Execution, t.Main.Released = "", time.Time{}
 	s.State, s.Detail = skerryv1.InstanceStarting, ""
