@@ -44,13 +44,17 @@ type scenario interface {
 
 // scenarios has the features of each release, in the order of testdata/releases.
 // A release writes its own and those of all earlier releases.
-var scenarios = [][]func(*cluster) scenario{{populate}, {populateShared}, {populateMachines}, {populateServices, populateContainers}}
+var scenarios = [][]func(*cluster) scenario{{populate}, {populateShared}, {populateMachines}, {populateServices, populateContainers},
+	{populateResults, populateMounts, populatePersonal}}
 
 // firstWithGangs is the index of the first release that accepts hostNetwork.
 const firstWithGangs = 2
 
 // firstWithBuildRecords is the index of the first release whose daemons record builds.
 const firstWithBuildRecords = 3
+
+// firstWithMounts is the index of the first release that mounts binds.
+const firstWithMounts = 4
 
 func TestReleasedDataOpensWhole(t *testing.T) {
 	t.Parallel()
@@ -65,8 +69,12 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 			if i >= firstWithGangs {
 				more = map[string]string{"r1": hostNetwork, "r2": hostNetwork}
 			}
+			home := newHome(t)
+			if i >= firstWithMounts {
+				more["r1"] += fmt.Sprintf("\nbinds: {trees: [%q]}", home)
+			}
 			c := newCluster(t, releasetest.Binaries(t, repository, release), more)
-			c.release = i
+			c.release, c.home = i, home
 			checkUpgrade(c, slices.Concat(scenarios[:i+1]...))
 		})
 	}

@@ -24,7 +24,7 @@ func TestReleasesRefuseNewerData(t *testing.T) {
 			c := newCluster(t, old, nil)
 			c.skerry(c.admin, "cluster", "snapshot", c.dir+"/backup") // Raft would fall back to this one
 			before, err := filepath.Glob(c.dir + "/c1/snapshots/*")
-			if err != nil || len(before) != 1 {
+			if err != nil || i < firstWithCurrentCommands && len(before) != 1 {
 				t.Fatalf("the release has the snapshots %q, %v", before, err)
 			}
 			c.upgrade(currentBinaries(t))

@@ -108,7 +108,8 @@ func (s *machines) writeGangs() {
 }
 
 // measured matches what a runner measures again after a restart, or keeps only in memory.
-var measured = regexp.MustCompile(`instance list: .*\.diskBytes$|image list: .*\.lastUsed$`)
+// The times of a start are stored only with the next change of the instance.
+var measured = regexp.MustCompile(`instance list: .*\.(diskBytes|startTimes\.\w+)$|image list: .*\.lastUsed$`)
 
 func (s *machines) records() map[string]any {
 	values := map[string]any{}

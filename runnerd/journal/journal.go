@@ -32,8 +32,8 @@ var ErrSchema = errors.New("journal: schema of a newer version")
 
 // schemaVersion stands for the whole data directory, because every release checks it before it touches
 // workspaces, images or instances. Raise it when the last release would damage anything there.
-// Version 2 has the tables of version 1.
-const schemaVersion = 2
+// Versions 2 and 3 have the tables of version 1. A runner of version 2 would resume an instance without its newer restrictions.
+const schemaVersion = 3
 
 const schema = `
 CREATE TABLE IF NOT EXISTS meta (key TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;

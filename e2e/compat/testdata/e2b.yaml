@@ -5,6 +5,7 @@ key_file: e2b.key
 secret_file: e2b.secret
 network: name
 runner: name
+lease_npu: 1
 domain: sandboxes.example:7430
 public_previews: true
 image_metadata_key: image

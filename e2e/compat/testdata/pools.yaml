@@ -16,6 +16,7 @@ pools:
     sbatch_options: ["--constraint=910b"]
     labels: {chip: 910b}
     volumes: [name]
+    projects: [name]
     slots: 64
     min: 0
     max: 4
