@@ -225,7 +225,7 @@ var supervisorParts = map[string][]string{
 	"execdir":     {"wire", "proc", "exitcause"},
 	"execlog":     {"wire", "execdir"},
 	"shim":        {"wire", "proc", "execdir", "execlog", "exitcause", "diskquota", "layer", "sandboxnet", "userns"},
-	"sandboxinit": {"wire", "proc", "exitcause", "layer", "lease", "passwd", "sandboxnet", "sudo", "userns"},
+	"sandboxinit": {"wire", "proc", "bindowner", "exitcause", "layer", "lease", "passwd", "sandboxnet", "sudo", "userns"},
 }
 
 func TestSupervisorProcessesStayApart(t *testing.T) {

@@ -108,7 +108,9 @@ func (p Policy) addRootUser(doc *specs.Spec) {
 	ranged := p.Root.Layer.IDs.Ranged()
 	doc.Root.Path = p.Root.Layer.Path()
 	doc.Linux.Seccomp = seccomp.ForRoot(doc.Linux.Seccomp, !ranged)
-	if ranged {
+	if p.bindOwner() != nil { // package bindowner handles the large ids
+		doc.Linux.Seccomp = seccomp.WithUnshare(doc.Linux.Seccomp)
+	} else if ranged {
 		doc.Linux.Seccomp = seccomp.WithOwnersUpTo(doc.Linux.Seccomp, uint32(max(p.Root.Layer.IDCount-1, userns.Size)))
 	}
 	if p.hasAliases() {
@@ -174,6 +176,9 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 		image.Root, image.Entry.Capabilities = &supervisor.Root{Layer: *p.Root.Layer, IDs: p.rootIDs(), MountIDs: p.mountIDs()}, rootCapabilities
 		image.Entry.SetID, image.Sysctls = p.Root.Layer.IDs.Ranged(), p.rootSysctls()
 		image.Entry.ReadOnly, image.Nest = p.Root.ReadOnly, p.Profile.ProcessOne != ""
+		if p.bindOwner() != nil { // for package bindowner; init withholds it from commands
+			image.Entry.Capabilities |= 1 << unix.CAP_SYS_PTRACE
+		}
 		var err error
 		if image.Files, err = p.sudoFiles(); err != nil {
 			return supervisor.Spec{}, err

@@ -1,6 +1,6 @@
 // Command runnerd-shim supervises one execution ("supervise DIR", started by
 // runnerd) and is pid 1 inside the sandbox ("init FD -- PROGRAM ARGS..."). Its other
-// subcommands mount an image, isolate and enter it, and access its files. Under other names, it is an instance's sudo, su and skerry-lease.
+// subcommands mount an image, isolate and enter it, access its files, and keep their owner in bind mounts. Under other names, it is an instance's sudo, su and skerry-lease.
 package main
 
 import (
@@ -10,6 +10,7 @@ import (
 	"os"
 	"path"
 
+	"skerry.internal/internal/linux/bindowner"
 	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/lease"
@@ -49,6 +50,10 @@ func run(args []string) error {
 	case len(args) == 1 && args[0] == "hold": // keeps its namespaces until its input ends
 		_, err := io.Copy(io.Discard, os.Stdin)
 		return err
+	case len(args) == 1 && args[0] == bindowner.Command:
+		return bindowner.Serve()
+	case len(args) == 1 && args[0] == bindowner.ReturnCommand:
+		return bindowner.Return(os.Stdout, os.Stderr)
 	case len(args) > 1 && args[0] == "layer":
 		return layer.Main(args[1:])
 	}

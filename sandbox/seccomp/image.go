@@ -39,6 +39,11 @@ func WithUserNamespaces(profile *specs.LinuxSeccomp) *specs.LinuxSeccomp {
 		when(allow("setns"), arg(1, specs.OpEqualTo, unix.CLONE_NEWUSER, 0)))
 }
 
+// WithUnshare returns a profile in which unshare can make a user namespace, but no other kind.
+func WithUnshare(profile *specs.LinuxSeccomp) *specs.LinuxSeccomp {
+	return preceded(profile, when(allow("unshare"), arg(0, specs.OpEqualTo, unix.CLONE_NEWUSER, 0)))
+}
+
 // preceded returns a copy of profile in which rules come first.
 func preceded(profile *specs.LinuxSeccomp, rules ...specs.LinuxSyscall) *specs.LinuxSeccomp {
 	out := *profile

@@ -1,6 +1,7 @@
 package dockertest
 
 import (
+	"cmp"
 	"os"
 	"strconv"
 	"testing"
@@ -43,6 +44,8 @@ func (u Users) UID() int {
 // Config describes a site. All fields are optional.
 type Config struct {
 	Users Users
+	// UID replaces devtest.OrdinaryUID as the ordinary user's.
+	UID int
 	// Runner is more of runnerd.yaml.
 	Runner string
 	// DevArgs are for skerry dev, and Args for the listener.
@@ -60,17 +63,16 @@ func New(t *testing.T, runnerConfig string, devArgs []string, args ...string) Si
 // Start starts a site. Scripts have the registry's imagetest.Bash in $IMAGE.
 func (c Config) Start(t *testing.T) Site {
 	t.Helper()
-	if c.Users.UID() != 0 {
-		requireRoot(t)
-	}
 	startDev := devtest.NewMachines
-	if c.Users.UID() != 0 {
-		startDev = c.Users.startDev
+	c.UID = cmp.Or(c.UID, c.Users.UID())
+	if c.UID != 0 {
+		requireRoot(t)
+		startDev = c.startDev
 	}
 	r := imagetest.StartRegistry(t, false)
 	m := startDev(t, r.Config()+"\n"+c.Runner, append([]string{"--listen", suitetest.FreeAddress(t)}, c.DevArgs...)...)
 	env := []string{"SKERRY_ENDPOINT=" + m.D.Ready.Endpoint, "SKERRY_TOKEN=" + m.Token, "IMAGE=" + r.Push(t, "box:1", imagetest.Bash(t))}
-	return Site{ListenAs(t, c.Users.UID(), append(env, c.Env...), c.Args...), m, r}
+	return Site{ListenAs(t, c.UID, append(env, c.Env...), c.Args...), m, r}
 }
 
 // devScript runs in a mount namespace that receives the test's later mounts only where they are shared.
@@ -89,13 +91,13 @@ mount -t tmpfs -o mode=755 none /dev/net
 mknod -m 666 /dev/net/tun c 10 200
 exec setpriv --reuid "$uid" --regid "$uid" --groups "$group" "$dir/skerry" "$@"`
 
-func (u Users) startDev(t *testing.T, runnerConfig string, args ...string) devtest.Machines {
+func (c Config) startDev(t *testing.T, runnerConfig string, args ...string) devtest.Machines {
 	t.Helper()
 	dir := TempDir(t, 0)
 	config := devtest.WriteFile(t, dir+"/runnerd.yaml", runnerConfig)
-	give(t, dir, devtest.OrdinaryUID)
+	give(t, dir, c.UID)
 	d := &devtest.Dev{T: t, Dir: dir, Args: append(args, "--runner-config", config),
-		Wrapper: []string{"unshare", "--mount", "--propagation", "slave", "bash", "-ec", devScript, dir, strconv.Itoa(devtest.OrdinaryUID), strconv.Itoa(SharedGID), string(u)}}
+		Wrapper: []string{"unshare", "--mount", "--propagation", "slave", "bash", "-ec", devScript, dir, strconv.Itoa(c.UID), strconv.Itoa(SharedGID), string(c.Users)}}
 	t.Cleanup(func() {
 		d.Kill()
 		d.RemoveData(dir)

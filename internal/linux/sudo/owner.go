@@ -2,8 +2,11 @@ package sudo
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/linux/passwd"
 	"skerry.internal/internal/linux/userns"
@@ -17,6 +20,14 @@ type Owner struct {
 	Writable map[string]bool
 }
 
+// The ambient capabilities of the owner's commands, if the image has a user with the same uid.
+const (
+	// HomeCapabilities let the owner use what that user owns, which appears as root's.
+	HomeCapabilities = 1<<unix.CAP_DAC_OVERRIDE | 1<<unix.CAP_FOWNER
+	// SudoCapabilities let Skerry's sudo exchange the two numbers again.
+	SudoCapabilities = 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID | 1<<unix.CAP_SETFCAP
+)
+
 // InImage reports whether the image has a user with the same uid. o may be nil.
 func (o *Owner) InImage() bool {
 	if o == nil {
@@ -26,8 +37,27 @@ func (o *Owner) InImage() bool {
 	return entry != nil
 }
 
-// IsCaller reports whether the process is in that namespace. o may be nil.
+// HasNamesake reports whether that user stays separate from root, because it can use the mounts as any user can.
+func (o *Owner) HasNamesake() bool {
+	for name, writable := range o.Writable {
+		needed := os.FileMode(0o004)
+		if writable {
+			needed = 0o006
+		}
+		if info, err := os.Stat(name); err != nil || info.Mode()&needed != needed {
+			return false
+		}
+	}
+	return o.UID < userns.Size && o.InImage()
+}
+
+// HasWritable reports whether the sandbox can write to any mount.
+func (o *Owner) HasWritable() bool {
+	return slices.Contains(slices.Collect(maps.Values(o.Writable)), true)
+}
+
+// IsCaller reports whether the process is in that namespace, where root's files appear as its own. o may be nil.
 func (o *Owner) IsCaller() bool {
-	text, _ := os.ReadFile("/proc/self/uid_map") // without it, the caller is an ordinary user
-	return o != nil && os.Getuid() == int(o.UID) && slices.Contains(userns.ParseMap(string(text)), userns.Range{Inside: int(o.UID), Count: 1})
+	var program unix.Stat_t
+	return o != nil && os.Getuid() == int(o.UID) && unix.Stat(Program, &program) == nil && program.Uid == o.UID
 }

@@ -31,13 +31,13 @@ func Exchange(attr *syscall.SysProcAttr, uid, gid int) {
 	uids, _ := os.ReadFile("/proc/self/uid_map") // without them, the start fails
 	gids, _ := os.ReadFile("/proc/self/gid_map")
 	attr.Cloneflags |= syscall.CLONE_NEWUSER
-	attr.UidMappings = sysMaps(exchanged(ParseMap(string(uids)), os.Getuid(), uid))
-	attr.GidMappings = sysMaps(exchanged(ParseMap(string(gids)), os.Getgid(), gid))
+	attr.UidMappings = sysMaps(Exchanged(ParseMap(string(uids)), os.Getuid(), uid))
+	attr.GidMappings = sysMaps(Exchanged(ParseMap(string(gids)), os.Getgid(), gid))
 	attr.GidMappingsEnableSetgroups = true
 }
 
-// exchanged returns the map of a child namespace in which a and b have each other's numbers.
-func exchanged(parent []Range, a, b int) (child []Range) {
+// Exchanged returns the map of a child namespace in which a and b have each other's numbers.
+func Exchanged(parent []Range, a, b int) (child []Range) {
 	for _, r := range parent {
 		child = append(child, Range{r.Inside, r.Inside, r.Count})
 	}

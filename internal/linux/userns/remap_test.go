@@ -12,7 +12,7 @@ func TestExchanged(t *testing.T) {
 		10:  {{1, 1, 9}, {11, 11, 89}, {0, 10, 1}, {10, 0, 1}},
 		500: {{1, 1, 99}, {500, 0, 1}},
 	} {
-		if got := exchanged(parent, 0, id); !slices.Equal(got, want) {
+		if got := Exchanged(parent, 0, id); !slices.Equal(got, want) {
 			t.Errorf("with %d: %v, want %v", id, got, want)
 		}
 	}

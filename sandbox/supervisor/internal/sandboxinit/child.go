@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/bindowner"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -211,16 +212,16 @@ func becomeUser(p *leaderPlan) (errno syscall.Errno) {
 	}
 	uid, gid := uintptr(p.user.UID), uintptr(p.user.GID)
 	if p.streams > 0 {
-		_, _, _ = syscall.RawSyscall(unix.SYS_FCHOWN, p.input, uid, gid)
+		_, _, _ = syscall.RawSyscall6(unix.SYS_FCHOWN, p.input, uid, gid, 0, 0, bindowner.Unreported)
 	}
 	if groups := p.user.Groups; len(groups) > 0 {
-		_, _, errno = syscall.RawSyscall(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0)
+		_, _, errno = syscall.RawSyscall6(unix.SYS_SETGROUPS, uintptr(len(groups)), uintptr(unsafe.Pointer(&groups[0])), 0, 0, 0, p.idTag)
 	}
 	if errno == 0 {
-		_, _, errno = syscall.RawSyscall(unix.SYS_SETRESGID, gid, gid, gid)
+		_, _, errno = syscall.RawSyscall6(unix.SYS_SETRESGID, gid, gid, gid, 0, 0, p.idTag)
 	}
 	if errno == 0 {
-		_, _, errno = syscall.RawSyscall(unix.SYS_SETRESUID, uid, uid, uid)
+		_, _, errno = syscall.RawSyscall6(unix.SYS_SETRESUID, uid, uid, uid, 0, 0, p.idTag)
 	}
 	return errno
 }

@@ -79,6 +79,10 @@ func planCommand(c wire.Command, limits []wire.Rlimit, aliases *aliases) (*leade
 		} else if c.KeepGroups {
 			user.Groups = withHostGroups(user.Groups, c.OwnerGroups)
 		}
+		if aliases.config.Owner != nil {
+			plan.withheld.mask |= 1 << unix.CAP_SYS_PTRACE // init has it for package bindowner
+		}
+		plan.idTag = ownerTag(aliases.config.Owner, user)
 		if asOwner {
 			plan.owner = newOwnerPlan(aliases.config.Owner, c.Profile.DropCapabilities)
 		}

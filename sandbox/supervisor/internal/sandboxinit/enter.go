@@ -68,6 +68,11 @@ func Enter(args []string) error {
 		}
 		args = slices.Insert(args, slices.Index(args, "init")+1, permit...)
 	}
+	ownerArgs, err := reportOwnerCalls()
+	if err != nil {
+		return fmt.Errorf("translate the ids of the mounts' owner: %w", err)
+	}
+	args = slices.Insert(args, slices.Index(args, "init")+1, ownerArgs...)
 	if err := confine(&e); err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func Init(args []string) error {
 	if len(args) > 1 && args[0] == reapFlag {
 		os.Exit(runReaper(args[1:]))
 	}
-	m, err := meetShim(args)
+	m, err := meetShim(watchOwnerCalls(args))
 	if err != nil {
 		return err
 	}

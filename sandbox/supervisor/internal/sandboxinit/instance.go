@@ -70,7 +70,6 @@ func (m *meeting) serve() error {
 	}
 	usage := in.reap()
 	time.AfterFunc(wire.KillPatience/2, func() { os.Exit(0) })
-	returnFiles(in.aliases.config.Owner, time.Now().Add(wire.KillPatience*2/5))
 	in.sessions.Wait()
 	if err := errors.Join(wire.Send(m.control, wire.LeaderEnd{}.Encode()), wire.Send(m.control, wire.EncodeUsage(usage))); err != nil {
 		return err

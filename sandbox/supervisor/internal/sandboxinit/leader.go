@@ -36,6 +36,7 @@ type leaderPlan struct {
 	caps     capabilityDrop
 	withheld withheld
 	owner    *ownerPlan // set if alias is the sudo.Owner's
+	idTag    uintptr    // see ownerTag
 	limits   []rlimitArg
 	paths    []*byte
 	argv     **byte

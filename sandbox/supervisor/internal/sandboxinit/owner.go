@@ -2,45 +2,67 @@ package sandboxinit
 
 import (
 	"fmt"
-	"os"
+	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/bindowner"
 	"skerry.internal/internal/linux/passwd"
 	"skerry.internal/internal/linux/sudo"
-	"skerry.internal/internal/linux/userns"
 )
 
-// runsAsOwner reports whether a command must be the owner of the mounted files. A user of the image
-// who is named, and merely has the same uid, stays separate from root if the mounts are open to all users.
+// ownerCallsFlag, before init's other arguments, names the descriptor for bindowner.Watch.
+const ownerCallsFlag = "--owner-calls"
+
+// reportOwnerCalls loads the filter of package bindowner if the sandbox needs it, and returns init's arguments for that.
+func reportOwnerCalls() ([]string, error) {
+	owner := sudo.ReadConfig().Owner
+	if owner == nil {
+		return nil, nil
+	}
+	listener, err := bindowner.LoadFilter(owner)
+	if err != nil || listener < 0 {
+		return nil, err
+	}
+	_, err = unix.FcntlInt(uintptr(listener), unix.F_SETFD, 0)
+	return []string{ownerCallsFlag, strconv.Itoa(listener)}, err
+}
+
+// watchOwnerCalls returns the rest of init's arguments.
+func watchOwnerCalls(args []string) []string {
+	if len(args) < 2 || args[0] != ownerCallsFlag {
+		return args
+	}
+	listener, _ := strconv.Atoi(args[1]) // Enter has written it
+	unix.CloseOnExec(listener)
+	go bindowner.Watch(listener)
+	return args[2:]
+}
+
+// runsAsOwner reports whether a command must be the owner of the mounted files.
 func runsAsOwner(owner *sudo.Owner, user passwd.Account, requested string) bool {
 	if owner == nil || user.UID != owner.UID {
 		return false
 	}
-	for name, writable := range owner.Writable {
-		needed := os.FileMode(0o004)
-		if writable {
-			needed = 0o006
-		}
-		if info, err := os.Stat(name); err != nil || info.Mode()&needed != needed {
-			return true
-		}
-	}
 	number, _, _ := strings.Cut(requested, ":")
-	return number == fmt.Sprint(owner.UID) || owner.UID >= userns.Size
+	return number == fmt.Sprint(owner.UID) || !owner.HasNamesake()
 }
 
-const (
-	// homeCapabilities let the owner use what the image's user with its uid owns, which appears as root's.
-	homeCapabilities = 1<<unix.CAP_DAC_OVERRIDE | 1<<unix.CAP_FOWNER
-	// sudoCapabilities let Skerry's sudo exchange the two numbers again.
-	sudoCapabilities = 1<<unix.CAP_SETUID | 1<<unix.CAP_SETGID | 1<<unix.CAP_SETFCAP
-	// noSetuidFixup is the secure bit that makes access(2) count capabilities.
-	noSetuidFixup = 1 << 2
-)
+// ownerTag returns the sixth argument of the calls that set a leader's ids. Only another user
+// with the owner's group needs them reported.
+func ownerTag(owner *sudo.Owner, user passwd.Account) uintptr {
+	if owner != nil && user.UID != owner.UID && (user.GID == owner.GID || slices.Contains(user.Groups, owner.GID)) {
+		return 0
+	}
+	return bindowner.Unreported
+}
+
+// noSetuidFixup is the secure bit that makes access(2) count capabilities.
+const noSetuidFixup = 1 << 2
 
 // ownerPlan has the ambient capabilities of the owner's command.
 type ownerPlan struct {
@@ -52,7 +74,7 @@ type ownerPlan struct {
 func newOwnerPlan(owner *sudo.Owner, dropped uint64) *ownerPlan {
 	p := &ownerPlan{header: unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}}
 	if owner.InImage() {
-		p.mask = homeCapabilities | sudoCapabilities&^uint32(dropped)
+		p.mask = sudo.HomeCapabilities | sudo.SudoCapabilities&^uint32(dropped)
 	}
 	until := p.mask | 1<<unix.CAP_SETPCAP // the exec drops that one
 	p.sets[0] = unix.CapUserData{Effective: until, Permitted: until, Inheritable: p.mask}

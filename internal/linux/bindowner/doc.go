@@ -1,0 +1,23 @@
+// Package bindowner makes the uid and gid of a sudo.Owner mean that user, however a process or a
+// file of the sandbox gets them. It needs only the standard library and x/sys.
+//
+// # Design
+//
+// On the host, the owner is the sandbox's root. A user namespace cannot give one id two numbers, so
+// the owner's own numbers stand for other ids. A seccomp filter therefore reports the calls that name
+// them. Init then starts "runnerd-shim owner", which exits when it is idle.
+//
+// That process attaches to the caller with ptrace, and has it make other calls instead. The kernel
+// thus resolves each path and checks each permission as the caller, and the tracer needs no rules for either.
+//
+//   - A change of owner gets root's id. An id that the file system cannot store is left out.
+//   - A process that takes the owner's ids moves into a nested user namespace in which root's ids have
+//     those numbers. It loses the capabilities that it would have lost anyway.
+//   - The kernel refuses that move to a process with threads, and one that keeps a saved id may want
+//     it back. Such a process takes the other ids, with root's for file access, and moves at its next exec.
+//
+// A filter that only fakes these calls would leave a service with uid 0 and its capabilities, and
+// a third user's files with that user. It is used only where the kernel cannot report calls.
+//
+// The filter is no security boundary. A call that avoids it gets the sandbox's ordinary user with that number.
+package bindowner
