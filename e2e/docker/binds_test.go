@@ -23,7 +23,7 @@ var mountCases = map[string][]string{
 		cat $OTHERS/group/f; stat -c %u:%g $OTHERS/group/f`,
 		"Permission denied", "Permission denied", "not permitted", fmt.Sprintf("member\n%d:%d\n", devtest.OrdinaryUID, dockertest.SharedGID)},
 	"credentials": {`cp /etc/passwd $HOME/plain; echo '{}' >$SKERRY_CONTEXT
-		run -v /tmp:/tmp -e HOME -e DEV -e socket=${DOCKER_HOST#unix://} $IMAGE sh -c 'mv ~/.config ~/moved 2>&-
+		run ${PARENTS:--v /tmp:/tmp} -e HOME -e DEV -e socket=${DOCKER_HOST#unix://} $IMAGE sh -c 'mv ~/.config ~/moved 2>&-
 			echo found $(find ~ $socket $DEV/data -type s -o -type f -size +0 ! -name "*.lock" 2>&- | xargs -n1 basename).'
 		ln -s ~/.config/skerry link; fails run -v $PWD/link:/c $IMAGE true`, "found plain.\n", "125 ", "Skerry's own data or credentials"},
 	"replaced source": {`c=$(docker create -v $PWD/d:/d $IMAGE sh -c 'echo /d/*'); touch d/old; docker start -a $c
@@ -41,6 +41,9 @@ func TestDockerClientsMountWithTheirUsersRights(t *testing.T) {
 		t.Run(string(users), func(t *testing.T) {
 			s := dockertest.Config{Users: users, DevArgs: []string{"--fake-npus", "1"}}.Start(t)
 			s.Env = append(s.Env, "OTHERS="+anotherUsersFiles(t), "DEV="+s.Machines.D.Dir)
+			if users == dockertest.RootDaemon { // it does not mount /tmp, which is root's
+				s.Env = append(s.Env, "PARENTS="+s.Shell(`echo -v $HOME:$HOME -v $DEV:$DEV`))
+			}
 			s.Shell(`docker pull -q $IMAGE`)
 			for name, c := range mountCases {
 				t.Run(name, func(t *testing.T) { s.In(t).Expect(runOnce+c[0], c[1:]...) })
@@ -75,7 +78,7 @@ func TestDockerClientsCopyWithTheirUsersRights(t *testing.T) {
 
 func anotherUsersFiles(t *testing.T) string {
 	dir := dockertest.TempDir(t, 0)
-	const script = `cd $0; chmod 755 .; install -m 600 /etc/passwd secret; install -d -o 4242 -g $1 -m 2770 group; echo theirs >group/protected; chmod 644 group/protected`
+	const script = `cd $0; chmod 755 .; chgrp $1 .; install -m 600 /etc/passwd secret; install -d -o 4242 -g $1 -m 2770 group; echo theirs >group/protected; chmod 644 group/protected`
 	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", script, dir, fmt.Sprint(dockertest.SharedGID)).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -50,7 +50,10 @@ func (s source) resolve(ctx context.Context, grant hostbind.Grant) error {
 	if err := s.checkMapping(ctx, f); err != nil { // first, because NFS may deny root the rest
 		return err
 	}
-	return s.checkPlace(f)
+	if err := s.checkPlace(f); err != nil {
+		return err
+	}
+	return s.checkRights(f)
 }
 
 func (s source) identify(f *os.File, granted hostbind.Identity) error {
