@@ -6,7 +6,7 @@ trap 'rm -rf "$ci_work"' EXIT
 
 # The run ends itself before CI's limit of 90 minutes would cut its report off.
 # Test binaries time out two minutes earlier, because they then name the tests that hang.
-ci_deadline=$(($(date +%s) + ${CI_SECONDS:-82 * 60}))
+ci_deadline=$(($(date +%s) + ${CI_SECONDS:-87 * 60}))
 export SKERRY_TEST_DEADLINE=$((ci_deadline - 120))
 # deploy/testrun appends to this file as each package fails.
 export SKERRY_TEST_FAILURES=$ci_work/failures

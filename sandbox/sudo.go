@@ -15,7 +15,8 @@ import (
 
 // sudoFiles returns the files of package sudo for a writable root.
 func (p Policy) sudoFiles() ([]supervisor.LayoutFile, error) {
-	config, err1 := json.Marshal(sudo.Config{User: p.SudoUser, KeepGroups: p.needsHostGroups(), OneID: p.oneID(), Owner: p.bindOwner()})
+	config, err1 := json.Marshal(sudo.Config{User: p.SudoUser, KeepGroups: p.needsHostGroups(), OneID: p.oneID(), Owner: p.bindOwner(),
+		NoNewPrivileges: p.Profile.NoNewPrivileges})
 	program, err2 := interpretedBy(InitPath)
 	mode := uint32(0o755)
 	if p.SudoUser != "" {

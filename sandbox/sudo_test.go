@@ -32,6 +32,14 @@ func TestInstanceSudo(t *testing.T) {
 	})
 }
 
+func TestInstanceSudoObeysNoNewPrivileges(t *testing.T) {
+	perRoot(t, func(t *testing.T, w *world, root layer.Root) {
+		m := w.startInstance(t, root, func(p *Policy) { p.SudoUser, p.Profile.NoNewPrivileges = "ann", true })
+		m.expect(t, "ann", `sudo id -u 2>&1 | grep -c 'no new privileges'`, "1\n")
+		m.expect(t, "", `sudo -u app id -u`, "1234\n")
+	})
+}
+
 func TestInstanceSudoOptions(t *testing.T) {
 	m := newMachine(t, withSudo)
 	const show = ` sh -c 'echo $A,$B,$https_proxy,$HOME,$USER'`

@@ -32,6 +32,9 @@ type Config struct {
 	OneID bool
 	// Owner is set if a sandbox with a range mounts the files of an ordinary user of the host.
 	Owner *Owner `json:",omitempty"`
+	// NoNewPrivileges keeps all users but root from becoming another. The kernel's flag cannot do that
+	// where a user is a nested user namespace.
+	NoNewPrivileges bool `json:",omitempty"`
 }
 
 // ReadConfig returns the zero value in a sandbox without a root user.

@@ -24,6 +24,10 @@ func Main() int {
 	if os.Geteuid() != os.Getuid() {
 		_ = os.Unsetenv("GOTRACEBACK") // the runtime sets it in a set-uid program
 	}
+	if c.NoNewPrivileges && os.Getuid() != 0 {
+		fmt.Fprintf(os.Stderr, "%s: the \"no new privileges\" flag is set; run the command as the user root\n", name)
+		return 1
+	}
 	var r *request
 	var err error
 	switch {

@@ -2,6 +2,8 @@ package sandboxinit
 
 import (
 	"fmt"
+	"os"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,12 +26,22 @@ func reportOwnerCalls() ([]string, error) {
 	if owner == nil {
 		return nil, nil
 	}
+	if !isInOwnDirectory(os.Args[0]) { // init runs that path with CAP_SYS_PTRACE
+		return nil, fmt.Errorf("a mount covers %s; remove the image's link that leads there", os.Args[0])
+	}
 	listener, err := bindowner.LoadFilter(owner)
 	if err != nil || listener < 0 {
 		return nil, err
 	}
 	_, err = unix.FcntlInt(uintptr(listener), unix.F_SETFD, 0)
 	return []string{ownerCallsFlag, strconv.Itoa(listener)}, err
+}
+
+// isInOwnDirectory needs the working directory that changeRoot leaves. A mount point cannot be replaced later.
+func isInOwnDirectory(name string) bool {
+	dir, err1 := os.Lstat(path.Dir(name))
+	ownDir, err2 := os.Stat(".")
+	return err1 == nil && err2 == nil && os.SameFile(dir, ownDir)
 }
 
 // watchOwnerCalls returns the rest of init's arguments.
