@@ -25,7 +25,8 @@ var ownerCases = map[string][]string{
 		c=$(docker run -d "${options[@]}" debian sh -c 'install -d -m 700 data; chown $ME:$ME data
 			exec setpriv --reuid $ME --regid $ME --clear-groups sh -c "while read name <ask; do touch data/\$name 2>answer; done"')
 		echo first >ask; cat answer; inside <<<true; echo second >ask; cat answer; ls data; foreign; docker rm -f $c`, "first\nsecond\nforeign .\n"},
-	"a large tree": {`inside <<<'mkdir -p out/{1..1500}; touch out/{1..1500}/f; chown -R 7:7 out/1?; chown -R $ME:$ME out'; foreign; rm -r out`, "foreign .\n"},
+	"a large tree": {`mkdir -p work/{1..1500}
+		inside <<<'mkdir work/{1..1500}/out; touch work/{1..1500}/out/f; chown -R 7:7 work/1?/out; chown -R $ME:$ME work/*/out'; foreign; rm -r work`, "foreign .\n"},
 	"while it runs": {`mkdir src; touch src/f; c=$(docker run -d "${options[@]}" debian sleep 1000)
 		docker exec $c chown -R $UID:$UID /w; docker cp -q src $c:/w/copy; docker cp -qa src $c:/w/archive
 		echo edit | tee src/f copy/f archive/f; foreign; docker rm -f $c`, "edit\nforeign .\n"},
@@ -56,6 +57,7 @@ CHECK
 		done
 		perl -e '$> = $ENV{ME}; open(F, ">private/temporary") or die; $> = 0; chown(7, 7, "/tmp") or die'
 		setpriv --regid me --clear-groups touch private/group
+		find private ! -uid 0 -o ! -gid 0 | (! grep .)
 END
 		ls private | wc -l; foreign`, "14\nforeign .\n"},
 	// These are the checks of PostgreSQL and sshd, in a bind and in the container's own files.
