@@ -224,8 +224,8 @@ var supervisorParts = map[string][]string{
 	"proc":        {"wire"},
 	"execdir":     {"wire", "proc", "exitcause"},
 	"execlog":     {"wire", "execdir"},
-	"shim":        {"wire", "proc", "execdir", "execlog", "exitcause", "diskquota", "layer", "sandboxnet", "userns"},
-	"sandboxinit": {"wire", "proc", "bindowner", "exitcause", "layer", "lease", "passwd", "sandboxnet", "sudo", "userns"},
+	"shim":        {"wire", "proc", "execdir", "execlog", "exitcause", "diskquota", "layer", "outage", "sandboxnet", "userns"},
+	"sandboxinit": {"wire", "proc", "bindowner", "exitcause", "layer", "lease", "outage", "passwd", "sandboxnet", "sudo", "userns"},
 }
 
 func TestSupervisorProcessesStayApart(t *testing.T) {

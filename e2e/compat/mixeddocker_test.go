@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -59,4 +60,27 @@ func TestAReleasedCoordinatorLosesNoOptionOfTheCurrentListener(t *testing.T) {
 		}
 	}
 	docker.stop()
+}
+
+func TestAReleasedClusterIgnoresNoRestrictionSilently(t *testing.T) {
+	t.Parallel()
+	current := currentBinaries(t)
+	old := releasetest.Binaries(t, repository, lines(readFile(t, "testdata/releases"))[firstWithMounts])
+	c := newCluster(t, old, map[string]string{"r1": ""})
+	agent := c.skerry(c.admin, "token", "create", "--agent", "ann")
+	c.abandonOnFailure("ann")
+	c.skerry(agent, "image", "load", "--runner", "r1", "--name", "box", imagetest.Bash(t).ArchiveFile(t, "box"))
+	c.bin = current
+	docker := c.listenForDockerOn(t, agent, "r1")
+	docker.call("POST /containers/create?name=one", `{"Image": "box", "Cmd": ["sleep", "1000"],
+		"HostConfig": {"ReadonlyRootfs": true, "PidsLimit": 50, "SecurityOpt": ["no-new-privileges"]}}`)
+	docker.call("POST /containers/one/start", "")
+	docker.prints("one", "touch /new 2>/dev/null || echo read-only", "read-only\n")
+	docker.call("DELETE /containers/one?force=1", "")
+	docker.stop()
+	for _, option := range []string{"--pids-limit", "--security-opt no-new-privileges", "Docker's process 1"} {
+		if log := fmt.Sprint(docker.cmd.Stderr); !strings.Contains(log, "too old to apply "+option) {
+			t.Errorf("the log does not name %s:\n%s", option, log)
+		}
+	}
 }

@@ -121,7 +121,7 @@ func (r Runtime) FaultOf(x *Execution, exit supervisor.Exit, startErr error, sin
 // An instance judges its own commands.
 func outageOf(x *Execution, exit supervisor.Exit) string {
 	h := x.Process.Handle()
-	if h == nil || x.Launch.Instance != nil || exit.Started.IsZero() {
+	if h == nil || x.Plan.RunsIn != "" || exit.Started.IsZero() {
 		return ""
 	}
 	if join := x.Launch.Attachments.Join; join != "" {
