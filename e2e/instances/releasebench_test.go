@@ -51,7 +51,16 @@ func (c benchCaller) run(ctx context.Context, instance string) error {
 func (c benchCaller) command(ctx context.Context) error { return c.run(ctx, "") }
 
 func (c benchCaller) episode(ctx context.Context) error {
-	res, err := c.machines.StartInstance(ctx, connect.NewRequest(&skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Image: "box"}}))
+	return c.episodeIn(ctx, &skerryv1.InstanceSpec{Image: "box"})
+}
+
+// container is an episode beside a main process.
+func (c benchCaller) container(ctx context.Context) error {
+	return c.episodeIn(ctx, &skerryv1.InstanceSpec{Image: "box", Main: &skerryv1.MainProcess{Entrypoint: []string{"sleep", "1000"}}})
+}
+
+func (c benchCaller) episodeIn(ctx context.Context, spec *skerryv1.InstanceSpec) error {
+	res, err := c.machines.StartInstance(ctx, connect.NewRequest(&skerryv1.StartInstanceRequest{Spec: spec}))
 	if err != nil {
 		return err
 	}
@@ -107,7 +116,7 @@ func TestMeasureRelease(t *testing.T) {
 		name     string
 		commands float64
 		call     func(benchCaller, context.Context) error
-	}{{"commands", 1, benchCaller.command}, {"episodes", commandsPerEpisode, benchCaller.episode}} {
+	}{{"commands", 1, benchCaller.command}, {"episodes", commandsPerEpisode, benchCaller.episode}, {"containers", commandsPerEpisode, benchCaller.container}} {
 		t.Run(row.name, func(t *testing.T) {
 			sides := []*benchSide{newBenchSide(t, "current", devtest.BinDir), newBenchSide(t, *against, released)}
 			for _, s := range sides {
