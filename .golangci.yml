@@ -1,6 +1,6 @@
 version: "2"
 run:
-  timeout: 10m
+  timeout: 30m # with empty caches, it first compiles every package
   build-tags: [grpcnotrace, long, bench, vm, model, harness, docker, services, campaign]
 linters:
   default: none

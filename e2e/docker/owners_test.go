@@ -52,6 +52,7 @@ CHECK
 		install -d -m 700 -o me -g me private
 		su me -c 'sh -e /check su'; runuser -u me -- sh -e /check runuser; chroot --userspec me:me --skip-chdir / sh -e /check chroot
 		setpriv --reuid me --regid me --init-groups sh -e /check setpriv
+		become gosu $ME /bin/sh -e /check gosu
 		for program in become become32; do
 			$program exec $ME sh -e /check exec-$program; $program spawn $ME sh -e /check spawn-$program; $program serve $ME private/serve-$program
 		done
@@ -59,7 +60,7 @@ CHECK
 		setpriv --regid me --clear-groups touch private/group
 		find private ! -uid 0 -o ! -gid 0 | (! grep .)
 END
-		ls private | wc -l; foreign`, "14\nforeign .\n"},
+		ls private | wc -l; foreign`, "15\nforeign .\n"},
 	// These are the checks of PostgreSQL and sshd, in a bind and in the container's own files.
 	"a service checks its ids": {`inside <<'END'
 		mkdir -m 700 data /data; chown $ME:$ME data /data

@@ -1,6 +1,7 @@
 // Command become changes ids as Go programs do, with several threads.
 //
-//	become exec ID PROGRAM ARGS...  switches to ID and executes the program, as gosu does
+//	become exec ID PROGRAM ARGS...  switches to ID and executes the program
+//	become gosu ID PROGRAM ARGS...  the same as gosu 1.14 does it: without groups, and in one thread
 //	become spawn ID PROGRAM ARGS... runs the program in a child that has ID
 //	become serve ID FILE            switches to ID, checks that, and writes the file and one from a child
 //	become give ID FILE             creates the file and gives it to ID by its descriptor
@@ -11,6 +12,7 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"runtime"
 	"strconv"
 	"syscall"
 )
@@ -25,6 +27,15 @@ func main() {
 		program, err := exec.LookPath(args[0])
 		must(err)
 		must(syscall.Exec(program, args, os.Environ()))
+	case "gosu":
+		runtime.LockOSThread()
+		must(syscall.Setgroups(nil))
+		for _, call := range []uintptr{syscall.SYS_SETGID, syscall.SYS_SETUID} {
+			if _, _, errno := syscall.RawSyscall(call, uintptr(id), 0, 0); errno != 0 {
+				must(errno)
+			}
+		}
+		must(syscall.Exec(args[0], args, os.Environ()))
 	case "spawn":
 		cmd := exec.Command(args[0], args[1:]...)
 		cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr

@@ -100,6 +100,9 @@ func (s *server) takeGroup(t *thread, c idChange) unix.Errno {
 }
 
 func (s *server) takeUser(t *thread, c idChange) unix.Errno {
+	if t.taken.gid && c.setsFirst(2) {
+		c.joinInterimGroup(t)
+	}
 	bits, _ := t.prctl(unix.PR_GET_SECUREBITS)
 	if bits&keepCapabilities == 0 {
 		_, _ = t.prctl(unix.PR_SET_KEEPCAPS, 1) // without it, the thread keeps the interim id until it moves
@@ -138,6 +141,17 @@ func (s *server) takeUser(t *thread, c idChange) unix.Errno {
 		_, _ = t.prctl(unix.PR_CAP_AMBIENT, unix.PR_CAP_AMBIENT_RAISE, unix.CAP_SETUID) // without it, the thread keeps the interim id
 	}
 	return 0
+}
+
+// joinInterimGroup keeps the ambient capabilities through the next exec. Newer kernels clear them if the effective
+// gid is neither the one for file access nor a supplementary one. A group without a number cannot be set again.
+func (c idChange) joinInterimGroup(t *thread) {
+	gids := c.view.gids
+	if !gids.hasNamed() || slices.Contains(c.before.groups, gids.named) {
+		return
+	}
+	groups := slices.DeleteFunc(slices.Clone(c.before.groups), func(gid uint32) bool { return gid == overflowID || gid == noID })
+	_ = t.setGroups(append(groups, gids.named)) // without it, the thread keeps the interim id
 }
 
 // capabilitiesLeft returns what the kernel leaves to root when it takes another effective uid.

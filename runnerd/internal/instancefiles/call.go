@@ -67,8 +67,11 @@ func (call Call) Run(ctx context.Context, x *instances.Instance) (path string, e
 		}
 		closeFiles(theirs, report)
 		_ = failures.SetReadDeadline(time.Now().Add(abortGrace)) // a pipe supports it
-		r := instancefs.Report{Failure: instancefs.Failure{Message: "the process that accessed the file was killed in the instance"}}
-		_ = json.NewDecoder(io.LimitReader(failures, 64<<10)).Decode(&r) // a killed one reports nothing
+		var r instancefs.Report
+		if json.NewDecoder(io.LimitReader(failures, 64<<10)).Decode(&r) != nil { // a killed one reports nothing
+			r.Failure = instancefs.Failure{Message: "the process that accesses the file was killed in the instance, or could not get its threads",
+				Remedy: "end some of the instance's processes, or raise its limit on processes or memory"}
+		}
 		path = r.Path
 		ended <- cmp.Or(runProblem(x, err), fileProblem(status, r.Failure))
 	}()

@@ -104,6 +104,10 @@ func instanceRows(in *skerryv1.Instance, command string) [][]string {
 	if s.GetCpus() > 0 {
 		cpus = fmt.Sprint(s.GetCpus())
 	}
+	withInit := ""
+	if s.GetInit() {
+		withInit = "yes"
+	}
 	return slices.DeleteFunc([][]string{
 		{"id", in.Id}, {"name", instancerecord.Name(in)}, {"state", in.State}, {"detail", in.Detail},
 		{"ended by", endText(in.EndOwner, in.EndCause)}, {"fault", instancerecord.FaultText(in.Fault)}, {"agent", in.Agent}, {"runner", in.Runner},
@@ -111,7 +115,7 @@ func instanceRows(in *skerryv1.Instance, command string) [][]string {
 		{"labels", pairsText(s.GetLabels())}, {"variables", strings.Join(slices.Sorted(maps.Keys(s.GetEnv())), ",")}, {"network", networkText(s)},
 		{"network fallback", in.NetworkFallback}, {"proxy only", in.ProxyOnly}, {"group", s.GetGroup()}, {"aliases", strings.Join(s.GetAliases(), ",")}, {"host name", in.Hostname}, {"address", in.Address},
 		{"hosts", strings.Join(s.GetHosts(), ",")}, {"joined", s.GetJoin()}, {"scratch", strings.Join(s.GetScratch(), ",")}, {"mounts", mountFlag{s}.String()},
-		{"command", command}, {"main process", in.MainExecution}, {"exit code", instanceio.ExitText(in)}, {"health", instanceio.Health(in)}, {"last check", lastCheckText(in.Health)},
+		{"command", command}, {"init", withInit}, {"main process", in.MainExecution}, {"exit code", instanceio.ExitText(in)}, {"health", instanceio.Health(in)}, {"last check", lastCheckText(in.Health)},
 		{"workspace", in.Workspace}, {"environment", s.GetEnvironmentId()}, {"volumes", strings.Join(s.GetVolumes(), ",")},
 		{"cpus", cpus}, {"memory", s.GetMemory()}, {"shm", s.GetShm()}, {"disk limit", s.GetDisk()}, {"disk used", display.Size(in.DiskBytes)},
 		{"not enforced", strings.Join(instancerecord.Unenforced(in), "; ")},

@@ -34,8 +34,8 @@ func Init(args []string) error {
 	if len(args) > 0 && args[0] == wire.ScopedFlag {
 		return restartScoped(args[1:])
 	}
-	if len(args) > 1 && args[0] == reapFlag {
-		os.Exit(runReaper(args[1:]))
+	if len(args) > 1 && (args[0] == reapFlag || args[0] == limitedReapFlag) {
+		os.Exit(runReaper(args[1:], args[0] == limitedReapFlag))
 	}
 	m, err := meetShim(watchOwnerCalls(args))
 	if err != nil {

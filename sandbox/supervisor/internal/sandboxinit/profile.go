@@ -35,9 +35,9 @@ func (p *leaderPlan) restrict(profile wire.Profile) {
 		return
 	}
 	for i, l := range p.limits {
-		if l.resource == unix.RLIMIT_NPROC && l.value[0] == profile.MaxProcesses {
+		if l.resource == unix.RLIMIT_NPROC && l.value[0] == profile.ProcessLimit() {
 			own, _ := proc.Numbers("/proc/self/task") // without them, the limit is lower
-			limit := profile.MaxProcesses + uint64(len(own))
+			limit := profile.ProcessLimit() + uint64(len(own))
 			p.limits[i].value = [2]uint64{limit, limit}
 		}
 	}

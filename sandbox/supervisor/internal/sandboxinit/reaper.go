@@ -6,27 +6,48 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // reapFlag, as init's first argument, makes it a nest's process 1 in place of the main process, whose
 // arguments follow. It has that one's user and limits, and nothing of the sandbox's init.
-const reapFlag = "--reap"
+// limitedReapFlag does that under a limit on processes.
+const reapFlag, limitedReapFlag = "--reap", "--reap-limited"
 
 // underReaper returns the arguments that run a main process under that program.
-func underReaper(args []string) []string {
-	return append([]string{os.Args[0], "init", reapFlag}, args...)
+func underReaper(args []string, profile wire.Profile) []string {
+	flag := reapFlag
+	if profile.MaxProcesses > 0 {
+		flag = limitedReapFlag
+	}
+	return append([]string{os.Args[0], "init", flag}, args...)
+}
+
+// takeThreads starts the threads that the limit has for the reaper, so that no other process can use them.
+func takeThreads() {
+	for n := range wire.ReaperThreads {
+		if have, _ := proc.Numbers("/proc/self/task"); len(have) >= wire.ReaperThreads {
+			return
+		}
+		reserveThreads(n)
+		time.Sleep(time.Millisecond) // the runtime reuses only the threads that have become idle
+	}
 }
 
 // runReaper does what docker-init does: it starts a program, passes signals on and reaps orphans.
 // It returns the program's exit code, as a shell reports it.
-func runReaper(args []string) int {
+func runReaper(args []string, limited bool) int {
 	signals := make(chan os.Signal, 64)
 	signal.Notify(signals)
-	reserveThreads(1) // the processes may use up their limit
+	reserveThreads(1) // the processes may use up the runner's limit
+	if limited {
+		takeThreads()
+	}
 	main, err := startInForeground(args)
 	if err != nil {
 		fmt.Fprintf(os.Stderr, "init: cannot execute %s: %v\n", args[0], err)

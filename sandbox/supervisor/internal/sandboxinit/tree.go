@@ -13,7 +13,7 @@ import (
 func planPlaced(c wire.Command, limits []wire.Rlimit, aliases *aliases, below *nest) (*leaderPlan, error) {
 	isMain := c.Role == wire.RoleMain
 	if isMain && below != nil && c.Profile.ProcessOne == wire.OneIsReaper {
-		c.Args = underReaper(c.Args)
+		c.Args = underReaper(c.Args, c.Profile)
 	}
 	plan, err := planCommand(c, limits, aliases)
 	if err != nil {

@@ -62,7 +62,7 @@ func processLimit(s *wire.Spec) uint64 {
 	if s.Command == nil || s.Command.Profile.MaxProcesses == 0 {
 		return s.Limits.MaxProcs
 	}
-	own := s.Command.Profile.MaxProcesses
+	own := s.Command.Profile.ProcessLimit()
 	return min(own, cmp.Or(s.Limits.MaxProcs, own))
 }
 

@@ -27,6 +27,17 @@ const (
 	OneIsReaper = "reaper"
 )
 
+// ReaperThreads is the number of threads that OneIsReaper has under a limit on processes.
+const ReaperThreads = 12
+
+// ProcessLimit is MaxProcesses, in which a reaper counts as one, as Docker's init does. 0 is no limit.
+func (p Profile) ProcessLimit() uint64 {
+	if p.MaxProcesses > 0 && p.ProcessOne == OneIsReaper {
+		return p.MaxProcesses + ReaperThreads - 1
+	}
+	return p.MaxProcesses
+}
+
 // Ulimit is a resource limit of each process.
 type Ulimit struct {
 	Resource int    `json:"resource"`
