@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -101,7 +102,7 @@ func (c *Client) Get(t testing.TB, id string) *skerryv1.Execution {
 
 func (c *Client) Wait(t testing.TB, id string) *skerryv1.Execution {
 	t.Helper()
-	for range 6 {
+	for deadline := waittest.Deadline(t); time.Now().Before(deadline); {
 		res, err := c.Executions.GetExecution(t.Context(), connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: id, WaitMs: Millis(20 * time.Second)}))
 		if err != nil {
 			t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -54,7 +55,7 @@ func (a *Apart) Keeper(name string) *Keeper {
 // Ended waits for a change and wants it ready.
 func (k *Keeper) Ended(rev *skerryv1.EnvironmentRevision) *skerryv1.EnvironmentRevision {
 	k.T.Helper()
-	for range 6 {
+	for deadline := waittest.Deadline(k.T); time.Now().Before(deadline); {
 		res, err := k.Env.GetRevision(k.T.Context(), connect.NewRequest(&skerryv1.GetRevisionRequest{RevisionId: rev.GetId(), WaitMs: Millis(20 * time.Second)}))
 		if err != nil {
 			k.T.Fatal(err)

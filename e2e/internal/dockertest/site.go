@@ -83,7 +83,7 @@ add() { echo "$2" | cat /etc/$1 - >"$dir/$1"; mount --bind "$dir/$1" /etc/$1; }
 add passwd "ordinary:x:$uid:$uid::/:/bin/sh"
 add group "shared:x:$group:ordinary"
 case $users in
-root-daemon) exec "$bin/skerry" "$@" ;;
+root-daemon) SUDO_UID=$uid exec "$bin/skerry" "$@" ;; # as with sudo, it trusts the directory of that user
 id-range) for file in subuid subgid; do add $file "$uid:1173741824:65536"; done ;;
 esac
 cp --remove-destination "$bin"/{skerry,skerry-dev,runnerd-shim} "$dir"
