@@ -36,6 +36,14 @@ func withProfile(profile supervisor.Profile) func(*Policy) {
 	return func(p *Policy) { p.Profile = profile }
 }
 
+// perKindOfIDs is perRoot for a test that must always run with a range and with one id, whose filters differ.
+func perKindOfIDs(t *testing.T, test func(*testing.T, *world, layer.Root)) {
+	w := newWorld(t, nil)
+	for name, single := range map[string]bool{"default": false, "single": true} {
+		t.Run(name, func(t *testing.T) { test(t, w, w.newRoot(t, instanceImage, "", single)) })
+	}
+}
+
 var likeDocker = supervisor.Profile{ProcessOne: supervisor.OneIsMain, DockerDefaults: true}
 
 func TestInstanceMainIsProcessOne(t *testing.T) {
@@ -75,7 +83,7 @@ func TestI7InstanceMainGetsNoMoreThanOtherCommands(t *testing.T) {
 		cat /proc/sys/kernel/random/boot_id; head -qc1 /proc/keys /proc/timer_list; ls /proc/acpi /proc/scsi
 		grep ' /proc' /proc/self/mounts | cut -d' ' -f2-4 | while read -r line; do echo "$line" >"/mounts/${line//[\/ ]/_}"; done; cat /mounts/*; rm /mounts/*
 		unshare -m true; unshare -p true; mount -t proc none /srv; echo end`
-	perRoot(t, func(t *testing.T, w *world, root layer.Root) {
+	perKindOfIDs(t, func(t *testing.T, w *world, root layer.Root) {
 		bootID := privateDir(t) + "/boot_id"
 		if err := os.WriteFile(bootID, []byte("own boot\n"), 0o644); err != nil {
 			t.Fatal(err)

@@ -86,7 +86,7 @@ func mainCommands(m devtest.Machines) {
 		{nil, nil, 0, "exited with code 0", "entry cmd\n"},
 		{nil, []string{"own"}, 0, "", "entry own\n"},
 		{[]string{"echo"}, nil, 0, "", "\n"},
-		{[]string{""}, []string{"sh", "-c", "yes | head -n 100000; kill -HUP $$"}, 129, "was ended by SIGHUP", strings.Repeat("y\n", 100000)},
+		{[]string{""}, []string{"sh", "-c", "yes | head -n 100000; kill -HUP $$; exit $$"}, 1, "exited with code 1", strings.Repeat("y\n", 100000)},
 		{[]string{"missing"}, nil, 127, "could not start: program not found", ""},
 		{[]string{"/etc/passwd"}, nil, 126, "could not start: permission denied", ""},
 	} {
@@ -98,6 +98,9 @@ func mainCommands(m devtest.Machines) {
 			m.T.Errorf("it is ephemeral: %v", in)
 		}
 	}
+	hangUp := &skerryv1.MainProcess{Entrypoint: []string{"sh", "-c", "kill -HUP $$"}}
+	wantExit(startMain(m, &skerryv1.InstanceSpec{Main: hangUp}), 129, "was ended by SIGHUP", "")
+	wantExit(startMain(m, &skerryv1.InstanceSpec{Image: "box", Main: hangUp, Init: new(true)}), 129, "exited with code 129", "")
 	terminal := scriptSpec("test -t 0 && echo $TERM")
 	terminal.Image, terminal.Main.Interactive = "", &skerryv1.Interactive{Terminal: &skerryv1.TerminalOptions{}}
 	wantExit(startMain(m, terminal), 0, "", "xterm\r\n")

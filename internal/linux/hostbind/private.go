@@ -67,6 +67,11 @@ func register(paths []string) error {
 // registered reads one of a user's Dirs. It also forgets the paths that are gone, if they are the caller's on this host.
 func registered(dir string, uid int) (paths Private, _ error) {
 	info, err := os.Lstat(dir)
+	if errors.Is(err, os.ErrPermission) {
+		if _, closed, own := hiddenChain(dir); closed { // without an error, it is another user's, as HOME can be after setpriv
+			return nil, own
+		}
+	}
 	if err != nil {
 		return nil, unlessMissing(err)
 	}

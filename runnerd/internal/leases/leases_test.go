@@ -17,6 +17,7 @@ import (
 
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/linux/lease"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -107,7 +108,7 @@ func TestI7TheDaemonKeepsNothingOfAMalformedRequest(t *testing.T) {
 		ours, theirs, _ := os.Pipe()
 		conn.WriteMsgUnix([]byte(message), unix.UnixRights(int(theirs.Fd())), nil)
 		theirs.Close()
-		ours.SetDeadline(time.Now().Add(time.Minute))
+		ours.SetDeadline(waittest.Deadline(t))
 		if got, err := io.ReadAll(io.MultiReader(conn, ours)); string(got) != want || err != nil {
 			t.Errorf("got %s, %v; want %s and the end of the pipe", got, err, want)
 		}

@@ -35,7 +35,7 @@ func openNest(fd string) (*nest, error) {
 	if err := wire.ReadJSON(number, &n.permit); err != nil {
 		return nil, err
 	}
-	if err := stopPassingAdmin(); err != nil {
+	if err := n.permit.stopPassingAdmin(); err != nil {
 		return nil, err
 	}
 	go func() {

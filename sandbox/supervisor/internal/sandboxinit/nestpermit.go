@@ -2,6 +2,7 @@ package sandboxinit
 
 import (
 	"encoding/binary"
+	"errors"
 	"os"
 	"runtime"
 	"slices"
@@ -56,8 +57,9 @@ func allowWithPassword(password uint64) []byte {
 	}
 	program := [...]unix.SockFilter{
 		{Code: load, K: arch},
-		{Code: equal, K: native, Jf: 8},
+		{Code: equal, K: native, Jf: 9},
 		{Code: load, K: number},
+		{Code: equal, K: unix.SYS_CAPSET, Jt: 2}, // which the filter fakes with one id
 		{Code: equal, K: unix.SYS_UNSHARE, Jt: 1},
 		{Code: equal, K: unix.SYS_MOUNT, Jf: 5},
 		{Code: load, K: lastArg},
@@ -80,14 +82,18 @@ func passAdmin() error {
 }
 
 // stopPassingAdmin undoes passAdmin for all threads, so that every later exec drops the capability.
-func stopPassingAdmin() error {
+func (p nestPermit) stopPassingAdmin() error {
 	header, sets := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{}
 	if err := unix.Capget(&header, &sets[0]); err != nil {
 		return os.NewSyscallError("capget", err)
 	}
 	sets[0].Inheritable &^= 1 << unix.CAP_SYS_ADMIN
-	if _, _, errno := syscall.AllThreadsSyscall(unix.SYS_CAPSET, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(&sets[0])), 0); errno != 0 {
+	_, _, errno := syscall.AllThreadsSyscall6(unix.SYS_CAPSET, uintptr(unsafe.Pointer(&header)), uintptr(unsafe.Pointer(&sets[0])), 0, 0, 0, uintptr(p.Password))
+	if errno != 0 {
 		return os.NewSyscallError("capset", errno)
+	}
+	if err := unix.Capget(&header, &sets[0]); err != nil || sets[0].Inheritable&(1<<unix.CAP_SYS_ADMIN) != 0 {
+		return errors.Join(errors.New("capset had no effect"), err)
 	}
 	return nil
 }
