@@ -117,6 +117,9 @@ func PrivateOf(uid int, home string) (Private, error) {
 	var paths Private
 	for _, dir := range dirs {
 		more, err := registered(dir, uid)
+		if _, closed := errors.AsType[*ClosedError](err); closed {
+			return nil, fmt.Errorf("%w; open that directory with chmod u+rwx", err)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("find Skerry's own files: %w", err)
 		}

@@ -87,6 +87,9 @@ func (r *Resolver) resolve(ctx context.Context, s Settings, q Request, plan *Pla
 		return err
 	}
 	own, err := hostbind.PrivateOf(user.UID, user.home)
+	if closed, ok := errors.AsType[*hostbind.ClosedError](err); ok {
+		return problem.Invalid(grantField, "open that directory with chmod u+rwx", "nothing can be mounted, because %v", closed)
+	}
 	if err != nil {
 		return unavailable(grantField, err)
 	}
