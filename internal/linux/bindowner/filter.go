@@ -13,7 +13,7 @@ import (
 	"skerry.internal/internal/linux/userns"
 )
 
-// Unreported, as the sixth argument of a call, keeps the filter from reporting it. No such call has six arguments.
+// Unreported as the sixth argument of a call keeps the filter from reporting it. No such call has six arguments.
 const Unreported = 0x536b7279
 
 // noID leaves an id as it is.

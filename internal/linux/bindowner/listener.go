@@ -54,7 +54,7 @@ func (l listener) ioctl(request uintptr, data unsafe.Pointer) error {
 func (l listener) hasReport() bool {
 	fds := []unix.PollFd{{Fd: int32(l), Events: unix.POLLIN}}
 	for {
-		if _, err := unix.Poll(fds, 0); err != unix.EINTR {
+		if _, err := unix.Poll(fds, 0); err != unix.EINTR { //nolint:errorlint // a bare errno
 			return fds[0].Revents&unix.POLLIN != 0
 		}
 	}
