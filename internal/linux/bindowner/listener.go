@@ -54,7 +54,7 @@ func (l listener) ioctl(request uintptr, data unsafe.Pointer) error {
 func (l listener) hasReport() bool {
 	fds := []unix.PollFd{{Fd: int32(l), Events: unix.POLLIN}}
 	for {
-		if _, err := unix.Poll(fds, 0); err != unix.EINTR { //nolint:errorlint // a bare errno
+		if _, err := unix.Poll(fds, 0); err != unix.EINTR {
 			return fds[0].Revents&unix.POLLIN != 0
 		}
 	}
@@ -79,7 +79,7 @@ func (l listener) respond(r report, errno unix.Errno) {
 
 // proceed lets the kernel make the call. It returns false before Linux 5.5, which cannot do that.
 func (l listener) proceed(r report) bool {
-	return l.ioctl(unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&response{id: r.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE})) != unix.EINVAL
+	return l.ioctl(unix.SECCOMP_IOCTL_NOTIF_SEND, unsafe.Pointer(&response{id: r.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE})) != unix.EINVAL //nolint:errorlint // a bare errno
 }
 
 // Watch runs Serve in a child whenever a call waits at the descriptor of LoadFilter. It does not
