@@ -104,7 +104,7 @@ func TestScriptByHand(t *testing.T) {
 	s := newSite(t, "")
 	s.configure(`gres: "npu:2", time_limit: 1-0`)
 	for _, command := range []string{"run", "script"} {
-		s.root("cd " + s.home + "; { HOME=$PWD timeout 1m skerry slurm " + command + " 2>&1 || true; } | grep 'do not run as root'; [ ! -e pools.state ]")
+		s.root("cd " + s.home + "; { HOME=$PWD SUDO_UID=$(stat -c %u .) timeout 1m skerry slurm " + command + " 2>&1 || true; } | grep 'do not run as root'; [ ! -e pools.state ]")
 	}
 	s.run("skerry slurm script >pilot.sh")
 	s.refused("bash pilot.sh", "not a Slurm job on a compute node")

@@ -68,8 +68,11 @@ func (c oldCoordinator) StartInstance(ctx context.Context, req *connect.Request[
 }
 
 func newerField(req *skerryv1.StartInstanceRequest, level uint32) string {
-	if f := options.Unsupported(req.Spec, level); f != nil {
-		return "spec." + f.JSONName()
+	spec := req.Spec.ProtoReflect()
+	for _, o := range options.Of(spec.Descriptor()) {
+		if o.GetSince() > level && spec.Has(o.Field) { // an explicit false counts too, as it does for a coordinator
+			return "spec." + o.Field.JSONName()
+		}
 	}
 	for i, m := range req.Spec.GetMounts() {
 		if f := options.Unsupported(m, level); f != nil {
