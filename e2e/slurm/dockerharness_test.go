@@ -32,7 +32,9 @@ func TestHarnessesWithDocker(t *testing.T) {
 	}
 	t.Run("root", func(t *testing.T) {
 		h := newHost(t)
-		withDev(h, func(line string) *exec.Cmd { return h.rootCommand("export HOME=$PWD SUDO_UID=$(stat -c %u .); " + line) })
+		withDev(h, func(line string) *exec.Cmd {
+			return h.rootCommand("export HOME=$PWD SUDO_UID=$(stat -c %u .); " + line)
+		})
 	})
 	t.Run("user", func(t *testing.T) {
 		h := newHost(t)

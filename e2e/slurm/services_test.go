@@ -46,7 +46,9 @@ func TestServices(t *testing.T) {
 	outside := startServers(t)
 	t.Run("root", func(t *testing.T) {
 		h := newHost(t)
-		outside.useFromDev(h, func(line string) *exec.Cmd { return h.rootCommand("export HOME=$PWD SUDO_UID=$(stat -c %u .); " + line) }, diskDir(h, 0))
+		outside.useFromDev(h, func(line string) *exec.Cmd {
+			return h.rootCommand("export HOME=$PWD SUDO_UID=$(stat -c %u .); " + line)
+		}, diskDir(h, 0))
 	})
 	t.Run("user", func(t *testing.T) {
 		h := newHost(t)
