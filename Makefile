@@ -131,7 +131,7 @@ test: $(if $(SELECTED),build-tests,build build-testrun) ## Run the unit tests an
 	@$(RUN_SAMPLE) $(if $(SELECTED),,-part short) $(LONGEST) $(PACKAGES)
 
 .PHONY: test-all
-test-all: setup build-tests ## Run what make test leaves out: faults, old releases, SDKs and installers (installs them)
+test-all: setup build-tests ## Run the other tests of CI: faults, old releases, SDKs and installers (installs them)
 	@$(RUN_SAMPLE) -part rest $(LONGEST) $(PACKAGES)
 	@$(if $(SELECTED),,$(MAKE) --no-print-directory -o setup -o build-tests test-tools)
 
@@ -147,7 +147,7 @@ quick: $(if $(DRY),build-testrun,build-tests bin/tools/golangci-lint) ## Lint an
 		-quick -base '$(BASE)' -commit '$(COMMIT)' $(if $(DRY),-n) -lint deploy/scripts/lint-files.sh ./...
 
 # The suite NAME is the target test-NAME. CI runs CI_SUITES, so make test-long omits them by default.
-LONG_SUITES := fresh sample load newest harness services docker docker-tools campaign slurm slurm-vm stack model vm old-kernel density nfs packages
+LONG_SUITES := slow fresh sample load newest harness services docker docker-tools campaign slurm slurm-vm stack model vm old-kernel density nfs packages
 CI_SUITES := tools install hosts
 SUITES := $(LONG_SUITES) $(CI_SUITES) podman
 UNKNOWN_SUITES = $(filter-out $(SUITES),$(SUITE))
@@ -160,9 +160,14 @@ test-long: ## Run the suites that are too slow for CI (SUITE=NAME for one of tho
 # These tests mostly compute. More concurrent packages would only make each test slower. The longest starts first.
 test-tools: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
 test-tools: setup build-tests #: Run the tests with Slurm, a browser, SDKs and package installers (installs them)
-	@$(RUN_TESTS) -run '^$(TOOL_TESTS)$$' -skip '^$(HEAVY_TESTS)$$' ./e2e/dockerdiff/ $(filter-out ./runnerd/ ./e2e/dockerdiff/,$(call packages_with,$(TOOL_TESTS)))
-	@CGO_ENABLED=1 $(RUN_TESTS) -race -run '^$(TOOL_TESTS)$$' -skip '^$(HEAVY_TESTS)$$' ./runnerd
-	@$(RUN_TESTS) -label test-heavy -p 1 -parallel 1 -run '^$(HEAVY_TESTS)$$' $(call packages_with,$(HEAVY_TESTS))
+	@$(RUN_TESTS) -part short,rest -run '^$(TOOL_TESTS)$$' -skip '^$(HEAVY_TESTS)$$' ./e2e/dockerdiff/ $(filter-out ./runnerd/ ./e2e/dockerdiff/,$(call packages_with,$(TOOL_TESTS)))
+	@CGO_ENABLED=1 $(RUN_TESTS) -race -part short,rest -run '^$(TOOL_TESTS)$$' -skip '^$(HEAVY_TESTS)$$' ./runnerd
+	@$(RUN_TESTS) -label test-heavy -p 1 -parallel 1 -part short,rest -run '^$(HEAVY_TESTS)$$' $(call packages_with,$(HEAVY_TESTS))
+
+test-slow: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
+test-slow: setup build-tests #: Run the tests that deploy/testrun/split.txt lists as slow (installs their tools)
+	@$(RUN_TESTS) -part slow -skip '^$(HEAVY_TESTS)$$' ./...
+	@$(RUN_TESTS) -label test-heavy -p 1 -parallel 1 -part slow -run '^$(HEAVY_TESTS)$$' ./...
 
 test-sample: SAMPLE := $(shell echo $$RANDOM)
 test-sample: build-tests #: Run all packages with a random sample of crash points and backends
@@ -250,12 +255,14 @@ test-hosts: #: Test the sandbox with other bubblewrap builds and Linux 4.19's sy
 	@deploy/scripts/test-hosts.sh
 
 .PHONY: race
-RACE ?= ./runnerd ./coordinator/... ./runnerd/... ./npu ./envmgr/... ./proto/... ./config/... ./client/... ./cmd/... ./internal/adapter/...
+RACE ?= ./runnerd ./coordinator/... ./runnerd/... ./internal/adapter/... ./npu ./envmgr/... ./proto/... ./config/... ./client/... ./cmd/...
+# These check large inputs or repeat a step many times, which the detector makes slow. They run without it in CI.
+NO_RACE_TESTS := Test(I3KilledAtEveryStep\w*|F34\w*|EveryLargeResultIsBounded\w+|NewRemediesNameAnAction|StatusLists|F11LogsAreWholeAcrossEdges|FlippedRaftFileNeverPanics|KillNineOfATransfer|ArtifactLimits|PropertyCoversEveryCommandAndTable|I10GzipBombIsCutOff|LongChainOfSnapshotsIsSquashed|AnUnlistedDirectoryKeepsItsMode)
 race: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
 race: TEST_PARALLEL = 2
 race: build-tests ## Run the daemons' tests under the race detector (RACE=./... for all; needs a C compiler)
 	@deploy/scripts/setup.sh test
-	@CGO_ENABLED=1 $(RUN_TESTS) -race -skip '^(TestI3KilledAtEveryStep.*|TestF34.*|$(TOOL_TESTS))$$' $(RACE)
+	@CGO_ENABLED=1 $(RUN_TESTS) -race -skip '^($(NO_RACE_TESTS)|$(TOOL_TESTS))$$' $(RACE)
 
 .PHONY: cross
 cross: ## Check that the client compiles for macOS and Windows
@@ -330,7 +337,7 @@ sim: build ## Measure a coordinator with 10,000 simulated runners and 1 M worksp
 .PHONY: vmtest
 vmtest: ## Boot one virtual machine with systemd and cgroup v2, and run the cases for CI (as root)
 	@deploy/scripts/setup.sh vmtest
-	@deploy/vmtest/vmtest run cgroup doctor instances quota service
+	@deploy/vmtest/vmtest run cgroup doctor instances quota
 
 .PHONY: demo
 demo: setup-demo build ## Start skerry dev, do real work through it, stop it

@@ -46,7 +46,7 @@ func main() {
 	}
 	flag.DurationVar(&o.timeout, "timeout", 0, "as in go test")
 	flag.StringVar(&o.label, "label", "", "save the results as BINARY.LABEL.json")
-	flag.StringVar(&o.part, "part", "", "run one part of split.txt: short or rest")
+	flag.StringVar(&o.part, "part", "", "run these parts of split.txt, separated by commas: short, rest or slow")
 	flag.StringVar(&o.name, "name", "", "run only this test, or TEST/SUBTEST")
 	flag.BoolVar(&o.quick, "quick", false, "run the tests closest to the uncommitted changes, or else to the last commit")
 	flag.StringVar(&o.base, "base", "", "with -quick: take all changes since this revision")
@@ -91,12 +91,15 @@ func (o options) runPart() error {
 	if err != nil {
 		return fmt.Errorf("-skip: %w", err)
 	}
+	run, err := regexp.Compile(o.run)
+	if err != nil {
+		return fmt.Errorf("-run: %w", err)
+	}
 	all, err := index(append(o.buildFlags(), "-find"), o.packages)
 	if err != nil {
 		return err
 	}
-	short, rest := rules.divide(all, skip)
-	chosen := map[string]selection{"short": short, "rest": rest}[o.part]
+	chosen := rules.choose(all, strings.Split(o.part, ","), func(test string) bool { return run.MatchString(test) && !skip.MatchString(test) })
 	if len(chosen) == 0 {
 		return fmt.Errorf("these packages have no test in the part %q", o.part)
 	}

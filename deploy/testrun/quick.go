@@ -123,7 +123,7 @@ func (q *quickPlan) print(w io.Writer) {
 		}
 	}
 	if len(left) > 0 {
-		fmt.Fprintf(w, "left to make test and test-all: %d tests that depend on the change, in %s\n", leftTests, strings.Join(left, " "))
+		fmt.Fprintf(w, "left to make test, test-all and test-long: %d tests that depend on the change, in %s\n", leftTests, strings.Join(left, " "))
 	}
 	if len(q.elsewhere) > 0 {
 		fmt.Fprintf(w, "left to make test-all, test-long or bench: %s\n", strings.Join(q.elsewhere, " "))

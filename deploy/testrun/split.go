@@ -3,7 +3,6 @@ package main
 import (
 	_ "embed"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -11,55 +10,74 @@ import (
 //go:embed split.txt
 var splitText string
 
-// split divides the tests between make test and make test-all. Its keys are the packages' directories.
-type split map[string]*splitRule
+// The parts of the tests. CI runs the first two.
+const (
+	partShort = "short" // make test
+	partRest  = "rest"  // make test-all
+	partSlow  = "slow"  // make test-long SUITE=slow
+)
 
-type splitRule struct {
-	only  bool // make test runs the listed tests, instead of the others
-	tests []string
-}
+// split has the tests that split.txt lists under each heading.
+type split map[heading][]string
+
+// heading is a package's directory with "only", "except" or "slow".
+type heading struct{ dir, kind string }
 
 func parseSplit(text string) (split, error) {
 	s := split{}
-	var rule *splitRule
+	var current heading
 	for i, line := range strings.Split(text, "\n") {
 		line, _, _ = strings.Cut(line, "#")
 		words := strings.Fields(line)
 		switch {
 		case len(words) == 0:
-		case line[0] == '\t' && rule != nil:
-			rule.tests = append(rule.tests, words...)
-		case len(words) == 2 && (words[1] == "only" || words[1] == "except") && s[words[0]] == nil:
-			rule = &splitRule{only: words[1] == "only"}
-			s[words[0]] = rule
+		case line[0] == '\t' && current.dir != "":
+			s[current] = append(s[current], words...)
+		case len(words) == 2 && s.accepts(words[0], words[1]):
+			current = heading{words[0], words[1]}
+			s[current] = nil
 		default:
-			return nil, fmt.Errorf(`split.txt:%d: want a new directory with "only" or "except", or a tab and test names`, i+1)
+			return nil, fmt.Errorf(`split.txt:%d: want a new directory with "only", "except" or "slow", or a tab and test names`, i+1)
 		}
 	}
 	return s, nil
 }
 
-func (s split) isShort(p *goPackage, test string) bool {
-	rule := s[p.path]
-	if rule == nil {
-		return !endToEnd(p)
-	}
-	return slices.Contains(rule.tests, test) == rule.only
+func (s split) has(dir, kind string) bool {
+	_, found := s[heading{dir, kind}]
+	return found
 }
 
-// divide puts each test that is neither skipped nor excluded by a build tag into exactly one part.
-func (s split) divide(all []*goPackage, skip *regexp.Regexp) (short, rest selection) {
-	short, rest = selection{}, selection{}
+// accepts reports whether a heading is valid and contradicts no earlier one.
+func (s split) accepts(dir, kind string) bool {
+	if kind == "only" || kind == "except" {
+		return !s.has(dir, "only") && !s.has(dir, "except")
+	}
+	return kind == "slow" && !s.has(dir, kind)
+}
+
+func (s split) part(p *goPackage, test string) string {
+	lists := func(kind string) bool { return slices.Contains(s[heading{p.path, kind}], test) }
+	switch {
+	case lists("slow"):
+		return partSlow
+	case lists("only"):
+		return partShort
+	case lists("except"), s.has(p.path, "only"), endToEnd(p) && !s.has(p.path, "except"):
+		return partRest
+	}
+	return partShort
+}
+
+// choose returns the wanted tests of some parts, except those that a build tag excludes.
+func (s split) choose(all []*goPackage, parts []string, wanted func(test string) bool) selection {
+	chosen := selection{}
 	for _, p := range all {
 		for _, test := range p.tests() {
-			switch {
-			case skip.MatchString(test):
-			case s.isShort(p, test):
-				short.add(p, test)
-			default:
-				rest.add(p, test)
+			if wanted(test) && slices.Contains(parts, s.part(p, test)) {
+				chosen.add(p, test)
 			}
 		}
 	}
-	return short, rest
+	return chosen
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -20,34 +21,45 @@ func TestSplitNamesExistingTests(t *testing.T) {
 	for _, p := range all {
 		declared[p.path] = p.tests()
 	}
-	for dir, rule := range s {
-		if len(rule.tests) == 0 {
-			t.Errorf("split.txt lists no test for %s", dir)
+	listed := map[string]bool{}
+	for h, tests := range s {
+		if len(tests) == 0 {
+			t.Errorf("split.txt lists no test for %s", h.dir)
 		}
-		for _, test := range rule.tests {
-			if !slices.Contains(declared[dir], test) {
-				t.Errorf("%s has no %s; update deploy/testrun/split.txt", dir, test)
+		for _, test := range tests {
+			if !slices.Contains(declared[h.dir], test) {
+				t.Errorf("%s has no %s; update deploy/testrun/split.txt", h.dir, test)
 			}
+			if listed[h.dir+" "+test] {
+				t.Errorf("split.txt lists %s of %s twice", test, h.dir)
+			}
+			listed[h.dir+" "+test] = true
 		}
 	}
 }
 
 func TestSplitPutsEachTestIntoOnePart(t *testing.T) {
-	s, err := parseSplit("# note\ncas except\n\tTestCollect # slow\n\ne2e/instances only\n\tTestUpload\n")
+	s, err := parseSplit("# note\ncas except\n\tTestCollect # slow\n\ne2e/instances only\n\tTestUpload\n" +
+		"e2e/cli slow\n\tTestHelp\nlib/user slow\n\tTestUser\ne2e/instances slow\n\tTestInstanceWithPip\n")
 	if err != nil {
 		t.Fatal(err)
 	}
-	short, rest := s.divide(exampleIndex(t), regexp.MustCompile("Pip|Pool"))
-	if got := shortNames(short); got != "Restore Rules Unit Upload User" {
-		t.Errorf("short: %s", got)
-	}
-	if got := shortNames(rest); got != "Collect Help InstanceLifecycle Tutorial" {
-		t.Errorf("rest: %s", got)
+	all, skip := exampleIndex(t), regexp.MustCompile("Pip|Pool")
+	for parts, want := range map[string]string{
+		"short":      "Restore Rules Unit Upload",
+		"rest":       "Collect InstanceLifecycle Tutorial",
+		"slow":       "Help User",
+		"short,rest": "Collect InstanceLifecycle Restore Rules Tutorial Unit Upload",
+	} {
+		chosen := s.choose(all, strings.Split(parts, ","), func(test string) bool { return !skip.MatchString(test) })
+		if got := shortNames(chosen); got != want {
+			t.Errorf("%s: %s, want %s", parts, got, want)
+		}
 	}
 }
 
 func TestMalformedSplitIsRefused(t *testing.T) {
-	for _, text := range []string{"\tTestA", "cas", "cas some", "cas only\nTestA", "cas only\ncas except"} {
+	for _, text := range []string{"\tTestA", "cas", "cas some", "cas only\nTestA", "cas only\ncas except", "cas slow\ncas slow"} {
 		if _, err := parseSplit(text); err == nil {
 			t.Errorf("%q is accepted", text)
 		}
