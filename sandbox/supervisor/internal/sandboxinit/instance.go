@@ -167,7 +167,7 @@ func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err er
 	if in.stopping {
 		return 0, nil, errStopping()
 	}
-	plan.mark = in.marks.next()
+	plan.mark, plan.startsPaused = in.marks.next(), in.freezer.paused
 	plan.limits = append(plan.limits, rlimitArg{unix.RLIMIT_LOCKS, [2]uint64{plan.mark, plan.mark}})
 	in.score.raiseDuring(in.defaults.OOMScores, func() { pid, err = plan.start() })
 	if err != nil {

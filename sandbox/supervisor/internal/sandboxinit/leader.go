@@ -56,6 +56,8 @@ type leaderPlan struct {
 	ownParent bool
 	ownPID    int // its id as it sees it, once it has started
 	signals   *mainSignals
+	// startsPaused is set if init stops it as soon as it exists.
+	startsPaused bool
 	// noNewPrivileges sets that flag.
 	noNewPrivileges bool
 }

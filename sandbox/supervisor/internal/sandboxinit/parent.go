@@ -1,8 +1,6 @@
 package sandboxinit
 
 import (
-	"syscall"
-
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/supervisor/internal/proc"
@@ -13,26 +11,24 @@ import (
 // A program whose parent is process 1 concludes that it has already detached, or that its parent has
 // died. Outside a nest, the leader therefore gets a parent that only waits. That process has all
 // signals blocked and shares init's descriptors, so it holds no pipe open. It exits without
-// reaping, and init then reaps the leader.
+// reaping, and init then reaps the leader. It lends its memory to the leader until that one's
+// exec, so a command costs one copy of init's address space, not two.
 //
 //go:norace
 //go:nosplit
 //go:nocheckptr
 func becomeParent(p *leaderPlan) {
-	pid, _, errno := syscall.RawSyscall6(unix.SYS_CLONE, uintptr(unix.SIGCHLD), 0, 0, 0, 0, 0)
-	if errno != 0 {
+	flags := uintptr(unix.SIGCHLD)
+	if !p.startsPaused { // the parent of a vfork cannot stop before its child's exec
+		flags |= unix.CLONE_VM | unix.CLONE_VFORK
+	}
+	if errno := forkAndWait(flags); errno != 0 {
 		giveUp(p, stageFork, errno)
 	}
-	if pid == 0 {
-		return
-	}
-	for errno = unix.EINTR; errno == unix.EINTR; {
-		_, _, errno = syscall.RawSyscall6(unix.SYS_WAITID, unix.P_PID, pid, 0, unix.WEXITED|unix.WNOWAIT|unix.WALL, 0, 0)
-	}
-	for {
-		syscall.RawSyscall(unix.SYS_EXIT_GROUP, 0, 0, 0)
-	}
 }
+
+// waitOptions make waitid return at a child's end, and leave it unreaped.
+const waitOptions = unix.WEXITED | unix.WNOWAIT | unix.WALL
 
 // awaitFork returns when the leader has a copy of init's descriptors, or will never get one.
 func (p *leaderPlan) awaitFork(parent int) {
