@@ -54,8 +54,10 @@ type leaderPlan struct {
 	nest      *nest
 	newProc   *procPlan // set if it is process 1 of nest
 	ownParent bool
-	ownPID    int // its id as it sees it, once it has started
-	signals   *mainSignals
+	// reportsPlace makes init wait for the leader's own id, and for the mounts of newProc.
+	reportsPlace bool
+	ownPID       int // its id as it sees it, once it has started; in a nest only with reportsPlace
+	signals      *mainSignals
 	// startsPaused is set if init stops it as soon as it exists.
 	startsPaused bool
 	// noNewPrivileges sets that flag.

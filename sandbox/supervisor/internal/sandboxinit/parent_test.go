@@ -31,7 +31,8 @@ func TestLeadersParentWaitsAndLeavesTheStatus(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			plan.ownParent, plan.startsPaused, plan.caps.needed = true, c.paused, false
+			plan.ownParent, plan.reportsPlace = true, true
+			plan.startsPaused, plan.caps.needed = c.paused, false
 			leader, err := plan.start()
 			if err != nil {
 				t.Fatal(err)

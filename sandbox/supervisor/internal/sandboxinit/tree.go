@@ -22,6 +22,7 @@ func planPlaced(c wire.Command, limits []wire.Rlimit, aliases *aliases, below *n
 	if c.Role != "" && !below.admit(plan, isMain) {
 		plan.ownParent = !isMain
 	}
+	plan.reportsPlace = plan.ownParent || plan.newProc != nil || plan.nest != nil && c.ReportPID
 	plan.signals = newMainSignals(c, plan)
 	plan.restrict(c.Profile)
 	return plan, nil
@@ -53,7 +54,7 @@ func takePlaceInTree(p *leaderPlan) {
 			giveUp(p, stageProc, errno)
 		}
 	}
-	if p.ownParent || p.nest != nil {
+	if p.reportsPlace {
 		pid, _, _ := syscall.RawSyscall(unix.SYS_GETPID, 0, 0, 0)
 		p.report[0], p.report[1] = stagePlaced, uint32(pid)
 		_, _, _ = syscall.RawSyscall(unix.SYS_WRITE, p.failures, uintptr(unsafe.Pointer(&p.report[0])), 8)
@@ -63,7 +64,7 @@ func takePlaceInTree(p *leaderPlan) {
 // awaitPlace takes the id of init's child, and returns init's id of the leader.
 func (p *leaderPlan) awaitPlace(child int) (int, error) {
 	p.ownPID = child
-	if !p.ownParent && p.nest == nil {
+	if !p.reportsPlace {
 		return child, nil
 	}
 	switch report, found := p.readReport(); {
