@@ -607,7 +607,9 @@ type DeclareArtifactsRequest struct {
 	// add to an artifact whose latest version came from another workspace or path.
 	BaseVersionId string `protobuf:"bytes,5,opt,name=base_version_id,json=baseVersionId,proto3" json:"base_version_id,omitempty"`
 	// Do not keep the files' recipes.
-	NoRecipe      bool `protobuf:"varint,6,opt,name=no_recipe,json=noRecipe,proto3" json:"no_recipe,omitempty"`
+	NoRecipe bool `protobuf:"varint,6,opt,name=no_recipe,json=noRecipe,proto3" json:"no_recipe,omitempty"`
+	// The execution that made the files: one of the candidates that an earlier call returned.
+	ExecutionId   string `protobuf:"bytes,7,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -684,6 +686,13 @@ func (x *DeclareArtifactsRequest) GetNoRecipe() bool {
 	return false
 }
 
+func (x *DeclareArtifactsRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
 type DeclareArtifactsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the order of the paths.
@@ -747,8 +756,13 @@ type DeclaredArtifact struct {
 	// The latest version had these bytes already: it is given, and none was made.
 	Unchanged bool `protobuf:"varint,3,opt,name=unchanged,proto3" json:"unchanged,omitempty"`
 	// Why it failed, in words and for programs.
-	Message       string   `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
-	Problem       *Problem `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
+	Message string   `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`
+	Problem *Problem `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
+	// The command of its recipe, if the caller may read that.
+	Author *ResultAuthor `protobuf:"bytes,6,opt,name=author,proto3" json:"author,omitempty"`
+	// Set if it has no recipe because its author is not known: up to 100 executions that may
+	// have made it. To choose one, declare the file again with execution_id.
+	Candidates    []*ResultAuthor `protobuf:"bytes,7,rep,name=candidates,proto3" json:"candidates,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -818,6 +832,83 @@ func (x *DeclaredArtifact) GetProblem() *Problem {
 	return nil
 }
 
+func (x *DeclaredArtifact) GetAuthor() *ResultAuthor {
+	if x != nil {
+		return x.Author
+	}
+	return nil
+}
+
+func (x *DeclaredArtifact) GetCandidates() []*ResultAuthor {
+	if x != nil {
+		return x.Candidates
+	}
+	return nil
+}
+
+// ResultAuthor is an execution that made a file's content, or may have.
+type ResultAuthor struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	ExecutionId string                 `protobuf:"bytes,1,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	// Its command, shortened if it is long. Empty if its record has expired.
+	Command string `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
+	// Where the content was after it. The file may have been moved or copied since.
+	Path          string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResultAuthor) Reset() {
+	*x = ResultAuthor{}
+	mi := &file_skerry_v1_artifact_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResultAuthor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResultAuthor) ProtoMessage() {}
+
+func (x *ResultAuthor) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_artifact_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResultAuthor.ProtoReflect.Descriptor instead.
+func (*ResultAuthor) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ResultAuthor) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+func (x *ResultAuthor) GetCommand() string {
+	if x != nil {
+		return x.Command
+	}
+	return ""
+}
+
+func (x *ResultAuthor) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
 type ListArtifactsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1..200; 0: 50.
@@ -831,7 +922,7 @@ type ListArtifactsRequest struct {
 
 func (x *ListArtifactsRequest) Reset() {
 	*x = ListArtifactsRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[9]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -843,7 +934,7 @@ func (x *ListArtifactsRequest) String() string {
 func (*ListArtifactsRequest) ProtoMessage() {}
 
 func (x *ListArtifactsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[9]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -856,7 +947,7 @@ func (x *ListArtifactsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListArtifactsRequest.ProtoReflect.Descriptor instead.
 func (*ListArtifactsRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListArtifactsRequest) GetLimit() uint32 {
@@ -890,7 +981,7 @@ type ListArtifactsResponse struct {
 
 func (x *ListArtifactsResponse) Reset() {
 	*x = ListArtifactsResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[10]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -902,7 +993,7 @@ func (x *ListArtifactsResponse) String() string {
 func (*ListArtifactsResponse) ProtoMessage() {}
 
 func (x *ListArtifactsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[10]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -915,7 +1006,7 @@ func (x *ListArtifactsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListArtifactsResponse.ProtoReflect.Descriptor instead.
 func (*ListArtifactsResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListArtifactsResponse) GetArtifacts() []*Artifact {
@@ -945,7 +1036,7 @@ type GetArtifactRequest struct {
 
 func (x *GetArtifactRequest) Reset() {
 	*x = GetArtifactRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[11]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -957,7 +1048,7 @@ func (x *GetArtifactRequest) String() string {
 func (*GetArtifactRequest) ProtoMessage() {}
 
 func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[11]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -970,7 +1061,7 @@ func (x *GetArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactRequest.ProtoReflect.Descriptor instead.
 func (*GetArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetArtifactRequest) GetArtifact() *ArtifactSelector {
@@ -1005,7 +1096,7 @@ type GetArtifactResponse struct {
 
 func (x *GetArtifactResponse) Reset() {
 	*x = GetArtifactResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[12]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1017,7 +1108,7 @@ func (x *GetArtifactResponse) String() string {
 func (*GetArtifactResponse) ProtoMessage() {}
 
 func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[12]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1030,7 +1121,7 @@ func (x *GetArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetArtifactResponse.ProtoReflect.Descriptor instead.
 func (*GetArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GetArtifactResponse) GetArtifact() *Artifact {
@@ -1072,7 +1163,7 @@ type ReadArtifactRequest struct {
 
 func (x *ReadArtifactRequest) Reset() {
 	*x = ReadArtifactRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[13]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1084,7 +1175,7 @@ func (x *ReadArtifactRequest) String() string {
 func (*ReadArtifactRequest) ProtoMessage() {}
 
 func (x *ReadArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[13]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1097,7 +1188,7 @@ func (x *ReadArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadArtifactRequest.ProtoReflect.Descriptor instead.
 func (*ReadArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReadArtifactRequest) GetArtifact() *ArtifactSelector {
@@ -1166,7 +1257,7 @@ type ReadArtifactResponse struct {
 
 func (x *ReadArtifactResponse) Reset() {
 	*x = ReadArtifactResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[14]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1178,7 +1269,7 @@ func (x *ReadArtifactResponse) String() string {
 func (*ReadArtifactResponse) ProtoMessage() {}
 
 func (x *ReadArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[14]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1191,7 +1282,7 @@ func (x *ReadArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadArtifactResponse.ProtoReflect.Descriptor instead.
 func (*ReadArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReadArtifactResponse) GetArtifact() *ArtifactReference {
@@ -1289,7 +1380,7 @@ type DownloadArtifactRequest struct {
 
 func (x *DownloadArtifactRequest) Reset() {
 	*x = DownloadArtifactRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[15]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1301,7 +1392,7 @@ func (x *DownloadArtifactRequest) String() string {
 func (*DownloadArtifactRequest) ProtoMessage() {}
 
 func (x *DownloadArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[15]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1314,7 +1405,7 @@ func (x *DownloadArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadArtifactRequest.ProtoReflect.Descriptor instead.
 func (*DownloadArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{15}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DownloadArtifactRequest) GetArtifact() *ArtifactSelector {
@@ -1344,7 +1435,7 @@ type DownloadArtifactResponse struct {
 
 func (x *DownloadArtifactResponse) Reset() {
 	*x = DownloadArtifactResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[16]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1356,7 +1447,7 @@ func (x *DownloadArtifactResponse) String() string {
 func (*DownloadArtifactResponse) ProtoMessage() {}
 
 func (x *DownloadArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[16]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1369,7 +1460,7 @@ func (x *DownloadArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadArtifactResponse.ProtoReflect.Descriptor instead.
 func (*DownloadArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DownloadArtifactResponse) GetPart() isDownloadArtifactResponse_Part {
@@ -1429,7 +1520,7 @@ type CopyArtifactRequest struct {
 
 func (x *CopyArtifactRequest) Reset() {
 	*x = CopyArtifactRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[17]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1441,7 +1532,7 @@ func (x *CopyArtifactRequest) String() string {
 func (*CopyArtifactRequest) ProtoMessage() {}
 
 func (x *CopyArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[17]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1454,7 +1545,7 @@ func (x *CopyArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyArtifactRequest.ProtoReflect.Descriptor instead.
 func (*CopyArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CopyArtifactRequest) GetArtifact() *ArtifactSelector {
@@ -1509,7 +1600,7 @@ type CopyArtifactResponse struct {
 
 func (x *CopyArtifactResponse) Reset() {
 	*x = CopyArtifactResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[18]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1612,7 @@ func (x *CopyArtifactResponse) String() string {
 func (*CopyArtifactResponse) ProtoMessage() {}
 
 func (x *CopyArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[18]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1625,7 @@ func (x *CopyArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyArtifactResponse.ProtoReflect.Descriptor instead.
 func (*CopyArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CopyArtifactResponse) GetArtifact() *ArtifactReference {
@@ -1596,7 +1687,7 @@ type DeleteArtifactRequest struct {
 
 func (x *DeleteArtifactRequest) Reset() {
 	*x = DeleteArtifactRequest{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[19]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1699,7 @@ func (x *DeleteArtifactRequest) String() string {
 func (*DeleteArtifactRequest) ProtoMessage() {}
 
 func (x *DeleteArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[19]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1712,7 @@ func (x *DeleteArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteArtifactRequest.ProtoReflect.Descriptor instead.
 func (*DeleteArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeleteArtifactRequest) GetArtifact() *ArtifactSelector {
@@ -1641,7 +1732,7 @@ type DeleteArtifactResponse struct {
 
 func (x *DeleteArtifactResponse) Reset() {
 	*x = DeleteArtifactResponse{}
-	mi := &file_skerry_v1_artifact_proto_msgTypes[20]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1653,7 +1744,7 @@ func (x *DeleteArtifactResponse) String() string {
 func (*DeleteArtifactResponse) ProtoMessage() {}
 
 func (x *DeleteArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_artifact_proto_msgTypes[20]
+	mi := &file_skerry_v1_artifact_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1666,7 +1757,7 @@ func (x *DeleteArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteArtifactResponse.ProtoReflect.Descriptor instead.
 func (*DeleteArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_artifact_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeleteArtifactResponse) GetArtifact() *Artifact {
@@ -1732,23 +1823,32 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\x10ArtifactSelector\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\rR\aversion\"\xec\x01\n" +
+	"\aversion\x18\x03 \x01(\rR\aversion\"\x95\x02\n" +
 	"\x17DeclareArtifactsRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x14\n" +
 	"\x05paths\x18\x02 \x03(\tR\x05paths\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12 \n" +
 	"\vdescription\x18\x04 \x01(\tR\vdescription\x12&\n" +
 	"\x0fbase_version_id\x18\x05 \x01(\tR\rbaseVersionId\x12!\n" +
-	"\tno_recipe\x18\x06 \x01(\bB\x04\xea\x84\x1c\x00R\bnoRecipe\"\x80\x01\n" +
+	"\tno_recipe\x18\x06 \x01(\bB\x04\xea\x84\x1c\x00R\bnoRecipe\x12'\n" +
+	"\fexecution_id\x18\a \x01(\tB\x04\xea\x84\x1c\x00R\vexecutionId\"\x80\x01\n" +
 	"\x18DeclareArtifactsResponse\x125\n" +
 	"\aresults\x18\x01 \x03(\v2\x1b.skerry.v1.DeclaredArtifactR\aresults\x12-\n" +
-	"\x12running_executions\x18\x02 \x03(\tR\x11runningExecutions\"\xbd\x01\n" +
+	"\x12running_executions\x18\x02 \x03(\tR\x11runningExecutions\"\xa7\x02\n" +
 	"\x10DeclaredArtifact\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12/\n" +
 	"\bartifact\x18\x02 \x01(\v2\x13.skerry.v1.ArtifactR\bartifact\x12\x1c\n" +
 	"\tunchanged\x18\x03 \x01(\bR\tunchanged\x12\x18\n" +
 	"\amessage\x18\x04 \x01(\tR\amessage\x12,\n" +
-	"\aproblem\x18\x05 \x01(\v2\x12.skerry.v1.ProblemR\aproblem\"e\n" +
+	"\aproblem\x18\x05 \x01(\v2\x12.skerry.v1.ProblemR\aproblem\x12/\n" +
+	"\x06author\x18\x06 \x01(\v2\x17.skerry.v1.ResultAuthorR\x06author\x127\n" +
+	"\n" +
+	"candidates\x18\a \x03(\v2\x17.skerry.v1.ResultAuthorR\n" +
+	"candidates\"_\n" +
+	"\fResultAuthor\x12!\n" +
+	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12\x18\n" +
+	"\acommand\x18\x02 \x01(\tR\acommand\x12\x12\n" +
+	"\x04path\x18\x03 \x01(\tR\x04path\"e\n" +
 	"\x14ListArtifactsRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\rR\x05limit\x12\x1d\n" +
 	"\n" +
@@ -1843,7 +1943,7 @@ func file_skerry_v1_artifact_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_artifact_proto_rawDescData
 }
 
-var file_skerry_v1_artifact_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_skerry_v1_artifact_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_skerry_v1_artifact_proto_goTypes = []any{
 	(*Artifact)(nil),                 // 0: skerry.v1.Artifact
 	(*ArtifactVersion)(nil),          // 1: skerry.v1.ArtifactVersion
@@ -1854,67 +1954,70 @@ var file_skerry_v1_artifact_proto_goTypes = []any{
 	(*DeclareArtifactsRequest)(nil),  // 6: skerry.v1.DeclareArtifactsRequest
 	(*DeclareArtifactsResponse)(nil), // 7: skerry.v1.DeclareArtifactsResponse
 	(*DeclaredArtifact)(nil),         // 8: skerry.v1.DeclaredArtifact
-	(*ListArtifactsRequest)(nil),     // 9: skerry.v1.ListArtifactsRequest
-	(*ListArtifactsResponse)(nil),    // 10: skerry.v1.ListArtifactsResponse
-	(*GetArtifactRequest)(nil),       // 11: skerry.v1.GetArtifactRequest
-	(*GetArtifactResponse)(nil),      // 12: skerry.v1.GetArtifactResponse
-	(*ReadArtifactRequest)(nil),      // 13: skerry.v1.ReadArtifactRequest
-	(*ReadArtifactResponse)(nil),     // 14: skerry.v1.ReadArtifactResponse
-	(*DownloadArtifactRequest)(nil),  // 15: skerry.v1.DownloadArtifactRequest
-	(*DownloadArtifactResponse)(nil), // 16: skerry.v1.DownloadArtifactResponse
-	(*CopyArtifactRequest)(nil),      // 17: skerry.v1.CopyArtifactRequest
-	(*CopyArtifactResponse)(nil),     // 18: skerry.v1.CopyArtifactResponse
-	(*DeleteArtifactRequest)(nil),    // 19: skerry.v1.DeleteArtifactRequest
-	(*DeleteArtifactResponse)(nil),   // 20: skerry.v1.DeleteArtifactResponse
-	(*timestamppb.Timestamp)(nil),    // 21: google.protobuf.Timestamp
-	(*WorkspaceSelector)(nil),        // 22: skerry.v1.WorkspaceSelector
-	(*Problem)(nil),                  // 23: skerry.v1.Problem
-	(*Media)(nil),                    // 24: skerry.v1.Media
+	(*ResultAuthor)(nil),             // 9: skerry.v1.ResultAuthor
+	(*ListArtifactsRequest)(nil),     // 10: skerry.v1.ListArtifactsRequest
+	(*ListArtifactsResponse)(nil),    // 11: skerry.v1.ListArtifactsResponse
+	(*GetArtifactRequest)(nil),       // 12: skerry.v1.GetArtifactRequest
+	(*GetArtifactResponse)(nil),      // 13: skerry.v1.GetArtifactResponse
+	(*ReadArtifactRequest)(nil),      // 14: skerry.v1.ReadArtifactRequest
+	(*ReadArtifactResponse)(nil),     // 15: skerry.v1.ReadArtifactResponse
+	(*DownloadArtifactRequest)(nil),  // 16: skerry.v1.DownloadArtifactRequest
+	(*DownloadArtifactResponse)(nil), // 17: skerry.v1.DownloadArtifactResponse
+	(*CopyArtifactRequest)(nil),      // 18: skerry.v1.CopyArtifactRequest
+	(*CopyArtifactResponse)(nil),     // 19: skerry.v1.CopyArtifactResponse
+	(*DeleteArtifactRequest)(nil),    // 20: skerry.v1.DeleteArtifactRequest
+	(*DeleteArtifactResponse)(nil),   // 21: skerry.v1.DeleteArtifactResponse
+	(*timestamppb.Timestamp)(nil),    // 22: google.protobuf.Timestamp
+	(*WorkspaceSelector)(nil),        // 23: skerry.v1.WorkspaceSelector
+	(*Problem)(nil),                  // 24: skerry.v1.Problem
+	(*Media)(nil),                    // 25: skerry.v1.Media
 }
 var file_skerry_v1_artifact_proto_depIdxs = []int32{
-	21, // 0: skerry.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	22, // 0: skerry.v1.Artifact.created:type_name -> google.protobuf.Timestamp
 	1,  // 1: skerry.v1.Artifact.latest:type_name -> skerry.v1.ArtifactVersion
-	21, // 2: skerry.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	22, // 2: skerry.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
 	3,  // 3: skerry.v1.ArtifactVersion.origin:type_name -> skerry.v1.ArtifactOrigin
 	2,  // 4: skerry.v1.ArtifactVersion.recipe:type_name -> skerry.v1.RecipeStatus
-	22, // 5: skerry.v1.DeclareArtifactsRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	23, // 5: skerry.v1.DeclareArtifactsRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	8,  // 6: skerry.v1.DeclareArtifactsResponse.results:type_name -> skerry.v1.DeclaredArtifact
 	0,  // 7: skerry.v1.DeclaredArtifact.artifact:type_name -> skerry.v1.Artifact
-	23, // 8: skerry.v1.DeclaredArtifact.problem:type_name -> skerry.v1.Problem
-	0,  // 9: skerry.v1.ListArtifactsResponse.artifacts:type_name -> skerry.v1.Artifact
-	5,  // 10: skerry.v1.GetArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	0,  // 11: skerry.v1.GetArtifactResponse.artifact:type_name -> skerry.v1.Artifact
-	1,  // 12: skerry.v1.GetArtifactResponse.versions:type_name -> skerry.v1.ArtifactVersion
-	5,  // 13: skerry.v1.ReadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	4,  // 14: skerry.v1.ReadArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
-	1,  // 15: skerry.v1.ReadArtifactResponse.version:type_name -> skerry.v1.ArtifactVersion
-	24, // 16: skerry.v1.ReadArtifactResponse.media:type_name -> skerry.v1.Media
-	5,  // 17: skerry.v1.DownloadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	1,  // 18: skerry.v1.DownloadArtifactResponse.header:type_name -> skerry.v1.ArtifactVersion
-	5,  // 19: skerry.v1.CopyArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	22, // 20: skerry.v1.CopyArtifactRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	4,  // 21: skerry.v1.CopyArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
-	5,  // 22: skerry.v1.DeleteArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	0,  // 23: skerry.v1.DeleteArtifactResponse.artifact:type_name -> skerry.v1.Artifact
-	6,  // 24: skerry.v1.ArtifactService.DeclareArtifacts:input_type -> skerry.v1.DeclareArtifactsRequest
-	9,  // 25: skerry.v1.ArtifactService.ListArtifacts:input_type -> skerry.v1.ListArtifactsRequest
-	11, // 26: skerry.v1.ArtifactService.GetArtifact:input_type -> skerry.v1.GetArtifactRequest
-	13, // 27: skerry.v1.ArtifactService.ReadArtifact:input_type -> skerry.v1.ReadArtifactRequest
-	15, // 28: skerry.v1.ArtifactService.DownloadArtifact:input_type -> skerry.v1.DownloadArtifactRequest
-	17, // 29: skerry.v1.ArtifactService.CopyArtifact:input_type -> skerry.v1.CopyArtifactRequest
-	19, // 30: skerry.v1.ArtifactService.DeleteArtifact:input_type -> skerry.v1.DeleteArtifactRequest
-	7,  // 31: skerry.v1.ArtifactService.DeclareArtifacts:output_type -> skerry.v1.DeclareArtifactsResponse
-	10, // 32: skerry.v1.ArtifactService.ListArtifacts:output_type -> skerry.v1.ListArtifactsResponse
-	12, // 33: skerry.v1.ArtifactService.GetArtifact:output_type -> skerry.v1.GetArtifactResponse
-	14, // 34: skerry.v1.ArtifactService.ReadArtifact:output_type -> skerry.v1.ReadArtifactResponse
-	16, // 35: skerry.v1.ArtifactService.DownloadArtifact:output_type -> skerry.v1.DownloadArtifactResponse
-	18, // 36: skerry.v1.ArtifactService.CopyArtifact:output_type -> skerry.v1.CopyArtifactResponse
-	20, // 37: skerry.v1.ArtifactService.DeleteArtifact:output_type -> skerry.v1.DeleteArtifactResponse
-	31, // [31:38] is the sub-list for method output_type
-	24, // [24:31] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	24, // 8: skerry.v1.DeclaredArtifact.problem:type_name -> skerry.v1.Problem
+	9,  // 9: skerry.v1.DeclaredArtifact.author:type_name -> skerry.v1.ResultAuthor
+	9,  // 10: skerry.v1.DeclaredArtifact.candidates:type_name -> skerry.v1.ResultAuthor
+	0,  // 11: skerry.v1.ListArtifactsResponse.artifacts:type_name -> skerry.v1.Artifact
+	5,  // 12: skerry.v1.GetArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	0,  // 13: skerry.v1.GetArtifactResponse.artifact:type_name -> skerry.v1.Artifact
+	1,  // 14: skerry.v1.GetArtifactResponse.versions:type_name -> skerry.v1.ArtifactVersion
+	5,  // 15: skerry.v1.ReadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	4,  // 16: skerry.v1.ReadArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
+	1,  // 17: skerry.v1.ReadArtifactResponse.version:type_name -> skerry.v1.ArtifactVersion
+	25, // 18: skerry.v1.ReadArtifactResponse.media:type_name -> skerry.v1.Media
+	5,  // 19: skerry.v1.DownloadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	1,  // 20: skerry.v1.DownloadArtifactResponse.header:type_name -> skerry.v1.ArtifactVersion
+	5,  // 21: skerry.v1.CopyArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	23, // 22: skerry.v1.CopyArtifactRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	4,  // 23: skerry.v1.CopyArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
+	5,  // 24: skerry.v1.DeleteArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	0,  // 25: skerry.v1.DeleteArtifactResponse.artifact:type_name -> skerry.v1.Artifact
+	6,  // 26: skerry.v1.ArtifactService.DeclareArtifacts:input_type -> skerry.v1.DeclareArtifactsRequest
+	10, // 27: skerry.v1.ArtifactService.ListArtifacts:input_type -> skerry.v1.ListArtifactsRequest
+	12, // 28: skerry.v1.ArtifactService.GetArtifact:input_type -> skerry.v1.GetArtifactRequest
+	14, // 29: skerry.v1.ArtifactService.ReadArtifact:input_type -> skerry.v1.ReadArtifactRequest
+	16, // 30: skerry.v1.ArtifactService.DownloadArtifact:input_type -> skerry.v1.DownloadArtifactRequest
+	18, // 31: skerry.v1.ArtifactService.CopyArtifact:input_type -> skerry.v1.CopyArtifactRequest
+	20, // 32: skerry.v1.ArtifactService.DeleteArtifact:input_type -> skerry.v1.DeleteArtifactRequest
+	7,  // 33: skerry.v1.ArtifactService.DeclareArtifacts:output_type -> skerry.v1.DeclareArtifactsResponse
+	11, // 34: skerry.v1.ArtifactService.ListArtifacts:output_type -> skerry.v1.ListArtifactsResponse
+	13, // 35: skerry.v1.ArtifactService.GetArtifact:output_type -> skerry.v1.GetArtifactResponse
+	15, // 36: skerry.v1.ArtifactService.ReadArtifact:output_type -> skerry.v1.ReadArtifactResponse
+	17, // 37: skerry.v1.ArtifactService.DownloadArtifact:output_type -> skerry.v1.DownloadArtifactResponse
+	19, // 38: skerry.v1.ArtifactService.CopyArtifact:output_type -> skerry.v1.CopyArtifactResponse
+	21, // 39: skerry.v1.ArtifactService.DeleteArtifact:output_type -> skerry.v1.DeleteArtifactResponse
+	33, // [33:40] is the sub-list for method output_type
+	26, // [26:33] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_artifact_proto_init() }
@@ -1926,18 +2029,18 @@ func file_skerry_v1_artifact_proto_init() {
 	file_skerry_v1_problem_proto_init()
 	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_workspace_proto_init()
-	file_skerry_v1_artifact_proto_msgTypes[16].OneofWrappers = []any{
+	file_skerry_v1_artifact_proto_msgTypes[17].OneofWrappers = []any{
 		(*DownloadArtifactResponse_Header)(nil),
 		(*DownloadArtifactResponse_Data)(nil),
 	}
-	file_skerry_v1_artifact_proto_msgTypes[17].OneofWrappers = []any{}
+	file_skerry_v1_artifact_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_artifact_proto_rawDesc), len(file_skerry_v1_artifact_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

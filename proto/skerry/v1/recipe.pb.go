@@ -27,7 +27,8 @@ type Recipe struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	ExecutionId string                 `protobuf:"bytes,1,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
 	Command     *Command               `protobuf:"bytes,2,opt,name=command,proto3" json:"command,omitempty"`
-	// The file that the command wrote, from the workspace root.
+	// The file that the command wrote, from the workspace root. It differs from the
+	// version's path if the file was moved or copied before it was declared.
 	Path string `protobuf:"bytes,3,opt,name=path,proto3" json:"path,omitempty"`
 	// Digest of the workspace's files when the command started.
 	InputSnapshot string          `protobuf:"bytes,4,opt,name=input_snapshot,json=inputSnapshot,proto3" json:"input_snapshot,omitempty"`
@@ -44,8 +45,11 @@ type Recipe struct {
 	Bytes uint64 `protobuf:"varint,12,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// The environment is a starter base whose files the recipe does not contain.
 	EnvironmentByName bool `protobuf:"varint,13,opt,name=environment_by_name,json=environmentByName,proto3" json:"environment_by_name,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// How the execution was identified: "history" if the workspace's history shows it, or
+	// "choice" if the caller chose it among candidates. Empty in a recipe from an older runner.
+	IdentifiedBy  string `protobuf:"bytes,14,opt,name=identified_by,json=identifiedBy,proto3" json:"identified_by,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Recipe) Reset() {
@@ -169,6 +173,13 @@ func (x *Recipe) GetEnvironmentByName() bool {
 	return false
 }
 
+func (x *Recipe) GetIdentifiedBy() string {
+	if x != nil {
+		return x.IdentifiedBy
+	}
+	return ""
+}
+
 // Unfixed is something that a rerun cannot hold fixed.
 type Unfixed struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -236,7 +247,8 @@ type Rerun struct {
 	Path      string `protobuf:"bytes,5,opt,name=path,proto3" json:"path,omitempty"`
 	// Empty until it has ended. Then "same" or "different" bytes, "missing" if the command
 	// did not write the file, "failed" if it ended otherwise than the original, or
-	// "inconclusive" if it did not start, was cancelled or met a fault of the cluster.
+	// "inconclusive" if it did not start, was cancelled or met a fault of the cluster, or if
+	// its input already had the bytes.
 	Outcome string `protobuf:"bytes,6,opt,name=outcome,proto3" json:"outcome,omitempty"`
 	// The outcome or the progress, in words.
 	Detail         string `protobuf:"bytes,7,opt,name=detail,proto3" json:"detail,omitempty"`
@@ -684,8 +696,10 @@ type RerunArtifactRequest struct {
 	WaitMs uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	// Let the command write to writable volumes, where it may replace the original's files.
 	WritableVolumes bool `protobuf:"varint,6,opt,name=writable_volumes,json=writableVolumes,proto3" json:"writable_volumes,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// Wait only until the command is submitted or refused, to learn the rerun's id early.
+	ReturnWhenStarted bool `protobuf:"varint,7,opt,name=return_when_started,json=returnWhenStarted,proto3" json:"return_when_started,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *RerunArtifactRequest) Reset() {
@@ -756,6 +770,13 @@ func (x *RerunArtifactRequest) GetWaitMs() uint32 {
 func (x *RerunArtifactRequest) GetWritableVolumes() bool {
 	if x != nil {
 		return x.WritableVolumes
+	}
+	return false
+}
+
+func (x *RerunArtifactRequest) GetReturnWhenStarted() bool {
+	if x != nil {
+		return x.ReturnWhenStarted
 	}
 	return false
 }
@@ -985,7 +1006,7 @@ var File_skerry_v1_recipe_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_recipe_proto_rawDesc = "" +
 	"\n" +
-	"\x16skerry/v1/recipe.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\"\x80\x04\n" +
+	"\x16skerry/v1/recipe.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\"\xa5\x04\n" +
 	"\x06Recipe\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12,\n" +
 	"\acommand\x18\x02 \x01(\v2\x12.skerry.v1.CommandR\acommand\x12\x12\n" +
@@ -1000,7 +1021,8 @@ const file_skerry_v1_recipe_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x12 \n" +
 	"\voverlapping\x18\v \x03(\tR\voverlapping\x12\x14\n" +
 	"\x05bytes\x18\f \x01(\x04R\x05bytes\x12.\n" +
-	"\x13environment_by_name\x18\r \x01(\bR\x11environmentByName\"5\n" +
+	"\x13environment_by_name\x18\r \x01(\bR\x11environmentByName\x12#\n" +
+	"\ridentified_by\x18\x0e \x01(\tR\fidentifiedBy\"5\n" +
 	"\aUnfixed\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\"\xf0\x02\n" +
@@ -1034,14 +1056,15 @@ const file_skerry_v1_recipe_proto_rawDesc = "" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\"\x82\x01\n" +
 	"\x15ReleaseRecipeResponse\x128\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1c.skerry.v1.ArtifactReferenceR\bartifact\x12/\n" +
-	"\x06status\x18\x02 \x01(\v2\x17.skerry.v1.RecipeStatusR\x06status\"\xb9\x02\n" +
+	"\x06status\x18\x02 \x01(\v2\x17.skerry.v1.RecipeStatusR\x06status\"\xef\x02\n" +
 	"\x14RerunArtifactRequest\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12:\n" +
 	"\x03env\x18\x03 \x03(\v2(.skerry.v1.RerunArtifactRequest.EnvEntryR\x03env\x12\x18\n" +
 	"\anetwork\x18\x04 \x01(\tR\anetwork\x12\x17\n" +
 	"\await_ms\x18\x05 \x01(\rR\x06waitMs\x12)\n" +
-	"\x10writable_volumes\x18\x06 \x01(\bR\x0fwritableVolumes\x1a6\n" +
+	"\x10writable_volumes\x18\x06 \x01(\bR\x0fwritableVolumes\x124\n" +
+	"\x13return_when_started\x18\a \x01(\bB\x04\xea\x84\x1c\x00R\x11returnWhenStarted\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +

@@ -21,6 +21,145 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type SearchInputRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Agent       string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	Workspace   string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Epoch       uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	ExecutionId string                 `protobuf:"bytes,4,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	// The execution's last commit, and the result's path in it.
+	Commit        string `protobuf:"bytes,5,opt,name=commit,proto3" json:"commit,omitempty"`
+	Path          string `protobuf:"bytes,6,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchInputRequest) Reset() {
+	*x = SearchInputRequest{}
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchInputRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchInputRequest) ProtoMessage() {}
+
+func (x *SearchInputRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchInputRequest.ProtoReflect.Descriptor instead.
+func (*SearchInputRequest) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *SearchInputRequest) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *SearchInputRequest) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *SearchInputRequest) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *SearchInputRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+func (x *SearchInputRequest) GetCommit() string {
+	if x != nil {
+		return x.Commit
+	}
+	return ""
+}
+
+func (x *SearchInputRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+type SearchInputResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// A file or a Git repository of the input that has the content. Empty: there is none.
+	Holder string `protobuf:"bytes,1,opt,name=holder,proto3" json:"holder,omitempty"`
+	// The input is no longer in the history, and was not searched.
+	Expired       bool `protobuf:"varint,2,opt,name=expired,proto3" json:"expired,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SearchInputResponse) Reset() {
+	*x = SearchInputResponse{}
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SearchInputResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SearchInputResponse) ProtoMessage() {}
+
+func (x *SearchInputResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SearchInputResponse.ProtoReflect.Descriptor instead.
+func (*SearchInputResponse) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SearchInputResponse) GetHolder() string {
+	if x != nil {
+		return x.Holder
+	}
+	return ""
+}
+
+func (x *SearchInputResponse) GetExpired() bool {
+	if x != nil {
+		return x.Expired
+	}
+	return false
+}
+
 type KeepRecipeRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	RecipeId  string                 `protobuf:"bytes,1,opt,name=recipe_id,json=recipeId,proto3" json:"recipe_id,omitempty"`
@@ -32,14 +171,18 @@ type KeepRecipeRequest struct {
 	// Recipes on this runner that the new one may share files with, newest first.
 	Bases []string `protobuf:"bytes,7,rep,name=bases,proto3" json:"bases,omitempty"`
 	// The records that an earlier response asked for, as far as other runners have them.
-	Executions    []*Execution `protobuf:"bytes,8,rep,name=executions,proto3" json:"executions,omitempty"`
+	Executions []*Execution `protobuf:"bytes,8,rep,name=executions,proto3" json:"executions,omitempty"`
+	// The candidate that the caller chose.
+	ExecutionId string `protobuf:"bytes,9,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	// The coordinator can rerun a recipe whose path is not the version's.
+	AnyPath       bool `protobuf:"varint,10,opt,name=any_path,json=anyPath,proto3" json:"any_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *KeepRecipeRequest) Reset() {
 	*x = KeepRecipeRequest{}
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[0]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -51,7 +194,7 @@ func (x *KeepRecipeRequest) String() string {
 func (*KeepRecipeRequest) ProtoMessage() {}
 
 func (x *KeepRecipeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[0]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -64,7 +207,7 @@ func (x *KeepRecipeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepRecipeRequest.ProtoReflect.Descriptor instead.
 func (*KeepRecipeRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{0}
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *KeepRecipeRequest) GetRecipeId() string {
@@ -123,6 +266,20 @@ func (x *KeepRecipeRequest) GetExecutions() []*Execution {
 	return nil
 }
 
+func (x *KeepRecipeRequest) GetExecutionId() string {
+	if x != nil {
+		return x.ExecutionId
+	}
+	return ""
+}
+
+func (x *KeepRecipeRequest) GetAnyPath() bool {
+	if x != nil {
+		return x.AnyPath
+	}
+	return false
+}
+
 // KeepRecipeResponse has either tree or missing.
 type KeepRecipeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -135,13 +292,15 @@ type KeepRecipeResponse struct {
 	Missing string `protobuf:"bytes,5,opt,name=missing,proto3" json:"missing,omitempty"`
 	// With missing: executions that ran on another runner. Repeat the call with their records.
 	UnknownExecutions []string `protobuf:"bytes,6,rep,name=unknown_executions,json=unknownExecutions,proto3" json:"unknown_executions,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// With missing: the executions that may have made the content.
+	Candidates    []*ResultAuthor `protobuf:"bytes,7,rep,name=candidates,proto3" json:"candidates,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *KeepRecipeResponse) Reset() {
 	*x = KeepRecipeResponse{}
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[1]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -153,7 +312,7 @@ func (x *KeepRecipeResponse) String() string {
 func (*KeepRecipeResponse) ProtoMessage() {}
 
 func (x *KeepRecipeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[1]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -166,7 +325,7 @@ func (x *KeepRecipeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepRecipeResponse.ProtoReflect.Descriptor instead.
 func (*KeepRecipeResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{1}
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *KeepRecipeResponse) GetTree() string {
@@ -211,11 +370,28 @@ func (x *KeepRecipeResponse) GetUnknownExecutions() []string {
 	return nil
 }
 
+func (x *KeepRecipeResponse) GetCandidates() []*ResultAuthor {
+	if x != nil {
+		return x.Candidates
+	}
+	return nil
+}
+
 var File_skerry_v1_runnerrecipe_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerrecipe_proto_rawDesc = "" +
 	"\n" +
-	"\x1cskerry/v1/runnerrecipe.proto\x12\tskerry.v1\x1a\x19skerry/v1/execution.proto\"\xf2\x01\n" +
+	"\x1cskerry/v1/runnerrecipe.proto\x12\tskerry.v1\x1a\x18skerry/v1/artifact.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\"\xdd\x01\n" +
+	"\x12SearchInputRequest\x12\x1c\n" +
+	"\x05agent\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\x05agent\x12$\n" +
+	"\tworkspace\x18\x02 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\tworkspace\x12\x1c\n" +
+	"\x05epoch\x18\x03 \x01(\x04B\x06\xea\x84\x1c\x02\b\aR\x05epoch\x12)\n" +
+	"\fexecution_id\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\vexecutionId\x12\x1e\n" +
+	"\x06commit\x18\x05 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\x06commit\x12\x1a\n" +
+	"\x04path\x18\x06 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\x04path\"G\n" +
+	"\x13SearchInputResponse\x12\x16\n" +
+	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x18\n" +
+	"\aexpired\x18\x02 \x01(\bR\aexpired\"\xc0\x02\n" +
 	"\x11KeepRecipeRequest\x12\x1b\n" +
 	"\trecipe_id\x18\x01 \x01(\tR\brecipeId\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
@@ -226,7 +402,10 @@ const file_skerry_v1_runnerrecipe_proto_rawDesc = "" +
 	"\x05bases\x18\a \x03(\tR\x05bases\x124\n" +
 	"\n" +
 	"executions\x18\b \x03(\v2\x14.skerry.v1.ExecutionR\n" +
-	"executions\"\xbc\x01\n" +
+	"executions\x12)\n" +
+	"\fexecution_id\x18\t \x01(\tB\x06\xea\x84\x1c\x02\b\aR\vexecutionId\x12!\n" +
+	"\bany_path\x18\n" +
+	" \x01(\bB\x06\xea\x84\x1c\x02\b\aR\aanyPath\"\xf5\x01\n" +
 	"\x12KeepRecipeResponse\x12\x12\n" +
 	"\x04tree\x18\x01 \x01(\tR\x04tree\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1f\n" +
@@ -234,10 +413,15 @@ const file_skerry_v1_runnerrecipe_proto_rawDesc = "" +
 	"addedBytes\x12\x12\n" +
 	"\x04base\x18\x04 \x01(\tR\x04base\x12\x18\n" +
 	"\amissing\x18\x05 \x01(\tR\amissing\x12-\n" +
-	"\x12unknown_executions\x18\x06 \x03(\tR\x11unknownExecutions2a\n" +
+	"\x12unknown_executions\x18\x06 \x03(\tR\x11unknownExecutions\x127\n" +
+	"\n" +
+	"candidates\x18\a \x03(\v2\x17.skerry.v1.ResultAuthorR\n" +
+	"candidates2a\n" +
 	"\x14RecipeControlService\x12I\n" +
 	"\n" +
-	"KeepRecipe\x12\x1c.skerry.v1.KeepRecipeRequest\x1a\x1d.skerry.v1.KeepRecipeResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"KeepRecipe\x12\x1c.skerry.v1.KeepRecipeRequest\x1a\x1d.skerry.v1.KeepRecipeResponse2c\n" +
+	"\x13RerunControlService\x12L\n" +
+	"\vSearchInput\x12\x1d.skerry.v1.SearchInputRequest\x1a\x1e.skerry.v1.SearchInputResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_runnerrecipe_proto_rawDescOnce sync.Once
@@ -251,21 +435,27 @@ func file_skerry_v1_runnerrecipe_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runnerrecipe_proto_rawDescData
 }
 
-var file_skerry_v1_runnerrecipe_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_skerry_v1_runnerrecipe_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_skerry_v1_runnerrecipe_proto_goTypes = []any{
-	(*KeepRecipeRequest)(nil),  // 0: skerry.v1.KeepRecipeRequest
-	(*KeepRecipeResponse)(nil), // 1: skerry.v1.KeepRecipeResponse
-	(*Execution)(nil),          // 2: skerry.v1.Execution
+	(*SearchInputRequest)(nil),  // 0: skerry.v1.SearchInputRequest
+	(*SearchInputResponse)(nil), // 1: skerry.v1.SearchInputResponse
+	(*KeepRecipeRequest)(nil),   // 2: skerry.v1.KeepRecipeRequest
+	(*KeepRecipeResponse)(nil),  // 3: skerry.v1.KeepRecipeResponse
+	(*Execution)(nil),           // 4: skerry.v1.Execution
+	(*ResultAuthor)(nil),        // 5: skerry.v1.ResultAuthor
 }
 var file_skerry_v1_runnerrecipe_proto_depIdxs = []int32{
-	2, // 0: skerry.v1.KeepRecipeRequest.executions:type_name -> skerry.v1.Execution
-	0, // 1: skerry.v1.RecipeControlService.KeepRecipe:input_type -> skerry.v1.KeepRecipeRequest
-	1, // 2: skerry.v1.RecipeControlService.KeepRecipe:output_type -> skerry.v1.KeepRecipeResponse
-	2, // [2:3] is the sub-list for method output_type
-	1, // [1:2] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	4, // 0: skerry.v1.KeepRecipeRequest.executions:type_name -> skerry.v1.Execution
+	5, // 1: skerry.v1.KeepRecipeResponse.candidates:type_name -> skerry.v1.ResultAuthor
+	2, // 2: skerry.v1.RecipeControlService.KeepRecipe:input_type -> skerry.v1.KeepRecipeRequest
+	0, // 3: skerry.v1.RerunControlService.SearchInput:input_type -> skerry.v1.SearchInputRequest
+	3, // 4: skerry.v1.RecipeControlService.KeepRecipe:output_type -> skerry.v1.KeepRecipeResponse
+	1, // 5: skerry.v1.RerunControlService.SearchInput:output_type -> skerry.v1.SearchInputResponse
+	4, // [4:6] is the sub-list for method output_type
+	2, // [2:4] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerrecipe_proto_init() }
@@ -273,16 +463,18 @@ func file_skerry_v1_runnerrecipe_proto_init() {
 	if File_skerry_v1_runnerrecipe_proto != nil {
 		return
 	}
+	file_skerry_v1_artifact_proto_init()
 	file_skerry_v1_execution_proto_init()
+	file_skerry_v1_rule_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runnerrecipe_proto_rawDesc), len(file_skerry_v1_runnerrecipe_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   4,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_skerry_v1_runnerrecipe_proto_goTypes,
 		DependencyIndexes: file_skerry_v1_runnerrecipe_proto_depIdxs,

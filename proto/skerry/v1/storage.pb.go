@@ -272,10 +272,12 @@ func (x *RunnerStorage) GetRegistryImageBytes() uint64 {
 }
 
 type GetStorageRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Workspace     *WorkspaceSelector     `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Workspace *WorkspaceSelector     `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	// Also report what PruneStorage with this keep_snapshots would cost.
+	PreviewKeepSnapshots uint32 `protobuf:"varint,2,opt,name=preview_keep_snapshots,json=previewKeepSnapshots,proto3" json:"preview_keep_snapshots,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
 }
 
 func (x *GetStorageRequest) Reset() {
@@ -315,10 +317,19 @@ func (x *GetStorageRequest) GetWorkspace() *WorkspaceSelector {
 	return nil
 }
 
+func (x *GetStorageRequest) GetPreviewKeepSnapshots() uint32 {
+	if x != nil {
+		return x.PreviewKeepSnapshots
+	}
+	return 0
+}
+
 type GetStorageResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Agent         *AgentStorage          `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
-	Runner        *RunnerStorage         `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Agent  *AgentStorage          `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	Runner *RunnerStorage         `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
+	// With preview_keep_snapshots. Unset if a daemon is too old to report it.
+	Undeclared    *UndeclaredResults `protobuf:"bytes,3,opt,name=undeclared,proto3" json:"undeclared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -367,6 +378,120 @@ func (x *GetStorageResponse) GetRunner() *RunnerStorage {
 	return nil
 }
 
+func (x *GetStorageResponse) GetUndeclared() *UndeclaredResults {
+	if x != nil {
+		return x.Undeclared
+	}
+	return nil
+}
+
+// UndeclaredResults are the files that commands wrote, that have no recipe yet, and that
+// cannot get one after the snapshots are removed.
+type UndeclaredResults struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Total uint32                 `protobuf:"varint,1,opt,name=total,proto3" json:"total,omitempty"`
+	// Up to 20 of them, newest first. Empty for an admin who names another agent's workspace.
+	Files         []*UndeclaredResult `protobuf:"bytes,2,rep,name=files,proto3" json:"files,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UndeclaredResults) Reset() {
+	*x = UndeclaredResults{}
+	mi := &file_skerry_v1_storage_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UndeclaredResults) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UndeclaredResults) ProtoMessage() {}
+
+func (x *UndeclaredResults) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_storage_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UndeclaredResults.ProtoReflect.Descriptor instead.
+func (*UndeclaredResults) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_storage_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *UndeclaredResults) GetTotal() uint32 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *UndeclaredResults) GetFiles() []*UndeclaredResult {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+type UndeclaredResult struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Digest        string                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UndeclaredResult) Reset() {
+	*x = UndeclaredResult{}
+	mi := &file_skerry_v1_storage_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UndeclaredResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UndeclaredResult) ProtoMessage() {}
+
+func (x *UndeclaredResult) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_storage_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UndeclaredResult.ProtoReflect.Descriptor instead.
+func (*UndeclaredResult) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_storage_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *UndeclaredResult) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *UndeclaredResult) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
 type ListStorageRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Runner        string                 `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
@@ -376,7 +501,7 @@ type ListStorageRequest struct {
 
 func (x *ListStorageRequest) Reset() {
 	*x = ListStorageRequest{}
-	mi := &file_skerry_v1_storage_proto_msgTypes[4]
+	mi := &file_skerry_v1_storage_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -388,7 +513,7 @@ func (x *ListStorageRequest) String() string {
 func (*ListStorageRequest) ProtoMessage() {}
 
 func (x *ListStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_storage_proto_msgTypes[4]
+	mi := &file_skerry_v1_storage_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -401,7 +526,7 @@ func (x *ListStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStorageRequest.ProtoReflect.Descriptor instead.
 func (*ListStorageRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_storage_proto_rawDescGZIP(), []int{4}
+	return file_skerry_v1_storage_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListStorageRequest) GetRunner() string {
@@ -422,7 +547,7 @@ type ListStorageResponse struct {
 
 func (x *ListStorageResponse) Reset() {
 	*x = ListStorageResponse{}
-	mi := &file_skerry_v1_storage_proto_msgTypes[5]
+	mi := &file_skerry_v1_storage_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -434,7 +559,7 @@ func (x *ListStorageResponse) String() string {
 func (*ListStorageResponse) ProtoMessage() {}
 
 func (x *ListStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_storage_proto_msgTypes[5]
+	mi := &file_skerry_v1_storage_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -447,7 +572,7 @@ func (x *ListStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStorageResponse.ProtoReflect.Descriptor instead.
 func (*ListStorageResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_storage_proto_rawDescGZIP(), []int{5}
+	return file_skerry_v1_storage_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListStorageResponse) GetAgents() []*AgentStorage {
@@ -480,7 +605,7 @@ type PruneStorageRequest struct {
 
 func (x *PruneStorageRequest) Reset() {
 	*x = PruneStorageRequest{}
-	mi := &file_skerry_v1_storage_proto_msgTypes[6]
+	mi := &file_skerry_v1_storage_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -492,7 +617,7 @@ func (x *PruneStorageRequest) String() string {
 func (*PruneStorageRequest) ProtoMessage() {}
 
 func (x *PruneStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_storage_proto_msgTypes[6]
+	mi := &file_skerry_v1_storage_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -505,7 +630,7 @@ func (x *PruneStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneStorageRequest.ProtoReflect.Descriptor instead.
 func (*PruneStorageRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_storage_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_storage_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PruneStorageRequest) GetWorkspace() *WorkspaceSelector {
@@ -550,7 +675,7 @@ type PruneStorageResponse struct {
 
 func (x *PruneStorageResponse) Reset() {
 	*x = PruneStorageResponse{}
-	mi := &file_skerry_v1_storage_proto_msgTypes[7]
+	mi := &file_skerry_v1_storage_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -562,7 +687,7 @@ func (x *PruneStorageResponse) String() string {
 func (*PruneStorageResponse) ProtoMessage() {}
 
 func (x *PruneStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_storage_proto_msgTypes[7]
+	mi := &file_skerry_v1_storage_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -575,7 +700,7 @@ func (x *PruneStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneStorageResponse.ProtoReflect.Descriptor instead.
 func (*PruneStorageResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_storage_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_storage_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PruneStorageResponse) GetAgent() *AgentStorage {
@@ -638,12 +763,22 @@ const file_skerry_v1_storage_proto_rawDesc = "" +
 	"free_bytes\x18\x03 \x01(\x04R\tfreeBytes\x12#\n" +
 	"\rreplica_bytes\x18\x04 \x01(\x04R\freplicaBytes\x12%\n" +
 	"\x0eartifact_bytes\x18\x05 \x01(\x04R\rartifactBytes\x120\n" +
-	"\x14registry_image_bytes\x18\x06 \x01(\x04R\x12registryImageBytes\"O\n" +
+	"\x14registry_image_bytes\x18\x06 \x01(\x04R\x12registryImageBytes\"\x8b\x01\n" +
 	"\x11GetStorageRequest\x12:\n" +
-	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\"u\n" +
+	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12:\n" +
+	"\x16preview_keep_snapshots\x18\x02 \x01(\rB\x04\xea\x84\x1c\x00R\x14previewKeepSnapshots\"\xb3\x01\n" +
 	"\x12GetStorageResponse\x12-\n" +
 	"\x05agent\x18\x01 \x01(\v2\x17.skerry.v1.AgentStorageR\x05agent\x120\n" +
-	"\x06runner\x18\x02 \x01(\v2\x18.skerry.v1.RunnerStorageR\x06runner\",\n" +
+	"\x06runner\x18\x02 \x01(\v2\x18.skerry.v1.RunnerStorageR\x06runner\x12<\n" +
+	"\n" +
+	"undeclared\x18\x03 \x01(\v2\x1c.skerry.v1.UndeclaredResultsR\n" +
+	"undeclared\"\\\n" +
+	"\x11UndeclaredResults\x12\x14\n" +
+	"\x05total\x18\x01 \x01(\rR\x05total\x121\n" +
+	"\x05files\x18\x02 \x03(\v2\x1b.skerry.v1.UndeclaredResultR\x05files\">\n" +
+	"\x10UndeclaredResult\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
+	"\x06digest\x18\x02 \x01(\tR\x06digest\",\n" +
 	"\x12ListStorageRequest\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\"x\n" +
 	"\x13ListStorageResponse\x12/\n" +
@@ -682,38 +817,42 @@ func file_skerry_v1_storage_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_storage_proto_rawDescData
 }
 
-var file_skerry_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_skerry_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_skerry_v1_storage_proto_goTypes = []any{
 	(*AgentStorage)(nil),         // 0: skerry.v1.AgentStorage
 	(*RunnerStorage)(nil),        // 1: skerry.v1.RunnerStorage
 	(*GetStorageRequest)(nil),    // 2: skerry.v1.GetStorageRequest
 	(*GetStorageResponse)(nil),   // 3: skerry.v1.GetStorageResponse
-	(*ListStorageRequest)(nil),   // 4: skerry.v1.ListStorageRequest
-	(*ListStorageResponse)(nil),  // 5: skerry.v1.ListStorageResponse
-	(*PruneStorageRequest)(nil),  // 6: skerry.v1.PruneStorageRequest
-	(*PruneStorageResponse)(nil), // 7: skerry.v1.PruneStorageResponse
-	(*WorkspaceSelector)(nil),    // 8: skerry.v1.WorkspaceSelector
+	(*UndeclaredResults)(nil),    // 4: skerry.v1.UndeclaredResults
+	(*UndeclaredResult)(nil),     // 5: skerry.v1.UndeclaredResult
+	(*ListStorageRequest)(nil),   // 6: skerry.v1.ListStorageRequest
+	(*ListStorageResponse)(nil),  // 7: skerry.v1.ListStorageResponse
+	(*PruneStorageRequest)(nil),  // 8: skerry.v1.PruneStorageRequest
+	(*PruneStorageResponse)(nil), // 9: skerry.v1.PruneStorageResponse
+	(*WorkspaceSelector)(nil),    // 10: skerry.v1.WorkspaceSelector
 }
 var file_skerry_v1_storage_proto_depIdxs = []int32{
-	8,  // 0: skerry.v1.GetStorageRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	10, // 0: skerry.v1.GetStorageRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
 	0,  // 1: skerry.v1.GetStorageResponse.agent:type_name -> skerry.v1.AgentStorage
 	1,  // 2: skerry.v1.GetStorageResponse.runner:type_name -> skerry.v1.RunnerStorage
-	0,  // 3: skerry.v1.ListStorageResponse.agents:type_name -> skerry.v1.AgentStorage
-	1,  // 4: skerry.v1.ListStorageResponse.runner:type_name -> skerry.v1.RunnerStorage
-	8,  // 5: skerry.v1.PruneStorageRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	0,  // 6: skerry.v1.PruneStorageResponse.agent:type_name -> skerry.v1.AgentStorage
-	1,  // 7: skerry.v1.PruneStorageResponse.runner:type_name -> skerry.v1.RunnerStorage
-	2,  // 8: skerry.v1.StorageService.GetStorage:input_type -> skerry.v1.GetStorageRequest
-	4,  // 9: skerry.v1.StorageService.ListStorage:input_type -> skerry.v1.ListStorageRequest
-	6,  // 10: skerry.v1.StorageService.PruneStorage:input_type -> skerry.v1.PruneStorageRequest
-	3,  // 11: skerry.v1.StorageService.GetStorage:output_type -> skerry.v1.GetStorageResponse
-	5,  // 12: skerry.v1.StorageService.ListStorage:output_type -> skerry.v1.ListStorageResponse
-	7,  // 13: skerry.v1.StorageService.PruneStorage:output_type -> skerry.v1.PruneStorageResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	4,  // 3: skerry.v1.GetStorageResponse.undeclared:type_name -> skerry.v1.UndeclaredResults
+	5,  // 4: skerry.v1.UndeclaredResults.files:type_name -> skerry.v1.UndeclaredResult
+	0,  // 5: skerry.v1.ListStorageResponse.agents:type_name -> skerry.v1.AgentStorage
+	1,  // 6: skerry.v1.ListStorageResponse.runner:type_name -> skerry.v1.RunnerStorage
+	10, // 7: skerry.v1.PruneStorageRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	0,  // 8: skerry.v1.PruneStorageResponse.agent:type_name -> skerry.v1.AgentStorage
+	1,  // 9: skerry.v1.PruneStorageResponse.runner:type_name -> skerry.v1.RunnerStorage
+	2,  // 10: skerry.v1.StorageService.GetStorage:input_type -> skerry.v1.GetStorageRequest
+	6,  // 11: skerry.v1.StorageService.ListStorage:input_type -> skerry.v1.ListStorageRequest
+	8,  // 12: skerry.v1.StorageService.PruneStorage:input_type -> skerry.v1.PruneStorageRequest
+	3,  // 13: skerry.v1.StorageService.GetStorage:output_type -> skerry.v1.GetStorageResponse
+	7,  // 14: skerry.v1.StorageService.ListStorage:output_type -> skerry.v1.ListStorageResponse
+	9,  // 15: skerry.v1.StorageService.PruneStorage:output_type -> skerry.v1.PruneStorageResponse
+	13, // [13:16] is the sub-list for method output_type
+	10, // [10:13] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_storage_proto_init() }
@@ -723,14 +862,14 @@ func file_skerry_v1_storage_proto_init() {
 	}
 	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_workspace_proto_init()
-	file_skerry_v1_storage_proto_msgTypes[6].OneofWrappers = []any{}
+	file_skerry_v1_storage_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_storage_proto_rawDesc), len(file_skerry_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   10,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

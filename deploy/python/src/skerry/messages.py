@@ -187,6 +187,18 @@ class Problem(Message):
     """The operations that remedy recommends. Older daemons and some errors omit them."""
 
 
+class ResultAuthor(Message):
+    """ResultAuthor is an execution that made a file's content, or may have."""
+
+    execution_id: str = ""
+
+    command: str = ""
+    """Its command, shortened if it is long. Empty if its record has expired."""
+
+    path: str = ""
+    """Where the content was after it. The file may have been moved or copied since."""
+
+
 class DeclaredArtifact(Message):
     """DeclaredArtifact is what became of one path."""
 
@@ -202,6 +214,13 @@ class DeclaredArtifact(Message):
     """Why it failed, in words and for programs."""
 
     problem: Problem = unset(Problem)
+
+    author: ResultAuthor = unset(ResultAuthor)
+    """The command of its recipe, if the caller may read that."""
+
+    candidates: Sequence[ResultAuthor] = ()
+    """Set if it has no recipe because its author is not known: up to 100 executions that may
+    have made it. To choose one, declare the file again with execution_id."""
 
 
 class DeclareArtifactsResponse(Message):
@@ -3289,7 +3308,8 @@ class Recipe(Message):
     command: Command = unset(Command)
 
     path: str = ""
-    """The file that the command wrote, from the workspace root."""
+    """The file that the command wrote, from the workspace root. It differs from the
+    version's path if the file was moved or copied before it was declared."""
 
     input_snapshot: str = ""
     """Digest of the workspace's files when the command started."""
@@ -3315,6 +3335,10 @@ class Recipe(Message):
 
     environment_by_name: bool = False
     """The environment is a starter base whose files the recipe does not contain."""
+
+    identified_by: str = ""
+    """How the execution was identified: "history" if the workspace's history shows it, or
+    "choice" if the caller chose it among candidates. Empty in a recipe from an older runner."""
 
 
 class Unfixed(Message):
@@ -3374,7 +3398,8 @@ class Rerun(Message):
     outcome: str = ""
     """Empty until it has ended. Then "same" or "different" bytes, "missing" if the command
     did not write the file, "failed" if it ended otherwise than the original, or
-    "inconclusive" if it did not start, was cancelled or met a fault of the cluster."""
+    "inconclusive" if it did not start, was cancelled or met a fault of the cluster, or if
+    its input already had the bytes."""
 
     detail: str = ""
     """The outcome or the progress, in words."""
@@ -3830,12 +3855,33 @@ class RunnerStorage(Message):
     """Only in ListStorage: images from registries, stored and unpacked."""
 
 
+class UndeclaredResult(Message):
+    """UndeclaredResult."""
+
+    path: str = ""
+
+    digest: str = ""
+
+
+class UndeclaredResults(Message):
+    """UndeclaredResults are the files that commands wrote, that have no recipe yet, and that
+    cannot get one after the snapshots are removed."""
+
+    total: int = 0
+
+    files: Sequence[UndeclaredResult] = ()
+    """Up to 20 of them, newest first. Empty for an admin who names another agent's workspace."""
+
+
 class GetStorageResponse(Message):
     """GetStorageResponse."""
 
     agent: AgentStorage = unset(AgentStorage)
 
     runner: RunnerStorage = unset(RunnerStorage)
+
+    undeclared: UndeclaredResults = unset(UndeclaredResults)
+    """With preview_keep_snapshots. Unset if a daemon is too old to report it."""
 
 
 class ListStorageResponse(Message):

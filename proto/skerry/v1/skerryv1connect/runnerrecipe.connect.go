@@ -23,6 +23,8 @@ const _ = connect.IsAtLeastVersion1_13_0
 const (
 	// RecipeControlServiceName is the fully-qualified name of the RecipeControlService service.
 	RecipeControlServiceName = "skerry.v1.RecipeControlService"
+	// RerunControlServiceName is the fully-qualified name of the RerunControlService service.
+	RerunControlServiceName = "skerry.v1.RerunControlService"
 )
 
 // These constants are the fully-qualified names of the RPCs defined in this package. They're
@@ -36,6 +38,9 @@ const (
 	// RecipeControlServiceKeepRecipeProcedure is the fully-qualified name of the RecipeControlService's
 	// KeepRecipe RPC.
 	RecipeControlServiceKeepRecipeProcedure = "/skerry.v1.RecipeControlService/KeepRecipe"
+	// RerunControlServiceSearchInputProcedure is the fully-qualified name of the RerunControlService's
+	// SearchInput RPC.
+	RerunControlServiceSearchInputProcedure = "/skerry.v1.RerunControlService/SearchInput"
 )
 
 // RecipeControlServiceClient is a client for the skerry.v1.RecipeControlService service.
@@ -108,4 +113,76 @@ type UnimplementedRecipeControlServiceHandler struct{}
 
 func (UnimplementedRecipeControlServiceHandler) KeepRecipe(context.Context, *connect.Request[v1.KeepRecipeRequest]) (*connect.Response[v1.KeepRecipeResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.RecipeControlService.KeepRecipe is not implemented"))
+}
+
+// RerunControlServiceClient is a client for the skerry.v1.RerunControlService service.
+type RerunControlServiceClient interface {
+	// SearchInput looks for the content of an execution's result in that execution's input.
+	SearchInput(context.Context, *connect.Request[v1.SearchInputRequest]) (*connect.Response[v1.SearchInputResponse], error)
+}
+
+// NewRerunControlServiceClient constructs a client for the skerry.v1.RerunControlService service.
+// By default, it uses the Connect protocol with the binary Protobuf Codec, asks for gzipped
+// responses, and sends uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the
+// connect.WithGRPC() or connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewRerunControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) RerunControlServiceClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	rerunControlServiceMethods := v1.File_skerry_v1_runnerrecipe_proto.Services().ByName("RerunControlService").Methods()
+	return &rerunControlServiceClient{
+		searchInput: connect.NewClient[v1.SearchInputRequest, v1.SearchInputResponse](
+			httpClient,
+			baseURL+RerunControlServiceSearchInputProcedure,
+			connect.WithSchema(rerunControlServiceMethods.ByName("SearchInput")),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// rerunControlServiceClient implements RerunControlServiceClient.
+type rerunControlServiceClient struct {
+	searchInput *connect.Client[v1.SearchInputRequest, v1.SearchInputResponse]
+}
+
+// SearchInput calls skerry.v1.RerunControlService.SearchInput.
+func (c *rerunControlServiceClient) SearchInput(ctx context.Context, req *connect.Request[v1.SearchInputRequest]) (*connect.Response[v1.SearchInputResponse], error) {
+	return c.searchInput.CallUnary(ctx, req)
+}
+
+// RerunControlServiceHandler is an implementation of the skerry.v1.RerunControlService service.
+type RerunControlServiceHandler interface {
+	// SearchInput looks for the content of an execution's result in that execution's input.
+	SearchInput(context.Context, *connect.Request[v1.SearchInputRequest]) (*connect.Response[v1.SearchInputResponse], error)
+}
+
+// NewRerunControlServiceHandler builds an HTTP handler from the service implementation. It returns
+// the path on which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewRerunControlServiceHandler(svc RerunControlServiceHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	rerunControlServiceMethods := v1.File_skerry_v1_runnerrecipe_proto.Services().ByName("RerunControlService").Methods()
+	rerunControlServiceSearchInputHandler := connect.NewUnaryHandler(
+		RerunControlServiceSearchInputProcedure,
+		svc.SearchInput,
+		connect.WithSchema(rerunControlServiceMethods.ByName("SearchInput")),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/skerry.v1.RerunControlService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case RerunControlServiceSearchInputProcedure:
+			rerunControlServiceSearchInputHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedRerunControlServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedRerunControlServiceHandler struct{}
+
+func (UnimplementedRerunControlServiceHandler) SearchInput(context.Context, *connect.Request[v1.SearchInputRequest]) (*connect.Response[v1.SearchInputResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.RerunControlService.SearchInput is not implemented"))
 }

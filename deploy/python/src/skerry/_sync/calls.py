@@ -65,6 +65,7 @@ class ArtifactService:
         description: str = "",
         base_version_id: str = "",
         no_recipe: bool = False,
+        execution_id: str = "",
     ) -> m.DeclareArtifactsResponse:
         """DeclareArtifacts creates a version from each file's committed content. Each file
         succeeds or fails independently.
@@ -75,6 +76,7 @@ class ArtifactService:
         base_version_id: Of one path alone: the latest version, which the new one follows. Needed to
             add to an artifact whose latest version came from another workspace or path.
         no_recipe: Do not keep the files' recipes.
+        execution_id: The execution that made the files: one of the candidates that an earlier call returned.
         """
         return self._link.call(
             "skerry.v1.ArtifactService/DeclareArtifacts",
@@ -85,6 +87,7 @@ class ArtifactService:
                 "description": description or None,
                 "baseVersionId": base_version_id or None,
                 "noRecipe": no_recipe or None,
+                "executionId": execution_id or None,
             },
             m.DeclareArtifactsResponse,
         )
@@ -2664,6 +2667,7 @@ class RecipeService:
         network: str = "",
         wait_ms: int = 0,
         writable_volumes: bool = False,
+        return_when_started: bool = False,
     ) -> m.RerunArtifactResponse:
         """RerunArtifact runs a recipe in a new fork of its input, and compares the result
         with the version. It needs a token that may run any command.
@@ -2673,6 +2677,7 @@ class RecipeService:
         network: Network policy to use instead of the original's.
         wait_ms: How long to wait for the outcome, 0..30000.
         writable_volumes: Let the command write to writable volumes, where it may replace the original's files.
+        return_when_started: Wait only until the command is submitted or refused, to learn the rerun's id early.
         """
         return self._link.call(
             "skerry.v1.RecipeService/RerunArtifact",
@@ -2683,6 +2688,7 @@ class RecipeService:
                 "network": network or None,
                 "waitMs": wait_ms or None,
                 "writableVolumes": writable_volumes or None,
+                "returnWhenStarted": return_when_started or None,
             },
             m.RerunArtifactResponse,
         )
@@ -2991,13 +2997,18 @@ class StorageService:
         self,
         *,
         workspace: m.WorkspaceSelector | None = None,
+        preview_keep_snapshots: int = 0,
     ) -> m.GetStorageResponse:
         """GetStorage measures what a workspace's agent uses on its runner. An admin can
-        name any workspace by id."""
+        name any workspace by id.
+
+        preview_keep_snapshots: Also report what PruneStorage with this keep_snapshots would cost.
+        """
         return self._link.call(
             "skerry.v1.StorageService/GetStorage",
             {
                 "workspace": workspace,
+                "previewKeepSnapshots": preview_keep_snapshots or None,
             },
             m.GetStorageResponse,
         )
