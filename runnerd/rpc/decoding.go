@@ -7,9 +7,12 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// The process decodes one input of each kind at a time.
+// parsing is for dependency files and locks, which can take seconds. A family uses
+// only one of its places, so it cannot block the others.
+var parsing = decodelimit.NewWideGate(2)
+
+// The process decodes one input of each of these kinds at a time.
 var (
-	parsing   = decodelimit.NewGate() // dependency files and locks
 	checking  = decodelimit.NewGate() // job configs
 	unpacking = decodelimit.NewGate() // skill archives; it also serializes changes of their cache
 )

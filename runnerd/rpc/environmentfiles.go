@@ -143,7 +143,7 @@ func parseFile(ctx context.Context, request depfile.Request, name string, read d
 		return nil, err
 	}
 	defer leave()
-	return request.Parse(name, read)
+	return request.Parse(ctx, name, read)
 }
 
 func sentFiles(contents map[string]string) depfile.ReadFunc {

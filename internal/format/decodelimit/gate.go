@@ -20,16 +20,19 @@ func Caller(ctx context.Context) string {
 	return caller
 }
 
-// Gate admits one decoder at a time. Callers take turns, so a call waits for at most
-// one call of each other caller. Nothing inside may wait for a client.
+// Gate admits a few decoders at a time, and one of each caller. Callers take turns, so a call
+// waits for at most one call of each other caller. Nothing inside may wait for a client.
 type Gate struct {
 	callers *Budget
 	inside  *semaphore.Weighted
 }
 
-// NewGate returns an open Gate.
-func NewGate() *Gate {
-	return &Gate{NewBudget(1, math.MaxInt), semaphore.NewWeighted(1)}
+// NewGate returns an open Gate for one decoder.
+func NewGate() *Gate { return NewWideGate(1) }
+
+// NewWideGate returns an open Gate for the decoders of width callers.
+func NewWideGate(width int64) *Gate {
+	return &Gate{NewBudget(1, math.MaxInt), semaphore.NewWeighted(width)}
 }
 
 // Enter waits for the turn of ctx's caller. On success, leave must be called once.

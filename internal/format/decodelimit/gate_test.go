@@ -40,3 +40,28 @@ func TestCallersTakeTurnsAtAGate(t *testing.T) {
 		}
 	})
 }
+
+func TestOneCallerCannotFillAWideGate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, proceed := NewWideGate(2), make(chan struct{})
+		entered := make(chan string, 5)
+		for _, caller := range []string{"a", "a", "a", "b", "c"} {
+			go func() {
+				leave, err := g.Enter(WithCaller(t.Context(), caller))
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				defer leave()
+				entered <- caller
+				<-proceed
+			}()
+			synctest.Wait()
+		}
+		if inside := []string{<-entered, <-entered}; !slices.Equal(inside, []string{"a", "b"}) || len(entered) > 0 {
+			t.Errorf("%v and %d more are inside", inside, len(entered))
+		}
+		close(proceed)
+		synctest.Wait()
+	})
+}

@@ -22,7 +22,7 @@ func (p *parser) document(text string, limits decodelimit.Limits) (*yaml.Node, e
 		return nil, p.overLimit(text, over)
 	}
 	var doc yaml.Node
-	d := yaml.NewDecoder(strings.NewReader(text))
+	d := yaml.NewDecoder(budgetReader{strings.NewReader(text), &p.budget})
 	if err := d.Decode(&doc); err != nil && !errors.Is(err, io.EOF) {
 		at, message := p.Path, err.Error()
 		if m := yamlProblem.FindStringSubmatch(message); m != nil {
@@ -138,6 +138,9 @@ func (p *parser) variables(n *yaml.Node) error {
 var condaURL = lazyre.New(`^([a-z]+://.+)/([^/]+)-([^/-]+)-([^/-]+)\.(?:conda|tar\.bz2)$`)
 
 func (p *parser) condaSpec(e Entry) error {
+	if err := p.budget.spend(len(e.Text)); err != nil {
+		return err
+	}
 	if m := condaURL.FindStringSubmatch(e.Text); m != nil {
 		e.Text = m[1] + "::" + m[2] + "==" + m[3] + "[build=" + m[4] + "]"
 	}
@@ -283,6 +286,9 @@ func (p *parser) explicit(text string) error {
 		return err
 	}
 	for _, e := range lines {
+		if err := p.budget.check(); err != nil {
+			return err
+		}
 		line := explicitLine.FindStringSubmatch(e.Text)
 		if line == nil || p.locked.pin(line[1], line[2], line[3], e.At) != nil {
 			return refuse(e.At, "write the file with: conda list --explicit", "is not the URL of a conda package with an optional MD5 or SHA-256")

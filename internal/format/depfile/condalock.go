@@ -175,6 +175,9 @@ var condaArchive = lazyre.New(`^(.+)-([^-]+)-([^-]+)\.(?:conda|tar\.bz2)$`)
 
 // pin adds a conda package by its URL.
 func (w *lockWriter) pin(location, sha256, md5, at string) error {
+	if err := w.budget.spend(len(location)); err != nil {
+		return err
+	}
 	dir, file := path.Split(withoutLogin(location))
 	file, err := url.PathUnescape(file) // an epoch is written as 1%21
 	m := condaArchive.FindStringSubmatch(file)

@@ -4,6 +4,7 @@ package depfile
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path"
@@ -130,6 +131,7 @@ type parser struct {
 	choice        *chooser
 	beside        *neighbors
 	locked        *lockWriter
+	budget        budget
 	read          ReadFunc
 	files, bytes  int
 	lineCount     int
@@ -139,26 +141,35 @@ type parser struct {
 
 // Parse reads a file and those that it includes. The content decides the format. An
 // error is an *Error, or that of read for the file itself.
-func Parse(name string, read ReadFunc) (*File, error) { return Request{}.Parse(name, read) }
+func Parse(name string, read ReadFunc) (*File, error) {
+	return Request{}.Parse(context.Background(), name, read)
+}
 
-// Parse is like the function Parse. It selects the packages for the platform that it runs on.
-func (r Request) Parse(name string, read ReadFunc) (*File, error) {
-	name = path.Clean(name)
-	p := &parser{File: File{Path: name, Manager: "pip", Language: "python", URLs: map[string]string{}},
-		read: read, included: map[include]bool{{name: name}: true}}
-	p.choice = &chooser{file: &p.File, options: r.Choice, applied: map[string]bool{}}
-	p.beside = &neighbors{file: &p.File, exists: r.Exists, load: p.loadIncluded}
-	p.locked = &lockWriter{file: &p.File, choice: p.choice}
-	text, err := p.load(name)
+// Parse is like the function Parse. It selects the packages for the platform that it runs on,
+// and returns ctx's error if that ends first.
+func (r Request) Parse(ctx context.Context, name string, read ReadFunc) (*File, error) {
+	p := r.newParser(ctx, path.Clean(name), read)
+	text, err := p.load(p.Path)
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(p.parse(text), p.checkHashes(), p.choice.check()); err != nil {
+	err = p.parse(text)
+	// The budget comes first, because a decoder that it stops reports an error of its own.
+	if err := cmp.Or(p.budget.check(), err, p.checkHashes(), p.choice.check()); err != nil {
 		return nil, err
 	}
 	p.OnlyBinary = slices.Contains(p.Options, "--only-binary=:all:")
 	p.Options = slices.DeleteFunc(p.Options, func(o string) bool { return o == "--only-binary=:all:" })
 	return &p.File, nil
+}
+
+func (r Request) newParser(ctx context.Context, name string, read ReadFunc) *parser {
+	p := &parser{File: File{Path: name, Manager: "pip", Language: "python", URLs: map[string]string{}},
+		budget: budget{path: name, cancelled: ctx.Err}, read: read, included: map[include]bool{{name: name}: true}}
+	p.choice = &chooser{file: &p.File, options: r.Choice, applied: map[string]bool{}}
+	p.beside = &neighbors{file: &p.File, exists: r.Exists, load: p.loadIncluded}
+	p.locked = &lockWriter{file: &p.File, choice: p.choice, budget: &p.budget}
+	return p
 }
 
 func (p *parser) empty() bool {
@@ -236,6 +247,9 @@ func hasLine(text, chars string, pattern *regexp.Regexp) bool {
 }
 
 func (p *parser) load(name string) (string, error) {
+	if err := p.budget.check(); err != nil {
+		return "", err
+	}
 	data, err := p.read(name)
 	if err != nil {
 		return "", err
@@ -291,6 +305,9 @@ func (p *parser) atOffset(text string, offset int) string {
 // matches, errors name only the file.
 func (p *parser) find(text string, pattern *regexp.Regexp) []Entry {
 	const maxPositions = 50_000
+	if p.budget.check() != nil { // Parse reports it
+		return nil
+	}
 	var out []Entry
 	line, from := 1, 0
 	for _, m := range pattern.FindAllStringSubmatchIndex(text, maxPositions) {

@@ -27,7 +27,7 @@ var listOptions = []string{"--pre", "--no-deps", "--no-build-isolation", "--conf
 // TakeOptions moves the options among packages to the file, which may be nil. A value may
 // be the next entry, as on pip's command line. An error is an *Error.
 func TakeOptions(f *File, packages []string) (_ *File, rest []string, err error) {
-	p := &parser{File: *cmp.Or(f, &File{Path: PackageList, Manager: "pip"})}
+	p := &parser{File: *cmp.Or(f, &File{Path: PackageList, Manager: "pip"}), budget: budget{path: PackageList}}
 	for i := 0; i < len(packages); i++ {
 		text, at := packages[i], fmt.Sprintf("packages[%d]", i)
 		if takesValue[longName(text)] && strings.HasPrefix(text, "-") && i+1 < len(packages) && slices.Contains(listOptions, longName(text)) {
@@ -101,6 +101,9 @@ const maxSelected = 1000
 // selection applies an option whose value is a list of names, :all: or :none:.
 func (p *parser) selection(o Option, at string) error {
 	for name := range strings.SplitSeq(o.Value, ",") {
+		if err := p.budget.spend(len(name) + len(p.Options)); err != nil { // each name is compared with all options
+			return err
+		}
 		if !selected.MatchString(name) {
 			return refuse(at, "give package names with commas between them, :all: or :none:", "%.80q is not a value of %s", name, o.Name)
 		}
@@ -126,7 +129,8 @@ func (p *parser) format(o Option) {
 		p.addOption(o)
 	default:
 		o.Value = normalName(o.Value)
-		p.Options = slices.DeleteFunc(p.Options, func(old string) bool { return strings.HasSuffix(old, "-binary="+o.Value) })
+		suffix := "-binary=" + o.Value
+		p.Options = slices.DeleteFunc(p.Options, func(old string) bool { return strings.HasSuffix(old, suffix) })
 		p.addOption(o)
 	}
 }

@@ -22,6 +22,7 @@ type LockIndex struct {
 type lockWriter struct {
 	file   *File
 	choice *chooser
+	budget *budget
 }
 
 // release is a locked version of a package in an index.
@@ -52,6 +53,9 @@ var strongHash = lazyre.New(`^sha(256|384|512):\w+$`)
 
 // addRelease pins a release. marker and options are suffixes of its requirement.
 func (w *lockWriter) addRelease(r release, marker, options, at string) error {
+	if err := w.budget.spend(len(r.name) + len(r.version) + len(r.index) + len(marker)); err != nil {
+		return err
+	}
 	if !plainWord.MatchString(r.name) || !plainWord.MatchString(r.version) {
 		return refuse(at, "write the lock again with its tool", "%.80q %.80q is not a package with its version", r.name, r.version)
 	}

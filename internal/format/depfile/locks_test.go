@@ -1,6 +1,7 @@
 package depfile
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -288,7 +289,7 @@ func parseBeside(text, neighbor, options string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Request{choice, func(name string) bool { _, ok := files[name]; return ok }}.Parse("d/f", func(name string) ([]byte, error) {
+	return Request{choice, func(name string) bool { _, ok := files[name]; return ok }}.Parse(context.Background(), "d/f", func(name string) ([]byte, error) {
 		if text, ok := files[name]; ok {
 			return []byte(text), nil
 		}
@@ -419,12 +420,12 @@ func TestMarkersBecomeRangesOfPython(t *testing.T) {
 		"os_name == 'nt' and (extra == 'a' or extra != 'b') or 'inu' in sys_platform and python_version < '3.9'": "<3.9",
 	} {
 		p := &File{}
-		if err := (&lockWriter{file: p}).requireSupport("f", []string{marker}); err != nil || p.RequiresPython.Text != want {
+		if err := (&lockWriter{file: p, budget: &budget{}}).requireSupport("f", []string{marker}); err != nil || p.RequiresPython.Text != want {
 			t.Errorf("%s: %q %v", marker, p.RequiresPython.Text, err)
 		}
 	}
 	for _, marker := range []string{"os_name", "os_name == posix", "what == 'a'", "(os_name == 'a'", "os_name == 'a' and", "python_version < 'x'", strings.Repeat("(", 1e6)} {
-		if _, err := newMarkers().parse("f", marker); err == nil {
+		if _, err := newMarkers(&budget{}).parse("f", marker); err == nil {
 			t.Errorf("%.40s is accepted", marker)
 		}
 	}

@@ -38,26 +38,74 @@ func (v python) String() string {
 	return strings.TrimSuffix(fmt.Sprintf("%d.%d.%d", v[0], v[1], v[2]), ".0")
 }
 
-// condition is a PEP 508 marker on this host. active reports on the values of "extra".
-type condition func(v python, active func(string) bool) bool
+// condition is a PEP 508 marker on this host. It returns the ranges in which it holds.
+type condition func(s scope) ranges
 
-func constant(value bool) condition { return func(python, func(string) bool) bool { return value } }
+// scope is what a condition depends on.
+type scope struct {
+	// starts are those of the markers that parsed the condition, after their last parse.
+	starts []python
+	// extra returns the ranges in which "extra" has a value. It may be nil.
+	extra func(name string) ranges
+}
+
+func constant(value bool) condition {
+	if value {
+		return func(scope) ranges { return everywhere }
+	}
+	return func(scope) ranges { return ranges{} }
+}
+
+func both(a, b condition) condition { return func(s scope) ranges { return a(s).and(b(s)) } }
+
+func negated(c condition) condition { return func(s scope) ranges { return everywhere.without(c(s)) } }
+
+func either(parts []condition) condition {
+	return func(s scope) (out ranges) {
+		for _, c := range parts {
+			out = out.or(c(s))
+		}
+		return out
+	}
+}
+
+func every(parts []condition) condition {
+	return func(s scope) ranges {
+		out := everywhere
+		for _, c := range parts {
+			out = out.and(c(s))
+		}
+		return out
+	}
+}
+
+// markerCost is the work of evaluating a marker.
+func markerCost(text string) int { return 1 + len(text)/16 }
 
 // markers parses the markers of a lock. The environment's Python is not known yet, so a
-// lock is evaluated once for each range of versions in which no marker changes.
+// lock is evaluated for each range of versions in which no marker changes.
 type markers struct {
+	budget *budget
 	parsed map[string]condition
+	// versions are the comparisons with a version of Python. Each is evaluated once.
+	versions map[versionTest]condition
 	// steps are the versions at which a marker may change.
 	steps map[python]bool
 }
 
+type versionTest struct {
+	numbers        int
+	operator, text string
+}
+
 const (
+	// maxSteps must fit in ranges.
 	maxSteps       = 100
 	maxMarkerDepth = 20
 )
 
-func newMarkers() *markers {
-	return &markers{parsed: map[string]condition{"": constant(true)}, steps: map[python]bool{{}: true}}
+func newMarkers(b *budget) *markers {
+	return &markers{budget: b, versions: map[versionTest]condition{}, parsed: map[string]condition{"": constant(true)}, steps: map[python]bool{{}: true}}
 }
 
 // starts returns the first version of each range, in order.
@@ -75,6 +123,9 @@ func (m *markers) parse(at, text string) (condition, error) {
 	}
 	r := &markerReader{markers: m, rest: text}
 	c := r.joined("or", 0)
+	if err := m.budget.check(); err != nil {
+		return nil, err
+	}
 	if r.invalid || strings.TrimSpace(r.rest) != "" {
 		return nil, refuse(at, "write the lock again with its tool", "%.120q is not a valid marker", text)
 	}
@@ -117,10 +168,10 @@ func (r *markerReader) joined(operator string, depth int) condition {
 	if len(parts) == 1 {
 		return parts[0]
 	}
-	decides := operator == "or"
-	return func(v python, active func(string) bool) bool {
-		return slices.ContainsFunc(parts, func(c condition) bool { return c(v, active) == decides }) == decides
+	if operator == "or" {
+		return either(parts)
 	}
+	return every(parts)
 }
 
 var comparison = lazyre.New(`^\s*(\w+|'[^']{0,200}'|"[^"]{0,200}")\s*(===?|[!~<>]=|[<>]|not\s+in\b|in\b)\s*(\w+|'[^']{0,200}'|"[^"]{0,200}")`)
@@ -132,7 +183,7 @@ func (r *markerReader) operand(depth int) condition {
 		return c
 	}
 	var c condition
-	if m := comparison.FindStringSubmatch(r.rest[:min(len(r.rest), 500)]); m != nil {
+	if m := comparison.FindStringSubmatch(r.rest[:min(len(r.rest), 500)]); m != nil && r.budget.spend(len(m[0])) == nil {
 		r.rest = r.rest[len(m[0]):]
 		c = r.comparison(m[1], strings.Fields(m[2])[0], m[3])
 	}
@@ -153,7 +204,7 @@ func (r *markerReader) comparison(variable, operator, quoted string) condition {
 	text := quoted[1 : len(quoted)-1]
 	switch variable {
 	case "extra":
-		return func(_ python, active func(string) bool) bool { return active(text) == (operator == "==") }
+		return extraTest(operator, text)
 	case "python_version":
 		return r.version(2, operator, text)
 	case "python_full_version", "implementation_version":
@@ -168,6 +219,19 @@ func (r *markerReader) comparison(variable, operator, quoted string) condition {
 		return constant(result)
 	}
 	return constant(ordered(operator, strings.Compare(have, text)))
+}
+
+func extraTest(operator, name string) condition {
+	active := func(s scope) ranges {
+		if s.extra == nil {
+			return ranges{}
+		}
+		return s.extra(name)
+	}
+	if operator == "==" {
+		return active
+	}
+	return negated(active)
 }
 
 func ordered(operator string, order int) bool {
@@ -193,6 +257,26 @@ func (r *markerReader) version(n int, operator, text string) condition {
 	if operator == "in" || operator == "not" {
 		return r.versionList(n, operator == "in", text)
 	}
+	key := versionTest{n, operator, text}
+	if c := r.versions[key]; c != nil {
+		return c
+	}
+	test := r.versionTest(n, operator, text)
+	if test == nil || r.budget.spend(maxSteps) != nil {
+		return nil
+	}
+	var result *ranges
+	r.versions[key] = func(s scope) ranges {
+		if result == nil {
+			result = new(rangesWhere(s.starts, test))
+		}
+		return *result
+	}
+	return r.versions[key]
+}
+
+// versionTest returns nil if the comparison is not valid.
+func (r *markerReader) versionTest(n int, operator, text string) func(python) bool {
 	m := pythonRelease.FindStringSubmatch(text)
 	if m == nil || operator == "contains" || operator == "lacks" {
 		return nil
@@ -205,7 +289,7 @@ func (r *markerReader) version(n int, operator, text string) condition {
 	for _, step := range []python{want, {want[0], want[1], want[2] + 1}, {want[0], want[1] + 1}, {want[0] + 1}} {
 		r.steps[step] = true
 	}
-	return func(v python, _ func(string) bool) bool {
+	return func(v python) bool {
 		clear(v[n:])
 		order := v.compare(want)
 		if m[4] == ".*" {
@@ -226,7 +310,8 @@ func (r *markerReader) versionList(n int, in bool, text string) condition {
 		}
 		members = append(members, c)
 	}
-	return func(v python, _ func(string) bool) bool {
-		return slices.ContainsFunc(members, func(c condition) bool { return c(v, nil) }) == in
+	if in {
+		return either(members)
 	}
+	return negated(either(members))
 }

@@ -115,8 +115,9 @@ func (r *pixiLockReader) addPackage(pkg node, records map[string]node, editable 
 		return r.locked.pin(location, record.text("sha256"), record.text("md5"), at)
 	}
 	name, index := record.text("name"), record.text("index")
+	host := hostOf(location)
 	for _, candidate := range indexes[:min(len(indexes), maxFiles)] { // older locks do not name it
-		if index == "" && hostOf(candidate) == hostOf(location) {
+		if index == "" && hostOf(candidate) == host {
 			index = candidate
 		}
 	}

@@ -26,7 +26,6 @@ type pixiReader struct {
 	entry func(string) Entry
 	// lineCount is shared with pip.
 	lineCount *int
-	specBytes int
 }
 
 // read adds the chosen environment.

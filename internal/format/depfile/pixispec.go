@@ -60,8 +60,8 @@ func (r *pixiReader) addConda(name string, spec any, at string) error {
 	} else if version != "*" {
 		text += " " + version
 	}
-	if r.specBytes += len(text); r.specBytes > 2*MaxBytes { // each feature can inherit the same long spec
-		return tooManyLines(at)
+	if err := r.locked.budget.spend(len(text)); err != nil { // each feature can inherit the same long spec
+		return err
 	}
 	r.file.Conda = append(r.file.Conda, Entry{text, at})
 	return nil

@@ -43,6 +43,9 @@ var (
 )
 
 func (p *parser) decodeTOML(text string, into any) error {
+	if err := p.budget.check(); err != nil {
+		return err
+	}
 	err := toml.Unmarshal([]byte(text), into)
 	if err == nil {
 		return nil

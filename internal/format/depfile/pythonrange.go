@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
-// versionMarker returns a marker that holds in the ranges that are set; "" if all are.
-func versionMarker(starts []python, set []bool) string {
-	var ranges []string
+// versionMarker returns a marker that holds in the given ranges; "" for all.
+func versionMarker(starts []python, in ranges) string {
+	set := in.list(len(starts))
+	var alternatives []string
 	for from := 0; from < len(set); from++ {
 		if !set[from] {
 			continue
@@ -23,24 +24,21 @@ func versionMarker(starts []python, set []bool) string {
 		if from < len(set) {
 			limits = append(limits, fmt.Sprintf("python_full_version < '%s'", starts[from]))
 		}
-		ranges = append(ranges, strings.Join(limits, " and "))
+		alternatives = append(alternatives, strings.Join(limits, " and "))
 	}
-	return strings.Join(ranges, " or ")
+	return strings.Join(alternatives, " or ")
 }
 
 // requireSupport refuses a lock whose environments include no Python on this host.
 // Otherwise it narrows requires-python to the versions that they include.
 func (w *lockWriter) requireSupport(at string, environments []string) error {
-	m := newMarkers()
+	m := newMarkers(w.budget)
 	supported, err := m.anyOf(at, environments)
 	if err != nil {
 		return err
 	}
 	starts := m.starts()
-	set := make([]bool, len(starts))
-	for i, v := range starts {
-		set[i] = supported(v, func(string) bool { return false })
-	}
+	set := supported(scope{starts: starts}).list(len(starts))
 	if !slices.Contains(set, true) {
 		return refuse(at, "add this platform to the project's environments, and lock it again", "has no packages for this runner, which is Linux on %s; it is for: %s", machine, listed(environments))
 	}

@@ -49,6 +49,9 @@ func (p *parser) lines(name, text string) ([]Entry, error) {
 	var joined strings.Builder
 	number, first := 0, 1
 	for line := range strings.SplitSeq(text+"\n", "\n") {
+		if err := p.budget.check(); err != nil {
+			return nil, err
+		}
 		number++
 		if strings.Contains(line, "#") {
 			line = withoutComment(line)
@@ -125,6 +128,9 @@ func (p *parser) requirements(in include, text string) error {
 
 // requirement reads one logical line.
 func (p *parser) requirement(in include, e Entry) error {
+	if err := p.budget.spend(len(e.Text)); err != nil {
+		return err
+	}
 	if strings.Contains(e.Text, "${") {
 		if e.Text = hereVariable.ReplaceAllString(e.Text, "file:."); strings.Contains(e.Text, "${") {
 			return refuse(e.At, "write the value out", "environment variables are not expanded on the runner")

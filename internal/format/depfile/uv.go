@@ -44,7 +44,12 @@ func (p *parser) uvDependencies(dependencies []string, uv uvSettings, entry func
 	}
 	for _, d := range dependencies {
 		e := entry(d)
-		lines, ok := redirect(e.Text, sources[normalName(e.Text)], indexes)
+		source := sources[normalName(e.Text)]
+		alternatives, _ := source.([]any)
+		if err := p.budget.spend(len(alternatives) * (1 + len(e.Text))); err != nil { // each gets a copy
+			return err
+		}
+		lines, ok := redirect(e.Text, source, indexes)
 		if !ok {
 			return refuse(e.At, uvRemedy, "%.80s comes from a source in [tool.uv.sources] that is not git, url, path or index", normalName(e.Text))
 		}

@@ -2,9 +2,9 @@ package depfile
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -13,11 +13,12 @@ type uvGraph struct {
 	lock    *uvLock
 	path    string
 	markers *markers
+	budget  *budget
 	// byID also has each package without its version, its source, or both.
 	byID  map[uvID][]*uvPackage
 	roots []*uvEdge
 	// active are the chosen projects, extras and groups, as markers name them.
-	active map[string]bool
+	active map[string]ranges
 }
 
 type uvID struct {
@@ -33,11 +34,11 @@ func conflictName(project, extra, group string) string {
 	} else if group != "" {
 		kind = "group"
 	}
-	return fmt.Sprintf("%s-%d-%s%s", kind, len(project), project, prefixed("-", extra+group))
+	return kind + "-" + strconv.Itoa(len(project)) + "-" + project + prefixed("-", extra+group)
 }
 
 func (r *uvLockReader) graph(lock *uvLock, settings *uvSettings) (*uvGraph, error) {
-	g := &uvGraph{lock: lock, path: r.file.Path, markers: newMarkers(), byID: map[uvID][]*uvPackage{}, active: map[string]bool{}}
+	g := &uvGraph{lock: lock, path: r.file.Path, markers: newMarkers(r.locked.budget), budget: r.locked.budget, byID: map[uvID][]*uvPackage{}, active: map[string]ranges{}}
 	for _, pkg := range lock.Package {
 		for id := range map[uvID]bool{{name: pkg.Name}: true, {pkg.Name, pkg.Version, uvSource{}}: true, {pkg.Name, "", pkg.Source}: true, {pkg.Name, pkg.Version, pkg.Source}: true} {
 			g.byID[id] = append(g.byID[id], pkg)
@@ -59,7 +60,7 @@ func (g *uvGraph) link(at string, e *uvEdge) (err error) {
 	if len(found) != 1 {
 		return refuse(at, "write the lock again with uv lock", "the dependency %.80q matches %d packages of the lock", e.Name, len(found))
 	}
-	e.to = found[0]
+	e.to, e.cost = found[0], markerCost(e.Marker)
 	e.holds, err = g.markers.parse(at, e.Marker)
 	return err
 }
@@ -132,11 +133,11 @@ func (r *uvLockReader) groups(have []string, settings *uvSettings) (map[string]b
 }
 
 func (g *uvGraph) addProject(pkg *uvPackage, extras []string, groups map[string]bool) {
-	g.active[conflictName(pkg.Name, "", "")] = true
+	g.active[conflictName(pkg.Name, "", "")] = everywhere
 	g.roots = append(g.roots, &uvEdge{Extra: extras, to: pkg, holds: constant(true)})
 	for _, name := range keys(pkg.Groups) {
 		if groups[name] {
-			g.active[conflictName(pkg.Name, "", name)] = true
+			g.active[conflictName(pkg.Name, "", name)] = everywhere
 			g.roots = append(g.roots, pkg.Groups[name]...)
 		}
 	}
@@ -162,37 +163,36 @@ func (g *uvGraph) addRequirements(groups map[string]bool) error {
 					return err
 				}
 			}
+			cost := markerCost(r.Marker)
 			for _, fork := range pkg.Forks {
 				size += len(fork)
+				cost += markerCost(fork)
 			}
 			if size += len(r.Marker) + len(strings.Join(r.Extras, " ")); len(g.roots) > maxLines || size > MaxBytes { // each root evaluates all three
 				return tooManyLines(g.path)
 			}
-			g.roots = append(g.roots, &uvEdge{Extra: r.Extras, to: pkg, holds: func(v python, active func(string) bool) bool { return wanted(v, active) && forks[pkg](v, active) }})
+			g.roots = append(g.roots, &uvEdge{Extra: r.Extras, to: pkg, holds: both(wanted, forks[pkg]), cost: cost})
 		}
 	}
 	return nil
 }
 
-// installed reports for each package in which of the ranges of Python it is installed.
-func (g *uvGraph) installed(starts []python) (map[*uvPackage][]bool, error) {
-	out := map[*uvPackage][]bool{}
-	for i, v := range starts {
-		active := maps.Clone(g.active)
-		if len(g.lock.Conflicts) > 0 { // as in uv, a first pass finds the extras that markers test
-			g.walk(v, active, true)
-			if err := g.checkConflicts(active); err != nil {
-				return nil, err
-			}
+// installed returns for each package the ranges of Python in which it is installed.
+func (g *uvGraph) installed(starts []python) (map[*uvPackage]ranges, error) {
+	if len(g.lock.Conflicts) > 0 { // as in uv, a first pass finds the extras that markers test
+		if _, err := g.walk(starts, true); err != nil {
+			return nil, err
 		}
-		for node := range g.walk(v, active, false) {
-			if out[node.pkg] == nil {
-				out[node.pkg] = make([]bool, len(starts))
-			}
-			out[node.pkg][i] = true
+		if err := g.checkConflicts(); err != nil {
+			return nil, err
 		}
 	}
-	return out, nil
+	reached, err := g.walk(starts, false)
+	out := map[*uvPackage]ranges{}
+	for node, in := range reached {
+		out[node.pkg] = out[node.pkg].or(in)
+	}
+	return out, err
 }
 
 // uvNode is a package, or one of its extras.
@@ -201,46 +201,74 @@ type uvNode struct {
 	extra string
 }
 
-// walk returns what the roots need. With activate, it adds the extras that it reaches to active.
-func (g *uvGraph) walk(v python, active map[string]bool, activate bool) map[uvNode]bool {
-	seen, queue := map[uvNode]bool{}, slices.Clone(g.roots)
-	visit := func(node uvNode, edges []*uvEdge) {
-		if !seen[node] {
-			seen[node], queue = true, append(queue, edges...)
+// walk returns what the roots need. With activate, it adds the extras that it reaches to g.active.
+func (g *uvGraph) walk(starts []python, activate bool) (map[uvNode]ranges, error) {
+	w := newWalk[uvNode](g.roots, allRanges(starts))
+	var own map[string]ranges // the extras of the current edge, which its marker may test
+	s := scope{starts, func(name string) ranges { return g.active[name].or(own[name]) }}
+	err := w.run(func(e *uvEdge, in ranges) error {
+		if err := g.budget.spend(e.work()); err != nil {
+			return err
 		}
-	}
-	for i := 0; i < len(queue); i++ {
-		e := queue[i]
-		var own map[string]bool
-		if activate && len(e.Extra) > 0 {
-			own = map[string]bool{}
-			for _, extra := range e.Extra {
-				own[conflictName(e.to.Name, extra, "")] = true
-			}
+		if activate {
+			own = e.conflictNames()
 		}
-		if !e.holds(v, func(name string) bool { return active[name] || own[name] }) {
-			continue
+		in = in.and(e.holds(s))
+		if in.empty() {
+			return nil
 		}
-		maps.Copy(active, own)
-		visit(uvNode{pkg: e.to}, e.to.Dependencies)
+		for name := range own {
+			g.active[name] = g.active[name].or(in)
+		}
+		w.reach(uvNode{pkg: e.to}, e.to.Dependencies, in)
 		for _, extra := range e.Extra {
-			visit(uvNode{e.to, extra}, e.to.Extras[extra])
+			w.reach(uvNode{e.to, extra}, e.to.Extras[extra], in)
 		}
-	}
-	return seen
+		return nil
+	})
+	return w.reached, err
 }
 
-func (g *uvGraph) checkConflicts(active map[string]bool) error {
+// work is the cost of following the edge once.
+func (e *uvEdge) work() int {
+	const perNode = 4
+	units := perNode + e.cost
+	for _, extra := range e.Extra {
+		units += perNode + markerCost(e.to.Name) + markerCost(extra)
+	}
+	return units
+}
+
+func (e *uvEdge) conflictNames() map[string]ranges {
+	if len(e.Extra) == 0 {
+		return nil
+	}
+	names := make(map[string]ranges, len(e.Extra))
+	for _, extra := range e.Extra {
+		names[conflictName(e.to.Name, extra, "")] = everywhere
+	}
+	return names
+}
+
+// checkConflicts refuses a choice with two members of a conflict, in any range.
+func (g *uvGraph) checkConflicts() error {
 	for _, set := range g.lock.Conflicts {
+		var once, twice ranges
+		for _, c := range set {
+			in := g.active[conflictName(c.Package, c.Extra, c.Group)]
+			twice = twice.or(once.and(in))
+			once = once.or(in)
+		}
+		if twice.empty() {
+			continue
+		}
 		var chosen []string
 		for _, c := range set {
-			if active[conflictName(c.Package, c.Extra, c.Group)] {
+			if !g.active[conflictName(c.Package, c.Extra, c.Group)].and(twice).empty() {
 				chosen = append(chosen, cmp.Or(prefixed("extra ", c.Extra)+prefixed("group ", c.Group), "project "+c.Package))
 			}
 		}
-		if len(chosen) > 1 {
-			return refuse(g.path, "choose one; "+optNoDefaultGroups+" leaves out the default groups", "declares a conflict between: %s", listed(chosen))
-		}
+		return refuse(g.path, "choose one; "+optNoDefaultGroups+" leaves out the default groups", "declares a conflict between: %s", listed(chosen))
 	}
 	return nil
 }

@@ -62,6 +62,8 @@ type uvEdge struct {
 
 	to    *uvPackage
 	holds condition
+	// cost is the work of evaluating holds.
+	cost int
 }
 
 const uvExportRemedy = "give the output of: uv export --format pylock.toml"
@@ -150,7 +152,7 @@ func (r *uvLockReader) addPackages(g *uvGraph, settings *uvSettings) error {
 		return err
 	}
 	for _, pkg := range g.lock.Package {
-		if installed[pkg] == nil {
+		if installed[pkg].empty() {
 			continue
 		}
 		options := ""

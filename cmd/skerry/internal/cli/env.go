@@ -62,7 +62,7 @@ func envCreate(a *app) *cobra.Command {
 		Example: "  skerry env create --name science --language python numpy\n  skerry env create --file environment.yml\n  skerry env create --name mine --base python-base seaborn\n  skerry env create --name again --lock skerry.lock.json\n  skerry env create --name genes --language r --manager conda --channel bioconda --channel conda-forge",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
 			req.Packages = p.packages(args)
-			if req.File, req.FileContents, err = p.read(a.stdin); err != nil {
+			if req.File, req.FileContents, err = p.read(cmd.Context(), a.stdin); err != nil {
 				return err
 			}
 			if req.Lock, err = readLock(lock); err != nil {
@@ -117,7 +117,7 @@ func envInstall(a *app) *cobra.Command {
 		Example: "  skerry env install science 'numpy>=1.26,<3' 'pandas[parquet]'\n  skerry env install science --file requirements.txt\n  skerry env install science -e .\n  skerry env install science ./dist/mine-1.0-py3-none-any.whl\n  skerry env install science 'samtools>=1.19' --channel bioconda --channel conda-forge",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) (err error) {
 			req.EnvironmentId, req.Packages = args[0], p.packages(args[1:])
-			if req.File, req.FileContents, err = p.read(a.stdin); err != nil {
+			if req.File, req.FileContents, err = p.read(cmd.Context(), a.stdin); err != nil {
 				return err
 			}
 			req.Manager, req.Channels, req.IndexUrl, req.IdempotencyKey, req.WaitMs = f.manager, f.channels, f.index, f.key, f.firstWait()

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -67,7 +68,7 @@ func (p *packageFlags) packages(args []string) []string {
 
 // read returns the path of --file, and its text with that of the files it includes.
 // A lock beside it is sent without its text, so that the runner can name it.
-func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]string, err error) {
+func (p *packageFlags) read(ctx context.Context, stdin io.Reader) (file string, contents map[string]string, err error) {
 	if len(p.files) == 0 {
 		return "", nil, nil
 	}
@@ -92,7 +93,7 @@ func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]s
 		return true
 	}
 	choice, _, _ := depfile.TakeChoice(p.options)
-	_, err = depfile.Request{Choice: choice, Exists: exists}.Parse(file, func(name string) ([]byte, error) {
+	_, err = depfile.Request{Choice: choice, Exists: exists}.Parse(ctx, file, func(name string) ([]byte, error) {
 		text, err := readDependencies(name, stdin)
 		if depfile.Expands(name, text) {
 			text = expandVariables(text)
@@ -103,7 +104,7 @@ func (p *packageFlags) read(stdin io.Reader) (file string, contents map[string]s
 	if unreadable {
 		return "", nil, fmt.Errorf("--file: %w", err)
 	}
-	return file, contents, nil // the runner reports problems in the text
+	return file, contents, ctx.Err() // the runner reports problems in the text
 }
 
 // expandVariables expands what pip would. That excludes the variables section of environment.yml.

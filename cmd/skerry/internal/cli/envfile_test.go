@@ -21,7 +21,7 @@ func TestPipFlagsBecomePackages(t *testing.T) {
 		t.Error(got)
 	}
 	t.Setenv("V", "1")
-	_, sent, err := p.read(strings.NewReader("variables:\n  A: ${V}\ndependencies:\n- pip:\n  - a==${V}\n"))
+	_, sent, err := p.read(t.Context(), strings.NewReader("variables:\n  A: ${V}\ndependencies:\n- pip:\n  - a==${V}\n"))
 	if want := "variables:\n  A: ${V}\ndependencies:\n- pip:\n  - a==1\n"; err != nil || sent["-"] != want {
 		t.Errorf("%q, %v", sent, err)
 	}
@@ -39,7 +39,7 @@ func TestLockDoesNotReadTheEnvironment(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := packageFlags{files: []string{name}}
-		if file, contents, err := p.read(nil); err != nil || !strings.Contains(contents[file], c[1]) {
+		if file, contents, err := p.read(t.Context(), nil); err != nil || !strings.Contains(contents[file], c[1]) {
 			t.Error(contents, err)
 		}
 	}
