@@ -149,7 +149,11 @@ func (s *Service) build(ctx context.Context, rev *Revision) error {
 	if err != nil {
 		return err
 	}
-	if err := s.fill(ctx, env, rev, parent); err != nil {
+	err = s.fill(ctx, env, rev, parent)
+	if err == nil {
+		err = rev.activate(env)
+	}
+	if err != nil {
 		if sharing, ok := s.prefixes.(SharingPrefixes); ok && s.ctx.Err() == nil {
 			sharing.Abandon(s.ctx, *rev)
 		}

@@ -84,6 +84,13 @@ func (s *Service) specsOfFile(file *depfile.File) (*fileSpecs, error) {
 	return f, nil
 }
 
+// annotate gives a change what the file says besides its packages. f may be nil.
+func (f *fileSpecs) annotate(c *Change) {
+	if f != nil {
+		c.Activation, c.OtherSystem = f.Activation, f.OtherSystem
+	}
+}
+
 func hashSuffix(p Package) string {
 	if p.SHA256 == "" {
 		return ""

@@ -141,6 +141,7 @@ func (s *Service) startingPoint(ctx context.Context, c Caller, req *CreateReques
 func (s *Service) newEnvironment(ctx context.Context, c Caller, req CreateRequest) (env Environment, rev Revision, err error) {
 	file, err := s.specsOfFile(req.File)
 	change := forR(&req.Manager, req.Lock, file)
+	file.annotate(&change)
 	if err == nil && file != nil {
 		err = s.chooseR(ctx, &req, file)
 	}
@@ -237,6 +238,7 @@ func (s *Service) Change(ctx context.Context, c Caller, req ChangeRequest) (Envi
 		return env, Revision{}, err
 	}
 	change := forR(&req.Manager, req.Lock, file)
+	file.annotate(&change)
 	m, err := s.managerIn(ctx, env, cmp.Or(req.Manager, s.defaultManager(ctx, env, req)))
 	if err != nil {
 		return env, Revision{}, err

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,7 +32,7 @@ func (s *Service) steps(ctx context.Context, rev, parent *Revision, steps []Step
 		}
 		result, err := s.step(ctx, rev, step)
 		if err != nil {
-			return err
+			return withOtherSystem(err, rev.Change)
 		}
 		for name, version := range result.Tools {
 			rev.Tools[name] = version
@@ -51,6 +52,14 @@ func (s *Service) steps(ctx context.Context, rev, parent *Revision, steps []Step
 	rev.settleSpecs(fetched)
 	rev.settleBioconductor(parent)
 	return nil
+}
+
+// withOtherSystem puts the likely cause first, if the packages of another system's export were not installed.
+func withOtherSystem(err error, c Change) error {
+	if f, ok := errors.AsType[*failure](err); ok && f.Reason == StepFailed && c.OtherSystem != "" {
+		f.Remedy = c.OtherSystem + "; otherwise, " + f.Remedy
+	}
+	return err
 }
 
 // sourceInheritor is a Manager whose changes also need the sources of earlier ones.

@@ -1,6 +1,10 @@
 package envmgr
 
-import "time"
+import (
+	"time"
+
+	"skerry.internal/internal/format/depfile"
+)
 
 // Language is what an environment is for.
 type Language string
@@ -151,6 +155,10 @@ type Change struct {
 	URLs map[string]string `json:"urls,omitempty"`
 	// Variables are added to the revision's Declared.
 	Variables map[string]string `json:"variables,omitempty"`
+	// Activation is evaluated when the packages have set their variables. The results are added to Declared.
+	Activation []depfile.Assignment `json:"activation,omitempty"`
+	// OtherSystem is the remedy for a failed install, if the file was exported on macOS or Windows.
+	OtherSystem string `json:"other_system,omitempty"`
 	// Pip is installed on top of this conda change, in the same revision.
 	Pip *Change `json:"pip,omitempty"`
 	// CRAN is installed on top of this conda change, in the same revision.

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"skerry.internal/internal/format/depfile"
 )
 
 // Variables are what a command is told of the environment that it sees at
@@ -47,8 +49,20 @@ var (
 func CommandVariables(env Environment, rev Revision) map[string]string {
 	v := allowedVariables(rev.Variables)
 	maps.Copy(v, Variables(env))
+	if slices.ContainsFunc(rev.Packages, isRPackage) {
+		// renv's activate.R would download renv, and hide the environment's library behind the project's.
+		// When it is off, it loads the user's profile, which it otherwise does not.
+		v["RENV_CONFIG_AUTOLOADER_ENABLED"], v["RENV_CONFIG_USER_PROFILE"] = "FALSE", "FALSE"
+	}
 	maps.Copy(v, declarable(rev.Declared))
 	return v
+}
+
+func isRPackage(p Package) bool {
+	if p.Manager == "conda" {
+		return p.Name != "r-base" && (strings.HasPrefix(p.Name, "r-") || strings.HasPrefix(p.Name, "bioconductor-"))
+	}
+	return p.Manager == "cran"
 }
 
 var threadCount = regexp.MustCompile(`^[A-Z0-9_]+_(NUM|MAX)_THREADS$`)
@@ -77,6 +91,31 @@ func (r *Revision) declareVariables(parent *Revision) error {
 	}
 	maps.Copy(all, r.Change.Variables)
 	if err := checkVariables("variables", all); err != nil || len(all) == 0 {
+		return err
+	}
+	r.Declared = declarable(all)
+	return nil
+}
+
+// commandPath is the PATH of a command in an environment, unless a package changes it.
+const commandPath = PrefixDir + "/bin:/usr/local/bin:/usr/bin:/bin"
+
+// activate adds the variables of the change's Activation to Declared. They extend those
+// of the packages, and not earlier declared ones, so a repeated install changes nothing.
+func (r *Revision) activate(env Environment) error {
+	if len(r.Change.Activation) == 0 {
+		return nil
+	}
+	outer := map[string]string{"PATH": commandPath}
+	maps.Copy(outer, CommandVariables(env, Revision{Variables: r.Variables}))
+	set, err := depfile.Assign(r.Change.Activation, outer)
+	if err != nil {
+		return Refuse(OverLimit, "activation.env", "set some for each command instead", "%v", err)
+	}
+	all := map[string]string{}
+	maps.Copy(all, r.Declared)
+	maps.Copy(all, set)
+	if err := checkVariables("activation.env", all); err != nil {
 		return err
 	}
 	r.Declared = declarable(all)

@@ -71,8 +71,13 @@ func (s environmentCalls) requested(ctx context.Context, h http.Header, m packag
 
 // ignoredVariables returns a warning for the variables of a file that commands do not get.
 func ignoredVariables(f *depfile.File) []string {
-	set := envmgr.CommandVariables(envmgr.Environment{}, envmgr.Revision{Declared: f.Variables})
-	ignored := slices.DeleteFunc(slices.Sorted(maps.Keys(f.Variables)), func(name string) bool { _, ok := set[name]; return ok })
+	declared, err := depfile.Assign(f.Activation, map[string]string{"CONDA_PREFIX": envmgr.PrefixDir, "PATH": envmgr.PrefixDir + "/bin"})
+	if err != nil { // the build reports it
+		return nil
+	}
+	maps.Copy(declared, f.Variables)
+	set := envmgr.CommandVariables(envmgr.Environment{}, envmgr.Revision{Declared: declared})
+	ignored := slices.DeleteFunc(slices.Sorted(maps.Keys(declared)), func(name string) bool { _, ok := set[name]; return ok })
 	if len(ignored) == 0 {
 		return nil
 	}
@@ -119,8 +124,9 @@ func (s environmentCalls) dependencyFile(ctx context.Context, h http.Header, m p
 	if err != nil {
 		return nil, "", err
 	}
-	request := depfile.Request{Choice: choice, Exists: func(name string) bool { return exists(ctx, v, name) }}
-	f, err = parseFile(ctx, request, strings.TrimPrefix(m.GetFile(), "/workspace/"), func(name string) ([]byte, error) {
+	file := strings.TrimPrefix(m.GetFile(), "/workspace/")
+	request := depfile.Request{Choice: choice, Dir: path.Join("/workspace", path.Dir(file)), Exists: func(name string) bool { return exists(ctx, v, name) }}
+	f, err = parseFile(ctx, request, file, func(name string) ([]byte, error) {
 		content, _, err := v.Open(ctx, name)
 		if err != nil {
 			return nil, err

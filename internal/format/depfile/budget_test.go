@@ -72,7 +72,7 @@ func (c *leavingCaller) Err() error {
 }
 
 func TestEveryReaderStopsWhenItsCallerLeaves(t *testing.T) {
-	texts := []string{uvLockText, pixiLockText, pixiText, pixiProjectText, condaLockText, pylockText, explicitText}
+	texts := []string{uvLockText, poetryLockText, pixiLockText, pixiText, pixiProjectText, condaLockText, pylockText, explicitText}
 	for _, s := range samples {
 		texts = append(texts, s.text)
 	}

@@ -73,6 +73,7 @@ func (p *parser) environment(text string) error {
 	}
 	p.beside.nameLocks("conda-lock.yml")
 	p.defaultChannels()
+	p.noteOtherSystem(text)
 	p.inferLanguage()
 	return nil
 }
@@ -274,6 +275,7 @@ func (p *parser) condaList(text string) error {
 			p.Conda = append(p.Conda, e)
 		}
 	}
+	p.noteOtherSystem(text)
 	p.inferLanguage()
 	return nil
 }

@@ -1,4 +1,4 @@
-// Package depfile reads the dependency files of pip, uv, conda, pixi and renv. It checks their
+// Package depfile reads the dependency files of pip, uv, Poetry, conda, pixi and renv. It checks their
 // structure; package syntax and source policy are left to the package managers.
 package depfile
 
@@ -85,6 +85,10 @@ type File struct {
 	// Neither is used to choose a package, so they are not part of the idempotency hash.
 	LockIndexes []LockIndex       `json:"-"`
 	URLs        map[string]string `json:"-"`
+	// Activation has pixi's variables, in order. Those without a reference are in Variables too.
+	Activation []Assignment `json:"-"`
+	// OtherSystem is the remedy for a failed install, if the file was exported on macOS or Windows.
+	OtherSystem string `json:"-"`
 	// LockedLocal reports that LocalRemedy applies to Local.
 	LockedLocal bool `json:"-"`
 
@@ -124,6 +128,8 @@ type Request struct {
 	// Exists reports whether there is a file at a path. It may be nil. A lock's manifest
 	// is read if it exists, and a manifest's lock is named.
 	Exists func(name string) bool
+	// Dir is the directory of the file as commands see it. It is /workspace if empty.
+	Dir string
 }
 
 type parser struct {
@@ -167,7 +173,7 @@ func (r Request) newParser(ctx context.Context, name string, read ReadFunc) *par
 	p := &parser{File: File{Path: name, Manager: "pip", Language: "python", URLs: map[string]string{}},
 		budget: budget{path: name, cancelled: ctx.Err}, read: read, included: map[include]bool{{name: name}: true}}
 	p.choice = &chooser{file: &p.File, options: r.Choice, applied: map[string]bool{}}
-	p.beside = &neighbors{file: &p.File, exists: r.Exists, load: p.loadIncluded}
+	p.beside = &neighbors{file: &p.File, dir: cmp.Or(r.Dir, "/workspace"), exists: r.Exists, load: p.loadIncluded}
 	p.locked = &lockWriter{file: &p.File, choice: p.choice, budget: &p.budget}
 	return p
 }
@@ -190,7 +196,7 @@ var (
 	tomlMark     = lazyre.New(`^\s*(\[\[? *[a-z][\w.-]* *\]|lock-version *=)`)
 )
 
-const formats = "give environment.yml, requirements.txt, pyproject.toml, pixi.toml, uv.lock, pylock.toml, pixi.lock, conda-lock.yml, a conda package list, renv.lock or a Skerry lock"
+const formats = "give environment.yml, requirements.txt, pyproject.toml, pixi.toml, uv.lock, poetry.lock, pylock.toml, pixi.lock, conda-lock.yml, a conda package list, renv.lock or a Skerry lock"
 
 func (p *parser) parse(text string) error {
 	switch ext := strings.ToLower(path.Ext(p.Path)); {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -197,8 +198,10 @@ const (
 	pixiPip  = "|pip six==1 --no-deps --hash=sha256:aa|pip y @ https://f.example/y.zip --no-deps"
 )
 
-// lockCases have a file, its neighbor as NAME=TEXT, and options. want is a summary, or "!" and a part of the error.
-var lockCases = []struct{ text, neighbor, options, want string }{
+// lockCase has a file, its neighbor as NAME=TEXT, and options. want is a summary, or "!" and a part of the error.
+type lockCase struct{ text, neighbor, options, want string }
+
+var lockCases = []lockCase{
 	{uvLockText, "pyproject.toml=", "", uvBase + uvTest + uvLocal},
 	{uvLockText, "", "", uvBase + uvTest + uvLocal + "|warning"},
 	{uvLockText, "pyproject.toml=tool.uv.default-groups = ['docs']", "", uvBase + uvLocal + uvSite},
@@ -271,7 +274,6 @@ packages: [{kind: conda, url: "https://c.example/c/noarch/r-base-4-0.conda", md5
 	{"six", "", "--extra", "!--extra has no value"},
 
 	// Other tools' files.
-	{"[[package]]\nname = 'a'\n[metadata]\nlock-version = '2.1'\ncontent-hash = 'x'", "", "", "!a lock of Poetry"},
 	{"[metadata]\nlock_version = '4.5'\n[[package]]\nname = 'a'", "", "", "!a lock of PDM"},
 	{"[[source]]\nname = 'a'\n[packages]\nsix = '*'", "", "", "!is a Pipfile"},
 	{`{"_meta": {}, "default": {}}`, "", "", "!a lock of Pipenv"},
@@ -289,7 +291,7 @@ func parseBeside(text, neighbor, options string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return Request{choice, func(name string) bool { _, ok := files[name]; return ok }}.Parse(context.Background(), "d/f", func(name string) ([]byte, error) {
+	return Request{Choice: choice, Exists: func(name string) bool { _, ok := files[name]; return ok }}.Parse(context.Background(), "d/f", func(name string) ([]byte, error) {
 		if text, ok := files[name]; ok {
 			return []byte(text), nil
 		}
@@ -311,7 +313,7 @@ func lockSummary(f *File) string {
 }
 
 func TestLocksAndManifests(t *testing.T) {
-	for i, c := range lockCases {
+	for i, c := range slices.Concat(lockCases, poetryCases) {
 		text := forHost.Replace(c.text)
 		wide, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(strings.ReplaceAll(text, "\n", " \r\n"))
 		if err != nil {
@@ -353,7 +355,7 @@ func TestVariablesAreExpandedOnlyForPip(t *testing.T) {
 		name, text string
 		want       bool
 	}{
-		{"uv.lock", uvLockText, false}, {"-", pylockText, false}, {"pixi.lock", pixiLockText, false}, {"conda-lock.yml", condaLockText, false},
+		{"uv.lock", uvLockText, false}, {"poetry.lock", poetryLockText, false}, {"-", pylockText, false}, {"pixi.lock", pixiLockText, false}, {"conda-lock.yml", condaLockText, false},
 		{"renv.lock", "{}", false}, {"requirements.lock", "six==1", true}, {"environment.yml", "dependencies:\n  [six]", true},
 	} {
 		if Expands(c.name, c.text) != c.want {
@@ -454,10 +456,12 @@ func FuzzLocks(f *testing.F) {
 	for _, c := range lockCases {
 		f.Add(forHost.Replace(c.text), c.neighbor, c.options)
 	}
-	f.Fuzz(func(t *testing.T, text, neighbor, options string) {
-		var e *Error
-		if _, err := parseBeside(text, neighbor, options); err != nil && (!errors.As(err, &e) || e.At == "" || e.Remedy == "") {
-			t.Errorf("no position or remedy: %v", err)
-		}
-	})
+	f.Fuzz(checkLockError)
+}
+
+func checkLockError(t *testing.T, text, neighbor, options string) {
+	var e *Error
+	if _, err := parseBeside(text, neighbor, options); err != nil && (!errors.As(err, &e) || e.At == "" || e.Remedy == "") {
+		t.Errorf("no position or remedy: %v", err)
+	}
 }

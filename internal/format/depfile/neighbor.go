@@ -5,6 +5,8 @@ import "path"
 // neighbors finds the files beside the main one.
 type neighbors struct {
 	file *File
+	// dir is their directory as commands see it.
+	dir string
 	// exists may be nil.
 	exists func(name string) bool
 	load   func(at, name string) (string, error)
@@ -36,7 +38,6 @@ func (n *neighbors) decode(base string, into any) (found bool, err error) {
 
 // exportRemedies are for the locks that are not read.
 var exportRemedies = map[string]string{
-	"poetry.lock":  "give the output of: poetry export",
 	"pdm.lock":     "give the output of: pdm export",
 	"Pipfile.lock": "give the output of: pipenv requirements --hash",
 }

@@ -15,10 +15,12 @@ type pixiManifest struct {
 
 	// raw is the same table with all its keys.
 	raw map[string]any
+	// base is the name of its file.
+	base string
 }
 
 type pixiWorkspace struct {
-	Name                string
+	Name, Version       string
 	Channels, Platforms []any
 	Options             map[string]any `toml:"pypi-options"`
 	// Dependencies has the specs that others inherit.
@@ -42,7 +44,7 @@ type pixiTarget struct {
 	PyPI             map[string]any `toml:"pypi-dependencies"`
 	Constraints, Dev map[string]any
 	Activation       struct {
-		Env     map[string]string
+		Env     map[string]pixiValue
 		Scripts []string
 	}
 }
@@ -50,7 +52,7 @@ type pixiTarget struct {
 // pixiProject is a pyproject.toml as pixi reads it.
 type pixiProject struct {
 	Project struct {
-		Name           string
+		Name, Version  string
 		RequiresPython string `toml:"requires-python"`
 		Dependencies   []string
 		Extras         map[string][]any `toml:"optional-dependencies"`
@@ -64,6 +66,8 @@ func (doc *pixiProject) manifest() *pixiManifest {
 	m := &doc.Tool.Pixi
 	m.Workspace = m.workspace()
 	m.Workspace.Name = cmp.Or(m.Workspace.Name, doc.Project.Name)
+	m.Workspace.Version = cmp.Or(m.Workspace.Version, doc.Project.Version)
+	m.base = "pyproject.toml"
 	m.requirements = doc.Project.Dependencies
 	if m.Feature == nil {
 		m.Feature = map[string]pixiFeature{}

@@ -35,6 +35,11 @@ func (r *pixiLockReader) read(root node) error {
 		return err
 	}
 	editable := r.applySettings(manifest, name)
+	if manifest != nil {
+		if err := manifest.activate(r.file, name, r.beside.dir); err != nil {
+			return err
+		}
+	}
 	records := map[string]node{}
 	for _, record := range root.get("packages").list() {
 		records[cmp.Or(record.text("conda"), record.text("pypi"), record.text("url"), record.text("path"))] = record
@@ -133,7 +138,7 @@ func hostOf(location string) string {
 
 // manifest returns the manifest beside a lock, or nil.
 func (r *pixiLockReader) manifest() (*pixiManifest, error) {
-	var own pixiManifest
+	own := pixiManifest{base: "pixi.toml"}
 	if found, err := r.beside.decode("pixi.toml", &own); found || err != nil {
 		return &own, err
 	}
@@ -160,7 +165,6 @@ func (r *pixiLockReader) applySettings(m *pixiManifest, environment string) map[
 	features, _ := m.features(environment) // the lock decides, even if the manifest has changed
 	for _, f := range slices.Backward(features) {
 		for _, t := range f.targets() {
-			t.activate(r.file)
 			for name, spec := range t.PyPI {
 				table, _ := spec.(map[string]any)
 				editable[normalKey(name)] = table["editable"] == true

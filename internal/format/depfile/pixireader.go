@@ -22,6 +22,8 @@ type pixiReader struct {
 	choice *chooser
 	locked *lockWriter
 	pip    pipLines
+	// dir is the directory of the file as commands see it.
+	dir string
 	// entry gives a text its position.
 	entry func(string) Entry
 	// lineCount is shared with pip.
@@ -58,7 +60,7 @@ func (r *pixiReader) read(m *pixiManifest) error {
 	if len(r.file.Conda)+len(r.file.Pip)+len(r.file.Local) == 0 {
 		return refuse(r.file.Path, "add dependencies, or choose another with "+optPixiEnvironment, "the environment %.80q has no packages for this runner, which is %s", environment, condaPlatform)
 	}
-	return nil
+	return m.activate(r.file, environment, r.dir)
 }
 
 const pixiRemedy = "give the pixi.lock that pixi lock writes"
@@ -142,7 +144,6 @@ func (r *pixiReader) addFeature(f pixiFeature, w *pixiWorkspace) error {
 			maps.Copy(conda, table)
 		}
 		maps.Copy(pip, t.PyPI)
-		t.activate(r.file)
 		if len(t.Dev) > 0 {
 			name := keys(t.Dev)[0]
 			return refuse(r.entry(name).At, pixiRemedy+", or list them in [dependencies] instead", "%.80q is in [dev], and only pixi can find the dependencies of a source package", name)

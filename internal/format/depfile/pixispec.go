@@ -120,21 +120,3 @@ func (r *pixiReader) addOptions(options map[string]any) error {
 	}
 	return nil
 }
-
-// activate sets the variables that need no shell.
-func (t pixiTarget) activate(f *File) {
-	if len(t.Activation.Scripts) > 0 {
-		f.warn(f.Path, "the activation scripts are not run")
-	}
-	for _, name := range keys(t.Activation.Env) {
-		value := t.Activation.Env[name]
-		if delete(f.Variables, name); strings.ContainsAny(value, "$`") {
-			f.warn(f.Path, "the variable %.80s is not set: its value needs a shell", name)
-			continue
-		}
-		if f.Variables == nil {
-			f.Variables = map[string]string{}
-		}
-		f.Variables[name] = value
-	}
-}

@@ -111,9 +111,9 @@ func markerSuffix(marker string, chosen map[string]bool) string {
 	return " ; " + groupMarker().ReplaceAllStringFunc(marker, func(test string) string {
 		m := groupMarker.FindStringSubmatch(test)
 		if chosen[m[3]+" "+normalKey(m[1])] == (m[2] == "") {
-			return "os_name == 'posix'"
+			return always
 		}
-		return "os_name != 'posix'"
+		return never
 	})
 }
 

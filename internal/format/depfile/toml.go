@@ -25,7 +25,7 @@ func (p *parser) toml(text string) error {
 	case has("lock-version"):
 		return p.pylock(text, p.entries(text, false))
 	case has("metadata", "content-hash"):
-		return refuse(p.Path, exportRemedies["poetry.lock"], "is a lock of Poetry, which is not supported")
+		return (&poetryLockReader{file: &p.File, choice: p.choice, locked: p.locked, beside: p.beside, source: p}).read(text)
 	case has("metadata", "lock_version"):
 		return refuse(p.Path, exportRemedies["pdm.lock"], "is a lock of PDM, which is not supported")
 	case has("version") && has("requires-python"):
@@ -34,7 +34,7 @@ func (p *parser) toml(text string) error {
 		return refuse(p.Path, exportRemedies["Pipfile.lock"], "is a Pipfile, which is not supported")
 	case has("workspace", "channels"), has("project", "channels"), has("project", "platforms") && !has("project", "dependencies"):
 		p.beside.nameLocks("pixi.lock")
-		m := pixiManifest{raw: top}
+		m := pixiManifest{raw: top, base: "pixi.toml"}
 		if err := p.decodeTOML(text, &m); err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (p *parser) foreignTables(top map[string]any) error {
 
 // pixi reads a manifest.
 func (p *parser) pixi(m *pixiManifest, entry func(string) Entry) error {
-	r := pixiReader{file: &p.File, choice: p.choice, locked: p.locked, pip: p, entry: entry, lineCount: &p.lineCount}
+	r := pixiReader{file: &p.File, choice: p.choice, locked: p.locked, pip: p, dir: p.beside.dir, entry: entry, lineCount: &p.lineCount}
 	err := r.read(m)
 	p.inferLanguage()
 	return err

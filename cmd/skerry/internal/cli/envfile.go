@@ -24,7 +24,7 @@ type packageFlags struct {
 }
 
 func (p *packageFlags) register(flags *pflag.FlagSet) {
-	flags.StringArrayVarP(&p.files, "file", "f", nil, "local dependency `file`, such as environment.yml, requirements.txt, pyproject.toml, uv.lock, pixi.lock or renv.lock; :PATH for one in the workspace; - for standard input")
+	flags.StringArrayVarP(&p.files, "file", "f", nil, "local dependency `file`, such as environment.yml, requirements.txt, pyproject.toml, uv.lock, poetry.lock, pixi.lock or renv.lock; :PATH for one in the workspace; - for standard input")
 	flags.VarP(flags.Lookup("file").Value, "requirement", "r", "same as --`file`")
 	flags.StringArrayVarP(&p.editable, "editable", "e", nil, "workspace `directory` of a Python project to install in editable mode (repeatable)")
 	for name, usage := range map[string]string{
