@@ -38,7 +38,7 @@ type environmentArgs struct {
 // packageArgs say what to install.
 type packageArgs struct {
 	Packages   []string `json:"packages,omitempty" max:"128" jsonschema:"Packages in the manager's syntax: numpy>=1.26,<3 for pip, python=3.11 for conda, names for R. '.', '-e .' or ./path installs a project, wheel or sdist from the workspace. pip options such as --no-deps or --no-build-isolation are entries too."`
-	File       string   `json:"file,omitempty" jsonschema:"Workspace path of environment.yml, requirements.txt, pyproject.toml, pixi.toml, a lock (uv, pylock, pixi, conda-lock, renv) or an exported file."`
+	File       string   `json:"file,omitempty" jsonschema:"Workspace path of environment.yml, requirements.txt, pyproject.toml, pixi.toml, a lock (uv, poetry, pylock, pixi, conda-lock, renv) or an exported file."`
 	Channels   []string `json:"channels,omitempty" max:"16" jsonschema:"Conda channels. The runner must allow them."`
 	Index      string   `json:"indexUrl,omitempty" jsonschema:"Package index for pip. The runner must allow it."`
 	SkipImport bool     `json:"skip_import,omitempty" jsonschema:"Skip the import check, for packages that need a device to load."`
