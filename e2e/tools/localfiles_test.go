@@ -25,7 +25,7 @@ func newLaptop(t *testing.T, d *devtest.Dev, token string, flags ...string) lapt
 	l.sh("mkdir allowed outside; echo secret >outside/f; echo {} >allowed/context.json")
 	cmd := exec.Command(filepath.Join(devtest.BinDir, "skerry"), append([]string{"mcp", "--local-dir", l.dir + "/allowed"}, flags...)...)
 	cmd.Env = append(d.Env(), "SKERRY_TOKEN="+token, "SKERRY_ENDPOINT="+d.Ready.Endpoint, "SKERRY_CONTEXT="+l.dir+"/allowed/context.json", "XDG_CACHE_HOME="+l.dir,
-		"XDG_CONFIG_HOME="+l.dir, "GIT_CONFIG_GLOBAL="+os.DevNull, "GIT_CONFIG_NOSYSTEM=1")
+		"XDG_STATE_HOME="+l.dir+"/state", "XDG_CONFIG_HOME="+l.dir, "GIT_CONFIG_GLOBAL="+os.DevNull, "GIT_CONFIG_NOSYSTEM=1")
 	var err error
 	if l.ClientSession, err = sdk.NewClient(&sdk.Implementation{Name: "e2e", Version: "1"}, nil).Connect(t.Context(), &sdk.CommandTransport{Command: cmd}, nil); err != nil {
 		t.Fatal(err)
@@ -51,14 +51,16 @@ func TestLocalFilesTravelByPath(t *testing.T) {
 	l.sh("cd allowed; mkdir -p p/.git p/src; echo '*.png' >p/.gitignore; echo code >p/src/a.py; touch p/.env p/old.png; head -c 3000000 /dev/urandom >data.bin")
 	l.Answers("upload_files", `{"local_path": "p"}`, "uploaded 2 files", "ignored", "old.png", "sensitive: .env, .git")
 	l.Answers("upload_files", `{"local_path": "data.bin", "path": "p"}`, "p/data.bin has 3000000 bytes")
-	l.Answers("upload_files", `{"local_path": "data.bin", "path": "p/data.bin"}`, problem.AlreadyExists, "if_exists to overwrite\n")
+	l.Answers("upload_files", `{"local_path": "data.bin", "path": "p/data.bin"}`, "already has this content")
+	l.Answers("upload_files", `{"local_path": "p/old.png", "path": "p/data.bin"}`, problem.AlreadyExists, "if_exists to overwrite\n")
 	l.Answers("upload_files", `{"local_path": ""}`, problem.InvalidArgument)
 	l.sh("echo edit >allowed/p/src/a.py")
+	c.Write(t, "p/src/a.py", "fix\n")
 	l.Answers("upload_files", `{"local_path": "p"}`, problem.FileConflict, "src/a.py", "if_exists")
-	if got := c.Read(t, "p/src/a.py"); got != "code\n" {
+	if got := c.Read(t, "p/src/a.py"); got != "fix\n" {
 		t.Errorf("overwritten with %q", got)
 	}
-	l.Answers("upload_files", `{"local_path": "p", "if_exists": "overwrite"}`, "uploaded 1 files", "1 were already there")
+	l.Answers("upload_files", `{"local_path": "p", "if_exists": "overwrite"}`, "uploaded 1 files", "1 were already there", "own p/src/a.py", "skerry workspace restore")
 
 	c.Sh(t, "cd p; mkdir -p out/.git; cp data.bin out/plot.png; echo new >out/t.csv; touch out/.git/HEAD out/.envrc; ln -s ../../outside/f out/link")
 	l.Answers("read_file", `{"path": "p/data.bin"}`, "download_files")
@@ -66,10 +68,13 @@ func TestLocalFilesTravelByPath(t *testing.T) {
 	l.Answers("download_files", `{"path": "p/out/plot.png"}`, "downloaded")
 	l.Answers("download_files", `{"path": "p/out"}`, "downloaded 2 files", "sensitive: .envrc, .git", "symlinks", "link")
 	l.sh("cd allowed; cmp data.bin plot.png; cmp data.bin out/plot.png; test $(ls -A out | wc -l) = 2; echo mine >out/t.csv")
+	l.Answers("download_files", `{"path": "p/out"}`, "downloaded 0 files", "changed only on the person's machine, and left as it is: t.csv")
+	c.Write(t, "p/out/t.csv", "newer\n")
 	l.Answers("download_files", `{"path": "p/out"}`, problem.FileConflict, "t.csv")
 	l.Answers("download_files", `{"path": "p/out/t.csv", "local_path": "out"}`, problem.AlreadyExists, "if_exists")
 	l.sh("grep mine allowed/out/t.csv")
-	l.Answers("download_files", `{"path": "p/out/t.csv", "local_path": "out", "if_exists": "overwrite"}`, "downloaded")
+	l.Answers("download_files", `{"path": "p/out/t.csv", "local_path": "out", "if_exists": "overwrite"}`, "downloaded", "the earlier t.csv is kept for 30 days")
+	l.sh("grep -r mine state/skerry/replaced")
 
 	c.Sh(t, "echo second >p/out/t.csv")
 	l.Good("declare_artifact", devtest.ToolArgs{"path": "p/out/t.csv", "name": "local" + d.Suffix})

@@ -8,7 +8,6 @@ import (
 	"io"
 	"path"
 	"strings"
-	"time"
 
 	"skerry.internal/cas"
 	"skerry.internal/internal/format/decodelimit"
@@ -34,7 +33,6 @@ var archiveMemory = decodelimit.NewBudget(maxArchiveMemory, 0)
 type Import struct {
 	w       *Workspace
 	session *cas.Session
-	mtime   time.Time
 	items   []Placement
 	summary *skerryv1.ArchiveSummary
 	refused map[string]bool // directories whose contents are skipped with them
@@ -58,7 +56,7 @@ func ImportArchive(ctx context.Context, w *Workspace, r io.Reader, sensitive boo
 	if err != nil {
 		return nil, err
 	}
-	im := &Import{w: w, session: session, sensitive: sensitive, mtime: time.Now(), summary: &skerryv1.ArchiveSummary{}, refused: map[string]bool{}, dirs: map[string]bool{".": true}}
+	im := &Import{w: w, session: session, sensitive: sensitive, summary: &skerryv1.ArchiveSummary{}, refused: map[string]bool{}, dirs: map[string]bool{".": true}}
 	if err := im.read(ctx, r); err != nil {
 		im.Close()
 		return nil, noRoom(err)
@@ -123,7 +121,7 @@ func (im *Import) add(ctx context.Context, h *tar.Header, content io.Reader) err
 			return err
 		}
 	}
-	x.Mode, x.MTime = uint32(h.Mode&0o777), im.mtime
+	x.Mode, x.MTime = uint32(h.Mode&0o777), h.ModTime
 	item := Placement{Path: p, Entry: x}
 	if im.sensitive {
 		item.Source = p
@@ -196,6 +194,7 @@ func (im *Import) Install(ctx context.Context, overwrite bool) (*skerryv1.Archiv
 	if err := im.w.CatchUp(ctx); err != nil {
 		return nil, err
 	}
+	renewTimes(im.items)
 	errs, err := im.w.Place(ctx, im.items, overwrite)
 	if err != nil {
 		return nil, err

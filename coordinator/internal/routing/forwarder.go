@@ -175,6 +175,9 @@ func (f forwarder) stream(ctx context.Context, req *connect.Request[message], ou
 		return err
 	}
 	defer end()
+	if f.rule.GetRoute() == skerryv1.Route_ROUTE_WORKSPACE { // a sync's record belongs to one workspace
+		out.ResponseHeader().Set(skerryv1.HeaderWorkspace, to.Workspace.GetId())
+	}
 	ctx, cancel := context.WithCancel(context.WithValue(ctx, contextLink{}, to.Link.Conn))
 	defer cancel()
 	req = connect.NewRequest(req.Msg) // without the caller's headers

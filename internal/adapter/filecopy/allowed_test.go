@@ -63,7 +63,7 @@ func TestSymlinkMadeAfterTheCheckLeadsNowhere(t *testing.T) {
 	if _, _, err := l.Open(); err == nil {
 		t.Error("read outside")
 	}
-	if err := l.Save(t.Context(), 0o644, true, func(io.Writer) error { return nil }); err == nil {
+	if err := l.Save(t.Context(), 0o644, true, &Backups{Dir: t.TempDir()}, func(io.Writer) error { return nil }); err == nil {
 		t.Error("wrote outside")
 	}
 }
@@ -91,7 +91,7 @@ func TestFailedSaveLeavesNoDirectories(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if err := l.Save(t.Context(), 0o644, false, func(io.Writer) error { return io.ErrUnexpectedEOF }); err == nil {
+	if err := l.Save(t.Context(), 0o644, false, &Backups{Dir: t.TempDir()}, func(io.Writer) error { return io.ErrUnexpectedEOF }); err == nil {
 		t.Error("saved")
 	}
 	if entries, err := os.ReadDir(top + "/a/empty"); err != nil || len(entries) > 0 {
@@ -105,7 +105,7 @@ func FuzzAllowed(f *testing.F) {
 	f.Fuzz(func(t *testing.T, name string) {
 		top, a := allowBesideVictim(t)
 		if l, err := a.Open(name); err == nil {
-			l.Save(t.Context(), 0o644, true, func(io.Writer) error { return nil })
+			l.Save(t.Context(), 0o644, true, &Backups{Dir: t.TempDir()}, func(io.Writer) error { return nil })
 			l.Close()
 		}
 		for _, victim := range []string{"/ab/f", "/a/.env", "/a/own/token"} {

@@ -5,8 +5,11 @@
 //
 // A Sync gets the workspace's manifest in one stream while it scans the local directory, compares
 // content by SHA-256, and moves what differs as one archive. An interrupted one is simply repeated.
-// A cache of local digests only saves reading. Local files have no history, so a Sync also records the
-// content that it has copied, and a download removes no other content unless it is told to.
+// A cache of local digests only saves reading.
+//
+// One rule (Options.decide) settles each difference, in both directions and for single files too. It
+// compares both sides with the record of what these two places last had in common. Local files have no
+// history, so Backups keeps what any download replaces or deletes.
 //
 // What a workspace sends is hostile, and so are the paths that a model names. Every access to local
 // files goes through an os.Root, and a file appears under its name only when it is complete.

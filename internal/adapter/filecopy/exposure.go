@@ -19,7 +19,7 @@ type exposure struct {
 
 // find returns the exposed files, except those that source has or ignores.
 func (e exposure) find(ctx context.Context, source side) ([]string, error) {
-	err := e.walk(ctx, step{".", source.top, e.dest.top}, scopes{source.above, e.dest.above}, e.dest.above)
+	err := e.walk(ctx, step{path: ".", from: source.top, to: e.dest.top}, scopes{source.above, e.dest.above}, e.dest.above)
 	return e.files, err
 }
 
@@ -35,7 +35,7 @@ func (e *exposure) walk(ctx context.Context, dir step, in scopes, after scope) e
 	}
 	in, after = scopes{in.source.with(dir.from), apply(in.dest, e.was)}, apply(after, e.becomes)
 	for _, name := range slices.Sorted(maps.Keys(dir.to.children)) {
-		switch s := (step{path.Join(dir.path, name), dir.from.child(name), dir.to.children[name]}); {
+		switch s := (step{path: path.Join(dir.path, name), from: dir.from.child(name), to: dir.to.children[name]}); {
 		case in.sensitive(name, nil, s.to), s.to.isSpecial(), after.ignores(name, s.to.isDir()), in.source.ignores(name, s.to.isDir()):
 		case s.to.isDir():
 			if err := e.walk(ctx, s, in.enter(name), after.enter(name)); err != nil {

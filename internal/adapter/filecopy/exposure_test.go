@@ -94,7 +94,7 @@ func TestDownloadKeepsRulesThatProtectFiles(t *testing.T) {
 		for _, deletes := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, "/", deletes), func(t *testing.T) {
 				home := newHome(t, beforeRuleChange+tt.script)
-				s := Sync{Options: Options{Overwrite: true, Delete: deletes}, API: serveDir(t, home+"/s")}
+				s := Sync{Backups: &Backups{Dir: t.TempDir()}, Options: Options{Overwrite: true, Delete: deletes}, API: serveDir(t, home+"/s")}
 				report, err := s.Pull(t.Context(), "", openDir(t, home+"/d"))
 				if failures := fmt.Sprint(report.Failures); err != nil || tt.exposes != strings.Contains(failures, "data/mine.csv") || !tt.exposes && failures != "[]" {
 					t.Errorf("error %v, failures %s", err, failures)
@@ -139,7 +139,7 @@ func TestCopyNamesFilesThatLoseProtection(t *testing.T) {
 			home := newHome(t, beforeRuleChange+tt.script+"; tar cf s.tar -C s .")
 			archive, _ := os.ReadFile(home + "/s.tar")
 			var watch RuleWatch
-			_, err := UnpackContents(bytes.NewReader(archive), home, "d", io.Discard, &watch)
+			_, err := UnpackContents(bytes.NewReader(archive), home, "d", io.Discard, &watch, &Backups{Dir: t.TempDir()})
 			if warnings := watch.Warnings(t.Context()); err != nil || tt.exposes != strings.Contains(fmt.Sprint(warnings), "mine.csv") || !tt.exposes && warnings != nil {
 				t.Errorf("error %v, warnings %v", err, warnings)
 			}

@@ -115,9 +115,16 @@ func (l *Local) Open() (*os.File, fs.FileInfo, error) {
 	return f, info, l.explain(err)
 }
 
-// Save writes a file and its missing parents. Without overwrite, a file that exists is an error unless
-// it has the same content. A file that is replaced keeps its permissions.
-func (l *Local) Save(ctx context.Context, mode fs.FileMode, overwrite bool, fill func(io.Writer) error) (err error) {
+// Save writes a file that no record covers, and its missing parents. Without overwrite, a file that exists
+// is an error unless it has the same content. A file that is replaced keeps its permissions.
+func (l *Local) Save(ctx context.Context, mode fs.FileMode, overwrite bool, backups *Backups, fill func(io.Writer) error) error {
+	if old, err := l.root.Lstat(l.name); err == nil {
+		mode = old.Mode().Perm()
+	}
+	return l.save(ctx, mode, overwrite, backups, fill)
+}
+
+func (l *Local) save(ctx context.Context, mode fs.FileMode, overwrite bool, backups *Backups, fill func(io.Writer) error) (err error) {
 	old, err := l.root.Lstat(l.name)
 	if err == nil && !old.Mode().IsRegular() {
 		return l.notAFile()
@@ -137,7 +144,10 @@ func (l *Local) Save(ctx context.Context, mode fs.FileMode, overwrite bool, fill
 	err = install(l.root, l.name, overwrite, func(tmp string) error {
 		err := create(l.root, tmp, mode, func(w io.Writer) error { return fill(io.MultiWriter(w, sum)) })
 		if err == nil && old != nil {
-			err = l.root.Chmod(tmp, old.Mode().Perm())
+			err = l.root.Chmod(tmp, mode) // the umask applies only to new files
+		}
+		if err == nil && overwrite {
+			err = backups.keepOther(l.root, l.name, tmp)
 		}
 		return err
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"io/fs"
+	"path"
 	"strings"
 	"time"
 
@@ -49,6 +50,30 @@ func (n *node) at(p string) *node {
 		}
 	}
 	return n
+}
+
+// lacks reports whether a clean path below n is known not to exist.
+func (n *node) lacks(p string) bool {
+	for name := range strings.SplitSeq(p, "/") {
+		if n.isDir() && n.children == nil {
+			return false
+		}
+		if name != "." {
+			n = n.child(name)
+		}
+	}
+	return n == nil
+}
+
+// walkDirs visits n, whose path is p, and the directories below it.
+func (n *node) walkDirs(p string, visit func(p string)) {
+	if !n.isDir() {
+		return
+	}
+	visit(p)
+	for name, child := range n.children {
+		child.walkDirs(path.Join(p, name), visit)
+	}
 }
 
 func (n *node) isSpecial() bool {
@@ -150,5 +175,5 @@ func (s scope) tracks(ctx context.Context, name string, isDir bool) bool {
 
 func (s scope) sensitive(name string, n *node) bool {
 	name = plainName(name)
-	return n != nil && n.private || sensitivepath.Entry(s.lower, name) || s.forModel && isSettings(name)
+	return n != nil && n.private || name == nearbyBackups || sensitivepath.Entry(s.lower, name) || s.forModel && isSettings(name)
 }

@@ -2,6 +2,7 @@ package filecopy
 
 import (
 	"archive/tar"
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +23,7 @@ type Packer struct {
 	// SkipGit leaves out each .git below an added directory, and lists it in Repositories.
 	SkipGit      bool
 	Repositories []string
-	// Times keeps modification times.
+	// Times keeps modification times. Otherwise the archive has only their order.
 	Times bool
 	// Bytes is the total size of the files added.
 	Bytes uint64
@@ -46,10 +48,7 @@ type entry struct {
 // Add adds local, described by info, and everything below it under name. It does
 // not follow the symlinks that it finds.
 func (p *Packer) Add(local, name string, info fs.FileInfo) {
-	e := entry{local: local, name: name, mode: info.Mode()}
-	if p.Times {
-		e.modified = info.ModTime()
-	}
+	e := entry{local: local, name: name, mode: info.Mode(), modified: info.ModTime()}
 	var children []fs.DirEntry
 	var err error
 	switch info.Mode().Type() {
@@ -95,7 +94,7 @@ func (p *Packer) addChildren(local, prefix string, children []fs.DirEntry) {
 func (p *Packer) Empty() bool { return len(p.entries) == 0 }
 
 func (p *Packer) excluded(e fs.DirEntry) bool {
-	return slices.ContainsFunc(p.Exclude, func(pattern string) bool {
+	return e.Name() == nearbyBackups || slices.ContainsFunc(p.Exclude, func(pattern string) bool {
 		match, _ := path.Match(pattern, e.Name())
 		return match
 	})
@@ -103,9 +102,9 @@ func (p *Packer) excluded(e fs.DirEntry) bool {
 
 // Pack writes the archive to w, and the files' content to progress as well.
 func (p *Packer) Pack(w, progress io.Writer) error {
-	archive := tar.NewWriter(w)
+	archive, timeOf := tar.NewWriter(w), p.timeScale()
 	for _, e := range p.entries {
-		h := &tar.Header{Typeflag: tar.TypeDir, Name: e.name, Mode: int64(e.mode.Perm()), Linkname: e.target, ModTime: e.modified, Format: tar.FormatGNU}
+		h := &tar.Header{Typeflag: tar.TypeDir, Name: e.name, Mode: int64(e.mode.Perm()), Linkname: e.target, ModTime: timeOf(e.modified), Format: tar.FormatGNU}
 		if e.target != "" {
 			h.Typeflag = tar.TypeSymlink
 		}
@@ -120,6 +119,41 @@ func (p *Packer) Pack(w, progress io.Writer) error {
 		}
 	}
 	return archive.Close()
+}
+
+// timeScale maps the entries' times to whole seconds in the same order. Fractions would cost 1 KiB for each entry.
+func (p *Packer) timeScale() func(time.Time) time.Time {
+	if p.Times {
+		return func(t time.Time) time.Time { return t }
+	}
+	times := make([]time.Time, len(p.entries))
+	for i, e := range p.entries {
+		times[i] = e.modified
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	return func(t time.Time) time.Time {
+		rank, _ := slices.BinarySearchFunc(times, t, time.Time.Compare)
+		return time.Unix(int64(rank), 0)
+	}
+}
+
+// LinkWarnings names the symlinks below the archive's directory top that lead out of it.
+func (p *Packer) LinkWarnings(top string) []string {
+	var links []string
+	for _, e := range p.entries {
+		name, below := relative(cmp.Or(top, "."), e.name)
+		if e.target == "" || !below {
+			continue
+		}
+		target := filepath.ToSlash(e.target)
+		if path.IsAbs(target) || filepath.IsAbs(e.target) || isBelow(path.Join(path.Dir(name), target), "..") {
+			links = append(links, name+" -> "+target)
+		}
+	}
+	if len(links) == 0 {
+		return nil
+	}
+	return []string{"these symlinks lead out of the copied directory, and their targets were not copied: " + firstNames(links) + "; upload the targets too, or replace the links with them"}
 }
 
 // heldBack is how much of a file is verified before it is written. An entry cannot be taken back.
@@ -143,7 +177,7 @@ func (p *Packer) packFile(archive *tar.Writer, h *tar.Header, local string, prog
 		err = p.writeFile(archive, h, f, content)
 		_ = f.Close()
 		if err == nil && p.sent != nil {
-			p.sent[local] = version{h.Size, [sha256.Size]byte(sum.Sum(nil))}
+			p.sent[local] = version{Size: h.Size, Content: string(sum.Sum(nil))}
 		}
 		if h.Size > heldBack || !errors.Is(err, ErrChanged) {
 			return err

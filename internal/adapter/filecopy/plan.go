@@ -3,7 +3,6 @@ package filecopy
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -16,17 +15,27 @@ import (
 type step struct {
 	path     string
 	from, to *node
+	// keepsMode is set if the source has not changed the executable bit.
+	keepsMode bool
 }
+
+const hasExecutableBit = runtime.GOOS != "windows"
 
 // planner compares two sides.
 type planner struct {
 	Options
 	source, dest side
 	report       *Report
-	synced       *syncedFiles
-	// deletions has children before their parents, and copies has parents first. A copy
-	// between files may turn out to be unnecessary once their digests are known.
+	record       *record
+	// snapshot is the one that the workspace's side describes.
+	snapshot string
+	// deletions has children before their parents, and copies has parents first. They have
+	// every candidate until settle has applied the rule.
 	deletions, copies []step
+	// ways has what is in the way of a copy, by its path.
+	ways map[string]way
+	// overwrites has the paths at which a step removes the destination's own change.
+	overwrites map[string]bool
 	// protected counts the entries that the destination's rules have saved from deletion.
 	protected int
 }
@@ -56,15 +65,18 @@ func (p *planner) compare(ctx context.Context, dir string, from, to *node, in sc
 		p.report.fail(dir, cmp.Or(from.err, cmp.Or(to, from).err))
 		return nil //nolint:nilerr // reported; the rest is still copied
 	}
+	if to != nil {
+		p.record.agree(dir, from.version())
+	}
 	protected := p.protected
 	in = scopes{in.source.with(from), in.dest.with(to)}
 	for _, name := range slices.Sorted(maps.Keys(from.children)) {
-		if err := p.entry(ctx, step{path.Join(dir, name), from.children[name], to.child(name)}, name, in); err != nil {
+		if err := p.entry(ctx, step{path: path.Join(dir, name), from: from.children[name], to: to.child(name)}, name, in); err != nil {
 			return err
 		}
 	}
 	if p.Delete && to != nil {
-		p.deletions, _ = p.removeExtra(p.deletions, step{dir, from, to}, in, protected)
+		p.deletions, _ = p.removeExtra(p.deletions, step{path: dir, from: from, to: to}, in, protected)
 	}
 	return nil
 }
@@ -76,6 +88,21 @@ func (s side) open(ctx context.Context, p string, dir *node) error {
 		return nil //nolint:nilerr // compare reports it
 	}
 	return s.read(ctx, p, dir)
+}
+
+// find returns the entry at a clean path, or nil. It reads the directories that were left out.
+func (s side) find(ctx context.Context, p string) (*node, error) {
+	if p == "." {
+		return s.top, nil
+	}
+	dir, err := s.find(ctx, path.Dir(p))
+	if err != nil || !dir.isDir() || dir.private {
+		return nil, err
+	}
+	if err := s.open(ctx, path.Dir(p), dir); err != nil {
+		return nil, err
+	}
+	return dir.child(path.Base(p)), nil
 }
 
 func (p *planner) entry(ctx context.Context, s step, name string, in scopes) error {
@@ -92,35 +119,38 @@ func (p *planner) entry(ctx context.Context, s step, name string, in scopes) err
 		return p.compare(ctx, s.path, s.from, s.to, in.enter(name))
 	default:
 		if s.to != nil && (s.from.isDir() || s.to.isDir() || s.to.isSpecial()) {
-			if err := p.makeWay(s, in); err != nil {
-				p.report.fail(s.path, err)
-				return nil
-			}
+			p.planWay(s, in)
 			s.to = nil
 		}
-		if p.copies = append(p.copies, s); s.from.isDir() {
+		p.copies = append(p.copies, s)
+		if s.from.isDir() {
 			return p.compare(ctx, s.path, s.from, nil, in.enter(name))
 		}
 	}
 	return nil
 }
 
-// ErrExists is among the failures of a Sync without Overwrite.
-var ErrExists = errors.New("the destination differs, and overwriting was not requested")
+// way deletes an entry that cannot be replaced by a rename, entirely or not at all.
+type way struct {
+	to        *node
+	deletions []step
+	// err is why that is impossible.
+	err error
+}
 
-// makeWay deletes an entry that cannot be replaced by a rename, entirely or not at all.
-func (p *planner) makeWay(s step, in scopes) error {
+func (p *planner) planWay(s step, in scopes) {
 	all, ok := p.remove(nil, s.path, s.to, in)
+	w := way{to: s.to, deletions: all}
 	switch {
-	case !p.Overwrite:
-		return ErrExists
 	case !ok:
-		return fmt.Errorf("a %s cannot replace the destination, which is or contains an ignored, sensitive, special or unreadable file; move that away", s.from.kind())
+		w.err = fmt.Errorf("a %s cannot replace the destination, which is or contains an ignored, sensitive, special or unreadable file; move that away", s.from.kind())
 	case len(all) > 1 && !p.Delete:
-		return fmt.Errorf("a %s cannot replace the destination, a directory with files, unless deletion is requested; move it away", s.from.kind())
+		w.err = fmt.Errorf("a %s cannot replace the destination, a directory with files, unless deletion is requested; move it away", s.from.kind())
 	}
-	p.deletions = append(p.deletions, all...)
-	return nil
+	if p.ways == nil {
+		p.ways = map[string]way{}
+	}
+	p.ways[s.path] = w
 }
 
 // remove appends the deletion of n and its contents, and reports whether that leaves nothing.
@@ -166,63 +196,4 @@ func (p *planner) removeExtra(steps []step, dir step, in scopes, before int) (_ 
 		remove(ignoreName)
 	}
 	return steps, all
-}
-
-// needsDigests reports whether only their content can tell two files apart.
-func (s step) needsDigests() bool {
-	return s.from != nil && s.to != nil && s.from.mode.IsRegular() && s.to.mode.IsRegular() && s.from.size == s.to.size
-}
-
-// toHash returns the local files whose digests the plan needs, by path.
-func (p *planner) toHash(push bool) map[string]*node {
-	files := map[string]*node{}
-	for _, s := range slices.Concat(p.copies, p.deletions) {
-		if push && s.needsDigests() {
-			files[s.path] = s.from
-		} else if s.needsDigests() || p.mayBeSynced(s) {
-			files[s.path] = s.to
-		}
-	}
-	return files
-}
-
-// settle removes the copies that would change nothing, and those that may not be made.
-func (p *planner) settle() {
-	p.copies = slices.DeleteFunc(p.copies, func(s step) bool {
-		if s.to == nil {
-			return false
-		}
-		same := s.needsDigests() && s.from.sum == s.to.sum || s.from.target != "" && s.from.target == s.to.target
-		switch err := cmp.Or(s.from.err, s.to.err); {
-		case err != nil:
-			p.report.fail(s.path, err)
-		case same && (!p.Overwrite || s.from.target != "" || s.mode() == s.to.mode.Perm()):
-			if p.report.Unchanged++; s.from.mode.IsRegular() {
-				p.synced.now[s.path] = s.from.version()
-			}
-		case !p.Overwrite:
-			p.report.fail(s.path, ErrExists)
-		case !same && p.losesEdit(s):
-			p.keepEdit(s)
-		default:
-			return false
-		}
-		return true
-	})
-}
-
-// mode returns the permissions of the copy. A file that is replaced keeps its own, except for
-// whether it is executable, which Windows does not record.
-func (s step) mode() fs.FileMode {
-	if s.to == nil || !s.to.mode.IsRegular() || !s.from.mode.IsRegular() {
-		return s.from.mode.Perm()
-	}
-	switch old := s.to.mode.Perm(); {
-	case runtime.GOOS == "windows" || (old^s.from.mode)&0o100 == 0:
-		return old
-	case old&0o100 != 0:
-		return old &^ 0o111
-	default:
-		return old | old&0o044>>2 | 0o100
-	}
 }

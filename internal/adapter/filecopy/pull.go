@@ -22,10 +22,12 @@ type receiver struct {
 	root     *os.Root
 	report   *Report
 	progress io.Writer
-	// keepEdits is that of Options.
-	keepEdits bool
-	// written gets the files that have arrived.
-	written versions
+	record   *record
+	// snapshot is the one that the entries come from.
+	snapshot string
+	backups  *Backups
+	// readable has the local files whose content the workspace still has.
+	readable map[string]bool
 }
 
 // pull first deletes only what is in the way, and the rest once everything has arrived. A broken
@@ -34,7 +36,8 @@ func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) 
 	if err := local.makeDir(); err != nil {
 		return err
 	}
-	r := receiver{root: local.dir, report: p.report, progress: s.progress(p.copies), keepEdits: p.KeepEdits, written: p.synced.now}
+	r := receiver{root: local.dir, report: p.report, progress: s.progress(p.copies), record: p.record, snapshot: p.snapshot, backups: s.Backups, readable: p.readable(ctx, from)}
+	p.record.agree(".", p.source.top.version())
 	failed := len(r.report.Failures)
 	early, late := inTheWay(p.deletions, p.copies)
 	if err := r.remove(ctx, early); err != nil {
@@ -52,6 +55,24 @@ func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) 
 		return nil
 	}
 	return r.remove(ctx, late)
+}
+
+// readable finds the files that a download replaces, and that a retained snapshot has. It asks for only
+// a few snapshots, and the other files get a backup.
+func (p *planner) readable(ctx context.Context, from *remote) map[string]bool {
+	const asked = 3
+	files, retained := map[string]bool{}, map[string]bool{"": false}
+	for _, c := range p.copies {
+		shared := p.record.shared(c.path)
+		if c.to == nil || !c.to.version().same(shared) {
+			continue
+		}
+		if _, known := retained[shared.Snapshot]; !known && len(retained) <= asked {
+			retained[shared.Snapshot] = from.keeps(ctx, shared.Snapshot)
+		}
+		files[c.path] = retained[shared.Snapshot]
+	}
+	return files
 }
 
 func (r *Report) keep(deletions []step) {
@@ -90,21 +111,38 @@ func (r receiver) remove(ctx context.Context, deletions []step) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := r.check(d); err != nil {
+		err := r.prepare(d)
+		if err == nil {
+			err = r.root.Remove(d.path)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			r.report.fail(d.path, err)
-		} else if err := r.root.Remove(d.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			r.report.fail(d.path, err)
+		} else {
+			r.record.agree(d.path, version{})
 		}
 	}
 	return nil
 }
 
-// check comes immediately before a file is replaced or deleted.
-func (r receiver) check(s step) error {
-	if !r.keepEdits {
+var errEditedLate = errors.New("kept, because it was changed during the copy; run that again")
+
+// prepare comes immediately before an entry is replaced or deleted. It fails if that has changed since the scan.
+func (r receiver) prepare(s step) error {
+	info, err := r.root.Lstat(s.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	// The change time is no help: removing another hard link sets it.
+	edited := info.Size() != s.to.size || !info.ModTime().Equal(s.to.modified) || stampOf(info).inode != s.to.stamp.inode
+	switch {
+	case info.IsDir() != s.to.isDir(), edited && !info.IsDir():
+		return errEditedLate
+	case len(s.to.children) > 0, r.readable[s.path], s.to.version().same(s.from.version()):
 		return nil
 	}
-	return checkUnedited(r.root, s)
+	return r.backups.keep(r.root, s.path)
 }
 
 func (r receiver) download(ctx context.Context, from *remote, copies []step) error {
@@ -134,8 +172,10 @@ func (r receiver) unpack(data io.Reader, copies []step) error {
 			r.report.failed[c.path] = true
 		} else if err := r.write(c, archive); err != nil {
 			r.report.fail(c.path, err)
-		} else if c.from.mode.IsRegular() {
-			r.written[c.path] = c.from.version()
+		} else {
+			v := c.from.version()
+			v.Snapshot = r.snapshot
+			r.record.agree(c.path, v)
 		}
 	}
 	if _, err := archive.Next(); !errors.Is(err, io.EOF) { // the last file may be cut short
@@ -151,17 +191,28 @@ func (r receiver) write(c step, content io.Reader) (err error) {
 		return errors.New("the name is not valid on this system; rename it")
 	case c.from.isDir():
 		err = r.root.Mkdir(c.path, c.mode()|0o700)
-	case c.from.mode.IsRegular():
-		err = install(r.root, c.path, c.to != nil, func(tmp string) error { return cmp.Or(r.writeFile(tmp, c, content), r.check(c)) })
-	case c.to == nil:
+	case c.to == nil && !c.from.mode.IsRegular():
 		err = r.root.Symlink(c.from.target, c.path)
 	default:
-		err = install(r.root, c.path, true, func(tmp string) error { return cmp.Or(r.root.Symlink(c.from.target, tmp), r.check(c)) })
+		err = install(r.root, c.path, c.to != nil, func(tmp string) error { return r.stage(tmp, c, content) })
 	}
 	if errors.Is(err, fs.ErrExist) {
 		return errors.New("the name is taken, perhaps with another spelling; rename one of them")
 	}
 	return err
+}
+
+// stage makes a file or symlink under a temporary name, and prepares the replacement.
+func (r receiver) stage(tmp string, c step, content io.Reader) (err error) {
+	if c.from.mode.IsRegular() {
+		err = r.writeFile(tmp, c, content)
+	} else {
+		err = r.root.Symlink(c.from.target, tmp)
+	}
+	if err != nil || c.to == nil {
+		return err
+	}
+	return r.prepare(c)
 }
 
 func (r receiver) writeFile(name string, c step, content io.Reader) error {

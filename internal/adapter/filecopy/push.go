@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
+	"time"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -16,42 +18,108 @@ const archiveNames = 16 << 20
 
 // push sends the last deletions with the first archive. Most runs need one call.
 func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) error {
-	deletions, copies, progress := p.deletions, p.copies, s.progress(p.copies)
+	deletions, copies, progress := p.deletions, oldestFirst(p.copies), s.progress(p.copies)
 	if p.dest.top == nil {
 		copies = append([]step{{path: ".", from: &node{mode: fs.ModeDir | 0o755}}}, copies...)
 	}
 	for len(deletions)+len(copies) > 0 {
-		header := &skerryv1.UploadHeader{Workspace: s.Workspace, Concurrent: s.Concurrent, Archive: true}
-		if s.Overwrite {
-			header.IfExists = "overwrite"
-		}
-		var some []step
-		some, deletions = batch(deletions, len(to.path)+4, batchNames)
-		for _, d := range some {
-			header.DeletePaths = append(header.DeletePaths, []byte(path.Join(to.path, d.path)))
-		}
-		packer := &Packer{root: local.dir, sent: versions{}}
+		var u upload
+		u.deletions, deletions = batch(deletions, len(to.path)+4, batchNames)
 		if len(deletions) == 0 {
-			some, copies = batch(copies, len(to.path), archiveNames)
-			for _, c := range some {
-				packer.entries = append(packer.entries, entry{local: c.path, name: path.Join(to.path, c.path), mode: c.from.mode.Type() | c.mode(), target: c.from.target})
-			}
+			u.copies, copies = batch(copies, len(to.path), archiveNames)
 		}
-		res, err := packer.Upload(ctx, s.API, header, progress)
+		packer := u.packer(local, to)
+		res, err := packer.Upload(ctx, s.API, u.header(s, to), progress)
+		if err == nil {
+			p.report.refused(packer.Skipped, res.Archive, to.path)
+		}
+		p.nameOverwritten(to, slices.Concat(u.deletions, u.copies)) // after an error, they may be
 		if err != nil {
 			return err
 		}
-		p.report.refused(packer.Skipped, res.Archive, to.path)
-		if uint64(len(res.Archive.GetSkipped())) < res.Archive.GetSkippedCount() {
-			continue // any file may be among those that the runner did not list
-		}
-		for name, v := range packer.sent {
-			if !p.report.failedAt(name) {
-				p.synced.now[name] = v
-			}
+		p.report.Warnings = append(p.report.Warnings, packer.LinkWarnings(to.path)...)
+		p.nameLateChanges(ctx, to, res.Snapshot.GetParent(), u.copies)
+		if uint64(len(res.Archive.GetSkipped())) == res.Archive.GetSkippedCount() { // otherwise, any entry may have been refused
+			p.recordUpload(u, packer.sent)
 		}
 	}
 	return nil
+}
+
+// oldestFirst keeps the order of the files' times across several archives. Directories come before them.
+func oldestFirst(copies []step) []step {
+	age := func(s step) time.Time {
+		if s.from.isDir() {
+			return time.Time{}
+		}
+		return s.from.modified
+	}
+	return slices.SortedStableFunc(slices.Values(copies), func(a, b step) int { return age(a).Compare(age(b)) })
+}
+
+// upload is the part of a push that one call makes.
+type upload struct{ deletions, copies []step }
+
+func (u upload) header(s Sync, to *remote) *skerryv1.UploadHeader {
+	h := &skerryv1.UploadHeader{Workspace: s.Workspace, Concurrent: s.Concurrent, Archive: true}
+	if s.Overwrite || slices.ContainsFunc(u.copies, func(c step) bool { return c.to != nil }) {
+		h.IfExists = "overwrite"
+	}
+	for _, d := range u.deletions {
+		h.DeletePaths = append(h.DeletePaths, []byte(path.Join(to.path, d.path)))
+	}
+	return h
+}
+
+func (u upload) packer(local *Local, to *remote) *Packer {
+	p := &Packer{root: local.dir, sent: versions{}}
+	for _, c := range u.copies {
+		p.entries = append(p.entries, entry{local: c.path, name: path.Join(to.path, c.path), mode: c.from.mode.Type() | c.mode(), target: c.from.target, modified: c.from.modified})
+	}
+	return p
+}
+
+func (p *planner) recordUpload(u upload, sent versions) {
+	for _, s := range slices.Concat(u.deletions, u.copies) {
+		v := s.from.version()
+		if v.Kind == "file" { // it may have changed since the scan
+			v.Size, v.Content = sent[s.path].Size, sent[s.path].Content
+		}
+		if !p.report.failedAt(s.path) {
+			p.record.agree(s.path, v)
+		}
+	}
+}
+
+// nameOverwritten reports the steps that remove the workspace's own changes.
+func (p *planner) nameOverwritten(to *remote, steps []step) {
+	for _, s := range steps {
+		if s.to != nil && p.overwrites[s.path] && !p.report.failedAt(s.path) {
+			p.report.Overwritten = append(p.report.Overwritten, to.restoration(to.snapshot, s.path))
+		}
+	}
+}
+
+// nameLateChanges reports what the workspace has changed between the comparison and the upload, which
+// waits for running commands. snapshot is the one before the upload.
+func (p *planner) nameLateChanges(ctx context.Context, to *remote, snapshot string, copies []step) {
+	if snapshot == "" || snapshot == to.snapshot || len(copies) == 0 {
+		return
+	}
+	before := *to
+	before.snapshot = snapshot
+	far, err := before.list(ctx, false, false)
+	for i := 0; i < len(copies) && err == nil; i++ {
+		var old *node
+		c := copies[i]
+		old, err = far.find(ctx, c.path)
+		if old != nil && !old.isDir() && !old.version().same(c.to.version()) && !p.report.failedAt(c.path) {
+			p.report.Overwritten = append(p.report.Overwritten, to.restoration(snapshot, c.path))
+		}
+	}
+	if err != nil {
+		p.report.Warnings = append(p.report.Warnings, fmt.Sprintf("the workspace changed during the upload, which may have replaced some of that; the snapshot %s has it, but could not be read: %v", snapshot, err))
+	}
 }
 
 // failedAt reports whether an entry or a directory above it has failed.

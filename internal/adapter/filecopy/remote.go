@@ -1,14 +1,17 @@
 package filecopy
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
 	"path"
+	"strconv"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
+	"skerry.internal/internal/base/shellword"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -17,8 +20,10 @@ import (
 type remote struct {
 	api       Files
 	workspace *skerryv1.WorkspaceSelector
-	// path is "" for the root. list resolves its symlinks, and sets snapshot and running.
-	path     string
+	// path is "" for the root. list resolves its symlinks, and sets the other fields.
+	path string
+	// id is the workspace's. An older coordinator leaves it empty.
+	id       string
 	snapshot string
 	running  []string
 }
@@ -27,11 +32,43 @@ func (r *remote) request(p string) *skerryv1.DownloadFileRequest {
 	return &skerryv1.DownloadFileRequest{Workspace: r.workspace, Path: path.Join(r.path, p), Snapshot: r.snapshot, Live: new(false)}
 }
 
+// restoration takes a path below r's.
+func (r *remote) restoration(snapshot, p string) Restoration {
+	p = path.Join(r.path, p)
+	command := "skerry workspace restore " + shellword.Quote(snapshot) + " --path " + shellword.Quote(literal(p))
+	if r.id != "" {
+		command += " --workspace " + shellword.Quote(r.id)
+	}
+	return Restoration{Path: p, Snapshot: snapshot, Command: command}
+}
+
+// literal spells a clean path so that a file call neither expands nor refuses it.
+func literal(p string) string {
+	if !utf8.ValidString(p) || strings.ContainsFunc(p, unicode.IsControl) {
+		return strconv.Quote(p)
+	}
+	return "./" + p
+}
+
+// keeps reports whether the workspace still has a snapshot with this directory.
+func (r *remote) keeps(ctx context.Context, snapshot string) bool {
+	ctx, cancel := context.WithCancel(ctx)
+	req := r.request("")
+	req.Snapshot, req.Manifest, req.SkipIgnored = snapshot, true, true
+	d, err := OpenDownload(ctx, r.api, req)
+	cancel() // the header is enough
+	if err == nil {
+		d.Close()
+	}
+	return err == nil
+}
+
 // list reads the manifest. A missing directory is an error only if it is required.
 func (r *remote) list(ctx context.Context, all, required bool) (side, error) {
 	req := r.request("")
 	req.Manifest, req.SkipIgnored = true, !all
-	d, err := OpenDownload(ctx, r.api, req)
+	d, id, err := openDownload(ctx, r.api, req)
+	r.id = id
 	if p := problem.Of(err); !required && p.GetReason() == problem.NotFound && p.GetField() == "path" {
 		return side{above: r.scope(nil)}, nil
 	} else if err != nil {
@@ -41,7 +78,7 @@ func (r *remote) list(ctx context.Context, all, required bool) (side, error) {
 	if d.Info.Type == "file" { // an older cluster ignores the manifest field
 		return side{}, fmt.Errorf("%s is a file, not a directory; name a directory, or copy it as a single file", r.path)
 	}
-	r.path = strings.TrimPrefix(path.Clean("/"+cmp.Or(string(d.Info.RawPath), d.Info.Path)), "/")
+	r.path = pathOf(d.Info)
 	r.snapshot, r.running = d.stream.Msg().Snapshot, d.Running
 	top := &node{mode: fs.ModeDir}
 	above, err := d.readManifest(r.path, top)

@@ -15,10 +15,11 @@ import (
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-// Files has the streams of a FileServiceClient.
+// Files has the calls of a FileServiceClient that a copy needs.
 type Files interface {
 	UploadFile(context.Context) *connect.ClientStreamForClient[skerryv1.UploadFileRequest, skerryv1.UploadFileResponse]
 	DownloadFile(context.Context, *connect.Request[skerryv1.DownloadFileRequest]) (*connect.ServerStreamForClient[skerryv1.DownloadFileResponse], error)
+	FileHistory(context.Context, *connect.Request[skerryv1.FileHistoryRequest]) (*connect.Response[skerryv1.FileHistoryResponse], error)
 }
 
 // FilesAPI returns a client that asks for no compression, which is slower than most networks.
@@ -62,21 +63,32 @@ type Download struct {
 	// Running are the executions whose changes the data may lack.
 	Running []string
 
-	stream *connect.ServerStreamForClient[skerryv1.DownloadFileResponse]
-	rest   []byte
+	// workspace is the id of the workspace, if the coordinator has sent it.
+	workspace string
+	stream    *connect.ServerStreamForClient[skerryv1.DownloadFileResponse]
+	rest      []byte
 }
 
 // OpenDownload waits for the header. The caller must Close the result.
 func OpenDownload(ctx context.Context, api Files, req *skerryv1.DownloadFileRequest) (*Download, error) {
+	d, _, err := openDownload(ctx, api, req)
+	return d, err
+}
+
+// openDownload returns the workspace's id with the runner's errors too.
+func openDownload(ctx context.Context, api Files, req *skerryv1.DownloadFileRequest) (_ *Download, workspace string, _ error) {
 	stream, err := api.DownloadFile(ctx, connect.NewRequest(req))
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
-	if !stream.Receive() || stream.Msg().GetHeader() == nil {
+	received := stream.Receive()
+	workspace = stream.ResponseHeader().Get(skerryv1.HeaderWorkspace)
+	if !received || stream.Msg().GetHeader() == nil {
 		_ = stream.Close()
-		return nil, cmp.Or(stream.Err(), fmt.Errorf("%s: the download has no header", req.Path))
+		return nil, workspace, cmp.Or(stream.Err(), fmt.Errorf("%s: the download has no header", req.Path))
 	}
-	return &Download{Info: stream.Msg().GetHeader(), Archive: stream.Msg().Archive, Running: stream.Msg().RunningExecutions, stream: stream}, nil
+	first := stream.Msg()
+	return &Download{Info: first.GetHeader(), Archive: first.Archive, Running: first.RunningExecutions, workspace: workspace, stream: stream}, workspace, nil
 }
 
 // Close ends the stream.

@@ -1,13 +1,11 @@
 package filecopy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
-	"path"
 	"slices"
 	"strings"
 
@@ -19,10 +17,10 @@ import (
 
 // Options say what a Sync may do.
 type Options struct {
-	// Overwrite replaces what differs. Otherwise that is a failure.
+	// Overwrite replaces what both sides have changed, or have never had in common. Otherwise that is a failure.
 	Overwrite bool
-	// KeepEdits makes a download keep the local files whose content no Sync has copied.
-	KeepEdits bool
+	// Revert also undoes the changes that only the destination has.
+	Revert bool
 	// Delete removes what the source lacks, unless it is ignored or sensitive.
 	Delete bool
 	// IncludeIgnored copies what .gitignore files exclude.
@@ -41,50 +39,14 @@ type Sync struct {
 	Concurrent *bool
 	// CacheDir stores the digests of local files, and what has been synced. It may be empty.
 	CacheDir string
+	// Backups gets what a download replaces or deletes.
+	Backups *Backups
 	// Progress, if set, is called with the total size of the files, and returns where to count their content.
 	Progress func(bytes uint64) io.Writer
 }
 
-// Report is the result of a Sync. Its paths are relative to the copied directory.
-type Report struct {
-	Changes []Change `json:"changes"`
-	// Bytes is the size of the files in Changes that were copied.
-	Bytes uint64 `json:"bytes"`
-	// Unchanged counts files and symlinks.
-	Unchanged int `json:"unchanged"`
-	// These entries of the source were left out on purpose. A directory is listed once.
-	Ignored   []string `json:"ignored,omitempty"`
-	Sensitive []string `json:"sensitive,omitempty"`
-	Special   []string `json:"special,omitempty"`
-	// Edited are the local files that a download has kept, because only they have changed.
-	Edited []string `json:"edited,omitempty"`
-	// Running are the executions whose changes were not compared.
-	Running []string `json:"runningExecutions,omitempty"`
-	// Warnings do not make the copy incomplete.
-	Warnings []string `json:"warnings,omitempty"`
-	// Failures make the copy incomplete.
-	Failures []error `json:"-"`
-
-	failed map[string]bool
-}
-
-// Change is what a Sync did to one entry, or would do.
-type Change struct {
-	// Action is "create", "update" or "delete".
-	Action string `json:"action"`
-	// Type is "file", "dir" or "symlink".
-	Type string `json:"type"`
-	Path string `json:"path"`
-}
-
-func (r *Report) fail(p string, err error) {
-	if cause := new(fs.PathError); errors.As(err, &cause) {
-		err = cause.Err
-	}
-	r.Failures, r.failed[p] = append(r.Failures, fmt.Errorf("%s: %w", p, err)), true
-}
-
-// Push makes the workspace's directory dest like source. After an error, part of that may be done.
+// Push makes the workspace's directory dest like source. After an error, part of that may be done,
+// and the report, if there is one, has only Overwritten.
 func (s Sync) Push(ctx context.Context, source *Local, dest string) (*Report, error) {
 	if err := wspath.CheckLiteral("path", dest); err != nil {
 		return nil, err
@@ -104,22 +66,51 @@ func (s Sync) run(ctx context.Context, local *Local, dir string, push bool) (*Re
 	}
 	there := &remote{api: s.API, workspace: s.Workspace, path: dir}
 	p, err := s.plan(ctx, local, there, push)
-	if err == nil && !s.DryRun {
-		if push {
-			err = s.push(ctx, p, local, there)
-		} else {
-			err = s.pull(ctx, p, local, there)
-		}
-		if err := p.synced.save(); err != nil {
-			p.report.Warnings = append(p.report.Warnings, "this sync was not recorded, so a later download will not replace its files: "+err.Error())
-		}
-	}
 	if err != nil {
 		return nil, err
 	}
+	switch {
+	case s.DryRun && push:
+		p.nameOverwritten(there, slices.Concat(p.deletions, p.copies))
+	case s.DryRun:
+	case push:
+		err = s.push(ctx, p, local, there)
+	default:
+		err = s.pull(ctx, p, local, there)
+	}
+	report := p.finish(ctx, there)
+	if err != nil {
+		return &Report{Overwritten: report.Overwritten}, err
+	}
+	return report, nil
+}
+
+// finish saves the record and completes the report.
+func (p *planner) finish(ctx context.Context, there *remote) *Report {
+	if !p.DryRun {
+		if err := p.record.save(ctx); err != nil {
+			p.report.Warnings = append(p.report.Warnings, "this copy was not recorded, so a later download will not replace its files: "+err.Error())
+		}
+	}
 	p.report.Running = there.running
 	p.report.list(slices.Concat(p.deletions, p.copies))
-	return p.report, nil
+	return p.report
+}
+
+// newPlanner takes the local side, and then the workspace's.
+func (s Sync) newPlanner(ctx context.Context, local *Local, there *remote, near, far side, push bool) (_ *planner, err error) {
+	p := &planner{Options: s.Options, source: far, dest: near, snapshot: there.snapshot, report: &Report{Changes: []Change{}, failed: map[string]bool{}}}
+	if push {
+		p.source, p.dest = near, far
+	}
+	if p.source.top == nil {
+		return nil, local.explain(fs.ErrNotExist)
+	}
+	if p.record, err = s.loadRecord(ctx, local, there, near, far); err != nil {
+		return nil, err
+	}
+	p.alignRecord()
+	return p, nil
 }
 
 func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) (*planner, error) {
@@ -138,33 +129,28 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	p := &planner{Options: s.Options, source: far, dest: near, report: &Report{Changes: []Change{}, failed: map[string]bool{}}}
-	p.KeepEdits, p.synced = s.KeepEdits && !push, newSyncedFiles(s.CacheDir, local, there)
-	if push {
-		p.source, p.dest = near, far
-	}
-	if p.source.top == nil {
-		return nil, local.explain(fs.ErrNotExist)
+	p, err := s.newPlanner(ctx, local, there, near, far, push)
+	if err != nil {
+		return nil, err
 	}
 	if err := p.compare(ctx, ".", p.source.top, p.dest.top, scopes{p.source.above, p.dest.above}); err != nil {
 		return nil, err
 	}
-	if err := p.checkRules(unknownRules(near.above.repository, near.top)); err != nil {
-		return nil, err
-	}
-	if err := s.checkDeletions(p, there.running); err != nil {
+	if err := p.checkSource(push); err != nil {
 		return nil, err
 	}
 	if err := digests.fill(ctx, local.dir, p.toHash(push)); err != nil {
 		return nil, err
 	}
 	p.settle()
-	p.spareEdits()
-	if push {
-		p.warnOfReverts()
+	if err := p.checkRules(unknownRules(near.above.repository, near.top)); err != nil {
+		return nil, err
+	}
+	if err := s.checkRunning(p, there.running); err != nil {
+		return nil, err
 	}
 	p.report.Warnings = append(p.report.Warnings, near.partial.warnings()...)
-	return p, p.guardRules(ctx, !push || s.Delete) // unlike a workspace, local files have no history
+	return p, p.guardRules(ctx, !push || s.Delete) // a later download could delete them
 }
 
 // checkRules refuses deletions, and warns of copies, if the local rules may be incomplete.
@@ -179,32 +165,38 @@ func (p *planner) checkRules(unknown error) error {
 	return nil
 }
 
-// checkDeletions refuses deletions that are probably a mistake. p still has the unchanged files.
-func (s Sync) checkDeletions(p *planner, running []string) error {
+// checkSource refuses deletions that are probably a mistake. p still has the unchanged files.
+func (p *planner) checkSource(push bool) error {
 	switch {
-	case !s.Delete || len(p.deletions) == 0:
+	case len(p.deletions) == 0:
 	case len(p.copies) == 0 && len(p.report.Failures) == 0:
 		return errors.New("the source is empty or has only skipped files, so everything in the destination would be deleted; check the direction and the workspace, or remove the destination yourself")
-	case len(running) > 0 && !s.DryRun && (s.Concurrent == nil || !*s.Concurrent):
-		return fmt.Errorf("nothing was changed, because the files of running executions cannot be compared and might be deleted; wait for %s, leave out --delete, or add --concurrent", strings.Join(running, ", "))
+	case !push && !p.Revert && p.sourceIsNew():
+		return errors.New("nothing was changed, because the workspace's directory has none of the files that were synced, and may have been recreated; leave out --delete, or add --discard-local")
 	}
 	return nil
 }
 
-func (r *Report) list(steps []step) {
-	for _, s := range steps {
-		if r.failed[s.path] || s.from != nil && r.failed[path.Dir(s.path)] { // a runner lists a refused directory once
-			r.failed[s.path] = true
+// sourceIsNew reports whether the source lacks all recorded files, of which there are several.
+func (p *planner) sourceIsNew() bool {
+	lost := 0
+	for at, v := range p.record.entries() {
+		if !v.exists() || v.Kind == "dir" {
 			continue
 		}
-		c := Change{Action: "update", Type: cmp.Or(s.from, s.to).kind(), Path: s.path}
-		if s.from == nil {
-			c.Action = "delete"
-		} else if s.to == nil {
-			c.Action = "create"
+		if p.source.top.at(at) != nil {
+			return false
 		}
-		r.Changes, r.Bytes = append(r.Changes, c), r.Bytes+s.bytes()
+		lost++
 	}
+	return lost > 1
+}
+
+func (s Sync) checkRunning(p *planner, running []string) error {
+	if s.Delete && len(p.deletions) > 0 && len(running) > 0 && !s.DryRun && (s.Concurrent == nil || !*s.Concurrent) {
+		return fmt.Errorf("nothing was changed, because the files of running executions cannot be compared and might be deleted; wait for %s, leave out --delete, or add --concurrent", strings.Join(running, ", "))
+	}
+	return nil
 }
 
 func (s step) bytes() uint64 {

@@ -3,6 +3,7 @@ package filecopy
 import (
 	"archive/tar"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -36,15 +37,28 @@ type runner struct {
 	only []string
 	// summary is the result of an upload.
 	summary *skerryv1.ArchiveSummary
+	// id is the workspace's, content replaces "new", and had is the content that its history has for every path.
+	id, content, had string
+	// expired removes the earlier snapshots.
+	expired bool
+	// parent is the snapshot before an upload. Its files have other content.
+	parent string
 }
 
 func (r runner) DownloadFile(_ context.Context, req *connect.Request[skerryv1.DownloadFileRequest], out *connect.ServerStream[skerryv1.DownloadFileResponse]) error {
-	out.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: &skerryv1.FileInfo{Path: req.Msg.Path, Type: r.kind}}, RunningExecutions: r.running})
+	out.ResponseHeader().Set(skerryv1.HeaderWorkspace, r.id)
+	if req.Msg.Manifest && req.Msg.Snapshot != "" && r.expired {
+		return connect.NewError(connect.CodeNotFound, io.EOF)
+	}
+	out.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Header{Header: &skerryv1.FileInfo{Path: req.Msg.Path, Type: r.kind}}, RunningExecutions: r.running, Snapshot: "s"})
 	if !req.Msg.Manifest {
 		out.Send(&skerryv1.DownloadFileResponse{Part: &skerryv1.DownloadFileResponse_Data{Data: r.archive}})
 		return r.dataErr
 	}
-	sum := sha256.Sum256([]byte("new"))
+	if r.parent != "" && req.Msg.Snapshot == r.parent {
+		r.content = "fix"
+	}
+	sum := sha256.Sum256([]byte(cmp.Or(r.content, "new")))
 	if r.only == nil {
 		r.only = []string{"a", "b"}
 	}
@@ -103,7 +117,7 @@ func TestIncompletePullIsNoSuccess(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer local.Close()
-			s := Sync{Options: Options{Overwrite: true, Delete: true}, API: skerryv1connect.NewFileServiceClient(server.Client(), server.URL)}
+			s := Sync{Options: Options{Overwrite: true, Delete: true}, Backups: &Backups{Dir: t.TempDir()}, API: skerryv1connect.NewFileServiceClient(server.Client(), server.URL)}
 			if report, err := s.Pull(t.Context(), "", local); (err == nil && len(report.Failures) == 0) != (name == "complete") {
 				t.Errorf("report %+v, error %v", report, err)
 			}
@@ -131,13 +145,13 @@ func TestDeletionBesideRunningExecutions(t *testing.T) {
 	dir := t.TempDir()
 	writeFiles(t, dir, "new", "a", "b", "extra")
 	api := serve(t, runner{running: []string{"exec_1"}})
-	for _, s := range []Sync{{Options: Options{Delete: true, DryRun: true}}, {Options: Options{Delete: true}, Concurrent: new(true)}} {
+	for _, s := range []Sync{{Options: Options{Delete: true, Overwrite: true, DryRun: true}}, {Options: Options{Delete: true, Overwrite: true}, Concurrent: new(true)}} {
 		local, err := OpenLocal(dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer local.Close()
-		s.API = api
+		s.API, s.Backups = api, &Backups{Dir: t.TempDir()}
 		if report, err := s.Pull(t.Context(), "", local); err != nil || !slices.Equal(report.Changes, []Change{{"delete", "file", "extra"}}) {
 			t.Errorf("report %+v, error %v", report, err)
 		}
@@ -171,7 +185,7 @@ func TestUnreadableSourceDeletesNothing(t *testing.T) {
 	dir := func(children map[string]*node) *node { return &node{mode: fs.ModeDir, children: children} }
 	from := dir(map[string]*node{"closed": {mode: fs.ModeDir, err: fs.ErrPermission}})
 	to := dir(map[string]*node{"closed": dir(map[string]*node{"f": {}})})
-	p := planner{Options: Options{Delete: true}, report: &Report{failed: map[string]bool{}}}
+	p := planner{Options: Options{Delete: true}, record: openRecord("", pair{"/p", "."}), report: &Report{failed: map[string]bool{}}}
 	if err := p.compare(t.Context(), ".", from, to, scopes{}); err != nil || len(p.deletions) > 0 || len(p.report.Failures) != 1 {
 		t.Errorf("error %v, deletions %v, failures %v", err, p.deletions, p.report.Failures)
 	}
@@ -192,7 +206,7 @@ func TestRulesThatProtectFilesAreNotReplaced(t *testing.T) {
 		"the exclude file":   {source: "*.o", dest: "*.so", exclude: "*.csv"},
 	} {
 		from, to := dir(tt.source, map[string]*node{}), dir(tt.dest, map[string]*node{"data": dir(tt.nested, map[string]*node{"mine.csv": {}})})
-		p := planner{Options: Options{Delete: true, Overwrite: true}, report: &Report{failed: map[string]bool{}}}
+		p := planner{Options: Options{Delete: true, Overwrite: true}, record: openRecord("", pair{"/p", "."}), report: &Report{failed: map[string]bool{}}}
 		p.source.top, p.dest = from, side{top: to, above: scope{}.with(&node{ignoreFile: tt.exclude})}
 		err := p.compare(t.Context(), ".", from, to, scopes{dest: p.dest.above})
 		p.settle()

@@ -16,14 +16,14 @@ import (
 // directory parent. It creates symlinks but never writes through one, and
 // replaces a file only with a complete one. Modes are subject to the umask. The
 // files' content is also written to progress.
-func Unpack(r io.Reader, parent, name string, progress io.Writer, watch *RuleWatch) error {
-	return (&unpacker{top: name, watch: watch}).all(r, parent, progress)
+func Unpack(r io.Reader, parent, name string, progress io.Writer, watch *RuleWatch, backups *Backups) error {
+	return (&unpacker{top: name, watch: watch, backups: backups}).all(r, parent, progress)
 }
 
 // UnpackContents is Unpack for an archive of a directory's contents as tar writes it. It
 // also makes hard links, and returns an error for each device or pipe that it skipped.
-func UnpackContents(r io.Reader, parent, name string, progress io.Writer, watch *RuleWatch) (skipped []error, _ error) {
-	u := &unpacker{top: name, watch: watch, files: map[string]bool{}}
+func UnpackContents(r io.Reader, parent, name string, progress io.Writer, watch *RuleWatch, backups *Backups) (skipped []error, _ error) {
+	u := &unpacker{top: name, watch: watch, backups: backups, files: map[string]bool{}}
 	err := u.all(r, parent, progress)
 	return u.skipped, err
 }
@@ -56,9 +56,10 @@ func (u *unpacker) all(r io.Reader, parent string, progress io.Writer) (err erro
 }
 
 type unpacker struct {
-	root  *os.Root
-	top   string
-	watch *RuleWatch
+	root    *os.Root
+	top     string
+	watch   *RuleWatch
+	backups *Backups
 	// dirs are the archive's names that are known to be real directories.
 	dirs map[string]bool
 	// restricted are new directories that get their mode once they are filled.
@@ -101,7 +102,12 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		u.files[h.Name] = h.Typeflag != tar.TypeSymlink
 	}
 	u.watch.Note(filepath.Join(u.root.Name(), to))
-	return install(u.root, to, true, write)
+	return install(u.root, to, true, func(tmp string) error {
+		if err := write(tmp); err != nil {
+			return err
+		}
+		return u.backups.keepOther(u.root, to, tmp)
+	})
 }
 
 func (u *unpacker) mkdir(name string, mode fs.FileMode) error {

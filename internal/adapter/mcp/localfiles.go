@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"path"
 	"path/filepath"
 	"strings"
@@ -20,17 +19,12 @@ import (
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-type overwriteArgs struct {
-	IfExists string `json:"if_exists,omitempty" enum:"error,overwrite" jsonschema:"What to do if a different file exists at the destination. Default: error."`
-}
-
-func (a overwriteArgs) overwrite() bool { return a.IfExists == "overwrite" }
-
 type uploadArgs struct {
 	LocalPath      string `json:"local_path" bytes:"4096" jsonschema:"File or directory on the person's machine: absolute, or relative to the first allowed directory."`
 	Path           string `json:"path,omitempty" jsonschema:"Path of the copy in the workspace. A directory's contents go directly into it. Default: the same name, in the workspace root."`
 	IncludeIgnored bool   `json:"include_ignored,omitempty" jsonschema:"For a directory: also copy what git ignores."`
-	overwriteArgs
+	IfExists       string `json:"if_exists,omitempty" enum:"error,overwrite" jsonschema:"What to do about a file that both sides have changed, or never had in common. Default: error."`
+	DiscardRemote  bool   `json:"discard_remote,omitempty" jsonschema:"Like overwrite, and also undo the changes that only the workspace has."`
 	concurrentArgs
 }
 
@@ -41,13 +35,15 @@ type downloadArgs struct {
 	Version     uint32 `json:"version,omitempty" min:"1" max:"2147483648" jsonschema:"Version of the artifact. Default: the latest."`
 	LocalPath   string `json:"local_path,omitempty" bytes:"4096" jsonschema:"Path of the copy: absolute, or relative to the first allowed directory. A directory's contents go directly into it. Default: the same name, in that directory."`
 	SkipIgnored bool   `json:"skip_ignored,omitempty" jsonschema:"For a directory: leave out what its .gitignore files exclude."`
-	overwriteArgs
+	IfExists    string `json:"if_exists,omitempty" enum:"error,overwrite" jsonschema:"overwrite also replaces the person's own edits, and keeps a backup. Ask them first. Default: error, if both sides have changed a file."`
 }
+
+func (a downloadArgs) overwrite() bool { return a.IfExists == "overwrite" }
 
 // localFiles copies between the workspace and the machine of a stdio server.
 type localFiles struct {
-	dirs     *filecopy.Allowed
-	cacheDir string
+	dirs                *filecopy.Allowed
+	cacheDir, backupDir string
 }
 
 // tools are not in the package's list, so a coordinator neither knows nor serves them.
@@ -55,18 +51,18 @@ func (l localFiles) tools() []tool {
 	return []tool{{
 		name: "download_files", title: "Download to the person's machine", toolset: "files", permission: skerryv1.PermissionFiles, effect: idempotent,
 		description: "Copy a committed workspace file or directory (path), or an artifact (name), to the person's machine. Use this to deliver plots, tables and other results of any size or format; " +
-			"the content does not pass through you, so do not print it or encode it as base64. Sensitive paths and symlinks are left out, and nothing is deleted.",
+			"the content does not pass through you, so do not print it or encode it as base64. Local edits are kept, sensitive paths and symlinks are left out, and nothing is deleted.",
 		handler: typed(l.download),
 	}, {
 		name: "upload_files", title: "Upload from the person's machine", toolset: "files", permission: skerryv1.PermissionFiles, effect: idempotent,
 		description: "Copy a file or directory from the person's machine into the workspace and commit it. Use this instead of write_file or base64 for files that exist there, of any size or format; " +
-			"the content does not pass through you. For a directory, only changes are sent, ignored and sensitive paths such as .git are left out, and nothing is deleted.",
+			"the content does not pass through you. Only local changes are sent, and the workspace's own are kept. For a directory, ignored and sensitive paths such as .git are left out, and nothing is deleted.",
 		handler: typed(l.upload),
 	}}
 }
 
 func (l localFiles) sync(c Clients, o filecopy.Options) filecopy.Sync {
-	return filecopy.Sync{Options: o, API: filecopy.FilesAPI(c.API.Connection()), CacheDir: l.cacheDir}
+	return filecopy.Sync{Options: o, API: filecopy.FilesAPI(c.API.Connection()), CacheDir: l.cacheDir, Backups: &filecopy.Backups{Dir: l.backupDir}}
 }
 
 func (l localFiles) upload(ctx context.Context, c Clients, a uploadArgs) (*result, error) {
@@ -79,38 +75,35 @@ func (l localFiles) upload(ctx context.Context, c Clients, a uploadArgs) (*resul
 	}
 	defer local.Close()
 	name := cmp.Or(baseName(a.LocalPath), filepath.Base(local.Path))
-	s := l.sync(c, filecopy.Options{Overwrite: a.overwrite(), IncludeIgnored: a.IncludeIgnored})
-	if s.Concurrent = a.Concurrent; local.IsDir() {
+	s := l.sync(c, filecopy.Options{Overwrite: a.IfExists == "overwrite" || a.DiscardRemote, Revert: a.DiscardRemote, IncludeIgnored: a.IncludeIgnored})
+	s.Concurrent = a.Concurrent
+	if local.IsDir() {
 		dest := cmp.Or(a.Path, name)
 		report, err := s.Push(ctx, local, dest)
-		if err != nil {
-			return nil, err
-		}
-		return copiedResult(report, "uploaded", local.Path, dest, "set include_ignored to copy them")
+		return copied{direction: uploading, local: local.Path, remote: dest, report: report}.result(err)
 	}
-	header := &skerryv1.UploadHeader{Path: a.Path, IfExists: a.IfExists, Concurrent: a.Concurrent}
+	dest := a.Path
 	if a.Path == "" || strings.HasSuffix(a.Path, "/") || isWorkspaceDir(ctx, c, a.Path) {
-		header.Path = strings.TrimSuffix(cmp.Or(a.Path, "."), "/") + "/" + name
+		dest = strings.TrimSuffix(cmp.Or(a.Path, "."), "/") + "/" + name
 	}
-	return uploadFile(ctx, s.API, local, header)
+	return uploadFile(ctx, s, local, dest)
 }
 
-func uploadFile(ctx context.Context, api filecopy.Files, local *filecopy.Local, header *skerryv1.UploadHeader) (*result, error) {
-	f, info, err := local.Open()
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }()
-	header.Mode, header.SizeHint = uint32(info.Mode().Perm()), uint64(info.Size())
-	res, err := filecopy.Upload(ctx, api, header, filecopy.Steady(f, local.Path))
-	if errors.Is(err, filecopy.ErrChanged) {
+func uploadFile(ctx context.Context, s filecopy.Sync, local *filecopy.Local, dest string) (*result, error) {
+	report, res, err := s.PushFile(ctx, local, dest)
+	switch {
+	case errors.Is(err, filecopy.ErrChanged):
 		return nil, problem.New(connect.CodeFailedPrecondition, problem.FileConflict, "repeat the call when nothing writes to it", "%s: changed while it was read, and was not copied", pathText(local.Path))
-	} else if problem.Of(err).GetReason() == problem.AlreadyExists { // the runner also suggests appending
-		return nil, problem.New(connect.CodeAlreadyExists, problem.AlreadyExists, "choose another path, or set if_exists to overwrite", "%s exists in the workspace", pathText(header.Path))
-	} else if err != nil {
+	case problem.Of(err).GetReason() == problem.AlreadyExists, err == nil && len(report.Failures) > 0: // the runner also suggests appending
+		return nil, problem.New(connect.CodeAlreadyExists, problem.AlreadyExists, "choose another path, or set if_exists to overwrite", "%s exists in the workspace, with changes of its own", pathText(dest))
+	case err != nil:
 		return nil, err
 	}
-	return message(res, fmt.Sprintf("uploaded %s; %s", pathText(local.Path), committedText(res.File, res.Snapshot)))
+	outcome := copied{direction: uploading, local: local.Path, remote: dest, report: report}
+	if res == nil {
+		return outcome.unsentFile()
+	}
+	return message(res, fmt.Sprintf("uploaded %s; %s", pathText(local.Path), committedText(res.File, res.Snapshot))+outcome.notes())
 }
 
 // isWorkspaceDir leaves errors to the copy, which gets them too.
@@ -136,11 +129,14 @@ func (l localFiles) download(ctx context.Context, c Clients, a downloadArgs) (*r
 	case a.Version != 0:
 		return nil, problem.Invalid("version", "remove it, or use name instead of path", "applies only to an artifact")
 	}
-	s := l.sync(c, filecopy.Options{Overwrite: a.overwrite(), IncludeIgnored: !a.SkipIgnored, SkipSymlinks: true})
+	s := l.sync(c, filecopy.Options{Overwrite: a.overwrite(), Revert: a.overwrite(), IncludeIgnored: !a.SkipIgnored, SkipSymlinks: true})
 	d, err := filecopy.OpenDownload(ctx, s.API, &skerryv1.DownloadFileRequest{Path: a.Path, Live: new(false)})
 	if err == nil {
 		defer d.Close()
-		return l.save(ctx, a, fs.FileMode(d.Info.Mode&0o777), d.Running, func(w io.Writer) (*skerryv1.FileInfo, error) { return d.Info, d.CopyTo(w) })
+		return l.save(ctx, a, s.Backups, func(local *filecopy.Local) (*skerryv1.FileInfo, *filecopy.Report, error) {
+			report, err := s.PullFile(ctx, d, local)
+			return d.Info, report, err
+		})
 	} else if problem.Of(err).GetReason() != problem.NotAFile {
 		return nil, err
 	}
@@ -151,10 +147,7 @@ func (l localFiles) download(ctx context.Context, c Clients, a downloadArgs) (*r
 	}
 	defer local.Close()
 	report, err := s.Pull(ctx, a.Path, local)
-	if err != nil {
-		return nil, err
-	}
-	return copiedResult(report, "downloaded", local.Path, a.Path, "omit skip_ignored to copy them")
+	return copied{direction: downloading, local: local.Path, remote: a.Path, report: report, backups: s.Backups.Finish()}.result(err)
 }
 
 func (l localFiles) downloadArtifact(ctx context.Context, c Clients, a downloadArgs) (*result, error) {
@@ -162,14 +155,19 @@ func (l localFiles) downloadArtifact(ctx context.Context, c Clients, a downloadA
 	if err != nil {
 		return nil, err
 	}
-	return l.save(ctx, a, 0o666, nil, func(w io.Writer) (*skerryv1.FileInfo, error) {
-		v, err := filecopy.DownloadArtifact(ctx, skerryv1connect.NewArtifactServiceClient(c.API.Connection()), selector, w)
-		return &skerryv1.FileInfo{Path: fmt.Sprintf("%s, version %d", a.Name+a.ID, v.GetNumber()), Size: v.GetSize(), Digest: v.GetDigest()}, err
+	backups := &filecopy.Backups{Dir: l.backupDir}
+	return l.save(ctx, a, backups, func(local *filecopy.Local) (*skerryv1.FileInfo, *filecopy.Report, error) {
+		var v *skerryv1.ArtifactVersion
+		err := local.Save(ctx, 0o666, a.overwrite(), backups, func(w io.Writer) (err error) {
+			v, err = filecopy.DownloadArtifact(ctx, skerryv1connect.NewArtifactServiceClient(c.API.Connection()), selector, w)
+			return err
+		})
+		return &skerryv1.FileInfo{Path: fmt.Sprintf("%s, version %d", a.Name+a.ID, v.GetNumber()), Size: v.GetSize(), Digest: v.GetDigest()}, &filecopy.Report{}, err
 	})
 }
 
 // save writes one file. Its local name comes from the arguments, never from a response.
-func (l localFiles) save(ctx context.Context, a downloadArgs, mode fs.FileMode, running []string, fill func(io.Writer) (*skerryv1.FileInfo, error)) (*result, error) {
+func (l localFiles) save(ctx context.Context, a downloadArgs, backups *filecopy.Backups, write func(*filecopy.Local) (*skerryv1.FileInfo, *filecopy.Report, error)) (*result, error) {
 	local, err := l.dirs.Open(a.LocalPath)
 	if err == nil && (local.IsDir() || strings.HasSuffix(filepath.ToSlash(a.LocalPath), "/")) {
 		local.Close()
@@ -184,75 +182,21 @@ func (l localFiles) save(ctx context.Context, a downloadArgs, mode fs.FileMode, 
 	defer local.Close()
 	var watch filecopy.RuleWatch
 	watch.Note(local.Path)
-	var file *skerryv1.FileInfo
-	if err := local.Save(ctx, mode, a.overwrite(), func(w io.Writer) (err error) {
-		file, err = fill(w)
-		return err
-	}); err != nil {
+	file, report, err := write(local)
+	kept := backups.Finish()
+	if err != nil {
 		return nil, err
 	}
-	warnings := watch.Warnings(ctx)
-	return plain(object{"path": file.Path, "localPath": local.Path, "bytes": file.Size, "digest": file.Digest, "runningExecutions": running, "warnings": warnings},
-		uncommittedText(running)+fmt.Sprintf("downloaded %s to %s on the person's machine: %d bytes, %s", pathText(file.Path), pathText(local.Path), file.Size, file.Digest)+warningText(warnings))
-}
-
-func uncommittedText(running []string) string {
-	if len(running) == 0 {
-		return ""
+	if len(report.Failures) > 0 {
+		e := problem.New(connect.CodeAlreadyExists, problem.AlreadyExists, "choose another local_path and merge the two, or set if_exists to overwrite if the person agrees", "%s exists with other content", pathText(local.Path))
+		e.Field = filecopy.LocalField
+		return nil, e
 	}
-	return "committed files only; repeat the call after these executions have finished: " + someOf(running) + "\n"
-}
-
-func warningText(warnings []string) string {
-	return rows(warnings, func(w string) string { return "\nwarning: " + pathText(w) })
-}
-
-// copiedResult describes the copy of a directory. One that is incomplete is an error.
-func copiedResult(r *filecopy.Report, verb, local, remote, ignoredRemedy string) (*result, error) {
-	var copied, failures []string
-	for _, c := range r.Changes {
-		if c.Action != "delete" && c.Type != "dir" {
-			copied = append(copied, c.Path)
-		}
+	report.Warnings = append(report.Warnings, watch.Warnings(ctx)...)
+	outcome := copied{direction: downloading, local: local.Path, remote: file.Path, report: report, backups: kept}
+	if len(report.Edited) > 0 {
+		return outcome.unsentFile()
 	}
-	from, to := local, remote
-	if verb == "downloaded" {
-		from, to = remote, local
-	}
-	text := fmt.Sprintf("%s %d files (%d bytes) from %s to %s, and %d were already there", verb, len(copied), r.Bytes, pathText(from), pathText(to), r.Unchanged)
-	for _, err := range r.Failures[:min(len(r.Failures), namedPaths)] {
-		failures = append(failures, pathText(err.Error()))
-	}
-	if len(failures) > 0 {
-		remedy := "correct what is listed and repeat the call, or choose another destination"
-		if errors.Is(errors.Join(r.Failures...), filecopy.ErrExists) {
-			remedy = "choose another destination, or set if_exists to overwrite if the files there may be replaced"
-		}
-		return nil, problem.New(connect.CodeFailedPrecondition, problem.FileConflict, remedy,
-			"the copy is incomplete: %s, but %d failed:\n%s%s", text, len(r.Failures), strings.Join(failures, "\n"), warningText(r.Warnings))
-	}
-	for _, list := range []struct {
-		label string
-		paths []string
-	}{{"copied", copied}, {"ignored (" + ignoredRemedy + ")", r.Ignored}, {"left out as sensitive", r.Sensitive}, {"left out as symlinks or special files", r.Special}} {
-		if len(list.paths) > 0 {
-			text += "\n" + list.label + ": " + someOf(list.paths)
-		}
-	}
-	return plain(object{"path": remote, "localPath": local, "copied": len(copied), "bytes": r.Bytes, "unchanged": r.Unchanged, "runningExecutions": r.Running,
-		"ignored": len(r.Ignored), "sensitive": len(r.Sensitive), "special": len(r.Special), "warnings": r.Warnings}, uncommittedText(r.Running)+text+warningText(r.Warnings))
-}
-
-// namedPaths limits each list in the result of a copy.
-const namedPaths = 10
-
-func someOf(paths []string) string {
-	var shown []string
-	for _, p := range paths[:min(len(paths), namedPaths)] {
-		shown = append(shown, pathText(p))
-	}
-	if len(paths) > namedPaths {
-		shown = append(shown, fmt.Sprintf("and %d more", len(paths)-namedPaths))
-	}
-	return strings.Join(shown, ", ")
+	return plain(object{"path": file.Path, "localPath": local.Path, "bytes": file.Size, "digest": file.Digest, "runningExecutions": report.Running, "warnings": report.Warnings, "backups": kept},
+		uncommittedText(report.Running)+fmt.Sprintf("downloaded %s to %s on the person's machine: %d bytes, %s", pathText(file.Path), pathText(local.Path), file.Size, file.Digest)+outcome.notes())
 }

@@ -21,7 +21,7 @@ func (c Config) localTools() []tool {
 	if !c.copiesFiles() {
 		return nil
 	}
-	return localFiles{c.LocalDirs, c.CacheDir}.tools()
+	return localFiles{c.LocalDirs, c.CacheDir, c.BackupDir}.tools()
 }
 
 func (c Config) localInstructions() string {

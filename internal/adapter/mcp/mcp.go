@@ -105,6 +105,8 @@ type Config struct {
 	LocalDirs *filecopy.Allowed
 	// CacheDir is that of a filecopy.Sync.
 	CacheDir string
+	// BackupDir is the Dir of a filecopy.Backups.
+	BackupDir string
 	// Logger gets the protocol's own events; nil: none. It also gets panics, which
 	// otherwise go to the default logger.
 	Logger *slog.Logger

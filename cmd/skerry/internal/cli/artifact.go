@@ -14,7 +14,6 @@ import (
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/filecopy"
 	"skerry.internal/internal/api/outcome"
-	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -168,7 +167,9 @@ func artifactGet(a *app) *cobra.Command {
 		Use: "get NAME", Short: "Download an artifact", Example: "  skerry artifact get report.md -o /tmp/report.md", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			var v *skerryv1.ArtifactVersion
-			err := clientfile.Write(cmp.Or(local, filepath.Base(args[0])), 0o644, func(f *os.File) (err error) {
+			backups := a.newBackups()
+			defer func() { a.noteBackups(backups.Finish()) }()
+			err := backups.Write(cmp.Or(local, filepath.Base(args[0])), 0o644, func(f *os.File) (err error) {
 				v, err = filecopy.DownloadArtifact(cmd.Context(), c.Artifacts, artifactNamed(args[0], version), f)
 				return err
 			})

@@ -12,6 +12,7 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/credentialfiles"
+	"skerry.internal/internal/adapter/filecopy"
 	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/internal/base/trustdir"
 	"skerry.internal/internal/linux/hostbind"
@@ -97,6 +98,9 @@ func (a *app) privatePaths(cfg client.Config) (hostbind.Private, error) {
 	home, _ := os.UserHomeDir()                                       // without one, it has no files there
 	cfg.ContextFile, _ = clientfile.ContextPath(a.config.ContextFile) // likewise
 	paths, err := hostbind.PrivateOf(os.Getuid(), home)
+	if dir := a.backupDir(); dir != "" {
+		paths = append(paths, hostbind.Absolute(dir)...)
+	}
 	return append(paths, hostbind.Absolute(credentialfiles.Of(cfg)...)...), err
 }
 
@@ -112,6 +116,32 @@ func (a *app) digestCacheDir() string {
 		return ""
 	}
 	return dir
+}
+
+// backupDir returns where downloads keep the local files that they replace, or "".
+func (a *app) backupDir() string {
+	dir := os.Getenv("XDG_STATE_HOME")
+	if !filepath.IsAbs(dir) {
+		home, err := os.UserHomeDir()
+		if _, missing := os.Stat(home); err != nil || missing != nil {
+			return ""
+		}
+		dir = filepath.Join(home, ".local", "state")
+	}
+	dir = filepath.Join(dir, "skerry", "replaced")
+	if trustdir.Check(dir) != nil { // the files then stay beside their copies, and the message says so
+		return ""
+	}
+	return dir
+}
+
+func (a *app) newBackups() *filecopy.Backups { return &filecopy.Backups{Dir: a.backupDir()} }
+
+// noteBackups says where a download has kept what it replaced.
+func (a *app) noteBackups(kept []filecopy.Backup) {
+	if len(kept) > 0 {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(filecopy.DescribeBackups(kept)))
+	}
 }
 
 // failAll prints every error of a copy that continued past them.

@@ -15,7 +15,6 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/filecopy"
-	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -100,14 +99,16 @@ func (g *getter) get(ctx context.Context, source, dest string, several bool) err
 	}
 	shown := g.app.progress(source, max(d.Info.Size, d.Archive.GetFileBytes()))
 	var watch filecopy.RuleWatch
+	backups := g.app.newBackups()
 	if isTree {
 		g.failures = append(g.failures, skippedEntries(d.Archive)...)
-		err = filecopy.Unpack(d, cmp.Or(parent, "."), name, shown, &watch)
+		err = filecopy.Unpack(d, cmp.Or(parent, "."), name, shown, &watch, backups)
 	} else {
 		watch.Note(parent + name)
-		err = saveDownload(d, cmp.Or(parent, "./"), name, shown)
+		err = saveDownload(d, cmp.Or(parent, "./"), name, shown, backups)
 	}
 	shown.clear()
+	g.app.noteBackups(backups.Finish())
 	g.app.warnAll(watch.Warnings(ctx))
 	if err != nil || !g.app.json {
 		return err
@@ -116,9 +117,9 @@ func (g *getter) get(ctx context.Context, source, dest string, several bool) err
 }
 
 // saveDownload replaces dir+name once the whole file has arrived. dir ends with a slash.
-func saveDownload(d *filecopy.Download, dir, name string, shown *progress) error {
+func saveDownload(d *filecopy.Download, dir, name string, shown *progress, backups *filecopy.Backups) error {
 	if info, err := os.Lstat(dir + name); err == nil && (dir == "/dev/" || info.Mode()&(fs.ModeDevice|fs.ModeNamedPipe) != 0) {
 		return fmt.Errorf("%s is a device or pipe; write to it with: skerry file cat PATH > %[1]s", dir+name)
 	}
-	return clientfile.Write(dir+name, os.FileMode(d.Info.Mode&0o777), func(f *os.File) error { return d.CopyTo(io.MultiWriter(f, shown)) })
+	return backups.Write(dir+name, os.FileMode(d.Info.Mode&0o777), func(f *os.File) error { return d.CopyTo(io.MultiWriter(f, shown)) })
 }

@@ -124,6 +124,9 @@ func (p *putter) putAll(ctx context.Context, sources []string, dest string, remo
 			p.packer.Skipped = append(p.packer.Skipped, fmt.Errorf("%s is a directory; copy it with -r", source))
 		default:
 			p.packer.Add(source, remote(source), info)
+			if info.IsDir() {
+				p.app.warnAll(p.packer.LinkWarnings(remote(source)))
+			}
 		}
 	}
 	p.app.noteSkipped(p.packer.Repositories, "git's own files", "add --include-sensitive to copy them")

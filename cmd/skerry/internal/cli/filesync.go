@@ -16,30 +16,39 @@ import (
 )
 
 func fileSync(a *app, workspace selector) *cobra.Command {
-	s := filecopy.Sync{Options: filecopy.Options{Overwrite: true}, Workspace: workspace}
-	var verbose, discardLocal bool
+	s := filecopy.Sync{Workspace: workspace}
+	var verbose, discardLocal, discardRemote bool
 	c := &cobra.Command{
 		Use: "sync SOURCE DEST", Short: "Copy the changes of a directory to or from the workspace", Args: cobra.ExactArgs(2),
-		Long: "Make the directory DEST like the directory SOURCE. The one in the workspace starts with a colon.\n" +
-			"A download keeps local edits. Sensitive paths and what git ignores are not copied, and never deleted.",
+		Long: "Copy the changes of the directory SOURCE to the directory DEST. The one in the workspace starts with a colon.\n" +
+			"What only DEST has changed since their last sync is kept. If both have changed a file, a download keeps it, and an upload replaces it and says how to restore it.\n" +
+			"Sensitive paths and what git ignores are not copied, and never deleted.",
 		Example: "  skerry file sync . :project\n  skerry file sync :project/results results\n  skerry file sync --delete --dry-run . :project",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			pull := strings.HasPrefix(args[0], ":")
-			s.KeepEdits = !discardLocal
+			s.Overwrite, s.Revert = true, discardRemote
+			if pull {
+				s.Overwrite, s.Revert = discardLocal, discardLocal
+			}
+			s.Backups = a.newBackups()
 			report, err := runSync(cmd.Context(), a, s, args[0], args[1])
+			kept := s.Backups.Finish()
+			a.noteBackups(kept)
 			if err != nil {
+				a.noteOverwritten(report, "may have replaced or deleted")
 				return syncError(cmd.Context(), err)
 			}
-			if err := a.printSync(report, s.DryRun, verbose || s.DryRun, pull); err != nil {
+			if err := a.printSync(syncResult{report, s.DryRun, len(report.Failures), kept}, verbose || s.DryRun, pull); err != nil {
 				return err
 			}
-			return a.failAll(report.Failures)
+			return a.failAll(withConflictRemedy(report.Failures))
 		},
 	}
-	c.Flags().BoolVar(&s.Delete, "delete", false, "delete what the source lacks, except ignored and sensitive files")
+	c.Flags().BoolVar(&s.Delete, "delete", false, "delete what the source lacks, except the destination's own changes and ignored or sensitive files")
 	c.Flags().BoolVarP(&s.DryRun, "dry-run", "n", false, "list the changes without making them")
 	c.Flags().BoolVar(&s.IncludeIgnored, "include-ignored", false, "also copy what git ignores")
-	c.Flags().BoolVar(&discardLocal, "discard-local", false, "also replace or delete local files that may have edits")
+	c.Flags().BoolVar(&discardLocal, "discard-local", false, "in a download, also undo local changes; the replaced files are kept for 30 days")
+	c.Flags().BoolVar(&discardRemote, "discard-remote", false, "in an upload, also undo the changes that only the workspace has; its history keeps them")
 	c.Flags().BoolVarP(&verbose, "verbose", "v", false, "list the changes")
 	concurrentFlag(c, &s.Concurrent)
 	return c
@@ -95,31 +104,74 @@ func runSync(ctx context.Context, a *app, s filecopy.Sync, source, dest string) 
 	return s.Pull(ctx, source, local)
 }
 
+// withConflictRemedy completes the failures of a download.
+func withConflictRemedy(failures []error) []error {
+	for i, err := range failures {
+		if errors.Is(err, filecopy.ErrConflict) {
+			failures[i] = fmt.Errorf("%w; move it away, sync again and merge the two, or add --discard-local", err)
+		}
+	}
+	return failures
+}
+
+// noteEdited names what only the destination has changed, made or deleted.
+func (a *app) noteEdited(paths []string, pull bool) {
+	if pull {
+		a.noteSkipped(paths, "files that changed only here", "upload them, or undo that with --discard-local")
+	} else {
+		a.noteSkipped(paths, "files that changed only in the workspace", "download them, or undo that with --discard-remote")
+	}
+}
+
+// noteOverwritten names every change of the workspace that an upload removes. r may be nil.
+func (a *app) noteOverwritten(r *filecopy.Report, verb string) {
+	if r == nil {
+		return
+	}
+	for _, o := range r.Overwritten {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: warning: %s the workspace's own %s; restore it with: %s\n", verb, display.OneLine(o.Path), display.OneLine(o.Command))
+	}
+}
+
+// syncResult is the output of --json.
+type syncResult struct {
+	*filecopy.Report
+	DryRun  bool              `json:"dryRun"`
+	Failed  int               `json:"failed"`
+	Backups []filecopy.Backup `json:"backups,omitempty"`
+}
+
 // printSync always names the local files that a pull replaced or deleted, because they have no history.
-func (a *app) printSync(r *filecopy.Report, dryRun, list, pull bool) error {
+func (a *app) printSync(r syncResult, list, pull bool) error {
 	if a.json {
-		return a.printJSON(struct {
-			*filecopy.Report
-			DryRun bool `json:"dryRun"`
-			Failed int  `json:"failed"`
-		}{r, dryRun, len(r.Failures)})
+		return a.printJSON(r)
 	}
 	a.noteSkipped(r.Ignored, "ignored paths", "add --include-ignored to copy them")
 	a.noteSkipped(r.Sensitive, "sensitive paths", "copy them with file put or file get and --include-sensitive")
 	a.noteSkipped(r.Special, "special files", "sockets, pipes and devices cannot be copied")
-	a.noteSkipped(r.Edited, "files that changed only here", "to get the workspace's, delete them and sync again")
+	a.noteEdited(r.Edited, pull)
+	if r.DryRun {
+		a.noteOverwritten(r.Report, "would replace or delete")
+	} else {
+		a.noteOverwritten(r.Report, "replaced or deleted")
+	}
 	a.warnAll(r.Warnings)
 	if len(r.Running) > 0 {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: compared committed files only; these executions are still running: %s\n", strings.Join(r.Running, ", "))
 	}
 	var out strings.Builder
+	if list {
+		for _, p := range r.Edited {
+			fmt.Fprintf(&out, "keep %s\n", display.OneLine(p))
+		}
+	}
 	counts := map[string]int{}
 	for _, c := range r.Changes {
 		if counts[c.Action]++; list || pull && c.Action != "create" {
 			fmt.Fprintf(&out, "%s %s%s\n", c.Action, display.OneLine(c.Path), map[string]string{"dir": "/"}[c.Type])
 		}
 	}
-	if dryRun {
+	if r.DryRun {
 		out.WriteString("dry run: ")
 	}
 	fmt.Fprintf(&out, "%d created, %d updated, %d deleted, %d unchanged", counts["create"], counts["update"], counts["delete"], r.Unchanged)

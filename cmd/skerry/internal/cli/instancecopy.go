@@ -19,7 +19,6 @@ import (
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/filecopy"
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -193,10 +192,12 @@ func (p *instanceCopier) get(ctx context.Context, source, dest string, several b
 	}
 	var watch filecopy.RuleWatch
 	defer func() { p.app.warnAll(watch.Warnings(ctx)) }()
+	backups := p.app.newBackups()
+	defer func() { p.app.noteBackups(backups.Finish()) }()
 	shown := p.app.progress(source, 0)
 	defer shown.clear()
 	if isDir {
-		skipped, err := filecopy.UnpackContents(content, parent, name, shown, &watch)
+		skipped, err := filecopy.UnpackContents(content, parent, name, shown, &watch, backups)
 		p.failures = append(p.failures, skipped...)
 		return err
 	}
@@ -204,7 +205,7 @@ func (p *instanceCopier) get(ctx context.Context, source, dest string, several b
 		return fmt.Errorf("%s is a device or pipe; copy to - and redirect the output", dest)
 	}
 	watch.Note(dest)
-	return clientfile.Write(dest, fs.FileMode(info.GetMode()&0o755), func(f *os.File) error {
+	return backups.Write(dest, fs.FileMode(info.GetMode()&0o755), func(f *os.File) error {
 		_, err := io.Copy(io.MultiWriter(f, shown), content)
 		return err
 	})

@@ -68,7 +68,7 @@ func mcpServer(ctx context.Context, a *app, cfg mcpOptions) (*sdk.Server, error)
 		if cfg.LocalDirs, err = filecopy.Allow(cfg.localDirs, func() (hostbind.Private, error) { return a.privatePaths(saved) }); err != nil {
 			return nil, fmt.Errorf("--local-dir: %w", err)
 		}
-		cfg.CacheDir = a.digestCacheDir()
+		cfg.CacheDir, cfg.BackupDir = a.digestCacheDir(), a.backupDir()
 	}
 	c, err := client.New(saved)
 	if err != nil {
