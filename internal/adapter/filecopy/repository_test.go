@@ -79,7 +79,7 @@ func TestSyncIgnoresWhatGitIgnores(t *testing.T) {
 			if len(want) == 0 || len(want) == len(names) {
 				t.Fatalf("git ignores %v", want)
 			}
-			s := Sync{Options: Options{Delete: true, DryRun: true}, API: serve(t, runner{archive: archiveOf("new", "a", "b")})}
+			s := Sync{Backups: &Backups{Dir: t.TempDir()}, Options: Options{Overwrite: true, Delete: true, DryRun: true}, API: serve(t, runner{archive: archiveOf("new", "a", "b")})}
 			report, err := s.Push(t.Context(), openDir(t, dir), "p")
 			if err != nil {
 				t.Fatal(err)
@@ -121,7 +121,7 @@ func TestUnknownRulesDeleteNothing(t *testing.T) {
 			if name == "no git" {
 				t.Setenv("PATH", home)
 			}
-			s := Sync{Options: Options{Delete: true}, API: serve(t, runner{archive: archiveOf("new", "a", "b")})}
+			s := Sync{Backups: &Backups{Dir: t.TempDir()}, Options: Options{Overwrite: true, Delete: true}, API: serve(t, runner{archive: archiveOf("new", "a", "b")})}
 			_, err := s.Pull(t.Context(), "p", openDir(t, home+"/r"))
 			if _, lost := os.Stat(home + "/r/mine"); lost != nil || err == nil || !strings.Contains(err.Error(), "git") {
 				t.Errorf("error %v, file %v", err, lost)
