@@ -23,6 +23,8 @@ const (
 	ChdirFailed Cause = "chdir_failed"
 	// NoSupervisor is a command whose supervisor did not start.
 	NoSupervisor Cause = "no_supervisor"
+	// SetupTimedOut is a sandbox that was not ready for its command within the supervisor's limit.
+	SetupTimedOut Cause = "setup_timed_out"
 	// RootNotMounted is an instance whose writable root the host could not mount.
 	RootNotMounted Cause = "root_not_mounted"
 	// HostRestarted is a command that was lost in a reboot.

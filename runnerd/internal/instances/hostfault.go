@@ -118,7 +118,7 @@ func (r *Run) examine(exit supervisor.Exit) supervisor.Exit {
 	case exit.Kind != supervisor.KindStartFailed, r.ctx.Err() != nil:
 	case exit.Cause == exitcause.BadUser, exit.Cause == exitcause.BadDirectory, exit.Cause == exitcause.BadEnvironment, exit.Cause == exitcause.ChdirFailed:
 		exit.Detail = r.blame("", exit.Detail)
-	case exit.Cause == exitcause.NoSupervisor, exit.Cause == exitcause.RootNotMounted, hostFails != nil && hostFails(r.ctx):
+	case exit.Cause == exitcause.NoSupervisor, exit.Cause == exitcause.RootNotMounted, exit.Cause == exitcause.SetupTimedOut, hostFails != nil && hostFails(r.ctx):
 		exit.Detail = r.blame(ending.RunnerError, exit.Detail)
 	default:
 		exit.Detail = r.blame("", exit.Detail)

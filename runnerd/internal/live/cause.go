@@ -111,7 +111,7 @@ func (r Runtime) FaultOf(x *Execution, exit supervisor.Exit, startErr error, sin
 	case !notSetUp, x.Plan.Served, errors.Is(startErr, supervisor.ErrNotRunning): // an instance can break its own commands
 	case startErr != nil:
 		return Fault{Cause: CauseOf(startErr)}
-	case exit.Cause == exitcause.NoSupervisor, exit.Cause != exitcause.ChdirFailed && r.HostFails != nil && r.HostFails(r.Open):
+	case exit.Cause == exitcause.NoSupervisor, exit.Cause == exitcause.SetupTimedOut, exit.Cause != exitcause.ChdirFailed && r.HostFails != nil && r.HostFails(r.Open):
 		return Fault{Cause: ending.RunnerError}
 	}
 	return Fault{}

@@ -98,7 +98,8 @@ func (p *process) checkDeadlines(now time.Time) {
 		}
 	case p.deadline.IsZero() || now.Before(p.deadline):
 	case p.leader == 0:
-		p.breakOff(fmt.Sprintf("the sandbox could not be set up within %s", wire.SetupLimit))
+		p.out.setupTimedOut()
+		p.kill()
 	default:
 		p.stop(wire.KindTimedOut, fmt.Sprintf("the time limit of %s passed", p.spec.Timeout))
 	}

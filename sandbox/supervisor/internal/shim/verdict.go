@@ -48,6 +48,14 @@ func (o *outcome) startFailed(f wire.StartFailure) {
 	o.failure = &f
 }
 
+// setupTimedOut records that the command did not start in time, unless the sandbox was broken before.
+func (o *outcome) setupTimedOut() {
+	if o.broken == "" {
+		o.broken = fmt.Sprintf("the sandbox could not be set up within %s", wire.SetupLimit)
+		o.brokenCause = exitcause.SetupTimedOut
+	}
+}
+
 // verdict decides how an execution ended. A leader that ended by itself before
 // the shim wished it to keeps its own verdict: end is then set and cause isn't.
 func (o outcome) verdict() wire.Exit {
