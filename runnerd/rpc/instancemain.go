@@ -80,6 +80,8 @@ func (s instanceCalls) checkStop(req *skerryv1.StopInstanceRequest, spec *skerry
 	switch {
 	case req.OnlySignal && req.TimeoutS != nil:
 		return problem.Invalid("timeoutS", "set only one of them", "is set together with onlySignal")
+	case req.OnlySignal && spec.Main == nil:
+		return problem.Invalid("onlySignal", "run kill in the instance, or stop it", "the instance has no main process")
 	case req.OnlySignal:
 		field = "onlySignal"
 	case req.Signal != "":

@@ -109,15 +109,25 @@ var phrases = strings.NewReplacer("use nextPageToken from", "use the page token 
 	"name another user, or change", "name another user, such as with --user root, or change")
 
 // unspelled replaces the prefix of a field that the command has no flag or argument for.
-var unspelled = map[string]string{"instanceId": "", "header.instanceId": "", "spec.image": "image: "}
+var unspelled = map[string]string{"instanceId": "", "header.instanceId": "", "onlySignal": "", "spec.image": "image: "}
+
+// prefixFor returns what replaces the field's name before a message. A message that has the ID needs nothing.
+func prefixFor(cmd *cobra.Command, typed, text string) string {
+	value, isArgument := argumentFor(cmd, typed)
+	named := isArgument && (strings.Contains(text, fmt.Sprintf("%.64q", value)) || strings.Contains(text, " "+value+" "))
+	switch {
+	case isArgument && !named:
+		return fmt.Sprintf("%s %.64q: ", typed, value)
+	case named && typed == "ID":
+		return ""
+	}
+	return typed + ": "
+}
 
 // inTypedTerms rewrites an error about field so that it names the flags and arguments of cmd.
 func inTypedTerms(cmd *cobra.Command, text, field string) string {
 	if typed := describeField(cmd, field); typed != "" {
-		if value, ok := argumentFor(cmd, typed); ok && !strings.Contains(text, fmt.Sprintf("%.64q", value)) && !strings.Contains(text, " "+value+" ") {
-			typed += fmt.Sprintf(" %.64q", value)
-		}
-		text = strings.Replace(text, field+": ", typed+": ", 1)
+		text = strings.Replace(text, field+": ", prefixFor(cmd, typed, text), 1)
 	} else if plain, ok := unspelled[field]; ok {
 		text = strings.Replace(text, field+": ", plain, 1)
 	}

@@ -48,6 +48,8 @@ func TestErrorsNameWhatWasTyped(t *testing.T) {
 		{"quota set --storage 1", "quota.storageBytes: 1073741825 of 1073741824 bytes", "--storage: 1.0 GiB (1073741825 bytes) of 1 GiB"},
 		{"workspace replicate w --every 1s", "intervalS: is 1500 ms; use 10 to 604800 seconds", "--every: is 1500ms; use 10s to 7d"},
 		{"exec list --limit 999", "limit: too many; request fewer and use nextPageToken", "--limit: too many; request fewer and use the printed page token"},
+		{"instance signal in_1 HUP", "instanceId: instance in_1 is stopped", "instance in_1 is stopped"},
+		{"instance signal in_1 HUP", "onlySignal: the instance has no main process", "the instance has no main process"},
 		{"instance cp a in_1:/", "instanceId: instance in_1 is paused", "instance in_1 is paused"},
 		{"instance cp a in_1:/", "path: permission denied; name another user, or change the mode", "path: permission denied; name another user, such as with --user root, or change the mode"},
 		{"image load a.tar", "data: is not a usable image", `ARCHIVE "a.tar": is not a usable image`},
