@@ -126,7 +126,7 @@ func (s *Store) load(agent, ref string) (string, error) {
 			return "", fmt.Errorf("read output: %w", err)
 		}
 	}
-	e := problem.Missing("ref", "no such output, or it is not kept any more")
+	e := problem.Missing("ref", "no such output, or it has expired: the runner's keep_logs decides how long one is kept")
 	e.Remedy = "make the call that gave it again"
 	return "", e
 }

@@ -107,6 +107,11 @@ func (s npuCalls) GetJobResult(ctx context.Context, req *connect.Request[skerryv
 	}
 	out := &skerryv1.GetJobResultResponse{Job: skerryv1.JobOf(e)}
 	v, err := viewOf(ctx, s.workspaces, req.Header(), e.GetSnapshot().GetDigest())
+	if workspace.IsExpired(err) {
+		expired := workspace.Expired("jobId", "the snapshot with the job's result")
+		expired.Remedy = "files that no later command changed are still in the workspace; declare results as artifacts to keep them"
+		return nil, expired
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -50,7 +50,7 @@ func (s workspaces) Diff(ctx context.Context, req *connect.Request[skerryv1.Diff
 	}
 	changes, err := workspace.Changes(ctx, s.store, from, to.Tree, limit)
 	if errors.Is(err, cas.ErrNotFound) && req.Msg.From == "" {
-		return nil, problem.Missing("from", "the snapshot before %s is no longer kept", to.Digest())
+		return nil, workspace.Expired("from", "the snapshot before "+to.Digest())
 	}
 	return answer(&skerryv1.DiffResponse{From: from.String(), To: to.Digest(), Changes: changes}, err)
 }

@@ -37,7 +37,7 @@ func (j *job) settleLeft() error {
 	case !known:
 		for _, f := range files {
 			f.State, f.Reason = skerryv1.StateUnknown, problem.OutcomeUnknown
-			f.Message = "the runner stopped while it was written, and the commit that would show the result has expired"
+			f.Message = "the runner stopped while it was written, and the commit that would show the result has expired (store.keep_snapshots)"
 			done = append(done, f)
 		}
 	case !after.IsZero():

@@ -9,11 +9,13 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/journal"
 )
 
 // history reads the commits of one workspace.
 type history struct {
-	id         string
+	id, agent  string
+	journal    *journal.Journal
 	head       func() cas.Head
 	store      *cas.Store
 	dir        directory // has the path log
@@ -91,12 +93,14 @@ func (h *history) CommitOf(ctx context.Context, tree cas.Digest) (cas.Commit, er
 	if tree.IsZero() {
 		return cas.Commit{}, nil
 	}
+	var oldest cas.Commit
 	for c, err := range h.commits(ctx) {
 		if err != nil || c.Tree == tree {
 			return c, err
 		}
+		oldest = c
 	}
-	return cas.Commit{}, problem.Missing("snapshot", "no snapshot %s in this workspace's history", tree)
+	return cas.Commit{}, h.absent(ctx, tree.Hex(), oldest)
 }
 
 // digestPrefix gives the hexadecimal digits of the beginning of a digest, with or
@@ -113,10 +117,12 @@ const minDigestPrefix = 8
 
 // treeWith finds the one tree in this workspace's history whose digest begins so.
 func (h *history) treeWith(ctx context.Context, hex string) (found cas.Digest, err error) {
+	var oldest cas.Commit
 	for c, err := range h.commits(ctx) {
 		if err != nil {
 			return cas.Digest{}, err
 		}
+		oldest = c
 		if !strings.HasPrefix(c.Tree.Hex(), hex) {
 			continue
 		}
@@ -126,7 +132,7 @@ func (h *history) treeWith(ctx context.Context, hex string) (found cas.Digest, e
 		found = c.Tree
 	}
 	if found.IsZero() {
-		return found, problem.Missing("snapshot", "no snapshot %s in this workspace's history", hex)
+		return found, h.absent(ctx, hex, oldest)
 	}
 	return found, nil
 }
@@ -142,7 +148,7 @@ func (h *history) start(ctx context.Context, pageToken string) (cas.Digest, erro
 		return at, problem.Invalid("pageToken", "pass nextPageToken unchanged", "is not valid")
 	}
 	if c, err := h.store.ReadCommit(ctx, at); err != nil || c.Head != h.id {
-		return at, problem.Missing("pageToken", "no such commit in this workspace, or it is not kept any more")
+		return at, problem.Missing("pageToken", "no such commit in this workspace, or it has expired: %s", retentionRule)
 	}
 	return at, nil
 }

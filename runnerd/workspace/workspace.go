@@ -64,7 +64,7 @@ func newWorkspace(m *Manager, r journal.Workspace, name string, uid int) *Worksp
 	w.writer = &writer{dir: w.dir, meter: w.meter, store: m.store, floor: m.cfg.Floor,
 		busy:  func() bool { return len(w.Running.IDs()) > 0 },
 		spare: func(staged int64) bool { return m.hasFree(min(m.cfg.KeepFree, staged)) }}
-	w.history = &history{id: r.ID, head: w.Head, store: m.store, dir: w.dir, floor: m.cfg.Floor, maxChanged: m.cfg.MaxChangedPaths}
+	w.history = &history{id: r.ID, agent: r.Agent, journal: m.journal, head: w.Head, store: m.store, dir: w.dir, floor: m.cfg.Floor, maxChanged: m.cfg.MaxChangedPaths}
 	return w
 }
 

@@ -46,7 +46,7 @@ func (i *Issuer) CreateFork(ctx context.Context, child Fork, op *raftlogv1.ForkA
 	defer unlock()
 	answer, err := i.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ForkAgent{ForkAgent: op}})
 	if err != nil {
-		return nil, err
+		return nil, i.offerName(err, name)
 	}
 	if err := i.dropDefaultInstance(ctx, name); err != nil {
 		return nil, err

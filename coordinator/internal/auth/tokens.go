@@ -67,7 +67,7 @@ func (i *Issuer) CreateToken(ctx context.Context, req *skerryv1.CreateTokenReque
 	}
 	stored, err := i.mintNamed(ctx, record, req.GetParent())
 	if err != nil {
-		return "", nil, err
+		return "", nil, i.offerName(err, record.GetSubject())
 	}
 	return secret, apiToken(stored), nil
 }
