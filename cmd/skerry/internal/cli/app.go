@@ -97,6 +97,8 @@ type app struct {
 	stdin, stdout, stderr *os.File
 	// running is set once the words of the command line were understood.
 	running *cobra.Command
+	// leftBehind says what an interrupt would leave running, and how to follow it.
+	leftBehind string
 
 	json    bool
 	config  client.Config

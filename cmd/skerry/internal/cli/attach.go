@@ -121,6 +121,7 @@ type attachment struct {
 }
 
 func attach(ctx context.Context, a *app, c *client.Client, id string, how attachment) error {
+	a.waitsFor("execution", id, "exec attach")
 	e, err := attachable(ctx, c, id)
 	if err != nil {
 		return err

@@ -61,6 +61,11 @@ func command(t *testing.T, args ...string) (code int, stdout, stderr string) {
 
 func commandAt(t *testing.T, endpoint string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
+	return commandIn(t.Context(), t, endpoint, args...)
+}
+
+func commandIn(ctx context.Context, t *testing.T, endpoint string, args ...string) (code int, stdout, stderr string) {
+	t.Helper()
 	var files [3]*os.File
 	for i := range files {
 		f, err := os.Create(filepath.Join(t.TempDir(), "stream"))
@@ -70,7 +75,7 @@ func commandAt(t *testing.T, endpoint string, args ...string) (code int, stdout,
 		defer f.Close()
 		files[i] = f
 	}
-	code = Program{}.Run(t.Context(), append([]string{"--endpoint", endpoint, "--token", "x"}, args...), files[0], files[1], files[2])
+	code = Program{}.Run(ctx, append([]string{"--endpoint", endpoint, "--token", "x"}, args...), files[0], files[1], files[2])
 	var texts [2]string
 	for i, f := range files[1:] {
 		b, err := os.ReadFile(f.Name())

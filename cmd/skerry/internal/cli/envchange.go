@@ -53,6 +53,7 @@ func changed(ctx context.Context, a *app, c *client.Client, f changeFlags, env *
 	if f.background {
 		return a.report(&skerryv1.GetRevisionResponse{Environment: env, Revision: rev}, "%s\n%s\n", env.GetId(), rev.GetId())
 	}
+	a.waitsForRevision(rev.GetId())
 	steps := *a
 	steps.stdout, steps.json = a.stderr, false
 	line := a.progress(rev.GetOperation(), 0)
@@ -115,6 +116,9 @@ func envShow(a *app) *cobra.Command {
 				return err
 			}
 			deadline := time.Now().Add(wait)
+			if wait > 0 {
+				a.waitsForRevision(id)
+			}
 			for {
 				ms := waitMS(time.Until(deadline))
 				res, err := c.Environments.GetRevision(cmd.Context(), connect.NewRequest(&skerryv1.GetRevisionRequest{RevisionId: id, WaitMs: &ms}))
@@ -200,7 +204,7 @@ func change[Req, Res any, Started interface {
 	GetEnvironment() *skerryv1.Environment
 	GetRevision() *skerryv1.EnvironmentRevision
 }](ctx context.Context, a *app, c *client.Client, f changeFlags, start unary[Req, Res], req *Req) error {
-	res, err := start(ctx, connect.NewRequest(req))
+	res, err := startWork(ctx, a, "change", "env list", start, req)
 	// A scheduler usually needs longer to start a pilot than one call waits.
 	for shown := ""; !f.background && problem.Of(err).GetReason() == problem.WaitingForPilot; {
 		if wire, ok := errors.AsType[*connect.Error](err); ok && wire.Message() != shown && !f.quiet {
@@ -210,7 +214,7 @@ func change[Req, Res any, Started interface {
 		if !pause.For(ctx, pilotPause) {
 			return err
 		}
-		res, err = start(ctx, connect.NewRequest(req))
+		res, err = startWork(ctx, a, "change", "env list", start, req)
 	}
 	if err != nil {
 		return err

@@ -59,6 +59,9 @@ func execStatus(a *app) *cobra.Command {
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			ms := waitMS(wait)
 			deadline := time.Now().Add(wait)
+			if wait > 0 {
+				a.waitsForExecution(args[0])
+			}
 			res, err := c.Executions.GetExecution(cmd.Context(), connect.NewRequest(&skerryv1.GetExecutionRequest{ExecutionId: args[0], WaitMs: &ms}))
 			if err != nil {
 				return err
@@ -159,6 +162,7 @@ func execCancel(a *app) *cobra.Command {
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			ms := waitMS(wait)
 			deadline := time.Now().Add(wait)
+			a.ifInterrupted("execution %s may still be stopping; see: skerry exec status %[1]s", args[0])
 			res, err := c.Executions.CancelExecution(cmd.Context(), connect.NewRequest(&skerryv1.CancelExecutionRequest{ExecutionId: args[0], Reason: reason, Kill: kill, WaitMs: &ms}))
 			if err != nil {
 				return err

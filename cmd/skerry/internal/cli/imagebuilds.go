@@ -62,6 +62,7 @@ func buildsLogs(a *app) *cobra.Command {
 
 // followBuild waits for an unreachable daemon as long as the builder does.
 func followBuild(ctx context.Context, a *app, c *client.Client, id string) error {
+	a.waitsFor("build", id, "image builds logs --follow")
 	var last *skerryv1.Build
 	var reached time.Time
 	for {

@@ -92,7 +92,7 @@ func (f *prefetch) record(ctx context.Context, r pullResult) {
 	case r.err == nil:
 		r.image.State = imagePulled
 	case ctx.Err() != nil:
-		f.fatal = errors.New("interrupted")
+		f.fatal = errors.New("interrupted; the pulls that have begun continue on the runner; repeat this command to resume")
 		return
 	case f.affectsAll(r.err):
 		f.fatal = r.err

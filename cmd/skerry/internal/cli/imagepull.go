@@ -51,6 +51,7 @@ func imagePull(a *app) *cobra.Command {
 			p.images = c.Images
 			p.waiting = func(why string) { _, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(why)) }
 			if len(args) == 1 && len(files) == 0 {
+				a.ifInterrupted("a pull of %s that has begun continues on the runner; repeat this command to wait for it", args[0])
 				res, err := p.pull(cmd.Context(), args[0])
 				if err != nil {
 					return err

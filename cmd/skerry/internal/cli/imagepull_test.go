@@ -144,7 +144,7 @@ func TestInterruptedPrefetchFails(t *testing.T) {
 		defer cancel()
 		err = newPrefetch(&app{stdout: out, stderr: out}, &puller{images: &slowPulls{}}, strings.Fields("a b c d e")).run(ctx, 2)
 		printed, _ := os.ReadFile(out.Name())
-		if err == nil || !strings.HasPrefix(err.Error(), "3 of 5 ") || !strings.HasSuffix(string(printed), "[2/5] still pulling c, d\nid-a a\nid-b b\nskerry: interrupted\n") {
+		if err == nil || !strings.HasPrefix(err.Error(), "3 of 5 ") || !strings.HasSuffix(string(printed), "[2/5] still pulling c, d\nid-a a\nid-b b\nskerry: interrupted; the pulls that have begun continue on the runner; repeat this command to resume\n") {
 			t.Errorf("%v\n%s", err, printed)
 		}
 	})

@@ -170,7 +170,8 @@ func forInstances(a *app, c *cobra.Command, verb string, act func(context.Contex
 		done, text := []string{}, ""
 		for i, err := range concurrently(ids, func(id string) error { return act(cmd.Context(), c, id) }) {
 			if err != nil {
-				failures = append(failures, fmt.Errorf("%s: %w", ids[i], err))
+				a.ifInterrupted("the request for instance %s may still take effect; see: skerry instance show %[1]s", ids[i])
+				failures = append(failures, a.explainInterrupt(cmd.Context(), fmt.Errorf("%s: %w", ids[i], err)))
 			} else {
 				done, text = append(done, ids[i]), text+verb+" "+ids[i]+"\n"
 			}

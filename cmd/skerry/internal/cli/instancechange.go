@@ -99,6 +99,7 @@ func instanceSnapshot(a *app) *cobra.Command {
 		Example: "  skerry instance snapshot in_01... --name redis-base:1",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.InstanceId = args[0]
+			a.ifInterrupted("the snapshot of %s may still be stored; see: skerry image list", args[0])
 			return call(cmd, a, c.Instances.SnapshotInstance, req, func(res *skerryv1.SnapshotInstanceResponse) error { return a.println(res.Image.GetId()) })
 		}),
 	}

@@ -33,9 +33,11 @@ func instanceResume(a *app) *cobra.Command {
 		},
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			if name != "" {
+				a.ifInterrupted("members of %s may still be starting; see: skerry instance list --group %[1]s", name)
 				return resumeGroup(cmd.Context(), w, c, name, req.TimeoutS)
 			}
 			req.InstanceId = args[0]
+			a.ifInterrupted("instance %s may still be starting; see: skerry instance show %[1]s", args[0])
 			res, err := instanceio.StopIfOutdated(cmd.Context(), c.Instances, req.InstanceId, func() (*connect.Response[skerryv1.ResumeInstanceResponse], error) {
 				res, err := w.resume(cmd.Context(), c, req)
 				if problem.Of(err).GetReason() == problem.InstanceOutdated {

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
@@ -105,7 +104,7 @@ func instanceFork(a *app) *cobra.Command {
 			if req.InstanceId, req.WaitMs = args[0], w.firstWait(); req.Count == 0 {
 				return errors.New("--count: must be at least 1")
 			}
-			res, err := c.Instances.ForkInstance(cmd.Context(), connect.NewRequest(req))
+			res, err := startWork(cmd.Context(), a, "copies", "instance list", c.Instances.ForkInstance, req)
 			if err != nil {
 				return err
 			}
@@ -160,7 +159,9 @@ func (w *startWait) create(ctx context.Context, c *client.Client, req *skerryv1.
 			w.report(detail)
 		}
 		stop := instanceio.WatchPull(ctx, c.Images, req.Spec.GetImage(), report) // the call itself waits for a pilot's image
-		in, err := instanceio.Create(ctx, c.Instances, req, report)
+		starting, started := w.app.starting(ctx, "instance", "instance list")
+		in, err := instanceio.Create(starting, c.Instances, req, report)
+		started()
 		stop()
 		p := problem.Of(err)
 		if w.background || p.GetReason() != problem.LimitExceeded || !p.GetRetryable() {
@@ -218,14 +219,14 @@ func (w *startWait) await(ctx context.Context, c *client.Client, in *skerryv1.In
 func (w *startWait) finish(ctx context.Context, c *client.Client, all []*skerryv1.Instance, response func() any) error {
 	var ids string
 	var failures []error
-	starting := 0
+	var starting []string
 	for i, in := range all {
 		now, err := w.await(ctx, c, in)
 		switch {
 		case now != nil:
 			all[i] = now
 		case ctx.Err() != nil:
-			starting, err = starting+1, nil
+			starting, err = append(starting, in.Id), nil
 		default:
 			err = fmt.Errorf("instance %s was created, but waiting for it failed: %w", in.Id, err)
 		}
@@ -236,8 +237,11 @@ func (w *startWait) finish(ctx context.Context, c *client.Client, all []*skerryv
 			ids += in.Id + "\n"
 		}
 	}
-	if err := errors.Join(w.app.report(response(), "%s", ids), w.app.failAll(failures)); err != nil || starting == 0 {
+	if err := errors.Join(w.app.report(response(), "%s", ids), w.app.failAll(failures)); err != nil || len(starting) == 0 {
 		return err
 	}
-	return &exitError{code: exitStillRunning, err: fmt.Errorf("%d of %d instances are still starting; see: skerry instance list", starting, len(all))}
+	if len(all) == 1 {
+		return &exitError{code: exitStillRunning, err: fmt.Errorf("instance %s is still starting; see: skerry instance show %[1]s", starting[0])}
+	}
+	return &exitError{code: exitStillRunning, err: fmt.Errorf("%d of %d instances are still starting; see: skerry instance list", len(starting), len(all))}
 }

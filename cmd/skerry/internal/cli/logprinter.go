@@ -64,6 +64,9 @@ func (p *logPrinter) complete() error {
 
 // logs prints the log to its current end, or with follow until the execution ends.
 func (p *logPrinter) logs(ctx context.Context, follow bool, tail *uint32) (err error) {
+	if follow {
+		p.app.waitsForExecution(p.id)
+	}
 	if !follow {
 		err = p.read(ctx, tail)
 	} else if err = p.seekTail(ctx, tail); err == nil {

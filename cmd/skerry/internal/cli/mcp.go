@@ -98,6 +98,7 @@ func callTool(ctx context.Context, a *app, cfg mcpOptions, name string, argument
 		return err
 	}
 	defer func() { _ = session.Close() }()
+	a.ifInterrupted("any work that %s has started continues; skerry inbox reports its end, and skerry exec list shows commands", name)
 	res, err := session.CallTool(ctx, &sdk.CallToolParams{Name: name, Arguments: arguments})
 	if err != nil {
 		return err

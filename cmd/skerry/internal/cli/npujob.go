@@ -22,12 +22,13 @@ func npuSubmit(a *app) *cobra.Command {
 		Long:    "Queue a job. With --wait, the exit code is the job's, or 124 if it has not finished in time.",
 		Example: "  skerry npu submit npu.smoke_test --wait 1m\n  skerry npu submit antibody.protenix.v1 --env env_01... --config design.json --chips 4",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			ms, deadline := waitMS(wait), time.Now().Add(wait)
+			ms, deadline := waitMS(min(wait, startHold)), time.Now().Add(wait)
 			req.WorkloadId, req.WaitMs = args[0], &ms
-			res, err := c.NPU.SubmitJob(cmd.Context(), connect.NewRequest(req))
+			res, err := startWork(cmd.Context(), a, "job", "npu list", c.NPU.SubmitJob, req)
 			if err != nil {
 				return err
 			}
+			a.waitsForJob(res.Msg.Job.Id)
 			defer tellQueued(cmd.Context(), a, c, res.Msg.Job.Execution)()
 			job, err := awaitJob(cmd.Context(), c, res.Msg.Job, deadline)
 			if err != nil {
@@ -120,6 +121,9 @@ func npuStatus(a *app) *cobra.Command {
 		Use: "status JOB", Short: "Show one job", Args: cobra.ExactArgs(1), Example: "  skerry npu status job_01... --wait 10m",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			ms, deadline := waitMS(wait), time.Now().Add(wait)
+			if wait > 0 {
+				a.waitsForJob(args[0])
+			}
 			res, err := c.NPU.GetJob(cmd.Context(), connect.NewRequest(&skerryv1.GetJobRequest{JobId: args[0], WaitMs: &ms}))
 			if err != nil {
 				return err

@@ -18,6 +18,9 @@ import (
 
 // fail prints an error: as JSON with --json, else one line.
 func (a *app) fail(err error) {
+	if a.running != nil {
+		err = a.explainInterrupt(a.running.Context(), err)
+	}
 	p := problem.Of(err)
 	if a.json {
 		out := map[string]any{"error": display.Message(err)}

@@ -170,6 +170,7 @@ func runnerDrain(a *app) *cobra.Command {
 
 // awaitDrain looks at the runner until it is drained, or was let in again.
 func awaitDrain(ctx context.Context, a *app, c *client.Client, name string) error {
+	a.ifInterrupted("the drain of %s continues; follow it with: skerry runner list", name)
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	report := migrationReport{a, map[string]bool{}}
@@ -194,7 +195,7 @@ func awaitDrain(ctx context.Context, a *app, c *client.Client, name string) erro
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return fmt.Errorf("interrupted; the drain continues: %w", ctx.Err())
+			return ctx.Err()
 		}
 	}
 }

@@ -201,13 +201,16 @@ func start(ctx context.Context, a *app, f *runFlags, call submit) error {
 	// With --json the answer is held back; else the output is followed as it comes.
 	var hold uint32
 	if a.json && !f.background {
-		hold = waitMS(f.wait)
+		hold = waitMS(min(f.wait, startHold))
 	}
 	o.WaitMs = &hold
-	e, err := call(ctx, c, o)
+	starting, started := a.starting(ctx, "command", "exec list")
+	e, err := call(starting, c, o)
+	started()
 	if err != nil {
 		return err
 	}
+	a.waitsForExecution(e.Id)
 	if !f.background {
 		defer tellQueued(ctx, a, c, e)()
 	}
@@ -286,7 +289,7 @@ func show(ctx context.Context, out *logPrinter, e *skerryv1.Execution, deadline 
 		return out.afterWait(ctx)
 	}
 	if ctx.Err() != nil {
-		return nil, fmt.Errorf("interrupted; execution %s continues: skerry exec status %s", e.Id, e.Id)
+		return nil, ctx.Err()
 	}
 	return nil, fmt.Errorf("execution %s was started, but following it failed: %w", e.Id, err)
 }

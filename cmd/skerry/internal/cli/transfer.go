@@ -38,7 +38,7 @@ func transferStart(a *app) *cobra.Command {
 			if overwrite {
 				req.Conflict = skerryv1.ConflictOverwrite
 			}
-			res, err := c.Transfers.StartTransfer(cmd.Context(), connect.NewRequest(req))
+			res, err := startWork(cmd.Context(), a, "transfer", "transfer list", c.Transfers.StartTransfer, req)
 			if err != nil {
 				return err
 			}
@@ -88,6 +88,7 @@ func mapPaths(req *skerryv1.StartTransferRequest, args []string) error {
 
 // awaitTransfer waits for the end and shows it; what did not arrive fails the command.
 func awaitTransfer(ctx context.Context, a *app, c *client.Client, id string) error {
+	a.waitsForTransfer(id)
 	shown, wait := a.progress(id, 0), uint32(20_000)
 	if shown != nil {
 		wait = 1000
@@ -175,6 +176,9 @@ func transferStatus(a *app) *cobra.Command {
 		Use: "status ID", Short: "Show a transfer and the outcome of each file", Example: "  skerry transfer status tr_01... --files failed", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.TransferId, req.WaitMs = args[0], uint32(wait.Milliseconds())
+			if req.WaitMs > 0 {
+				a.waitsForTransfer(args[0])
+			}
 			if req.WaitMs > 0 || req.PageToken != "" || req.FileLimit > 0 {
 				res, err := c.Transfers.GetTransfer(cmd.Context(), connect.NewRequest(req))
 				if err != nil {

@@ -61,6 +61,7 @@ func workspaceReassign(a *app) *cobra.Command {
 		Example: "  skerry workspace reassign ws_01...\n  skerry workspace reassign ws_01... --to node18 --accept-loss", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			req.Workspace = args[0]
+			a.ifInterrupted("the move of %s may continue; see: skerry workspace list --all", args[0])
 			return call(cmd, a, c.Workspaces.ReassignWorkspace, req, func(res *skerryv1.ReassignWorkspaceResponse) error {
 				w, b := res.GetWorkspace(), res.GetBranch()
 				text := fmt.Sprintf("%s is on %s under epoch %d", w.Id, w.Runner, w.Epoch)
