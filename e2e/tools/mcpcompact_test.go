@@ -43,8 +43,8 @@ func TestReadInboxReceivesATimer(t *testing.T) {
 	s := d.MCPOverHTTP(t, token)
 	s.WantReason("INVALID_ARGUMENT", "after_ms", "timer_create", map[string]any{"after_ms": 0, "message": "never"})
 	s.Good("timer_create", map[string]any{"afterMs": "50", "at": "", "message": "check the loss"})
-	text, out := s.Good("read_inbox", map[string]any{"wait_ms": 60000})
-	if !strings.Contains(text, "check the loss") || !strings.Contains(text, "wait_ms was reduced to its maximum, 30000") {
+	text, out := s.Good("read_inbox", map[string]any{"wait_ms": 7200000})
+	if !strings.Contains(text, "check the loss") || !strings.Contains(text, "wait_ms was reduced to its maximum, 3600000") {
 		t.Error(text)
 	}
 	if text, _ := s.Good("read_inbox", map[string]any{"after": out["nextCursor"]}); !strings.HasPrefix(text, "0 entries") {

@@ -8,6 +8,9 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+// buildWaitMS is the default wait for a build. Most clients give up on a call after 60 s.
+const buildWaitMS = 50_000
+
 // change is a response that reports a revision of an environment.
 type change interface {
 	GetEnvironment() *skerryv1.Environment
@@ -16,7 +19,7 @@ type change interface {
 
 // changeArgs are the parameters of tools that build a revision.
 type changeArgs struct {
-	Wait *uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"Milliseconds to wait for completion. Default: 10000. The build continues afterwards; follow it with environment_history."`
+	Wait *uint32 `json:"wait_ms,omitempty" max:"3600000" jsonschema:"Milliseconds to wait, within your client's timeout. Default: 50000. The build continues afterwards; follow it with environment_history."`
 	Key  string  `json:"idempotency_key,omitempty" jsonschema:"Repeating a call with the same key returns the first revision instead of starting another. 1 to 128 characters of A-Z a-z 0-9 . _ : -"`
 }
 
@@ -24,7 +27,7 @@ type changeArgs struct {
 func (a changeArgs) start(ctx context.Context, c Clients, begin func(key string, ms *uint32) (change, error)) (*result, error) {
 	key := keyOrNew(ctx, a.Key)
 	var warnings []string
-	now, err := waiting[change]{given: a.Wait, usual: usualWaitMS, again: lookAtChange(ctx, c), say: buildingText,
+	now, err := waiting[change]{given: a.Wait, usual: buildWaitMS, again: lookAtChange(ctx, c), say: buildingText,
 		begin: func(ms *uint32) (change, error) {
 			first, err := begin(key, ms)
 			if w, ok := first.(interface{ GetWarnings() []string }); ok {
@@ -35,17 +38,20 @@ func (a changeArgs) start(ctx context.Context, c Clients, begin func(key string,
 	if err != nil {
 		return nil, startError(err, key)
 	}
-	return changeResult(now.GetEnvironment(), now.GetRevision(), warnings...)
+	return changeSummary(now, warnings...)
 }
 
-// revision waits for one revision and shows it.
+// revision shows one revision with its packages, or waits for it and shows a summary.
 func revision(ctx context.Context, c Clients, id string, ms uint32) (*result, error) {
 	from := &skerryv1.GetRevisionResponse{Revision: &skerryv1.EnvironmentRevision{Id: id}}
 	now, err := waiting[change]{given: &ms, from: from, again: lookAtChange(ctx, c), say: buildingText}.run(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return changeResult(now.GetEnvironment(), now.GetRevision())
+	if ms == 0 {
+		return revisionDetails(now)
+	}
+	return changeSummary(now)
 }
 
 // awaitBuild waits up to ms for an environment's newest revision.

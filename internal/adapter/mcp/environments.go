@@ -104,11 +104,11 @@ var environmentTools = []tool{{
 	}),
 }, {
 	name: "environment_history", title: "Show an environment's revisions", toolset: "environments", permission: skerryv1.PermissionEnvironments, effect: readOnly,
-	description: "List an environment's revisions, newest first. With revision_id, show that revision's packages and build steps. Read a step's output with execution_logs.",
+	description: "List an environment's revisions, newest first. With revision_id, show that revision's build steps and, without wait_ms, all its packages. Read a step's output with execution_logs.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		ID       string `json:"environmentId,omitempty" jsonschema:"Name or ID from environment_list. Required unless revision_id is set."`
 		Revision string `json:"revision_id,omitempty" jsonschema:"Revision to show."`
-		Wait     uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"Milliseconds to wait for a build to finish. Default: 0."`
+		Wait     uint32 `json:"wait_ms,omitempty" max:"3600000" jsonschema:"Milliseconds to wait for a build, within your client's timeout. Default: 0."`
 	}) (*result, error) {
 		if a.Revision != "" {
 			return revision(ctx, c, a.Revision, a.Wait)
@@ -119,7 +119,7 @@ var environmentTools = []tool{{
 		return forward(ctx, c.Environments.ListRevisions, &skerryv1.ListRevisionsRequest{EnvironmentId: a.ID}, func(res *skerryv1.ListRevisionsResponse) string {
 			res.Revisions = res.Revisions[:min(len(res.Revisions), listedRevisions)]
 			return environmentText(res.Environment) + "\n" + rows(res.Revisions, func(r *skerryv1.EnvironmentRevision) string {
-				r.PackagesAsked = r.PackagesAsked[:min(len(r.PackagesAsked), listedPackages)]
+				summarize(r)
 				return revisionText(r, r.GetId() == res.Environment.GetHead()) + "\n"
 			})
 		})
@@ -199,37 +199,6 @@ func revisionText(r *skerryv1.EnvironmentRevision, head bool) string {
 		out += "  " + pathText(clipText(strings.Join(r.GetPackagesAsked(), " "), 200))
 	}
 	return out
-}
-
-// changeResult shows a revision: how its change stands and what it has.
-func changeResult(e *skerryv1.Environment, r *skerryv1.EnvironmentRevision, warnings ...string) (*result, error) {
-	out := environmentText(e) + "\n" + revisionText(r, r.GetId() == e.GetHead()) + "\n"
-	out += outdatedText(e)
-	for _, w := range warnings {
-		out += "warning: " + w + "\n"
-	}
-	for _, s := range r.GetSteps() {
-		out += fmt.Sprintf("step %s: %s\n", s.GetName(), s.GetExecutionId())
-	}
-	switch f := r.GetFailure(); {
-	case f != nil:
-		f.Remedy = inToolTerms(f.Remedy)
-		out += fmt.Sprintf("%s at %q: %s\n%s\nthe environment is unchanged\n", f.GetReason(), f.GetStep(), f.GetDetail(), f.GetRemedy())
-	case r.GetState() == "building":
-		out += "still building: to wait, call environment_history with this revision_id and wait_ms\n"
-	}
-	if len(r.GetPackagesAsked()) > listedPackages {
-		r.PackagesAsked = r.PackagesAsked[:listedPackages]
-	}
-	all := r.GetPackages()
-	for _, p := range all[:min(len(all), listedPackages)] {
-		out += fmt.Sprintf("%s %s (%s)\n", p.GetName(), p.GetVersion(), p.GetManager())
-	}
-	if more := len(all) - listedPackages; more > 0 {
-		out += fmt.Sprintf("and %d more packages\n", more)
-		r.Packages = all[:listedPackages]
-	}
-	return message(&skerryv1.GetRevisionResponse{Environment: e, Revision: r}, out)
 }
 
 func outdatedText(e *skerryv1.Environment) string {

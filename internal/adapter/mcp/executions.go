@@ -13,7 +13,7 @@ var executionTools = []tool{{
 	description: "Show an execution's state, verdict, output, changed files and snapshot. Without execution_id, list your newest executions.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		ID    string `json:"execution_id,omitempty" jsonschema:"Execution to show. Omit it to list executions."`
-		Wait  uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"With execution_id: milliseconds to wait for completion. Default: 0."`
+		Wait  uint32 `json:"wait_ms,omitempty" max:"3600000" jsonschema:"With execution_id: milliseconds to wait, within your client's timeout. Default: 0."`
 		State string `json:"state,omitempty" enum:"queued,running,completed,failed,cancelled,unknown" jsonschema:"Without execution_id: list only executions in this state."`
 	}) (*result, error) {
 		if a.ID == "" {

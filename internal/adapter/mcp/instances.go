@@ -120,14 +120,15 @@ func instanceStartError(err error, key string) error {
 }
 
 func listInstances(ctx context.Context, c Clients, a struct {
-	Instance string `json:"instance,omitempty" jsonschema:"Show only the instance with this ID."`
-	Until    string `json:"until,omitempty" enum:"healthy,stopped" jsonschema:"With instance: what to wait for. Default: its start."`
-	Group    string `json:"group,omitempty" jsonschema:"List only this group."`
-	Cursor   string `json:"cursor,omitempty" jsonschema:"Cursor from the previous page."`
+	Instance string  `json:"instance,omitempty" jsonschema:"Show only the instance with this ID."`
+	Until    string  `json:"until,omitempty" enum:"healthy,stopped" jsonschema:"With instance: what to wait for. Default: its start."`
+	Wait     *uint32 `json:"wait_ms,omitempty" max:"3600000" jsonschema:"With instance: milliseconds to wait, within your client's timeout. Default: 30000."`
+	Group    string  `json:"group,omitempty" jsonschema:"List only this group."`
+	Cursor   string  `json:"cursor,omitempty" jsonschema:"Cursor from the previous page."`
 	labelArgs
 }) (*result, error) {
 	if a.Instance != "" {
-		return showInstance(ctx, c, a.Instance, a.Until)
+		return showInstance(ctx, c, a.Instance, a.Until, a.Wait)
 	}
 	if a.Until != "" {
 		return nil, problem.Invalid("until", "set instance", "needs an instance to wait for")

@@ -89,16 +89,28 @@ func requireStarted(ctx context.Context, c Clients, in *skerryv1.Instance) error
 	return nil
 }
 
-func showInstance(ctx context.Context, c Clients, id, until string) (*result, error) {
-	req := &skerryv1.GetInstanceRequest{InstanceId: id, WaitMs: new(uint32(30000)), WaitHealthy: until == "healthy", WaitStopped: until == "stopped"}
-	res, err := invoke(ctx, c.instances().GetInstance, req)
-	if err == nil && req.WaitHealthy {
+func showInstance(ctx context.Context, c Clients, id, until string, wait *uint32) (*result, error) {
+	get := func(_ *skerryv1.GetInstanceResponse, ms uint32) (*skerryv1.GetInstanceResponse, error) {
+		return invoke(ctx, c.instances().GetInstance, &skerryv1.GetInstanceRequest{InstanceId: id, WaitMs: &ms, WaitHealthy: until == "healthy", WaitStopped: until == "stopped"})
+	}
+	say := func(res *skerryv1.GetInstanceResponse) string { return awaitedText(res.GetInstance(), until) }
+	res, err := waiting[*skerryv1.GetInstanceResponse]{given: wait, usual: longestStepMS, again: get, say: say}.run(ctx)
+	if err == nil && until == "healthy" {
 		err = requireHealthy(ctx, c, res.Instance)
 	}
 	if err != nil {
 		return nil, err
 	}
 	return oneInstance(res, res.Instance)
+}
+
+// awaitedText is a progress message, or "" once the wait for an instance is over.
+func awaitedText(in *skerryv1.Instance, until string) string {
+	stopped := in.GetState() == skerryv1.InstanceStopped || in.GetState() == skerryv1.InstanceFailed
+	if in.GetState() == skerryv1.InstanceStarting || until == "healthy" && instancerecord.AwaitsHealth(in) || until == "stopped" && !stopped {
+		return fmt.Sprintf("instance %s is %s", in.GetId(), in.GetState())
+	}
+	return ""
 }
 
 // oneInstance adds the details that would make a list long.

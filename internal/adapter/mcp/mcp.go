@@ -127,7 +127,7 @@ const (
 
 const instructions = `Skerry runs commands in a sandbox on a compute host and stores the files they create.
 You have one persistent workspace directory. Every command starts as a new process at its root, with no network access unless you name a policy.
-A command keeps running after the call returns. Follow it with execution_status (wait_ms up to 30000) and execution_logs, or stop it with execution_cancel.
+A command keeps running after the call returns. Follow it with execution_status (wait_ms up to your client's timeout) and execution_logs, or stop it with execution_cancel.
 list_files, glob_files, grep_files and read_file read the last committed snapshot. An execution's files are committed when it finishes.
 Commands and writes wait for earlier ones. To work beside a long job, set concurrent on them and live on reads, or set both once with agent_defaults.
 A long result has a ref. Pass it to read_tool_output to read or search the result again.

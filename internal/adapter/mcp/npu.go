@@ -39,7 +39,7 @@ type jobArgs struct {
 	Config      string `json:"config_path,omitempty" jsonschema:"For submit: path of the configuration file in the workspace."`
 	Job         string `json:"job_id,omitempty" jsonschema:"For status, logs, result and cancel: the ID returned by submit."`
 	Cursor      uint64 `json:"cursor,omitempty" jsonschema:"For logs: next_cursor of the previous page. Default: 0."`
-	Wait        uint32 `json:"wait_ms,omitempty" max:"30000" jsonschema:"For submit and status: milliseconds to wait for completion. Default: 0."`
+	Wait        uint32 `json:"wait_ms,omitempty" max:"3600000" jsonschema:"For submit and status: milliseconds to wait, within your client's timeout. Default: 0."`
 	Key         string `json:"idempotency_key,omitempty" bytes:"128" jsonschema:"For submit: repeating a call with the same key does not start another job."`
 	Devices     uint32 `json:"chips,omitempty" jsonschema:"For submit: number of devices. Default: set by the workload."`
 	optionArgs[skerryv1.SubmitJobRequest]

@@ -19,6 +19,8 @@ const (
 	// stepMS is how often, in milliseconds, a client that asked for it hears how a
 	// call that waits goes on.
 	stepMS = 1000
+	// longestStepMS is the longest wait of one call of the API.
+	longestStepMS = 30_000
 	// usualWaitMS is the API's wait of calls that start something.
 	usualWaitMS = 10_000
 	// toldText bounds what a message shows of an output.
@@ -109,8 +111,8 @@ type waiting[T any] struct {
 	say   func(now T) string // "": it has ended
 }
 
-// run makes the call. For a client that wants to hear of it the wait is cut into
-// steps, with a word after each.
+// run makes the call. A long wait is cut into the steps that the API allows, or
+// into short ones with a word after each for a client that wants to hear of it.
 func (w waiting[T]) run(ctx context.Context) (T, error) {
 	total := w.usual
 	if w.given != nil {
@@ -120,19 +122,36 @@ func (w waiting[T]) run(ctx context.Context) (T, error) {
 		w.given, w.begin = &total, func(ms *uint32) (T, error) { return w.again(w.from, *ms) }
 	}
 	p, _ := ctx.Value(progressKey{}).(*progress)
-	if p == nil || total <= stepMS {
+	step := uint32(longestStepMS)
+	if p != nil {
+		step = stepMS
+	}
+	if total <= step {
 		return w.begin(w.given)
 	}
-	p.stepping.Store(true)
-	defer p.stepping.Store(false)
-	now, err := w.begin(new(uint32(stepMS)))
-	for err == nil {
-		text, left := w.say(now), int64(total)-time.Since(p.began).Milliseconds()
-		if text == "" || left <= 0 {
-			return now, nil
+	if p != nil {
+		p.stepping.Store(true)
+		defer p.stepping.Store(false)
+	}
+	return w.inSteps(ctx, p, total, step)
+}
+
+// inSteps waits for total milliseconds. p is nil if the client wants no progress.
+func (w waiting[T]) inSteps(ctx context.Context, p *progress, total, step uint32) (T, error) {
+	listening, done := untilCancelled(ctx)
+	defer done()
+	began := time.Now()
+	now, err := w.begin(new(step))
+	// A step counts in full even if it returns early, so the number of calls is bounded.
+	for asked := int64(step); err == nil; asked += int64(step) {
+		text, left := w.say(now), int64(total)-max(asked, time.Since(began).Milliseconds())
+		if text == "" || left <= 0 || listening.Err() != nil {
+			return now, ctx.Err()
 		}
-		p.tell(ctx, text, total)
-		next, failed := w.again(now, uint32(min(left, stepMS)))
+		if p != nil {
+			p.tell(ctx, text, total)
+		}
+		next, failed := w.again(now, uint32(min(left, int64(step))))
 		if failed != nil {
 			return now, ctx.Err() // what it was a moment ago is true, and says how to go on
 		}

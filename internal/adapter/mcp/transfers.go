@@ -34,7 +34,7 @@ type transferArgs struct {
 	Conflict  string    `json:"conflict,omitempty" enum:"reject,overwrite" jsonschema:"For start: what to do if a different file exists at a target path. Default: reject."`
 	Snapshot  string    `json:"source_snapshot,omitempty" jsonschema:"For start: digest of the snapshot to copy from. Default: the latest."`
 	ID        string    `json:"transfer_id,omitempty" jsonschema:"For status and cancel: the ID returned by start."`
-	Wait      uint32    `json:"wait_ms,omitempty" max:"30000" jsonschema:"For status: milliseconds to wait for completion. Default: 0."`
+	Wait      uint32    `json:"wait_ms,omitempty" max:"3600000" jsonschema:"For status: milliseconds to wait, within your client's timeout. Default: 0."`
 	Key       string    `json:"idempotency_key,omitempty" bytes:"128" jsonschema:"For start: repeating a call with the same key does not start another transfer."`
 }
 
