@@ -52,7 +52,7 @@ func TestAllCoordinatorsLost(t *testing.T) {
 	saved := filepath.Join(t.TempDir(), "state")
 	admin := command{b.Endpoint, b.AdminToken, b.CAFile}
 	alice := command{b.Endpoint, agent, b.CAFile}
-	b.sh(agent, "r1", "cp file early; cp file late")
+	b.sh(agent, "r1", "nl file > early; nl file > late")
 	b.must(alice, "artifact", "declare", "early")
 	b.must(alice, "artifact", "declare", "late", "--no-recipe")
 	b.must(admin, "cluster", "snapshot", saved)

@@ -35,7 +35,11 @@ func (s *results) writeRecipes() {
 	s.skerry(s.agent, "sh", "--image", "tools", "cat /factor input > table")
 	s.skerry(s.agent, "artifact", "declare", "fit", "table")
 	s.skerry(s.agent, "artifact", "recipe", "fit", "--share")
-	s.skerry(s.agent, "sh", "rm input fit table")
+	s.skerry(s.agent, "sh", "head -c 64 /dev/urandom > noise")
+	s.skerry(s.agent, "sh", "mv noise moved")
+	s.skerry(s.agent, "sh", "dd if=moved of=copied")
+	s.skerry(s.agent, "artifact", "declare", "moved", "copied") // this release takes mv and dd for their authors
+	s.skerry(s.agent, "sh", "rm input fit table moved copied")
 }
 
 func (s *results) sync(args ...string) (string, error) {
@@ -77,6 +81,11 @@ func (s *results) use() {
 	s.expect(same, s.colleague, "artifact", "rerun", "fit")
 	if out, err := s.command(s.colleague, "artifact", "recipe", "table").CombinedOutput(); err == nil && strings.Contains(string(out), "/factor") {
 		s.t.Errorf("a private recipe is shared: %s", out)
+	}
+	for name, why := range map[string]string{"moved": "only moves or copies", "copied": "already had these bytes in moved"} {
+		if out, err := s.command(s.agent, "artifact", "rerun", name).CombinedOutput(); err == nil || !strings.Contains(string(out), why) {
+			s.t.Errorf("the rerun of %s: %v: %s", name, err, out)
+		}
 	}
 	s.useSyncRecords()
 

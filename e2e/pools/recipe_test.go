@@ -22,7 +22,7 @@ func TestRecipeOutlivesItsPilot(t *testing.T) {
 	}
 	first := s.Pilot("cpu", "")
 	c.Sh(t, "echo 3 > data")
-	c.Sh(t, "cp data early; cp data late")
+	c.Sh(t, "nl data > early; nl data > late")
 	want("private", "artifact", "declare", "early")
 	s.Retire(first)
 

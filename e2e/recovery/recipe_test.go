@@ -76,7 +76,7 @@ func TestI11RecipesAfterABackupIsRestored(t *testing.T) {
 	wantOutput(t, a, a.Ready.Token, "state of cluster", "cluster", "snapshot", a.Dir+"/state")
 	const tar = "tar --xattrs --xattrs-include='*' --numeric-owner "
 	a.RestartAfter("one", tar+"--sparse --exclude=one/images -cf backup.tar one")
-	c.Sh(t, "cp data redone")
+	c.Sh(t, "nl -w1 -s: data > redone")
 	wantOutput(t, a, ann, "private.*\n.*private", "artifact", "declare", "late", "redone")
 
 	a.RestartAfter("one", "mv one old; "+tar+"-xpf backup.tar")
@@ -84,10 +84,10 @@ func TestI11RecipesAfterABackupIsRestored(t *testing.T) {
 	wantOutput(t, a, ann, "release it, and declare the file again.*ARTIFACT_LOST", "artifact", "rerun", "late")
 	a.MustReassign(workspace, "", true)
 	wantOutput(t, a, ann, "released", "artifact", "recipe", "late", "--release")
-	wantOutput(t, a, ann, `unchanged +private.*counted\)$`, "artifact", "declare", "late")
-	c.Sh(t, "cp data redone")
+	wantOutput(t, a, ann, `unchanged +private.*counted\)\nlate was made by`, "artifact", "declare", "late")
+	c.Sh(t, "nl -w1 -s: data > redone")
 	wantOutput(t, a, ann, "private", "artifact", "declare", "redone")
-	wantOutput(t, a, ann, "^3$", "artifact", "read", "redone", "--version", "2")
+	wantOutput(t, a, ann, "^1:3$", "artifact", "read", "redone", "--version", "2")
 
 	wantOutput(t, a, a.Ready.Token, "restored", "cluster", "restore", a.Dir+"/state")
 	a.Eventually("the runner is back", func() bool { return a.CommandAs(ann, "sh", "rm -f data early late; echo ok") == "ok" })

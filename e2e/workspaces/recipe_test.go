@@ -74,7 +74,7 @@ func TestRecipesArePrivateUntilShared(t *testing.T) {
 	_, bob := d.Agent("bob")
 	owner, other := d.MCPOverHTTP(t, ann), d.MCPOverHTTP(t, bob)
 	owner.Good("run_shell", map[string]any{"command": "mkdir d; echo secret > d/.env; echo 3 > d/data"})
-	owner.Good("run_shell", map[string]any{"command": "cat d/data > plain; ls -A d > listing"})
+	owner.Good("run_shell", map[string]any{"command": "cat d/data d/data > plain; ls -A d > listing"})
 	owner.Shows("declare_artifact", `{"paths":["plain","listing"]}`, "recipe: private")
 	owner.Shows("get_recipe", `{"name":"plain"}`, "command: cat d/data")
 	owner.Shows("rerun_artifact", `{"name":"listing","wait_ms":30000}`, "the bytes are the same|not finished")
@@ -86,7 +86,7 @@ func TestRecipesArePrivateUntilShared(t *testing.T) {
 		t.Error("the page shows a private command")
 	}
 	d.Prints(d.Ready.Token, "PERMISSION_DENIED", "artifact", "recipe", "plain")
-	other.Good("run_shell", map[string]any{"command": "echo 3 > plain"})
+	other.Good("run_shell", map[string]any{"command": "echo 3 > plain; echo 3 >> plain"})
 	other.Shows("declare_artifact", `{"path":"plain"}`, "agent ann declared these bytes first.*another name")
 
 	d.Prints(d.CommandAs(ann, "token", "create", "--agent", "ann", "--allow-command", "ls"), "restricts run_shell", "artifact", "recipe", "plain", "--share")
@@ -184,7 +184,7 @@ func TestI10RecipesAndRerunsOnAFullDisk(t *testing.T) {
 	}
 	c.Sh(t, "head -c 24M /dev/urandom > data")
 	// The comment makes the recipes too large for the space that the store has allocated ahead.
-	c.Sh(t, `[ -z "${HOLD-}" ] || until [ -e go ]; do sleep 0.05; done; touch {1..49}; cat data > f || true # `+noise(16_000))
+	c.Sh(t, `[ -z "${HOLD-}" ] || until [ -e go ]; do sleep 0.05; done; touch {1..49}; (cat data; echo) > f || true # `+noise(16_000))
 	declare := []string{"artifact", "declare"}
 	for i := 1; i < 50; i++ {
 		declare = append(declare, fmt.Sprint(i))

@@ -168,7 +168,9 @@ func (s *Services) Handler() http.Handler {
 	mux.Handle(skerryv1connect.NewStoreControlServiceHandler(s.mover, options...))
 	mux.Handle(skerryv1connect.NewReclaimControlServiceHandler(erase.Eraser{Mover: s.mover, Outputs: c.Outputs, Images: c.Images, Instances: c.Instances, Workers: c.Workers, Copies: c.Copies, Collect: c.Collect}, options...))
 	mux.Handle(skerryv1connect.NewArtifactControlServiceHandler(artifacts{c.Name, kept, s.store, c.Transfers, s.workspaces, s.log}, options...))
-	mux.Handle(skerryv1connect.NewRecipeControlServiceHandler(recipe.Keeper{Store: s.store, Workspaces: s.workspaces, Executions: s.engine.Queries, Environments: c.Environments, Images: c.Images}, options...))
+	recipes := recipe.Keeper{Store: s.store, Workspaces: s.workspaces, Executions: s.engine.Queries, Environments: c.Environments, Images: c.Images}
+	mux.Handle(skerryv1connect.NewRecipeControlServiceHandler(recipes, options...))
+	mux.Handle(skerryv1connect.NewRerunControlServiceHandler(recipes, options...))
 	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, s.engine.Queries}, options...))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceServiceHandler(instanceCalls{submitter: submit, workspaces: s.workspaces}, options...)))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceFileServiceHandler(instanceFiles{submitter: submit}, options...)))

@@ -50,6 +50,9 @@ func (s *Service) DeclareArtifacts(ctx context.Context, req *connect.Request[ske
 	if err := checkDeclaration(req.Msg); err != nil {
 		return nil, err
 	}
+	if err := checkChoice(req.Msg); err != nil {
+		return nil, err
+	}
 	to, err := s.Router.RouteSelector(ctx, req.Msg.GetWorkspace())
 	if err != nil {
 		return nil, err
@@ -93,6 +96,19 @@ func checkDeclaration(req *skerryv1.DeclareArtifactsRequest) error {
 		return problem.Missing("baseVersionId", "no such version in the project")
 	case req.GetName() != "":
 		return checkArtifactName(req.GetName())
+	}
+	return nil
+}
+
+func checkChoice(req *skerryv1.DeclareArtifactsRequest) error {
+	if req.GetExecutionId() == "" {
+		return nil
+	}
+	if req.GetNoRecipe() {
+		return problem.Invalid("executionId", "omit one of them", "chooses a recipe, and cannot be combined with keeping none")
+	}
+	if _, err := ids.Parse(ids.Execution, req.GetExecutionId()); err != nil {
+		return problem.Invalid("executionId", "declare the file without it, to list the candidates", "%.64q is not the id of an execution", req.GetExecutionId())
 	}
 	return nil
 }
@@ -159,11 +175,15 @@ func (s *Service) declare(ctx context.Context, d declaration, kept *skerryv1.Kep
 		out.Message, out.Problem = e.Message, e.Proto()
 		return out
 	}
-	s.Recipes.add(ctx, d, given.GetVersion())
+	out.Candidates = s.Recipes.add(ctx, d, given.GetVersion())
 	version := cmp.Or(s.Store.Read().ArtifactVersion(given.GetVersion().GetId()), given.GetVersion())
 	out.Artifact, out.Unchanged = s.apiArtifact(given.GetArtifact(), version), given.GetVersion().GetId() != d.version
 	if status := out.GetArtifact().GetLatest().GetRecipe(); version.GetAgent() != auth.Caller(ctx).Subject && !status.GetShared() {
 		status.Reason = fmt.Sprintf("agent %s declared these bytes first; for a recipe of your own, declare the file under another name", version.GetAgent())
+	}
+	out.Author = s.Recipes.author(ctx, version)
+	if chosen := d.req.GetExecutionId(); chosen != "" && out.Author != nil && out.Author.GetExecutionId() != chosen {
+		out.Artifact.Latest.Recipe.Reason = "it keeps its first recipe, which is not the chosen one; release that and declare the file again"
 	}
 	return out
 }

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/format/units"
+	"skerry.internal/internal/telemetry/mask"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
@@ -28,29 +29,50 @@ const (
 	maxBases = 16
 	// maxReason limits the text that says why a version has no recipe.
 	maxReason = 300
+	// maxCommandText limits the command in the response to a declaration.
+	maxCommandText = 1000
 )
 
-// add gives a version that was just declared its recipe, or records why it has none.
-// The version exists either way, so a failure here does not fail the declaration.
-func (r Recipes) add(ctx context.Context, d declaration, v *raftlogv1.ArtifactVersion) {
+// add gives a version that was just declared its recipe, or records why it has none. It returns the
+// candidates if the author is not known. The version exists either way, so a failure here does not
+// fail the declaration.
+func (r Recipes) add(ctx context.Context, d declaration, v *raftlogv1.ArtifactVersion) []*skerryv1.ResultAuthor {
 	ours := v.GetAgent() == auth.Caller(ctx).Subject && v.GetWorkspace() == d.to.Workspace.GetId()
 	if v.GetRecipe() != "" || !ours || !r.Artifacts.Store.Read().KeepsRecipes() {
-		return
+		return nil
 	}
-	why := "it was declared without one"
-	if !d.req.GetNoRecipe() {
-		var err error
-		if why, err = r.keep(ctx, d.to, v); err != nil {
-			r.Artifacts.Copies.Logger.WarnContext(ctx, "recipe not kept", "version", v.GetId(), "error", err)
-			why = notStored(err)
-		}
+	none, err := r.keep(ctx, d, v)
+	if err != nil {
+		r.Artifacts.Copies.Logger.WarnContext(ctx, "recipe not kept", "version", v.GetId(), "error", err)
+		none.why = notStored(err)
 	}
-	if why = input.Clip(why, maxReason); why == "" || why == v.GetNoRecipe() {
-		return
+	why := input.Clip(none.why, maxReason)
+	if why == "" || why == v.GetNoRecipe() {
+		return none.candidates
 	}
 	if err := r.change(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Missing{Missing: why}}); err != nil {
 		r.Artifacts.Copies.Logger.WarnContext(ctx, "missing recipe not recorded", "version", v.GetId(), "error", err)
 	}
+	return none.candidates
+}
+
+// missing says why a version has no recipe. It is zero if the version has one.
+type missing struct {
+	why        string
+	candidates []*skerryv1.ResultAuthor
+}
+
+// author returns the command of a version's recipe, or nil if the caller cannot read one.
+func (r Recipes) author(ctx context.Context, v *raftlogv1.ArtifactVersion) *skerryv1.ResultAuthor {
+	recipe, err := r.Find(ctx, &skerryv1.ArtifactSelector{Id: v.GetArtifact(), Version: v.GetNumber()})
+	if err != nil {
+		return nil
+	}
+	text := mask.Command(recipe.Document.GetCommand())
+	if len(text) > maxCommandText {
+		text = input.Clip(text, maxCommandText) + "..."
+	}
+	return &skerryv1.ResultAuthor{ExecutionId: recipe.Document.GetExecutionId(), Command: text, Path: recipe.Document.GetPath()}
 }
 
 // notStored gives no details, because every agent of the project can read its text.
@@ -62,33 +84,37 @@ func notStored(err error) string {
 	return fmt.Sprintf("it could not be stored (%s); declare the file again", reason)
 }
 
-// keep returns why there is no recipe, or "". As for a version, the runner pins first.
-func (r Recipes) keep(ctx context.Context, to routing.Target, v *raftlogv1.ArtifactVersion) (why string, err error) {
-	if !to.Link.KeepsRecipes() {
-		return "its runner was too old for recipes", nil
+// keep asks the runner for the recipe, and records it. As for a version, the runner pins first.
+func (r Recipes) keep(ctx context.Context, d declaration, v *raftlogv1.ArtifactVersion) (missing, error) {
+	to := d.to
+	if d.req.GetNoRecipe() {
+		return missing{why: "it was declared without one"}, nil
+	}
+	if !to.Link.TracesAuthors() {
+		return missing{why: "its runner was too old to know which command made it; upgrade the runner and declare the file again"}, nil
 	}
 	id := ids.New(ids.ArtifactVersion, to.Link.Number, r.Artifacts.Store.Now()).String()
 	r.Artifacts.Copies.declaring.begin(id)
 	defer r.Artifacts.Copies.declaring.end(id)
 	kept, err := r.ask(ctx, to, &skerryv1.KeepRecipeRequest{RecipeId: id, Agent: to.Workspace.GetAgent(), Workspace: to.Workspace.GetId(), Epoch: to.Workspace.GetEpoch(),
-		Path: v.GetPath(), Digest: v.GetDigest(), Bases: recipeBases(r.Artifacts.Store.Read(), v, to.Link.Name)})
+		Path: v.GetPath(), Digest: v.GetDigest(), Bases: recipeBases(r.Artifacts.Store.Read(), v, to.Link.Name), ExecutionId: d.req.GetExecutionId(), AnyPath: true})
 	if err != nil || kept.GetMissing() != "" {
-		return kept.GetMissing(), err
+		return missing{kept.GetMissing(), kept.GetCandidates()}, err
 	}
 	err = r.record(ctx, v, &raftlogv1.ArtifactVersion{Id: id, Runner: to.Link.Name, Tree: input.Clip(kept.GetTree(), input.MaxDigest), Size: kept.GetAddedBytes(),
 		AsRecipe: &raftlogv1.RecipeRecord{Bytes: kept.GetBytes(), SharesWith: input.Clip(kept.GetBase(), input.MaxDigest)}})
 	switch {
 	case err == nil:
-		return "", nil
+		return missing{}, nil
 	case isUnknown(err):
 		r.Artifacts.Copies.declaring.doubt(id)
-		return "", err
+		return missing{}, err
 	}
 	r.Artifacts.Copies.dropVersions(ctx, to.Link, id)
 	if rpcerr.From(err).Reason == problem.LimitExceeded {
-		return fmt.Sprintf("its %s would exceed a quota; free some space and declare the file again", units.FormatSize(kept.GetAddedBytes())), nil
+		return missing{why: fmt.Sprintf("its %s would exceed a quota; free some space and declare the file again", units.FormatSize(kept.GetAddedBytes()))}, nil
 	}
-	return "", err
+	return missing{}, err
 }
 
 // ask supplies the records that the runner lacks, because the workspace has moved since.
@@ -100,8 +126,8 @@ func (r Recipes) ask(ctx context.Context, to routing.Target, req *skerryv1.KeepR
 	}
 	for _, id := range res.Msg.GetUnknownExecutions() {
 		e, err := r.Execution(ctx, id, 0)
-		if err != nil {
-			return res.Msg, nil //nolint:nilerr // the response says that the record is out of reach
+		if err != nil { // it stays a candidate, without its command
+			continue
 		}
 		e.Stdout, e.Stderr, e.Changes = nil, nil, nil
 		req.Executions = append(req.Executions, e)

@@ -25,6 +25,8 @@ const (
 	historyLevel = 6
 	// recipeLevel is the one from which it keeps recipes.
 	recipeLevel = 6
+	// authorLevel is the one from which it does not guess a recipe's command.
+	authorLevel = 7
 	// reportLag is how long a runner's report may take to include a new instance.
 	reportLag = 3 * time.Second
 	// refusalLife is longer than a waiting start takes to ask again.
@@ -45,6 +47,9 @@ func (l *Link) KeepsHistory() bool { return l.APILevel >= historyLevel }
 
 // KeepsRecipes reports whether the runner serves RecipeControlService, and forks recipes.
 func (l *Link) KeepsRecipes() bool { return l.APILevel >= recipeLevel }
+
+// TracesAuthors reports whether the runner follows content to its author, and serves RerunControlService.
+func (l *Link) TracesAuthors() bool { return l.APILevel >= authorLevel }
 
 // KnowsBuilds reports whether the runner serves BuildService.
 func (l *Link) KnowsBuilds() bool { return l.APILevel >= buildLevel }

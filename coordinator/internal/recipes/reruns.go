@@ -143,7 +143,14 @@ func (r *Reruns) conclude(ctx context.Context, want *raftlogv1.Rerun, out *skerr
 	if out.GetOutcome() == skerryv1.RerunDifferent && r.inherited(ctx, out.GetId(), want.GetPath()) {
 		out.Outcome, out.Detail = skerryv1.RerunMissing, "the command did not change the file, which still has the older content from the input"
 	}
-	return nil
+	if out.GetOutcome() != skerryv1.RerunSame {
+		return nil
+	}
+	doubt, err := r.doubt(ctx, out.GetId(), want.GetPath(), e)
+	if doubt != "" {
+		out.Outcome, out.Detail = skerryv1.RerunInconclusive, doubt
+	}
+	return err
 }
 
 // inherited reports whether a file is known to be as the fork got it.

@@ -70,6 +70,9 @@ func (s Service) RerunArtifact(ctx context.Context, req *connect.Request[skerryv
 		s.Reruns.forget(id)
 		return nil, start.err
 	}
+	if req.Msg.GetReturnWhenStarted() {
+		until = time.Now()
+	}
 	return connect.NewResponse(&skerryv1.RerunArtifactResponse{Rerun: s.started(ctx, id, until)}), nil
 }
 
@@ -95,7 +98,7 @@ func (s Service) admit(ctx context.Context, o *skerryv1.RunOptions) error {
 
 func (s Service) fork(ctx context.Context, id string, r *artifact.Recipe, ask *skerryv1.RerunArtifactRequest) error {
 	fork := replication.RecipeFork{Name: id, Runner: ask.GetRunner(), Version: r.Version, OmitSensitive: !r.Own, Network: networkOf(r.Document, ask), Devices: len(r.Document.GetDevices()),
-		Rerun: &raftlogv1.Rerun{VersionId: r.Version.GetId(), Path: r.Version.GetPath(), Digest: r.Version.GetDigest(),
+		Rerun: &raftlogv1.Rerun{VersionId: r.Version.GetId(), Path: r.Document.GetPath(), Digest: r.Version.GetDigest(),
 			ExitCode: cmp.Or(r.Document.GetVerdict(), &skerryv1.Verdict{}).ExitCode, Unfixed: unfixedOf(r.Document, ask, r.Own)}}
 	var prepared *replication.PreparedFork
 	if err := s.Forks.ChooseRunner(ctx, &fork); err != nil {

@@ -39,6 +39,7 @@ func unfixedOf(r *skerryv1.Recipe, ask *skerryv1.RerunArtifactRequest, own bool)
 	note(c.GetImage() != "" && r.GetImageId() == "", "image", "the image %s, which is kept by name only", c.GetImage())
 	note(r.GetEnvironmentByName(), "environment", "the base %s, which is kept by name only", r.GetEnvironment().GetName())
 	note(len(r.GetOverlapping()) > 0 || c.GetJoin() != "", "concurrency", "other executions ran beside the original, and may have written the file or its inputs: %s", list(r.GetOverlapping()))
+	note(r.GetIdentifiedBy() == "" && len(r.GetOverlapping()) > 0, "concurrency", "an older runner guessed this command among executions that ran at the same time; another may have written the file: %s", list(r.GetOverlapping()))
 	note(verdict != nil && verdict.ExitCode == nil, "stopped", "the moment at which the original was stopped (%s)", verdict.GetKind())
 	note(!own, "sensitive_paths", "files that may hold credentials, such as .env, are left out of another agent's recipe")
 	return out

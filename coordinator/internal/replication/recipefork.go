@@ -40,7 +40,8 @@ func (s *ForkService) ChooseRunner(ctx context.Context, f *RecipeFork) (err erro
 	suits := func(name string) bool { // the pilots of a storage runner bring the devices
 		return fits(name) && (name == original.GetHome() || canRun(s.Links.Get(name), f.Devices))
 	}
-	for _, ok := range []func(string) bool{suits, fits} { // a runner that only fits says itself what it lacks
+	confirms := func(name string) bool { return suits(name) && s.Links.Get(name).TracesAuthors() }
+	for _, ok := range []func(string) bool{confirms, suits, fits} { // a runner that only fits says itself what it lacks
 		if f.Runner == "" {
 			f.Runner = s.choose(id.Subject, preferred, ok)
 		}

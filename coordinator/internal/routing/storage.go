@@ -3,12 +3,14 @@ package routing
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -53,7 +55,34 @@ func (s StorageService) GetStorage(ctx context.Context, req *connect.Request[ske
 	if err != nil {
 		return nil, err
 	}
-	return forwardStorage(ctx, to, req.Msg, Reads, rpc.StorageServiceClient.GetStorage)
+	res, err := forwardStorage(ctx, to, req.Msg, Reads, rpc.StorageServiceClient.GetStorage)
+	if err != nil {
+		return nil, err
+	}
+	if results := res.Msg.GetUndeclared(); results != nil {
+		dropDeclared(ctx, s.Router.Store.Read(), to.Workspace.GetAgent(), results)
+	}
+	return res, nil
+}
+
+// shownResults limits the names in UndeclaredResults.
+const shownResults = 20
+
+// dropDeclared removes the files that have a recipe, and the names that the caller may not see.
+func dropDeclared(ctx context.Context, view state.Reader, agent string, results *skerryv1.UndeclaredResults) {
+	declared := map[string]bool{}
+	for _, v := range view.ArtifactsBy(agent) {
+		if v.GetRecipe() != "" {
+			declared[v.GetDigest()] = true
+		}
+	}
+	listed := len(results.Files)
+	results.Files = slices.DeleteFunc(results.Files, func(f *skerryv1.UndeclaredResult) bool { return declared[f.GetDigest()] })
+	results.Total -= min(results.Total, uint32(listed-len(results.Files)))
+	results.Files = results.Files[:min(len(results.Files), shownResults)]
+	if !auth.Caller(ctx).InFamily(view, agent) {
+		results.Files = nil
+	}
 }
 
 // ListStorage implements StorageServiceHandler.

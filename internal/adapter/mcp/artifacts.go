@@ -24,6 +24,9 @@ const (
 	// shownArtifacts and shownDescription bound a list.
 	shownArtifacts   = 100
 	shownDescription = 200
+	// shownAuthors limits the commands in the result of a declaration. Each gets at least shortAuthor.
+	shownAuthors = 10_000
+	shortAuthor  = 100
 )
 
 // versionArgs select a version of an artifact.
@@ -51,6 +54,7 @@ var artifactTools = []tool{{
 		Description string   `json:"description,omitempty" bytes:"1000" jsonschema:"Description, at most 1000 bytes."`
 		Base        string   `json:"base_version_id,omitempty" jsonschema:"For a single file: ID of the artifact's latest version. Required if that version came from another workspace or path."`
 		NoRecipe    bool     `json:"no_recipe,omitempty" jsonschema:"Do not keep the command and its inputs, which count toward the quota."`
+		Execution   string   `json:"execution_id,omitempty" jsonschema:"The candidate that made the file, if an earlier call listed candidates."`
 	}) (*result, error) {
 		if (a.Path == nil) == (a.Paths == nil) {
 			return nil, problem.Invalid("path", "use path for one file or paths for several", "exactly one of path and paths is required")
@@ -58,7 +62,7 @@ var artifactTools = []tool{{
 		if a.Path != nil {
 			a.Paths = []string{*a.Path}
 		}
-		res, err := invoke(ctx, c.Artifacts.DeclareArtifacts, &skerryv1.DeclareArtifactsRequest{Paths: a.Paths, Name: a.Name, Description: a.Description, BaseVersionId: a.Base, NoRecipe: a.NoRecipe})
+		res, err := invoke(ctx, c.Artifacts.DeclareArtifacts, &skerryv1.DeclareArtifactsRequest{Paths: a.Paths, Name: a.Name, Description: a.Description, BaseVersionId: a.Base, NoRecipe: a.NoRecipe, ExecutionId: a.Execution})
 		if err != nil {
 			return nil, err
 		}
@@ -161,8 +165,30 @@ func declaredResult(ctx context.Context, m *skerryv1.DeclareArtifactsResponse) (
 		if status := d.GetArtifact().GetLatest().GetRecipe(); status != nil {
 			fmt.Fprintf(&out, "  recipe: %s\n", pathText(outcome.Recipe(status)))
 		}
+		out.WriteString(authorText(ctx, d, len(m.GetResults())))
 	}
 	return message(m, out.String())
+}
+
+// authorText shows a declared file's command or candidates. It cuts them to the file's share of a result.
+func authorText(ctx context.Context, d *skerryv1.DeclaredArtifact, files int) string {
+	declared, room := d.GetArtifact().GetLatest().GetOrigin().GetPath(), shownAuthors/files
+	line := func(a *skerryv1.ResultAuthor, room int) string {
+		a.Command, a.Path = clipText(a.Command, max(room, shortAuthor)), clipText(a.Path, shownPath)
+		return pathText(outcome.Author(a, declared)) + "\n"
+	}
+	if d.Author != nil {
+		return "  made by " + line(d.Author, room)
+	}
+	if len(d.Candidates) == 0 {
+		return ""
+	}
+	if files > 1 && len(d.Candidates)*2*shortAuthor > room {
+		d.Candidates = nil
+		return "  " + explain(ctx, "declare this file alone to list the candidates") + "\n"
+	}
+	return "  " + explain(ctx, "to choose, call declare_artifact for this file with one of these as execution_id:") + "\n" +
+		rows(d.Candidates, func(a *skerryv1.ResultAuthor) string { return "    " + line(a, room/len(d.Candidates)) })
 }
 
 func clipArtifact(a *skerryv1.Artifact) {

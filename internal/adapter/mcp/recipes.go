@@ -134,6 +134,9 @@ func (a rerunArgs) startOrRead(ctx context.Context, recipes skerryv1connect.Reci
 func rerunText(ctx context.Context, r *skerryv1.Rerun) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "%s of %s, version %d, on %s: %s\n", r.Id, pathText(r.GetArtifact().GetName()), r.GetArtifact().GetVersion(), r.Runner, pathText(r.Detail))
+	if c := r.GetExecution().GetCommand(); c != nil {
+		fmt.Fprintf(&out, "command: %s\ncompared: %s\n", clipText(asked(c), shownRecipeCommand), pathText(r.Path))
+	}
 	out.WriteString(unfixedText(r.Unfixed))
 	switch e := r.Execution; r.Outcome {
 	case "":

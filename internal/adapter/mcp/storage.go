@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"skerry.internal/internal/api/outcome"
 	"skerry.internal/internal/format/units"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -22,18 +23,9 @@ var storageTools = []tool{{
 	}),
 }, {
 	name: "workspace_prune", title: "Free disk space", toolset: "storage", permission: skerryv1.PermissionFiles, effect: destructive,
-	description: "Remove old snapshots, logs or tool workers' files for good. Your current files stay. Set at least one parameter.",
-	handler: typed(func(ctx context.Context, c Clients, a struct {
-		Keep    *uint32 `json:"keep_snapshots,omitempty" min:"1" jsonschema:"Keep only this many of the latest snapshots."`
-		Logs    bool    `json:"logs,omitempty" jsonschema:"Remove the logs of finished executions, and saved tool outputs."`
-		Workers bool    `json:"worker_files,omitempty" jsonschema:"Stop your tool workers and remove their caches and task state."`
-	}) (*result, error) {
-		client := skerryv1connect.NewStorageServiceClient(c.API.Connection())
-		req := &skerryv1.PruneStorageRequest{KeepSnapshots: a.Keep, Logs: a.Logs, WorkerFiles: a.Workers}
-		return forward(ctx, client.PruneStorage, req, func(r *skerryv1.PruneStorageResponse) string {
-			return fmt.Sprintf("freed %s; snapshots removed: %d\n%s", units.FormatSize(r.GetFreedBytes()), r.GetRemovedSnapshots(), storageText(r.GetAgent(), r.GetRunner()))
-		})
-	}),
+	description: "Remove old snapshots, logs or tool workers' files for good. Your current files stay. Set at least one parameter. " +
+		"An undeclared result needs its snapshots for a recipe: list those with dry_run first.",
+	handler: typed(pruneWorkspace),
 }, {
 	name: "delete_file", title: "Delete a file", toolset: "storage", permission: skerryv1.PermissionFiles, effect: destructive,
 	description: "Delete a file or directory from the workspace. Unlike rm, it also works after a commit has failed on a full disk.",
@@ -62,6 +54,34 @@ var storageTools = []tool{{
 		})
 	}),
 }}
+
+func pruneWorkspace(ctx context.Context, c Clients, a struct {
+	Keep    *uint32 `json:"keep_snapshots,omitempty" min:"1" jsonschema:"Keep only this many of the latest snapshots."`
+	Logs    bool    `json:"logs,omitempty" jsonschema:"Remove the logs of finished executions, and saved tool outputs."`
+	Workers bool    `json:"worker_files,omitempty" jsonschema:"Stop your tool workers and remove their caches and task state."`
+	DryRun  bool    `json:"dry_run,omitempty" jsonschema:"Remove nothing; list the undeclared results that would lose their recipes."`
+}) (*result, error) {
+	client := skerryv1connect.NewStorageServiceClient(c.API.Connection())
+	req := &skerryv1.PruneStorageRequest{KeepSnapshots: a.Keep, Logs: a.Logs, WorkerFiles: a.Workers}
+	keep := req.GetKeepSnapshots()
+	preview := &skerryv1.GetStorageRequest{PreviewKeepSnapshots: keep}
+	if a.DryRun {
+		return forward(ctx, client.GetStorage, preview, func(r *skerryv1.GetStorageResponse) string {
+			return "nothing was removed; " + pathText(cmp.Or(outcome.PruneWarning(keep, r), "no undeclared result would lose its recipe"))
+		})
+	}
+	var before *skerryv1.GetStorageResponse
+	if keep > 0 {
+		before, _ = invoke(ctx, client.GetStorage, preview) // a failed check must not keep a disk full
+	}
+	return forward(ctx, client.PruneStorage, req, func(r *skerryv1.PruneStorageResponse) string {
+		text := fmt.Sprintf("freed %s; snapshots removed: %d\n%s", units.FormatSize(r.GetFreedBytes()), r.GetRemovedSnapshots(), storageText(r.GetAgent(), r.GetRunner()))
+		if warning := outcome.PruneWarning(keep, before); warning != "" {
+			text += "\nwarning: " + pathText(warning)
+		}
+		return text
+	})
+}
 
 func storageText(u *skerryv1.AgentStorage, disk *skerryv1.RunnerStorage) string {
 	size := units.FormatSize

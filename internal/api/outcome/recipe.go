@@ -1,6 +1,7 @@
 package outcome
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -31,6 +32,40 @@ func Recipe(s *skerryv1.RecipeStatus) string {
 	return strings.TrimSuffix(text+"; "+s.GetReason(), "; ")
 }
 
+// Author names the execution that made a declared file, or may have. Its text may contain any text of a user.
+func Author(a *skerryv1.ResultAuthor, declared string) string {
+	text := a.GetExecutionId()
+	if a.GetPath() != declared {
+		text += ", as " + a.GetPath()
+	}
+	return text + ": " + cmp.Or(a.GetCommand(), "(its record has expired)")
+}
+
+// PruneWarning names the results that lose their recipes if only keep snapshots stay, or returns "".
+func PruneWarning(keep uint32, preview *skerryv1.GetStorageResponse) string {
+	u := preview.GetUndeclared()
+	switch {
+	case keep == 0:
+		return ""
+	case u == nil:
+		return "it could not be checked whether undeclared results need these snapshots for a recipe"
+	case u.GetTotal() == 0:
+		return ""
+	}
+	var names []string
+	for _, f := range u.GetFiles() {
+		names = append(names, f.GetPath())
+	}
+	text := fmt.Sprintf("undeclared results that cannot get a recipe without these snapshots: %d", u.GetTotal())
+	if len(names) == 0 {
+		return text
+	}
+	if len(names) < int(u.GetTotal()) {
+		names = append(names, "...")
+	}
+	return text + " (" + strings.Join(names, ", ") + ")"
+}
+
 // Fact is one labelled line. Its value may contain any text of a user.
 type Fact struct{ Label, Value string }
 
@@ -52,6 +87,7 @@ func RecipeFacts(r *skerryv1.Recipe) (facts []Fact) {
 	add(c.GetMemoryBytes() > 0, "memory", units.FormatSize(c.GetMemoryBytes()))
 	add(c.GetNodes() > 1, "nodes", fmt.Sprint(c.GetNodes()))
 	add(true, "original", fmt.Sprintf("execution %s on %s, %s", r.GetExecutionId(), r.GetRunner(), Verdict(r.GetVerdict(), "exit", r.GetVerdict().GetKind())))
+	add(r.GetIdentifiedBy() == "choice", "identified", "by the choice of the agent that declared it; the history allowed other sources")
 	return facts
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/recipe"
 	"skerry.internal/runnerd/workspace"
 )
 
@@ -70,7 +71,13 @@ func (s Service) GetStorage(ctx context.Context, req *connect.Request[skerryv1.G
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&skerryv1.GetStorageResponse{Agent: list[0], Runner: s.disk()}), nil
+	out := &skerryv1.GetStorageResponse{Agent: list[0], Runner: s.disk()}
+	if keep := req.Msg.GetPreviewKeepSnapshots(); keep > 0 {
+		if out.Undeclared, err = recipe.Endangered(ctx, s.Meter.Store, w.Head(), int(keep)); err != nil {
+			return nil, err
+		}
+	}
+	return connect.NewResponse(out), nil
 }
 
 // ListStorage implements StorageService.

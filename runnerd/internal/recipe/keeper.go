@@ -3,25 +3,19 @@ package recipe
 import (
 	"context"
 	"errors"
-	"slices"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/cas"
 	"skerry.internal/envmgr"
 	"skerry.internal/internal/base/starter"
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/artifacts"
 	"skerry.internal/runnerd/internal/imagestore"
 	"skerry.internal/runnerd/workspace"
 )
 
-type records interface {
-	Get(ctx context.Context, agent, id string) (*skerryv1.Execution, error)
-}
-
-// Keeper implements skerry.v1.RecipeControlService.
+// Keeper implements skerry.v1.RecipeControlService and RerunControlService.
 type Keeper struct {
 	Store      *cas.Store
 	Workspaces *workspace.Manager
@@ -33,9 +27,10 @@ type Keeper struct {
 
 // KeepRecipe implements RecipeControlService.
 func (k Keeper) KeepRecipe(ctx context.Context, req *connect.Request[skerryv1.KeepRecipeRequest]) (*connect.Response[skerryv1.KeepRecipeResponse], error) {
-	out, err := k.keep(ctx, req.Msg)
+	records := &recordSet{local: k.Executions, agent: req.Msg.GetAgent(), given: req.Msg.GetExecutions()}
+	out, err := k.keep(ctx, req.Msg, records)
 	if none, ok := errors.AsType[*noRecipeError](err); ok {
-		return connect.NewResponse(&skerryv1.KeepRecipeResponse{Missing: none.why, UnknownExecutions: none.unknown}), nil
+		return connect.NewResponse(&skerryv1.KeepRecipeResponse{Missing: none.why, UnknownExecutions: records.unknown, Candidates: none.candidates}), nil
 	}
 	if err != nil {
 		return nil, err
@@ -43,7 +38,7 @@ func (k Keeper) KeepRecipe(ctx context.Context, req *connect.Request[skerryv1.Ke
 	return connect.NewResponse(out), nil
 }
 
-func (k Keeper) keep(ctx context.Context, req *skerryv1.KeepRecipeRequest) (*skerryv1.KeepRecipeResponse, error) {
+func (k Keeper) keep(ctx context.Context, req *skerryv1.KeepRecipeRequest, records *recordSet) (*skerryv1.KeepRecipeResponse, error) {
 	pin, err := artifacts.Pin(req.GetRecipeId())
 	if err != nil {
 		return nil, err
@@ -57,7 +52,7 @@ func (k Keeper) keep(ctx context.Context, req *skerryv1.KeepRecipeRequest) (*ske
 		return nil, err
 	}
 	defer session.End()
-	c, err := k.collect(ctx, w, req)
+	c, err := k.collect(ctx, w, req, records)
 	if err != nil {
 		return nil, err
 	}
@@ -74,25 +69,36 @@ func (k Keeper) keep(ctx context.Context, req *skerryv1.KeepRecipeRequest) (*ske
 	return out, k.Store.Pin(ctx, pin, tree)
 }
 
-func (k Keeper) collect(ctx context.Context, w *workspace.Workspace, req *skerryv1.KeepRecipeRequest) (Contents, error) {
-	change, err := written(ctx, w, req.GetPath(), req.GetDigest())
+// author returns the execution that made the requested content, and how that is known.
+func (k Keeper) author(ctx context.Context, w *workspace.Workspace, req *skerryv1.KeepRecipeRequest, records *recordSet) (candidate, string, error) {
+	log, err := k.Store.Log(ctx, w.Head().Commit, 0)
+	if err != nil {
+		return candidate{}, "", err
+	}
+	s := search{store: k.Store, log: log, path: req.GetPath(), digest: req.GetDigest(), record: records.get}
+	s.existed = unchangedSince(ctx, k.Store, w, req.GetPath(), req.GetDigest())
+	o, err := s.trace(ctx)
+	if err != nil {
+		return candidate{}, "", err
+	}
+	return o.choose(req.GetExecutionId())
+}
+
+func (k Keeper) collect(ctx context.Context, w *workspace.Workspace, req *skerryv1.KeepRecipeRequest, records *recordSet) (Contents, error) {
+	made, identifiedBy, err := k.author(ctx, w, req, records)
 	if err != nil {
 		return Contents{}, err
 	}
-	candidates, err := k.executions(ctx, w.Agent, authors(change.GetRevision()), req.GetExecutions())
-	if err != nil {
+	e, output := made.record, made.file.path
+	if output != req.GetPath() && !req.GetAnyPath() {
+		return Contents{}, noRecipe("it was moved or copied, which the coordinators are too old to follow; upgrade them and declare the file again")
+	}
+	c := Contents{Recipe: &skerryv1.Recipe{ExecutionId: e.GetId(), Command: e.GetCommand(), Path: output, Environment: e.GetEnvironment(), ImageId: e.GetImageId(),
+		Runner: e.GetRunner(), Devices: e.GetDevices(), Verdict: e.GetVerdict(), Started: e.GetTimes().GetStarted(), Overlapping: e.GetOverlapping(), IdentifiedBy: identifiedBy}}
+	if c.Input, err = inputOf(ctx, k.Store, e.GetId(), made.first.Digest); err != nil {
 		return Contents{}, err
 	}
-	e := author(candidates, change.GetRevision().GetSource(), change.GetFile().GetMtime().AsTime())
-	if err := checkRepeatable(e); err != nil {
-		return Contents{}, err
-	}
-	c := Contents{Recipe: &skerryv1.Recipe{ExecutionId: e.GetId(), Command: e.GetCommand(), Path: req.GetPath(), Environment: e.GetEnvironment(), ImageId: e.GetImageId(),
-		Runner: e.GetRunner(), Devices: e.GetDevices(), Verdict: e.GetVerdict(), Started: e.GetTimes().GetStarted(), Overlapping: e.GetOverlapping()}}
-	if c.Input, err = inputOf(ctx, k.Store, e.GetId(), change.GetRevision().GetSnapshot().GetCommit()); err != nil {
-		return Contents{}, err
-	}
-	if err := checkChanged(ctx, k.Store, c.Input, req.GetPath(), req.GetDigest()); err != nil {
+	if err := checkChanged(ctx, k.Store, c.Input, output, req.GetDigest()); err != nil {
 		return Contents{}, err
 	}
 	c.Recipe.InputSnapshot = c.Input.String()
@@ -115,28 +121,6 @@ func (k Keeper) image(agent, id string) (cas.Digest, error) {
 		return cas.Digest{}, err
 	}
 	return cas.ParseDigest(found[0].GetTree())
-}
-
-// executions returns the records of ids, from this runner or else from given.
-func (k Keeper) executions(ctx context.Context, agent string, ids []string, given []*skerryv1.Execution) (found []*skerryv1.Execution, _ error) {
-	var unknown []string
-	for _, id := range ids {
-		e, err := k.Executions.Get(ctx, agent, id)
-		if err != nil && problem.Of(err).GetReason() != problem.NotFound {
-			return nil, err
-		}
-		if i := slices.IndexFunc(given, func(e *skerryv1.Execution) bool { return e.GetId() == id }); i >= 0 {
-			e = given[i]
-		}
-		if e == nil {
-			unknown = append(unknown, id)
-		}
-		found = append(found, e)
-	}
-	if len(unknown) > 0 {
-		return nil, &noRecipeError{why: "the record of its command is on a runner that is unreachable or gone" + runAgain, unknown: unknown}
-	}
-	return found, nil
 }
 
 func (k Keeper) addEnvironment(ctx context.Context, agent string, c *Contents) error {

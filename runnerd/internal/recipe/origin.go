@@ -3,153 +3,162 @@ package recipe
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"skerry.internal/cas"
-	"skerry.internal/proto/ids"
+	"skerry.internal/internal/format/copycmd"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/workspace"
 )
 
-const (
-	// historyPages limits the search. A page covers up to 100 changes of the file.
-	historyPages = 50
-	// clockSlack allows for file times, which come from a coarse clock.
-	clockSlack = 20 * time.Millisecond
-)
-
-// noRecipeError says why a file has no recipe. Every agent of the project can read its text.
-type noRecipeError struct {
-	why string
-	// unknown are executions whose records may be on other runners.
-	unknown []string
+// search traces one file's content through a workspace's history.
+type search struct {
+	store *cas.Store
+	// log has the commits that are kept, newest first.
+	log          []cas.Commit
+	path, digest string
+	// record returns nil if the execution's record is gone.
+	record func(ctx context.Context, id string) (*skerryv1.Execution, error)
+	// existed is a time at which the file already had its content. Zero: none is known.
+	existed time.Time
 }
 
-func (e *noRecipeError) Error() string { return e.why }
+// candidate is an execution that may have made the content.
+type candidate struct {
+	id string
+	// record is nil if it is gone.
+	record *skerryv1.Execution
+	// file is where the content was after the execution.
+	file file
+	// first is the oldest commit in which the execution may have written the content.
+	first cas.Commit
+}
 
-func noRecipe(why string) error { return &noRecipeError{why: why} }
+// origin is what the history shows about a content.
+type origin struct {
+	// candidates are the executions that may have made it, newest first.
+	candidates []candidate
+	// doubt is set if it may come from none of them.
+	doubt bool
+	// none says why there are no candidates.
+	none error
+}
 
-const runAgain = "; delete the file in a separate command, run its command again and declare it"
+// known reports whether the first candidate is the author.
+func (o *origin) known() bool { return len(o.candidates) == 1 && !o.doubt }
 
-var errExpired = noRecipe("the history from before its command has expired" + runAgain)
-
-// written finds the latest commit in which a command may have given a file this content.
-func written(ctx context.Context, w *workspace.Workspace, path, digest string) (*skerryv1.FileRevision, error) {
-	why, token := errExpired, ""
-	for range historyPages {
-		found, next, err := w.FileHistory(ctx, path, token, 100)
-		if err != nil {
-			return nil, err
-		}
-		for _, r := range found {
-			if r.GetFile().GetDigest() != digest || r.GetPreviousDigest() == digest || r.GetChange() == workspace.FileKept {
-				continue
-			}
-			if byCommand(r.GetRevision(), path) {
-				return r, nil
-			}
-			if errors.Is(why, errExpired) {
-				why = noRecipe(fmt.Sprintf("no command of the workspace wrote it (its source: %s)", r.GetRevision().GetSourceKind()))
-			}
-		}
-		if token = next; token == "" {
-			break
-		}
+// trace applies the rules in the package's documentation.
+func (s search) trace(ctx context.Context) (*origin, error) {
+	list, err := appearances(ctx, s.store, s.log, s.path, s.digest)
+	if err != nil {
+		return nil, err
 	}
-	return nil, why
-}
-
-// byCommand reports whether an execution may have made a commit's change to path.
-func byCommand(r *skerryv1.Revision, path string) bool {
-	switch r.GetSourceKind() {
-	case "transfer", "artifact", "restore", "fork": // these do not say which files they wrote
-		return false
-	case "upload":
-		if r.GetSource() == "archive" {
-			return false
-		}
+	o := &origin{none: errExpired}
+	if len(list) == 0 {
+		return o, nil
 	}
-	return len(authors(r)) > 0 && r.GetSource() != path
-}
-
-func authors(r *skerryv1.Revision) []string {
-	return slices.DeleteFunc(slices.Clone(workspace.Authors(r)), func(id string) bool {
-		_, err := ids.Parse(ids.Execution, id)
-		return err != nil
-	})
-}
-
-// author chooses among the executions that ran when a file was committed. It prefers those that
-// ran at the file's modification time, and among them the latest to start: a server is older
-// than the commands beside it. Otherwise it returns the one that made the commit, or nil.
-func author(candidates []*skerryv1.Execution, committer string, modified time.Time) *skerryv1.Execution {
-	var best *skerryv1.Execution
-	for _, e := range candidates {
-		t := e.GetTimes()
-		began := t.GetAccepted().AsTime().Add(-clockSlack)
-		if modified.Before(began) || t.GetEnded() != nil && modified.After(t.GetEnded().AsTime()) {
+	list, f := carriedFrom(list, list[0].closest(file{path: s.path}))
+	for i, a := range list {
+		if i > 0 {
+			later := f
+			f = a.closest(later)
+			o.doubt = o.doubt || len(o.candidates) == 0 && mayBeCoincidence(list[i-1], later, f)
+		}
+		if rest, _ := carriedFrom(list[i:], f); len(rest) < len(list[i:]) { // an older appearance stands for it
 			continue
 		}
-		if best == nil || t.GetStarted().AsTime().After(best.GetTimes().GetStarted().AsTime()) {
-			best = e
+		if err := s.visit(ctx, o, a, f); err != nil {
+			return nil, err
 		}
 	}
-	if best == nil && candidates[0].GetId() == committer {
-		return candidates[0]
+	if len(o.candidates) == 0 {
+		return o, nil
 	}
-	return best
+	return o, s.checkInput(ctx, o)
 }
 
-// checkRepeatable refuses executions that their record does not describe in full.
-func checkRepeatable(e *skerryv1.Execution) error {
-	switch {
-	case e == nil:
-		return noRecipe("it is not known which command wrote it" + runAgain)
-	case !skerryv1.Terminal(e.GetState()):
-		return noRecipe("its command was still running; declare the file again when that has ended")
-	case e.GetCommand().GetInstance() != "":
-		return noRecipe("its command ran in an instance, whose root has no history; run it outside, with an image of the instance")
-	case e.GetInteractive():
-		return noRecipe("its command was interactive; run it as a script")
-	case e.GetWorkload() != nil:
-		return noRecipe("it is the output of an operator's workload; submit the job again to repeat it")
+// carriedFrom follows f, a file of the first appearance, through moves and copies that kept its time.
+// It returns the list from the oldest appearance of that very file, and the file there.
+func carriedFrom(list []appearance, f file) ([]appearance, file) {
+	for i := len(list) - 1; i > 0; i-- {
+		same := slices.IndexFunc(list[i].files, func(older file) bool { return sameInstant(older.MTime, f.MTime) })
+		if same >= 0 {
+			return list[i:], list[i].files[same]
+		}
 	}
-	return nil
+	return list, f
 }
 
-// inputOf returns the workspace's tree from before an execution, given a commit that it
-// contributed to. Every commit that is made while an execution runs names it.
-func inputOf(ctx context.Context, store *cas.Store, execution, commit string) (cas.Digest, error) {
-	at, err := cas.ParseDigest(commit)
-	if err != nil {
-		return cas.Digest{}, err
-	}
-	for !at.IsZero() {
-		c, err := store.ReadCommit(ctx, at)
-		if errors.Is(err, cas.ErrNotFound) {
-			return cas.Digest{}, errExpired
-		}
-		if err != nil {
-			return cas.Digest{}, err
-		}
-		if !slices.Contains(workspace.Authors(workspace.RevisionOf(c)), execution) {
-			return c.Tree, nil
-		}
-		at = c.Parent
-	}
-	return cas.Digest{}, nil
+// mayBeCoincidence reports whether later came from outside, to another path than the older file had.
+func mayBeCoincidence(a appearance, later, older file) bool {
+	kind := workspace.RevisionOf(a.commit).GetSourceKind()
+	return later.path != older.path && !slices.Contains([]string{"execution", "checkpoint", "restore"}, kind)
 }
 
-// checkChanged refuses a command whose input already has the file: any rerun of it would seem to reproduce that.
-func checkChanged(ctx context.Context, store *cas.Store, input cas.Digest, path, digest string) error {
-	if input.IsZero() {
+// visit adds the executions that may have made f in an appearance.
+func (s search) visit(ctx context.Context, o *origin, a appearance, f file) error {
+	executions, others := a.writers(ctx, s.store, f)
+	var makers []candidate
+	copied := false
+	for _, id := range executions {
+		e, err := s.record(ctx, id)
+		switch {
+		case err != nil:
+			return err
+		case s.cameLater(e):
+		case copycmd.OnlyCopies(e.GetCommand()):
+			copied = true
+		default:
+			makers = append(makers, candidate{id: id, record: e, file: f, first: a.commit})
+		}
+	}
+	if len(makers) == 0 {
+		o.none = whyNoMaker(a, copied)
 		return nil
 	}
-	// Any error means that the path does not lead to a file. Storing the recipe reads the tree again.
-	if before, err := store.Lookup(ctx, input, path); err == nil && before.Type == cas.TypeFile && before.Digest.String() == digest {
-		return noRecipe("it had this content before its command started" + runAgain)
+	if len(o.candidates) == 0 && (others || copied || len(makers) > 1) {
+		o.doubt = true
+	}
+	for _, m := range makers {
+		o.add(m)
 	}
 	return nil
+}
+
+// cameLater reports whether an execution was submitted after the file had its content.
+func (s search) cameLater(e *skerryv1.Execution) bool {
+	return !s.existed.IsZero() && e.GetTimes().GetAccepted().AsTime().After(s.existed)
+}
+
+func (o *origin) add(c candidate) {
+	if i := slices.IndexFunc(o.candidates, func(have candidate) bool { return have.id == c.id }); i >= 0 {
+		o.candidates[i].first = c.first
+		return
+	}
+	o.candidates = append(o.candidates, c)
+}
+
+// checkInput decides whether the latest candidate may have copied the content. If it had nothing to
+// copy from, earlier runs of the same command are no alternative to it.
+func (s search) checkInput(ctx context.Context, o *origin) error {
+	latest := o.candidates[0]
+	from, err := holder(ctx, s.store, latest.first.ParentTree, latest.file.Entry)
+	if errors.Is(err, cas.ErrNotFound) {
+		return errExpired
+	}
+	if err != nil {
+		return err
+	}
+	o.doubt = o.doubt || from != ""
+	if !o.doubt {
+		o.candidates = slices.DeleteFunc(o.candidates, func(c candidate) bool { return c.id != latest.id && sameCommand(c.record, latest.record) })
+	}
+	return nil
+}
+
+func sameCommand(x, y *skerryv1.Execution) bool {
+	a, b := x.GetCommand(), y.GetCommand()
+	return a != nil && b != nil && a.GetShell() == b.GetShell() && a.GetScriptPath() == b.GetScriptPath() && a.GetCwd() == b.GetCwd() &&
+		slices.Equal(a.GetArgv(), b.GetArgv()) && slices.Equal(a.GetArguments(), b.GetArguments())
 }

@@ -42,6 +42,7 @@ func artifactDeclare(a *app) *cobra.Command {
 		Use: "declare PATH...", Short: "Publish workspace files as artifacts",
 		Long: "Publish the committed content of workspace files as artifacts. Declaring a changed file again adds a version.\n" +
 			"A version keeps its recipe: the command that wrote the file, with its input files, environment and image.\n" +
+			"If it is not known which command wrote a file, the candidates are listed; choose one with --execution.\n" +
 			"The exit code is 0 only if all files were declared.",
 		Example: "  skerry artifact declare results/report.md --description 'what we found'\n  skerry artifact declare new.csv --name table.csv --base av_01...",
 		Args:    cobra.MinimumNArgs(1),
@@ -59,6 +60,7 @@ func artifactDeclare(a *app) *cobra.Command {
 	c.Flags().StringVar(&req.Description, "description", "", "description of the artifact")
 	c.Flags().StringVar(&req.BaseVersionId, "base", "", "fail unless this version ID is the latest, for a single file")
 	c.Flags().BoolVar(&req.NoRecipe, "no-recipe", false, "do not keep the recipe, which counts toward the storage quota")
+	c.Flags().StringVar(&req.ExecutionId, "execution", "", "ID of the execution that made the file, if it is one of several candidates")
 	c.Flags().StringVar(&runner, "runner", "", "use the workspace on this runner (default: the agent's current runner)")
 	c.Flags().StringVar(&workspace, "workspace", "", "use the workspace with this ID")
 	return c
@@ -81,7 +83,13 @@ func showDeclared(a *app, res *skerryv1.DeclareArtifactsResponse) error {
 		}
 		rows = append(rows, []string{d.Path, d.Artifact.Name, fmt.Sprint(v.Number), v.Id, fmt.Sprint(v.Size), why, outcome.Recipe(v.Recipe)})
 	}
-	if err := a.print(res, func() error { return a.table(rows) }); err != nil || !failed {
+	show := func() error {
+		if err := a.table(rows); err != nil {
+			return err
+		}
+		return showAuthors(a, res)
+	}
+	if err := a.print(res, show); err != nil || !failed {
 		return err
 	}
 	return &exitError{code: 1}

@@ -66,6 +66,24 @@ func showRecipe(a *app, res *skerryv1.GetRecipeResponse) error {
 	return a.table(rows)
 }
 
+// showAuthors prints the command of each declared file, or the candidates for it.
+func showAuthors(a *app, res *skerryv1.DeclareArtifactsResponse) error {
+	var out strings.Builder
+	for _, d := range res.Results {
+		name, declared := display.OneLine(d.Path), d.GetArtifact().GetLatest().GetOrigin().GetPath()
+		if d.Author != nil {
+			fmt.Fprintf(&out, "%s was made by %s\n", name, display.OneLine(outcome.Author(d.Author, declared)))
+		}
+		if len(d.Candidates) > 0 {
+			fmt.Fprintf(&out, "%s has no recipe yet; repeat this command for that file with one of:\n", name)
+		}
+		for _, c := range d.Candidates {
+			fmt.Fprintf(&out, "  --execution %s\n", display.OneLine(outcome.Author(c, declared)))
+		}
+	}
+	return a.printf("%s", out.String())
+}
+
 // warnUnrecorded names the variables that the recipes of a declaration lack, once for each command.
 func warnUnrecorded(ctx context.Context, a *app, c *client.Client, declared *skerryv1.DeclareArtifactsResponse) {
 	recipes, seen := skerryv1connect.NewRecipeServiceClient(c.Connection()), map[string]bool{}

@@ -18,8 +18,16 @@ import (
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-// rerunPoll is the wait of one call.
-const rerunPoll = 10 * time.Second
+const (
+	// rerunPoll is the wait of one call.
+	rerunPoll = 10 * time.Second
+	// rerunIDWait is how long an interrupted start may still take.
+	rerunIDWait = rerunPoll + 2*time.Second
+	// exitRerunInterrupted is a shell's code for SIGINT.
+	exitRerunInterrupted = 130
+	// shownRerunCommand limits the command in a rerun's result.
+	shownRerunCommand = 1000
+)
 
 type rerunFlags struct {
 	request      skerryv1.RerunArtifactRequest
@@ -84,17 +92,14 @@ func (f *rerunFlags) run(ctx context.Context, a *app, recipes skerryv1connect.Re
 	r := &skerryv1.Rerun{Id: f.id}
 	var err error
 	if f.id == "" {
-		r, err = f.start(ctx, recipes, args[0], waitMS())
-	}
-	if err == nil && r.Outcome == "" {
-		id := r.Id
-		if f.id == "" {
-			_, _ = fmt.Fprintf(a.stderr, "skerry: started %s; if you interrupt this command, continue with: skerry artifact rerun --id %[1]s\n", id)
+		if r, err = f.start(ctx, a, recipes, args[0], waitMS()); err != nil {
+			return err
 		}
-		r, err = awaitRerun(ctx, a.stderr, recipes, id, waitMS)
 	}
-	if err != nil {
-		return err
+	if id := r.Id; r.Outcome == "" {
+		if r, err = awaitRerun(ctx, a.stderr, recipes, id, waitMS); err != nil {
+			return rerunLeft(ctx, id, err)
+		}
 	}
 	deleted := r.Outcome == skerryv1.RerunSame && !f.keep
 	if deleted { // if this fails, the fork expires
@@ -106,17 +111,41 @@ func (f *rerunFlags) run(ctx context.Context, a *app, recipes skerryv1connect.Re
 	return rerunExit(r)
 }
 
-func (f *rerunFlags) start(ctx context.Context, recipes skerryv1connect.RecipeServiceClient, name string, waitMS uint32) (*skerryv1.Rerun, error) {
+// start is not cut short by an interrupt, because the rerun would continue without a known id.
+func (f *rerunFlags) start(ctx context.Context, a *app, recipes skerryv1connect.RecipeServiceClient, name string, waitMS uint32) (*skerryv1.Rerun, error) {
 	env, other, err := parseEnv(f.env)
 	if err != nil || other != "" {
 		return nil, errors.New("--env: use NAME=VALUE; a rerun always has the recipe's environment")
 	}
-	f.request.Artifact, f.request.Env, f.request.WaitMs = artifactNamed(name, f.version), env, waitMS
-	res, err := recipes.RerunArtifact(ctx, connect.NewRequest(&f.request))
+	f.request.Artifact, f.request.Env, f.request.WaitMs, f.request.ReturnWhenStarted = artifactNamed(name, f.version), env, waitMS, true
+	patient, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() {
+		_, _ = fmt.Fprintln(a.stderr, "skerry: interrupted; waiting for the id of the rerun")
+		time.AfterFunc(rerunIDWait, cancel)
+	})
+	defer stop()
+	res, err := recipes.RerunArtifact(patient, connect.NewRequest(&f.request))
+	if err != nil && patient.Err() != nil {
+		return nil, &exitError{code: exitRerunInterrupted, err: errors.New("the rerun may have started; if so, skerry agent list shows it as a child named rerun-...")}
+	}
 	if err != nil {
 		return nil, err
 	}
-	return res.Msg.GetRerun(), nil
+	r := res.Msg.GetRerun()
+	if r.GetOutcome() == "" {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: started %s\n", r.GetId())
+	}
+	return r, nil
+}
+
+// rerunLeft is the error of a wait that ended before its rerun did.
+func rerunLeft(ctx context.Context, id string, err error) error {
+	if ctx.Err() == nil {
+		return err
+	}
+	return &exitError{code: exitRerunInterrupted,
+		err: fmt.Errorf("interrupted; %s continues; follow it with: skerry artifact rerun --id %[1]s; add --delete to stop it", id)}
 }
 
 // awaitRerun continues through restarts of the daemons, until waitMS returns 0. It says what the rerun waits for.
@@ -150,6 +179,10 @@ func showRerun(a *app, r *skerryv1.Rerun, deleted bool) error {
 		out.WriteString(display.OneLine(fmt.Sprintf(format, args...)) + "\n")
 	}
 	line("%s, version %d, on %s: %s", r.GetArtifact().GetName(), r.GetArtifact().GetVersion(), r.Runner, r.Detail)
+	if c := r.GetExecution().GetCommand(); c != nil {
+		line("command: %s", display.CommandStart(c, shownRerunCommand))
+		line("compared: %s", r.Path)
+	}
 	if r.Outcome == skerryv1.RerunDifferent {
 		line("  original  %s", r.ExpectedDigest)
 		line("  rerun     %s", r.Digest)
@@ -160,6 +193,9 @@ func showRerun(a *app, r *skerryv1.Rerun, deleted bool) error {
 	if e := r.Execution; e != nil && !deleted {
 		line("output: skerry exec logs %s", e.Id)
 		line("files:  skerry file ls --workspace %s", r.Workspace)
+	}
+	if r.Outcome == "" {
+		line("follow: skerry artifact rerun --id %s", r.Id)
 	}
 	if !deleted && r.Workspace != "" {
 		line("delete: skerry artifact rerun --id %s --delete", r.Id)

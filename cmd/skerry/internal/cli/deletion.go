@@ -144,6 +144,14 @@ func (a *app) confirmDeletion(ctx context.Context, d *skerryv1.Deletion) error {
 		return err
 	}
 	_, _ = fmt.Fprintf(a.stderr, "Delete %s %s? It can be undone until %s. [y/N] ", d.Kind, d.Target, display.Stamp(d.Due))
+	if !a.readYes(ctx) {
+		return errors.New("nothing was deleted")
+	}
+	return nil
+}
+
+// readYes reads the answer to a question from the terminal.
+func (a *app) readYes(ctx context.Context) bool {
 	typed := make(chan string, 1)
 	go func() { // a read from a terminal cannot be interrupted
 		line, _ := bufio.NewReader(a.stdin).ReadString('\n')
@@ -151,12 +159,10 @@ func (a *app) confirmDeletion(ctx context.Context, d *skerryv1.Deletion) error {
 	}()
 	select {
 	case line := <-typed:
-		if line == "y" || line == "yes" {
-			return nil
-		}
+		return line == "y" || line == "yes"
 	case <-ctx.Done():
+		return false
 	}
-	return errors.New("nothing was deleted")
 }
 
 func printDeletion(w io.Writer, d *skerryv1.Deletion) error {

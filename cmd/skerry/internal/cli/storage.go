@@ -1,14 +1,18 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"strings"
 
+	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/api/outcome"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -44,9 +48,11 @@ func runnerStorage(a *app) *cobra.Command {
 
 func workspacePrune(a *app, of selector) *cobra.Command {
 	req, keep := &skerryv1.PruneStorageRequest{}, uint32(0)
+	var dryRun, yes bool
 	c := &cobra.Command{
 		Use: "prune [--keep N] [--logs] [--worker-files]", Short: "Remove old snapshots, logs or worker files to free space", Args: cobra.NoArgs,
 		Long: "Remove old snapshots, logs or worker files to free space. This cannot be undone. The workspace's files stay.\n" +
+			"It first warns of undeclared results that need those snapshots for a recipe. On a terminal, it then asks whether to continue.\n" +
 			"An admin can name any workspace with --workspace; its agent is notified.",
 		Example: "  skerry workspace prune --keep 1\n  skerry workspace prune --logs --workspace ws_01...",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
@@ -59,6 +65,15 @@ func workspacePrune(a *app, of selector) *cobra.Command {
 				return usage(cmd, errors.New("say what to remove: --keep N, --logs or --worker-files"))
 			}
 			req.Workspace = of
+			preview := &skerryv1.GetStorageRequest{Workspace: of, PreviewKeepSnapshots: keep}
+			if dryRun {
+				return call(cmd, a, storageOf(c).GetStorage, preview, func(res *skerryv1.GetStorageResponse) error {
+					return a.printf("nothing was removed; %s\n", display.OneLine(cmp.Or(outcome.PruneWarning(keep, res), "no undeclared result would lose its recipe")))
+				})
+			}
+			if err := a.confirmPrune(cmd.Context(), c, preview, yes); err != nil {
+				return err
+			}
 			return call(cmd, a, storageOf(c).PruneStorage, req, func(res *skerryv1.PruneStorageResponse) error {
 				return errors.Join(a.printf("freed %s; snapshots removed: %d\n", display.Size(res.GetFreedBytes()), res.GetRemovedSnapshots()),
 					printStorage(a, res.GetRunner(), res.GetAgent()))
@@ -68,7 +83,34 @@ func workspacePrune(a *app, of selector) *cobra.Command {
 	c.Flags().Uint32Var(&keep, "keep", 0, "keep only the latest `N` snapshots")
 	c.Flags().BoolVar(&req.Logs, "logs", false, "remove the logs of finished executions, and saved tool outputs")
 	c.Flags().BoolVar(&req.WorkerFiles, "worker-files", false, "stop the tool workers and remove their caches and task state")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "only show the undeclared results that would lose their recipes")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return c
+}
+
+// confirmPrune warns of the results that would lose their recipes. Only a person can stop the prune:
+// a script, or a check that fails, must not keep a disk full.
+func (a *app) confirmPrune(ctx context.Context, c *client.Client, preview *skerryv1.GetStorageRequest, yes bool) error {
+	if preview.PreviewKeepSnapshots == 0 {
+		return nil
+	}
+	res, err := storageOf(c).GetStorage(ctx, connect.NewRequest(preview))
+	if err != nil { // the prune reports the cause, if it fails too
+		res = connect.NewResponse(&skerryv1.GetStorageResponse{})
+	}
+	warning := outcome.PruneWarning(preview.PreviewKeepSnapshots, res.Msg)
+	if warning == "" {
+		return nil
+	}
+	_, _ = fmt.Fprintf(a.stderr, "skerry: warning: %s\n", display.OneLine(warning))
+	if yes || res.Msg.Undeclared == nil || !isTerminal(a.stdin) || !isTerminal(a.stderr) {
+		return nil
+	}
+	_, _ = fmt.Fprint(a.stderr, "Remove the snapshots? [y/N] ")
+	if !a.readYes(ctx) {
+		return errors.New("nothing was removed; declare the results that you need with skerry artifact declare, then prune again")
+	}
+	return nil
 }
 
 func printStorage(a *app, disk *skerryv1.RunnerStorage, agents ...*skerryv1.AgentStorage) error {

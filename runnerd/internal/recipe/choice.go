@@ -1,0 +1,102 @@
+package recipe
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"skerry.internal/internal/telemetry/mask"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/workspace"
+)
+
+const (
+	// maxCandidates and maxCommandText limit a list of candidates.
+	maxCandidates  = 100
+	maxCommandText = 1000
+)
+
+// Values of Recipe.identified_by.
+const (
+	byHistory = "history"
+	byChoice  = "choice"
+)
+
+// noRecipeError says why a file has no recipe. Every agent of the project can read its text.
+type noRecipeError struct {
+	why        string
+	candidates []*skerryv1.ResultAuthor
+}
+
+func (e *noRecipeError) Error() string { return e.why }
+
+func noRecipe(why string) error { return &noRecipeError{why: why} }
+
+const runAgain = "; delete the file in a separate command, run its command again and declare it"
+
+var errExpired = noRecipe("the history from before its command has expired" + runAgain)
+
+// whyNoMaker explains an appearance in which no execution can have made the content.
+func whyNoMaker(a appearance, copied bool) error {
+	_, instance := executionsOf(a.commit)
+	switch kind := workspace.RevisionOf(a.commit).GetSourceKind(); {
+	case a.expired:
+		return errExpired
+	case copied:
+		return noRecipe("a command only copied or unpacked it, and the history does not show what made it" + runAgain)
+	case instance && (kind == "checkpoint" || kind == "execution"):
+		return noRecipe("a process of an instance wrote it; run that command outside, with an image of the instance")
+	default:
+		return noRecipe(fmt.Sprintf("no command of the workspace wrote it (its source: %s)", kind))
+	}
+}
+
+// choose returns the author if it is known, or else the candidate that the caller named.
+func (o *origin) choose(named string) (c candidate, identifiedBy string, _ error) {
+	at := slices.IndexFunc(o.candidates, func(c candidate) bool { return c.id == named })
+	switch {
+	case len(o.candidates) == 0:
+		return candidate{}, "", o.none
+	case named != "" && at < 0:
+		return candidate{}, "", o.ask("the chosen execution cannot have made it; declare it again, and choose a candidate")
+	case o.known():
+		return o.candidates[0], byHistory, checkRepeatable(o.candidates[0].record)
+	case at >= 0:
+		return o.candidates[at], byChoice, checkRepeatable(o.candidates[at].record)
+	case len(o.candidates) > 1:
+		return candidate{}, "", o.ask(fmt.Sprintf("any of %d executions may have made it; declare it again, and choose one", len(o.candidates)))
+	}
+	if err := checkRepeatable(o.candidates[0].record); err != nil {
+		return candidate{}, "", err
+	}
+	return candidate{}, "", o.ask("one execution may have made it, but it may also be a copy or another writer's; declare it again, and choose that execution if it did")
+}
+
+func (o *origin) ask(why string) error {
+	e := &noRecipeError{why: why}
+	for _, c := range o.candidates[:min(len(o.candidates), maxCandidates)] {
+		text := mask.Command(c.record.GetCommand())
+		if len(text) > maxCommandText {
+			text = strings.ToValidUTF8(text[:maxCommandText], "") + "..."
+		}
+		e.candidates = append(e.candidates, &skerryv1.ResultAuthor{ExecutionId: c.id, Command: text, Path: c.file.path})
+	}
+	return e
+}
+
+// checkRepeatable refuses executions that their record does not describe in full.
+func checkRepeatable(e *skerryv1.Execution) error {
+	switch {
+	case e == nil:
+		return noRecipe("the record of its command is on a runner that is unreachable or gone" + runAgain)
+	case !skerryv1.Terminal(e.GetState()):
+		return noRecipe("its command was still running; declare the file again when that has ended")
+	case e.GetCommand().GetInstance() != "":
+		return noRecipe("its command ran in an instance, whose root has no history; run it outside, with an image of the instance")
+	case e.GetInteractive():
+		return noRecipe("its command was interactive; run it as a script")
+	case e.GetWorkload() != nil:
+		return noRecipe("it is the output of an operator's workload; submit the job again to repeat it")
+	}
+	return nil
+}
