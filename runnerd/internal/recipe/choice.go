@@ -34,7 +34,7 @@ func noRecipe(why string) error { return &noRecipeError{why: why} }
 
 const runAgain = "; delete the file in a separate command, run its command again and declare it"
 
-var errExpired = noRecipe("the history from before its command has expired" + runAgain)
+var errExpired = noRecipe("the history from before its command has expired (store.keep_snapshots)" + runAgain)
 
 // whyNoMaker explains an appearance in which no execution can have made the content.
 func whyNoMaker(a appearance, copied bool) error {

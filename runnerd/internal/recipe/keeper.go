@@ -141,7 +141,7 @@ func (k Keeper) addEnvironment(ctx context.Context, agent string, c *Contents) e
 		}
 	}
 	if !starter.Is(use.GetName()) { // a starter stays on the runner that built it
-		return noRecipe("the environment revision of its command has expired, or is on another runner" + runAgain)
+		return noRecipe("the environment revision of its command has expired (environments.keep_revisions), or is on another runner" + runAgain)
 	}
 	c.Recipe.EnvironmentByName = true
 	return nil
