@@ -1,6 +1,7 @@
 package workspaces
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -139,4 +140,8 @@ func TestInterruptedRerunSaysThatItContinues(t *testing.T) {
 	id := captured(t, terminal.Text(), `continues.*skerry artifact rerun --id (rerun-\w+)`)
 	d.Prints(ann, "follow: skerry artifact rerun --id "+id, "artifact", "rerun", "--id", id, "--wait", "0s")
 	d.Prints(ann, "^$", "artifact", "rerun", "--id", id, "--delete")
+	d.Eventually("its command is stopped, and its fork deleted", func() bool {
+		left, err := os.ReadDir(d.Dir + "/data/runner/workspaces")
+		return err == nil && len(left) == 1
+	})
 }

@@ -24,7 +24,7 @@ var histories = flag.Int("histories", 60, "number of generated histories")
 // modelFile is a file whose true author the test knows.
 type modelFile struct {
 	text string
-	// authors has the execution that computed the text, and is empty for an upload. It has
+	// authors has the execution that computed the text, or "" for an upload. It has
 	// several only if the file was overwritten with the bytes that it had.
 	authors           []string
 	modified, changed time.Time
@@ -98,8 +98,8 @@ func (w *world) write(path string, f modelFile, keepTime bool) {
 	w.story = append(w.story, fmt.Sprintf("write %s: %q", path, f.text))
 }
 
-func (w *world) fresh(authors ...string) modelFile {
-	return modelFile{text: fmt.Sprint(w.random.Uint64()), authors: authors}
+func (w *world) fresh(author string) modelFile {
+	return modelFile{text: fmt.Sprint(w.random.Uint64()), authors: []string{author}}
 }
 
 func (w *world) must(err error) {
@@ -185,7 +185,7 @@ func (w *world) step(concurrent bool) {
 }
 
 func (w *world) upload(path string) {
-	w.write(path, w.fresh(), false)
+	w.write(path, w.fresh(""), false)
 	if w.random.IntN(2) == 0 {
 		w.commit("write", path)
 	} else {
@@ -251,8 +251,9 @@ func (w *world) check(path string, keep int) string {
 		}
 		return "known"
 	}
+	byCommand := !slices.Contains(f.authors, "")
 	none, _ := errors.AsType[*noRecipeError](err)
-	if keep == 0 && len(f.authors) > 0 && !w.unusual[f.text] {
+	if keep == 0 && byCommand && !w.unusual[f.text] {
 		fail("an ordinary file has no recipe: %v", err)
 	}
 	if len(none.candidates) == 0 {
@@ -262,7 +263,7 @@ func (w *world) check(path string, keep int) string {
 		c, by, err := o.choose(author)
 		return err == nil && c.id == author && by == byChoice
 	}
-	if keep == 0 && len(f.authors) > 0 && !slices.ContainsFunc(f.authors, canChoose) {
+	if keep == 0 && byCommand && !slices.ContainsFunc(f.authors, canChoose) {
 		fail("its author cannot be chosen from %v", none.candidates)
 	}
 	return "candidates"
