@@ -27,8 +27,6 @@ type planner struct {
 	source, dest side
 	report       *Report
 	record       *record
-	// snapshot is the one that the workspace's side describes.
-	snapshot string
 	// deletions has children before their parents, and copies has parents first. They have
 	// every candidate until settle has applied the rule.
 	deletions, copies []step

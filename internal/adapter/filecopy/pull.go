@@ -36,7 +36,7 @@ func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) 
 	if err := local.makeDir(); err != nil {
 		return err
 	}
-	r := receiver{root: local.dir, report: p.report, progress: s.progress(p.copies), record: p.record, snapshot: p.snapshot, backups: s.Backups, readable: p.readable(ctx, from)}
+	r := receiver{root: local.dir, report: p.report, progress: s.progress(p.copies), record: p.record, snapshot: from.snapshot, backups: s.Backups, readable: p.readable(ctx, from)}
 	p.record.agree(".", p.source.top.version())
 	failed := len(r.report.Failures)
 	early, late := inTheWay(p.deletions, p.copies)
@@ -57,8 +57,8 @@ func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) 
 	return r.remove(ctx, late)
 }
 
-// readable finds the files that a download replaces, and that a retained snapshot has. It asks for only
-// a few snapshots, and the other files get a backup.
+// readable finds the downloaded files that this download replaces, and that a retained snapshot has.
+// It asks for only a few snapshots, and the other files get a backup.
 func (p *planner) readable(ctx context.Context, from *remote) map[string]bool {
 	const asked = 3
 	files, retained := map[string]bool{}, map[string]bool{"": false}

@@ -7,7 +7,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
-	"maps"
+	"iter"
 	"os"
 	"path"
 	"path/filepath"
@@ -27,7 +27,7 @@ type version struct {
 	// Content is a file's SHA-256, or a symlink's target.
 	Content    string
 	Executable bool
-	// Snapshot is one whose manifest listed this version. It may be empty.
+	// Snapshot is the one from which it was downloaded. The user's own work has none, and so always gets a backup.
 	Snapshot string
 }
 
@@ -76,6 +76,8 @@ type record struct {
 	owner []string
 	// stored is what the file had, and changes what this copy has found or done since.
 	stored, changes versions
+	// data is the file's content, if stored has all of its entries.
+	data []byte
 }
 
 func openRecord(cacheDir string, at pair, owner ...string) *record {
@@ -83,7 +85,8 @@ func openRecord(cacheDir string, at pair, owner ...string) *record {
 	for above, name, ok := at.parent(); ok; above, name, ok = above.parent() {
 		r.root, r.prefix = above, path.Join(name, r.prefix)
 	}
-	r.stored = r.read()
+	r.data = r.read()
+	r.stored = decodeVersions(r.data)
 	return r
 }
 
@@ -95,16 +98,19 @@ func recordFile(cacheDir, suffix string, key []string) string {
 	return filepath.Join(cacheDir, fmt.Sprintf("%.16x.%s", sha256.Sum256(fmt.Appendf(nil, "%q", key)), suffix))
 }
 
-func (r *record) read() (v versions) {
-	if r.cacheDir == "" || !decodeFile(r.file(), &v) {
+func (r *record) read() []byte {
+	if r.cacheDir == "" {
+		return nil
+	}
+	data, _ := os.ReadFile(r.file()) // an unreadable record is an empty one
+	return data
+}
+
+func decodeVersions(data []byte) (v versions) {
+	if gob.NewDecoder(bytes.NewReader(data)).Decode(&v) != nil || v == nil {
 		return versions{}
 	}
 	return v
-}
-
-func decodeFile(file string, into any) bool {
-	data, err := os.ReadFile(file)
-	return err == nil && gob.NewDecoder(bytes.NewReader(data)).Decode(into) == nil
 }
 
 func (r *record) key(p string) string {
@@ -132,32 +138,50 @@ func (r *record) covers(p string) bool {
 	return false
 }
 
-// entries returns the stored versions at and below the copied path, relative to it.
-func (r *record) entries() versions {
-	if r.prefix == "." {
-		return maps.Clone(r.stored)
-	}
-	found := versions{}
-	for key, v := range r.stored {
-		if key == r.prefix {
-			found["."] = v
-		} else if p, ok := strings.CutPrefix(key, r.prefix+"/"); ok {
-			found[p] = v
+// entries yields the stored versions at and below the copied path, relative to it.
+func (r *record) entries() iter.Seq2[string, version] {
+	below := r.prefix + "/"
+	return func(yield func(string, version) bool) {
+		for key, v := range r.stored {
+			p, inside := strings.CutPrefix(key, below)
+			if key == r.prefix {
+				p, inside = ".", true
+			}
+			if (inside || r.prefix == ".") && !yield(p, v) {
+				return
+			}
 		}
 	}
-	return found
 }
 
 // agree notes that both sides now have v at p, or that both lack it.
-func (r *record) agree(p string, v version) { r.changes[r.key(p)] = v }
+func (r *record) agree(p string, v version) {
+	key := r.key(p)
+	old := r.stored[key]
+	if old.same(v) && v.Snapshot == "" {
+		v.Snapshot = old.Snapshot
+	}
+	if _, pending := r.changes[key]; pending || v != old {
+		r.changes[key] = v
+	}
+}
 
 // adopt corrects what both sides had at p before this copy.
 func (r *record) adopt(p string, v version) {
-	r.stored[r.key(p)] = v
-	r.agree(p, v)
+	key := r.key(p)
+	r.changes[key] = v
+	put(r.stored, key, v)
 }
 
-// save merges the changes into the file, which other copies may have written meanwhile.
+func put(all versions, key string, v version) {
+	if v.exists() {
+		all[key] = v
+	} else {
+		delete(all, key)
+	}
+}
+
+// save merges the changes into the file, which other copies may have written meanwhile. It ends the record's use.
 func (r *record) save(ctx context.Context) (err error) {
 	if r.cacheDir == "" || len(r.changes) == 0 {
 		return nil
@@ -172,17 +196,12 @@ func (r *record) save(ctx context.Context) (err error) {
 		return fmt.Errorf("wait for another copy: %w", err)
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	all, changed := r.read(), false
-	for key, v := range r.changes {
-		changed = changed || all[key] != v
-		if v.exists() {
-			all[key] = v
-		} else {
-			delete(all, key)
-		}
+	all := r.stored
+	if data := r.read(); !bytes.Equal(data, r.data) {
+		all = decodeVersions(data)
 	}
-	if !changed {
-		return nil
+	for key, v := range r.changes {
+		put(all, key, v)
 	}
 	return clientfile.Write(r.file(), 0o600, func(f *os.File) error { return gob.NewEncoder(f).Encode(all) })
 }

@@ -181,8 +181,8 @@ func TestConcurrentCopiesShareARecord(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if r := openRecord(cache, pair{"/home/p", "project"}, "own"); len(r.entries()) != copies || r.shared("7/f").Size != 7 {
-		t.Error(r.entries())
+	if r := openRecord(cache, pair{"/home/p", "project"}, "own"); len(r.stored) != copies || r.shared("7/f").Size != 7 {
+		t.Error(r.stored)
 	}
 }
 
@@ -201,5 +201,19 @@ func TestUploadNamesWhatACommandChangedAfterTheComparison(t *testing.T) {
 		if got := fmt.Sprint(report.Overwritten); got != want || len(report.Changes) != 1 {
 			t.Errorf("got %s, want %s; report %+v", got, want, report)
 		}
+	}
+}
+
+func TestOwnWorkIsKeptAlthoughTheWorkspaceHasIt(t *testing.T) {
+	dir, cache, backups := t.TempDir(), t.TempDir(), &Backups{Dir: t.TempDir()}
+	writeFiles(t, dir, "old", "a", "b")
+	for _, content := range []string{"old", "new"} {
+		down := Sync{API: serve(t, runner{id: "own", content: content, archive: archiveOf(content, "a", "b")}), CacheDir: cache, Backups: backups}
+		if _, err := down.Pull(t.Context(), "p", openDir(t, dir)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if kept := backups.Finish(); contents(dir) != "a=new b=new" || len(kept) != 2 {
+		t.Errorf("%s, backups %v", contents(dir), kept)
 	}
 }

@@ -139,7 +139,6 @@ func (p *planner) settleContent(s step) (_ step, goes bool) {
 	} else {
 		p.report.Unchanged++
 	}
-	from.Snapshot = p.snapshot
 	p.record.agree(s.path, from)
 	return s, false
 }

@@ -99,7 +99,7 @@ func (p *planner) finish(ctx context.Context, there *remote) *Report {
 
 // newPlanner takes the local side, and then the workspace's.
 func (s Sync) newPlanner(ctx context.Context, local *Local, there *remote, near, far side, push bool) (_ *planner, err error) {
-	p := &planner{Options: s.Options, source: far, dest: near, snapshot: there.snapshot, report: &Report{Changes: []Change{}, failed: map[string]bool{}}}
+	p := &planner{Options: s.Options, source: far, dest: near, report: &Report{Changes: []Change{}, failed: map[string]bool{}}}
 	if push {
 		p.source, p.dest = near, far
 	}
@@ -181,7 +181,7 @@ func (p *planner) checkSource(push bool) error {
 func (p *planner) sourceIsNew() bool {
 	lost := 0
 	for at, v := range p.record.entries() {
-		if !v.exists() || v.Kind == "dir" {
+		if v.Kind == "dir" {
 			continue
 		}
 		if p.source.top.at(at) != nil {

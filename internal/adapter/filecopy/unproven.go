@@ -1,8 +1,10 @@
 package filecopy
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
+	"encoding/gob"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -28,7 +30,7 @@ func (s Sync) loadRecord(ctx context.Context, local *Local, there *remote, near,
 	at, w := pair{local.Path, path.Clean(there.path)}, there.workspace
 	flags := []string{w.GetId(), w.GetRunner(), w.GetBranch()}
 	unnamed := openRecord(s.CacheDir, at, flags...)
-	r, claims := unnamed, unnamed.entries()
+	r, claims := unnamed, versions(maps.Collect(unnamed.entries()))
 	if there.id != "" {
 		r = openRecord(s.CacheDir, at, there.id, w.GetBranch())
 	}
@@ -39,7 +41,7 @@ func (s Sync) loadRecord(ctx context.Context, local *Local, there *remote, near,
 		claims = releasedClaims(s.CacheDir, at, flags, near.top)
 	}
 	if there.id == "" {
-		r.stored = versions{}
+		r.stored, r.data = versions{}, nil
 	}
 	maps.DeleteFunc(claims, func(p string, v version) bool { return v.Kind == "dir" || r.covers(p) || r.shared(p).exists() })
 	proven, err := there.prove(ctx, claims, far)
@@ -70,7 +72,8 @@ func releasedClaims(cacheDir string, at pair, flags []string, top *node) version
 	var found []releasedRecord
 	read := func(dirs pair, r releasedRecord) {
 		file := recordFile(cacheDir, suffix, append([]string{dirs.local, dirs.remote}, flags...))
-		if info, err := os.Stat(file); err == nil && decodeFile(file, &r.files) {
+		data, _ := os.ReadFile(file) // most directories have no record
+		if info, err := os.Stat(file); err == nil && gob.NewDecoder(bytes.NewReader(data)).Decode(&r.files) == nil {
 			r.written = info.ModTime()
 			found = append(found, r)
 		}

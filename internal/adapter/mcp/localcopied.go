@@ -23,7 +23,7 @@ var (
 	downloading = direction{
 		verb: "downloaded", ignoredRemedy: "omit skip_ignored to copy them",
 		editedLabel:    "changed only on the person's machine, and left as it is",
-		conflictRemedy: "download each of these files to another local_path and merge the two, or by itself with if_exists set to overwrite if the person agrees",
+		conflictRemedy: "download each of these files to another local_path, merge the two and upload the result with if_exists set to overwrite; or download it by itself with overwrite if the person agrees",
 	}
 )
 

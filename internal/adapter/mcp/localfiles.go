@@ -188,7 +188,7 @@ func (l localFiles) save(ctx context.Context, a downloadArgs, backups *filecopy.
 		return nil, err
 	}
 	if len(report.Failures) > 0 {
-		e := problem.New(connect.CodeAlreadyExists, problem.AlreadyExists, "choose another local_path and merge the two, or set if_exists to overwrite if the person agrees", "%s exists with other content", pathText(local.Path))
+		e := problem.New(connect.CodeAlreadyExists, problem.AlreadyExists, "choose another local_path, merge the two and upload the result with overwrite; or set if_exists to overwrite if the person agrees", "%s exists with other content", pathText(local.Path))
 		e.Field = filecopy.LocalField
 		return nil, e
 	}

@@ -110,7 +110,7 @@ func Expired(o *skerryv1.FileOrigin) string {
 	for _, what := range o.GetExpired() {
 		switch what {
 		case "history":
-			parts = append(parts, "the history of this change has expired")
+			parts = append(parts, "the history of this change has expired (store.keep_snapshots)")
 		case "execution":
 			parts = append(parts, "the execution's record has expired or is on another runner")
 		case "environment":

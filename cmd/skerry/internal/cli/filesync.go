@@ -108,7 +108,7 @@ func runSync(ctx context.Context, a *app, s filecopy.Sync, source, dest string) 
 func withConflictRemedy(failures []error) []error {
 	for i, err := range failures {
 		if errors.Is(err, filecopy.ErrConflict) {
-			failures[i] = fmt.Errorf("%w; move it away, sync again and merge the two, or add --discard-local", err)
+			failures[i] = fmt.Errorf("%w; move it away, sync again, and merge the two", err)
 		}
 	}
 	return failures
@@ -117,9 +117,9 @@ func withConflictRemedy(failures []error) []error {
 // noteEdited names what only the destination has changed, made or deleted.
 func (a *app) noteEdited(paths []string, pull bool) {
 	if pull {
-		a.noteSkipped(paths, "files that changed only here", "upload them, or undo that with --discard-local")
+		a.noteSkipped(paths, "files that changed only here", "upload them (deletions need --delete), or undo all that with --discard-local")
 	} else {
-		a.noteSkipped(paths, "files that changed only in the workspace", "download them, or undo that with --discard-remote")
+		a.noteSkipped(paths, "files that changed only in the workspace", "download them (deletions need --delete), or undo all that with --discard-remote")
 	}
 }
 
