@@ -28,7 +28,7 @@ func becomeParent(p *leaderPlan) {
 }
 
 // waitOptions make waitid return at a child's end, and leave it unreaped.
-const waitOptions = unix.WEXITED | unix.WNOWAIT | unix.WALL
+const waitOptions = unix.WEXITED | unix.WNOWAIT | unix.WALL //nolint:unused // the assembly uses it
 
 // awaitFork returns when the leader has a copy of init's descriptors, or will never get one.
 func (p *leaderPlan) awaitFork(parent int) {
