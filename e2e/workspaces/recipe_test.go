@@ -35,7 +35,7 @@ func TestArtifactIsRerunAfterItsHistoryExpires(t *testing.T) {
 
 	head := c.Sh(t, "echo 4 > lab/data").Snapshot.Digest
 	d.Prints(ann, "snapshots removed", "workspace", "prune", "--keep", "1")
-	d.Prints(ann, "has expired, but version 1 of artifact fit keeps the recipe", "file", "provenance", "lab/fit")
+	d.Prints(ann, `has expired \(store.keep_snapshots\), but version 1 of artifact fit keeps the recipe`, "file", "provenance", "lab/fit")
 	d.Prints(ann, "none: the history from before its command has expired", "artifact", "declare", "lab/data")
 	d.Prints(ann, "version 1 has no recipe: the history.*NO_RECIPE", "artifact", "rerun", "data")
 	d.Prints(ann, `variables +KEY \(value not recorded\), SEED=42`, "artifact", "recipe", "fit")

@@ -16,7 +16,7 @@ const (
 
 // LeftSnapshot reports whether the record of an execution in a workspace names a snapshot
 // whose digest has the prefix, and which was committed before the commit with the number seq.
-func (j *Journal) LeftSnapshot(ctx context.Context, agent, workspace, prefix string, seq uint64) (bool, error) {
+func LeftSnapshot(ctx context.Context, j *Journal, agent, workspace, prefix string, seq uint64) (bool, error) {
 	records, err := query(ctx, j, scanExecution, `SELECT record FROM executions
 		WHERE id IN (SELECT id FROM executions WHERE agent = ?1 ORDER BY id DESC LIMIT ?2)
 		AND workspace = ?3 AND instr(record, ?4) > 0 ORDER BY id LIMIT ?5`, agent, searchedRecords, workspace, []byte(prefix), decodedRecords)

@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
+	"skerry.internal/runnerd/journal"
 )
 
 // keepKey is the key of the runner's configuration that decides when snapshots expire.
@@ -39,7 +40,7 @@ func (h *history) absent(ctx context.Context, hex string, oldest cas.Commit) err
 	if strings.HasPrefix(oldest.ParentTree.Hex(), hex) {
 		return Expired("snapshot", name)
 	}
-	recorded, err := h.journal.LeftSnapshot(ctx, h.agent, h.id, "sha256:"+hex, oldest.Seq)
+	recorded, err := journal.LeftSnapshot(ctx, h.journal, h.agent, h.id, "sha256:"+hex, oldest.Seq)
 	if err != nil {
 		return err
 	}

@@ -183,7 +183,7 @@ func (s *Service) declare(ctx context.Context, d declaration, kept *skerryv1.Kep
 	}
 	out.Author = s.Recipes.author(ctx, version)
 	if chosen := d.req.GetExecutionId(); chosen != "" && out.Author != nil && out.Author.GetExecutionId() != chosen {
-		out.Artifact.Latest.Recipe.Reason = "it keeps its first recipe, which is not the chosen one; release that (skerry artifact recipe NAME --release) and declare the file again"
+		out.Artifact.Latest.Recipe.Reason = "it keeps its first recipe, which is not the chosen one; release that and declare the file again"
 	}
 	return out
 }
