@@ -53,7 +53,7 @@ func TestI10HistoryStopsOnlyItsAgent(t *testing.T) {
 	d.Prints(bob, "NOT_FOUND", "workspace", "prune", "--keep", "1", "--workspace", last.Workspace)
 	d.Prints(ann, "--keep must be", "workspace", "prune", "--keep", "0")
 
-	d.Prints(d.Ready.Token, `^freed [12][05]0.\d MiB`, "workspace", "prune", "--keep", "1", "--workspace", last.Workspace)
+	d.Prints(d.Ready.Token, `^skerry: warning: undeclared results .*: 1\nfreed [12][05]0.\d MiB`, "workspace", "prune", "--keep", "1", "--workspace", last.Workspace)
 	d.Prints(ann, "workspace_pruned", "inbox")
 	a.WantOutput(t, rewrite+"; echo again", nil, "again\n")
 	d.MCPOverHTTP(t, ann).Shows("workspace_prune", `{"keep_snapshots":1,"logs":true}`, "older snapshots 0 B.* logs 0 B")
