@@ -2,7 +2,8 @@
 
 The framework is that of the environment: torch_npu or mindspore for Ascend chips,
 torch for GPUs. Without one, the devices are opened, the driver's tool is asked, and
-CANN or the CUDA driver copies data to each device and back.
+CANN or the CUDA driver copies data to each device, changes it with a task on a stream,
+and copies it back.
 Each device is tried in a process of its own, all at once, so that one that hangs
 or crashes is told and hides no other. With a framework, several devices then run an
 all-reduce. The report is the only output on stdout.
@@ -25,6 +26,8 @@ import time
 from typing import Any, Dict, List
 
 SIZE = 256
+# The task on a stream sets the first FILLED bytes to FILL.
+FILLED, FILL = SIZE // 2, 0x5A
 # Device nodes in a sandbox, and the tool that asks their driver.
 KINDS = (
     ("ascend", "/dev/davinci", ["npu-smi", "info"]),
@@ -100,8 +103,16 @@ def with_mindspore(device):
     return {"version": mindspore.__version__}
 
 
+def check_bytes(sent: bytes, received: bytes) -> None:
+    if received != bytes([FILL]) * FILLED + sent[FILLED:]:
+        raise RuntimeError("the device returned different bytes")
+
+
 def check_toolkit(device: int) -> None:
-    """Copies bytes to an Ascend chip and back through CANN's runtime."""
+    """Copies bytes to an Ascend chip, runs a task on a stream, and copies them back.
+
+    A wedged chip can still allocate and copy, because those calls use no stream.
+    """
     try:
         acl = ctypes.CDLL("libascendcl.so")
     except OSError as error:
@@ -117,18 +128,20 @@ def check_toolkit(device: int) -> None:
 
     to_device, to_host = 1, 2  # aclrtMemcpyKind
     sent, received = os.urandom(SIZE), ctypes.create_string_buffer(SIZE)
-    memory, size = ctypes.c_void_p(), ctypes.c_size_t(SIZE)
+    memory, stream, size = ctypes.c_void_p(), ctypes.c_void_p(), ctypes.c_size_t(SIZE)
     call("aclInit", None)
     call("aclrtSetDevice", device)
     call("aclrtMalloc", ctypes.byref(memory), size, 0)
     call("aclrtMemcpy", memory, size, sent, size, to_device)
+    call("aclrtCreateStream", ctypes.byref(stream))
+    call("aclrtMemsetAsync", memory, size, FILL, ctypes.c_size_t(FILLED), stream)
+    call("aclrtSynchronizeStream", stream)
     call("aclrtMemcpy", received, size, memory, size, to_host)
-    if received.raw != sent:
-        raise RuntimeError("the device returned different bytes")
+    check_bytes(sent, received.raw)
 
 
 def check_cuda(device: int) -> None:
-    """Copies bytes to a GPU and back through the CUDA driver."""
+    """Copies bytes to a GPU, runs a task on a stream, and copies them back."""
     try:
         cuda = ctypes.CDLL("libcuda.so.1")
     except OSError as error:
@@ -141,14 +154,17 @@ def check_cuda(device: int) -> None:
 
     sent, received = os.urandom(SIZE), ctypes.create_string_buffer(SIZE)
     handle, context, memory, size = ctypes.c_int(), ctypes.c_void_p(), ctypes.c_uint64(), ctypes.c_size_t(SIZE)
+    stream = ctypes.c_void_p()
     call("cuInit", 0)
     call("cuDeviceGet", ctypes.byref(handle), device)
     call("cuCtxCreate_v2", ctypes.byref(context), 0, handle)
     call("cuMemAlloc_v2", ctypes.byref(memory), size)
     call("cuMemcpyHtoD_v2", memory, sent, size)
+    call("cuStreamCreate", ctypes.byref(stream), 0)  # CU_STREAM_DEFAULT waits for the copy
+    call("cuMemsetD8Async", memory, ctypes.c_ubyte(FILL), ctypes.c_size_t(FILLED), stream)
+    call("cuStreamSynchronize", stream)
     call("cuMemcpyDtoH_v2", received, memory, size)
-    if received.raw != sent:
-        raise RuntimeError("the device returned different bytes")
+    check_bytes(sent, received.raw)
 
 
 def with_driver(device):

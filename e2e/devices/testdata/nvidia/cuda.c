@@ -29,13 +29,27 @@ int cuInit(int flags) {
 }
 
 int cuDeviceGet(int *device, int number) { return *device = 0; }
-int cuCtxCreate_v2(void **context, int flags, int device) {
-#ifdef WEDGED
-	if (access(WEDGED, F_OK) == 0) return 999;
-#endif
-	return 0;
-}
+int cuCtxCreate_v2(void **context, int flags, int device) { return 0; }
 int cuMemAlloc_v2(void **memory, size_t size) { return (*memory = malloc(size)) == NULL; }
 int cuMemcpyHtoD_v2(void *to, const void *from, size_t size) { return memcpy(to, from, size) == NULL; }
 int cuMemcpyDtoH_v2(void *to, const void *from, size_t size) { return memcpy(to, from, size) == NULL; }
+
+// A stream holds one task, which runs only when the program waits for it.
+struct stream { void *to; int value; size_t size; };
+
+int cuStreamCreate(struct stream **stream, unsigned flags) { return (*stream = calloc(1, sizeof **stream)) == NULL; }
+
+int cuMemsetD8Async(void *to, unsigned char value, size_t size, struct stream *stream) {
+	*stream = (struct stream){to, value, size};
+	return 0;
+}
+
+// A wedged GPU still allocates and copies.
+int cuStreamSynchronize(struct stream *stream) {
+#ifdef WEDGED
+	if (access(WEDGED, F_OK) == 0) return 719;
+#endif
+	if (stream->to) memset(stream->to, stream->value, stream->size);
+	return 0;
+}
 #endif
