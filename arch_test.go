@@ -146,6 +146,7 @@ var coordinatorParts = map[string][]string{
 	"toolservice": {"audit", "auth", "records", "routing"},
 	"daemons":     {"links"},
 	"mcphttp":     {"auth", "inbox"},
+	"scrape":      {"auth", "links"},
 }
 
 func TestCoordinatorPartsKeepTheirBoundaries(t *testing.T) {

@@ -54,8 +54,8 @@ func TestEveryCallHasARule(t *testing.T) {
 			t.Errorf("%s has no rule option in its proto file", procedure)
 		}
 	}
-	for path := range rules.All() {
-		if path != link.Path && path != rules.MCPPath && path != rules.RecoveryPath && path != peerv1connect.PeerServiceFetchProcedure && !slices.Contains(all, path) {
+	for path, rule := range rules.All() {
+		if !rule.ForMetrics && path != link.Path && path != rules.MCPPath && path != rules.RecoveryPath && path != peerv1connect.PeerServiceFetchProcedure && !slices.Contains(all, path) {
 			t.Errorf("rule for %s, which is no call", path)
 		}
 	}

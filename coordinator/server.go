@@ -36,6 +36,7 @@ func (c *Coordinator) routes() http.Handler {
 	calls.Handle(peerv1connect.PeerServiceFetchProcedure, c.relay.ServeFetch())
 	calls.Handle(rules.RecoveryPath, connect.NewUnaryHandler(rules.RecoveryPath, c.recovery.FromMember, opts...))
 	calls.Handle(link.Path, c.acceptor.ServeLink())
+	handleScrapes(c, calls)
 	calls.Handle(rules.MCPPath, c.mcp.ServeMCP(c.authorizer.Authorize(calls)))
 
 	api := inbox.IgnoreObservers(auth.WithRequest(c.observed(c.limiter.Bound(c.proxy.Leading(c.authorizer.Authorize(c.proxy.Duplex(bodies.Meter(gateway.Unbuffered(calls))))), maxRequest))))

@@ -31,6 +31,7 @@ import (
 	"skerry.internal/coordinator/internal/replication"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/runners"
+	"skerry.internal/coordinator/internal/scrape"
 	"skerry.internal/coordinator/internal/snapshots"
 	"skerry.internal/coordinator/internal/toolservice"
 	"skerry.internal/coordinator/internal/transfer"
@@ -90,6 +91,7 @@ type parts struct {
 	pools       *pools.Manager
 	instances   *instances.Service
 	gangs       *gangs.Director
+	scrapes     *scrape.Runners
 
 	history       historyParts
 	locator       *instances.Locator
@@ -152,12 +154,13 @@ func (c *Coordinator) wireRunners() {
 	c.inboxes = &inbox.Service{Store: c.node}
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version, KeepAlive: c.cfg.KeepAlive.D()}
 	c.guard = &usage.Guard{Store: c.node, Links: c.links, Collector: c.collector, Live: c.router.LiveWorkspace}
+	c.scrapes = &scrape.Runners{Store: c.node, Links: c.links, Logger: c.logger}
 	wireImages(c)
 	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies,
 		Instances: c.holdings.Mover, Names: c.holdings.Index, Images: c.imageReplicas, Holdings: c.holdings.Last}
 	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,
 		Handover:      c.handover,
-		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: c.history.collectLast(c.collector), CheckQuota: c.guard.Check, Holdings: c.holdings})
+		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: collectLast(c), CheckQuota: c.guard.Check, Holdings: c.holdings})
 	c.executions = routing.ExecutionRouter{Router: c.router, Held: c.pools.Executions}
 	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
 	c.artifacts.Recipes = artifact.Recipes{Artifacts: c.artifacts, Execution: c.executions.Read, StorageLeft: c.guard.StorageLeft}
@@ -204,7 +207,11 @@ func wireInstances(c *Coordinator) {
 func (c *Coordinator) wireLeader() {
 	c.leadership.Prepare = []func(context.Context) error{c.members.InitCluster, c.leadership.SayLineage, c.members.RecordSelf,
 		c.members.ReconcileMembers, c.members.RaiseVersion, c.authority.InitAuthority, c.firstAdmin}
-	c.leadership.Gained, c.leadership.Lost = c.acceptor.ExpectRunners, c.links.Drop
+	c.leadership.Gained = func() {
+		c.acceptor.ExpectRunners()
+		c.scrapes.Begin()
+	}
+	c.leadership.Lost = c.links.Drop
 	c.leadership.Tasks = []func(context.Context){
 		c.snapshots.Run,
 		c.collector.CollectUsage, c.collector.SampleStorage,

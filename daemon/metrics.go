@@ -7,14 +7,13 @@ import (
 	"net"
 	"net/http"
 	"runtime"
-	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	dto "github.com/prometheus/client_model/go"
 
+	"skerry.internal/internal/telemetry/exposition"
 	"skerry.internal/internal/telemetry/panics"
 )
 
@@ -41,7 +40,7 @@ func NewRegistry(daemon, version string) *prometheus.Registry {
 // on ln until ctx ends. It owns ln. Nothing there needs a token.
 func ServeMetrics(ctx context.Context, ln net.Listener, gatherer prometheus.Gatherer, health http.Handler) error {
 	mux := http.NewServeMux()
-	mux.Handle("/metrics", promhttp.HandlerFor(reportingGatherer{gatherer}, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
+	mux.Handle("/metrics", promhttp.HandlerFor(exposition.Gatherer{Gatherer: gatherer}, promhttp.HandlerOpts{MaxRequestsInFlight: 4}))
 	mux.Handle("/", health)
 	server := &http.Server{Handler: panics.Handler(nil, mux), ReadHeaderTimeout: headerTimeout, WriteTimeout: writeTimeout}
 	ended := make(chan error, 1)
@@ -60,21 +59,6 @@ func ServeMetrics(ctx context.Context, ln net.Listener, gatherer prometheus.Gath
 		return fmt.Errorf("serve metrics: %w", err)
 	}
 	return nil
-}
-
-// reportingGatherer reports the panics of collectors, which the registry turns into errors.
-type reportingGatherer struct{ prometheus.Gatherer }
-
-// Gather returns the other metrics after a panic, because the count of panics is one of them.
-func (g reportingGatherer) Gather() ([]*dto.MetricFamily, error) {
-	families, err := g.Gatherer.Gather()
-	if err != nil {
-		if value, stack, ok := strings.Cut(err.Error(), "\nstack trace="); ok {
-			panics.ReportText(nil, "collecting metrics", value, stack)
-			return families, nil
-		}
-	}
-	return families, err
 }
 
 // Health answers /healthz always and /readyz by ready.

@@ -26,6 +26,7 @@ import (
 	"skerry.internal/internal/base/dirlock"
 	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/trustdir"
+	"skerry.internal/internal/telemetry/exposition"
 	"skerry.internal/internal/telemetry/tracing"
 	"skerry.internal/proto/identity"
 	"skerry.internal/proto/ids"
@@ -295,7 +296,7 @@ func (d *Daemon) openCalls() error {
 	d.applySettings(&calls)
 	d.services = rpc.New(calls, d.engine, d.workspaces, d.store, d.deps.Logger)
 	d.services.ServeLeases(d.leases, d.relay.admitLease)
-	d.handler = d.tracer.Handler(d.services.Handler())
+	d.handler = exposition.OnLink(exposition.Of(d.deps.Metrics), d.tracer.Handler(d.services.Handler()))
 	return nil
 }
 

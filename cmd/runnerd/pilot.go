@@ -84,7 +84,7 @@ func (o *pilotOptions) run(cmd *cobra.Command, args []string) (err error) {
 
 func (o *pilotOptions) load(endpoints []string) (cfg runnerd.Config, err error) {
 	cfg = runnerd.DefaultConfig()
-	cfg.Name = o.Name
+	cfg.Name, cfg.MetricsListen = o.Name, "" // Prometheus reads a pilot through its link
 	if err := config.Load(&cfg, config.Source{Path: o.config, EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ()}); err != nil {
 		return cfg, err
 	}

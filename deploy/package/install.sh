@@ -35,7 +35,9 @@ done
 
 put 644 share/skerry/examples deploy/examples/*.yaml deploy/nginx/*.conf
 put 644 share/skerry/apparmor deploy/apparmor/skerry
-put 644 share/skerry/monitoring deploy/prometheus/rules/skerry.yml deploy/grafana/*.json
+# Earlier releases had skerry.yml only here, and users' rule_files may name it.
+put 644 share/skerry/monitoring deploy/prometheus/prometheus.yml deploy/prometheus/rules/skerry.yml deploy/grafana/*.json
+put 644 share/skerry/monitoring/rules deploy/prometheus/rules/*.yml
 put 644 share/skerry/demo deploy/demo/{analyse.py,proteins.fasta}
 put 755 share/skerry/demo deploy/demo/run.sh
 put 644 share/doc/skerry README.md LICENSE

@@ -1,5 +1,7 @@
-# Scrapes Skerry's daemons. Copy this directory to /etc/prometheus/, or take over
-# what is below scrape_configs and rule_files. docs/monitoring.md says more.
+# Discovers and scrapes all of Skerry's daemons, including pilots. docs/monitoring.md says more.
+# 1. Copy this file and rules/ to /etc/prometheus/.
+# 2. Put skerry.token (skerry token create --metrics prometheus) and cluster-ca.crt beside it.
+# 3. Replace head:7420 with the address of your coordinator.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -11,12 +13,29 @@ rule_files:
 #   alertmanagers:
 #     - static_configs: [{targets: ["127.0.0.1:9093"]}]
 
-# The rules and the dashboard go by these names of jobs and by the label cluster,
-# which the files of targets set. Prometheus reads those again when they change.
+# The rules and dashboards expect these names of jobs, and the label cluster.
 scrape_configs:
   - job_name: skerry-coordinator
-    file_sd_configs:
-      - files: [targets/coordinators.yml]
+    authorization: &token {type: Bearer, credentials_file: skerry.token}
+    tls_config: &trust {ca_file: cluster-ca.crt}
+    http_sd_configs:
+      - url: https://head:7420/metrics/discovery/coordinators
+        authorization: *token
+        tls_config: *trust
+        refresh_interval: 15s
+    relabel_configs: &relabel
+      - {target_label: cluster, replacement: main}
+      # A relayed target is read at the address where it was discovered.
+      - {source_labels: [__meta_skerry_relayed, __meta_url], regex: "true;(https?)://.*", target_label: __scheme__}
+      - {source_labels: [__meta_skerry_relayed, __meta_url], regex: "true;https?://([^/]+)/.*", target_label: __address__}
+
   - job_name: skerry-runner
-    file_sd_configs:
-      - files: [targets/runners.yml]
+    authorization: *token
+    tls_config: *trust
+    http_sd_configs:
+      # List one URL only: each further one would scrape every runner again.
+      - url: https://head:7420/metrics/discovery/runners
+        authorization: *token
+        tls_config: *trust
+        refresh_interval: 15s
+    relabel_configs: *relabel

@@ -111,7 +111,7 @@ func (r *Recorder) covers(rule rules.Rule) bool {
 	}
 	switch rule.GetRole() {
 	case skerryv1.Role_ROLE_ADMIN:
-		return r.options.Reads || rule.Method.IsStreamingServer()
+		return r.options.Reads || rule.Method != nil && rule.Method.IsStreamingServer()
 	case skerryv1.Role_ROLE_AGENT:
 		return r.options.Reads
 	}
@@ -129,6 +129,9 @@ func actionOf(path string) string {
 		return actionAdminToken
 	case runnerlink.Path:
 		return actionConnect
+	}
+	if rules.For(path).ForMetrics {
+		return "ReadMetrics"
 	}
 	return actionUnknown
 }

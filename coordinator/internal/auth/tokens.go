@@ -18,6 +18,7 @@ import (
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/tokenrole"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -126,6 +127,9 @@ func NewToken(req *skerryv1.CreateTokenRequest, now time.Time) (*raftlogv1.Token
 	token := &raftlogv1.Token{Id: id, Hash: hash[:], Role: role, Subject: req.GetSubject(),
 		Project: req.GetProject(), Description: req.GetDescription(), NetworkPolicies: req.GetNetworkPolicies(),
 		Permissions: req.GetPermissions(), Runners: req.GetRunners()}
+	if role == tokenrole.Metrics { // no agent can take this name, and so have the token revoked with its own
+		token.Subject = role + "/" + token.Subject
+	}
 	if s := req.GetExpiresS(); s != 0 {
 		token.Expires = timestamppb.New(now.Add(time.Duration(s) * time.Second))
 	}
@@ -134,9 +138,9 @@ func NewToken(req *skerryv1.CreateTokenRequest, now time.Time) (*raftlogv1.Token
 
 func checkToken(role string, req *skerryv1.CreateTokenRequest) error {
 	switch role {
-	case skerryv1.RoleAgent, skerryv1.RoleAdmin, skerryv1.RoleRunner:
+	case skerryv1.RoleAgent, skerryv1.RoleAdmin, skerryv1.RoleRunner, tokenrole.Metrics:
 	default:
-		return problem.Invalid("role", "use agent, admin or runner", "unknown role")
+		return problem.Invalid("role", "use agent, admin, runner or metrics", "unknown role")
 	}
 	switch {
 	case !input.NamePattern.MatchString(req.GetSubject()):

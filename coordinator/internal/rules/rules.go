@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"skerry.internal/internal/api/tokenrole"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
 	_ "skerry.internal/proto/skerry/peer/v1" // registers PeerService
@@ -27,6 +28,14 @@ const (
 	// RecoveryPath issues an admin token. It is served on the admin socket, and on
 	// the API port to other coordinators.
 	RecoveryPath = "/skerry/v1/admin-token"
+)
+
+// Paths for Prometheus. They are all that a token with the role metrics may call.
+const (
+	CoordinatorTargetsPath = "/metrics/discovery/coordinators"
+	RunnerTargetsPath      = "/metrics/discovery/runners"
+	CoordinatorMetricsPath = "/metrics/coordinator"
+	RunnerMetricsPath      = "/metrics/runner"
 )
 
 // Permissions are those that a token can name.
@@ -58,6 +67,8 @@ type Rule struct {
 	Method protoreflect.MethodDescriptor
 	// Key is the request field to route by. It is nil if the RPC has its own handler.
 	Key protoreflect.FieldDescriptor
+	// ForMetrics also admits tokens with the role metrics.
+	ForMetrics bool
 }
 
 // byPath is lazy, because the CLI links this package.
@@ -70,7 +81,12 @@ func For(path string) Rule { return byPath()[path] }
 func All() iter.Seq2[string, Rule] { return maps.All(byPath()) }
 
 // Roles returns the roles that may make the call.
-func (r Rule) Roles() []string { return roles[r.GetRole()] }
+func (r Rule) Roles() []string {
+	if r.ForMetrics {
+		return append([]string{tokenrole.Metrics}, roles[r.GetRole()]...)
+	}
+	return roles[r.GetRole()]
+}
 
 // Open reports whether the handler authenticates the caller itself.
 func (r Rule) Open() bool { return r.GetRole() == skerryv1.Role_ROLE_OPEN }
@@ -87,6 +103,11 @@ func load() map[string]Rule {
 		MCPPath:      {Rule: &skerryv1.Rule{Role: skerryv1.Role_ROLE_AGENT}},
 		RecoveryPath: {Rule: &skerryv1.Rule{Role: skerryv1.Role_ROLE_COORDINATOR}},
 		link.Path:    {Rule: &skerryv1.Rule{Role: skerryv1.Role_ROLE_RUNNER}},
+
+		CoordinatorTargetsPath: forMetrics(skerryv1.Route_ROUTE_LOCAL),
+		CoordinatorMetricsPath: forMetrics(skerryv1.Route_ROUTE_LOCAL),
+		RunnerTargetsPath:      forMetrics(skerryv1.Route_ROUTE_LEADER),
+		RunnerMetricsPath:      forMetrics(skerryv1.Route_ROUTE_LEADER),
 	}
 	for _, file := range slices.Collect(protoregistry.GlobalFiles.RangeFiles) {
 		for i := range file.Services().Len() {
@@ -104,6 +125,10 @@ func load() map[string]Rule {
 		}
 	}
 	return all
+}
+
+func forMetrics(route skerryv1.Route) Rule {
+	return Rule{Rule: &skerryv1.Rule{Role: skerryv1.Role_ROLE_ADMIN, Effect: skerryv1.Effect_EFFECT_READ, Route: route}, ForMetrics: true}
 }
 
 // resolve validates the rule and sets Key.

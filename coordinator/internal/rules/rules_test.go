@@ -52,6 +52,9 @@ var expected = map[access]string{
 
 func TestRulesGrantTheExpectedAccess(t *testing.T) {
 	want := map[string]access{MCPPath: {roles: "agent admin"}, RecoveryPath: {roles: "coordinator"}, link.Path: {roles: "runner"}}
+	for _, path := range []string{CoordinatorTargetsPath, CoordinatorMetricsPath, RunnerTargetsPath, RunnerMetricsPath} {
+		want[path] = access{roles: "metrics admin", reads: true}
+	}
 	for a, names := range expected {
 		for name := range strings.FieldsSeq(names) {
 			want[name] = a

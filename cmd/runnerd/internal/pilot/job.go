@@ -45,8 +45,8 @@ func (o Options) Confine(ctx context.Context, cfg runnerd.Config, job slurm.Allo
 	maps.Copy(labels, cfg.Labels)
 	maps.Copy(labels, o.Labels)
 	cfg.Labels, cfg.Slots = labels, cmp.Or(o.Slots, cfg.Slots)
-	// Pilots can share a node, so none listens on a port.
-	cfg.MetricsListen, cfg.REAPI.Listen, cfg.Peer = "", "", runnerd.Peer{}
+	// Pilots can share a node, so none listens on a port unless metrics_listen is set.
+	cfg.REAPI.Listen, cfg.Peer = "", runnerd.Peer{}
 	// Slurm owns the job's cgroup, and containerd would start processes outside it.
 	cfg.Sandbox.NoCgroups, cfg.Sandbox.Backends, cfg.Resources.EnforceMemory = true, defaults.Sandbox.Backends, false
 	cfg.Resources.CPUs = float64(job.CPUs)

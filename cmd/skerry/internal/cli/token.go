@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/api/tokenrole"
 	"skerry.internal/internal/api/toolpolicy"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -20,7 +21,7 @@ func tokenCommand(a *app) *cobra.Command {
 
 func tokenCreate(a *app) *cobra.Command {
 	req := &skerryv1.CreateTokenRequest{}
-	var agent, runner string
+	var agent, runner, metrics string
 	var admin bool
 	var expires time.Duration
 	c := &cobra.Command{
@@ -28,11 +29,15 @@ func tokenCreate(a *app) *cobra.Command {
 		Long: "Create a token and print its secret once. An admin can create any token. An agent can create tokens for itself and its\n" +
 			"children; a new name becomes a child. These never exceed its own token's permissions, runners, network policies or lifetime,\n" +
 			"and are revoked with it.",
-		Example: "  skerry token create --agent alice --project genomics --expires 720h\n  skerry token create --agent alice --network pypi --network conda\n  skerry token create --agent helper --permission shell --runner-scope 'gpu-*' --expires 2h\n  skerry token create --agent flow --profile relavium --allow-command 'make test'\n  skerry token create --runner node17",
+		Example: "  skerry token create --agent alice --project genomics --expires 720h\n  skerry token create --agent alice --network pypi --network conda\n  skerry token create --agent helper --permission shell --runner-scope 'gpu-*' --expires 2h\n  skerry token create --agent flow --profile relavium --allow-command 'make test'\n  skerry token create --runner node17\n  skerry token create --metrics prometheus",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			switch {
+			case metrics != "" && (agent != "" || runner != "" || admin):
+				return errors.New("--metrics cannot be combined with --agent, --runner or --admin")
+			case metrics != "":
+				req.Role, req.Subject = tokenrole.Metrics, metrics
 			case (agent == "") == (runner == ""):
-				return errors.New("give exactly one of --agent and --runner")
+				return errors.New("give exactly one of --agent and --runner, or --metrics")
 			case runner != "":
 				req.Role, req.Subject = skerryv1.RoleRunner, runner
 			case admin:
@@ -51,6 +56,7 @@ func tokenCreate(a *app) *cobra.Command {
 	}
 	c.Flags().StringVar(&agent, "agent", "", "agent that the token is for")
 	c.Flags().StringVar(&runner, "runner", "", "runner that the token is for")
+	c.Flags().StringVar(&metrics, "metrics", "", "Prometheus server that the token is for; it can only read metrics")
 	c.Flags().BoolVar(&admin, "admin", false, "give the agent's token the admin role")
 	c.Flags().StringVar(&req.Project, "project", "", "project of a new agent")
 	c.Flags().DurationVar(&expires, "expires", 0, "lifetime of the token, such as 720h (default: until revoked)")

@@ -1,0 +1,27 @@
+package scrape
+
+import (
+	"encoding/json"
+	"net/http"
+)
+
+// relayLabel marks a target that is read at the address where it was discovered. Only
+// Prometheus knows that address, which may be a load balancer's, so its configuration fills it in.
+const relayLabel = "__meta_skerry_relayed"
+
+// target is an entry of Prometheus' HTTP service discovery.
+type target struct {
+	Targets []string          `json:"targets"`
+	Labels  map[string]string `json:"labels"`
+}
+
+// newTarget returns a relayed target. Its address is reserved, so that a configuration
+// that does not replace it sends the token nowhere.
+func newTarget(instance, path string) target {
+	return target{Targets: []string{"relabel-the-address.invalid"}, Labels: map[string]string{"instance": instance, "__metrics_path__": path, relayLabel: "true"}}
+}
+
+func writeTargets(w http.ResponseWriter, targets []target) {
+	w.Header().Set("Content-Type", "application/json")
+	_ = json.NewEncoder(w).Encode(targets) // the caller may have left
+}
