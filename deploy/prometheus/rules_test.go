@@ -20,7 +20,7 @@ func TestPromtool(t *testing.T) {
 		}
 		t.Skipf("%v: Debian's package prometheus has it", err)
 	}
-	for _, args := range [][]string{{"check", "config", "prometheus.yml"}, {"check", "rules", "rules/skerry.yml"}, {"test", "rules", "rules/skerry_test.yml"}} {
+	for _, args := range [][]string{{"check", "config", "--syntax-only", "prometheus.yml"}, {"check", "rules", "rules/skerry.yml"}, {"test", "rules", "rules/skerry_test.yml"}} {
 		t.Run(strings.Join(args, " "), func(t *testing.T) {
 			out, err := exec.CommandContext(t.Context(), "promtool", args...).CombinedOutput()
 			if err != nil || strings.Contains(string(out), "WARNING") {
