@@ -27,8 +27,11 @@ type chip struct {
 	probing bool
 
 	*chipHealth
-	use   chipUse
-	reset chipReset
+	use    chipUse
+	access chipAccess
+	reset  chipReset
+	// nextEvent is Device.NextEvent of the previous scan.
+	nextEvent uint64
 }
 
 // barred returns the state of a chip that no probe can bring back, and why. Otherwise it returns "".

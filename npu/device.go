@@ -32,7 +32,7 @@ type DeviceID string
 type Health string
 
 // Values of Health. All but HealthOK and HealthWarning keep a chip from being
-// offered.
+// offered, unless its fault codes say otherwise.
 const (
 	HealthOK       Health = "ok"
 	HealthWarning  Health = "warning"
@@ -69,6 +69,9 @@ type Device struct {
 	// NextEvent is above the Seq of all events so far, or 0 if they cannot be read.
 	NextEvent uint64 `json:",omitempty"`
 
+	// ResetsHost is set if a reset of this chip can reset all chips of the host.
+	ResetsHost bool `json:",omitempty"`
+
 	Health Health
 	// Fault says why the device can't be offered though the host has it: it has no
 	// device node, say. Nil: it may be.
@@ -94,6 +97,8 @@ type Readings struct {
 	Temperature *float64 // degrees Celsius
 	Processes   []Process
 	Events      []Event `json:"-"`
+	// Warned is set if the chip's health is a warning, which only its codes can explain.
+	Warned bool `json:"-"`
 }
 
 // Event is a fault that the kernel driver logged. The chip may work again.
@@ -155,6 +160,8 @@ type Fault struct {
 	Event string `json:",omitempty"`
 	// ByProgram is set if that code means an error in the program that used the chip.
 	ByProgram bool `json:",omitempty"`
+	// Action is that of the code. Empty means ActionProgram with ByProgram, and else ActionWithdraw.
+	Action Action `json:",omitempty"`
 }
 
 // MaxDetail bounds Fault.Detail, in bytes.

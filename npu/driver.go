@@ -30,6 +30,11 @@ type Refresher interface {
 	Refresh(ctx context.Context, devices []Device) (Scan, error)
 }
 
+// diagnoser is a Driver with a slower Refresh, for chips that are under suspicion.
+type diagnoser interface {
+	Diagnose(ctx context.Context, devices []Device) (Scan, error)
+}
+
 // Exerciser is a Driver with a probe that uses the chip.
 type Exerciser interface {
 	// Exercise returns a probe that fails with ReasonUnusable, with ReasonNoRuntime, or with
@@ -123,6 +128,10 @@ type Probe struct {
 	Judge func(code int, stdout []byte) *Fault
 	// Read, if set, returns the readings in the output of a probe that passed.
 	Read func(stdout []byte) Readings
-	// Explain, if set, runs after ReasonUnhealthy. Its fault has the vendor's code.
+	// Explain, if set, runs after ReasonUnhealthy, a warning or a failed lease. Its fault has the
+	// vendor's code. With ActionIgnore, the chip can be used.
 	Explain *Probe
+	// WholeCard, if set, reads what this probe cannot, in a sandbox with all chips of the card.
+	// It runs instead if scans cannot read the chip and the card is idle.
+	WholeCard *Probe
 }

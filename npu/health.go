@@ -25,6 +25,10 @@ type HealthConfig struct {
 	Reset func(ctx context.Context, d Device) error
 	// ResetHost says that Reset affects all chips of the driver.
 	ResetHost bool
+	// ResetLimit replaces ResetTimeout unless it is 0.
+	ResetLimit time.Duration
+	// Codes replaces the actions of events. A driver applies its own table to codes that last.
+	Codes FaultTable
 }
 
 // HealthLedger is a Ledger that also stores quarantines and the incidents of leases.

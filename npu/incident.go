@@ -31,7 +31,14 @@ const (
 	Stopped
 	// Continues is for the end of one command in a longer lease.
 	Continues
+	// ContinuesAfterFailure is Continues for a command that failed.
+	ContinuesAfterFailure
 )
+
+func (o Outcome) failed() bool { return o == Failed || o == ContinuesAfterFailure }
+
+// Final reports whether the lease's processes have ended.
+func (o Outcome) Final() bool { return o != Continues && o != ContinuesAfterFailure }
 
 // broken reports whether a fault is the chip's, and not that of a tool or a setting.
 func broken(f *Fault) bool {
@@ -62,10 +69,12 @@ func weight(f *Fault) int {
 		return 1
 	case f.ByProgram:
 		return 2
-	case f.Event == "":
+	case f.Action == ActionDrain:
 		return 3
+	case f.Event == "":
+		return 4
 	}
-	return 4
+	return 5
 }
 
 // repeats reports whether f is a known alarm again, but without its code. An Ascend chip's code
@@ -82,6 +91,44 @@ func (k *Keeper) noteFault(c *chip, f *Fault) {
 	if in := k.incident(c); weight(f) > weight(in.Fault) && !repeats(f, in.Fault) {
 		in.Fault, c.Suspect = f, true
 	}
+	k.quarantineByCode(c, f)
+}
+
+// noteUnread blames the cluster for a chip that its tool cannot read after a failure. mu is held.
+func (k *Keeper) noteUnread(c *chip, why *Fault) {
+	// The tool's own words can have paths of the host.
+	k.noteFault(c, &Fault{Reason: why.Reason, Code: why.Code, Detail: "it could not be read after the failure"})
+}
+
+// confirmUnread reads again those chips that the latest refresh could not, because the tools fail now and then.
+func (k *Keeper) confirmUnread(ctx context.Context, devices []Device, vacant bool) {
+	k.mu.Lock()
+	unread := slices.DeleteFunc(slices.Clone(devices), func(d Device) bool {
+		c := k.chip(d.ID)
+		return c.use.unread == nil || k.noted(c).Spoils(Failed)
+	})
+	k.mu.Unlock()
+	if len(unread) == 0 || !pause.For(ctx, handOver) {
+		return
+	}
+	k.refresh(ctx, unread, vacant)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for _, d := range unread {
+		if c := k.chip(d.ID); c.use.unread != nil && ctx.Err() == nil {
+			k.noteUnread(c, c.use.unread)
+		}
+	}
+}
+
+// noted returns the fault that a chip's lease has so far, or nil. mu is held.
+func (k *Keeper) noted(c *chip) *Fault {
+	if l := k.book.Leases[k.holder(c)]; l != nil {
+		if i := slices.IndexFunc(l.Incidents, func(in Incident) bool { return in.Device == c.device.ID }); i >= 0 {
+			return l.Incidents[i].Fault
+		}
+	}
+	return nil
 }
 
 // noteHealth examines the latest scan of a chip. mu is held.
@@ -93,13 +140,23 @@ func (k *Keeper) noteHealth(c *chip) {
 	} else {
 		c.reset.brokenSince = time.Time{}
 	}
+	k.noteEvents(c)
+}
+
+// noteEvents examines the events since the chip's lease began, or else since the previous scan. mu is held.
+func (k *Keeper) noteEvents(c *chip) {
+	from := c.nextEvent
 	for _, granted := range k.queue.grants[k.holder(c)].Devices {
-		for _, e := range d.Readings.Events {
-			if granted.ID == d.ID && granted.NextEvent > 0 && e.Seq >= granted.NextEvent {
-				k.noteFault(c, e.Fault)
-			}
+		if granted.ID == c.device.ID {
+			from = granted.NextEvent
 		}
 	}
+	for _, e := range c.device.Readings.Events {
+		if f := k.cfg.Health.Codes.apply(e.Fault); from > 0 && e.Seq >= from && f.Action != ActionIgnore {
+			k.noteFault(c, f)
+		}
+	}
+	c.nextEvent = max(c.nextEvent, c.device.NextEvent)
 }
 
 // Incidents returns what is known of a lease so far, also for an hour after its end.
@@ -112,8 +169,8 @@ func (k *Keeper) Incidents(id string) []Incident {
 	return nil
 }
 
-// Conclude examines the chips of a lease before Release, and returns its incidents. Except with Continues,
-// no process of the lease may be alive. Except with Failed, it reads the chips once and does not wait.
+// Conclude examines the chips of a lease before Release, and returns its incidents. With a final outcome,
+// no process of the lease may be alive. Except after a failure, it reads the chips once and does not wait.
 // It fails only if ctx ends.
 func (k *Keeper) Conclude(ctx context.Context, id string, outcome Outcome) ([]Incident, error) {
 	g, held := k.Lease(id)
@@ -124,10 +181,13 @@ func (k *Keeper) Conclude(ctx context.Context, id string, outcome Outcome) ([]In
 		return nil, err
 	}
 	var chips []*chip
-	if outcome != Continues {
+	if outcome.Final() {
 		chips = k.vacate(g, outcome)
 	}
-	scanned := k.refresh(ctx, g.Devices, outcome != Continues)
+	scanned := k.refresh(ctx, g.Devices, outcome.Final())
+	if scanned && outcome.failed() {
+		k.confirmUnread(ctx, g.Devices, outcome.Final())
+	}
 	var all sync.WaitGroup
 	for _, c := range chips {
 		all.Go(func() { k.examine(ctx, c, scanned, outcome) })
@@ -143,7 +203,7 @@ func (k *Keeper) vacate(g Grant, outcome Outcome) (chips []*chip) {
 	defer k.mu.Unlock()
 	for _, d := range g.Devices {
 		c := k.chip(d.ID)
-		c.use.ended, c.use.shown = time.Now(), nil
+		c.use.ended, c.use.shown, c.access.lent = time.Now(), nil, false
 		if driver := k.drivers[c.driver]; driver != nil && (c.use.scanned || driver.Probe(d).Read != nil) {
 			chips = append(chips, c)
 		} else if s := k.scans[d.Kind]; driver == nil && s != nil {
@@ -162,7 +222,7 @@ func (k *Keeper) examine(ctx context.Context, c *chip, scanned bool, outcome Out
 	for {
 		var fault *Fault
 		if !scanned {
-			fault = k.probeChip(ctx, c)
+			fault = k.probeAfter(ctx, c, outcome)
 		}
 		if fault == nil && outcome == Failed {
 			fault = k.exercise(ctx, c)
@@ -186,4 +246,21 @@ func (k *Keeper) examine(ctx context.Context, c *chip, scanned bool, outcome Out
 		}
 		k.refresh(ctx, []Device{device}, true)
 	}
+}
+
+// probeAfter is probeChip at the end of a lease. After a failure, it notes a chip that two probes cannot read.
+func (k *Keeper) probeAfter(ctx context.Context, c *chip, outcome Outcome) *Fault {
+	// ReasonProbe is a failure of the probe's sandbox, and says nothing about the chip.
+	unread := func(f *Fault) bool { return f != nil && !broken(f) && !inUse(f) && f.Reason != ReasonProbe }
+	fault := k.probeChip(ctx, c)
+	if outcome != Failed || !unread(fault) || !pause.For(ctx, handOver) {
+		return fault
+	}
+	fault = k.probeChip(ctx, c)
+	if unread(fault) && ctx.Err() == nil {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.noteUnread(c, fault)
+	}
+	return fault
 }

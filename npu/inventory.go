@@ -63,10 +63,7 @@ func (k *Keeper) took(driver string, began time.Time, scan Scan, err error) {
 // blind notes a scan that failed. The devices are offered on for a while: each is
 // probed before a lease.
 func (k *Keeper) blind(driver string, s *scanState, err error) {
-	fault, ok := err.(*Fault) //nolint:errorlint // Scan's contract
-	if !ok {
-		fault = Faultf(ReasonToolFailed, "%v", err)
-	}
+	fault := asFault(err)
 	s.fault = fault
 	s.failures++
 	if s.failures == 1 || s.failures == blindAfter {
@@ -80,6 +77,14 @@ func (k *Keeper) blind(driver string, s *scanState, err error) {
 			k.faulty(c, fault)
 		}
 	}
+}
+
+// asFault converts the error of a scan.
+func asFault(err error) *Fault {
+	if fault, ok := err.(*Fault); ok { //nolint:errorlint // Scan's contract
+		return fault
+	}
+	return Faultf(ReasonToolFailed, "%v", err)
 }
 
 func (k *Keeper) found(driver string, began time.Time, scan Scan) {
@@ -291,6 +296,7 @@ func (k *Keeper) setDrained(id DeviceID, drained bool) (bool, error) {
 	}
 	if !drained {
 		c.acquit()
+		c.access.alarm = nil
 	}
 	c.since, c.tries = time.Now(), 0
 	k.settle(c)

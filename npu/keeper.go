@@ -55,6 +55,7 @@ func (c KeeperConfig) withDefaults() KeeperConfig {
 	c.FreshFor = cmp.Or(c.FreshFor, 5*time.Minute)
 	c.ReclaimWithin = cmp.Or(c.ReclaimWithin, time.Minute)
 	c.RetryMax = cmp.Or(c.RetryMax, time.Minute)
+	c.Health.ResetLimit = cmp.Or(c.Health.ResetLimit, ResetTimeout)
 	if c.Changed == nil {
 		c.Changed = func() {}
 	}
@@ -120,7 +121,8 @@ func NewKeeper(ctx context.Context, cfg KeeperConfig, drivers []Driver, ledger L
 	now := time.Now()
 	for _, g := range open {
 		for _, d := range g.Devices {
-			k.chip(d.ID).device = d
+			c := k.chip(d.ID)
+			c.device, c.access.lent = d, true
 		}
 		k.queue.Restore(g, now)
 		k.queue.Charge(g.Request.payer(), float64(len(g.Devices))*max(now.Sub(g.At), 0).Seconds(), now, now)
@@ -228,6 +230,7 @@ func (k *Keeper) Acquire(ctx context.Context, r Request) (Grant, error) {
 		select {
 		case g := <-granted:
 			if k.confirmed(ctx, g) {
+				k.lend(ctx, g)
 				return g, k.begin(ctx, g)
 			}
 			if ctx.Err() != nil {
@@ -277,7 +280,9 @@ func (k *Keeper) unused(g Grant) {
 	k.queue.End(g.Request.ID, time.Now())
 	delete(k.book.Leases, g.Request.ID)
 	for _, d := range g.Devices {
-		k.settle(k.chip(d.ID))
+		c := k.chip(d.ID)
+		c.access.lent = false
+		k.settle(c)
 	}
 }
 
@@ -325,7 +330,7 @@ func (k *Keeper) Release(id string) {
 	for _, d := range g.Devices {
 		c := k.chip(d.ID)
 		c.passed, c.since, c.tries = time.Time{}, now, 0
-		c.use.ended, c.reset.brokenSince = now, time.Time{}
+		c.use.ended, c.reset.brokenSince, c.access.lent = now, time.Time{}, false
 		k.settle(c)
 	}
 	k.mu.Unlock()

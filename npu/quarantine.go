@@ -38,6 +38,8 @@ func (k *Keeper) exercise(ctx context.Context, c *chip) *Fault {
 	switch {
 	case device.Fault != nil:
 		return device.Fault
+	case needsAdmin(c.Quarantine):
+		return c.Quarantine
 	case c.use.shown != nil && !k.cfg.Health.Share:
 		return c.use.shown
 	case !can, k.cfg.Health.SkipExercise:
@@ -49,11 +51,11 @@ func (k *Keeper) exercise(ctx context.Context, c *chip) *Fault {
 	}
 	ended := c.use.ended
 	k.mu.Unlock()
-	fault, other := k.tryTwice(ctx, c, withProbe{driver, exerciser.Exercise(device)}, device)
+	fault, other := k.tryTwice(ctx, c, withProbe{Driver: driver, probe: exerciser.Exercise(device)}, device)
 	k.mu.Lock()
 	switch {
 	case ctx.Err() != nil:
-		return Faultf(ReasonTimeout, "the probe was cancelled")
+		return cancelled()
 	case other != nil:
 		c.use.ended = ended
 		return other
@@ -75,7 +77,7 @@ func (k *Keeper) tryTwice(ctx context.Context, c *chip, exercise Driver, device 
 		k.mu.Lock()
 		c.use.exercising = true
 		k.mu.Unlock()
-		fault = k.probe(ctx, exercise, device)
+		fault = k.alone(ctx, c, func() *Fault { return k.probe(ctx, exercise, device) })
 		k.mu.Lock()
 		c.use.exercising, c.use.ended = false, time.Now()
 		if s := k.scans[c.driver]; failedOnChip(fault) && !s.exercised && !s.compared {
@@ -107,6 +109,8 @@ func failedOnChip(f *Fault) bool {
 func (k *Keeper) judgeExercise(c *chip, fault *Fault) *Fault {
 	s := k.scans[c.driver]
 	switch {
+	case needsAdmin(c.Quarantine):
+		return c.Quarantine
 	case fault == nil:
 		s.exercised = true
 		c.acquit()
@@ -130,7 +134,7 @@ func (k *Keeper) judgeExercise(c *chip, fault *Fault) *Fault {
 
 func (k *Keeper) otherCardQuarantined(c *chip) bool {
 	for _, other := range k.chips {
-		if other.driver == c.driver && other.Quarantine != nil && !sameCard(other.device, c.device) {
+		if other.driver == c.driver && other.Quarantine != nil && !needsAdmin(other.Quarantine) && !sameCard(other.device, c.device) {
 			return true
 		}
 	}

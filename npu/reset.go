@@ -12,7 +12,7 @@ import (
 const (
 	// MaxResets is how often a chip is reset before it is left to an admin.
 	MaxResets = 3
-	// ResetTimeout limits HealthConfig.Reset.
+	// ResetTimeout is the default of HealthConfig.ResetLimit.
 	ResetTimeout = 10 * time.Minute
 	// resetPostponed is the delay after the last check has prevented a reset. It doubles up to maxPostponed.
 	resetPostponed = 5 * time.Minute
@@ -37,6 +37,9 @@ func sameCard(a, b Device) bool { return a.ID == b.ID || a.Card != Unknown && a.
 // needsReset gives an alarm time to clear by itself, after the lease that may be causing it.
 func (k *Keeper) needsReset(c *chip) bool {
 	since := c.reset.brokenSince
+	if needsAdmin(c.Quarantine) { // a reset would only erase the code
+		return false
+	}
 	return c.Resets < MaxResets && k.holder(c) == "" && (c.Quarantine != nil || !since.IsZero() && time.Since(since) >= k.cfg.ReclaimWithin)
 }
 
@@ -44,7 +47,7 @@ func (k *Keeper) needsReset(c *chip) bool {
 // a lease may use one of them. mu is held.
 func (k *Keeper) resetGroup(c *chip) (group []*chip) {
 	s := k.scans[c.driver]
-	affected := func(d Device) bool { return k.cfg.Health.ResetHost || sameCard(d, c.device) }
+	affected := func(d Device) bool { return k.cfg.Health.ResetHost || c.device.ResetsHost || sameCard(d, c.device) }
 	if s.fault != nil || !s.last.Live || len(s.last.Unreadable) > 0 || s.last.Partial || slices.ContainsFunc(s.last.Excluded, affected) {
 		return nil
 	}
@@ -118,7 +121,7 @@ func (k *Keeper) planResets(driver string) {
 func (k *Keeper) runReset(c *chip, group []*chip) {
 	device, err := k.beginReset(c, group)
 	if err == nil {
-		ctx, cancel := context.WithTimeout(k.ctx, ResetTimeout)
+		ctx, cancel := context.WithTimeout(k.ctx, k.cfg.Health.ResetLimit)
 		failure := k.cfg.Health.Reset(ctx, device)
 		cancel()
 		k.log.Warn("reset command ended", "device", device.ID, "err", failure)
@@ -165,7 +168,7 @@ func (k *Keeper) beginReset(c *chip, group []*chip) (Device, error) {
 		member.Resets++
 	}
 	for _, member := range group {
-		member.ResetUntil, member.Suspect = time.Now().Add(ResetTimeout), true
+		member.ResetUntil, member.Suspect = time.Now().Add(k.cfg.Health.ResetLimit), true
 	}
 	k.mu.Unlock()
 	err := k.saveHealth()

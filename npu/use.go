@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync/atomic"
 	"time"
 )
 
@@ -45,6 +44,8 @@ type chipUse struct {
 	// own has the lease of each listed PID that was seen in one. lingers is set if such a process has ended.
 	own     map[int]string
 	lingers bool
+	// unread is why the latest refresh could not read the chip.
+	unread *Fault
 }
 
 func inUse(f *Fault) bool {
@@ -152,28 +153,38 @@ func (k *Keeper) refresh(ctx context.Context, devices []Device, vacant bool) boo
 	k.mu.Lock()
 	first := k.chip(devices[0].ID)
 	name, scanned := first.driver, first.use.scanned
+	suspect := slices.ContainsFunc(devices, func(d Device) bool { return k.chip(d.ID).Suspect })
 	k.mu.Unlock()
 	if !scanned {
 		return false
 	}
 	began := time.Now()
-	scan, err := rescan(ctx, k.drivers[name], devices)
-	if err != nil {
-		return true
-	}
+	scan, err := rescan(ctx, k.drivers[name], devices, suspect && vacant)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, d := range devices {
-		if i := slices.IndexFunc(scan.Devices, func(s Device) bool { return s.ID == d.ID }); i >= 0 {
+		c := k.chip(d.ID)
+		switch i := slices.IndexFunc(scan.Devices, func(s Device) bool { return s.ID == d.ID }); {
+		case err != nil:
+			c.use.unread = asFault(err)
+		case i < 0:
+			k.missing(c, scan)
+			c.use.unread = c.device.Fault
+		default:
 			k.update(name, began, scan.Devices[i], vacant)
-		} else {
-			k.missing(k.chip(d.ID), scan)
+			c.use.unread = nil
+			if scan.Devices[i].Health == HealthUnknown {
+				c.use.unread = scan.Devices[i].Fault
+			}
 		}
 	}
 	return true
 }
 
-func rescan(ctx context.Context, d Driver, devices []Device) (Scan, error) {
+func rescan(ctx context.Context, d Driver, devices []Device, suspect bool) (Scan, error) {
+	if slow, ok := driverAs[diagnoser](d); ok && suspect {
+		return slow.Diagnose(ctx, devices)
+	}
 	if r, ok := driverAs[Refresher](d); ok {
 		return r.Refresh(ctx, devices)
 	}
@@ -193,47 +204,4 @@ func (k *Keeper) stillAvailable(ctx context.Context, g Grant) bool {
 		}
 	}
 	return true
-}
-
-// withProbe makes a Prober run another probe than the driver's.
-type withProbe struct {
-	Driver
-	probe Probe
-}
-
-func (w withProbe) Probe(Device) Probe { return w.probe }
-
-// probeChip runs the driver's probe on a chip without a process of ours. If scans cannot
-// read the chip, it also fails when the output shows that the chip is busy.
-func (k *Keeper) probeChip(ctx context.Context, c *chip) *Fault {
-	k.mu.Lock()
-	driver, device, scanned := k.drivers[c.driver], c.device, c.use.scanned
-	k.mu.Unlock()
-	if scanned {
-		return k.probe(ctx, driver, device)
-	}
-	plain := driver.Probe(device)
-	if plain.Read == nil {
-		return k.probe(ctx, driver, device)
-	}
-	var readings atomic.Pointer[Readings]
-	reading, began := plain, time.Now()
-	reading.Judge = func(code int, stdout []byte) *Fault {
-		readings.Store(new(plain.Read(stdout)))
-		return plain.Judge(code, stdout)
-	}
-	fault := k.probe(ctx, withProbe{driver, reading}, device)
-	if broken(fault) && plain.Explain != nil {
-		if code := k.probe(ctx, withProbe{driver, *plain.Explain}, device); broken(code) {
-			fault.Event, fault.ByProgram = code.Event, code.ByProgram
-		}
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if fault != nil || readings.Load() == nil {
-		c.use.busy = nil
-		return fault
-	}
-	k.noteUse(c, began, *readings.Load(), true)
-	return c.use.busy
 }

@@ -46,6 +46,8 @@ type NPU struct {
 	// How long a request that does not fit waits before free devices are reserved for it.
 	ReserveAfter config.Duration `yaml:"reserve_after"`
 	Health       NPUHealth       `yaml:"health"`
+	// Actions by fault code, such as "80C98008" or "Xid 62", that replace the built-in ones: ignore, program, drain, withdraw or quarantine.
+	FaultCodes map[string]string `yaml:"fault_codes"`
 }
 
 // AscendPaths are files of the host; empty: the vendor's places.
@@ -97,7 +99,7 @@ const driverAuto = "auto"
 
 func defaultNPU() NPU {
 	return NPU{Drivers: []string{driverAuto}, Only: []string{}, ScanEvery: config.Duration(15e9), Weights: map[string]float64{}, Assets: map[string]string{}, ReserveAfter: config.Duration(600e9), Ascend: AscendPaths{Mounts: []string{}, SetEnv: []string{}, Topology: AscendTopology{Counts: []int{}}},
-		Health: NPUHealth{ResetWait: config.Duration(30e9)},
+		Health: NPUHealth{ResetWait: config.Duration(30e9)}, FaultCodes: map[string]string{},
 		Nvidia: NvidiaPaths{Libraries: []string{}, Mounts: []string{}}, CDI: CDI{Dirs: []string{}, Kinds: []string{}, IgnoreHooks: []string{}}}
 }
 
@@ -123,6 +125,9 @@ func (n NPU) validate() error {
 	if err := n.Health.validate(); err != nil {
 		return err
 	}
+	if err := n.validateCodes(); err != nil {
+		return err
+	}
 	return n.Ascend.validate()
 }
 
@@ -134,7 +139,7 @@ func (n NPU) allDrivers(env driverEnv) []npu.Driver {
 	var out []npu.Driver
 	a := ascend.New(ascend.Config{Dev: n.Ascend.Dev, SMI: n.Ascend.SMI, Driver: n.Ascend.Driver, Toolkit: n.Ascend.Toolkit, Mounts: n.Ascend.Mounts,
 		SetEnv: n.Ascend.SetEnv, DataDir: env.dataDir, RenumberNodes: n.Ascend.RenumberNodes, Topology: n.Ascend.Topology.rules(),
-		Isolation: n.isolation(env), Bwrap: n.Ascend.bwrap(env)})
+		Isolation: n.isolation(env), Bwrap: n.Ascend.bwrap(env), Codes: n.codes()})
 	if wants("ascend", a.Present()) {
 		out = append(out, a)
 	}
@@ -170,7 +175,7 @@ func (d *Daemon) openDevices(ctx context.Context) (err error) {
 	}
 	policy := npu.Policy{Weights: n.Weights, MaxHeld: n.PerAgent, ReserveAfter: n.ReserveAfter.D()}
 	changed := func() { d.engine.Gangs.Announce() } // devices change only after the engine has recovered
-	d.devices, err = devices.Open(ctx, npu.KeeperConfig{Policy: policy, ScanEvery: n.ScanEvery.D(), Changed: changed, Health: n.Health.keeperConfig(d.shim)}, drivers, d.journal, probe, d.deps.Logger)
+	d.devices, err = devices.Open(ctx, npu.KeeperConfig{Policy: policy, ScanEvery: n.ScanEvery.D(), Changed: changed, Health: n.Health.keeperConfig(d.shim, n.codes())}, drivers, d.journal, probe, d.deps.Logger)
 	if err == nil {
 		err = d.devices.Register(d.deps.Metrics, n.MetricsAgents)
 	}

@@ -51,6 +51,8 @@ type Config struct {
 	Isolation *Isolation
 	// Bwrap, if set, is the bubblewrap that hides the chips from the SetEnv scripts.
 	Bwrap string
+	// Codes replaces the built-in actions of fault codes.
+	Codes npu.FaultTable
 }
 
 // Driver is an npu.Driver of Ascend chips.
@@ -70,6 +72,9 @@ type Driver struct {
 	mu sync.Mutex
 	// numbers are what `npu-smi info -m` told last of each chip.
 	numbers map[place]numbered
+	// codes are those that each chip reported last. turn selects the healthy chip whose codes a scan reads.
+	codes map[npu.DeviceID][]string
+	turn  int
 }
 
 // numbered are a chip's numbers, and the bus address that it had then.
@@ -86,7 +91,7 @@ func New(cfg Config) *Driver {
 	cfg.Etc = cmp.Or(cfg.Etc, "/etc")
 	cfg.SMI = cmp.Or(cfg.SMI, installed("/usr/local/bin/npu-smi", "/usr/local/sbin/npu-smi"))
 	cfg.Timeout = cmp.Or(cfg.Timeout, 15*time.Second)
-	return &Driver{cfg: cfg, numbers: map[place]numbered{}, offered: map[npu.DeviceID]npu.Device{}, usable: func(node string) bool {
+	return &Driver{cfg: cfg, numbers: map[place]numbered{}, codes: map[npu.DeviceID][]string{}, offered: map[npu.DeviceID]npu.Device{}, usable: func(node string) bool {
 		return unix.Access(node, unix.R_OK|unix.W_OK) == nil // consults the device cgroup too
 	}}
 }
@@ -105,11 +110,32 @@ func (d *Driver) Scan(ctx context.Context) (npu.Scan, error) {
 	if d.cfg.Isolation != nil {
 		return d.scanIsolated(ctx)
 	}
+	scan, fault := d.scanHost(ctx)
+	scan.Devices = append(scan.Devices, d.loneDies(scan.Devices, fault)...)
+	if len(scan.Devices) == 0 && fault != nil {
+		return npu.Scan{}, fault
+	}
+	scan.At, scan.Live, scan.Partial = time.Now(), true, len(scan.Devices) < len(d.nodeNumbers())
+	d.setTopology(scan.Devices)
+	npu.Sort(scan.Devices)
+	d.addCodes(ctx, scan.Devices, d.nextInTurn(scan.Devices))
+	if fault := d.captureToolkit(ctx); fault != nil {
+		scan.Unreadable = append(scan.Unreadable, fault.Detail)
+	}
+	return scan, nil
+}
+
+// scanHost returns the chips that npu-smi lists.
+func (d *Driver) scanHost(ctx context.Context) (npu.Scan, *npu.Fault) {
 	table, fault := d.info(ctx)
 	if fault != nil {
 		return npu.Scan{}, fault
 	}
-	scan := npu.Scan{At: time.Now(), Live: true, Unreadable: table.unreadable, Versions: map[string]string{"npu-smi": table.version}}
+	scan := npu.Scan{Unreadable: table.unreadable, Versions: map[string]string{"npu-smi": table.version}}
+	if dies := d.diesUnderCgroup(table.chips); dies != nil {
+		scan.Devices = dies
+		return scan, nil
+	}
 	mapping, unreadable := map[place]ids{}, []string(nil)
 	if out, fault := d.smi(ctx, "info", "-m"); fault != nil {
 		unreadable = []string{"npu-smi info -m: " + fault.Error()}
@@ -119,12 +145,6 @@ func (d *Driver) Scan(ctx context.Context) (npu.Scan, error) {
 	scan.Unreadable = append(scan.Unreadable, unreadable...)
 	d.remember(table.chips, mapping)
 	scan.Devices = d.devices(table.chips, mapping)
-	scan.Partial = len(scan.Devices) < len(d.nodeNumbers())
-	d.addCodes(ctx, scan.Devices)
-	npu.Sort(scan.Devices)
-	if fault := d.captureToolkit(ctx); fault != nil {
-		scan.Unreadable = append(scan.Unreadable, fault.Detail)
-	}
 	return scan, nil
 }
 
@@ -183,8 +203,7 @@ func (d *Driver) devices(chips []chip, mapping map[place]ids) []npu.Device {
 				c.physical = m.physical
 			}
 		}
-		out = append(out, npu.Device{Kind: d.Name(), Model: c.name, Card: c.card, Chip: c.chip, Logic: c.logic,
-			Physical: c.physical, Bus: c.bus, Memory: c.memory, IdleMemory: c.idleMemory(), Health: c.health, Readings: c.readings})
+		out = append(out, d.device(c))
 	}
 	for at, m := range mapping {
 		if !seen[at] {
@@ -202,6 +221,11 @@ func (d *Driver) devices(chips []chip, mapping map[place]ids) []npu.Device {
 		d.locate(&out[i])
 	}
 	return out
+}
+
+func (d *Driver) device(c chip) npu.Device {
+	return npu.Device{Kind: d.Name(), Model: c.name, Card: c.card, Chip: c.chip, Logic: c.logic, Physical: c.physical,
+		Bus: c.bus, Memory: c.memory, IdleMemory: c.idleMemory(), Health: c.health, Readings: c.readings}
 }
 
 // numberByNodes serves tools that tell no logic ids at all (950): where the

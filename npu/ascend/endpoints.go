@@ -7,6 +7,7 @@ import (
 	"math"
 	"net/netip"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -39,14 +40,18 @@ func (d *Driver) Endpoints(ctx context.Context, devices []npu.Device, superPod b
 	}
 	out, errs := make([]npu.Endpoint, len(devices)), make([]error, len(devices))
 	var reading sync.WaitGroup
-	for i, dev := range devices {
+	for _, group := range d.readTogether(devices) {
 		reading.Go(func() {
-			if out[i].Address = addresses[dev.Physical]; out[i].Address == "" {
-				text, _ := d.query(ctx, dev, d.hccnTool(), "-i", strconv.Itoa(int(dev.Physical)), "-ip", "-g") // it may be for root only
-				out[i].Address = parseAddress(fieldOf(text, "ipaddr"))
-			}
-			if superPod {
-				errs[i] = d.readSuperPod(ctx, dev, &out[i])
+			for _, dev := range group {
+				i := slices.IndexFunc(devices, func(other npu.Device) bool { return other.ID == dev.ID })
+				out[i].Address = addresses[dev.Physical]
+				if out[i].Address == "" {
+					text, _ := d.query(ctx, group, d.hccnTool(), "-i", strconv.Itoa(int(dev.Physical)), "-ip", "-g") // it may be for root only
+					out[i].Address = parseAddress(fieldOf(text, "ipaddr"))
+				}
+				if superPod {
+					errs[i] = d.readSuperPod(ctx, group, dev, &out[i])
+				}
 			}
 		})
 	}
@@ -54,13 +59,17 @@ func (d *Driver) Endpoints(ctx context.Context, devices []npu.Device, superPod b
 	return out, cmp.Or(errs...)
 }
 
-func (d *Driver) readSuperPod(ctx context.Context, dev npu.Device, e *npu.Endpoint) error {
+func (d *Driver) readSuperPod(ctx context.Context, group []npu.Device, dev npu.Device, e *npu.Endpoint) error {
 	chip := dev.Chip
-	if d.cfg.Isolation != nil {
+	if d.cfg.Isolation != nil && len(group) == 1 {
 		chip = 0 // see numberChips
 	}
-	text, fault := d.query(ctx, dev, d.cfg.SMI, "info", "-t", "spod-info", "-i", strconv.Itoa(int(dev.Card)), "-c", strconv.Itoa(int(chip)))
-	if fault != nil {
+	text, fault := d.query(ctx, group, d.cfg.SMI, "info", "-t", "spod-info", "-i", strconv.Itoa(int(dev.Card)), "-c", strconv.Itoa(int(chip)))
+	switch {
+	case fault == nil:
+	case isDie(dev) && len(group) == 1 && fault.Code == noBoard:
+		return fmt.Errorf("npu-smi cannot read the SuperPoD ids of %s without the other die of its card; request an even number of chips", dev.ID)
+	default:
 		return fmt.Errorf("npu-smi cannot read the SuperPoD ids of %s (%s)", dev.ID, fault.Reason) // its detail can have host paths
 	}
 	if e.SuperDevice, e.SuperPod = parseSuperPod(text); e.SuperDevice == "" || e.SuperPod == "" {
@@ -69,33 +78,12 @@ func (d *Driver) readSuperPod(ctx context.Context, dev npu.Device, e *npu.Endpoi
 	return nil
 }
 
-// query runs a tool that opens one chip, in that chip's sandbox if the driver is isolated.
-func (d *Driver) query(ctx context.Context, dev npu.Device, argv ...string) (string, *npu.Fault) {
+// query runs a tool that opens some chips, in their sandbox if the driver is isolated.
+func (d *Driver) query(ctx context.Context, group []npu.Device, argv ...string) (string, *npu.Fault) {
 	if d.cfg.Isolation == nil {
 		return d.run(ctx, argv[0], argv[1:]...)
 	}
-	q := &sandboxedQuery{Driver: d, argv: argv, printed: make(chan string, 1)}
-	if fault := d.cfg.Isolation.Probe(ctx, q, dev); fault != nil {
-		return "", fault
-	}
-	return <-q.printed, nil
-}
-
-// sandboxedQuery is the driver for a probe that runs another command.
-type sandboxedQuery struct {
-	*Driver
-	argv    []string
-	printed chan string
-}
-
-// Probe records the output.
-func (q *sandboxedQuery) Probe(dev npu.Device) npu.Probe {
-	probe := q.Driver.Probe(dev)
-	probe.Argv, probe.Judge = q.argv, func(code int, stdout []byte) *npu.Fault {
-		q.printed <- string(stdout)
-		return faultOf(code, string(stdout))
-	}
-	return probe
+	return d.inSandbox(ctx, group, argv...)
 }
 
 // parseHCCN returns the addresses in hccn.conf. A chip's last line counts.

@@ -1,6 +1,7 @@
 package ascend
 
 import (
+	"cmp"
 	"regexp"
 	"strconv"
 	"strings"
@@ -8,8 +9,8 @@ import (
 	"skerry.internal/npu"
 )
 
-// reasons are the driver's codes. The tool prints them on its standard output,
-// and ends with their lowest byte.
+// reasons are the management library's codes. The tool prints them on its standard output,
+// and ends with their lowest byte. Its own codes are 1000 lower (npu_smi.h).
 var reasons = map[int]npu.Reason{
 	-8002: npu.ReasonNotPermitted,
 	-8005: npu.ReasonModuleInit,
@@ -20,7 +21,18 @@ var reasons = map[int]npu.Reason{
 	-8255: npu.ReasonUnsupported,
 }
 
-var code = regexp.MustCompile(`(?:^|[^0-9-])(-8[0-9]{3})(?:[^0-9]|$)`)
+// noBoard is the code of npu-smi when the library has no complete card.
+const noBoard = -9005
+
+// reasonOf returns ReasonToolFailed for an unknown code, and for noBoard, which is the tool's "inner error".
+func reasonOf(n int) npu.Reason {
+	if n < -9000 && n != noBoard {
+		n += 1000
+	}
+	return cmp.Or(reasons[n], npu.ReasonToolFailed)
+}
+
+var code = regexp.MustCompile(`(?:^|[^0-9-])(-[89][0-9]{3})(?:[^0-9]|$)`)
 
 // noise are lines that the driver's log library prints and that mean nothing.
 var noise = regexp.MustCompile(`DrvMngGetConsoleLogLevel failed`)
@@ -29,11 +41,7 @@ var noise = regexp.MustCompile(`DrvMngGetConsoleLogLevel failed`)
 // where it was ended. Nil: it did not fail.
 func faultOf(exit int, out string) *npu.Fault {
 	if n, line := codeIn(out); n != 0 {
-		reason, known := reasons[n]
-		if !known {
-			reason = npu.ReasonToolFailed
-		}
-		f := npu.Faultf(reason, "%s", clip(line))
+		f := npu.Faultf(reasonOf(n), "%s", clip(line))
 		f.Code = n
 		return f
 	}

@@ -1,6 +1,7 @@
 package ascend
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -22,7 +23,16 @@ func (c chip) idleMemory() int64 {
 
 // Refresh implements npu.Refresher.
 func (d *Driver) Refresh(ctx context.Context, devices []npu.Device) (npu.Scan, error) {
-	if d.cfg.Isolation != nil {
+	return d.refresh(ctx, devices, nil)
+}
+
+// Diagnose is Refresh, but also reads the codes of chips whose health is OK.
+func (d *Driver) Diagnose(ctx context.Context, devices []npu.Device) (npu.Scan, error) {
+	return d.refresh(ctx, devices, devices)
+}
+
+func (d *Driver) refresh(ctx context.Context, devices, suspects []npu.Device) (npu.Scan, error) {
+	if d.cfg.Isolation != nil || slices.ContainsFunc(devices, unread) {
 		return d.Scan(ctx)
 	}
 	table, fault := d.info(ctx)
@@ -41,7 +51,7 @@ func (d *Driver) Refresh(ctx context.Context, devices []npu.Device) (npu.Scan, e
 		}
 		scan.Devices = append(scan.Devices, dev)
 	}
-	d.addCodes(ctx, scan.Devices)
+	d.addCodes(ctx, scan.Devices, suspects)
 	return scan, nil
 }
 
@@ -54,52 +64,67 @@ func unhealthy(h npu.Health) *npu.Fault {
 	return npu.Faultf(npu.ReasonUnhealthy, "npu-smi reports health %q", h)
 }
 
-func readAlone(stdout []byte) npu.Readings {
-	if chips := parseInfo(string(stdout)).chips; len(chips) == 1 {
-		return chips[0].readings
-	}
-	return npu.Readings{}
-}
-
 func healthQuery(card npu.CardID, chip npu.ChipID) []string {
 	return []string{"info", "-t", "health", "-i", strconv.Itoa(int(card)), "-c", strconv.Itoa(int(chip))}
 }
 
-// addCodes asks for the error codes of the unhealthy chips.
-func (d *Driver) addCodes(ctx context.Context, devices []npu.Device) {
-	for _, dev := range devices {
-		if f := dev.Fault; f != nil && f.Reason == npu.ReasonUnhealthy && dev.Health != npu.HealthUnknown {
-			out, _ := d.smi(ctx, healthQuery(dev.Card, dev.Chip)...) // the fault stands without a code
-			f.Event, f.ByProgram = parseCodes(out)
+// nextInTurn returns one of the chips, another for each scan. Reading the codes of all would take a run of the tool for each.
+func (d *Driver) nextInTurn(devices []npu.Device) []npu.Device {
+	if len(devices) == 0 {
+		return nil
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.turn++
+	return []npu.Device{devices[d.turn%len(devices)]}
+}
+
+// addCodes decides by their codes about the chips that are not OK, that had codes before, or that are suspects.
+func (d *Driver) addCodes(ctx context.Context, devices, suspects []npu.Device) {
+	for i, dev := range devices {
+		if dev.Health == npu.HealthUnknown || dev.Fault != nil && dev.Fault.Reason != npu.ReasonUnhealthy {
+			continue
 		}
+		d.mu.Lock()
+		codes := d.codes[dev.ID]
+		d.mu.Unlock()
+		suspect := slices.ContainsFunc(suspects, func(s npu.Device) bool { return s.ID == dev.ID })
+		if dev.Health == npu.HealthOK && len(codes) == 0 && !suspect {
+			continue
+		}
+		if out, fault := d.smi(ctx, healthQuery(dev.Card, dev.Chip)...); fault == nil {
+			codes = parseCodes(out)
+		} else if dev.Health == npu.HealthOK || d.decide(dev.Health, codes) == nil {
+			codes = nil // only a known fault stands without a new reading
+		}
+		d.mu.Lock()
+		d.codes[dev.ID] = codes
+		d.mu.Unlock()
+		devices[i].Fault = d.decide(dev.Health, codes)
 	}
 }
 
-// explain is addCodes in a sandbox, where the only chip has the number 0.
-func (d *Driver) explain(dev npu.Device) *npu.Probe {
-	return &npu.Probe{Argv: append([]string{d.cfg.SMI}, healthQuery(dev.Card, 0)...), Timeout: d.cfg.Timeout, Judge: func(_ int, stdout []byte) *npu.Fault {
-		f := &npu.Fault{Reason: npu.ReasonUnhealthy}
-		f.Event, f.ByProgram = parseCodes(string(stdout))
-		return f
+// explain is addCodes in a sandbox, where the chip has the given number.
+func (d *Driver) explain(card npu.CardID, number npu.ChipID) *npu.Probe {
+	return &npu.Probe{Argv: append([]string{d.cfg.SMI}, healthQuery(card, number)...), Timeout: d.cfg.Timeout, Judge: func(code int, stdout []byte) *npu.Fault {
+		out := string(stdout)
+		health := parseHealth(fieldOf(out, "Health Status"))
+		if code != 0 || health == npu.HealthUnknown {
+			return npu.Faultf(npu.ReasonToolFailed, "npu-smi did not report the chip's codes")
+		}
+		return cmp.Or(d.decide(health, parseCodes(out)), &npu.Fault{Reason: npu.ReasonUnhealthy, Action: npu.ActionIgnore})
 	}}
 }
 
-// programCodes are the bus errors of the AI cores and vector cores. MindCluster only repeats the request
-// after them. When broken memory causes one, that has a code of its own.
-var programCodes = []string{"80C98009", "80CB8009"}
-
 var errorCode = lazyre.New(`\b(?:0X)?([0-9A-F]{8})\b`)
 
+// maxCodes is the most that the management library returns for a chip.
+const maxCodes = 128
+
 // parseCodes reads the output of `npu-smi info -t health`.
-func parseCodes(out string) (text string, byProgram bool) {
-	var codes []string
-	for line := range strings.Lines(strings.ToUpper(out)) {
-		if name, value, _ := strings.Cut(line, ":"); strings.TrimSpace(name) == "ERROR CODE" {
-			for _, m := range errorCode().FindAllStringSubmatch(value, -1) {
-				codes = append(codes, m[1])
-			}
-		}
+func parseCodes(out string) (codes []string) {
+	for _, m := range errorCode().FindAllStringSubmatch(strings.ToUpper(fieldOf(out, "Error Code")), maxCodes) {
+		codes = append(codes, m[1])
 	}
-	other := slices.ContainsFunc(codes, func(code string) bool { return !slices.Contains(programCodes, code) })
-	return strings.Join(codes[:min(len(codes), 8)], " "), len(codes) > 0 && !other
+	return codes
 }

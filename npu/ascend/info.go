@@ -142,6 +142,7 @@ func readChip(upper, lower map[string]string, numbered bool) (chip, error) {
 	}
 	c.name = upper["Name"]
 	c.health = parseHealth(upper["Health"])
+	c.readings.Warned = c.health == npu.HealthWarning
 	if bus := strings.ToLower(lower["Bus-Id"]); busAddress.MatchString(bus) {
 		c.bus = bus
 	}

@@ -1,7 +1,6 @@
 package ascend
 
 import (
-	"cmp"
 	"context"
 	"os"
 	"path/filepath"
@@ -9,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"skerry.internal/npu"
@@ -86,6 +84,7 @@ func (d *Driver) identify(ctx context.Context, nodes []npu.Device) {
 		}
 	}
 	reading.Wait()
+	d.identifyDies(ctx, nodes)
 	for _, dev := range nodes {
 		if dev.Fault == nil {
 			d.offered[dev.ID] = dev
@@ -93,16 +92,25 @@ func (d *Driver) identify(ctx context.Context, nodes []npu.Device) {
 	}
 }
 
+// inspect identifies a chip. The probe that follows judges its health.
 func (d *Driver) inspect(ctx context.Context, dev npu.Device) npu.Device {
-	in := &inspection{Driver: d}
-	dev.Fault = d.cfg.Isolation.Probe(ctx, in, dev)
-	c := in.seen.Load()
-	if c == nil {
-		dev.Fault = cmp.Or(dev.Fault, npu.Faultf(npu.ReasonProbe, "npu-smi did not list the chip"))
+	table, fault := d.listIn(ctx, dev)
+	chips := withoutPhantoms(table.chips)
+	if fault == nil && len(chips) != 1 {
+		fault = npu.Faultf(npu.ReasonProbe, "npu-smi sees %d chips in a sandbox of one", len(chips))
+	}
+	if dev.Fault = fault; fault != nil {
 		return dev
 	}
+	return identified(dev, chips[0])
+}
+
+func identified(dev npu.Device, c chip) npu.Device {
 	dev.Model, dev.Card, dev.Chip, dev.Bus, dev.Memory, dev.Health = c.name, c.card, c.chip, c.bus, c.memory, c.health
-	dev.IdleMemory = c.idleMemory()
+	dev.IdleMemory, dev.Fault = c.idleMemory(), nil
+	if isDie(dev) {
+		dev.Chip = npu.ChipID(dev.Physical % 2)
+	}
 	if namedByLogic(dev) {
 		dev.Logic = npu.LogicID(dev.Physical)
 		if c.physical != npu.Unknown {
@@ -112,29 +120,49 @@ func (d *Driver) inspect(ctx context.Context, dev npu.Device) npu.Device {
 	return dev
 }
 
+// listIn runs `npu-smi info` in a sandbox with chips that are known only by their nodes.
+func (d *Driver) listIn(ctx context.Context, nodes ...npu.Device) (info, *npu.Fault) {
+	out, fault := d.inSandbox(ctx, nodes, d.cfg.SMI, "info")
+	table := parseInfo(out)
+	if table.version != "" {
+		d.version.Store(&table.version)
+	}
+	return table, fault
+}
+
 // numberChips restores the number of a card's second chip. npu-smi counts the chips
 // that it sees, so alone in a sandbox each is chip 0.
 func numberChips(devices []npu.Device) {
 	for i := 1; i < len(devices); i++ {
 		first, second := devices[i-1], &devices[i]
-		twins := first.Bus == second.Bus || model(first) == "910" // a Duo card has one address; A3 has one for each die
-		if first.Chip == 0 && second.Chip == 0 && first.Card == second.Card && twins {
+		if first.Chip == 0 && second.Chip == 0 && first.Card == second.Card && first.Bus == second.Bus && !isDie(first) { // a Duo card has one address
 			second.Chip = 1
 		}
 	}
 }
 
-// inspection is the driver for the probe of a chip that is known only by its node.
-type inspection struct {
-	*Driver
-	seen atomic.Pointer[chip]
+// inSandbox runs a tool in a sandbox with the given chips, and returns its output.
+func (d *Driver) inSandbox(ctx context.Context, devices []npu.Device, argv ...string) (string, *npu.Fault) {
+	q := &sandboxedQuery{Driver: d, devices: devices, argv: argv, printed: make(chan string, 1)}
+	if fault := d.cfg.Isolation.Probe(ctx, q, devices[0]); fault != nil {
+		return "", fault
+	}
+	return <-q.printed, nil
 }
 
-// Needs shows all of the vendor's PCI devices: on plug-in cards, npu-smi fails unless
-// it finds the chip's address in /sys, and that address is not known yet.
-func (in *inspection) Needs(devices []npu.Device) (npu.Needs, error) {
-	needs, err := in.Driver.Needs(devices)
-	if err != nil {
+// sandboxedQuery is the driver for a probe that runs another command.
+type sandboxedQuery struct {
+	*Driver
+	devices []npu.Device
+	argv    []string
+	printed chan string
+}
+
+// Needs shows all of the vendor's PCI devices if a chip's address is not known yet: on
+// plug-in cards, npu-smi fails unless it finds that address in /sys.
+func (q *sandboxedQuery) Needs([]npu.Device) (npu.Needs, error) {
+	needs, err := q.Driver.Needs(q.devices)
+	if err != nil || q.devices[0].Bus != "" {
 		return needs, err
 	}
 	const huawei = "0x19e5"
@@ -148,15 +176,10 @@ func (in *inspection) Needs(devices []npu.Device) (npu.Needs, error) {
 	return needs, nil
 }
 
-// Probe records the chip's row.
-func (in *inspection) Probe(dev npu.Device) npu.Probe {
-	probe := in.Driver.Probe(dev)
-	probe.Judge = func(code int, stdout []byte) *npu.Fault {
-		if table := parseInfo(string(stdout)); len(table.chips) == 1 {
-			in.seen.Store(&table.chips[0])
-			in.version.Store(&table.version)
-		}
-		return judge(dev, code, string(stdout))
-	}
-	return probe
+// Probe records the output.
+func (q *sandboxedQuery) Probe(npu.Device) npu.Probe {
+	return npu.Probe{Argv: q.argv, Timeout: q.probeTimeout(), Judge: func(code int, stdout []byte) *npu.Fault {
+		q.printed <- string(stdout)
+		return probeFault(code, string(stdout))
+	}}
 }

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"skerry.internal/npu"
 )
@@ -170,31 +169,4 @@ func environment(n int) map[string]string {
 		visible[i] = strconv.Itoa(i)
 	}
 	return map[string]string{"ASCEND_RT_VISIBLE_DEVICES": strings.Join(visible, ",")}
-}
-
-// Probe implements npu.Driver: the tool sees its chip from inside.
-func (d *Driver) Probe(dev npu.Device) npu.Probe {
-	return npu.Probe{Argv: []string{d.cfg.SMI, "info"}, Timeout: d.cfg.Timeout + 5*time.Second, Judge: func(code int, stdout []byte) *npu.Fault {
-		return judge(dev, code, string(stdout))
-	}, Read: readAlone, Explain: d.explain(dev)}
-}
-
-func judge(dev npu.Device, code int, out string) *npu.Fault {
-	if code < 0 {
-		return npu.Faultf(npu.ReasonTimeout, "npu-smi did not end in the probe's sandbox")
-	}
-	if f := faultOf(code, out); f != nil {
-		return f
-	}
-	chips := parseInfo(out).chips
-	if len(chips) != 1 {
-		return npu.Faultf(npu.ReasonProbe, "npu-smi sees %d chips in a sandbox of one%s", len(chips), said(out))
-	}
-	if c := chips[0]; dev.Bus != "" && c.bus != "" && c.bus != dev.Bus {
-		return npu.Faultf(npu.ReasonProbe, "the node of %s is that of the chip at %s, not at %s", dev.ID, c.bus, dev.Bus)
-	}
-	if h := chips[0].health; !h.Usable() {
-		return unhealthy(h)
-	}
-	return nil
 }

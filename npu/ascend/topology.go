@@ -31,7 +31,7 @@ func model(dev npu.Device) string { return strings.TrimSpace(strings.TrimPrefix(
 // serverType names the topology that one chip reveals, or returns "".
 func serverType(dev npu.Device) string {
 	switch m := model(dev); {
-	case strings.HasPrefix(m, "910") && dev.Chip > 0:
+	case isDie(dev), strings.HasPrefix(m, "910") && dev.Chip > 0:
 		return "a3"
 	case strings.HasPrefix(m, "310P") && dev.Chip > 0:
 		return "300i-duo"
@@ -43,7 +43,8 @@ func serverType(dev npu.Device) string {
 	return ""
 }
 
-// setTopology gives the devices of each model the configured or detected rules.
+// setTopology gives the devices of each model the configured or detected rules. npu-smi resets all
+// chips on A3, on A2 with HCCS, and on a 910 in SMP mode (reset_server in npu_chip_set.c).
 func (d *Driver) setTopology(devices []npu.Device) {
 	detected := map[string]*npu.Topology{}
 	for _, t := range Topologies() {
@@ -55,5 +56,6 @@ func (d *Driver) setTopology(devices []npu.Device) {
 	}
 	for i, dev := range devices {
 		devices[i].Topology = cmp.Or(d.cfg.Topology, detected[model(dev)])
+		devices[i].ResetsHost = strings.HasPrefix(model(dev), "910") || generationA2.MatchString(model(dev))
 	}
 }

@@ -15,11 +15,11 @@ import (
 
 // Examine returns the chips that an execution or instance holds, with what happened to them, as npu.Keeper.Conclude
 // finds it. If that spoils the result, it also returns the cluster's cause and a detail (I12).
-// Agents may see all of these. With npu.Continues, it lists only chips with an incident, without their kind.
+// Agents may see all of these. While the lease continues, it lists only chips with an incident, without their kind.
 func (d *Devices) Examine(ctx context.Context, holder string, how npu.Outcome) (chips []*skerryv1.DeviceUse, cause, detail string, err error) {
 	lease := d.leaseOf(holder)
 	incidents, err := d.Conclude(ctx, lease, how)
-	if how != npu.Continues {
+	if how.Final() {
 		chips = d.Held(lease)
 	}
 	var broken []*skerryv1.DeviceUse
@@ -29,7 +29,7 @@ func (d *Devices) Examine(ctx context.Context, holder string, how npu.Outcome) (
 			i, chips = len(chips), append(chips, &skerryv1.DeviceUse{Id: string(in.Device)})
 		}
 		describe(chips[i], in)
-		if in.Fault != nil && !in.Fault.ByProgram {
+		if in.Fault.Spoils(how) {
 			broken = append(broken, chips[i])
 		}
 	}

@@ -23,7 +23,7 @@ type Leases interface {
 func (r Runtime) ExamineChips(x *Execution, exit supervisor.Exit) (supervisor.Exit, bool) {
 	holder, how := x.ID, leaseOutcome(exit)
 	if x.Launch.Devices == nil { // its instance may hold some
-		holder, how = x.Plan.RunsIn, npu.Continues
+		holder, how = x.Plan.RunsIn, continuing(how)
 	}
 	if r.Leases == nil || holder == "" || exit.Kind == supervisor.KindStartFailed {
 		return exit, true
@@ -36,6 +36,14 @@ func (r Runtime) ExamineChips(x *Execution, exit supervisor.Exit) (supervisor.Ex
 		exit.Cause, exit.Detail = exitcause.Cause(cause), strings.TrimPrefix(exit.Detail+"; "+detail, "; ")
 	}
 	return exit, err == nil
+}
+
+// continuing returns the outcome of a command whose lease outlasts it.
+func continuing(how npu.Outcome) npu.Outcome {
+	if how == npu.Failed {
+		return npu.ContinuesAfterFailure
+	}
+	return npu.Continues
 }
 
 func leaseOutcome(exit supervisor.Exit) npu.Outcome {

@@ -1,0 +1,75 @@
+package npu
+
+import "strings"
+
+// Action says what a vendor's fault code means for a chip and its lease.
+type Action string
+
+// The actions, from the mildest on. A code that is an Event does not last, so the chip is
+// tested instead of withdrawn.
+const (
+	// ActionIgnore changes nothing.
+	ActionIgnore Action = "ignore"
+	// ActionProgram leaves the result to the task, with a hint. The chip is withdrawn while the code lasts.
+	ActionProgram Action = "program"
+	// ActionDrain is ActionWithdraw, except that work which succeeds stays a success.
+	ActionDrain Action = "drain"
+	// ActionWithdraw makes the result the cluster's fault. The chip is withdrawn while the code lasts.
+	ActionWithdraw Action = "withdraw"
+	// ActionQuarantine makes the result the cluster's fault. Only an admin returns the chip.
+	ActionQuarantine Action = "quarantine"
+)
+
+// Actions returns all actions, from the mildest on.
+func Actions() []Action {
+	return []Action{ActionIgnore, ActionProgram, ActionDrain, ActionWithdraw, ActionQuarantine}
+}
+
+// FaultTable replaces the drivers' actions for codes such as "80C98008" and "Xid 62".
+type FaultTable map[string]Action
+
+// CanonicalCode returns the spelling by which codes are compared: upper case, without spaces and 0x.
+func CanonicalCode(code string) string {
+	return strings.TrimPrefix(strings.ToUpper(strings.Join(strings.Fields(code), "")), "0X")
+}
+
+// Action returns the action of a code, or "" if the table has none.
+func (t FaultTable) Action(code string) Action {
+	code = CanonicalCode(code)
+	for name, action := range t {
+		if CanonicalCode(name) == code {
+			return action
+		}
+	}
+	return ""
+}
+
+// apply returns the fault of an event with the table's action.
+func (t FaultTable) apply(f *Fault) *Fault {
+	action := t.Action(f.Event)
+	if action == "" {
+		return f
+	}
+	changed := *f
+	changed.Action, changed.ByProgram = action, action == ActionProgram
+	return &changed
+}
+
+// Spoils reports whether the fault makes work that ended this way the cluster's fault.
+func (f *Fault) Spoils(outcome Outcome) bool {
+	return f != nil && !f.ByProgram && (f.Action != ActionDrain || outcome.failed())
+}
+
+// needsAdmin reports whether neither a test program nor a reset can clear the fault.
+func needsAdmin(f *Fault) bool { return f != nil && f.Action == ActionQuarantine }
+
+// quarantineByCode quarantines a chip if its fault asks for that. mu is held.
+func (k *Keeper) quarantineByCode(c *chip, f *Fault) {
+	if !needsAdmin(f) || needsAdmin(c.Quarantine) {
+		return
+	}
+	k.log.Warn("device quarantined", "device", c.device.ID, "fault", f)
+	c.Quarantine = f
+	k.settle(c)
+	k.spawn(k.cfg.Changed)
+}
