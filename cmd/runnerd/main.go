@@ -134,11 +134,11 @@ func serveOnce(ctx context.Context, cfg runnerd.Config, src config.Source, job *
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	group, ctx := errgroup.WithContext(ctx)
-	if cfg.MetricsListen != "" {
-		ln, err := net.Listen("tcp", cfg.MetricsListen)
-		if err != nil {
-			return errors.Join(fmt.Errorf(`metrics_listen: %w; set metrics_listen in the configuration file to a free host:port, or to "" to disable it`, err), d.Close())
-		}
+	ln, err := listenForMetrics(process.Logger, cfg.MetricsListen, job != nil)
+	if err != nil {
+		return errors.Join(err, d.Close())
+	}
+	if ln != nil {
 		group.Go(func() error { return daemon.ServeMetrics(ctx, ln, process.Registry, daemon.Health(d.Ready)) })
 	}
 	if job != nil {
@@ -150,4 +150,21 @@ func serveOnce(ctx context.Context, cfg runnerd.Config, src config.Source, job *
 		return d.Run(ctx, cfg.Token)
 	})
 	return errors.Join(group.Wait(), d.Close())
+}
+
+// listenForMetrics returns nil if there is no port. Pilots share their configuration and
+// can share a node, so a pilot continues without a port that it cannot get.
+func listenForMetrics(log *slog.Logger, address string, isPilot bool) (net.Listener, error) {
+	if address == "" {
+		return nil, nil
+	}
+	ln, err := net.Listen("tcp", address)
+	switch {
+	case err == nil:
+		return ln, nil
+	case isPilot:
+		log.Warn("metrics_listen is not served; remove it from the pool's runnerd_config, because Prometheus reads pilots through the coordinator", "err", err)
+		return nil, nil
+	}
+	return nil, fmt.Errorf(`metrics_listen: %w; set metrics_listen in the configuration file to a free host:port, or to "" to disable it`, err)
 }

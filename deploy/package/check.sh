@@ -12,5 +12,13 @@ for daemon in coordinator runnerd; do
 	bin/$daemon --config share/skerry/examples/$daemon.yaml --print-config >/dev/null
 	zgrep -x ".SS $daemon join" share/man/man1/$daemon.1.gz
 done
+# The manual's files are installed: those that it links, those that it names by path, and the table in monitoring.md.
+manual=share/doc/skerry
+{
+	grep -ohP '\]\(\.\./\Kdeploy/[^)#]+' $manual/docs/*.md | sed "s|^|$manual/|"
+	grep -ohP '\]\(\Kdeploy/[^)#]+' $manual/README.md | sed "s|^|$manual/|"
+	grep -ohP '/usr/\Kshare/(doc/)?skerry[\w./-]*\w' $manual/docs/*.md
+	grep -oP '^\| `\K[^`]+\.(yml|json)' $manual/docs/monitoring.md | sed 's|^|share/skerry/monitoring/|'
+} | sort -u | xargs ls -d >/dev/null
 bash -ec '. share/bash-completion/completions/skerry; complete -p skerry'
 share/skerry/demo/run.sh | tail -1

@@ -43,3 +43,9 @@ put 755 share/skerry/demo deploy/demo/run.sh
 put 644 share/doc/skerry README.md LICENSE
 put 644 share/doc/skerry/docs docs/*.{md,png,svg}
 put 644 share/doc/skerry/docs/reference docs/reference/*.md
+# The manual links to these, and runs some of them by these paths.
+find deploy/{examples,nginx,systemd} deploy/python/{README.md,pyproject.toml,src,examples} -name __pycache__ -prune -o -type f -print | while read -r file; do
+	mode=644
+	[ ! -x "$file" ] || mode=755
+	put $mode "share/doc/skerry/${file%/*}" "$file"
+done

@@ -47,11 +47,20 @@ func TestPrometheusDiscoversRunnersAndPilots(t *testing.T) {
 	signal(t, s.Nodes["store"], syscall.SIGCONT)
 	p.Await(`up{instance="store"}`, 1)
 
-	work(second, 3)
-	gained(t, p, completed, 5)
+	c.Sh(t, "true")
+	gained(t, p, completed, 3)
+
+	// A new leader does not count that command again.
+	s.Head.Kill()
+	s.Head.Start()
+	s.Up("store")
+	s.Up(second)
+	work(second, 5)
+	p.Await("sum("+completed+")", 5)
+	p.Await("resets("+completed+"[1h])", 1)
 	p.Await(`absent(skerry_npu_devices{pool="cpu"})`, 1)
 	p.Await(`count(up{job="skerry-runner"})`, 2)
-	p.Await(`absent(changes(process_start_time_seconds[1h]) > 0)`, 1)
+	p.Await(`absent(changes(process_start_time_seconds{job="skerry-runner"}[1h]) > 0)`, 1)
 	p.Await(`count(up == 1)`, 3)
 	p.Await(`absent(ALERTS{alertname=~"SkerryRunnerDown|SkerryTargetDown"})`, 1)
 
