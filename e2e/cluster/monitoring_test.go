@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"skerry.internal/e2e/internal/promtest"
 	"skerry.internal/internal/testkit/waittest"
 )
 
@@ -40,7 +41,7 @@ func TestMonitoringOfARealCluster(t *testing.T) {
 	b.scheduleSnapshots()
 	p := b.newProm()
 	waittest.Until(b.t, "a scrape of both runners", func() bool { // an increase needs a sample from before the work
-		got, err := p.values("skerry_runner_environment_change_seconds_count")
+		got, err := p.Values("skerry_runner_environment_change_seconds_count")
 		return err == nil && len(got) == 2
 	})
 	w := b.newWork()
@@ -59,7 +60,7 @@ func TestMonitoringOfARealCluster(t *testing.T) {
 		clear(missing)
 		for _, panel := range panels {
 			for _, q := range panel.Targets {
-				values, err := p.values(plainQuery(q.Expr))
+				values, err := p.Values(plainQuery(q.Expr))
 				if err != nil {
 					t.Fatalf("%s: %s: %v", panel.Title, q.Expr, err)
 				}
@@ -75,7 +76,7 @@ func TestMonitoringOfARealCluster(t *testing.T) {
 		`sum(skerry_coordinator_runners{state="up"})`: 2, "sum(skerry_runner_attached)": 2, `sum(up{job=~"skerry-.*"})`: 5, "count(skerry_build_info)": 5,
 		"count(skerry_certificate_expires_timestamp_seconds - time() > 3600)": 8, `sum(skerry_npu_unavailable{device="fake2"})`: 2} {
 		waittest.Until(b.t, fmt.Sprint(expr, " = ", want), func() bool { // any one scrape can time out
-			got, err := p.values(expr)
+			got, err := p.Values(expr)
 			return err == nil && len(got) == 1 && got[0] == want
 		})
 	}
@@ -143,11 +144,11 @@ func (w *work) round() {
 }
 
 // checkRules wants all rules to be evaluated, and no alarm where all is well.
-func (b *testbed) checkRules(t *testing.T, p *prom) {
-	var rules []promRule
+func (b *testbed) checkRules(t *testing.T, p *promtest.Server) {
+	var rules []promtest.Rule
 	waittest.Until(b.t, "evaluation of all rules", func() bool {
-		rules = p.rules()
-		return !slices.ContainsFunc(rules, func(r promRule) bool { return r.Health == "unknown" })
+		rules = p.Rules()
+		return !slices.ContainsFunc(rules, func(r promtest.Rule) bool { return r.Health == "unknown" })
 	})
 	if len(rules) < 20 {
 		t.Errorf("only %d rules are loaded", len(rules))
@@ -160,7 +161,7 @@ func (b *testbed) checkRules(t *testing.T, p *prom) {
 			continue
 		}
 		waittest.Until(b.t, "record of "+r.Name, func() bool {
-			values, err := p.values(r.Name)
+			values, err := p.Values(r.Name)
 			return err == nil && len(values) > 0
 		})
 	}
