@@ -176,6 +176,7 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 		image.Root, image.Entry.Capabilities = &supervisor.Root{Layer: *p.Root.Layer, IDs: p.rootIDs(), MountIDs: p.mountIDs()}, rootCapabilities
 		image.Entry.SetID, image.Sysctls = p.Root.Layer.IDs.Ranged(), p.rootSysctls()
 		image.Entry.ReadOnly, image.Nest = p.Root.ReadOnly, p.Profile.ProcessOne != ""
+		image.Nodes = p.sharedNodes()
 		if p.bindOwner() != nil { // for package bindowner; init withholds it from commands
 			image.Entry.Capabilities |= 1 << unix.CAP_SYS_PTRACE
 		}

@@ -156,7 +156,7 @@ func (t *translation) setCredential(out *supervisor.Spec, daemonUID int) error {
 	}
 	open := openDirs{}
 	for _, f := range t.files {
-		if f.Path == "" || !f.Mapped && open.reachable(f.Path, uid, gid) {
+		if f.Path == "" || !f.Mapped && f.Access == nil && open.reachable(f.Path, uid, gid) {
 			continue
 		}
 		dir, err := t.stageDir()

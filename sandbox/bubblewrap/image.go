@@ -28,6 +28,14 @@ type Image struct {
 	Scratch []supervisor.Scratch
 	// Nest sets that field of the Entry from the document. It needs Root.
 	Nest bool
+	// Nodes has the devices that more users may open, by their mounts' sources. It needs Root and a root daemon.
+	Nodes map[string]Node
+}
+
+// Node is a device node of the host. Its path has no symbolic links.
+type Node struct {
+	Path   string
+	Access supervisor.NodeAccess
 }
 
 // ImageCommand is Command for a document whose root is an image.

@@ -85,6 +85,7 @@ func (s *isolation) addMount(m specs.Mount) error {
 		return err
 	}
 	flags, data := splitOptions(m.Options)
+	node, shared := s.image.Nodes[m.Source]
 	switch {
 	case m.Type != "bind":
 		s.layout.Mounts = append(s.layout.Mounts, supervisor.LayoutMount{Path: m.Destination, Type: m.Type, Flags: flags, Data: data})
@@ -93,6 +94,9 @@ func (s *isolation) addMount(m specs.Mount) error {
 	case m.Destination == s.config.Init:
 		s.program = s.inherit(m.Source)
 		s.addBind(s.program, m.Destination, flags)
+	case shared && flags&unix.MS_NODEV == 0:
+		s.addBind(s.inherit(node.Path), m.Destination, flags)
+		s.files[len(s.files)-1].Access = &node.Access
 	case flags&unix.MS_NODEV == 0 || under(m.Source, s.config.SystemDirs):
 		s.named = append(s.named, m.Source)
 		s.addBind(m.Source, m.Destination, flags)

@@ -29,6 +29,7 @@ type (
 	Limits        = wire.Limits
 	LogLimits     = wire.LogLimits
 	Nest          = wire.Nest
+	NodeAccess    = wire.NodeAccess
 	Parts         = wire.Parts
 	Process       = wire.Process
 	Profile       = wire.Profile

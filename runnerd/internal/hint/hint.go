@@ -96,7 +96,7 @@ func Of(r Run) string {
 
 // InInstance is Of for a command in an instance, which has no image if hostSystem is set.
 func InInstance(r Run, hostSystem bool) string {
-	if hint := cmp.Or(r.oneID(), r.sockets()); hint != "" {
+	if hint := cmp.Or(r.oneID(), r.sockets(), r.deviceNode()); hint != "" {
 		return hint
 	}
 	noNetwork := r.cannotResolve() || r.says("Temporary failure resolving", "(from versions: none)")

@@ -65,14 +65,27 @@ func closeAll(files map[string]*os.File) {
 	}
 }
 
+func (s *stage) nextPath() string {
+	s.n++
+	return filepath.Join(s.dir, strconv.Itoa(s.n))
+}
+
+// addNode falls back to the host's node, as runc does, if the daemon may not create one or tmpfs has no ACLs.
+func (s *stage) addNode(f wire.FileArg, from *os.File) (*os.File, error) {
+	target := s.nextPath()
+	if copyNode(from, target, *f.Access) != nil {
+		return s.bind(f.Name, from, false)
+	}
+	return openPath(f.Name, target)
+}
+
 // bind puts an opened file or directory onto the stage and opens it there.
 func (s *stage) bind(name string, from *os.File, detached bool) (*os.File, error) {
 	info, err := from.Stat()
 	if err != nil {
 		return nil, fmt.Errorf("stage %s: %w", name, err)
 	}
-	s.n++
-	target := filepath.Join(s.dir, strconv.Itoa(s.n))
+	target := s.nextPath()
 	if info.IsDir() {
 		err = os.Mkdir(target, 0o755)
 	} else {
@@ -105,6 +118,9 @@ func addStagedFiles(t *fdTable, spec *wire.Spec, mapped map[string]*os.File) err
 	}
 	defer closeAll(opened)
 	return t.addFiles(spec.Files, func(f wire.FileArg) (*os.File, error) {
+		if f.Access != nil {
+			return s.addNode(f, opened[f.Name])
+		}
 		if from := cmp.Or(opened[f.Name], mapped[f.Name]); from != nil {
 			return s.bind(f.Name, from, f.Mapped)
 		}

@@ -141,12 +141,20 @@ type FileArg struct {
 	Path string `json:"path,omitempty"`
 	// Mapped gives Path the Root's MountIDs. It needs a StageDir.
 	Mapped bool `json:"mapped,omitempty"`
+	// Access replaces the device node at Path by a copy, where the host allows that. It needs a StageDir.
+	Access *NodeAccess `json:"access,omitempty"`
 	// Data is handed over as the content of an anonymous file.
 	Data []byte `json:"data,omitempty"`
 	// Args are handed over NUL-terminated (bubblewrap's --args), after their
 	// own placeholders are filled in. This keeps environment values out of the
 	// command line, which every user of the host can read.
 	Args []string `json:"args,omitempty"`
+}
+
+// NodeAccess has the host's ids that may open a device node as its owner or its group does.
+type NodeAccess struct {
+	Users  []uint32 `json:"users,omitempty"`
+	Groups []uint32 `json:"groups,omitempty"`
 }
 
 // Credential is a host uid and gid, and the supplementary groups: none but these.
