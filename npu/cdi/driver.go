@@ -151,7 +151,12 @@ func (d *Driver) Probe(dev npu.Device) npu.Probe {
 	for _, n := range needs.Nodes {
 		argv = append(argv, n.Sandbox)
 	}
-	return npu.Probe{Argv: argv, Timeout: d.cfg.Timeout, Judge: func(code int, stdout []byte) *npu.Fault {
+	var read func([]byte) npu.Readings
+	if _, chips := vendorOf(needs.Nodes); chips > 0 {
+		// It has no readings, but only a chip that can be read gets the test program before its command's verdict.
+		read = func([]byte) npu.Readings { return npu.Readings{} }
+	}
+	return npu.Probe{Argv: argv, Timeout: d.cfg.Timeout, Read: read, Judge: func(code int, stdout []byte) *npu.Fault {
 		switch {
 		case err != nil:
 			return npu.Faultf(npu.ReasonProbe, "%v", err)

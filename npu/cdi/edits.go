@@ -31,6 +31,7 @@ func (d *Driver) needs(devices ...*cdi.Device) (npu.Needs, *npu.Fault) {
 			b.needs.PCIDevices = append(b.needs.PCIDevices, bus)
 		}
 	}
+	b.selectAll()
 	b.addLibraries()
 	return b.needs, b.fault
 }
