@@ -3,7 +3,6 @@ package rpc
 import (
 	"context"
 	"net/http"
-	"strings"
 	"time"
 
 	"skerry.internal/internal/api/instancerecord"
@@ -12,6 +11,7 @@ import (
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instancestate"
 )
 
 // applyChips sets the chips that an instance holds. A kind without any only checks that the runner has it.
@@ -52,22 +52,29 @@ func awaitResumed(ctx context.Context, x *instances.Instance) error {
 	return err
 }
 
-// localKind lets a vendor's name also select its CDI kind, such as nvidia.com/gpu, or simulated chips. broker may be nil.
+// localKind is devices.LocalKind after the first scan. broker may be nil.
 func localKind(ctx context.Context, broker *devices.Devices, kind string) string {
-	if broker == nil || kind != "ascend" && kind != "nvidia" {
+	if broker == nil || kind == "" {
 		return kind
 	}
-	ctx, done := context.WithTimeout(ctx, firstScan)
-	defer done()
-	_ = broker.Scanned(ctx) // the check of the request reports it
-	found := kind
-	for _, status := range broker.Devices() {
-		switch have := status.Device.Kind; {
-		case have == kind:
-			return kind
-		case strings.Contains(strings.ToLower(have), kind), have == "fake" && found == kind:
-			found = have
-		}
+	devices.AwaitScan(ctx, broker)
+	return devices.LocalKind(broker, kind)
+}
+
+// correctVariables keeps a command's own variables from hiding the chips of its instance, or the driver's files.
+// A command with its own chips gets a second sandbox, which does that.
+func correctVariables(ctx context.Context, broker *devices.Devices, r *instancestate.Record, l *execution.Launch) {
+	in, lease := r.Launch.Instance, r.Lease()
+	if broker == nil || l.Devices != nil || lease == "" && !in.Sandbox.HasDriverFiles() || !devices.MayHide(l.Env) {
+		return
 	}
-	return found
+	devices.AwaitScan(ctx, broker)
+	needs, err := broker.Needs(lease)
+	if err != nil { // it holds none, or the driver has lost them
+		needs, _ = devices.DriverFiles(broker, in.Sandbox.ChipKind) // without those, there is nothing to hide
+	}
+	if needs.InImage != nil && !in.HostSystem {
+		needs = *needs.InImage
+	}
+	l.Env = devices.Correct(l.Env, needs)
 }

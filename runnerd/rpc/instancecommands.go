@@ -84,6 +84,7 @@ func (s *submitter) useInstance(ctx context.Context, h http.Header, o *skerryv1.
 	if err != nil {
 		return nil, err
 	}
+	correctVariables(ctx, s.devices, x.Record(), l)
 	command.Instance, command.User, command.Concurrent, command.Network = o.Instance, l.Instance.User, true, l.Network
 	command.Cpus, command.MemoryBytes, command.ShmBytes = r.CPUs, uint64(r.Memory), uint64(r.Shm)
 	return w, nil

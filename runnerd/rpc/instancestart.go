@@ -83,6 +83,7 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 	r.Main.FilesOnly = req.FilesOnly
 	r.Launch.CheckVenv = spec.Image != "" && r.Launch.Environment != ""
 	r.Waited, r.LeaseToken = instancerecord.ReadWaits(h), h.Get(instancerecord.LeaseTokenHeader)
+	r.ExpectsChips = req.Npu > 0 && r.LeaseToken != ""
 	return sub.instances.Start(ctx, r)
 }
 

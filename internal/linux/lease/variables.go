@@ -31,13 +31,10 @@ func (v Variables) replaceEnvironment(caller []string) {
 		set(name, value)
 	}
 	for name, dirs := range v.Paths {
-		switch have, list := os.Getenv(name), strings.Join(dirs, ":"); {
-		case name == "PATH":
-			set(name, cmp.Or(have, defaultPath)+":"+list)
-		case have == "":
-			set(name, list)
-		default:
-			set(name, list+":"+have)
+		have := os.Getenv(name)
+		if name == "PATH" {
+			have = cmp.Or(have, defaultPath)
 		}
+		set(name, ExtendPath(name, have, dirs))
 	}
 }

@@ -38,6 +38,8 @@ type Request struct {
 	// Chips is nil unless the instance holds some. RunnerChips is then how many the runner has.
 	Chips       *live.Devices
 	RunnerChips int
+	// ExpectsChips is set if it was placed for commands with chips, by a token that may lease them.
+	ExpectsChips bool
 }
 
 // Known returns the instance that an earlier request with this key started, or nil.
@@ -129,6 +131,7 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (*instancestate.Re
 	box := l.Instance.Sandbox
 	box.Hostname, box.Hosts, box.ReadOnlyRoot = status.Spec.Hostname, req.Group.Hosts, status.Spec.ReadOnlyRoot
 	box.Profile, box.CPUShares = req.Profile, status.Spec.CpuShares
+	box.DriverFiles = req.ExpectsChips || req.Main.Devices != nil
 	if status.Spec.LeaseNpu > 0 {
 		box.Leases, r.LeaseToken = true, req.LeaseToken
 	}
@@ -177,6 +180,7 @@ func (m *Manager) add(r *instancestate.Record, w *workspace.Workspace) (*Instanc
 		return nil, err
 	}
 	r.Launch.Instance.Dir = m.dir(id, "run")
+	box.ChipKind = r.Status.Spec.GetNpuKind()
 	if box.Root.Dir != "" {
 		box.Root.Dir, box.Root.Shim = m.dir(id, "layer"), m.cfg.Shim
 	}

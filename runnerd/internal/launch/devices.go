@@ -7,7 +7,6 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -51,6 +50,36 @@ func deviceHook(broker *devices.Devices, host *sandbox.Host) hook {
 	return h
 }
 
+// driverFilesHook gives an instance the driver's libraries and tools between its leases, so that it can build and import
+// what needs them. It starts without them if the runner has lost its devices, because its own files must stay reachable.
+func driverFilesHook(broker *devices.Devices, host *sandbox.Host, log *slog.Logger) hook {
+	wanted := func(r *request) bool { return r.Devices == nil && r.Instance.Sandbox.HasDriverFiles() }
+	return hook{
+		prepare: func(ctx context.Context, r *request) error {
+			if wanted(r) {
+				devices.AwaitScan(ctx, broker)
+			}
+			return nil
+		},
+		apply: func(r *request, p *sandbox.Policy) error {
+			if !wanted(r) {
+				return nil
+			}
+			with := *p
+			files, err := devices.DriverFiles(broker, r.Instance.Sandbox.ChipKind)
+			if err == nil {
+				err = devices.Give(host, &with, files)
+			}
+			if err != nil {
+				log.Warn("instance starts without the driver's files", "instance", r.id, "error", err)
+				return nil
+			}
+			*p = with
+			return nil
+		},
+	}
+}
+
 // BeginLease waits for the chips of an instance's run.
 func (l *Launcher) BeginLease(ctx context.Context, agent string, queued time.Time, launch execution.Launch) error {
 	launch.Timeout = 0 // it can be renewed, so the broker must not count on its end
@@ -78,7 +107,6 @@ func instanceNeeds(l execution.Launch) func(npu.Needs) npu.Needs {
 }
 
 // withSelection keeps a variable such as CUDA_VISIBLE_DEVICES if it selects among the leased devices.
-// Any other value counts the chips of some host, and would hide them.
 func withSelection(n npu.Needs, own map[string]string) npu.Needs {
 	if n.InImage != nil {
 		n.InImage = new(withSelection(*n.InImage, own))
@@ -86,9 +114,7 @@ func withSelection(n npu.Needs, own map[string]string) npu.Needs {
 	n.Env = maps.Clone(n.Env)
 	maps.DeleteFunc(n.Env, func(name, leased string) bool {
 		value, set := own[name]
-		valid := append(strings.Split(leased, ","), "", "-1") // those select none
-		foreign := slices.ContainsFunc(strings.Split(value, ","), func(index string) bool { return !slices.Contains(valid, index) })
-		return set && !foreign && strings.HasSuffix(name, "_VISIBLE_DEVICES")
+		return set && npu.SelectsDevices(name) && devices.SelectsAmong(value, leased)
 	})
 	return n
 }

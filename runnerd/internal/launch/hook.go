@@ -60,6 +60,7 @@ func hooks(c Config) []listedHook {
 		{everyKind, toolHook(c.ToolProgram)},
 		{toolWorker, grantHook(c.Host)},
 		{everyKind, deviceHook(c.Devices, c.Host)},
+		{instance, driverFilesHook(c.Devices, c.Host, c.Log)},
 		{instance, leaseSocketHook(c.Leases)},
 		{onInstanceRoot, leaseFilesHook()}, // after the devices, whose PATH it extends
 		{operatorJob, jobHook(c.DataDir, c.Log)},

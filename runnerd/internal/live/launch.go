@@ -184,10 +184,17 @@ type InstanceSandbox struct {
 	Binds   binds.Request        `json:"binds,omitzero"`
 	// Leases gives it skerry-lease.
 	Leases bool `json:"leases,omitempty"`
+	// DriverFiles gives it the files of the chips' driver without a lease, as Leases does.
+	DriverFiles bool `json:"driver_files,omitempty"`
+	// ChipKind is the spec's, which each daemon reads there.
+	ChipKind string `json:"-"`
 	// Virtual are the mounts that have no source: a tmpfs or /dev/null.
 	Virtual      []supervisor.Scratch `json:"virtual,omitempty"`
 	ReadOnlyRoot bool                 `json:"read_only_root,omitempty"`
 }
+
+// HasDriverFiles reports whether the instance has the files of the chips' driver while it has no chips.
+func (s *InstanceSandbox) HasDriverFiles() bool { return s.Leases || s.DriverFiles }
 
 // VolumePart mounts a file or directory of one of the runner's volumes.
 type VolumePart struct {

@@ -76,6 +76,9 @@ func (d *draft) addLeaseGrant() error {
 	return nil
 }
 
+// getsDriver reports whether the container has the files of the runner's driver.
+func (d *draft) getsDriver() bool { return d.Chips > 0 || d.LeaseChips > 0 }
+
 // holdForShell gives the chips to a shell that a client attaches to before its first start. It is not idle.
 func (r *record) holdForShell() {
 	if r.ChipMode == chipsAuto && !r.Requested && r.attached > 0 && r.Config.AttachStdin {

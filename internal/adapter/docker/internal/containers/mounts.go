@@ -125,7 +125,7 @@ func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesRespo
 	case path.Clean(m.Source) == "/dev/null":
 		d.Mounted = append(d.Mounted, &skerryv1.InstanceMount{Path: m.Target, NullDevice: true})
 		return nil
-	case vendors.IsDriverFile(m.Source, d.ChipKind) && (d.Chips > 0 || info == nil):
+	case vendors.IsDriverFile(m.Source, d.ChipKind) && (d.getsDriver() || info == nil):
 		d.skipDriverBind(m)
 		return nil
 	case path.Base(m.Source) == "docker.sock" || statErr == nil && info.Mode()&os.ModeSocket != 0:
@@ -152,7 +152,7 @@ func (d *draft) addBind(m mount.Mount, shared func() (*skerryv1.ListVolumesRespo
 // skipDriverBind leaves the files to the lease. The client's would not match the runner's kernel driver.
 func (d *draft) skipDriverBind(m mount.Mount) {
 	switch {
-	case d.Chips == 0:
+	case !d.getsDriver():
 		d.warn("%s is not mounted, because only a container with chips gets the runner's driver", m.Source)
 	case !vendors.IsDriverFile(m.Target, d.ChipKind):
 		d.warn("%s is not mounted at %s; the driver's files have the same paths as on the runner", m.Source, m.Target)
