@@ -76,3 +76,20 @@ func TestDockerClientsOpenChipsAsTheOwnerOfABind(t *testing.T) {
 			docker run --rm $bind --device /dev/davinci0 $IMAGE su app -c 'for n in /dev/davinci*; do true <>$n || exit; done; id -u'
 		done`, "1000\n1000\n")
 }
+
+// A runner that is not root cannot create nodes, so only the documented remedy works there.
+func TestDockerClientsOpenChipsOnARootlessRunner(t *testing.T) {
+	t.Parallel()
+	root, config := ascendSite(t)
+	for _, node := range hostNodes(t, root) {
+		if err := os.Chown(node, 1000, dockertest.SharedGID); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := dockertest.Config{Users: dockertest.IDRange, Runner: config}.Start(t)
+	s.Machines.D.AwaitChips(t, "fff")
+	s.Expect(`open='for n in /dev/davinci*; do true <>$n || exit; done; id -u'
+		c=$(docker run -d --device /dev/davinci0 $IMAGE sleep 1000)
+		docker exec -u app $c sh -c "$open"
+		fails docker exec $c su app -c "$open"`, "1000\n", "Permission denied")
+}
