@@ -12,11 +12,14 @@ import (
 	"skerry.internal/npu"
 )
 
-// xids are the errors whose origin is clear. NVIDIA's device plugin also treats those with ByProgram as an application's.
+// xids describes the common errors. As in NVIDIA's device plugin (internal/rm/health.go), every Xid except
+// 13, 31, 43, 45, 68 and 109 is the hardware's, whether it is listed here or not.
 var xids = map[string]npu.Fault{
 	"13":  {Detail: "graphics engine exception", ByProgram: true},
 	"31":  {Detail: "memory page fault", ByProgram: true},
 	"43":  {Detail: "the GPU stopped processing", ByProgram: true},
+	"45":  {Detail: "cleanup after an earlier error", Action: npu.ActionIgnore}, // a kill causes it too, so it explains nothing
+	"68":  {Detail: "video processor exception", ByProgram: true},
 	"109": {Detail: "context switch timeout", ByProgram: true},
 	"48":  {Detail: "double-bit ECC error"},
 	"64":  {Detail: "a memory row could not be remapped"},
@@ -29,7 +32,7 @@ var xids = map[string]npu.Fault{
 }
 
 // xidRecord matches only the kernel's facility, which programs cannot write.
-var xidRecord = lazyre.New(`^[0-7],[^;]*;NVRM: Xid \(PCI:([0-9a-fA-F:]+)(?:\.\d)?\): (\d+),`)
+var xidRecord = lazyre.New(`^[0-7],[^;]*;NVRM: Xid \(PCI:([0-9a-fA-F:]+)(?:\.\d)?\): (\d{1,9}),`)
 
 // addEvents adds the Xid errors of the kernel's log, if the daemon may read it. nvidia-smi does not show them.
 func (d *Driver) addEvents(devices []npu.Device) {
@@ -76,11 +79,17 @@ func parseKernelLog(text string) (events map[string][]npu.Event, next uint64) {
 		if m == nil {
 			continue
 		}
-		if fault, known := xids[m[2]]; known {
-			fault.Reason, fault.Event = npu.ReasonUnhealthy, "Xid "+m[2]
-			slot := strings.ToLower(m[1])
-			events[slot] = append(events[slot], npu.Event{Seq: seq, Fault: &fault})
-		}
+		slot := strings.ToLower(m[1])
+		events[slot] = append(events[slot], npu.Event{Seq: seq, Fault: xidFault(m[2])})
 	}
 	return events, next
+}
+
+func xidFault(number string) *npu.Fault {
+	fault, listed := xids[number]
+	if !listed {
+		fault.Detail = "an error of the GPU or its driver"
+	}
+	fault.Reason, fault.Event = npu.ReasonUnhealthy, "Xid "+number
+	return &fault
 }
