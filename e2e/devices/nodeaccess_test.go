@@ -8,7 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
+	"skerry.internal/internal/testkit/imagetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -92,4 +94,23 @@ func TestDockerClientsOpenChipsOnARootlessRunner(t *testing.T) {
 		c=$(docker run -d --device /dev/davinci0 $IMAGE sleep 1000)
 		docker exec -u app $c sh -c "$open"
 		fails docker exec $c su app -c "$open"`, "1000\n", "Permission denied")
+}
+
+// A copy would lose the operator's entries, so the instance gets the host's node.
+func TestANodeWithAnACLIsNotCopied(t *testing.T) {
+	t.Parallel()
+	root, config := ascendSite(t)
+	giveNodesToUser(t, root)
+	const none = "\xff\xff\xff\xff"
+	const acl = "\x02\x00\x00\x00" + "\x01\x00\x06\x00" + none + "\x02\x00\x06\x00\x07\x00\x00\x00" + // user::rw, user:7:rw
+		"\x04\x00\x06\x00" + none + "\x10\x00\x06\x00" + none + "\x20\x00\x00\x00" + none // group::rw, mask::rw, other::-
+	for _, node := range hostNodes(t, root) {
+		if err := unix.Setxattr(node, "system.posix_acl_access", []byte(acl), 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m := devtest.NewMachines(t, config)
+	m.D.AwaitChips(t, "fff")
+	x := m.Start(&skerryv1.InstanceSpec{Image: m.Load("box", imagetest.Bash(t)), Npu: 1})
+	x.Prints(`true <>/dev/davinci_manager && echo root; su app -c 'true <>/dev/davinci_manager' 2>/dev/null || echo denied`, "root\ndenied\n")
 }
