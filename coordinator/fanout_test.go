@@ -49,3 +49,24 @@ func TestListsNameARunnerThatIsDown(t *testing.T) {
 		t.Errorf("naming the runner that is down: %v", err)
 	}
 }
+
+// The last release's runner returns an empty list of all agents' ended executions.
+func TestListOfEndedExecutionsNamesAnOldRunner(t *testing.T) {
+	k := start(t)
+	k.runner("r1")
+	old := newNamed("old")
+	old.APILevel = 6
+	k.run(old)
+	boss := k.as(k.token("admin", "boss"))
+	list := func(state, runner string) (*connect.Response[skerryv1.ListExecutionsResponse], error) {
+		return boss.executions.ListExecutions(t.Context(), connect.NewRequest(&skerryv1.ListExecutionsRequest{Everybody: true, State: state, Runner: runner}))
+	}
+	for state, want := range map[string][]string{"failed": {"old"}, "completed": {"old"}, "cancelled": {"old"}, "unknown": {"old"}, "running": nil, "": nil} {
+		if got := must[skerryv1.ListExecutionsResponse](t)(list(state, "")).GetUnreachableRunners(); !slices.Equal(got, want) {
+			t.Errorf("state %q: the list lacks %q, want %q", state, got, want)
+		}
+	}
+	if _, err := list("failed", "old"); problem.Of(err).GetReason() != problem.Unsupported {
+		t.Errorf("naming the old runner: %v", err)
+	}
+}

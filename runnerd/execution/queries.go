@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/api/everybody"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/live"
@@ -144,6 +145,27 @@ func (q *Queries) Everybody(state, before string, limit int) []*skerryv1.Executi
 	}
 	slices.SortFunc(out, func(a, b *skerryv1.Execution) int { return strings.Compare(b.Id, a.Id) })
 	return out[:min(len(out), limit)]
+}
+
+// Ended gives outlines of all agents' executions that ended in a state, newest first. A gang is listed without its ranks.
+func (q *Queries) Ended(ctx context.Context, state, before string, limit int) ([]*skerryv1.Execution, error) {
+	var all []*skerryv1.Execution
+	for len(all) < limit {
+		page, err := journal.ListEnded(ctx, q.journal, state, before, limit)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range page {
+			before = r.Id
+			if r.RankOf == nil && len(all) < limit {
+				all = append(all, everybody.Ended(r))
+			}
+		}
+		if len(page) < limit {
+			break
+		}
+	}
+	return all, nil
 }
 
 // Jobs gives the agent's executions of workloads as List does.

@@ -2,6 +2,7 @@ package journal
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -112,6 +113,22 @@ func (j *Journal) Execution(ctx context.Context, id string) (*skerryv1.Execution
 func (j *Journal) List(ctx context.Context, agent, state, before string, limit int) ([]*skerryv1.Execution, error) {
 	return query(ctx, j, scanExecution, `SELECT record FROM executions
 		WHERE agent = ?1 AND (?2 = '' OR state = ?2) AND (?3 = '' OR id < ?3) ORDER BY id DESC LIMIT ?4`, agent, state, before, limit)
+}
+
+// listEnded returns the query of all agents' executions that ended in a state. Only the rare states have
+// an index, which SQLite uses if the query repeats its condition. A deleted record has no agent.
+func listEnded(state string) string {
+	indexed := " AND state IN ('failed', 'cancelled', 'unknown')"
+	if state == skerryv1.StateCompleted {
+		indexed = ""
+	}
+	return "SELECT record FROM executions WHERE state = ?1 AND id < ?2 AND agent != ''" + indexed + " ORDER BY id DESC LIMIT ?3"
+}
+
+// ListEnded is like List, for all agents and a terminal state.
+func ListEnded(ctx context.Context, j *Journal, state, before string, limit int) ([]*skerryv1.Execution, error) {
+	const afterAllIDs = "~"
+	return query(ctx, j, scanExecution, listEnded(state), state, cmp.Or(before, afterAllIDs), limit)
 }
 
 // Unfinished is an execution that had not ended when the runner stopped.

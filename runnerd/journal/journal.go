@@ -60,6 +60,7 @@ CREATE TABLE IF NOT EXISTS executions (
 ) WITHOUT ROWID;
 CREATE UNIQUE INDEX IF NOT EXISTS executions_idem ON executions (agent, idem_key) WHERE idem_key IS NOT NULL;
 CREATE INDEX IF NOT EXISTS executions_agent ON executions (agent, id);
+CREATE INDEX IF NOT EXISTS executions_unsuccessful ON executions (state, id) WHERE state IN ('failed', 'cancelled', 'unknown');
 CREATE INDEX IF NOT EXISTS executions_open ON executions (id) WHERE state IN ('queued', 'running');
 `
 

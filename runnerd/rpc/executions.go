@@ -161,6 +161,8 @@ func (s executions) ListExecutions(ctx context.Context, req *connect.Request[ske
 		list, err = s.engine.List(ctx, agent, req.Msg.State, req.Msg.PageToken, limit+1)
 	case req.Header().Get(skerryv1.HeaderRole) != skerryv1.RoleAdmin:
 		err = problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave it out, or use an admin's token", "everybody: is for admins")
+	case skerryv1.Terminal(req.Msg.State):
+		list, err = s.engine.Queries.Ended(ctx, req.Msg.State, req.Msg.PageToken, limit+1)
 	default:
 		list = s.engine.Everybody(req.Msg.State, req.Msg.PageToken, limit+1)
 	}

@@ -27,6 +27,8 @@ const (
 	recipeLevel = 6
 	// authorLevel is the one from which it does not guess a recipe's command.
 	authorLevel = 7
+	// endedLevel is the one from which it lists all agents' ended executions.
+	endedLevel = 7
 	// reportLag is how long a runner's report may take to include a new instance.
 	reportLag = 3 * time.Second
 	// refusalLife is longer than a waiting start takes to ask again.
@@ -50,6 +52,9 @@ func (l *Link) KeepsRecipes() bool { return l.APILevel >= recipeLevel }
 
 // TracesAuthors reports whether the runner follows content to its author, and serves RerunControlService.
 func (l *Link) TracesAuthors() bool { return l.APILevel >= authorLevel }
+
+// ListsEnded reports whether the runner lists all agents' ended executions. An older one returns none.
+func (l *Link) ListsEnded() bool { return l.APILevel >= endedLevel }
 
 // KnowsBuilds reports whether the runner serves BuildService.
 func (l *Link) KnowsBuilds() bool { return l.APILevel >= buildLevel }

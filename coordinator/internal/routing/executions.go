@@ -10,6 +10,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/internal/api/everybody"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -132,6 +133,10 @@ func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Requ
 	if err != nil {
 		return nil, err
 	}
+	asked, outdated, err := s.withoutOutdated(asked, ask)
+	if err != nil {
+		return nil, err
+	}
 	partial := ask.GetRunner() == "" && (ask.GetEverybody() || req.Msg.GetAllowPartial())
 	pages, missing, err := FanOut(ctx, asked, partial, func(ctx context.Context, ws *raftlogv1.Workspace) (*skerryv1.ListExecutionsResponse, error) {
 		return s.ask(ctx, ws, ask)
@@ -152,8 +157,31 @@ func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Requ
 	out.Executions = slices.DeleteFunc(out.Executions, func(e *skerryv1.Execution) bool {
 		return s.Executions.describe(ctx, e) && ask.GetState() == skerryv1.StateQueued && s.Store.Read().Pilot(e.GetRunner()) == nil
 	})
-	out.UnreachableRunners = missing
-	return connect.NewResponse(out), nil
+	out.UnreachableRunners = slices.Sorted(slices.Values(append(missing, outdated...)))
+	res := connect.NewResponse(out)
+	if everybody.AsksForEnded(ask) {
+		res.Header().Set(everybody.HeaderEnded, "1")
+	}
+	return res, nil
+}
+
+// withoutOutdated takes out the runners that would return an empty list because they are too old.
+// It refuses a request that names one.
+func (s *ExecutionService) withoutOutdated(asked []*raftlogv1.Workspace, ask *skerryv1.ListExecutionsRequest) (able []*raftlogv1.Workspace, outdated []string, _ error) {
+	if !everybody.AsksForEnded(ask) {
+		return asked, nil, nil
+	}
+	for _, at := range asked {
+		switch link := s.Router.Links.Get(at.GetRunner()); {
+		case link == nil || link.ListsEnded():
+			able = append(able, at)
+		case ask.GetRunner() != "":
+			return nil, nil, TooOld(link, "state", "a list of all agents' ended executions")
+		default:
+			outdated = append(outdated, link.Name)
+		}
+	}
+	return able, outdated, nil
 }
 
 // pageRequest checks req and fills in the limit.

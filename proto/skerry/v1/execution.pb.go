@@ -929,8 +929,8 @@ type ListExecutionsRequest struct {
 	// 1..200; 0: 50.
 	Limit     uint32 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
 	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	// Those of all agents that are queued or running, for admins: whose they are,
-	// where, since when and with which chips, without command, output and files.
+	// For admins: those of all agents, without command, output and files. Without
+	// state, only the queued and running ones.
 	Everybody bool `protobuf:"varint,5,opt,name=everybody,proto3" json:"everybody,omitempty"`
 	// Leave out runners that are down or do not respond within 3 s, instead of
 	// failing with RUNNER_UNREACHABLE. Implied by everybody; ignored with runner.
@@ -1033,7 +1033,7 @@ type ListExecutionsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Executions    []*Execution           `protobuf:"bytes,1,rep,name=executions,proto3" json:"executions,omitempty"`
 	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
-	// Runners whose executions are missing from this page.
+	// Runners whose executions are missing from this page: unreachable, or too old for the request.
 	UnreachableRunners []string `protobuf:"bytes,3,rep,name=unreachable_runners,json=unreachableRunners,proto3" json:"unreachable_runners,omitempty"`
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/api/everybody"
 	"skerry.internal/internal/api/outcome"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -23,25 +25,49 @@ func execCommand(a *app) *cobra.Command {
 func execList(a *app) *cobra.Command {
 	req := &skerryv1.ListExecutionsRequest{AllowPartial: true}
 	c := &cobra.Command{
-		Use: "list", Short: "List the agent's executions, newest first", Example: "  skerry exec list --state failed --limit 10", Args: cobra.NoArgs,
+		Use: "list", Short: "List the agent's executions, newest first", Example: "  skerry exec list --state failed --limit 10\n  skerry exec list --everybody --state failed", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			return call(cmd, a, c.Executions.ListExecutions, req, func(res *skerryv1.ListExecutionsResponse) error {
-				defer a.warnUnreachable(res.UnreachableRunners)
-				rows := [][]string{{"ID", "STATE", "VERDICT", "AGENT", "RUNNER", "ACCEPTED", "COMMAND"}}
-				for _, e := range res.Executions {
-					rows = append(rows, []string{e.Id, e.State, display.VerdictText(e), e.Agent, e.Runner, display.Stamp(e.GetTimes().GetAccepted()), gangPrefix(e) + placeText(e.Command) + commandText(e.Command) + waitingSuffix(e)})
-				}
-				return a.page(rows, res.NextPageToken)
+			res, err := c.Executions.ListExecutions(cmd.Context(), connect.NewRequest(req))
+			if err != nil {
+				return err
+			}
+			if everybody.AsksForEnded(req) && res.Header().Get(everybody.HeaderEnded) == "" {
+				return errors.New("--state: the coordinator is too old to list all agents' ended executions; upgrade it, or list each agent's with its own token")
+			}
+			return a.print(res.Msg, func() error {
+				defer a.warnOmitted(req, res.Msg)
+				return a.page(executionRows(res.Msg.Executions), res.Msg.NextPageToken)
 			})
 		}),
 	}
 	c.Flags().StringVar(&req.State, "state", "", "filter by state: queued, running, completed, failed, cancelled or unknown")
 	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
-	c.Flags().BoolVar(&req.Everybody, "everybody", false, "list the queued and running executions of all agents (admin only)")
+	c.Flags().BoolVar(&req.Everybody, "everybody", false, "list the executions of all agents: the queued and running ones, or those in --state (admin only)")
 	c.Flags().Uint32Var(&req.Limit, "limit", 0, "maximum number of results (default 50, at most 200)")
 	pageFlag(c, &req.PageToken)
 	choices(c, "state", skerryv1.StateQueued, skerryv1.StateRunning, skerryv1.StateCompleted, skerryv1.StateFailed, skerryv1.StateCancelled, skerryv1.StateUnknown)
 	return c
+}
+
+func executionRows(list []*skerryv1.Execution) [][]string {
+	rows := [][]string{{"ID", "STATE", "VERDICT", "AGENT", "RUNNER", "ACCEPTED", "COMMAND"}}
+	for _, e := range list {
+		command := gangPrefix(e) + placeText(e.Command) + commandText(e.Command) + waitingSuffix(e)
+		rows = append(rows, []string{e.Id, e.State, display.VerdictText(e), e.Agent, e.Runner, display.Stamp(e.GetTimes().GetAccepted()), command})
+	}
+	return rows
+}
+
+// warnOmitted reports what a list of executions leaves out.
+func (a *app) warnOmitted(req *skerryv1.ListExecutionsRequest, res *skerryv1.ListExecutionsResponse) {
+	if everybody.AsksForEnded(req) && len(res.UnreachableRunners) > 0 {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: partial list; these runners are unreachable or too old to report: %s\n", display.OneLine(strings.Join(res.UnreachableRunners, ", ")))
+		return
+	}
+	a.warnUnreachable(res.UnreachableRunners)
+	if req.Everybody && req.State == "" {
+		_, _ = fmt.Fprintln(a.stderr, "skerry: only queued and running executions are listed; for others, add --state completed, failed, cancelled or unknown")
+	}
 }
 
 // placeText names the instance and user of a command, if it has them.

@@ -1471,7 +1471,7 @@ class ListExecutionsResponse(Message):
     next_page_token: str = ""
 
     unreachable_runners: Sequence[str] = ()
-    """Runners whose executions are missing from this page."""
+    """Runners whose executions are missing from this page: unreachable, or too old for the request."""
 
 
 class LogRecord(Message):

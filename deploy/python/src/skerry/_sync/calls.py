@@ -864,8 +864,8 @@ class ExecutionService:
         state: Only executions in this state; empty: all.
         runner: Runner name; empty: all runners of the agent.
         limit: 1..200; 0: 50.
-        everybody: Those of all agents that are queued or running, for admins: whose they are,
-            where, since when and with which chips, without command, output and files.
+        everybody: For admins: those of all agents, without command, output and files. Without
+            state, only the queued and running ones.
         allow_partial: Leave out runners that are down or do not respond within 3 s, instead of
             failing with RUNNER_UNREACHABLE. Implied by everybody; ignored with runner.
         instance: Only the queued and running commands of this instance.
