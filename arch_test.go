@@ -117,7 +117,7 @@ func TestImportRules(t *testing.T) {
 }
 
 // coordinatorLeaves may be imported by every package in coordinator/internal.
-var coordinatorLeaves = []string{"fit", "inprocess", "input", "rpcerr", "rules", "statestore", "task"}
+var coordinatorLeaves = []string{"fit", "inprocess", "input", "rpcerr", "rules", "spoiled", "statestore", "task"}
 
 // coordinatorParts lists what else each may import. A part uses any other through
 // an interface that it declares. Only the parts that list raft may import it.

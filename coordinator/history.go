@@ -47,7 +47,7 @@ func newHistory(c *Coordinator) historyParts {
 	return historyParts{
 		replica: &history.Replica{Store: c.node, Database: db, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name, Logger: c.logger,
 			Retention: history.Retention{MaxAge: cmp.Or(cfg.MaxAge, defaults.MaxAge).D(), MaxRecords: cmp.Or(cfg.MaxRecords, defaults.MaxRecords)}},
-		collector: &history.Collector{Store: c.node, Links: c.links, Recorder: history.NewRecorder(db, c.metrics.factory), Logger: c.logger},
+		collector: &history.Collector{Store: c.node, Links: c.links, Recorder: history.NewRecorder(db, c.metrics.factory, c.metrics.spoiled), Logger: c.logger},
 	}
 }
 

@@ -8,8 +8,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/spoiled"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/telemetry/waitreason"
 	pki "skerry.internal/proto/identity"
 )
 
@@ -19,6 +22,8 @@ type metrics struct {
 	commit  prometheus.Histogram
 	panics  prometheus.Counter
 	refused *prometheus.CounterVec
+	failed  *prometheus.CounterVec
+	spoiled *spoiled.Counter
 	factory promauto.Factory
 
 	behind prometheus.Gauge
@@ -51,6 +56,8 @@ func newMetrics(r prometheus.Registerer) *metrics {
 
 		registerer: r,
 		factory:    f,
+		spoiled:    spoiled.NewCounter(f, time.Now()),
+		failed:     gateway.NewFailedCalls(f),
 		rpc: f.NewHistogramVec(prometheus.HistogramOpts{Name: "rpc_duration_seconds",
 			Help:    "Call duration, including waits, by method and result code.",
 			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30}},
@@ -105,6 +112,8 @@ func (m *metrics) watch(c *Coordinator) {
 	gauge("restores_blocked", "Workspaces whose restore has failed or waits for a runner or a repair.", nil, func() float64 { return countBlockedRestores(c.state.Read()) })
 	m.watchRaft(c)
 	m.registerer.MustRegister(c.pools.Collector(), c.gangs)
+	m.registerer.MustRegister(waitreason.OnCoordinator(waitreason.Command, c.pools.Executions.WaitReasons),
+		waitreason.OnCoordinator(waitreason.Instance, c.instances.Starter.Scheduler.WaitReasons))
 	m.registerer.MustRegister(pki.ExpiryMetric("coordinator", c.identity.NotAfter), pki.ExpiryMetric("authority", c.identity.AuthorityNotAfter),
 		pki.ExpiryMetric("api", c.settings.certificateExpiry))
 }

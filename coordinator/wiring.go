@@ -103,7 +103,7 @@ type parts struct {
 // wireCluster builds the parts that manage coordinators and callers.
 func (c *Coordinator) wireCluster() {
 	c.quota = &auth.Quota{Store: c.node, Since: time.Since, Most: auth.FamilyBytes}
-	c.observer = &gateway.Observer{Logger: c.logger, Durations: c.metrics.rpc, Panics: c.metrics.panics, Refused: c.metrics.refused, OnRefusal: c.auditor.Refused}
+	c.observer = &gateway.Observer{Logger: c.logger, Durations: c.metrics.rpc, Failed: c.metrics.failed, Panics: c.metrics.panics, Refused: c.metrics.refused, OnRefusal: c.auditor.Refused}
 	c.leadership = &consensus.Leadership{Node: c.node, Logger: c.logger, Advertise: c.cfg.Advertise}
 	c.backups = &consensus.Backups{Node: c.node, Logger: c.logger, Version: c.version, DataDir: c.cfg.DataDir, Restoring: c.hooks.restoring}
 	c.snapshots = &snapshots.Schedule{Open: c.backups.Open, ClusterID: c.ClusterID, Now: c.clock, Logger: c.logger,
@@ -149,7 +149,7 @@ func (c *Coordinator) wireRunners() {
 	c.artifacts = &artifact.Service{Store: c.node, Links: c.links, Copies: c.copies, Quota: c.quota, Router: c.router}
 	c.skills = &artifact.Skills{Artifacts: c.artifacts}
 	c.router.Skills = c.skills.Mount
-	c.completions = &inbox.Completions{Store: c.node, Seen: c.seen, Logger: c.logger}
+	c.completions = &inbox.Completions{Store: c.node, Seen: c.seen, Spoiled: c.metrics.spoiled, Logger: c.logger}
 	c.collector = &usage.Collector{Store: c.node, Links: c.links, Logger: c.logger}
 	c.inboxes = &inbox.Service{Store: c.node}
 	c.mcp = &mcphttp.Adapter{Authorizer: c.authorizer, Placer: c.placer, Seen: c.seen, Inbox: c.inboxes, Version: c.version, KeepAlive: c.cfg.KeepAlive.D()}

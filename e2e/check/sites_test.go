@@ -5,6 +5,8 @@ package check
 import (
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -24,7 +26,9 @@ func TestCheckPassesOnRunners(t *testing.T) {
 }
 
 func TestCheckPassesWithOneID(t *testing.T) {
-	start(t, devtest.NewSingleIDDev(t, nil)).ends(0).has("passed", "command doctor isolation network limits environment transfer instance", "").
+	d := devtest.NewSingleIDDev(t, nil)
+	defer wantNoFailuresCounted(t, d)
+	start(t, d).ends(0).has("passed", "command doctor isolation network limits environment transfer instance", "").
 		has("skipped", "bind", "another Unix user")
 }
 
@@ -62,4 +66,16 @@ func TestCheckCleansUpRunningWork(t *testing.T) {
 func TestCheckPassesWithContainerd(t *testing.T) {
 	d, _ := devtest.NewContainerdDev(t, "")
 	start(t, d).ends(0).has("passed", "command doctor isolation network limits environment transfer", "").has("skipped", "instance bind", "containerd")
+}
+
+var failureCount = regexp.MustCompile(`(?m)^skerry_\w+(executions_total\{state="(failed|cancelled|unknown)"|(faults|spoiled|failed_calls)_total\{).* [1-9]\d*$`)
+
+// wantNoFailuresCounted expects that the commands which a check kills are in no count of failures, unlike an agent's.
+func wantNoFailuresCounted(t *testing.T, d *devtest.Dev) {
+	ann, _ := d.Agent("ann")
+	ann.Sh(t, "exit 1")
+	want := []string{`skerry_runner_executions_total{state="failed",verdict="exited"} 1`}
+	if got := failureCount.FindAllString(d.Metrics(), -1); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

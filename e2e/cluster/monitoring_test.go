@@ -112,6 +112,12 @@ func (b *testbed) newWork() *work {
 	b.as(w.agent, "EnvironmentService/CreateEnvironment", map[string]any{"runner": "r1", "name": "py", "language": "python", "waitMs": 30_000, "idempotencyKey": "py"}, nil)
 	// Somebody holds a chip; the other driver's tool is not there.
 	b.as(b.newAgent("ben"), "ExecutionService/RunShell", map[string]any{"command": "sleep 100", "options": map[string]any{"runner": "r1", "npu": 1, "background": true, "timeoutS": 100}}, nil)
+	// Two commands wait for more chips than are left, and an admin cancels one, which is a fault of the cluster.
+	var queued struct{ Execution struct{ ID string } }
+	for _, name := range []string{"cy", "di"} {
+		b.as(b.newAgent(name), "ExecutionService/RunShell", map[string]any{"command": "true", "options": map[string]any{"runner": "r1", "npu": 2, "background": true}}, &queued)
+	}
+	b.admin("ExecutionService/CancelExecution", map[string]any{"executionId": queued.Execution.ID}, nil)
 	b.as(w.agent, "WorkspaceService/SetReplication", map[string]any{"workspace": w.source, "policy": "on_commit"}, nil)
 	var created struct{ Pilot struct{ Name string } }
 	b.admin("PoolService/UpdatePool", map[string]any{"spec": map[string]any{"name": "cpu", "maxPilots": 5}}, nil)

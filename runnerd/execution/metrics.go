@@ -3,12 +3,16 @@ package execution
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
+	"skerry.internal/internal/api/checkagent"
+	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/telemetry/waitreason"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/supervisor"
 )
 
 type metrics struct {
 	total          *prometheus.CounterVec
+	faults         *prometheus.CounterVec
 	launches       *prometheus.CounterVec
 	launch         prometheus.Histogram
 	duration       prometheus.Histogram
@@ -19,7 +23,9 @@ type metrics struct {
 func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 	m := &metrics{
 		total: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_executions_total",
-			Help: "Executions that ended, by state and verdict."}, []string{"state", "verdict"}),
+			Help: "Executions that ended, by state and verdict. The failures that skerry check provokes are left out."}, []string{"state", "verdict"}),
+		faults: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_execution_faults_total",
+			Help: "Executions that ended by a fault of the cluster, by verdict."}, []string{"verdict"}),
 		launches: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_launches_total",
 			Help: "Launches by path: prepared (ahead of time), cold (built on demand) or unpooled (cannot be prepared)."}, []string{"path"}),
 		launch: prometheus.NewHistogram(prometheus.HistogramOpts{Name: "skerry_runner_launch_seconds",
@@ -31,7 +37,8 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 		commitFailures: prometheus.NewCounter(prometheus.CounterOpts{Name: "skerry_runner_commit_failures_total",
 			Help: "Failed workspace commits."}),
 	}
-	reg.MustRegister(m.total, m.launch, m.duration, m.wait, m.commitFailures, m.launches,
+	reg.MustRegister(m.total, m.faults, m.launch, m.duration, m.wait, m.commitFailures, m.launches,
+		waitreason.OnRunner(waitreason.Command, func() []waitreason.Reason { return waitReasons(e) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_prepared_sandboxes", Help: "Sandboxes that wait for a command."},
 			func() float64 { return float64(e.pool.Ready()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_running", Help: "Running executions."},
@@ -51,6 +58,7 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 			func() float64 { return float64(e.cfg.Slots) }))
 	for verdict, state := range troubles {
 		m.total.WithLabelValues(state, verdict) // a rate does not see the first event of a series that begins with it
+		m.faults.WithLabelValues(verdict)
 	}
 	for _, path := range []supervisor.LaunchPath{supervisor.PathPrepared, supervisor.PathCold, supervisor.PathUnpooled} {
 		m.launches.WithLabelValues(string(path))
@@ -65,7 +73,14 @@ var troubles = map[string]string{
 }
 
 func (m *metrics) ended(r *skerryv1.Execution) {
+	owner, cause := ending.OfVerdict(r.Verdict)
+	if r.State != skerryv1.StateCompleted && checkagent.Provoked(r.Agent, cause) {
+		return
+	}
 	m.total.WithLabelValues(r.State, r.Verdict.Kind).Inc()
+	if owner == ending.Cluster {
+		m.faults.WithLabelValues(r.Verdict.Kind).Inc()
+	}
 	if r.Times.Started == nil {
 		return
 	}

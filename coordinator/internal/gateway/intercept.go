@@ -22,8 +22,10 @@ import (
 type Observer struct {
 	Logger    *slog.Logger
 	Durations *prometheus.HistogramVec
-	Panics    prometheus.Counter
-	Refused   *prometheus.CounterVec
+	// Failed comes from NewFailedCalls.
+	Failed  *prometheus.CounterVec
+	Panics  prometheus.Counter
+	Refused *prometheus.CounterVec
 	// OnRefusal sees each call that is refused before it reaches a handler.
 	OnRefusal func(*http.Request, *problem.Error)
 }
@@ -55,8 +57,12 @@ func (o *Observer) end(ctx context.Context, spec connect.Spec, start time.Time, 
 	err = worded(ctx, spec.Procedure, auth.WithCause(ctx, err))
 	wire := problem.Connect(err)
 	if err != nil {
-		code = connect.CodeOf(wire).String()
-		o.log(ctx, spec.Procedure, code, err)
+		result := resultOf(ctx, wire)
+		code = result.String()
+		o.log(ctx, spec.Procedure, connect.CodeOf(wire).String(), err)
+		if isFailure(result, wire) {
+			o.Failed.WithLabelValues(MethodLabel(spec.Procedure), code).Inc()
+		}
 	}
 	o.Durations.WithLabelValues(MethodLabel(spec.Procedure), code).Observe(time.Since(start).Seconds())
 	return wire

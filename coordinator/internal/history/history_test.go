@@ -18,6 +18,7 @@ import (
 	"pgregory.net/rapid"
 
 	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/spoiled"
 	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -36,7 +37,7 @@ type fixture struct {
 func newFixture(t *testing.T) fixture {
 	db := &Database{Path: t.TempDir() + "/history/db", Logger: slog.New(slog.DiscardHandler)}
 	t.Cleanup(func() { _ = db.Close() })
-	return fixture{NewRecorder(db, promauto.With(nil)), t}
+	return fixture{NewRecorder(db, promauto.With(nil), spoiled.NewCounter(promauto.With(nil), time.Now())), t}
 }
 
 func (f fixture) must(err error) {

@@ -9,6 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
+	"skerry.internal/coordinator/internal/spoiled"
+	"skerry.internal/internal/api/checkagent"
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -21,6 +23,7 @@ const maxPending = 100_000
 type Recorder struct {
 	db                *Database
 	instances, faults *prometheus.CounterVec
+	spoiled           *spoiled.Counter
 
 	flushing sync.Mutex
 	mu       sync.Mutex
@@ -28,17 +31,15 @@ type Recorder struct {
 }
 
 // NewRecorder registers the history's metrics.
-func NewRecorder(db *Database, metrics promauto.Factory) *Recorder {
-	r := &Recorder{db: db,
+func NewRecorder(db *Database, metrics promauto.Factory, hit *spoiled.Counter) *Recorder {
+	r := &Recorder{db: db, spoiled: hit,
 		instances: metrics.NewCounterVec(prometheus.CounterOpts{Name: "instances_total",
 			Help: "Instances that were added to the history, by runner or pool. A start that no runner accepted has the runner (none)."}, []string{"runner"}),
 		faults: metrics.NewCounterVec(prometheus.CounterOpts{Name: "instance_faults_total",
 			Help: "Instances that a fault of the cluster has hit, by their first fault's cause and by runner or pool."}, []string{"cause", "runner"})}
-	r.expect(noRunner)
+	r.expect(spoiled.NoRunner)
 	return r
 }
-
-const noRunner = "(none)"
 
 // expect creates a runner's series, because a rate does not see the first event of a new one.
 func (r *Recorder) expect(runner string) {
@@ -120,12 +121,13 @@ func (r *Recorder) count(before, after *record) {
 	if after == nil || after.Replaced {
 		return
 	}
-	runner := cmp.Or(after.Pool, after.Runner, noRunner)
+	runner := cmp.Or(after.Pool, after.Runner, spoiled.NoRunner)
 	if before == nil {
 		r.expect(runner)
 		r.instances.WithLabelValues(runner).Inc()
 	}
-	if fault := faultOf(after); faultOf(before) == nil && ending.IsFault(fault.GetCause()) {
+	if fault := faultOf(after); faultOf(before) == nil && ending.IsFault(fault.GetCause()) && !checkagent.Provoked(after.Agent, fault.Cause) {
+		r.spoiled.Instance(after.Agent, fault.Cause, runner)
 		r.faults.WithLabelValues(fault.Cause, runner).Inc()
 	}
 }

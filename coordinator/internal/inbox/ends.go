@@ -12,6 +12,7 @@ import (
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/spoiled"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/base/pause"
@@ -33,9 +34,10 @@ const (
 
 // Completions adds finished executions to inboxes.
 type Completions struct {
-	Store  statestore.Store
-	Seen   *Seen
-	Logger *slog.Logger
+	Store   statestore.Store
+	Seen    *Seen
+	Spoiled *spoiled.Counter
+	Logger  *slog.Logger
 }
 
 // FollowEnds takes over the ends that the runner tells until ctx ends. It goes
@@ -120,7 +122,37 @@ func (s *Completions) commitEnds(ctx context.Context, stop func(), l *links.Link
 				return
 			}
 		}
+		s.countFaults(l, batch)
 	}
+}
+
+// countFaults counts each command once: a gang has its ranks' fault, and a pilot also reports
+// the held executions that their storage runner reports.
+func (s *Completions) countFaults(l *links.Link, batch []toldEnds) {
+	for _, told := range batch {
+		for _, end := range told.msg.GetEnds() {
+			if end.GetFault() == "" || end.GetStep() {
+				continue
+			}
+			if id, err := ids.Parse(ids.Execution, end.GetExecutionId()); err == nil && id.Runner() == l.Number {
+				s.Spoiled.Command(end.GetAgent(), end.GetFault(), placeOf(s.Store.Read(), l.Name))
+			}
+		}
+	}
+}
+
+// placeOf returns a runner's name for a label. Pilots come and go, so they have their pool's.
+func placeOf(view state.Reader, runner string) string {
+	if view.Runner(runner).GetStorageOnly() {
+		return spoiled.Pools
+	}
+	if pilot := view.Pilot(runner); pilot != nil {
+		return pilot.GetPool()
+	}
+	if view.Runner(runner) == nil { // a pilot that has just gone
+		return spoiled.Pools
+	}
+	return runner
 }
 
 // gatherEnds returns first and the messages that are already waiting.

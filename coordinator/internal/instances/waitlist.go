@@ -15,6 +15,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/internal/telemetry/waitreason"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -34,6 +35,7 @@ type waitlist struct {
 type listedStart struct {
 	scope          []string
 	reason         string
+	label          waitreason.Reason
 	since, refused time.Time
 	calls          uint32
 }
@@ -52,6 +54,7 @@ func (l *waitlist) track(caller auth.Identity, key string) (note, done func(erro
 			own.calls++
 		}
 		own.scope, own.reason, own.refused = caller.Runners, waitReason(err), time.Now()
+		own.label = waitLabel(err)
 	}
 	done = func(err error) {
 		l.mu.Lock()
@@ -74,6 +77,29 @@ func waitReason(err error) string {
 		return "capacity: " + message
 	}
 	return strings.TrimPrefix(message, "the instance waits for ")
+}
+
+func waitLabel(err error) waitreason.Reason {
+	if isFull(err) {
+		return waitreason.RunnersFull
+	}
+	return cmp.Or(waitreason.Of(err), waitreason.Pilot)
+}
+
+// WaitReasons returns a reason for each start that no runner has accepted yet.
+func (s *Scheduler) WaitReasons() (reasons []waitreason.Reason) {
+	l := &s.waitlist
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sweep()
+	for _, starts := range l.agents {
+		for _, start := range starts {
+			for range max(start.calls, 1) {
+				reasons = append(reasons, start.label)
+			}
+		}
+	}
+	return reasons
 }
 
 // entry needs mu.

@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/internal/telemetry/waitreason"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -90,7 +91,7 @@ func (r *Executions) Describe(x *skerryv1.Execution) bool {
 	defer r.queue.mu.Unlock()
 	e := r.queue.entries[x.GetId()]
 	if e != nil && !skerryv1.Terminal(x.GetState()) {
-		x.WaitingFor = r.fleet.waitingFor(e)
+		x.WaitingFor = r.fleet.waitingFor(e).text
 	}
 	return e != nil && e.phase > changing
 }
@@ -110,8 +111,23 @@ func (r *Executions) Waiting() (all []*skerryv1.Execution) {
 	for _, e := range r.queue.entries {
 		if id, err := ids.Parse(ids.Execution, e.GetId()); err == nil && e.phase <= changing {
 			all = append(all, &skerryv1.Execution{Id: e.GetId(), Agent: e.GetAgent(), Runner: e.storage, Workspace: e.GetWorkspace(),
-				State: skerryv1.StateQueued, Times: &skerryv1.Times{Accepted: timestamppb.New(id.Time())}, WaitingFor: r.fleet.waitingFor(e)})
+				State: skerryv1.StateQueued, Times: &skerryv1.Times{Accepted: timestamppb.New(id.Time())}, WaitingFor: r.fleet.waitingFor(e).text})
 		}
 	}
 	return all
+}
+
+// WaitReasons returns a reason for each execution that Waiting lists.
+func (r *Executions) WaitReasons() (reasons []waitreason.Reason) {
+	r.queue.mu.Lock()
+	defer r.queue.mu.Unlock()
+	if !r.fleet.leading {
+		return nil
+	}
+	for _, e := range r.queue.entries {
+		if e.phase <= changing {
+			reasons = append(reasons, r.fleet.waitingFor(e).reason)
+		}
+	}
+	return reasons
 }

@@ -12,6 +12,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/telemetry/waitreason"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -160,27 +161,34 @@ func (f *fleet) stateOf(view state.Reader, p *raftlogv1.Pilot) string {
 	return skerryv1.PilotDown
 }
 
+// wait is what a request waits for: as a metric's label, and in words.
+type wait struct {
+	reason waitreason.Reason
+	text   string
+}
+
 // waitingFor needs mu.
-func (f *fleet) waitingFor(e *entry) string {
+func (f *fleet) waitingFor(e *entry) wait {
 	switch {
 	case e.phase > changing:
-		return "pilot " + e.pilot
-	case e.obstacle != "":
+		return wait{waitreason.Starting, "pilot " + e.pilot}
+	case e.obstacle.text != "":
 		return e.obstacle
 	case e.pool == "":
-		return "a pilot"
+		return wait{waitreason.Pilot, "a pilot"}
 	}
-	return e.waitsIn(f.progress(f.store.Read(), e.pool, e.GetNodes()))
+	progress := f.progress(f.store.Read(), e.pool, e.GetNodes())
+	return wait{progress.reason, e.waitsIn(progress.text)}
 }
 
 // progress says why a pool has no pilot with room yet, or no job with this many.
-func (f *fleet) progress(view state.Reader, pool string, nodes uint32) string {
+func (f *fleet) progress(view state.Reader, pool string, nodes uint32) wait {
 	o, pilots := f.observed(pool), view.PilotsOf(pool)
 	switch {
 	case time.Since(o.seen) > provisionerLease:
-		return "its provisioner is not running"
+		return wait{waitreason.ProvisionerDown, "its provisioner is not running"}
 	case o.obstacle(view) != nil:
-		return o.problem.GetReason() + ": " + o.problem.GetMessage()
+		return wait{waitreason.PoolProblem, o.problem.GetReason() + ": " + o.problem.GetMessage()}
 	}
 	sizes := groupSizes(pilots)
 	for _, p := range byAge(pilots) {
@@ -188,19 +196,19 @@ func (f *fleet) progress(view state.Reader, pool string, nodes uint32) string {
 			continue
 		}
 		if job := o.jobs[p.GetName()]; job.GetId() != "" && p.GetReason() == "" && view.Runner(p.GetName()).GetVersion() == "" {
-			return strings.TrimSuffix(fmt.Sprintf("job %s is %s (%s)", job.GetId(), job.GetState(), job.GetReason()), " ()")
+			return wait{waitreason.PoolQueue, strings.TrimSuffix(fmt.Sprintf("job %s is %s (%s)", job.GetId(), job.GetState(), job.GetReason()), " ()")}
 		}
 	}
 	up := slices.DeleteFunc(pilots, func(p *raftlogv1.Pilot) bool { return view.Runner(p.GetName()) == nil })
 	switch most := state.PoolSpec(view.Pool(pool)).GetMaxPilots(); {
 	case nodes > 1 && uint32(len(up))+nodes > most:
-		return fmt.Sprintf("it has %d of at most %d pilots, and their work must end first", len(up), most)
+		return wait{waitreason.PoolFull, fmt.Sprintf("it has %d of at most %d pilots, and their work must end first", len(up), most)}
 	case nodes <= 1 && o.reserved:
-		return "an earlier gang waits for the pool's capacity"
+		return wait{waitreason.PoolFull, "an earlier gang waits for the pool's capacity"}
 	case uint32(len(up)) >= most:
-		return fmt.Sprintf("it has its maximum of %d pilots, and none has the capacity", most)
+		return wait{waitreason.PoolFull, fmt.Sprintf("it has its maximum of %d pilots, and none has the capacity", most)}
 	}
-	return "one was requested"
+	return wait{waitreason.Pilot, "one was requested"}
 }
 
 // waitsIn describes a wait for e's pool, which an earlier execution may have chosen.

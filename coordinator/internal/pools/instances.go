@@ -125,7 +125,8 @@ func (s *Submitter) instanceWait(w *wish, n need) error {
 	if s.fleet.hasRoom(n) {
 		return nil
 	}
-	return problem.New(connect.CodeUnavailable, problem.WaitingForPilot, "repeat the call later", "the instance waits for %s", s.fleet.waitingFor(&w.entry)).Retry()
+	why := s.fleet.waitingFor(&w.entry)
+	return problem.New(connect.CodeUnavailable, problem.WaitingForPilot, "repeat the call later", "the instance waits for %s", why.text).Retry().Because(why.reason.Cause())
 }
 
 // instanceClaims returns a claim on a new pilot for each instance that waits for one.

@@ -48,8 +48,9 @@ type entry struct {
 	refusal  error
 	// parked: the last plan could not send it immediately. pool is what it waits for,
 	// unless obstacle says otherwise.
-	parked         bool
-	pool, obstacle string
+	parked   bool
+	pool     string
+	obstacle wait
 	// ahead is the waiting execution of its workspace that it follows, or "".
 	ahead string
 	// misfits are pilots that started after it and could not serve it.

@@ -137,7 +137,7 @@ func (s *Submitter) Summon(ctx context.Context, ws *raftlogv1.Workspace) error {
 	}
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
-	return problem.New(connect.CodeUnavailable, problem.WaitingForPilot, "repeat the call later", "the call needs a pilot, and waits for %s", s.fleet.waitingFor(&w.entry)).Retry()
+	return problem.New(connect.CodeUnavailable, problem.WaitingForPilot, "repeat the call later", "the call needs a pilot, and waits for %s", s.fleet.waitingFor(&w.entry).text).Retry()
 }
 
 // WaitingCalls lists what Summon has requested for the agents and token scopes that are visible.
@@ -146,7 +146,7 @@ func (s *Submitter) WaitingCalls(visible func(agent string, scope []string) bool
 	defer s.queue.mu.Unlock()
 	for _, w := range s.queue.wishes {
 		if visible(w.GetAgent(), s.store.Read().Token(w.GetTokenId()).GetRunners()) {
-			calls = append(calls, &skerryv1.WaitingStart{Agent: w.GetAgent(), Kind: "workspace", Count: 1, Since: timestamppb.New(w.since), WaitingFor: s.fleet.waitingFor(&w.entry)})
+			calls = append(calls, &skerryv1.WaitingStart{Agent: w.GetAgent(), Kind: "workspace", Count: 1, Since: timestamppb.New(w.since), WaitingFor: s.fleet.waitingFor(&w.entry).text})
 		}
 	}
 	return calls

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/telemetry/waitreason"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -186,7 +187,7 @@ func (s *scheduler) needOf(e *entry) need {
 // until its turn, so that it outlives the pilot of those before it.
 func (s *scheduler) next(l *line) *entry {
 	next, here := l.waiting[0], s.machines[l.ws.GetRunner()]
-	if obstacle := s.obstacle(l); obstacle != "" {
+	if obstacle := s.obstacle(l); obstacle.text != "" {
 		if here != nil && l.ws.GetRestore() != nil && !s.moving(l) {
 			s.charge(here.Name, next.Held)
 		}
@@ -198,7 +199,7 @@ func (s *scheduler) next(l *line) *entry {
 	behind := l.holder != "" && !next.GetConcurrent()
 	if behind {
 		next.parked, next.pool = true, ""
-		next.obstacle = "execution " + l.holder + ", which holds the workspace; to run beside it, cancel the queued command and repeat it with concurrent"
+		next.obstacle = wait{waitreason.Workspace, "execution " + l.holder + ", which holds the workspace; to run beside it, cancel the queued command and repeat it with concurrent"}
 	}
 	next.ahead = ""
 	for _, e := range l.waiting[1:] {
@@ -221,43 +222,43 @@ func (s *scheduler) moving(l *line) bool {
 	return j != nil && j.ended.IsZero()
 }
 
-// obstacle says why a workspace can take no request now, or returns "".
-func (s *scheduler) obstacle(l *line) string {
+// obstacle says why a workspace can take no request now, or returns the zero value.
+func (s *scheduler) obstacle(l *line) wait {
 	switch ws := l.ws; {
 	case ws.GetLost():
-		return "its workspace, which is lost"
+		return wait{waitreason.Workspace, "its workspace, which is lost"}
 	case ws.GetRestore() != nil && ws.GetHead().GetDetail() != "":
-		return "its workspace to arrive on " + ws.GetRunner() + ": " + ws.GetHead().GetDetail()
+		return wait{waitreason.Workspace, "its workspace to arrive on " + ws.GetRunner() + ": " + ws.GetHead().GetDetail()}
 	case ws.GetRestore() != nil:
-		return "its workspace to arrive on " + ws.GetRunner()
+		return wait{waitreason.Workspace, "its workspace to arrive on " + ws.GetRunner()}
 	case s.links.Get(ws.GetHome()) == nil:
-		return "storage runner " + ws.GetHome() + ", which is not connected"
+		return wait{waitreason.RunnerDown, "storage runner " + ws.GetHome() + ", which is not connected"}
 	case s.links.Get(ws.GetRunner()) == nil:
-		return "pilot " + ws.GetRunner() + ", which has its workspace and is not connected"
+		return wait{waitreason.RunnerDown, "pilot " + ws.GetRunner() + ", which has its workspace and is not connected"}
 	case s.machines[ws.GetRunner()] == nil && s.moving(l):
-		return "its workspace to move from " + ws.GetRunner()
+		return wait{waitreason.Workspace, "its workspace to move from " + ws.GetRunner()}
 	}
-	return ""
+	return wait{}
 }
 
 // act carries out the plan for a workspace's next request.
 func (s *scheduler) act(ctx context.Context, e *entry, c claim, o outcome) {
 	ws := s.line(e.GetWorkspace()).ws
-	e.parked, e.pool, e.obstacle, e.ahead = o.pilot != c.on, o.pool, "", ""
+	e.parked, e.pool, e.obstacle, e.ahead = o.pilot != c.on, o.pool, wait{}, ""
 	if o.pilot == "" {
 		if c.busy {
-			e.obstacle = "the workspace's other executions, and then a pilot of pool " + o.pool
+			e.obstacle = wait{waitreason.Workspace, "the workspace's other executions, and then a pilot of pool " + o.pool}
 		}
 		s.giveUp(ctx, e, c, o)
 		return
 	}
 	do := func() error { return s.dispatcher.send(ctx, e, ws) }
 	if o.pilot != c.on {
-		e.obstacle = "its workspace to arrive on " + o.pilot
+		e.obstacle = wait{waitreason.Workspace, "its workspace to arrive on " + o.pilot}
 		do = func() error { return s.mover.moveFor(ctx, e, o.pilot) }
 	}
 	if last := s.jobs.byID[ws.GetId()]; last != nil && last.err != nil {
-		e.parked, e.obstacle = true, "pilot "+o.pilot+": "+describeError(last.err)
+		e.parked, e.obstacle = true, wait{waitreason.PoolProblem, "pilot " + o.pilot + ": " + describeError(last.err)}
 	}
 	if j := s.jobs.start(ctx, ws.GetId(), do); j != nil {
 		j.pilot, j.held = o.pilot, e.Held

@@ -122,7 +122,10 @@ groups:
           description: All slots are taken and the queue has grown for half an hour.
           runbook: docs/monitoring.md#skerryqueuegrows
       - alert: SkerryExecutionsLost
-        expr: sum by (cluster, job, instance, verdict) (increase(skerry_runner_executions_total{verdict=~"lost|start_failed"}[15m])) > 0
+        # A missing program also ends as start_failed. Older runners have only the second metric, which includes those.
+        expr: >-
+          (sum by (cluster, job, instance, verdict) (increase(skerry_runner_execution_faults_total{verdict=~"lost|start_failed"}[15m]))
+          or sum by (cluster, job, instance, verdict) (increase(skerry_runner_executions_total{verdict=~"lost|start_failed"}[15m]))) > 0
         labels: {severity: warning}
         annotations:
           summary: Executions on {{ $labels.instance }} end {{ $labels.verdict }}

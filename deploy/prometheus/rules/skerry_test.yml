@@ -314,6 +314,20 @@ tests:
         exp_samples:
           - {labels: '{alertname="SkerryExecutionsLost"}', value: 2}
 
+  - name: a missing program is the task's fault, and a sandbox that cannot start is the host's
+    interval: 1m
+    input_series:
+      - {series: 'skerry_runner_executions_total{state="failed", verdict="start_failed", cluster="m", instance="r1", job="skerry-runner"}', values: '0x10 5x19 6x29'}
+      - {series: 'skerry_runner_execution_faults_total{verdict="start_failed", cluster="m", instance="r1", job="skerry-runner"}', values: '0x30 1x29'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="SkerryExecutionsLost"}', value: 1}
+
   - name: a commit fails
     interval: 1m
     input_series:

@@ -1,8 +1,10 @@
 package main
 
+import "slices"
+
 var fleet = board{uid: "skerry", title: "Skerry fleet", coordinators: true,
-	description: "Coordinators, calls, runners and sandbox networking.",
-	rows: []row{
+	description: "An overview of chips, waiting work and faults, then coordinators, calls, runners and sandbox networking.",
+	rows: slices.Concat(overview, []row{
 		{"Cluster", []panel{
 			{number, "Leaders", "short", "Must be 1. Without a leader, all calls fail.",
 				[]query{{`sum(skerry_raft_leader{CLUSTER})`, "leaders"}}},
@@ -45,10 +47,13 @@ var fleet = board{uid: "skerry", title: "Skerry fleet", coordinators: true,
 		{"Calls", []panel{
 			{graph, "Calls/s by method", "reqps", "",
 				[]query{{`sum by (method) (rate(skerry_coordinator_rpc_duration_seconds_count{COORDINATORS}[RATE]))`, "{{method}}"}}},
-			{graph, "Errors/s by method and code", "reqps", "internal, unknown and data_loss indicate a fault in Skerry.",
-				[]query{{`sum by (method, code) (rate(skerry_coordinator_rpc_duration_seconds_count{COORDINATORS, code!="ok"}[RATE]))`, "{{method}} {{code}}"}}},
-			{graph, "Refused/s by reason", "reqps", "Calls that reached no handler.",
-				[]query{{`sum by (reason) (rate(skerry_coordinator_refused_calls_total{COORDINATORS}[RATE]))`, "{{reason}}"}}},
+			{graph, "Errors/s by method and code", "reqps", "Calls that the cluster failed to serve. Calls that their caller ended, such as log follows, and waits for a pilot are not errors.",
+				[]query{{`sum by (method, code) (rate(skerry_coordinator_failed_calls_total{COORDINATORS}[RATE])) > 0 or on () 0 * sum(rate(skerry_coordinator_failed_calls_total{COORDINATORS}[RATE]))`, "{{method}} {{code}}"}}},
+			{graph, "Refused/s by reason", "reqps", "Calls that reached no handler, and requests that a handler rejected. Clients cause some in normal use.",
+				[]query{
+					{`sum by (reason) (rate(skerry_coordinator_refused_calls_total{COORDINATORS}[RATE]))`, "{{reason}}"},
+					{`sum by (method, code) (rate(skerry_coordinator_rpc_duration_seconds_count{COORDINATORS, code!~"ok|canceled|deadline_exceeded|internal|unknown|data_loss|unavailable"}[RATE]))`, "{{method}} {{code}}"},
+				}},
 			{graph, "Latency", "s", "Includes the time that a call waits for its command.",
 				quantiles("skerry_coordinator_rpc_duration_seconds", "COORDINATORS")},
 			{graph, "p99 by method", "s", "",
@@ -74,7 +79,7 @@ var fleet = board{uid: "skerry", title: "Skerry fleet", coordinators: true,
 					{`sum(up{job="skerry-runner", RUNNERS})`, "scraped"},
 					{`sum(skerry_runner_attached{RUNNERS})`, "attached to a coordinator"},
 				}},
-			{graph, "Executions ended/s by verdict", "ops", "",
+			{graph, "Executions ended/s by verdict", "ops", "Without the failures that skerry check provokes.",
 				[]query{{`sum by (state, verdict) (rate(skerry_runner_executions_total{RUNNERS}[RATE]))`, "{{state}} {{verdict}}"}}},
 			{graph, "Launch latency", "s", "Time to start an execution's supervisor.",
 				quantiles("skerry_runner_launch_seconds", "RUNNERS")},
@@ -150,5 +155,5 @@ var fleet = board{uid: "skerry", title: "Skerry fleet", coordinators: true,
 					{`sum(skerry_config_restart_required_keys{CLUSTER} > bool 0)`, "daemons that need a restart"},
 				}},
 		}},
-	},
+	}),
 }

@@ -185,6 +185,15 @@ func (q *Queue) Unclaimed() Amount {
 	return left
 }
 
+// Waits reports whether a request waits, and if so whether it lacks a slot.
+func (q *Queue) Waits(id string) (waits, forSlot bool) {
+	e := q.entries[id]
+	if e == nil || e.running {
+		return false, false
+	}
+	return true, !q.hasSlot(e.family)
+}
+
 // WaitingFor describes what a request lacks. It returns "" unless the request waits.
 func (q *Queue) WaitingFor(id string) string {
 	e := q.entries[id]

@@ -16,7 +16,12 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
-const pullingDetail = "pulling and unpacking the image"
+// What a starting instance waits for.
+const (
+	pullingDetail     = "pulling and unpacking the image"
+	clientFilesDetail = "waiting for its client's files"
+	workspaceDetail   = "waiting for the workspace"
+)
 
 // boot starts the sandbox, and returns when the run has ended.
 func (r *Run) boot() {
@@ -96,7 +101,7 @@ func (x *Instance) reopen(ctx context.Context) error {
 func (r *Run) awaitCopies(ctx context.Context) error {
 	x := r.Instance
 	for x.Record().Copies.Held && ctx.Err() == nil {
-		x.Note(instancestate.Waiting{Detail: "waiting for its client's files"})
+		x.Note(instancestate.Waiting{Detail: clientFilesDetail})
 		limited, cancel := context.WithTimeout(ctx, x.Record().Launch.Timeout)
 		filled := x.Until(limited, func(r *instancestate.Record) bool { return !r.Copies.Held })
 		cancel()

@@ -29,7 +29,7 @@ func (r *Run) enterWorkspace(ctx context.Context) (err error) {
 	if r.ticket, err = w.Enqueue(claim(x.id)); err != nil {
 		return err
 	}
-	x.Note(instancestate.Waiting{Detail: "waiting for the workspace"})
+	x.Note(instancestate.Waiting{Detail: workspaceDetail})
 	if err := r.ticket.Wait(ctx); err != nil {
 		return err
 	}

@@ -2,7 +2,9 @@ package live
 
 import (
 	"context"
+	"strings"
 
+	"skerry.internal/internal/telemetry/waitreason"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -55,4 +57,15 @@ type RankLauncher interface {
 	RankHost(ctx context.Context, id string, l Launch) (*skerryv1.RankHost, error)
 	// Withdraw undoes Acquire for an execution that may still start.
 	Withdraw(id string)
+}
+
+// LaunchWait returns the reason for a text of Launcher.WaitingFor, which begins with its topic.
+func LaunchWait(waitingFor string) waitreason.Reason {
+	switch topic, _, _ := strings.Cut(waitingFor, ":"); topic {
+	case "devices":
+		return waitreason.Devices
+	case "image":
+		return waitreason.Image
+	}
+	return waitreason.Starting
 }

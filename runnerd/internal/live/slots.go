@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/telemetry/waitreason"
 	"skerry.internal/runnerd/internal/admission"
 )
 
@@ -110,6 +111,19 @@ func (s *Slots) WaitingFor(x *Execution) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.queueOf(x).WaitingFor(x.ID)
+}
+
+// WaitReason is WaitingFor for metrics. An execution that does not wait here is starting.
+func (s *Slots) WaitReason(x *Execution) waitreason.Reason {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch waits, forSlot := s.queueOf(x).Waits(x.ID); {
+	case forSlot:
+		return waitreason.Slot
+	case waits:
+		return waitreason.CPUOrMemory
+	}
+	return waitreason.Starting
 }
 
 // SetStrict makes the number of slots a hard limit, even if one family holds them all.

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/api/checkagent"
 )
 
 // maxConcurrent limits the targets that are checked concurrently.
@@ -78,7 +79,7 @@ func Run(ctx context.Context, api *client.Client, o Options) (*Report, error) {
 	var group errgroup.Group
 	group.SetLimit(maxConcurrent)
 	for i, target := range targets {
-		t := &trial{agent: &agent{api: api, options: o, target: target, name: "check-" + nonce()}, site: s}
+		t := &trial{agent: &agent{api: api, options: o, target: target, name: checkagent.NewName()}, site: s}
 		trials = append(trials, t)
 		group.Go(func() error {
 			report.Targets[i] = t.runAll(ctx)
