@@ -18,7 +18,7 @@ manual=share/doc/skerry
 	grep -ohP '\]\(\.\./\Kdeploy/[^)#]+' $manual/docs/*.md | sed "s|^|$manual/|"
 	grep -ohP '\]\(\Kdeploy/[^)#]+' $manual/README.md | sed "s|^|$manual/|"
 	grep -ohP '/usr/\Kshare/(doc/)?skerry[\w./-]*\w' $manual/docs/*.md
-	grep -oP '^\| `\K[^`]+\.(yml|json)' $manual/docs/monitoring.md | sed 's|^|share/skerry/monitoring/|'
+	grep -oP '^\| \x60\K[\w/-]+\.(yml|json)' $manual/docs/monitoring.md | sed 's|^|share/skerry/monitoring/|'
 } | sort -u | xargs ls -d >/dev/null
 bash -ec '. share/bash-completion/completions/skerry; complete -p skerry'
 share/skerry/demo/run.sh | tail -1

@@ -88,6 +88,9 @@ func readPilot(ctx context.Context, l *links.Link, path string) (reading, error)
 func collect(ctx context.Context, s *seats, l *links.Link) ([]*dto.MetricFamily, error) {
 	if s.inherited(l.Name) {
 		previous, err := readPilot(ctx, l, exposition.PreviousPath)
+		if err != nil { // a bad reading would stay the previous one for ever
+			previous, err = readPilot(ctx, l, exposition.CurrentPath)
+		}
 		if err != nil {
 			return nil, err
 		}
