@@ -78,7 +78,7 @@ func (o *overview) permanent(name, config string) {
 
 // agent returns one that may use only these runners.
 func (o *overview) agent(name string, runners ...string) devtest.Machines {
-	return o.Machines(o.T, devtest.Succeed(o.T, o.CA.Tokens.CreateToken, &skerryv1.CreateTokenRequest{Role: "agent", Subject: name, Runners: runners}).Secret)
+	return o.Machines(o.T, devtest.Succeed(o.T, o.CA.Tokens.CreateToken, &skerryv1.CreateTokenRequest{Role: "agent", Subject: name, Runners: runners, NetworkPolicies: []string{"fabric"}}).Secret)
 }
 
 // submit starts a command that does not end, and waits for its state.
@@ -162,5 +162,34 @@ func TestOverviewAnswersAnAdminsQuestions(t *testing.T) {
 	})
 	if out, err := s.Operate("exec", "list", "--everybody", "--state", "unknown"); err != nil || strings.Count(out, " di ") != 1 {
 		t.Errorf("the pilot's lost command: %v\n%s", err, out)
+	}
+}
+
+func TestOverviewOfAGangAndABrokenPool(t *testing.T) {
+	t.Parallel()
+	const config = "network: {policies: {fabric: {host: true, interface: lo}}}\nnpu: {drivers: [fake], fake: 1}\n"
+	s := devtest.NewPoolSite(t, devtest.CPUPool())
+	report := &skerryv1.UpdatePoolRequest{Spec: devtest.CPUPool()}
+	o := &overview{PoolSite: s, queries: dashboardtest.Queries(t, "../../deploy/grafana/skerry.json", "main"), meanwhile: func() { s.Update(report) }}
+	o.prometheus = promtest.Watch(t, s.Apart)
+	o.permanent("r1", config)
+	o.permanent("r2", config)
+	ann, bob := o.agent("ann", "r1", "r2"), o.agent("bob", "r2")
+	holder := o.submit(bob, &skerryv1.RunOptions{Npu: 1}, "running")
+	gang := o.submit(ann, &skerryv1.RunOptions{Runner: "r1", Nodes: 2, Npu: 1, Network: "fabric"}, "queued")
+	s.Eventually("the gang waits for devices", func() bool {
+		return strings.Contains(ann.Client().Get(t, gang).WaitingFor, "devices")
+	})
+	o.submit(o.agent("cy", "store", "cpu-pilot-*"), &skerryv1.RunOptions{}, "queued")
+	o.shows("before a job", map[string]string{"Waiting now, by reason": "command gang 1, command pilot 1"})
+
+	report.Problem = &skerryv1.PoolProblem{Reason: "SUBMIT_FAILED", Message: "invalid partition"}
+	s.Cancel(bob.Client(), holder)
+	o.shows("of a pool that cannot grow", map[string]string{"Waiting now, by reason": "command pool_problem 1", "Held": "2"})
+
+	devtest.Succeed(t, s.CA.Executions.CancelExecution, &skerryv1.CancelExecutionRequest{ExecutionId: gang})
+	o.shows("of a gang that an admin has cancelled", map[string]string{"Spoiled by runner": "command r1 1", "Free": "2"})
+	if out, err := s.Operate("exec", "list", "--everybody", "--state", "cancelled"); err != nil || strings.Count(out, " ann ") != 1 {
+		t.Errorf("the gang is not listed once: %v\n%s", err, out)
 	}
 }
