@@ -23,7 +23,9 @@
 //
 // A chip is busy while something else uses it (use.go). Conclude reports what happened to a
 // lease's chips (incident.go). After a failure, a program must pass on them, or they are
-// quarantined (quarantine.go) until an admin or a reset (reset.go) brings them back.
+// quarantined (quarantine.go) until an admin or a reset (reset.go) brings them back. A
+// vendor's fault code has an Action (codes.go). One sandbox at a time has a chip open, also where a
+// probe needs a whole card (probing.go).
 //
 // An image gets the host's driver and uses its own toolkit. Driver libraries are mounted one
 // by one in a directory of their own: a sandbox cannot run ldconfig, and a system directory on

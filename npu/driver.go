@@ -84,6 +84,8 @@ type Needs struct {
 	Defaults map[string]string
 	// PCIDevices are the addresses that the sandbox's /sys must list.
 	PCIDevices []string
+	// OwnedByNamespace is set if the driver assigns an opened device to the caller's mount namespace.
+	OwnedByNamespace bool
 	// InImage, if set, replaces these needs in a container image, which brings its
 	// own toolkit.
 	InImage *Needs

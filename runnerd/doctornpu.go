@@ -37,6 +37,8 @@ type NPUDoctorOptions struct {
 	// Framework is torch_npu, mindspore or torch, and must compute on every device.
 	// Empty means the first that is installed, if any.
 	Framework string
+	// ShortLeases is how many leases of Ascend chips to run back to back.
+	ShortLeases int
 }
 
 // DoctorNPU tests the host's accelerators without a daemon and reports each check
@@ -45,7 +47,7 @@ type NPUDoctorOptions struct {
 // and is also reported as a check.
 func DoctorNPU(ctx context.Context, cfg Config, options NPUDoctorOptions, report func(NPUCheck)) error {
 	redactor := siteRedactor(cfg, options.Image)
-	run := acceptance.Run{Python: cmp.Or(options.Python, "python3"), Framework: options.Framework, Only: cfg.NPU.Only, Redactor: redactor}
+	run := acceptance.Run{Python: cmp.Or(options.Python, "python3"), Framework: options.Framework, Only: cfg.NPU.Only, ShortLeases: options.ShortLeases, Redactor: redactor}
 	run.Report = func(name, detail string, err error) {
 		check := NPUCheck{Name: name, Detail: redactor.Text(detail)}
 		if err != nil {
@@ -67,6 +69,9 @@ func DoctorNPU(ctx context.Context, cfg Config, options NPUDoctorOptions, report
 func (o NPUDoctorOptions) prepare(cfg *Config, run *acceptance.Run) (err error) {
 	if o.Framework != "" && !slices.Contains(acceptance.Frameworks, o.Framework) {
 		return fmt.Errorf("--framework: %q is unknown; use one of %s", o.Framework, strings.Join(acceptance.Frameworks, ", "))
+	}
+	if o.ShortLeases < 0 {
+		return errors.New("--short-leases: it is negative; use 0 to skip this check")
 	}
 	cfg.Sandbox.ReadOnly = cfg.Sandbox.readOnly()
 	if !strings.Contains(o.Python, "/") || o.Image != "" || cfg.Sandbox.Containerd.Image != "" {

@@ -64,7 +64,7 @@ type AscendPaths struct {
 	Mounts []string `yaml:"mounts"`
 	// Scripts that set the toolkit's variables, sourced in order. Empty means the set_env.sh of the toolkit and of NNAL/ATB.
 	SetEnv []string `yaml:"set_env"`
-	// Name the nodes in a sandbox /dev/davinci0 upwards instead of as on the host. The driver's health query then fails.
+	// Name the nodes in a sandbox /dev/davinci0 upwards instead of as on the host. dcmi_get_driver_health then reports an error.
 	RenumberNodes bool           `yaml:"renumber_nodes"`
 	Topology      AscendTopology `yaml:"topology"`
 	// Where npu-smi reads the inventory: host, or sandbox (one per chip, without readings). Empty means sandbox where the driver would otherwise lock the chips.

@@ -14,6 +14,7 @@ import (
 
 	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/sandbox/cgroup"
+	"skerry.internal/sandbox/internal/nshold"
 	"skerry.internal/sandbox/internal/sysfs"
 	"skerry.internal/sandbox/seccomp"
 	"skerry.internal/sandbox/supervisor"
@@ -57,14 +58,15 @@ const defaultProbeID = 65533
 
 // Host makes sandboxes on this machine. It is safe for concurrent use.
 type Host struct {
-	config   Config
-	report   Report
-	system   System
-	places   places
-	sysStore string // see sysfs.OpenStore
-	layout   cgroup.Layout
-	families families
-	backend  backend // nil where none works
+	config     Config
+	report     Report
+	system     System
+	places     places
+	sysStore   string // see sysfs.OpenStore
+	layout     cgroup.Layout
+	families   families
+	namespaces nshold.Holder
+	backend    backend // nil where none works
 	// processesByRlimit: the kernel counts processes by user name space (since
 	// Linux 5.14), so that RLIMIT_NPROC holds for exactly one sandbox.
 	processesByRlimit bool
@@ -133,6 +135,7 @@ func Probe(ctx context.Context, config Config) (Report, error) {
 // Close lets go of what the host holds. Sandboxes go on.
 func (h *Host) Close() error {
 	h.families.close()
+	h.namespaces.Close()
 	if h.backend == nil {
 		return nil
 	}
@@ -219,6 +222,13 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	spec.CPUs, spec.MemoryRequested = p.CPUSet, p.MemoryRequested
 	if len(p.Devices) > 0 || command != nil {
 		spec.Parts = nil // no sandbox may have a device beyond its lease (I8)
+	}
+	if len(p.NamespaceOwned) > 0 {
+		socket, err := h.namespaces.Socket(h.config.StateDir)
+		if err != nil {
+			return supervisor.Spec{}, err
+		}
+		spec.Holder = &supervisor.NamespaceHolder{Socket: socket, Label: nshold.Label(p.tried, p.NamespaceOwned)}
 	}
 	if p.Join != "" {
 		h.joinSpec(&spec, p.Join)

@@ -131,6 +131,11 @@ type Policy struct {
 	// PCIDevices are the PCI addresses of Devices, such as "0000:c1:00.0". The
 	// sandbox's /sys shows these and no other device.
 	PCIDevices []string
+	// NamespaceOwned names the devices that their driver assigns to the sandbox's mount namespace.
+	// The host then keeps that namespace allocated until a later Try has had one of them.
+	NamespaceOwned []string
+	// tried is set by Try.
+	tried bool
 
 	Args []string
 	// Shell makes sh stand in for Args[0] if that is not installed.

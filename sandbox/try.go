@@ -57,7 +57,7 @@ func (h *Host) tryIn(ctx context.Context, dir string, p Policy, timeout time.Dur
 			return exit, nil, nil, err
 		}
 	}
-	p.Workspace = workspace
+	p.Workspace, p.tried = workspace, true
 	if os.Getuid() == 0 {
 		p.HostUID, p.HostGID = h.config.ProbeUID, h.config.ProbeGID
 		if err := os.Chown(workspace, int(p.HostUID), int(p.HostGID)); err != nil {

@@ -13,6 +13,9 @@ import (
 	"skerry.internal/runnerd"
 )
 
+// shortLeases is the default of --short-leases.
+const shortLeases = 200
+
 // npuDoctor is doctor --npu.
 type npuDoctor struct {
 	enabled bool
@@ -24,11 +27,14 @@ func (n *npuDoctor) register(c *cobra.Command) {
 	c.Flags().BoolVar(&n.enabled, "npu", false, "run an acceptance test on this host's accelerators, which must be drained")
 	c.Flags().StringVar(&n.options.Image, "image", "", "with --npu: image to test in, from sandbox.images")
 	c.Flags().StringVar(&n.options.Python, "python", "", "with --npu: interpreter that has the framework, on the host or in the image (default: python3)")
+	c.Flags().IntVar(&n.options.ShortLeases, "short-leases", shortLeases, "with --npu: number of leases of Ascend chips to run back to back; 0 skips this check")
 	c.Flags().StringVar(&n.options.Framework, "framework", "", "with --npu: framework that must compute: torch_npu, mindspore or torch (default: any that is installed)")
 	c.Flags().StringVar(&n.report, "report", "", "with --npu: also write the report to this file, as JSON")
 }
 
-func (n *npuDoctor) requested() bool { return *n != npuDoctor{} }
+func (n *npuDoctor) requested() bool {
+	return *n != npuDoctor{options: runnerd.NPUDoctorOptions{ShortLeases: shortLeases}}
+}
 
 // npuReport is what a site sends with a bug report.
 type npuReport struct {
@@ -41,7 +47,7 @@ type npuReport struct {
 
 func (n *npuDoctor) run(cmd *cobra.Command, cfg runnerd.Config, asJSON bool) error {
 	if !n.enabled {
-		return errors.New("--image, --python, --framework and --report need --npu")
+		return errors.New("--image, --python, --framework, --short-leases and --report need --npu")
 	}
 	text := cmd.OutOrStdout()
 	if asJSON {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -15,6 +14,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"skerry.internal/internal/testkit/waittest"
+	"skerry.internal/npu/nputest"
 	_ "skerry.internal/proto/skerry/peer/v1"
 	_ "skerry.internal/proto/skerry/v1"
 )
@@ -24,8 +24,7 @@ func TestReferenceMetricsAndServers(t *testing.T) {
 	t.Parallel()
 	site := httptest.NewServer(http.NotFoundHandler())
 	defer site.Close()
-	smi, err := filepath.Abs("testdata/npu-smi")
-	check(t, err)
+	smi := nputest.NewAscend(t, nputest.Ascend910, 0).Root + "/npu-smi" // it reports every reading
 	// A tool is listed only if the runner has its service.
 	tools := fmt.Sprintf("\ntools: {model: {url: '%s', name: m}, web_search: [{provider: searxng, url: '%[1]s'}], sources: {site: {url: '%[1]s'}},"+
 		" http_request: {allow: ['%s']}, web_fetch: {allow: ['%[2]s']}}", site.URL, site.Listener.Addr())

@@ -13,47 +13,27 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/npu/nputest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
-// installAscend simulates, in the working directory, a first-generation server
-// with only chips 1, 3 and 4, and CANN 8.2 and ATB outside /usr. $1 is the source
-// of the runtime library.
-const installAscend = `umask 022; chmod 755 .
-mkdir -p dev driver/lib64 ascend-toolkit/{latest,8.2/lib64,8.2/opp} nnal/atb/8.2/lib
-for n in 1 3 4 _manager; do mknod -m 660 dev/davinci$n c 1 5; chgrp 1000 dev/davinci$n; done
-echo Version=24.1 >driver/version.info
-gcc -DWEDGED="\"$PWD/driver/wedged\"" -shared -fPIC -o ascend-toolkit/8.2/lib64/libascendcl.so "$1"
-ln -s ../8.2/lib64 ../8.2/opp ascend-toolkit/latest/
-ln -s 8.2 nnal/atb/latest
-touch nnal/atb/8.2/lib/libatb.so
-cat >ascend-toolkit/set_env.sh <<END
-export ASCEND_HOME_PATH=$PWD/ascend-toolkit/latest
-export LD_LIBRARY_PATH=\$ASCEND_HOME_PATH/lib64:\$LD_LIBRARY_PATH ASCEND_OPP_PATH=\$ASCEND_HOME_PATH/opp
-END
-echo "export ATB_HOME_PATH=$PWD/nnal/atb/latest ATB_TUNING=site" >nnal/atb/set_env.sh
-cat >npu-smi <<'END'
-#!/bin/bash
-if [ "$2" = -m ]; then printf 'NPU ID  Chip ID  Chip Logic ID  Chip Name\n1  0  0  910B\n3  0  1  910B\n4  0  2  910B\n'; exit; fi
-health=OK used=0; [ ! -e ${0%/*}/driver/state ] || . ${0%/*}/driver/state
-if [ "$3" = health ]; then echo "Error Code   : $code"; exit; fi
-echo "| NPU Name | Health | Power(W) Temp(C) Hugepages-Usage(page) |"
-echo "| Chip | Bus-Id | AICore(%) Memory-Usage(MB) HBM-Usage(MB) |"
-dev=${0%/*}/dev; [ -z "$ASCEND_RT_VISIBLE_DEVICES" ] || dev=/dev
-for node in $dev/davinci[0-9]; do
-	: <$node || exit 190
-	printf '| %s 910B | %s | 90 50 0 / 0 |\n| 0 | 0000:c%s:00.0 | 0 0 / 0 %s / 32768 |\n+===+===+===+\n' ${node: -1} $health ${node: -1} $used
-done
-[ -z "$pid" ] || printf '| NPU Chip | Process id | Process name | Process memory(MB) |\n| 1 0 | %s | %s | %s |\n' $pid $name $used
-END
-chmod +x npu-smi`
+// ascendConfig returns the runner's configuration for a simulated server.
+func ascendConfig(server *nputest.Ascend) string {
+	return strings.ReplaceAll("npu: {drivers: [ascend], ascend: {scan: host, dev: @/dev, npu_smi: @/npu-smi, driver: @/driver, toolkit: @/ascend-toolkit/latest}}\n", "@", server.Root)
+}
 
-// ascendSite returns the directory of a simulated server and its runner configuration.
+// smallServer is of the first generation, and has only chips 1, 3 and 4.
+func smallServer(t *testing.T) *nputest.Ascend {
+	t.Helper()
+	return nputest.NewAscend(t, nputest.Ascend910, 1, 3, 4)
+}
+
+// ascendSite returns the directory of a smallServer and its runner configuration.
 func ascendSite(t *testing.T) (root, config string) {
 	t.Helper()
-	root = installSite(t, installAscend, "testdata/ascend/ascendcl.c")
-	return root, strings.ReplaceAll("npu: {drivers: [ascend], ascend: {scan: host, dev: @/dev, npu_smi: @/npu-smi, driver: @/driver, toolkit: @/ascend-toolkit/latest}}\n", "@", root)
+	server := smallServer(t)
+	return server.Root, ascendConfig(server)
 }
 
 func wantSiteLease(t *testing.T, c *devtest.Client) {

@@ -11,13 +11,14 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/npu/nputest"
 )
 
 // wantDoctor runs doctor --npu below a wrapper command, which may be nil.
 func wantDoctor(t *testing.T, wrapper []string, config string, flags []string, ok bool, want ...string) {
 	t.Helper()
 	file := devtest.WriteFile(t, filepath.Join(t.TempDir(), "runnerd.yaml"), config)
-	argv := slices.Concat(wrapper, []string{filepath.Join(devtest.BinDir, "runnerd"), "doctor", "--npu", "--config", file}, flags)
+	argv := slices.Concat(wrapper, []string{filepath.Join(devtest.BinDir, "runnerd"), "doctor", "--npu", "--config", file, "--short-leases=0"}, flags)
 	out, err := exec.Command(argv[0], argv[1:]...).CombinedOutput()
 	for _, text := range want {
 		if (err == nil) != ok || !strings.Contains(string(out), text) {
@@ -38,7 +39,9 @@ func virtualEnvironment(t *testing.T, root, module, source string) string {
 
 func TestDoctorNPU(t *testing.T) {
 	t.Parallel()
-	root, config := ascendSite(t)
+	server := smallServer(t)
+	server.Set(nputest.Settings{NeedsNodeNames: true})
+	root, config := server.Root, ascendConfig(server)
 	doctor := func(config string, ok bool, want ...string) {
 		t.Helper()
 		wantDoctor(t, nil, config, nil, ok, want...)
@@ -56,6 +59,18 @@ func TestDoctorNPU(t *testing.T) {
 	wantDoctor(t, nil, config, []string{"--framework", "jax"}, false, "--framework", "torch_npu, mindspore, torch")
 	wantDoctor(t, nil, config, []string{"--python", root + "/absent/python"}, false, "--python", "add --image")
 	wantDoctor(t, nil, config, []string{"--report", root + "/absent/report.json"}, false, "--report", "that you can write")
+}
+
+func TestDoctorNPURunsShortLeases(t *testing.T) {
+	t.Parallel()
+	server := nputest.NewAscend(t, nputest.A3, 0, 1)
+	config, flags := ascendConfig(server), []string{"--short-leases=4"}
+	wantDoctor(t, nil, config, flags, true, "ok     ascend short leases", "2 on each of 2 devices", "numbered from 0 (/dev/davinci0): works")
+	if confused := server.Mishaps().Confused; confused > 0 {
+		t.Errorf("%d sandboxes had the address of an earlier one", confused)
+	}
+	server.Set(nputest.Settings{Shared: true})
+	wantDoctor(t, nil, config, flags, false, "FAILED ascend short leases", "ascend0, lease 1: a second sandbox could open the chip")
 }
 
 // torchOnCUDA computes nothing, but starts CUDA and opens the files in NEEDS.

@@ -5,19 +5,24 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/npu"
+	"skerry.internal/npu/nputest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// sharedHost is a runner with one simulated chip. The vendor's tool reads its variables from dir/state.
+// sharedHost is a runner with one simulated chip. The stand-in for nvidia-smi reads its variables from dir/state.
 type sharedHost struct {
 	*devtest.Dev
+	server          *nputest.Ascend // nil for NVIDIA
 	t               *testing.T
 	root, dir, chip string
 }
@@ -33,7 +38,8 @@ func newSharedHost(t *testing.T, vendor, keys string) sharedHost {
 		h.dir, h.chip, config = h.root+"/bin", "nvidia0", strings.ReplaceAll(nativeNvidia, "@", h.root)
 		h.replace(h.root+"/dev/kmsg", "4,1,1,-;NVRM: Xid (PCI:0000:3b:00): 79, long ago\n")
 	} else {
-		h.root, config = ascendSite(t)
+		h.server = smallServer(t)
+		h.root, config = h.server.Root, ascendConfig(h.server)
 		h.dir, h.chip = h.root+"/driver", "ascend1"
 	}
 	if vendor == "isolated" {
@@ -66,6 +72,46 @@ func (h sharedHost) replace(path, text string) {
 	}
 }
 
+// use sets the chip's used memory. pid is that of the process that the tool lists, or 0.
+func (h sharedHost) use(megabytes int, name string, pid int) {
+	h.t.Helper()
+	switch {
+	case h.server != nil:
+		h.server.Change(1, func(c *nputest.Chip) {
+			c.UsedMB, c.Processes = megabytes, nil
+			if pid != 0 {
+				c.Processes = []npu.Process{{PID: pid, Name: name, Memory: int64(megabytes) << 20}}
+			}
+		})
+	case pid == 0:
+		h.replace(h.dir+"/state", fmt.Sprint("used=", megabytes))
+	default:
+		h.replace(h.dir+"/state", fmt.Sprintf("used=%d name=%s pid=%d", megabytes, name, pid))
+	}
+}
+
+// kernelLines numbers the records of the simulated kernel logs.
+var kernelLines atomic.Int32
+
+// raise reports the fault code or the Xid, whichever the vendor has.
+func (h sharedHost) raise(code string, xid int) {
+	h.t.Helper()
+	if h.server != nil {
+		h.server.Change(1, func(c *nputest.Chip) { c.Codes = []string{code} })
+	} else {
+		h.replace(h.root+"/dev/kmsg", fmt.Sprintf("4,%d,1,-;NVRM: Xid (PCI:0000:3b:00): %d, pid=7\n", 1+kernelLines.Add(1), xid))
+	}
+}
+
+func (h sharedHost) wedge() {
+	h.t.Helper()
+	if h.server != nil {
+		h.server.Change(1, func(c *nputest.Chip) { c.Wedged = true })
+	} else {
+		h.replace(h.dir+"/wedged", "")
+	}
+}
+
 // startOutsider gives 93% of the chip's memory to a process outside any sandbox.
 func (h sharedHost) startOutsider() {
 	h.t.Helper()
@@ -78,7 +124,7 @@ func (h sharedHost) startOutsider() {
 		name, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", cmd.Process.Pid))
 		return string(name) == "sleep\n"
 	})
-	h.replace(h.dir+"/state", fmt.Sprintf("used=30474 name=sleep pid=%d", cmd.Process.Pid))
+	h.use(30474, "sleep", cmd.Process.Pid)
 }
 
 func (h sharedHost) device(c *devtest.Client) *skerryv1.Device {
@@ -114,9 +160,9 @@ func TestBusyChipWaitsForTheOutsider(t *testing.T) {
 		}
 		devtest.WantTexts(t, h.device(h.Admin()).Fault, `"sleep"`)
 		devtest.WantTexts(t, h.Metrics(), `device="`+h.chip+`",reason="OUTSIDE_PROCESS"} 1`, `state="busy"} 1`)
-		h.replace(h.dir+"/state", "used=30474")
+		h.use(30474, "", 0)
 		h.Eventually("the hidden process is seen", func() bool { return h.device(anna).Fault == "MEMORY_IN_USE" })
-		h.replace(h.dir+"/state", "used=900")
+		h.use(900, "", 0)
 		wantEnd(t, anna.Wait(t, id), "completed", "exited")
 	})
 }
@@ -130,7 +176,8 @@ func TestOwnProcessIsNoOutsider(t *testing.T) {
 			for _, file := range files {
 				stat, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "stat"))
 				if pid, _, found := strings.Cut(string(stat), " ("+name+") S"); found { // its forks run until they exec
-					h.replace(h.dir+"/state", "used=30474 name="+name+" pid="+pid)
+					n, _ := strconv.Atoi(pid)
+					h.use(30474, name, n)
 					return true
 				}
 			}
@@ -166,8 +213,7 @@ func TestI12ChipFaultIsTheClusters(t *testing.T) {
 		h.Eventually("it runs", func() bool { return h.Admin().Log(t, id, "stdout") != "" })
 		h.Kill()
 		code := map[string]string{"ascend1": "80E01801", "nvidia0": "Xid 48"}[h.chip]
-		h.replace(h.dir+"/state", "health=Alarm code=80E01801")
-		h.replace(h.root+"/dev/kmsg", "4,2,1,-;NVRM: Xid (PCI:0000:3b:00): 48, pid=7\n")
+		h.raise("80E01801", 48)
 		h.Signal("stop")
 		h.Start()
 		h.Eventually("the inbox has the code", func() bool {
@@ -182,17 +228,19 @@ func TestI12ChipFaultIsTheClusters(t *testing.T) {
 }
 
 func TestI12BadKernelIsTheTasks(t *testing.T) {
-	eachVendor(t, "ascend nvidia", "scan_every: 1h", func(t *testing.T, h sharedHost) {
-		h.replace(h.dir+"/state", "health=Alarm code=80CB8009")
-		h.replace(h.root+"/dev/kmsg", "4,2,1,-;NVRM: Xid (PCI:0000:3b:00): 31, pid=7\n")
-		wantEnd(t, h.run("false"), "failed", "exited", "points to an error in the program")
+	eachVendor(t, "ascend isolated nvidia", "scan_every: 1h", func(t *testing.T, h sharedHost) {
+		id := h.Admin().Start(t, "echo up; "+untilStopped+"; false", &skerryv1.RunOptions{Npu: 1}).Id
+		h.Eventually("it runs", func() bool { return h.Admin().Log(t, id, "stdout") != "" })
+		h.raise("80CB8009", 31)
+		h.Signal("stop")
+		wantEnd(t, h.Admin().Wait(t, id), "failed", "exited", "points to an error in the program")
 	})
 }
 
 func TestWedgedChipIsQuarantined(t *testing.T) {
 	eachVendor(t, "isolated nvidia", "scan_every: 1h", func(t *testing.T, h sharedHost) {
 		wantEnd(t, h.run("false"), "failed", "exited")
-		h.replace(h.dir+"/wedged", "")
+		h.wedge()
 		wantEnd(t, h.run("false"), "failed", "device_fault", "a test program failed in")
 		h.Kill()
 		h.Start()
@@ -209,8 +257,8 @@ func TestWedgedChipIsQuarantined(t *testing.T) {
 }
 
 func TestResetCommandFixesAChip(t *testing.T) {
-	eachVendor(t, "ascend nvidia", "scan_every: 200ms, health: {reset_wait: 0s, reset_command: 'mv @/wedged @/reset-$DEVICE'}", func(t *testing.T, h sharedHost) {
-		h.replace(h.dir+"/wedged", "")
+	eachVendor(t, "nvidia", "scan_every: 200ms, health: {reset_wait: 0s, reset_command: 'mv @/wedged @/reset-$DEVICE'}", func(t *testing.T, h sharedHost) {
+		h.wedge()
 		wantEnd(t, h.run("false"), "failed", "device_fault")
 		h.AwaitChips(t, "f")
 		if _, err := os.Stat(h.dir + "/reset-" + h.chip); err != nil {

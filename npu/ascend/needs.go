@@ -28,7 +28,7 @@ var sharedNodes = []string{managerNode, "devmm_svm", hdcNode, "dvpp_cmdlist", "s
 // Needs implements npu.Driver. A fresh /dev holds only these chips: a node of a chip
 // that another mount namespace holds would fail all of them (-8020).
 //
-// Nodes keep their names, which the driver's health query looks for, while the
+// Nodes keep their names, which dcmi_get_driver_health looks for, while the
 // driver numbers the chips from 0. They get no second name: the runtime counts the
 // names that it can open and fails if that is not the number of chips.
 func (d *Driver) Needs(devices []npu.Device) (npu.Needs, error) {
@@ -46,7 +46,7 @@ func (d *Driver) Needs(devices []npu.Device) (npu.Needs, error) {
 
 // driverNeeds are the needs without a toolkit.
 func (d *Driver) driverNeeds(devices []npu.Device) (npu.Needs, error) {
-	needs := npu.Needs{Env: environment(len(devices)), Paths: d.paths(), Mounts: d.mounts(), PCIDevices: npu.PCIAddresses(devices), Rank: d.rankNeeds()}
+	needs := npu.Needs{Env: environment(len(devices)), Paths: d.paths(), Mounts: d.mounts(), PCIDevices: npu.PCIAddresses(devices), Rank: d.rankNeeds(), OwnedByNamespace: true}
 	last := npu.LogicID(npu.Unknown)
 	for i, dev := range devices {
 		if dev.Logic <= last {

@@ -1,5 +1,5 @@
 // Package nputest holds what every npu.Driver promises, as tests that each driver
-// runs against a host that it stands up from files.
+// runs against a host that it stands up from files. It also has a model of Ascend hosts.
 package nputest
 
 import (

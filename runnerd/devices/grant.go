@@ -24,6 +24,11 @@ func Give(host *sandbox.Host, p *sandbox.Policy, needs npu.Needs) error {
 	for _, n := range needs.Nodes {
 		p.Devices = append(p.Devices, sandbox.Bind{Source: n.Host, Target: n.Sandbox})
 	}
+	if needs.OwnedByNamespace {
+		for _, id := range needs.Visible {
+			p.NamespaceOwned = append(p.NamespaceOwned, string(id))
+		}
+	}
 	env := map[string]string{}
 	maps.Copy(env, needs.Defaults)
 	maps.Copy(env, p.Env)

@@ -12,34 +12,35 @@ import (
 //
 //nolint:revive // aliases of documented types
 type (
-	Spec          = wire.Spec
-	CgroupDir     = wire.CgroupDir
-	CgroupSetting = wire.CgroupSetting
-	Command       = wire.Command
-	Credential    = wire.Credential
-	Entry         = wire.Entry
-	Root          = wire.Root
-	EntryMount    = wire.EntryMount
-	Layout        = wire.Layout
-	LayoutMount   = wire.LayoutMount
-	LayoutFile    = wire.LayoutFile
-	FileArg       = wire.FileArg
-	Forward       = wire.Forward
-	Input         = wire.Input
-	Limits        = wire.Limits
-	LogLimits     = wire.LogLimits
-	Nest          = wire.Nest
-	NodeAccess    = wire.NodeAccess
-	Parts         = wire.Parts
-	Process       = wire.Process
-	Profile       = wire.Profile
-	Quota         = wire.Quota
-	Scratch       = wire.Scratch
-	HostFile      = wire.HostFile
-	Secret        = wire.Secret
-	Tmpfs         = wire.Tmpfs
-	Ulimit        = wire.Ulimit
-	WindowSize    = wire.WindowSize
+	Spec            = wire.Spec
+	CgroupDir       = wire.CgroupDir
+	CgroupSetting   = wire.CgroupSetting
+	Command         = wire.Command
+	Credential      = wire.Credential
+	Entry           = wire.Entry
+	Root            = wire.Root
+	EntryMount      = wire.EntryMount
+	Layout          = wire.Layout
+	LayoutMount     = wire.LayoutMount
+	LayoutFile      = wire.LayoutFile
+	FileArg         = wire.FileArg
+	Forward         = wire.Forward
+	Input           = wire.Input
+	Limits          = wire.Limits
+	LogLimits       = wire.LogLimits
+	Nest            = wire.Nest
+	NodeAccess      = wire.NodeAccess
+	NamespaceHolder = wire.NamespaceHolder
+	Parts           = wire.Parts
+	Process         = wire.Process
+	Profile         = wire.Profile
+	Quota           = wire.Quota
+	Scratch         = wire.Scratch
+	HostFile        = wire.HostFile
+	Secret          = wire.Secret
+	Tmpfs           = wire.Tmpfs
+	Ulimit          = wire.Ulimit
+	WindowSize      = wire.WindowSize
 )
 
 // Exit and Status describe an execution. The types of package execlog read its log.

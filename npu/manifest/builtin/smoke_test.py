@@ -178,9 +178,12 @@ def with_driver(device):
     if tool and shutil.which(tool[0]):
         run = subprocess.run(tool, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, stdin=subprocess.DEVNULL)
         text = run.stdout.decode("utf-8", "replace").strip()
-        if run.returncode != 0:
+        if kind == "ascend" and len(found) == 1 and "ret is -9005" in text:  # the toolkit's check decides
+            result["driver"] = "opens the chip, but npu-smi cannot read it; on A3, that needs both dies of a card"
+        elif run.returncode != 0:
             raise RuntimeError("%s ended with %d: %s" % (tool[0], run.returncode, text[:300]))
-        result["driver"] = "answers"
+        else:
+            result["driver"] = "answers"
     if kind == "ascend":
         check_toolkit(device)
         result["toolkit"] = "works"

@@ -37,6 +37,8 @@ type Run struct {
 	Bwrap string
 	// RenumberNodes is the setting npu.ascend.renumber_nodes.
 	RenumberNodes bool
+	// ShortLeases is the least number of leases in the check of that name. 0 skips it.
+	ShortLeases int
 	// Redactor learns the secrets among the drivers' variables.
 	Redactor *redact.Redactor
 	// Dir holds temporary files.
@@ -71,6 +73,7 @@ func (r Run) Driver(ctx context.Context, d npu.Driver) {
 	}
 	r.Report(d.Name()+" leases", fmt.Sprintf("valid counts %v\n%s", counts, describeNeeds(needs, r.Host.Image(r.Policy) != "")), err)
 	r.smokeTestAll(ctx, d, leases, all)
+	r.shortLeases(ctx, d, usable)
 }
 
 func (r Run) skips(dev npu.Device) bool {

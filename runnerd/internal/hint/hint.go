@@ -82,7 +82,7 @@ func (r Run) portHint() string {
 
 // Of returns the hint for a run, or "".
 func Of(r Run) string {
-	causes := []func() string{r.install, r.sockets, r.localhost, r.network, r.identity, r.packages, r.space, r.sandbox}
+	causes := []func() string{r.install, r.sockets, r.localhost, r.network, r.identity, r.packages, r.space, r.oneDie, r.sandbox}
 	if !r.Failed { // a pipe or plain bash can hide these failures
 		causes = []func() string{r.install, r.home}
 	}
@@ -96,7 +96,7 @@ func Of(r Run) string {
 
 // InInstance is Of for a command in an instance, which has no image if hostSystem is set.
 func InInstance(r Run, hostSystem bool) string {
-	if hint := cmp.Or(r.oneID(), r.sockets(), r.deviceNode()); hint != "" {
+	if hint := cmp.Or(r.oneID(), r.sockets(), r.deviceNode(), r.oneDie()); hint != "" {
 		return hint
 	}
 	noNetwork := r.cannotResolve() || r.says("Temporary failure resolving", "(from versions: none)")

@@ -103,6 +103,9 @@ func (c *instanceCommand) receive(msg []byte, pid int) bool {
 	case pid != c.p.identity.Init.PID:
 	case msg[0] == wire.MsgPID && len(msg) == 5:
 		c.pid = binary.LittleEndian.Uint32(msg[1:])
+		if c.p.spec.Main != nil {
+			c.in.holder.send(pid)
+		}
 		return true
 	case msg[0] == wire.MsgEnd:
 		c.noteInstanceStop()

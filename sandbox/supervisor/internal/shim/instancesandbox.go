@@ -35,9 +35,11 @@ type instance struct {
 	stopped  atomic.Pointer[string]
 	graceful graceful
 	main     mainSlot
+	holder   *holder // may be nil
 }
 
 func (s *instanceSandbox) start() error {
+	s.shared.holder = s.p.holder
 	if err := s.shared.main.open(); err != nil {
 		return err
 	}

@@ -27,6 +27,7 @@ type process struct {
 	input    *input      // nil unless it is interactive
 	connects connects
 	network  network
+	holder   *holder // may be nil
 
 	identity execdir.Identity
 	shimFile *execdir.PendingFile
@@ -71,6 +72,7 @@ func (p *process) supervise(choose func() mode) error {
 		return p.record(wire.Exit{Kind: wire.KindStartFailed, Detail: err.Error()})
 	}
 	p.input = newInput(p.spec.Input, p.hangUp)
+	p.holder = dialHolder(p.spec.Holder)
 	p.mode = choose()
 	if err := p.mode.start(); err != nil {
 		p.out.broken = err.Error()

@@ -154,6 +154,7 @@ func (s *sandbox) lowerProcessLimit(leader int) error {
 // letGo makes the sandbox findable after a crash, and then lets the leader run.
 func (s *sandbox) letGo(pid int) {
 	p := s.p
+	p.holder.send(pid)
 	err := p.shimFile.PublishJSON("identity", p.identity)
 	if err == nil {
 		p.started = time.Now()

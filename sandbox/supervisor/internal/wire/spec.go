@@ -103,10 +103,19 @@ type Spec struct {
 	Serve bool `json:"serve,omitempty"`
 	// Root, if set, is the sandbox's writable root.
 	Root *Root `json:"root,omitempty"`
+	// Holder, if set, gets the sandbox's mount namespaces. An older shim sends none.
+	Holder *NamespaceHolder `json:"holder,omitempty"`
 	// Parts, if set, lets a Pool prepare the sandbox.
 	Parts *Parts `json:"-"`
 	// Prepared is set by a Pool: the shim receives the command later.
 	Prepared bool `json:"prepared,omitempty"`
+}
+
+// NamespaceHolder is a process that keeps mount namespaces allocated after their sandbox has ended.
+type NamespaceHolder struct {
+	// Socket is the path of a SOCK_SEQPACKET socket. Each message has Label and one namespace.
+	Socket string `json:"socket"`
+	Label  string `json:"label"`
 }
 
 // LiteralMark begins an argument that is no placeholder, whatever it looks like.
