@@ -212,6 +212,7 @@ func (d *Driver) devices(chips []chip, mapping map[place]ids) []npu.Device {
 		}
 	}
 	nodes := d.nodeNumbers()
+	numberByCards(out, nodes)
 	d.undoRenumbering(out, nodes)
 	numberByNodes(out, nodes)
 	inferPhysical(out, nodes)
@@ -228,7 +229,19 @@ func (d *Driver) device(c chip) npu.Device {
 		Bus: c.bus, Memory: c.memory, IdleMemory: c.idleMemory(), Health: c.health, Readings: c.readings}
 }
 
-// numberByNodes serves tools that tell no logic ids at all (950): where the
+// numberByCards serves the 950, whose tool prints the logic id as the NPU ID (query_mapping_info in npu_info.c).
+func numberByCards(devices []npu.Device, nodes []int) {
+	for _, dev := range devices {
+		if !namedByLogic(dev) || dev.Logic != npu.Unknown || !slices.Contains(nodes, int(dev.Card)) {
+			return
+		}
+	}
+	for i := range devices {
+		devices[i].Logic = npu.LogicID(devices[i].Card)
+	}
+}
+
+// numberByNodes serves other tools that tell no logic ids at all: where the
 // physical ids are exactly the numbers of the nodes that there are, they are taken
 // for them. The probe of each compares the chip's bus address, so that a wrong
 // guess offers nothing.

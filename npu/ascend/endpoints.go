@@ -60,11 +60,11 @@ func (d *Driver) Endpoints(ctx context.Context, devices []npu.Device, superPod b
 }
 
 func (d *Driver) readSuperPod(ctx context.Context, group []npu.Device, dev npu.Device, e *npu.Endpoint) error {
-	chip := dev.Chip
+	card, chip := dev.Card, dev.Chip
 	if d.cfg.Isolation != nil && len(group) == 1 {
-		chip = 0 // see numberChips
+		card, chip = cardInSandbox(dev), 0 // see numberChips
 	}
-	text, fault := d.query(ctx, group, d.cfg.SMI, "info", "-t", "spod-info", "-i", strconv.Itoa(int(dev.Card)), "-c", strconv.Itoa(int(chip)))
+	text, fault := d.query(ctx, group, d.cfg.SMI, "info", "-t", "spod-info", "-i", strconv.Itoa(int(card)), "-c", strconv.Itoa(int(chip)))
 	switch {
 	case fault == nil:
 	case isDie(dev) && len(group) == 1 && fault.Code == noBoard:

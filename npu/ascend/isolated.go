@@ -112,12 +112,20 @@ func identified(dev npu.Device, c chip) npu.Device {
 		dev.Chip = npu.ChipID(dev.Physical % 2)
 	}
 	if namedByLogic(dev) {
-		dev.Logic = npu.LogicID(dev.Physical)
+		dev.Logic, dev.Card = npu.LogicID(dev.Physical), npu.CardID(dev.Physical)
 		if c.physical != npu.Unknown {
 			dev.Physical = c.physical
 		}
 	}
 	return dev
+}
+
+// cardInSandbox returns the NPU ID of a chip in a sandbox that has only its card.
+func cardInSandbox(dev npu.Device) npu.CardID {
+	if namedByLogic(dev) {
+		return 0
+	}
+	return dev.Card
 }
 
 // listIn runs `npu-smi info` in a sandbox with chips that are known only by their nodes.

@@ -35,7 +35,7 @@ func (d *Driver) toolProbe(dev npu.Device, dies int) npu.Probe {
 		number = dev.Chip
 	}
 	return npu.Probe{
-		Argv: []string{d.cfg.SMI, "info"}, Timeout: d.probeTimeout(), Explain: d.explain(dev.Card, number),
+		Argv: []string{d.cfg.SMI, "info"}, Timeout: d.probeTimeout(), Explain: d.explain(cardInSandbox(dev), number),
 		Judge: func(code int, stdout []byte) *npu.Fault {
 			fault := probeFault(code, string(stdout))
 			switch {

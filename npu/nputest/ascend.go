@@ -169,6 +169,9 @@ func (a *Ascend) cards(visible []*Chip, named func(*Chip) bool) (cards []card) {
 		if a.kind == Duo {
 			id = (id + 1) * 32 // plug-in cards have the numbers of their slots
 		}
+		if a.kind == Ascend950 {
+			id = slices.Index(visible, c) // the tool asks dcmiv2_get_device_list for logic ids (npu_info.c)
+		}
 		if len(cards) == 0 || cards[len(cards)-1].id != id {
 			cards = append(cards, card{id: id})
 		}

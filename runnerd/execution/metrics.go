@@ -23,7 +23,7 @@ type metrics struct {
 func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 	m := &metrics{
 		total: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_executions_total",
-			Help: "Executions that ended, by state and verdict. The failures that skerry check provokes are left out."}, []string{"state", "verdict"}),
+			Help: "Executions that ended, by state and verdict. The failures that a site check provokes are left out."}, []string{"state", "verdict"}),
 		faults: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_execution_faults_total",
 			Help: "Executions that ended by a fault of the cluster, by verdict."}, []string{"verdict"}),
 		launches: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "skerry_runner_launches_total",
