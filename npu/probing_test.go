@@ -57,7 +57,7 @@ func (d *dies) use(who string, ids []DeviceID, length time.Duration) {
 		}
 		d.guard.Unlock()
 		if user != "" {
-			time.Sleep(length)
+			time.Sleep(length) // simulated time
 		}
 	}
 }
@@ -87,7 +87,7 @@ func TestI8ProbesOfACardLeaveLeasesAlone(t *testing.T) {
 				agents.Go(func() {
 					random := rand.New(rand.NewPCG(seed, agent))
 					for n := range 20 {
-						time.Sleep(time.Duration(random.IntN(15000)) * time.Millisecond)
+						time.Sleep(time.Duration(random.IntN(15000)) * time.Millisecond) // simulated time
 						id := fmt.Sprint(agent, "-", n)
 						g, err := k.Acquire(t.Context(), request(id, 1+random.IntN(2)))
 						if err != nil {
@@ -115,11 +115,11 @@ func TestAlarmOfADieOutlastsALeaseOfTheOther(t *testing.T) {
 		d.guard.Lock()
 		d.alarm["t0"] = true
 		d.guard.Unlock()
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // simulated time
 		if g, err := k.Acquire(t.Context(), request("x", 3)); err != nil || g.Devices[0].ID != "t1" {
 			t.Fatal(g, err)
 		}
-		time.Sleep(time.Hour)
+		time.Sleep(time.Hour) // simulated time
 		if state := k.Devices()[0].State; state != StateWithdrawn {
 			t.Errorf("the die is %s", state)
 		}

@@ -223,12 +223,8 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	if len(p.Devices) > 0 || command != nil {
 		spec.Parts = nil // no sandbox may have a device beyond its lease (I8)
 	}
-	if len(p.NamespaceOwned) > 0 {
-		socket, err := h.namespaces.Socket(h.config.StateDir)
-		if err != nil {
-			return supervisor.Spec{}, err
-		}
-		spec.Holder = &supervisor.NamespaceHolder{Socket: socket, Label: nshold.Label(p.tried, p.NamespaceOwned)}
+	if spec.Holder, err = h.holderFor(p); err != nil {
+		return supervisor.Spec{}, err
 	}
 	if p.Join != "" {
 		h.joinSpec(&spec, p.Join)
@@ -259,6 +255,15 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 		return supervisor.Spec{}, err
 	}
 	return spec, nil
+}
+
+// holderFor returns nil if no driver knows the sandbox by its mount namespace.
+func (h *Host) holderFor(p Policy) (*supervisor.NamespaceHolder, error) {
+	if len(p.NamespaceOwned) == 0 {
+		return nil, nil
+	}
+	socket, err := h.namespaces.Socket(h.config.StateDir)
+	return &supervisor.NamespaceHolder{Socket: socket, Label: nshold.Label(p.tried, p.NamespaceOwned)}, err
 }
 
 // triggerAutomounts has the host mount the sources that are automount points. A

@@ -108,6 +108,9 @@ func (d *Driver) inspect(ctx context.Context, dev npu.Device) npu.Device {
 func identified(dev npu.Device, c chip) npu.Device {
 	dev.Model, dev.Card, dev.Chip, dev.Bus, dev.Memory, dev.Health = c.name, c.card, c.chip, c.bus, c.memory, c.health
 	dev.IdleMemory, dev.Fault = c.idleMemory(), nil
+	if !dev.Health.Usable() { // this entry is kept, and would outlast the fault
+		dev.Health = npu.HealthUnknown
+	}
 	if isDie(dev) {
 		dev.Chip = npu.ChipID(dev.Physical % 2)
 	}
