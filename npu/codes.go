@@ -55,6 +55,17 @@ func (t FaultTable) apply(f *Fault) *Fault {
 	return &changed
 }
 
+// applyToLasting is apply for the fault of a device whose driver has no table. It returns nil if that is ignored.
+func (t FaultTable) applyToLasting(f *Fault) *Fault {
+	if f == nil || f.Action != "" {
+		return f
+	}
+	if f = t.apply(f); f.Action == ActionIgnore {
+		return nil
+	}
+	return f
+}
+
 // Spoils reports whether the fault makes work that ended this way the cluster's fault.
 func (f *Fault) Spoils(outcome Outcome) bool {
 	return f != nil && !f.ByProgram && (f.Action != ActionDrain || outcome.failed())

@@ -56,6 +56,17 @@ func TestTableDecidesAboutEvents(t *testing.T) {
 	})
 }
 
+func TestTableDecidesForADriverWithoutOne(t *testing.T) {
+	onSite(t, func(s *site) {
+		s.cfg.Codes = FaultTable{"A": ActionQuarantine, "B": ActionIgnore}
+		for i, code := range []string{"A", "B", "C"} {
+			s.chips[i].Fault = &Fault{Reason: ReasonUnhealthy, Event: code}
+		}
+	}, func(s *site) {
+		s.after(0, "qrwf") // this site's probe also fails with the fault
+	})
+}
+
 func TestWhatAFaultSpoils(t *testing.T) {
 	for action, want := range map[Action][2]bool{ActionProgram: {}, ActionDrain: {false, true}, ActionWithdraw: {true, true}, ActionQuarantine: {true, true}} {
 		f := FaultTable{"A": action}.apply(&Fault{Event: "a", ByProgram: true})

@@ -27,7 +27,7 @@ type HealthConfig struct {
 	ResetHost bool
 	// ResetLimit replaces ResetTimeout unless it is 0.
 	ResetLimit time.Duration
-	// Codes replaces the actions of events. A driver applies its own table to codes that last.
+	// Codes replaces the actions of events, and of the codes for which a driver has none.
 	Codes FaultTable
 }
 

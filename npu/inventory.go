@@ -115,6 +115,7 @@ func (k *Keeper) update(driver string, began time.Time, d Device, vacant bool) {
 	if began.Before(c.use.read) && !vacant {
 		return // a later scan was faster
 	}
+	d.Fault = k.cfg.Health.Codes.applyToLasting(d.Fault)
 	if fresh := c.driver == ""; fresh || c.device.Fault != nil && d.Fault == nil {
 		c.since, c.tries = time.Now(), 0
 	}

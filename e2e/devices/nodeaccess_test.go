@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -88,6 +89,7 @@ func TestDockerClientsOpenChipsOnARootlessRunner(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	config = strings.Replace(config, "scan: host, ", "", 1) // this daemon has a mount namespace of its own
 	s := dockertest.Config{Users: dockertest.IDRange, Runner: config}.Start(t)
 	s.Machines.D.AwaitChips(t, "fff")
 	s.Expect(`open='for n in /dev/davinci*; do true <>$n || exit; done; id -u'

@@ -48,11 +48,13 @@ func faultOf(exit int, out string) *npu.Fault {
 	if exit == 0 {
 		return nil
 	}
-	for n, reason := range reasons {
-		if exit > 0 && n&0xff == exit {
-			f := npu.Faultf(reason, "npu-smi ended with %d", exit)
-			f.Code = n
-			return f
+	for library := range reasons {
+		for _, n := range []int{library, library - 1000} {
+			if exit > 0 && n&0xff == exit {
+				f := npu.Faultf(reasonOf(n), "npu-smi ended with %d", exit)
+				f.Code = n
+				return f
+			}
 		}
 	}
 	return npu.Faultf(npu.ReasonToolFailed, "npu-smi ended with %d%s", exit, said(out))

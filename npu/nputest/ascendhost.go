@@ -101,7 +101,7 @@ func (a *Ascend) listen(t testing.TB) {
 
 // serve is the other end of call in client.c.
 func (a *Ascend) serve(conn *net.UnixConn) {
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	var peer *unix.Ucred
 	if raw, err := conn.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) { peer, _ = unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED) })
@@ -116,7 +116,7 @@ func (a *Ascend) serve(conn *net.UnixConn) {
 		return
 	}
 	var caller *namespaceRecord
-	if mountNamespace(int(peer.Pid)) != a.hostNamespace {
+	if mountNamespace(int(peer.Pid)) != a.hostNamespace && !privileged(int(peer.Pid)) {
 		if caller = recordOf(int(peer.Pid)); caller == nil {
 			return
 		}
@@ -128,7 +128,7 @@ func (a *Ascend) serve(conn *net.UnixConn) {
 	_, _ = fmt.Fprintf(conn, "\x02%d\n", code)
 }
 
-// call runs the tool or a function of the runtime. caller is nil on the host.
+// call runs the tool or a function of the runtime. caller is nil on the host, and for a privileged process.
 func (a *Ascend) call(caller *namespaceRecord, argv, nodes []string, out io.Writer, ask func() string) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // This file follows uda_access.c as it is built for Linux 5.17 and later, where the driver
@@ -30,6 +32,18 @@ const removalDelay = 50 * time.Millisecond
 func mountNamespace(pid int) string {
 	name, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", pid)) // it may have ended
 	return name
+}
+
+// privileged follows uda_is_admin_task: the process has every capability up to CAP_AUDIT_READ, in the host's user namespace.
+func privileged(pid int) bool {
+	const all = 1<<(unix.CAP_AUDIT_READ+1) - 1
+	var caps [2]unix.CapUserData
+	if unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3, Pid: int32(pid)}, &caps[0]) != nil { //nolint:gosec // a PID has 22 bits
+		return false
+	}
+	theirs, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/user", pid))
+	ours, _ := os.Readlink("/proc/self/ns/user")
+	return theirs == ours && (uint64(caps[1].Effective)<<32|uint64(caps[0].Effective))&all == all
 }
 
 // process is a PID with its start time, which is 0 once it has ended.
