@@ -36,6 +36,8 @@ type Config struct {
 	// Token gives a join token for when the certificate can't be renewed any more;
 	// nil: there is none.
 	Token func() (string, error)
+	// Dial, when set, opens connections instead of TCP.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 const (
@@ -210,6 +212,9 @@ func refused(err error) bool {
 // client calls one coordinator over a connection that done ends.
 func (c Config) client(endpoint string, config *tls.Config) (rpc.JoinServiceClient, func()) {
 	transport := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true, DialContext: (&net.Dialer{Timeout: connectTimeout}).DialContext}
+	if c.Dial != nil {
+		transport.DialContext = c.Dial
+	}
 	if c.Proxy != nil {
 		transport.Proxy = func(r *http.Request) (*url.URL, error) { return c.Proxy(r.URL) }
 	}

@@ -30,6 +30,8 @@ type DialConfig struct {
 	Name string
 	// Proxy gives the HTTP proxy to reach a URL by, nil: none; nil: never one.
 	Proxy func(*url.URL) (*url.URL, error)
+	// Dial, when set, opens the connection instead of TCP and Proxy.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Direct asks a coordinator that does not lead to say who does instead of
 	// relaying the link.
 	Direct bool
@@ -101,8 +103,15 @@ func parseEndpoint(endpoint string) (*url.URL, error) {
 	return u, nil
 }
 
+func (cfg DialConfig) connect(ctx context.Context, target *url.URL) (net.Conn, error) {
+	if cfg.Dial != nil {
+		return cfg.Dial(ctx, "tcp", target.Host)
+	}
+	return dialTCP(ctx, target, cfg.Proxy)
+}
+
 func dialTarget(ctx context.Context, target *url.URL, cfg DialConfig) (net.Conn, error) {
-	raw, err := dialTCP(ctx, target, cfg.Proxy)
+	raw, err := cfg.connect(ctx, target)
 	if err != nil || target.Scheme == "http" {
 		return raw, err
 	}

@@ -28,6 +28,8 @@ type RunConfig struct {
 	CurrentTLS func() *tls.Config
 	// Proxy as in DialConfig.
 	Proxy func(*url.URL) (*url.URL, error)
+	// Dial as in DialConfig.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// OnLink, when set, is told of each link that opens and of its end. endpoint
 	// is the coordinator that was dialled, which may relay to the one that leads.
 	OnLink func(endpoint string, up bool)
@@ -155,7 +157,7 @@ func (r *redialer) endpoints() []string {
 
 // once dials and serves until the link ends; lasted is 0 when there was none.
 func (r *redialer) once(ctx context.Context, endpoint string) (lasted time.Duration, err error) {
-	cfg := DialConfig{Endpoint: endpoint, TLS: r.cfg.TLS, Name: r.cfg.Name, Proxy: r.cfg.Proxy}
+	cfg := DialConfig{Endpoint: endpoint, TLS: r.cfg.TLS, Name: r.cfg.Name, Proxy: r.cfg.Proxy, Dial: r.cfg.Dial}
 	if r.cfg.CurrentTLS != nil {
 		cfg.TLS = r.cfg.CurrentTLS()
 	}

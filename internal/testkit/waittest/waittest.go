@@ -4,7 +4,7 @@
 //
 // A condition that can no longer hold, for example because a process has exited, should call t.Fatal.
 // WhileRunning does that for a child process.
-// Inside a synctest bubble, use synctest.Wait instead of this package.
+// Inside a synctest bubble, a wait may take ten minutes of virtual time.
 package waittest
 
 import (
@@ -19,6 +19,8 @@ const (
 	share = 4
 	// withoutDeadline is the limit in benchmarks and with -timeout 0.
 	withoutDeadline = time.Hour
+	// virtualLimit is the limit in a synctest bubble, where a test has no deadline.
+	virtualLimit = 10 * time.Minute
 
 	firstPause = time.Millisecond
 	lastPause  = 20 * time.Millisecond
@@ -26,8 +28,14 @@ const (
 	costlyPause = 200 * time.Millisecond
 )
 
+// Virtual reports whether the caller runs in a synctest bubble, whose clock starts in the year 2000.
+func Virtual() bool { return time.Now().Year() < 2020 }
+
 // Limit returns how long a wait that starts now may take.
 func Limit(t testing.TB) time.Duration {
+	if Virtual() {
+		return virtualLimit
+	}
 	timed, ok := t.(interface{ Deadline() (time.Time, bool) })
 	if !ok {
 		return withoutDeadline
