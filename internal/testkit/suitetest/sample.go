@@ -39,3 +39,21 @@ func SampleRange(t testing.TB, n, count int) []int {
 	}
 	return Sample(t, n, all)
 }
+
+// Share returns the cases that one variant of a test runs, such as one kind of daemon. The cases are
+// dealt to the variants in turn, so each runs once, and the seed decides where the deal starts.
+// Without a seed, and with SKERRY_LONG, every variant gets all cases.
+func Share[T any, V comparable](cases []T, variant V, variants []V) []T {
+	seed := os.Getenv(SampleEnv)
+	if seed == "" || Long() {
+		return cases
+	}
+	start := int(sha256.Sum256([]byte(seed))[0])
+	var share []T
+	for i, c := range cases {
+		if variants[(start+i)%len(variants)] == variant {
+			share = append(share, c)
+		}
+	}
+	return share
+}
