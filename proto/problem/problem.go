@@ -204,6 +204,8 @@ type Error struct {
 	Expected string
 	// Cause is for logs only; it is never sent.
 	Cause error
+	// Wait is set if an instance has to wait.
+	Wait *skerryv1.CapacityWait
 
 	// actions is a pointer so that Error stays comparable.
 	actions *[]Action
@@ -289,7 +291,7 @@ func Connect(err error) error {
 // Proto is the detail that goes with the error.
 func (e *Error) Proto() *skerryv1.Problem {
 	return &skerryv1.Problem{Reason: e.Reason, Field: e.Field, Limit: e.Limit, Remedy: e.Remedy, Retryable: e.Retryable, Expected: e.Expected,
-		Actions: e.currentActions()}
+		Actions: e.currentActions(), Wait: e.Wait}
 }
 
 // Of finds the Problem in an error that came over the wire; nil when it has none.

@@ -1313,7 +1313,9 @@ type StartInstanceRequest struct {
 	// Stay "starting" until ResumeInstance, so that copies can be filled before they are mounted.
 	HoldMounts bool `protobuf:"varint,10,opt,name=hold_mounts,json=holdMounts,proto3" json:"hold_mounts,omitempty"`
 	// As in ResumeInstanceRequest. Such a run holds no chips.
-	FilesOnly     bool `protobuf:"varint,11,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
+	FilesOnly bool `protobuf:"varint,11,opt,name=files_only,json=filesOnly,proto3" json:"files_only,omitempty"`
+	// The client renews spec.timeout_s for as long as it needs the instance. A pilot with less time may therefore take it.
+	RenewsTimeout bool `protobuf:"varint,12,opt,name=renews_timeout,json=renewsTimeout,proto3" json:"renews_timeout,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1421,6 +1423,13 @@ func (x *StartInstanceRequest) GetHoldMounts() bool {
 func (x *StartInstanceRequest) GetFilesOnly() bool {
 	if x != nil {
 		return x.FilesOnly
+	}
+	return false
+}
+
+func (x *StartInstanceRequest) GetRenewsTimeout() bool {
+	if x != nil {
+		return x.RenewsTimeout
 	}
 	return false
 }
@@ -4097,7 +4106,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\bqueue_ms\x18\x01 \x01(\rR\aqueueMs\x12\x17\n" +
 	"\apull_ms\x18\x02 \x01(\rR\x06pullMs\x12\x1b\n" +
 	"\tunpack_ms\x18\x03 \x01(\rR\bunpackMs\x12\x17\n" +
-	"\aboot_ms\x18\x04 \x01(\rR\x06bootMs\"\xa6\x03\n" +
+	"\aboot_ms\x18\x04 \x01(\rR\x06bootMs\"\xcd\x03\n" +
 	"\x14StartInstanceRequest\x12+\n" +
 	"\x04spec\x18\x01 \x01(\v2\x17.skerry.v1.InstanceSpecR\x04spec\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12'\n" +
@@ -4112,7 +4121,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	" \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\n" +
 	"holdMounts\x12%\n" +
 	"\n" +
-	"files_only\x18\v \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\tfilesOnlyB\n" +
+	"files_only\x18\v \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\tfilesOnly\x12%\n" +
+	"\x0erenews_timeout\x18\f \x01(\bR\rrenewsTimeoutB\n" +
 	"\n" +
 	"\b_wait_ms\"H\n" +
 	"\x15StartInstanceResponse\x12/\n" +

@@ -293,7 +293,11 @@ type WaitingStart struct {
 	// When the oldest began to wait.
 	Since *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=since,proto3" json:"since,omitempty"`
 	// For a pool, this includes the scheduler's reason.
-	WaitingFor    string `protobuf:"bytes,5,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	WaitingFor string `protobuf:"bytes,5,opt,name=waiting_for,json=waitingFor,proto3" json:"waiting_for,omitempty"`
+	// That of the oldest, from 1, among the waiting starts of all agents. It is 0 for a workspace.
+	Position uint32 `protobuf:"varint,6,opt,name=position,proto3" json:"position,omitempty"`
+	// What each asks for, such as "1 place, 2 GiB".
+	Wants         string `protobuf:"bytes,7,opt,name=wants,proto3" json:"wants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -363,6 +367,20 @@ func (x *WaitingStart) GetWaitingFor() string {
 	return ""
 }
 
+func (x *WaitingStart) GetPosition() uint32 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *WaitingStart) GetWants() string {
+	if x != nil {
+		return x.Wants
+	}
+	return ""
+}
+
 var File_skerry_v1_instanceplacement_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instanceplacement_proto_rawDesc = "" +
@@ -381,14 +399,16 @@ const file_skerry_v1_instanceplacement_proto_rawDesc = "" +
 	"\x18ListWaitingStartsRequest\x12\x1c\n" +
 	"\teverybody\x18\x01 \x01(\bR\teverybody\"L\n" +
 	"\x19ListWaitingStartsResponse\x12/\n" +
-	"\x06starts\x18\x01 \x03(\v2\x17.skerry.v1.WaitingStartR\x06starts\"\xa1\x01\n" +
+	"\x06starts\x18\x01 \x03(\v2\x17.skerry.v1.WaitingStartR\x06starts\"\xd3\x01\n" +
 	"\fWaitingStart\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x120\n" +
 	"\x05since\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x12\x1f\n" +
 	"\vwaiting_for\x18\x05 \x01(\tR\n" +
-	"waitingFor2\xd1\x02\n" +
+	"waitingFor\x12\x1a\n" +
+	"\bposition\x18\x06 \x01(\rR\bposition\x12\x14\n" +
+	"\x05wants\x18\a \x01(\tR\x05wants2\xd1\x02\n" +
 	"\x18InstancePlacementService\x12\\\n" +
 	"\n" +
 	"AwaitPilot\x12\x1c.skerry.v1.AwaitPilotRequest\x1a\x1d.skerry.v1.AwaitPilotResponse\"\x11\xe2\x84\x1c\r\b\x01\x12\x05shell\x18\x02 \x01\x12k\n" +

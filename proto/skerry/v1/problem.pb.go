@@ -39,7 +39,9 @@ type Problem struct {
 	// The value that the field should have had, where there is one right value.
 	Expected string `protobuf:"bytes,6,opt,name=expected,proto3" json:"expected,omitempty"`
 	// The operations that remedy recommends. Older daemons and some errors omit them.
-	Actions       []*RemedyAction `protobuf:"bytes,7,rep,name=actions,proto3" json:"actions,omitempty"`
+	Actions []*RemedyAction `protobuf:"bytes,7,rep,name=actions,proto3" json:"actions,omitempty"`
+	// Set if an instance has to wait for capacity or a pilot. Older daemons omit it.
+	Wait          *CapacityWait `protobuf:"bytes,8,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -123,6 +125,87 @@ func (x *Problem) GetActions() []*RemedyAction {
 	return nil
 }
 
+func (x *Problem) GetWait() *CapacityWait {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+// CapacityWait describes the wait of an instance.
+type CapacityWait struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// For AwaitTurns. It is 0 for a start without an idempotency key.
+	Ticket uint64 `protobuf:"fixed64,1,opt,name=ticket,proto3" json:"ticket,omitempty"`
+	// From 1, among the waiting starts of all agents.
+	Position uint32 `protobuf:"varint,2,opt,name=position,proto3" json:"position,omitempty"`
+	// What a runner lacks: "places" for every instance, "share" for the agent's family, "memory" or "chips".
+	// It reports when that changes.
+	Lacks string `protobuf:"bytes,3,opt,name=lacks,proto3" json:"lacks,omitempty"`
+	// It would fit without the instances that began while it waited.
+	Passed        bool `protobuf:"varint,4,opt,name=passed,proto3" json:"passed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CapacityWait) Reset() {
+	*x = CapacityWait{}
+	mi := &file_skerry_v1_problem_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CapacityWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CapacityWait) ProtoMessage() {}
+
+func (x *CapacityWait) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_problem_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CapacityWait.ProtoReflect.Descriptor instead.
+func (*CapacityWait) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_problem_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *CapacityWait) GetTicket() uint64 {
+	if x != nil {
+		return x.Ticket
+	}
+	return 0
+}
+
+func (x *CapacityWait) GetPosition() uint32 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *CapacityWait) GetLacks() string {
+	if x != nil {
+		return x.Lacks
+	}
+	return ""
+}
+
+func (x *CapacityWait) GetPassed() bool {
+	if x != nil {
+		return x.Passed
+	}
+	return false
+}
+
 // RemedyAction is an operation that a remedy recommends. A client that knows the
 // name can replace the text with its own command or tool.
 type RemedyAction struct {
@@ -137,7 +220,7 @@ type RemedyAction struct {
 
 func (x *RemedyAction) Reset() {
 	*x = RemedyAction{}
-	mi := &file_skerry_v1_problem_proto_msgTypes[1]
+	mi := &file_skerry_v1_problem_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -149,7 +232,7 @@ func (x *RemedyAction) String() string {
 func (*RemedyAction) ProtoMessage() {}
 
 func (x *RemedyAction) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_problem_proto_msgTypes[1]
+	mi := &file_skerry_v1_problem_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -162,7 +245,7 @@ func (x *RemedyAction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemedyAction.ProtoReflect.Descriptor instead.
 func (*RemedyAction) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_problem_proto_rawDescGZIP(), []int{1}
+	return file_skerry_v1_problem_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *RemedyAction) GetName() string {
@@ -183,7 +266,7 @@ var File_skerry_v1_problem_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_problem_proto_rawDesc = "" +
 	"\n" +
-	"\x17skerry/v1/problem.proto\x12\tskerry.v1\"\xd2\x01\n" +
+	"\x17skerry/v1/problem.proto\x12\tskerry.v1\"\xff\x01\n" +
 	"\aProblem\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x14\n" +
 	"\x05field\x18\x02 \x01(\tR\x05field\x12\x14\n" +
@@ -191,7 +274,13 @@ const file_skerry_v1_problem_proto_rawDesc = "" +
 	"\x06remedy\x18\x04 \x01(\tR\x06remedy\x12\x1c\n" +
 	"\tretryable\x18\x05 \x01(\bR\tretryable\x12\x1a\n" +
 	"\bexpected\x18\x06 \x01(\tR\bexpected\x121\n" +
-	"\aactions\x18\a \x03(\v2\x17.skerry.v1.RemedyActionR\aactions\"6\n" +
+	"\aactions\x18\a \x03(\v2\x17.skerry.v1.RemedyActionR\aactions\x12+\n" +
+	"\x04wait\x18\b \x01(\v2\x17.skerry.v1.CapacityWaitR\x04wait\"p\n" +
+	"\fCapacityWait\x12\x16\n" +
+	"\x06ticket\x18\x01 \x01(\x06R\x06ticket\x12\x1a\n" +
+	"\bposition\x18\x02 \x01(\rR\bposition\x12\x14\n" +
+	"\x05lacks\x18\x03 \x01(\tR\x05lacks\x12\x16\n" +
+	"\x06passed\x18\x04 \x01(\bR\x06passed\"6\n" +
 	"\fRemedyAction\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04textB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
@@ -208,18 +297,20 @@ func file_skerry_v1_problem_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_problem_proto_rawDescData
 }
 
-var file_skerry_v1_problem_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_skerry_v1_problem_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_skerry_v1_problem_proto_goTypes = []any{
 	(*Problem)(nil),      // 0: skerry.v1.Problem
-	(*RemedyAction)(nil), // 1: skerry.v1.RemedyAction
+	(*CapacityWait)(nil), // 1: skerry.v1.CapacityWait
+	(*RemedyAction)(nil), // 2: skerry.v1.RemedyAction
 }
 var file_skerry_v1_problem_proto_depIdxs = []int32{
-	1, // 0: skerry.v1.Problem.actions:type_name -> skerry.v1.RemedyAction
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	2, // 0: skerry.v1.Problem.actions:type_name -> skerry.v1.RemedyAction
+	1, // 1: skerry.v1.Problem.wait:type_name -> skerry.v1.CapacityWait
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_problem_proto_init() }
@@ -233,7 +324,7 @@ func file_skerry_v1_problem_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_problem_proto_rawDesc), len(file_skerry_v1_problem_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1225,7 +1225,11 @@ type InstanceReport struct {
 	// It serves InstanceControlService.
 	MovesInstances bool `protobuf:"varint,5,opt,name=moves_instances,json=movesInstances,proto3" json:"moves_instances,omitempty"`
 	// Why its sandboxes have only the proxy, so that it cannot run groups. Empty if they have more.
-	ProxyOnly     string `protobuf:"bytes,6,opt,name=proxy_only,json=proxyOnly,proto3" json:"proxy_only,omitempty"`
+	ProxyOnly string `protobuf:"bytes,6,opt,name=proxy_only,json=proxyOnly,proto3" json:"proxy_only,omitempty"`
+	// Changes whenever a start that was refused may now fit. It is 0 for an older runner.
+	Freed uint64 `protobuf:"varint,7,opt,name=freed,proto3" json:"freed,omitempty"`
+	// At most this many further instances fit, except members of groups.
+	Places        uint32 `protobuf:"varint,8,opt,name=places,proto3" json:"places,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1300,6 +1304,20 @@ func (x *InstanceReport) GetProxyOnly() string {
 		return x.ProxyOnly
 	}
 	return ""
+}
+
+func (x *InstanceReport) GetFreed() uint64 {
+	if x != nil {
+		return x.Freed
+	}
+	return 0
+}
+
+func (x *InstanceReport) GetPlaces() uint32 {
+	if x != nil {
+		return x.Places
+	}
+	return 0
 }
 
 // AgentInstances counts one agent's instances on a runner.
@@ -3185,7 +3203,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x04live\x18\x05 \x01(\rR\x04live\x12\x10\n" +
 	"\x03max\x18\x06 \x01(\rR\x03max\x12\x18\n" +
 	"\areserve\x18\x14 \x01(\rR\areserve\x12\x18\n" +
-	"\astopped\x18\a \x01(\rR\astopped\"\x86\x02\n" +
+	"\astopped\x18\a \x01(\rR\astopped\"\xb4\x02\n" +
 	"\x0eInstanceReport\x124\n" +
 	"\asummary\x18\x01 \x01(\v2\x1a.skerry.v1.RunnerInstancesR\asummary\x121\n" +
 	"\x06agents\x18\x02 \x03(\v2\x19.skerry.v1.AgentInstancesR\x06agents\x12\x1a\n" +
@@ -3193,7 +3211,9 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x0fpublic_networks\x18\x04 \x03(\tR\x0epublicNetworks\x12'\n" +
 	"\x0fmoves_instances\x18\x05 \x01(\bR\x0emovesInstances\x12\x1d\n" +
 	"\n" +
-	"proxy_only\x18\x06 \x01(\tR\tproxyOnly\"\xd0\x01\n" +
+	"proxy_only\x18\x06 \x01(\tR\tproxyOnly\x12\x14\n" +
+	"\x05freed\x18\a \x01(\x04R\x05freed\x12\x16\n" +
+	"\x06places\x18\b \x01(\rR\x06places\"\xd0\x01\n" +
 	"\x0eAgentInstances\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
 	"\x04live\x18\x02 \x01(\rR\x04live\x12\x1d\n" +

@@ -160,6 +160,23 @@ class RemedyAction(Message):
     """The part of the remedy that refers to the operation, such as "skerry env list"."""
 
 
+class CapacityWait(Message):
+    """CapacityWait describes the wait of an instance."""
+
+    ticket: int = 0
+    """For AwaitTurns. It is 0 for a start without an idempotency key."""
+
+    position: int = 0
+    """From 1, among the waiting starts of all agents."""
+
+    lacks: str = ""
+    """What a runner lacks: "places" for every instance, "share" for the agent's family, "memory" or "chips".
+    It reports when that changes."""
+
+    passed: bool = False
+    """It would fit without the instances that began while it waited."""
+
+
 class Problem(Message):
     """Problem is attached to every error as a detail: what a program needs to
     decide what to do next, without reading the message."""
@@ -185,6 +202,9 @@ class Problem(Message):
 
     actions: Sequence[RemedyAction] = ()
     """The operations that remedy recommends. Older daemons and some errors omit them."""
+
+    wait: CapacityWait = unset(CapacityWait)
+    """Set if an instance has to wait for capacity or a pilot. Older daemons omit it."""
 
 
 class ResultAuthor(Message):
@@ -2482,6 +2502,12 @@ class WaitingStart(Message):
     waiting_for: str = ""
     """For a pool, this includes the scheduler's reason."""
 
+    position: int = 0
+    """That of the oldest, from 1, among the waiting starts of all agents. It is 0 for a workspace."""
+
+    wants: str = ""
+    """What each asks for, such as "1 place, 2 GiB"."""
+
 
 class ListWaitingStartsResponse(Message):
     """ListWaitingStartsResponse."""
@@ -3789,6 +3815,13 @@ class SkillSelector(Message):
 
 class DeleteSkillResponse(Message):
     """DeleteSkillResponse."""
+
+
+class AwaitTurnsResponse(Message):
+    """AwaitTurnsResponse."""
+
+    due: Sequence[int] = ()
+    """The tickets whose calls should be repeated now."""
 
 
 class AgentStorage(Message):

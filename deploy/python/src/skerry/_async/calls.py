@@ -1962,6 +1962,7 @@ class InstanceService:
         hold_main: bool = False,
         hold_mounts: bool = False,
         files_only: bool = False,
+        renews_timeout: bool = False,
     ) -> m.StartInstanceResponse:
         """StartInstance creates an instance and waits up to wait_ms for it to run.
 
@@ -1975,6 +1976,7 @@ class InstanceService:
         hold_main: Run without the main process and the health check until ResumeInstance, so that files can be copied first.
         hold_mounts: Stay "starting" until ResumeInstance, so that copies can be filled before they are mounted.
         files_only: As in ResumeInstanceRequest. Such a run holds no chips.
+        renews_timeout: The client renews spec.timeout_s for as long as it needs the instance. A pilot with less time may therefore take it.
         """
         return await self._link.start(
             "skerry.v1.InstanceService/StartInstance",
@@ -1990,6 +1992,7 @@ class InstanceService:
                 "holdMain": hold_main or None,
                 "holdMounts": hold_mounts or None,
                 "filesOnly": files_only or None,
+                "renewsTimeout": renews_timeout or None,
             },
             m.StartInstanceResponse,
         )
@@ -2986,6 +2989,38 @@ class SkillService:
         )
 
 
+class StartQueueService:
+    """StartQueueService lets a client wait for many starts with one call. A start or resume that has to wait fails
+    with a retryable error, whose Problem has a ticket. The client repeats that call when the ticket is due."""
+
+    def __init__(self, link: AsyncLink) -> None:
+        self._link = link
+
+    async def await_turns(
+        self,
+        *,
+        tickets: Sequence[int] = (),
+        waited_ms: Sequence[int] = (),
+        wait_ms: int | None = None,
+    ) -> m.AwaitTurnsResponse:
+        """AwaitTurns returns when a ticket is due, or when its wait ends. A start keeps its turn while a call names it,
+        and for a second afterwards. The call starts nothing, so a client can cancel it at any time.
+
+        tickets: From Problem.wait. At most 32,768.
+        waited_ms: For each ticket, the time since its first call. A leader that does not know the ticket orders it by this.
+        wait_ms: 0..30000. Unset: 30000.
+        """
+        return await self._link.call(
+            "skerry.v1.StartQueueService/AwaitTurns",
+            {
+                "tickets": tickets or None,
+                "waitedMs": waited_ms or None,
+                "waitMs": wait_ms,
+            },
+            m.AwaitTurnsResponse,
+        )
+
+
 class StorageService:
     """StorageService shows and frees the disk space that agents use on runners. It works
     on a full disk."""
@@ -3821,6 +3856,7 @@ class AsyncCalls:
         self.recipes = RecipeService(link)
         self.runners = RunnerService(link)
         self.skills = SkillService(link)
+        self.startqueues = StartQueueService(link)
         self.storages = StorageService(link)
         self.timers = TimerService(link)
         self.tokens = TokenService(link)
