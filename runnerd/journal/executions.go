@@ -111,8 +111,19 @@ func (j *Journal) Execution(ctx context.Context, id string) (*skerryv1.Execution
 // List gives the agent's executions, newest first. before limits to older ids;
 // state "" means all.
 func (j *Journal) List(ctx context.Context, agent, state, before string, limit int) ([]*skerryv1.Execution, error) {
-	return query(ctx, j, scanExecution, `SELECT record FROM executions
-		WHERE agent = ?1 AND (?2 = '' OR state = ?2) AND (?3 = '' OR id < ?3) ORDER BY id DESC LIMIT ?4`, agent, state, before, limit)
+	return query(ctx, j, scanExecution, listOfAgent(state), agent, state, cmp.Or(before, afterAllIDs), limit)
+}
+
+// afterAllIDs sorts after every id.
+const afterAllIDs = "~"
+
+// listOfAgent returns the query of List. For a state that is not terminal, it reads no finished record.
+func listOfAgent(state string) string {
+	const page = "agent = ?1 AND (?2 = '' OR state = ?2) AND id < ?3 ORDER BY id DESC LIMIT ?4"
+	if state == skerryv1.StateQueued || state == skerryv1.StateRunning {
+		return "SELECT record FROM executions INDEXED BY executions_open WHERE state IN ('queued', 'running') AND " + page
+	}
+	return "SELECT record FROM executions INDEXED BY executions_agent WHERE " + page
 }
 
 // listEnded returns the query of all agents' executions that ended in a state. Only the rare states have
@@ -127,7 +138,6 @@ func listEnded(state string) string {
 
 // ListEnded is like List, for all agents and a terminal state.
 func ListEnded(ctx context.Context, j *Journal, state, before string, limit int) ([]*skerryv1.Execution, error) {
-	const afterAllIDs = "~"
 	return query(ctx, j, scanExecution, listEnded(state), state, cmp.Or(before, afterAllIDs), limit)
 }
 

@@ -84,7 +84,7 @@ func (s instanceCalls) ListInstances(ctx context.Context, req *connect.Request[s
 	case q.Everybody && req.Header().Get(skerryv1.HeaderRole) != skerryv1.RoleAdmin:
 		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave it out, or use an admin's token", "everybody: is for admins")
 	}
-	found := s.submitter.instances.List(func(in *skerryv1.Instance) bool { return (q.Everybody || in.Agent == agent) && instanceMatches(in, q) })
+	found := instances.ListIn(s.submitter.instances, q.State, func(in *skerryv1.Instance) bool { return (q.Everybody || in.Agent == agent) && instanceMatches(in, q) })
 	out.Total = uint32(len(found))
 	found = slices.DeleteFunc(found, func(x *instances.Instance) bool { return q.PageToken != "" && x.ID() >= q.PageToken })
 	if len(found) > limit {

@@ -34,7 +34,7 @@ func (c *Config) room() occupancy.Runner {
 // checkCapacity returns an error if an instance may not become live. It needs mu.
 func (m *Manager) checkCapacity(room occupancy.Runner, r *instancestate.Record) error {
 	m.capacity.asked.Store(time.Now().Unix())
-	for _, x := range m.byID {
+	for _, x := range m.live.all() {
 		if other, run := x.current(); other.Live() {
 			room.Live = append(room.Live, occupant(other, &run.size))
 		}

@@ -75,6 +75,7 @@ func (x *Instance) forget(ctx context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.byID, x.id)
+	m.live.remove(x)
 	if key := keyOf(x.Record()); m.byKey[key] == x {
 		delete(m.byKey, key)
 	}

@@ -121,7 +121,7 @@ func (x *Instance) step(e instancestate.Event) (step, error) {
 	}
 	x.m.groups.Update(x.id, memberState(next))
 	x.publish(before, next)
-	x.record.Store(next)
+	x.m.live.store(x, next)
 	return step{next, x.run, effects}, nil
 }
 

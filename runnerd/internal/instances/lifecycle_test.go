@@ -163,3 +163,33 @@ func TestI11AnExportWaitsForAFileCall(t *testing.T) {
 		}
 	})
 }
+
+// skerry status lists the live states, and a runner may keep thousands of stopped instances.
+func TestAListOfLiveInstancesVisitsNoOthers(t *testing.T) {
+	simulate(t, func(h *host) {
+		want := func(ids ...string) {
+			h.t.Helper()
+			var visited []string
+			instances.ListIn(h.Manager, skerryv1.InstanceRunning, func(in *skerryv1.Instance) bool {
+				visited = append(visited, in.Id)
+				return true
+			})
+			if !slices.Equal(slices.Sorted(slices.Values(visited)), slices.Sorted(slices.Values(ids))) {
+				h.t.Fatalf("visited %v, want %v", visited, ids)
+			}
+		}
+		expired, running := h.start(request(&skerryv1.InstanceSpec{})), h.start(request(&skerryv1.InstanceSpec{}))
+		want(expired.ID(), running.ID())
+		h.must(expired.Renew(h.t.Context(), time.Minute))
+		h.pass(2 * time.Minute)
+		want(running.ID())
+		h.restart(false)
+		want(running.ID())
+		x, err := h.Find(expired.Status().Agent, expired.ID())
+		h.must(err)
+		h.must(instances.Resume{}.Apply(h.t.Context(), x))
+		want(expired.ID(), running.ID())
+		h.must(x.Delete(h.t.Context()))
+		want(running.ID())
+	})
+}

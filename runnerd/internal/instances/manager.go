@@ -36,6 +36,7 @@ type Manager struct {
 	volumes  *volumes.Store
 	layers   *layeruse.Tracker
 	offers   chan *Run
+	live     liveSet
 
 	// mu is also held from the admission of a run until it counts as live.
 	mu    sync.Mutex
@@ -51,6 +52,7 @@ type agentKey struct{ agent, key string }
 func New(cfg Config) *Manager {
 	m := &Manager{cfg: cfg, tasks: newTasks(), groups: groups.New(cfg.Dir), offers: make(chan *Run),
 		byID: map[string]*Instance{}, byKey: map[agentKey]*Instance{}}
+	m.live.members = map[*Instance]struct{}{}
 	m.capacity.gate = occupancy.NewGate()
 	m.History = outbox.Open(cfg.Dir + ".outbox")
 	m.volumes = volumes.New(m.tasks.ctx, cfg.VolumeDir, cfg.Volumes, cfg.Log)
@@ -137,7 +139,10 @@ func (m *Manager) Owner(id string) string {
 
 // List returns the instances that match, newest first. match must not change its argument.
 func (m *Manager) List(match func(*skerryv1.Instance) bool) []*Instance {
-	found := m.where(func(r *instancestate.Record) bool { return !r.Deleting && match(r.Status) })
+	return newestFirst(m.where(func(r *instancestate.Record) bool { return !r.Deleting && match(r.Status) }))
+}
+
+func newestFirst(found []*Instance) []*Instance {
 	slices.SortFunc(found, func(a, b *Instance) int { return strings.Compare(b.id, a.id) })
 	return found
 }

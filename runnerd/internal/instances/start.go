@@ -186,7 +186,7 @@ func (m *Manager) add(r *instancestate.Record, w *workspace.Workspace) (*Instanc
 	}
 	x := &Instance{m: m, id: id, agent: r.Status.Agent, mounted: mountedWorkspace{workspace: w}, busy: make(chan struct{}, 1), changed: make(chan struct{})}
 	x.mounts = m.volumes.Attach(id, m.volumeOwner(r), r.Volumes, r.Named, box.Scratch)
-	x.record.Store(r)
+	m.live.store(x, r)
 	if r.Live() {
 		x.run = newRun(x)
 	}
