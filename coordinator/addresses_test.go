@@ -62,62 +62,66 @@ func TestStoppedClusterFormsAgain(t *testing.T) {
 	for _, name := range suitetest.Sample(t, 2, slices.Sorted(maps.Keys(cases))) {
 		tt := cases[name]
 		t.Run(name, func(t *testing.T) {
-			f := startFleet(t, 3)
-			secret, nodes := f.mustToken("agent", "ann"), f.running()
-			for _, n := range nodes {
-				waittest.Until(f.t, n.name+" knows all members", func() bool { return len(n.state.Read().Members()) == 3 })
-				if tt.snapshot {
-					waittest.Until(f.t, n.name+" has a snapshot", func() bool { return n.node.Raft.Snapshot().Error() == nil })
+			virtual(t, func(t *testing.T) {
+				f := startFleet(t, 3)
+				secret, nodes := f.mustToken("agent", "ann"), f.running()
+				for _, n := range nodes {
+					waittest.Until(f.t, n.name+" knows all members", func() bool { return len(n.state.Read().Members()) == 3 })
+					if tt.snapshot {
+						waittest.Until(f.t, n.name+" has a snapshot", func() bool { return n.node.Raft.Snapshot().Error() == nil })
+					}
 				}
-			}
-			for _, n := range nodes {
-				n.kill()
-				if tt.expire {
-					n.certify(t, n.identity, pki.Peer{Role: pki.RoleCoordinator, Name: n.name}, time.Now().Add(-3*time.Minute))
+				for _, n := range nodes {
+					n.kill()
+					if tt.expire {
+						n.certify(t, n.identity, pki.Peer{Role: pki.RoleCoordinator, Name: n.name}, time.Now().Add(-3*time.Minute))
+					}
+					if tt.move {
+						n.moveSubnet()
+					}
 				}
-				if tt.move {
-					n.moveSubnet()
+				for _, n := range nodes {
+					n.start()
 				}
-			}
-			for _, n := range nodes {
-				n.start()
-			}
-			for _, n := range nodes {
-				n.awaitRecorded(nodes)
-				waittest.Until(f.t, "a verified call through "+n.name, func() bool { return n.list(t.Context(), secret) == nil })
-			}
-			f.leader().stop()
-			f.mustToken("agent", "bob")
+				for _, n := range nodes {
+					n.awaitRecorded(nodes)
+					waittest.Until(f.t, "a verified call through "+n.name, func() bool { return n.list(t.Context(), secret) == nil })
+				}
+				f.leader().stop()
+				f.mustToken("agent", "bob")
+			})
 		})
 	}
 }
 
 func TestMovedMajorityFormsWithoutTheFirstMember(t *testing.T) {
-	f := startFleet(t, 3)
-	nodes := f.running()
-	for _, n := range nodes {
-		n.awaitRecorded(nodes)
-	}
-	secret := f.mustToken("agent", "ann")
-	var all []string
-	for _, n := range nodes {
-		n.kill()
-		n.moveSubnet()
-		all = append(all, n.cfg.Advertise)
-	}
-	for _, n := range nodes {
-		n.cfg.Cluster.Bootstrap, n.cfg.Cluster.Join = false, all
-	}
-	majority := []*node{f.node("c2"), f.node("c3")}
-	for _, n := range majority {
-		n.start()
-	}
-	for _, n := range majority {
-		n.awaitRecorded(majority)
-		waittest.Until(f.t, "a verified call through "+n.name, func() bool { return n.list(t.Context(), secret) == nil })
-	}
-	f.node("c1").start()
-	f.node("c1").awaitRecorded(nodes)
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t, 3)
+		nodes := f.running()
+		for _, n := range nodes {
+			n.awaitRecorded(nodes)
+		}
+		secret := f.mustToken("agent", "ann")
+		var all []string
+		for _, n := range nodes {
+			n.kill()
+			n.moveSubnet()
+			all = append(all, n.cfg.Advertise)
+		}
+		for _, n := range nodes {
+			n.cfg.Cluster.Bootstrap, n.cfg.Cluster.Join = false, all
+		}
+		majority := []*node{f.node("c2"), f.node("c3")}
+		for _, n := range majority {
+			n.start()
+		}
+		for _, n := range majority {
+			n.awaitRecorded(majority)
+			waittest.Until(f.t, "a verified call through "+n.name, func() bool { return n.list(t.Context(), secret) == nil })
+		}
+		f.node("c1").start()
+		f.node("c1").awaitRecorded(nodes)
+	})
 }
 
 // awaitRecorded waits until all nodes have n's addresses, and n has a certificate for them.
@@ -136,37 +140,39 @@ func (n *node) awaitRecorded(nodes []*node) {
 }
 
 func TestOnlyCoordinatorsReportAddresses(t *testing.T) {
-	f := startFleet(t, 2)
-	to, member := f.node("c1"), f.node("c2")
-	runner, err := pki.Open(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	to.certify(t, runner, pki.Peer{Role: pki.RoleRunner, Name: "c2"}, time.Now())
-	const good = `{"raft": "127.0.0.1:1", "api": "https://127.0.0.1:1"}`
-	member.stop()
-	for _, tt := range []struct {
-		name, body string
-		conf       *tls.Config
-		status     int
-	}{
-		{"no certificate", good, (&cluster{Coordinator: to.Coordinator, t: t}).trust(), http.StatusForbidden},
-		{"a runner of that name", good, runner.ClientTLS(pki.RoleCoordinator), http.StatusForbidden},
-		{"no addresses", "{}", member.identity.ClientTLS(pki.RoleCoordinator), http.StatusForbidden},
-		{"a member", good, member.identity.ClientTLS(pki.RoleCoordinator), http.StatusOK},
-	} {
-		client := http.Client{Transport: &http.Transport{TLSClientConfig: tt.conf, DisableKeepAlives: true}}
-		res, err := client.Post(to.cfg.Advertise+membership.DiscoveryPath, "application/json", strings.NewReader(tt.body))
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t, 2)
+		to, member := f.node("c1"), f.node("c2")
+		runner, err := pki.Open(t.TempDir())
 		if err != nil {
 			t.Fatal(err)
 		}
-		_ = res.Body.Close()
-		if noted := to.node.NotedEndpoints()["c2"] == "https://127.0.0.1:1"; res.StatusCode != tt.status || noted != (tt.status == http.StatusOK) {
-			t.Errorf("%s: status %d, noted %t", tt.name, res.StatusCode, noted)
+		to.certify(t, runner, pki.Peer{Role: pki.RoleRunner, Name: "c2"}, time.Now())
+		const good = `{"raft": "127.0.0.1:1", "api": "https://127.0.0.1:1"}`
+		member.stop()
+		for _, tt := range []struct {
+			name, body string
+			conf       *tls.Config
+			status     int
+		}{
+			{"no certificate", good, (&cluster{Coordinator: to.Coordinator, t: t}).trust(), http.StatusForbidden},
+			{"a runner of that name", good, runner.ClientTLS(pki.RoleCoordinator), http.StatusForbidden},
+			{"no addresses", "{}", member.identity.ClientTLS(pki.RoleCoordinator), http.StatusForbidden},
+			{"a member", good, member.identity.ClientTLS(pki.RoleCoordinator), http.StatusOK},
+		} {
+			client := http.Client{Transport: &http.Transport{DialContext: dial, TLSClientConfig: tt.conf, DisableKeepAlives: true}}
+			res, err := client.Post(to.cfg.Advertise+membership.DiscoveryPath, "application/json", strings.NewReader(tt.body))
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = res.Body.Close()
+			if noted := to.node.NotedEndpoints()["c2"] == "https://127.0.0.1:1"; res.StatusCode != tt.status || noted != (tt.status == http.StatusOK) {
+				t.Errorf("%s: status %d, noted %t", tt.name, res.StatusCode, noted)
+			}
 		}
-	}
-	peer := member.identity.Leaf()
-	if peer.Expires = time.Now().Add(-consensus.RenewGrace - time.Minute); to.node.AdmitPeer(peer) == nil {
-		t.Error("a certificate that cannot be renewed is admitted")
-	}
+		peer := member.identity.Leaf()
+		if peer.Expires = time.Now().Add(-consensus.RenewGrace - time.Minute); to.node.AdmitPeer(peer) == nil {
+			t.Error("a certificate that cannot be renewed is admitted")
+		}
+	})
 }

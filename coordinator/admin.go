@@ -50,7 +50,7 @@ func IssueAdminToken(ctx context.Context, dataDir, agent string) (string, error)
 
 // serveAdminSocket serves the admin socket until ctx ends. The API works without it.
 func (c *Coordinator) serveAdminSocket(ctx context.Context) {
-	ln, err := adminsocket.Listen(c.cfg.DataDir)
+	ln, err := c.hooks.adminSocket(c.cfg.DataDir)
 	if err != nil {
 		c.logger.WarnContext(ctx, "no admin socket: coordinator admin-token is unavailable until a restart", "error", err)
 		return

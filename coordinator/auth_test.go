@@ -75,46 +75,48 @@ func expiredToken(k *cluster) string {
 }
 
 func TestAuthMatrix(t *testing.T) {
-	k := start(t)
-	admin, agent, runner := k.token("admin", "root"), k.token("agent", "ann"), k.token("runner", "r1")
-	revoked := k.token("admin", "gone")
-	id := "tk_" + strings.Split(revoked, "_")[1]
-	must[skerryv1.RevokeTokenResponse](t)(k.as(admin).tokens.RevokeToken(t.Context(),
-		connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: id})))
-	other := k.token("admin", "other")
-	mixed := strings.Join([]string{"sk", strings.Split(admin, "_")[1], strings.Split(other, "_")[2]}, "_")
+	virtual(t, func(t *testing.T) {
+		k := start(t)
+		admin, agent, runner := k.token("admin", "root"), k.token("agent", "ann"), k.token("runner", "r1")
+		revoked := k.token("admin", "gone")
+		id := "tk_" + strings.Split(revoked, "_")[1]
+		must[skerryv1.RevokeTokenResponse](t)(k.as(admin).tokens.RevokeToken(t.Context(),
+			connect.NewRequest(&skerryv1.RevokeTokenRequest{TokenId: id})))
+		other := k.token("admin", "other")
+		mixed := strings.Join([]string{"sk", strings.Split(admin, "_")[1], strings.Split(other, "_")[2]}, "_")
 
-	tokens := []struct{ name, secret, reason string }{
-		{"none", "", problem.Unauthenticated},
-		{"nonsense", "hello", problem.Unauthenticated},
-		{"secret of another token", mixed, problem.Unauthenticated},
-		{"cut short", admin[:len(admin)-1], problem.Unauthenticated},
-		{"longer", admin + "0", problem.Unauthenticated},
-		{"upper case", strings.ToUpper(admin), problem.Unauthenticated},
-		{"revoked", revoked, problem.Unauthenticated},
-		{"expired", expiredToken(k), problem.Unauthenticated},
-		{"runner", runner, problem.PermissionDenied},
-		{"agent", agent, ""},
-		{"admin", admin, ""},
-	}
-	for _, procedure := range procedures() {
-		if rules.For(procedure).Open() {
-			continue
+		tokens := []struct{ name, secret, reason string }{
+			{"none", "", problem.Unauthenticated},
+			{"nonsense", "hello", problem.Unauthenticated},
+			{"secret of another token", mixed, problem.Unauthenticated},
+			{"cut short", admin[:len(admin)-1], problem.Unauthenticated},
+			{"longer", admin + "0", problem.Unauthenticated},
+			{"upper case", strings.ToUpper(admin), problem.Unauthenticated},
+			{"revoked", revoked, problem.Unauthenticated},
+			{"expired", expiredToken(k), problem.Unauthenticated},
+			{"runner", runner, problem.PermissionDenied},
+			{"agent", agent, ""},
+			{"admin", admin, ""},
 		}
-		allows := func(role string) bool { return slices.Contains(rules.For(procedure).Roles(), role) }
-		for _, tt := range tokens {
-			want := tt.reason
-			if tt.name == "runner" && allows(tt.name) { // a grant says the rest
+		for _, procedure := range procedures() {
+			if rules.For(procedure).Open() {
 				continue
 			}
-			if (tt.name == "agent" || tt.name == "admin") && !allows(tt.name) {
-				want = problem.PermissionDenied
+			allows := func(role string) bool { return slices.Contains(rules.For(procedure).Roles(), role) }
+			for _, tt := range tokens {
+				want := tt.reason
+				if tt.name == "runner" && allows(tt.name) { // a grant says the rest
+					continue
+				}
+				if (tt.name == "agent" || tt.name == "admin") && !allows(tt.name) {
+					want = problem.PermissionDenied
+				}
+				// A malformed body shows that the token is checked first.
+				status, body := k.post(procedure, tt.secret, `{"malformed`)
+				checkRefusal(t, procedure+" with token "+tt.name, status, body, want)
 			}
-			// A malformed body shows that the token is checked first.
-			status, body := k.post(procedure, tt.secret, `{"malformed`)
-			checkRefusal(t, procedure+" with token "+tt.name, status, body, want)
 		}
-	}
+	})
 }
 
 func checkRefusal(t *testing.T, what string, status int, body, want string) {
@@ -178,27 +180,31 @@ func TestRefusalsInEveryProtocol(t *testing.T) {
 }
 
 func TestUnknownPathsAreRefused(t *testing.T) {
-	k := start(t)
-	agent := k.token("agent", "ann")
-	for _, path := range []string{"/skerry.v1.RunnerControlService/Attach", "/skerry.v1.ExecutionService/Nope", "/", "/metrics",
-		"//skerry.v1.TokenService/CreateToken", "/skerry.v1.TokenService/CreateToken/"} {
-		if status, _ := k.post(path, "", "{}"); status != http.StatusUnauthorized {
-			t.Errorf("%s without token: %d", path, status)
+	virtual(t, func(t *testing.T) {
+		k := start(t)
+		agent := k.token("agent", "ann")
+		for _, path := range []string{"/skerry.v1.RunnerControlService/Attach", "/skerry.v1.ExecutionService/Nope", "/", "/metrics",
+			"//skerry.v1.TokenService/CreateToken", "/skerry.v1.TokenService/CreateToken/"} {
+			if status, _ := k.post(path, "", "{}"); status != http.StatusUnauthorized {
+				t.Errorf("%s without token: %d", path, status)
+			}
+			if status, body := k.post(path, agent, "{}"); status < 400 || status == 401 {
+				t.Errorf("%s with token: %d %s", path, status, body)
+			}
 		}
-		if status, body := k.post(path, agent, "{}"); status < 400 || status == 401 {
-			t.Errorf("%s with token: %d %s", path, status, body)
-		}
-	}
+	})
 }
 
 func TestHealthNeedsNoToken(t *testing.T) {
-	k := start(t)
-	for path, want := range map[string]string{"/healthz": "ok\n", "/readyz": "ready\n"} {
-		if status, body := k.post(path, "", ""); status != 200 || body != want {
-			t.Errorf("%s: %d %q", path, status, body)
+	virtual(t, func(t *testing.T) {
+		k := start(t)
+		for path, want := range map[string]string{"/healthz": "ok\n", "/readyz": "ready\n"} {
+			if status, body := k.post(path, "", ""); status != 200 || body != want {
+				t.Errorf("%s: %d %q", path, status, body)
+			}
 		}
-	}
-	if !k.Ready() {
-		t.Error("not ready")
-	}
+		if !k.Ready() {
+			t.Error("not ready")
+		}
+	})
 }

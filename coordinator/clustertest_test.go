@@ -32,7 +32,7 @@ import (
 // fleetWait is how long a call to a fleet waits for a leader.
 const fleetWait = 1500 * time.Millisecond
 
-// fleet is a cluster of coordinators in this process: real TLS on loopback, real
+// fleet is a cluster of coordinators in this process: real TLS, real
 // stores on disk. Its network can be cut and its disks be made to hang.
 type fleet struct {
 	dir   string
@@ -40,11 +40,15 @@ type fleet struct {
 	nodes map[string]*node
 	order []string
 	admin string
+	// shared is the client behind Do.
+	shared *http.Client
 	// configure, when set, changes the configuration of each node that starts.
 	configure func(*Config)
 
 	mu sync.Mutex
-	// Ways that are cut, "from>to".
+	// serving has the API's host:port of each node that runs.
+	serving []string
+	// Ways that are cut, "from>to". "*" is everybody.
 	cut map[string]bool
 	// Names by host:port of Raft and of the API.
 	names map[string]string
@@ -88,6 +92,7 @@ func startFleetWith(t testing.TB, n int, configure func(*Config)) *fleet {
 		t.Fatal(err)
 	}
 	f.admin = strings.TrimSpace(string(secret))
+	f.shared = first.client(true)
 	for i := 2; i <= n; i++ {
 		f.join(fmt.Sprintf("c%d", i))
 	}
@@ -98,7 +103,7 @@ func startFleetWith(t testing.TB, n int, configure func(*Config)) *fleet {
 // newFleet has no nodes yet; those that it gets are stopped with the test.
 // newFleet begins a fleet, beside those of other tests: they wait more than they work.
 func newFleet(t testing.TB) *fleet {
-	if test, ok := t.(*testing.T); ok {
+	if test, ok := t.(*testing.T); ok && !waittest.Virtual() {
 		test.Parallel()
 	}
 	f := &fleet{t: t, nodes: make(map[string]*node), cut: make(map[string]bool), names: make(map[string]string), conns: make(map[*fleetConn]bool)}
@@ -136,9 +141,6 @@ func (f *fleet) add(name string, configure func(*Config)) *node {
 	f.names[cfg.Listen], f.names[cfg.Cluster.Listen] = name, name
 	return n
 }
-
-// freeAddress is one that nothing listens on at the moment.
-func freeAddress(t testing.TB) string { return suitetest.FreeAddress(t) }
 
 // join starts a new node that enters by a join token.
 func (f *fleet) join(name string) *node {
@@ -255,18 +257,17 @@ func (n *node) clockNow() time.Time { return time.Now().Add(time.Duration(n.ahea
 // start starts a node, again with what is in its data directory.
 func (n *node) start() {
 	n.fleet.t.Helper()
-	ln, err := net.Listen("tcp", n.cfg.Listen)
-	if err != nil {
-		n.fleet.t.Fatal(err)
-	}
+	ln := listen(n.fleet.t, n.cfg.Listen)
+	h := hooks{dial: n.fleet.dialer(n.name), wrapLog: n.disk.wrap, command: &n.command, wait: fleetWait, restoring: n.beforeRestore}
 	c, err := New(n.fleet.t.Context(), n.cfg, Deps{Logger: testLogger(n.fleet.t).With("node", n.name), Version: "test", Registerer: n.newRegistry(), Clock: n.clockNow,
-		hooks: hooks{dial: n.fleet.dialer(n.name), wrapLog: n.disk.wrap, command: &n.command, wait: fleetWait, restoring: n.beforeRestore}})
+		hooks: onTestNetwork(n.fleet.t, n.cfg, h)})
 	if err != nil {
 		n.fleet.t.Fatal(errors.Join(err, ln.Close()))
 	}
 	n.Coordinator, n.served, n.running = c, make(chan error, 1), true
 	ctx, cancel := context.WithCancel(context.Background())
 	n.serveStop = cancel
+	n.fleet.setServing(n.cfg.Listen, true)
 	go func() { n.served <- c.Serve(ctx, ln) }()
 }
 
@@ -281,6 +282,7 @@ func (n *node) stop() {
 func (n *node) end() {
 	n.fleet.t.Helper()
 	n.running = false
+	n.fleet.setServing(n.cfg.Listen, false)
 	if n.ended = <-n.served; n.ended != nil && !errors.Is(n.ended, ErrRemoved) {
 		n.fleet.t.Errorf("%s: serve: %v", n.name, n.ended)
 	}
@@ -313,7 +315,7 @@ func (f *fleet) dialer(from string) consensus.DialFunc {
 			<-time.After(time.Millisecond)
 			return nil, fmt.Errorf("dial %s: no way from %s", to, from)
 		}
-		conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
+		conn, err := dial(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}
@@ -328,7 +330,7 @@ func (f *fleet) dialer(from string) consensus.DialFunc {
 func (f *fleet) isCut(from, to string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.cut[from+">"+to]
+	return f.cut[from+">"+to] || from != to && (f.cut[from+">*"] || f.cut["*>"+to])
 }
 
 // cutWay drops what one coordinator sends to another, in connections that either
@@ -339,14 +341,10 @@ func (f *fleet) cutWay(from, to string) {
 	f.cut[from+">"+to] = true
 }
 
-// isolate cuts a coordinator from all others, both ways.
+// isolate cuts a coordinator or a runner from all others, both ways. Clients still reach it.
 func (f *fleet) isolate(name string) {
-	for _, other := range f.order {
-		if other != name {
-			f.cutWay(name, other)
-			f.cutWay(other, name)
-		}
-	}
+	f.cutWay(name, "*")
+	f.cutWay("*", name)
 }
 
 func (f *fleet) rejoin(name string) {
@@ -449,7 +447,7 @@ func (n *node) client(h2 bool) *http.Client {
 	n.fleet.t.Helper()
 	conf := (&cluster{Coordinator: n.Coordinator, t: n.fleet.t}).trust()
 	conf.NextProtos = nil
-	transport := &http.Transport{TLSClientConfig: conf, ForceAttemptHTTP2: h2}
+	transport := &http.Transport{DialContext: dial, TLSClientConfig: conf, ForceAttemptHTTP2: h2}
 	if !h2 {
 		transport.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{}
 	}

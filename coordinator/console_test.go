@@ -32,40 +32,44 @@ func signIn(t testing.TB, client *http.Client, endpoint, token string) func(page
 }
 
 func TestConsoleOnAFollower(t *testing.T) {
-	f := startFleet(t, 3)
-	follower, other := f.followers()[0], f.followers()[1]
-	f.runner("r1", follower.cfg.Advertise)
-	secret := f.mustToken("agent", "ann")
-	e := must[skerryv1.RunShellResponse](t)(follower.at(secret).executions.RunShell(t.Context(), shellOn("r1", ""))).GetExecution()
-	get := signIn(t, follower.client(true), follower.cfg.Advertise, secret)
-	if _, events := get("executions/" + e.GetId() + "/log"); !strings.HasSuffix(events, `"pending":"abc","end":true}`+"\n\n") {
-		t.Errorf("live log: %s", events)
-	}
-	for _, n := range f.running() {
-		if n != follower {
-			n.kill()
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t, 3)
+		follower, other := f.followers()[0], f.followers()[1]
+		f.runner("r1", follower.cfg.Advertise)
+		secret := f.mustToken("agent", "ann")
+		e := must[skerryv1.RunShellResponse](t)(follower.at(secret).executions.RunShell(t.Context(), shellOn("r1", ""))).GetExecution()
+		get := signIn(t, follower.client(true), follower.cfg.Advertise, secret)
+		if _, events := get("executions/" + e.GetId() + "/log"); !strings.HasSuffix(events, `"pending":"abc","end":true}`+"\n\n") {
+			t.Errorf("live log: %s", events)
 		}
-	}
-	waittest.Until(f.t, "the page reports that there is no leader", func() bool {
-		status, body := get("executions")
-		return status == http.StatusServiceUnavailable && strings.Contains(body, "This page cannot be shown") && strings.Contains(body, "leader")
-	})
-	other.start()
-	waittest.Until(f.t, "the session continues", func() bool {
-		_, body := get("executions")
-		return strings.Contains(body, "<h1>Executions</h1>")
+		for _, n := range f.running() {
+			if n != follower {
+				n.kill()
+			}
+		}
+		waittest.Until(f.t, "the page reports that there is no leader", func() bool {
+			status, body := get("executions")
+			return status == http.StatusServiceUnavailable && strings.Contains(body, "This page cannot be shown") && strings.Contains(body, "leader")
+		})
+		other.start()
+		waittest.Until(f.t, "the session continues", func() bool {
+			_, body := get("executions")
+			return strings.Contains(body, "<h1>Executions</h1>")
+		})
 	})
 }
 
 func TestConsoleCanBeDisabled(t *testing.T) {
-	for disable, want := range map[bool]int{false: http.StatusOK, true: http.StatusUnauthorized} {
-		cfg := testConfig(t.TempDir())
-		cfg.DisableConsole = disable
-		k := startWith(t, cfg)
-		res, err := k.http1.Get(k.url + "/ui")
-		if err != nil || res.StatusCode != want {
-			t.Fatalf("disable_console %t: %v, %v", disable, res, err)
+	virtual(t, func(t *testing.T) {
+		for disable, want := range map[bool]int{false: http.StatusOK, true: http.StatusUnauthorized} {
+			cfg := testConfig(t.TempDir())
+			cfg.DisableConsole = disable
+			k := startWith(t, cfg)
+			res, err := k.http1.Get(k.url + "/ui")
+			if err != nil || res.StatusCode != want {
+				t.Fatalf("disable_console %t: %v, %v", disable, res, err)
+			}
+			res.Body.Close()
 		}
-		res.Body.Close()
-	}
+	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"skerry.internal/coordinator/internal/adminsocket"
 	"skerry.internal/coordinator/internal/consensus"
 	"skerry.internal/coordinator/internal/gateway"
 	"skerry.internal/coordinator/internal/links"
@@ -59,6 +60,8 @@ type hooks struct {
 	wrapLog func(raft.LogStore) raft.LogStore
 	// listener of Raft; nil: one on cluster.listen is opened.
 	listener net.Listener
+	// adminListener replaces the admin socket; may be nil.
+	adminListener net.Listener
 	// command is the highest command version that the program claims to know;
 	// nil: state.HighestCommand.
 	command *atomic.Uint32
@@ -80,6 +83,13 @@ func (h hooks) dialer() consensus.DialFunc {
 		return h.dial
 	}
 	return (&net.Dialer{KeepAlive: gateway.ProxyPing}).DialContext
+}
+
+func (h hooks) adminSocket(dataDir string) (net.Listener, error) {
+	if h.adminListener != nil {
+		return h.adminListener, nil
+	}
+	return adminsocket.Listen(dataDir)
 }
 
 func (h hooks) highestCommand() uint32 {
@@ -274,7 +284,7 @@ func (c *Coordinator) join(ctx context.Context) error {
 		return fmt.Errorf("cluster.join_token_file: %w", err)
 	}
 	err = enroll.Join(ctx, c.identity, strings.TrimSpace(string(text)), enroll.Config{Endpoints: func() []string { return c.cfg.Cluster.Join },
-		Name: c.cfg.Name, Hosts: c.cfg.hosts(), Logger: c.logger})
+		Name: c.cfg.Name, Hosts: c.cfg.hosts(), Logger: c.logger, Dial: c.hooks.dial})
 	if err != nil {
 		return fmt.Errorf("join the cluster: %w", err)
 	}

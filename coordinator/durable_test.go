@@ -85,61 +85,67 @@ func TestI9AcknowledgedSurvivesKill(t *testing.T) {
 func TestStateSurvivesRestart(t *testing.T) {
 	for _, viaSnapshot := range []bool{false, true} {
 		t.Run(fmt.Sprintf("snapshot=%v", viaSnapshot), func(t *testing.T) {
-			cfg := testConfig(t.TempDir())
-			cfg.Raft.TrailingLogs = 1
-			k := startWith(t, cfg)
-			secret := k.token("agent", "ann")
-			stop := k.run(newNamed("r1"))
-			ex := must[skerryv1.RunShellResponse](t)(k.as(secret).executions.RunShell(t.Context(), shell("true"))).GetExecution()
-			before := k.state.Read()
-			if viaSnapshot {
-				if err := k.node.Raft.Snapshot().Error(); err != nil {
-					t.Fatal(err)
+			virtual(t, func(t *testing.T) {
+				cfg := testConfig(t.TempDir())
+				cfg.Raft.TrailingLogs = 1
+				k := startWith(t, cfg)
+				secret := k.token("agent", "ann")
+				stop := k.run(newNamed("r1"))
+				ex := must[skerryv1.RunShellResponse](t)(k.as(secret).executions.RunShell(t.Context(), shell("true"))).GetExecution()
+				before := k.state.Read()
+				if viaSnapshot {
+					if err := k.node.Raft.Snapshot().Error(); err != nil {
+						t.Fatal(err)
+					}
 				}
-			}
-			stop()
-			id := k.ClusterID()
-			k.stop()
+				stop()
+				id := k.ClusterID()
+				k.stop()
 
-			again := startWith(t, cfg)
-			after := again.state.Read()
-			if again.ClusterID() != id {
-				t.Errorf("cluster %s became %s", id, again.ClusterID())
-			}
-			if got := after.Runner("r1").GetNumber(); got != before.Runner("r1").GetNumber() {
-				t.Errorf("runner number %d", got)
-			}
-			want := before.WorkspacesOfAgent("ann")[0]
-			if got := after.Workspace(ex.GetWorkspace()); !proto.Equal(got, want) {
-				t.Errorf("workspace %v, want %v", got, want)
-			}
-			if _, err := again.as(secret).workspaces.ListWorkspaces(t.Context(), connect.NewRequest(&skerryv1.ListWorkspacesRequest{})); err != nil {
-				t.Errorf("token: %v", err)
-			}
-			if parsed, err := ids.Parse(ids.Workspace, ex.GetWorkspace()); err != nil || parsed.Runner() != after.Runner("r1").GetNumber() {
-				t.Errorf("workspace id %s carries runner %d, %v", ex.GetWorkspace(), parsed.Runner(), err)
-			}
+				again := startWith(t, cfg)
+				after := again.state.Read()
+				if again.ClusterID() != id {
+					t.Errorf("cluster %s became %s", id, again.ClusterID())
+				}
+				if got := after.Runner("r1").GetNumber(); got != before.Runner("r1").GetNumber() {
+					t.Errorf("runner number %d", got)
+				}
+				want := before.WorkspacesOfAgent("ann")[0]
+				if got := after.Workspace(ex.GetWorkspace()); !proto.Equal(got, want) {
+					t.Errorf("workspace %v, want %v", got, want)
+				}
+				if _, err := again.as(secret).workspaces.ListWorkspaces(t.Context(), connect.NewRequest(&skerryv1.ListWorkspacesRequest{})); err != nil {
+					t.Errorf("token: %v", err)
+				}
+				if parsed, err := ids.Parse(ids.Workspace, ex.GetWorkspace()); err != nil || parsed.Runner() != after.Runner("r1").GetNumber() {
+					t.Errorf("workspace id %s carries runner %d, %v", ex.GetWorkspace(), parsed.Runner(), err)
+				}
+			})
 		})
 	}
 }
 
 func TestDataDirIsExclusive(t *testing.T) {
-	cfg := testConfig(t.TempDir())
-	startWith(t, cfg)
-	_, err := New(t.Context(), cfg, Deps{Logger: slog.New(slog.DiscardHandler)})
-	if !errors.Is(err, ErrDataDirInUse) {
-		t.Errorf("second coordinator: %v", err)
-	}
+	virtual(t, func(t *testing.T) {
+		cfg := testConfig(t.TempDir())
+		startWith(t, cfg)
+		_, err := New(t.Context(), cfg, Deps{Logger: slog.New(slog.DiscardHandler)})
+		if !errors.Is(err, ErrDataDirInUse) {
+			t.Errorf("second coordinator: %v", err)
+		}
+	})
 }
 
 func TestCloseRefusesChanges(t *testing.T) {
-	k := start(t)
-	k.stop()
-	_, _, err := k.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "late"})
-	if e := rpcerr.From(err); err == nil || e.Reason != "SHUTTING_DOWN" || !e.Retryable {
-		t.Errorf("after close: %v", err)
-	}
-	if k.Ready() {
-		t.Error("ready after close")
-	}
+	virtual(t, func(t *testing.T) {
+		k := start(t)
+		k.stop()
+		_, _, err := k.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "late"})
+		if e := rpcerr.From(err); err == nil || e.Reason != "SHUTTING_DOWN" || !e.Retryable {
+			t.Errorf("after close: %v", err)
+		}
+		if k.Ready() {
+			t.Error("ready after close")
+		}
+	})
 }

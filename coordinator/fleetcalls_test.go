@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
@@ -14,12 +13,10 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/config"
 	"skerry.internal/coordinator/coordinatortest"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/internal/testkit/waittest"
 	pki "skerry.internal/proto/identity"
-	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -29,30 +26,21 @@ import (
 // waits until the leader has it.
 func (f *fleet) runner(name string, endpoints ...string) *coordinatortest.Runner {
 	f.t.Helper()
-	r := coordinatortest.NewRunner(name)
+	r := newNamed(name)
 	f.attach(r, endpoints...)
 	return r
-}
-
-func (f *fleet) awaitRunner(name string) {
-	f.t.Helper()
-	waittest.Until(f.t, "runner "+name+" up", func() bool {
-		leader := f.leader()
-		return leader.links.Get(name) != nil && leader.state.Read().Runner(name).GetState() == skerryv1.RunnerUp
-	})
 }
 
 // Every kind of call works through every coordinator, with the runner's link
 // relayed by a follower.
 func TestFollowersPassCallsOn(t *testing.T) {
-	f := startFleetWith(t, 3, func(cfg *Config) { // a busy machine must not cause an election
-		cfg.Raft.HeartbeatTimeout, cfg.Raft.ElectionTimeout = config.Duration(2*time.Second), config.Duration(2*time.Second)
-	})
-	followers := f.followers()
-	r := f.runner("r1", followers[0].cfg.Advertise)
-	secret := f.mustToken("agent", "ann")
-	for _, n := range []*node{f.leader(), followers[0], followers[1]} {
-		t.Run(n.name, func(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t, 3)
+		followers := f.followers()
+		r := f.runner("r1", followers[0].cfg.Advertise)
+		secret := f.mustToken("agent", "ann")
+		for _, n := range []*node{f.leader(), followers[0], followers[1]} {
+			t.Log("through", n.name)
 			ann := n.at(secret)
 			ex := must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), shellOn("r1", ""))).GetExecution()
 			if got := must[skerryv1.GetExecutionResponse](t)(ann.executions.GetExecution(t.Context(), get(ex.GetId()))); got.GetExecution().GetId() != ex.GetId() {
@@ -66,8 +54,8 @@ func TestFollowersPassCallsOn(t *testing.T) {
 				t.Errorf("error of the runner: %v", err)
 			}
 			checkHTTP1(t, n, secret)
-		})
-	}
+		}
+	})
 }
 
 func checkFollow(t *testing.T, ann api, id string) {
@@ -161,87 +149,70 @@ func checkHTTP1(t *testing.T, n *node, secret string) {
 
 // Nobody becomes a coordinator, or a runner, by claiming so to a follower.
 func TestFollowersVouchForNobodyWithoutCertificate(t *testing.T) {
-	f := startFleet(t, 2)
-	for _, n := range f.running() {
-		for _, headers := range []map[string]string{
-			{},
-			{auth.HeaderPeerRole: pki.RoleCoordinator, auth.HeaderPeerName: "c1", auth.HeaderPeerSerial: "1", auth.HeaderPeerExpires: "99999999999"},
-			{auth.HeaderPeerRole: ""},
-		} {
-			client := rpc.NewClusterServiceClient(n.client(true), n.cfg.Advertise)
-			req := connect.NewRequest(&skerryv1.AnnounceMemberRequest{Name: "c1", Address: n.cfg.Cluster.Listen, Endpoint: n.cfg.Advertise, Incarnation: "x", CommandVersion: 9})
-			for name, value := range headers {
-				req.Header().Set(name, value)
-			}
-			_, err := client.AnnounceMember(t.Context(), req)
-			if p := problem.Of(err); p.GetReason() != problem.Unauthenticated {
-				t.Errorf("%s, headers %v: %v", n.name, headers, err)
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t, 2)
+		for _, n := range f.running() {
+			for _, headers := range []map[string]string{
+				{},
+				{auth.HeaderPeerRole: pki.RoleCoordinator, auth.HeaderPeerName: "c1", auth.HeaderPeerSerial: "1", auth.HeaderPeerExpires: "99999999999"},
+				{auth.HeaderPeerRole: ""},
+			} {
+				client := rpc.NewClusterServiceClient(n.client(true), n.cfg.Advertise)
+				req := connect.NewRequest(&skerryv1.AnnounceMemberRequest{Name: "c1", Address: n.cfg.Cluster.Listen, Endpoint: n.cfg.Advertise, Incarnation: "x", CommandVersion: 9})
+				for name, value := range headers {
+					req.Header().Set(name, value)
+				}
+				_, err := client.AnnounceMember(t.Context(), req)
+				if p := problem.Of(err); p.GetReason() != problem.Unauthenticated {
+					t.Errorf("%s, headers %v: %v", n.name, headers, err)
+				}
 			}
 		}
-	}
+	})
 }
 
 // Calls that a leader was answering end with a word on what they may have done.
 func TestCallsEndTypedWhenLeadershipIsLost(t *testing.T) {
-	f := startFleet(t, 3)
-	leader, follower := f.leader(), f.followers()[0]
-	r := coordinatortest.NewRunner("r1")
-	arrived := make(chan bool, 8)
-	r.OnShell = func(ctx context.Context, _ *skerryv1.RunShellRequest) (*skerryv1.Execution, error) {
-		arrived <- true
-		<-ctx.Done()
-		return nil, ctx.Err()
-	}
-	f.attach(r, f.endpoints()...)
-	secret := f.mustToken("agent", "ann")
-	type result struct {
-		what string
-		err  error
-	}
-	ends := make(chan result, 4)
-	for _, n := range []*node{leader, follower} {
-		for _, key := range []string{"", "key-" + n.name} {
-			ann := n.at(secret)
-			go func() {
-				_, err := ann.executions.RunShell(t.Context(), shellOn("r1", key))
-				ends <- result{n.name + " " + key, err}
-			}()
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t, 3)
+		leader, follower := f.leader(), f.followers()[0]
+		r := newNamed("r1")
+		arrived := make(chan bool, 8)
+		r.OnShell = func(ctx context.Context, _ *skerryv1.RunShellRequest) (*skerryv1.Execution, error) {
+			arrived <- true
+			<-ctx.Done()
+			return nil, ctx.Err()
 		}
-	}
-	for range 4 {
-		<-arrived
-	}
-	f.isolate(leader.name)
-	for range 4 {
-		select {
-		case end := <-ends:
-			p := problem.Of(end.err)
-			if p.GetReason() != problem.OutcomeUnknown {
-				t.Errorf("%s: %v", end.what, end.err)
+		f.attach(r, f.endpoints()...)
+		secret := f.mustToken("agent", "ann")
+		type result struct {
+			what string
+			err  error
+		}
+		ends := make(chan result, 4)
+		for _, n := range []*node{leader, follower} {
+			for _, key := range []string{"", "key-" + n.name} {
+				ann := n.at(secret)
+				go func() {
+					_, err := ann.executions.RunShell(t.Context(), shellOn("r1", key))
+					ends <- result{n.name + " " + key, err}
+				}()
 			}
-		case <-time.After(waittest.Limit(t)):
-			t.Fatal("a call hangs")
 		}
-	}
-}
-
-// attach is runner for one that exists.
-func (f *fleet) attach(r *coordinatortest.Runner, endpoints ...string) {
-	f.t.Helper()
-	name := r.Info.GetName()
-	token := f.mustToken(skerryv1.RoleRunner, name)
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	trust := (&cluster{Coordinator: f.leader().Coordinator, t: f.t}).trust()
-	go func() {
-		done <- link.Run(ctx, link.RunConfig{Endpoints: endpoints, Token: func() (string, error) { return token, nil }, TLS: trust, Name: name},
-			r.Handler(ctx), slog.New(slog.DiscardHandler))
-	}()
-	f.t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			f.t.Errorf("runner %s: %v", name, err)
+		for range 4 {
+			<-arrived
+		}
+		f.isolate(leader.name)
+		for range 4 {
+			select {
+			case end := <-ends:
+				p := problem.Of(end.err)
+				if p.GetReason() != problem.OutcomeUnknown {
+					t.Errorf("%s: %v", end.what, end.err)
+				}
+			case <-time.After(waittest.Limit(t)):
+				t.Fatal("a call hangs")
+			}
 		}
 	})
-	f.awaitRunner(name)
 }

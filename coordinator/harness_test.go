@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"strings"
@@ -40,7 +39,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// cluster is a coordinator that serves on loopback.
+// cluster is a coordinator that serves on loopback, or in memory if the test is virtual.
 type cluster struct {
 	*Coordinator
 	t    testing.TB
@@ -55,6 +54,9 @@ func testConfig(dir string) Config {
 	cfg.DataDir, cfg.Listen, cfg.MetricsListen = dir, "127.0.0.1:0", ""
 	cfg.Raft.HeartbeatTimeout = config.Duration(10 * time.Millisecond)
 	cfg.Raft.ElectionTimeout = config.Duration(10 * time.Millisecond)
+	if waittest.Virtual() { // elections are free, and each tick costs CPU time
+		cfg.Raft.HeartbeatTimeout, cfg.Raft.ElectionTimeout = config.Duration(time.Second), config.Duration(time.Second)
+	}
 	cfg.RunnerGrace = config.Duration(100 * time.Millisecond)
 	cfg.Limits.ShutdownGrace = config.Duration(time.Second)
 	return cfg
@@ -68,14 +70,12 @@ func startWith(t testing.TB, cfg Config) *cluster {
 
 func startWithDeps(t testing.TB, cfg Config, deps Deps) *cluster {
 	t.Helper()
+	deps.hooks = onTestNetwork(t, cfg, deps.hooks)
 	c, err := New(t.Context(), cfg, deps)
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln, err := net.Listen("tcp", cfg.Listen)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := listen(t, cfg.Listen)
 	ctx, cancel := context.WithCancel(context.Background())
 	served := make(chan error, 1)
 	go func() { served <- c.Serve(ctx, ln) }()
@@ -115,7 +115,7 @@ func plainClient(t testing.TB, h2 bool) *http.Client {
 	var p http.Protocols
 	p.SetHTTP1(!h2)
 	p.SetUnencryptedHTTP2(h2)
-	transport := &http.Transport{Protocols: &p}
+	transport := &http.Transport{DialContext: dial, Protocols: &p}
 	t.Cleanup(transport.CloseIdleConnections)
 	return &http.Client{Transport: transport}
 }
@@ -137,6 +137,9 @@ type bearer struct {
 }
 
 func (b bearer) Do(req *http.Request) (*http.Response, error) {
+	if waittest.Virtual() { // ids begin with the millisecond, which gives calls their order
+		time.Sleep(time.Millisecond)
+	}
 	if b.token != "" {
 		req.Header.Set("Authorization", "Bearer "+b.token)
 	}
@@ -193,7 +196,7 @@ func (k *cluster) post(procedure, token, body string) (int, string) {
 
 // runner starts a fake runner and waits until it is up.
 func (k *cluster) runner(name string) *coordinatortest.Runner {
-	r := coordinatortest.NewRunner(name)
+	r := newNamed(name)
 	k.run(r)
 	return r
 }
@@ -244,4 +247,8 @@ func must[T any](t testing.TB) func(*connect.Response[T], error) *T {
 
 func sprint(v any) string { return fmt.Sprint(v) }
 
-func newNamed(name string) *coordinatortest.Runner { return coordinatortest.NewRunner(name) }
+func newNamed(name string) *coordinatortest.Runner {
+	r := coordinatortest.NewRunner(name)
+	r.Dial = dial
+	return r
+}

@@ -89,7 +89,7 @@ func (s *supplySite) join(name string, pulls bool, images ...string) *imagesim.S
 func (s *supplySite) serve(r *coordinatortest.Runner, store *imagesim.Store) {
 	name := r.Info.GetName()
 	token := s.token(skerryv1.RoleRunner, name)
-	cfg := link.RunConfig{Endpoints: []string{s.url}, Token: func() (string, error) { return token, nil }, Name: name}
+	cfg := link.RunConfig{Dial: dial, Endpoints: []string{s.url}, Token: func() (string, error) { return token, nil }, Name: name}
 	handler := store.Handler(r.Handler(s.t.Context()))
 	counting := http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		if req.URL.Path == rpc.ImageControlServiceListStoredImagesProcedure {
@@ -133,184 +133,200 @@ func passGate(ctx context.Context, gate <-chan struct{}) error {
 }
 
 func TestSupplyDownloadsEachLayerAndManifestOnce(t *testing.T) {
-	gate := make(chan struct{})
-	s := newSupplySite(start(t), func(ctx context.Context, x imagesim.Transfer) error {
-		if x.What != baseLayer.Digest {
-			return nil
+	virtual(t, func(t *testing.T) {
+		gate := make(chan struct{})
+		s := newSupplySite(start(t), func(ctx context.Context, x imagesim.Transfer) error {
+			if x.What != baseLayer.Digest {
+				return nil
+			}
+			return passGate(ctx, gate)
+		})
+		var stores []*imagesim.Store
+		for n := range 6 {
+			stores = append(stores, s.join(fmt.Sprint("r", n), true))
 		}
-		return passGate(ctx, gate)
+		var work sync.WaitGroup
+		for n, store := range stores {
+			s.use(&work, store, taskImage(n%3))
+		}
+		for n := range 3 {
+			waittest.Until(s.t, "the other layers arrive while the base is downloaded", func() bool { return len(s.sent(imagesim.Layer(taskImage(n), 0).Digest)) == 2 })
+		}
+		if _, err := s.startFrom(taskImage(0), "r0"); err != nil { // it does not wait
+			t.Error(err)
+		}
+		close(gate)
+		work.Wait()
+		for _, what := range []string{baseLayer.Digest, taskImage(0), taskImage(1), taskImage(2)} {
+			if n := s.sent(what)[""]; n != 1 {
+				t.Errorf("the registry sent %s %d times", what, n)
+			}
+		}
 	})
-	var stores []*imagesim.Store
-	for n := range 6 {
-		stores = append(stores, s.join(fmt.Sprint("r", n), true))
-	}
-	var work sync.WaitGroup
-	for n, store := range stores {
-		s.use(&work, store, taskImage(n%3))
-	}
-	for n := range 3 {
-		waittest.Until(s.t, "the other layers arrive while the base is downloaded", func() bool { return len(s.sent(imagesim.Layer(taskImage(n), 0).Digest)) == 2 })
-	}
-	if _, err := s.startFrom(taskImage(0), "r0"); err != nil { // it does not wait
-		t.Error(err)
-	}
-	close(gate)
-	work.Wait()
-	for _, what := range []string{baseLayer.Digest, taskImage(0), taskImage(1), taskImage(2)} {
-		if n := s.sent(what)[""]; n != 1 {
-			t.Errorf("the registry sent %s %d times", what, n)
-		}
-	}
 }
 
 // Each runner needs another image, which only the source has. The source finishes one copy of the base,
 // and keeps the others waiting until the receivers have served everybody else.
 func TestSupplyOfAHundredRunnersSparesTheSource(t *testing.T) {
-	first, rest := make(chan struct{}), make(chan struct{})
-	var fromSource, done atomic.Int32
-	s := newSupplySite(start(t), func(ctx context.Context, x imagesim.Transfer) error {
-		switch {
-		case x.From != "source" || x.What != baseLayer.Digest:
-			return nil
-		case fromSource.Add(1) == 1:
-			return passGate(ctx, first)
-		}
-		return passGate(ctx, rest)
-	})
-	s.join("source", true)
-	var work sync.WaitGroup
-	for n := range 100 {
-		name := fmt.Sprint("r", n)
-		store := s.Store(name, []string{"", name + ".invalid:1"}[n%2], false)
-		s.serve(instanceRunner(name, 1), store)
-		work.Go(func() {
-			defer done.Add(1)
-			if _, err := s.startFrom(taskImage(n), name); err != nil || !store.Has(taskImage(n)) {
-				t.Errorf("%s lacks its image: %v", name, err)
+	virtual(t, func(t *testing.T) {
+		first, rest := make(chan struct{}), make(chan struct{})
+		var fromSource, done atomic.Int32
+		s := newSupplySite(start(t), func(ctx context.Context, x imagesim.Transfer) error {
+			switch {
+			case x.From != "source" || x.What != baseLayer.Digest:
+				return nil
+			case fromSource.Add(1) == 1:
+				return passGate(ctx, first)
 			}
+			return passGate(ctx, rest)
 		})
-	}
-	waittest.Until(s.t, "the source is busy", func() bool { return fromSource.Load() >= 4 })
-	close(first)
-	waittest.Until(s.t, "all but the source's receivers are done", func() bool { return done.Load() >= 96 })
-	if n := fromSource.Load(); n > 5 {
-		t.Errorf("the source began %d copies", n)
-	}
-	close(rest)
-	work.Wait()
-	if sent := s.sent(baseLayer.Digest); sent[""] != 1 {
-		t.Errorf("the base came from %v", sent)
-	}
+		s.join("source", true)
+		var work sync.WaitGroup
+		for n := range 100 {
+			name := fmt.Sprint("r", n)
+			store := s.Store(name, []string{"", name + ".invalid:1"}[n%2], false)
+			s.serve(instanceRunner(name, 1), store)
+			work.Go(func() {
+				defer done.Add(1)
+				if _, err := s.startFrom(taskImage(n), name); err != nil || !store.Has(taskImage(n)) {
+					t.Errorf("%s lacks its image: %v", name, err)
+				}
+			})
+		}
+		waittest.Until(s.t, "the source is busy", func() bool { return fromSource.Load() >= 4 })
+		close(first)
+		waittest.Until(s.t, "all but the source's receivers are done", func() bool { return done.Load() >= 96 })
+		if n := fromSource.Load(); n > 5 {
+			t.Errorf("the source began %d copies", n)
+		}
+		close(rest)
+		work.Wait()
+		if sent := s.sent(baseLayer.Digest); sent[""] != 1 {
+			t.Errorf("the base came from %v", sent)
+		}
+	})
 }
 
 func TestSupplyFallsBackOnOtherSourcesAndTheRegistry(t *testing.T) {
-	s := newSupplySite(start(t), func(ctx context.Context, x imagesim.Transfer) error {
-		switch x.From {
-		case "broken":
-			return errors.New("the peer is unreachable")
-		case "frozen":
-			return passGate(ctx, nil)
-		}
-		return nil
+	virtual(t, func(t *testing.T) {
+		s := newSupplySite(start(t), func(ctx context.Context, x imagesim.Transfer) error {
+			switch x.From {
+			case "broken":
+				return errors.New("the peer is unreachable")
+			case "frozen":
+				return passGate(ctx, nil)
+			}
+			return nil
+		})
+		s.join("broken", false, taskImage(0))
+		s.join("frozen", false, taskImage(0))
+		var work sync.WaitGroup
+		s.use(&work, s.join("a", true), taskImage(1))
+		waittest.Until(s.t, "a copy hangs", func() bool { return s.sent(baseLayer.Digest)["frozen"] == 1 })
+		s.links.Get("frozen").Conn.Close()
+		work.Wait()
+		s.wantSent(baseLayer.Digest, map[string]int{"broken": 1, "frozen": 1, "": 1})
 	})
-	s.join("broken", false, taskImage(0))
-	s.join("frozen", false, taskImage(0))
-	var work sync.WaitGroup
-	s.use(&work, s.join("a", true), taskImage(1))
-	waittest.Until(s.t, "a copy hangs", func() bool { return s.sent(baseLayer.Digest)["frozen"] == 1 })
-	s.links.Get("frozen").Conn.Close()
-	work.Wait()
-	s.wantSent(baseLayer.Digest, map[string]int{"broken": 1, "frozen": 1, "": 1})
 }
 
 func TestSupplyNeverOffersAnAgentsLayer(t *testing.T) {
-	s := newSupplySite(start(t), nil)
-	s.join("a", true, s.Add("bob", "own.example/secret:1", baseLayer).Id)
-	s.join("b", true)
-	must[skerryv1.PullImageResponse](t)(s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0), Runner: "b"}))
-	s.wantSent(baseLayer.Digest, map[string]int{"": 1})
+	virtual(t, func(t *testing.T) {
+		s := newSupplySite(start(t), nil)
+		s.join("a", true, s.Add("bob", "own.example/secret:1", baseLayer).Id)
+		s.join("b", true)
+		must[skerryv1.PullImageResponse](t)(s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0), Runner: "b"}))
+		s.wantSent(baseLayer.Digest, map[string]int{"": 1})
+	})
 }
 
 func TestSupplyUsesNoRegistryOutsideATokensScope(t *testing.T) {
-	s := newSupplySite(start(t), nil)
-	s.join("puller", true)
-	s.join("a", false)
-	s.join("b", false)
-	for n, scope := range [][]string{{"a", "b"}, {"a", "puller"}} {
-		var err error
-		if s.secret, _, err = s.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "ann", Runners: scope}); err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		s := newSupplySite(start(t), nil)
+		s.join("puller", true)
+		s.join("a", false)
+		s.join("b", false)
+		for n, scope := range [][]string{{"a", "b"}, {"a", "puller"}} {
+			var err error
+			if s.secret, _, err = s.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "ann", Runners: scope}); err != nil {
+				t.Fatal(err)
+			}
+			s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0), Runner: "a", IfMissing: true})
+			s.startFrom(taskImage(0), "")
+			if got := s.sent(taskImage(0))[""]; got != n {
+				t.Errorf("%d requests for a token with %v", got, scope)
+			}
 		}
-		s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0), Runner: "a", IfMissing: true})
-		s.startFrom(taskImage(0), "")
-		if got := s.sent(taskImage(0))[""]; got != n {
-			t.Errorf("%d requests for a token with %v", got, scope)
-		}
-	}
+	})
 }
 
 func TestSupplyWithIfMissingResolvesOnce(t *testing.T) {
-	s := newSupplySite(start(t), nil)
-	s.join("a", true)
-	s.join("b", true)
-	s.join("c", false)
-	var stored []bool
-	for _, runner := range []string{"b", "b", "", "a", "c", "c"} {
-		res := must[skerryv1.PullImageResponse](t)(s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0), Runner: runner, IfMissing: true}))
-		stored = append(stored, res.GetAlreadyStored())
-	}
-	if want := []bool{false, true, true, false, false, true}; !slices.Equal(stored, want) {
-		t.Errorf("already stored: %v, want %v", stored, want)
-	}
-	s.wantSent(taskImage(0), map[string]int{"": 1})
-	must[skerryv1.PullImageResponse](t)(s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0)}))
-	s.wantSent(taskImage(0), map[string]int{"": 2})
-	_, err := s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0), Pool: "cpu"})
-	wantProblem(t, err, problem.NotFound, "skerry slurm status")
-	_, err = s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0), Pool: "cpu", Runner: "a"})
-	wantProblem(t, err, problem.InvalidArgument, "only one")
+	virtual(t, func(t *testing.T) {
+		s := newSupplySite(start(t), nil)
+		s.join("a", true)
+		s.join("b", true)
+		s.join("c", false)
+		var stored []bool
+		for _, runner := range []string{"b", "b", "", "a", "c", "c"} {
+			res := must[skerryv1.PullImageResponse](t)(s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0), Runner: runner, IfMissing: true}))
+			stored = append(stored, res.GetAlreadyStored())
+		}
+		if want := []bool{false, true, true, false, false, true}; !slices.Equal(stored, want) {
+			t.Errorf("already stored: %v, want %v", stored, want)
+		}
+		s.wantSent(taskImage(0), map[string]int{"": 1})
+		must[skerryv1.PullImageResponse](t)(s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0)}))
+		s.wantSent(taskImage(0), map[string]int{"": 2})
+		_, err := s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0), Pool: "cpu"})
+		wantProblem(t, err, problem.NotFound, "skerry slurm status")
+		_, err = s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0), Pool: "cpu", Runner: "a"})
+		wantProblem(t, err, problem.InvalidArgument, "only one")
+	})
 }
 
 func TestSupplyGuidesPlacementInALargeCluster(t *testing.T) {
-	s := newSupplySite(start(t), nil)
-	for n := range 40 {
-		s.join(fmt.Sprint("r", n), true)
-	}
-	rare := instanceRunner("rare", 5)
-	rare.Info.Labels = map[string]string{"zone": "b"}
-	s.serve(rare, s.Store("rare", "", true))
-	warm := s.join("warm", true, taskImage(0))
-	var on []string
-	for _, n := range []int{1, 2, 3, 4, 5, 6, 0} {
-		runner, err := s.startFrom(taskImage(n), "")
-		if err != nil {
-			t.Fatal(err)
+	virtual(t, func(t *testing.T) {
+		s := newSupplySite(start(t), nil)
+		for n := range 40 {
+			s.join(fmt.Sprint("r", n), true)
 		}
-		on = append(on, runner)
-	}
-	if on[0] != "warm" && on[1] != "warm" || !slices.ContainsFunc(on, func(r string) bool { return r != "warm" }) || on[6] != "warm" || s.listings.Load() > 0 {
-		t.Errorf("placed on %v, with %d listings", on, s.listings.Load())
-	}
-	warm.Use(t.Context(), "ann", taskImage(6))
-	s.wantSent(taskImage(6), map[string]int{"": 1})
-	for range 3 {
-		if got := s.instancesAs(s.secret).start(&startRequest{RunnerSelector: []string{"zone=b"}}).GetRunner(); got != "rare" {
-			t.Errorf("placed on %s", got)
+		rare := instanceRunner("rare", 5)
+		rare.Info.Labels = map[string]string{"zone": "b"}
+		s.serve(rare, s.Store("rare", "", true))
+		warm := s.join("warm", true, taskImage(0))
+		var on []string
+		for _, n := range []int{1, 2, 3, 4, 5, 6, 0} {
+			runner, err := s.startFrom(taskImage(n), "")
+			if err != nil {
+				t.Fatal(err)
+			}
+			on = append(on, runner)
 		}
-	}
+		if on[0] != "warm" && on[1] != "warm" || !slices.ContainsFunc(on, func(r string) bool { return r != "warm" }) || on[6] != "warm" || s.listings.Load() > 0 {
+			t.Errorf("placed on %v, with %d listings", on, s.listings.Load())
+		}
+		warm.Use(t.Context(), "ann", taskImage(6))
+		s.wantSent(taskImage(6), map[string]int{"": 1})
+		for range 3 {
+			if got := s.instancesAs(s.secret).start(&startRequest{RunnerSelector: []string{"zone=b"}}).GetRunner(); got != "rare" {
+				t.Errorf("placed on %s", got)
+			}
+		}
+	})
 }
 
 func TestSupplyAvoidsARunnerWithoutLayerTrees(t *testing.T) {
-	s := newSupplySite(start(t), nil)
-	old := instanceRunner("a", 50)
-	old.APILevel = 4
-	s.run(old)
-	s.join("b", true, taskImage(0))
-	for n := range 2 {
-		if on, err := s.startFrom(taskImage(n), ""); on != "b" {
-			t.Errorf("placed on %q: %v", on, err)
+	virtual(t, func(t *testing.T) {
+		s := newSupplySite(start(t), nil)
+		old := instanceRunner("a", 50)
+		old.APILevel = 4
+		s.run(old)
+		s.join("b", true, taskImage(0))
+		for n := range 2 {
+			if on, err := s.startFrom(taskImage(n), ""); on != "b" {
+				t.Errorf("placed on %q: %v", on, err)
+			}
+			_, err := s.startFrom(taskImage(n), "a")
+			wantProblem(t, err, problem.Unsupported, "upgrade this one")
 		}
-		_, err := s.startFrom(taskImage(n), "a")
-		wantProblem(t, err, problem.Unsupported, "upgrade this one")
-	}
+	})
 }

@@ -13,7 +13,7 @@ import (
 
 // instanceRunner is a fake runner with capacity for most instances.
 func instanceRunner(name string, most uint32) *coordinatortest.Runner {
-	r := coordinatortest.NewRunner(name)
+	r := newNamed(name)
 	r.Instances = &skerryv1.InstanceReport{Summary: &skerryv1.RunnerInstances{Architecture: "amd64", Max: most}}
 	return r
 }

@@ -37,37 +37,41 @@ var revocations = map[string]func(k *cluster, agent, secret string, force bool) 
 func TestLastAdminTokenNeedsForce(t *testing.T) {
 	for name, revoke := range revocations {
 		t.Run(name, func(t *testing.T) {
-			k := start(t)
-			last := k.token("admin", "last")
-			k.token("agent", "ann")
-			expiredToken(k)
-			if err := revoke(k, "other", k.token("admin", "other"), false); err != nil {
-				t.Fatalf("one of two: %v", err)
-			}
-			if err := revoke(k, "last", last, false); problem.Of(err).GetReason() != problem.LastAdminToken || !k.issuer.Valid(last, "admin", "last") {
-				t.Fatalf("without force: %v", err)
-			}
-			if err := revoke(k, "last", last, true); err != nil || k.issuer.Valid(last, "admin", "last") {
-				t.Fatalf("with force: %v", err)
-			}
+			virtual(t, func(t *testing.T) {
+				k := start(t)
+				last := k.token("admin", "last")
+				k.token("agent", "ann")
+				expiredToken(k)
+				if err := revoke(k, "other", k.token("admin", "other"), false); err != nil {
+					t.Fatalf("one of two: %v", err)
+				}
+				if err := revoke(k, "last", last, false); problem.Of(err).GetReason() != problem.LastAdminToken || !k.issuer.Valid(last, "admin", "last") {
+					t.Fatalf("without force: %v", err)
+				}
+				if err := revoke(k, "last", last, true); err != nil || k.issuer.Valid(last, "admin", "last") {
+					t.Fatalf("with force: %v", err)
+				}
+			})
 		})
 	}
 }
 
 func TestConcurrentRevocationsLeaveOneAdmin(t *testing.T) {
-	k := start(t)
-	secrets := make([]string, 16)
-	for i := range secrets {
-		secrets[i] = k.token("admin", "a"+sprint(i))
-	}
-	var all sync.WaitGroup
-	for i, secret := range secrets {
-		all.Go(func() { _ = revocations[[]string{"revoke", "archive"}[i%2]](k, "a"+sprint(i), secret, false) })
-	}
-	all.Wait()
-	if left := slices.DeleteFunc(k.state.Read().Tokens(), func(t *raftlogv1.Token) bool { return t.GetRevoked() != nil }); len(left) != 1 {
-		t.Errorf("%d admin tokens are left, want 1", len(left))
-	}
+	virtual(t, func(t *testing.T) {
+		k := start(t)
+		secrets := make([]string, 16)
+		for i := range secrets {
+			secrets[i] = k.token("admin", "a"+sprint(i))
+		}
+		var all sync.WaitGroup
+		for i, secret := range secrets {
+			all.Go(func() { _ = revocations[[]string{"revoke", "archive"}[i%2]](k, "a"+sprint(i), secret, false) })
+		}
+		all.Wait()
+		if left := slices.DeleteFunc(k.state.Read().Tokens(), func(t *raftlogv1.Token) bool { return t.GetRevoked() != nil }); len(left) != 1 {
+			t.Errorf("%d admin tokens are left, want 1", len(left))
+		}
+	})
 }
 
 func TestRecoveryAfterArchivingTheAdmin(t *testing.T) {

@@ -426,108 +426,114 @@ func TestEveryCallIsInTheMatrix(t *testing.T) {
 
 // Another agent's token sees, reads, changes and times nothing of annabel's.
 func TestMatrixOfOtherAgents(t *testing.T) {
-	e := newEstate(t)
-	bob := e.token("agent", "bob")
-	// A child does not see its parent's either.
-	child, _, err := e.CreateToken(auth.WithIdentity(t.Context(), e.identityOf(e.secret)), &skerryv1.CreateTokenRequest{Subject: "child"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	// Both work where annabel does: there the runner alone can tell whose it is.
-	for _, token := range []string{bob, child} {
-		must[skerryv1.RunShellResponse](t)(e.as(token).executions.RunShell(t.Context(), shellOn("far", "")))
-	}
-	for _, procedure := range procedures() {
-		c := matrix[gateway.MethodLabel(procedure)]
-		for who, token := range map[string]string{"bob": bob, "child": child} {
-			body := e.fill(c.body)
-			reason, answer := e.call(procedure, token, body, c.limit())
-			switch {
-			case rules.For(procedure).Open():
-				if reason == "" {
-					t.Errorf("%s as %s: %s", procedure, who, answer)
+	virtual(t, func(t *testing.T) {
+		e := newEstate(t)
+		bob := e.token("agent", "bob")
+		// A child does not see its parent's either.
+		child, _, err := e.CreateToken(auth.WithIdentity(t.Context(), e.identityOf(e.secret)), &skerryv1.CreateTokenRequest{Subject: "child"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		// Both work where annabel does: there the runner alone can tell whose it is.
+		for _, token := range []string{bob, child} {
+			must[skerryv1.RunShellResponse](t)(e.as(token).executions.RunShell(t.Context(), shellOn("far", "")))
+		}
+		for _, procedure := range procedures() {
+			c := matrix[gateway.MethodLabel(procedure)]
+			for who, token := range map[string]string{"bob": bob, "child": child} {
+				body := e.fill(c.body)
+				reason, answer := e.call(procedure, token, body, c.limit())
+				switch {
+				case rules.For(procedure).Open():
+					if reason == "" {
+						t.Errorf("%s as %s: %s", procedure, who, answer)
+					}
+				case reason != c.want:
+					t.Errorf("%s as %s: reason %q, want %q: %s", procedure, who, reason, c.want, answer)
 				}
-			case reason != c.want:
-				t.Errorf("%s as %s: reason %q, want %q: %s", procedure, who, reason, c.want, answer)
-			}
-			// What the caller named itself is no leak, nor is its own parent's name.
-			if leak := e.clean(answer); leak != "" && c.want == "" && !(who == "child" && leak == "annabel") {
-				t.Errorf("%s as %s gives away %s: %s", procedure, who, leak, answer)
+				// What the caller named itself is no leak, nor is its own parent's name.
+				if leak := e.clean(answer); leak != "" && c.want == "" && !(who == "child" && leak == "annabel") {
+					t.Errorf("%s as %s gives away %s: %s", procedure, who, leak, answer)
+				}
 			}
 		}
-	}
-	if e.state.Read().Timer(e.things["$TIMER"]) == nil || e.state.Read().Token(e.things["$TOKEN"]).GetRevoked() != nil {
-		t.Error("something of annabel's is gone")
-	}
+		if e.state.Read().Timer(e.things["$TIMER"]) == nil || e.state.Read().Token(e.things["$TOKEN"]).GetRevoked() != nil {
+			t.Error("something of annabel's is gone")
+		}
+	})
 }
 
 // A token that lacks a permission makes none of the calls that need it.
 func TestMatrixOfPermissions(t *testing.T) {
-	e := newEstate(t)
-	for _, permission := range rules.Permissions {
-		var others []string
-		for _, p := range rules.Permissions {
-			if p != permission {
-				others = append(others, p)
+	virtual(t, func(t *testing.T) {
+		e := newEstate(t)
+		for _, permission := range rules.Permissions {
+			var others []string
+			for _, p := range rules.Permissions {
+				if p != permission {
+					others = append(others, p)
+				}
+			}
+			secret, _, err := e.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "annabel", Permissions: others})
+			if err != nil {
+				t.Fatal(err)
+			}
+			for procedure, rule := range rules.All() {
+				if procedure == link.Path || !slices.Contains(rule.Roles(), skerryv1.RoleAgent) {
+					continue
+				}
+				want := ""
+				if rule.GetPermission() == permission {
+					want = problem.PermissionDenied
+				}
+				status, body := e.post(procedure, secret, `{"malformed`)
+				checkRefusal(t, procedure+" without "+permission, status, body, want)
 			}
 		}
-		secret, _, err := e.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "annabel", Permissions: others})
-		if err != nil {
-			t.Fatal(err)
-		}
-		for procedure, rule := range rules.All() {
-			if procedure == link.Path || !slices.Contains(rule.Roles(), skerryv1.RoleAgent) {
-				continue
-			}
-			want := ""
-			if rule.GetPermission() == permission {
-				want = problem.PermissionDenied
-			}
-			status, body := e.post(procedure, secret, `{"malformed`)
-			checkRefusal(t, procedure+" without "+permission, status, body, want)
-		}
-	}
+	})
 }
 
 // A token for one runner gets nowhere on another, by name or by id.
 func TestMatrixOfRunners(t *testing.T) {
-	e := newEstate(t)
-	scoped, _, err := e.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "annabel", Runners: []string{"nea*"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	byID := []string{"$WS", "$EX", "$TR", "$JOB", "$OUT", "$ART", "$VM", "$BUILD"}
-	for _, procedure := range procedures() {
-		c := matrix[gateway.MethodLabel(procedure)]
-		if c.named != "" {
-			if reason, answer := e.call(procedure, scoped, e.fill(c.named), callLimit); reason != problem.PermissionDenied {
-				t.Errorf("%s on a runner by name: %q: %s", procedure, reason, answer)
+	virtual(t, func(t *testing.T) {
+		e := newEstate(t)
+		scoped, _, err := e.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "annabel", Runners: []string{"nea*"}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		byID := []string{"$WS", "$EX", "$TR", "$JOB", "$OUT", "$ART", "$VM", "$BUILD"}
+		for _, procedure := range procedures() {
+			c := matrix[gateway.MethodLabel(procedure)]
+			if c.named != "" {
+				if reason, answer := e.call(procedure, scoped, e.fill(c.named), callLimit); reason != problem.PermissionDenied {
+					t.Errorf("%s on a runner by name: %q: %s", procedure, reason, answer)
+				}
+				if reason, answer := e.call(procedure, scoped, e.fill(strings.ReplaceAll(c.named, "$RUNNER", "nowhere")), callLimit); reason != problem.PermissionDenied {
+					t.Errorf("%s on a runner that does not exist: %q: %s", procedure, reason, answer)
+				}
 			}
-			if reason, answer := e.call(procedure, scoped, e.fill(strings.ReplaceAll(c.named, "$RUNNER", "nowhere")), callLimit); reason != problem.PermissionDenied {
-				t.Errorf("%s on a runner that does not exist: %q: %s", procedure, reason, answer)
+			if slices.ContainsFunc(byID, func(name string) bool { return strings.Contains(c.body, name) }) && slices.Contains(rules.For(procedure).Roles(), skerryv1.RoleAgent) {
+				if reason, answer := e.call(procedure, scoped, e.fill(c.body), callLimit); reason != problem.NotFound {
+					t.Errorf("%s by id: %q: %s", procedure, reason, answer)
+				}
+			}
+			if c.want == "" && !rules.For(procedure).Open() {
+				reason, answer := e.call(procedure, scoped, e.fill(c.body), c.limit())
+				if reason != "" || strings.Contains(answer, e.things["$WS"]) || strings.Contains(answer, e.things["$EX"]) || strings.Contains(answer, e.things["$VM"]) || strings.Contains(answer, e.things["$BUILD"]) || strings.Contains(answer, `"far"`) && strings.Contains(procedure, "Runner") {
+					t.Errorf("%s in scope: %q: %s", procedure, reason, answer)
+				}
 			}
 		}
-		if slices.ContainsFunc(byID, func(name string) bool { return strings.Contains(c.body, name) }) && slices.Contains(rules.For(procedure).Roles(), skerryv1.RoleAgent) {
-			if reason, answer := e.call(procedure, scoped, e.fill(c.body), callLimit); reason != problem.NotFound {
-				t.Errorf("%s by id: %q: %s", procedure, reason, answer)
-			}
+		// The agent's default runner is "near"; a token that is not for it goes where
+		// the agent has a workspace.
+		other, _, err := e.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "annabel", Runners: []string{"far"}})
+		if err != nil {
+			t.Fatal(err)
 		}
-		if c.want == "" && !rules.For(procedure).Open() {
-			reason, answer := e.call(procedure, scoped, e.fill(c.body), c.limit())
-			if reason != "" || strings.Contains(answer, e.things["$WS"]) || strings.Contains(answer, e.things["$EX"]) || strings.Contains(answer, e.things["$VM"]) || strings.Contains(answer, e.things["$BUILD"]) || strings.Contains(answer, `"far"`) && strings.Contains(procedure, "Runner") {
-				t.Errorf("%s in scope: %q: %s", procedure, reason, answer)
-			}
+		if ex := must[skerryv1.RunShellResponse](t)(e.as(other).executions.RunShell(t.Context(), shell("true"))).GetExecution(); ex.GetWorkspace() != e.things["$WS"] {
+			t.Errorf("ran in %s", ex.GetWorkspace())
 		}
-	}
-	// The agent's default runner is "near"; a token that is not for it goes where
-	// the agent has a workspace.
-	other, _, err := e.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "annabel", Runners: []string{"far"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if ex := must[skerryv1.RunShellResponse](t)(e.as(other).executions.RunShell(t.Context(), shell("true"))).GetExecution(); ex.GetWorkspace() != e.things["$WS"] {
-		t.Errorf("ran in %s", ex.GetWorkspace())
-	}
+	})
 }
 
 // identityOf is who calls with a token.
@@ -542,32 +548,34 @@ func (k *cluster) identityOf(secret string) auth.Identity {
 
 // Workspaces of all agents are for admins alone.
 func TestOnlyAdminsListWorkspacesOfAll(t *testing.T) {
-	e := newEstate(t)
-	procedure := "/skerry.v1.WorkspaceService/ListWorkspaces"
-	if reason, answer := e.call(procedure, e.token("agent", "bob"), `{"all":true}`, callLimit); reason != problem.PermissionDenied || e.clean(answer) != "" {
-		t.Errorf("bob gets %q: %s", reason, answer)
-	}
-	var got []string
-	admin := e.as(e.token("admin", "root"))
-	for token, pages := "", 0; pages < 5; pages++ {
+	virtual(t, func(t *testing.T) {
+		e := newEstate(t)
+		procedure := "/skerry.v1.WorkspaceService/ListWorkspaces"
+		if reason, answer := e.call(procedure, e.token("agent", "bob"), `{"all":true}`, callLimit); reason != problem.PermissionDenied || e.clean(answer) != "" {
+			t.Errorf("bob gets %q: %s", reason, answer)
+		}
+		var got []string
+		admin := e.as(e.token("admin", "root"))
+		for token, pages := "", 0; pages < 5; pages++ {
+			res := must[skerryv1.ListWorkspacesResponse](t)(admin.workspaces.ListWorkspaces(t.Context(),
+				connect.NewRequest(&skerryv1.ListWorkspacesRequest{All: true, Limit: 1, PageToken: token})))
+			for _, ws := range res.GetWorkspaces() {
+				got = append(got, ws.GetAgent()+" on "+ws.GetRunner())
+			}
+			if token = res.GetNextPageToken(); token == "" {
+				break
+			}
+		}
+		slices.Sort(got)
+		if !slices.Equal(got, []string{"annabel on far", "annabel on near"}) {
+			t.Errorf("an admin sees %q", got)
+		}
 		res := must[skerryv1.ListWorkspacesResponse](t)(admin.workspaces.ListWorkspaces(t.Context(),
-			connect.NewRequest(&skerryv1.ListWorkspacesRequest{All: true, Limit: 1, PageToken: token})))
-		for _, ws := range res.GetWorkspaces() {
-			got = append(got, ws.GetAgent()+" on "+ws.GetRunner())
+			connect.NewRequest(&skerryv1.ListWorkspacesRequest{All: true, Runner: "far"})))
+		if len(res.GetWorkspaces()) != 1 || res.GetWorkspaces()[0].GetId() != e.things["$WS"] {
+			t.Errorf("on far: %v", res)
 		}
-		if token = res.GetNextPageToken(); token == "" {
-			break
-		}
-	}
-	slices.Sort(got)
-	if !slices.Equal(got, []string{"annabel on far", "annabel on near"}) {
-		t.Errorf("an admin sees %q", got)
-	}
-	res := must[skerryv1.ListWorkspacesResponse](t)(admin.workspaces.ListWorkspaces(t.Context(),
-		connect.NewRequest(&skerryv1.ListWorkspacesRequest{All: true, Runner: "far"})))
-	if len(res.GetWorkspaces()) != 1 || res.GetWorkspaces()[0].GetId() != e.things["$WS"] {
-		t.Errorf("on far: %v", res)
-	}
+	})
 }
 
 // An RPC that is forwarded by workspace needs no cell: the same probes fit all.

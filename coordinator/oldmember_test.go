@@ -107,67 +107,69 @@ func restoreOf(t *testing.T, into rpc.ClusterServiceClient) func() error {
 }
 
 func TestVersion6WaitsForTheLastMember(t *testing.T) {
-	f, old := startAtVersion5(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer cancel()
-	store, token := newNamed("store"), f.mustToken(skerryv1.RoleRunner, "store")
-	store.Info.StorageOnly = true
-	dial := link.RunConfig{Endpoints: f.endpoints(), Token: func() (string, error) { return token, nil }, TLS: (&cluster{Coordinator: old.Coordinator, t: t}).trust(), Name: "store"}
-	running.Go(func() { _ = link.Run(ctx, dial, store.Handler(ctx), slog.New(slog.DiscardHandler)) })
+	virtual(t, func(t *testing.T) {
+		f, old := startAtVersion5(t)
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer cancel()
+		store, token := newNamed("store"), f.mustToken(skerryv1.RoleRunner, "store")
+		store.Info.StorageOnly = true
+		cfg := link.RunConfig{Dial: dial, Endpoints: f.endpoints(), Token: func() (string, error) { return token, nil }, TLS: (&cluster{Coordinator: old.Coordinator, t: t}).trust(), Name: "store"}
+		running.Go(func() { _ = link.Run(ctx, cfg, store.Handler(ctx), slog.New(slog.DiscardHandler)) })
 
-	r1 := f.runner("r1", f.endpoints()...)
-	f.mustToken("agent", "ann")
-	var ws *raftlogv1.Workspace
-	waittest.Until(f.t, "a workspace", func() bool {
-		ws, _ = f.leader().router.CommitWorkspace(ctx, "ann", "r1", 1)
-		return ws != nil
-	})
-	report := func(seq uint64) *raftlogv1.Head {
-		r1.Report(&skerryv1.WatchWorkspacesResponse{Workspaces: []*skerryv1.Workspace{{Id: ws.GetId(), Epoch: 1, State: skerryv1.WorkspaceReady,
-			Head: &skerryv1.Snapshot{Seq: seq, Digest: "d", Commit: "c"}, Usage: &skerryv1.WorkspaceUsage{Bytes: 7, Entries: 1}}}})
-		waittest.Until(f.t, "the head", func() bool { return old.state.Read().Workspace(ws.GetId()).GetHead().GetSeq() == seq })
-		return old.state.Read().Workspace(ws.GetId()).GetHead()
-	}
-	report(1)
-
-	h, url := bearer{old.client(true), f.admin}, old.cfg.Advertise
-	deletions, admin := rpc.NewDeletionServiceClient(h, url), old.at(f.admin)
-	for name, call := range map[string]func() error{
-		"delete":  failure(ctx, deletions.DeleteWorkspace, &skerryv1.DeleteWorkspaceRequest{Workspace: ws.GetId()}),
-		"purge":   failure(ctx, deletions.PurgeAgent, &skerryv1.PurgeAgentRequest{Agent: "ann"}),
-		"quota":   failure(ctx, rpc.NewUsageServiceClient(h, url).SetQuota, &skerryv1.SetQuotaRequest{Quota: &skerryv1.Quota{Agent: "ann", CpuHours: new(1.0)}}),
-		"migrate": failure(ctx, admin.runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "r1", Migrate: true}),
-		"pool":    failure(ctx, rpc.NewPoolServiceClient(h, url).UpdatePool, &skerryv1.UpdatePoolRequest{Spec: &skerryv1.PoolSpec{Name: "cpu", MaxPilots: 1}}),
-		"policy":  failure(ctx, admin.tokens.CreateToken, &skerryv1.CreateTokenRequest{Subject: "ann", Policy: &skerryv1.ToolPolicy{DeniedTools: []string{"edit_file"}}}),
-		"restore": restoreOf(t, old.clusterAPI()),
-	} {
-		var err error
-		waittest.Until(f.t, name+" reaches a leader", func() bool {
-			err = call()
-			return !slices.Contains([]string{problem.NotLeader, problem.OutcomeUnknown}, problem.Of(err).GetReason())
+		r1 := f.runner("r1", f.endpoints()...)
+		f.mustToken("agent", "ann")
+		var ws *raftlogv1.Workspace
+		waittest.Until(f.t, "a workspace", func() bool {
+			ws, _ = f.leader().router.CommitWorkspace(ctx, "ann", "r1", 1)
+			return ws != nil
 		})
-		if problem.Of(err).GetReason() != problem.UpgradePending {
-			t.Fatalf("%s: %v", name, err)
+		report := func(seq uint64) *raftlogv1.Head {
+			r1.Report(&skerryv1.WatchWorkspacesResponse{Workspaces: []*skerryv1.Workspace{{Id: ws.GetId(), Epoch: 1, State: skerryv1.WorkspaceReady,
+				Head: &skerryv1.Snapshot{Seq: seq, Digest: "d", Commit: "c"}, Usage: &skerryv1.WorkspaceUsage{Bytes: 7, Entries: 1}}}})
+			waittest.Until(f.t, "the head", func() bool { return old.state.Read().Workspace(ws.GetId()).GetHead().GetSeq() == seq })
+			return old.state.Read().Workspace(ws.GetId()).GetHead()
 		}
-	}
-	waittest.Until(f.t, "a plain drain", func() bool {
-		return old.state.Read().Runner("r1").GetSchedule() == skerryv1.RunnerDrained ||
-			failure(ctx, admin.runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "r1", WaitMs: 5000})() == nil &&
-				f.leader().state.Read().Runner("r1").GetSchedule() == skerryv1.RunnerDrained
-	})
-	waittest.Until(f.t, "the storage runner tries again", func() bool { return store.Attached() > 1 })
-	if r := old.state.Read().Runner("store"); r.GetState() == skerryv1.RunnerUp {
-		t.Errorf("the storage runner: %v", r)
-	}
-	if fields := f.leader().loggedNewerThan5(); len(fields) > 0 {
-		t.Errorf("the log has %v", fields)
-	}
+		report(1)
 
-	old.command.Store(state.HighestCommand)
-	f.awaitRunner("store")
-	if head := report(2); head.GetBytes() != 7 || !slices.Contains(old.loggedNewerThan5(), "skerry.raftlog.v1.RegisterRunner.storage_only") {
-		t.Errorf("after the upgrade: %v, and %v in the log", head, old.loggedNewerThan5())
-	}
+		h, url := bearer{old.client(true), f.admin}, old.cfg.Advertise
+		deletions, admin := rpc.NewDeletionServiceClient(h, url), old.at(f.admin)
+		for name, call := range map[string]func() error{
+			"delete":  failure(ctx, deletions.DeleteWorkspace, &skerryv1.DeleteWorkspaceRequest{Workspace: ws.GetId()}),
+			"purge":   failure(ctx, deletions.PurgeAgent, &skerryv1.PurgeAgentRequest{Agent: "ann"}),
+			"quota":   failure(ctx, rpc.NewUsageServiceClient(h, url).SetQuota, &skerryv1.SetQuotaRequest{Quota: &skerryv1.Quota{Agent: "ann", CpuHours: new(1.0)}}),
+			"migrate": failure(ctx, admin.runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "r1", Migrate: true}),
+			"pool":    failure(ctx, rpc.NewPoolServiceClient(h, url).UpdatePool, &skerryv1.UpdatePoolRequest{Spec: &skerryv1.PoolSpec{Name: "cpu", MaxPilots: 1}}),
+			"policy":  failure(ctx, admin.tokens.CreateToken, &skerryv1.CreateTokenRequest{Subject: "ann", Policy: &skerryv1.ToolPolicy{DeniedTools: []string{"edit_file"}}}),
+			"restore": restoreOf(t, old.clusterAPI()),
+		} {
+			var err error
+			waittest.Until(f.t, name+" reaches a leader", func() bool {
+				err = call()
+				return !slices.Contains([]string{problem.NotLeader, problem.OutcomeUnknown}, problem.Of(err).GetReason())
+			})
+			if problem.Of(err).GetReason() != problem.UpgradePending {
+				t.Fatalf("%s: %v", name, err)
+			}
+		}
+		waittest.Until(f.t, "a plain drain", func() bool {
+			return old.state.Read().Runner("r1").GetSchedule() == skerryv1.RunnerDrained ||
+				failure(ctx, admin.runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "r1", WaitMs: 5000})() == nil &&
+					f.leader().state.Read().Runner("r1").GetSchedule() == skerryv1.RunnerDrained
+		})
+		waittest.Until(f.t, "the storage runner tries again", func() bool { return store.Attached() > 1 })
+		if r := old.state.Read().Runner("store"); r.GetState() == skerryv1.RunnerUp {
+			t.Errorf("the storage runner: %v", r)
+		}
+		if fields := f.leader().loggedNewerThan5(); len(fields) > 0 {
+			t.Errorf("the log has %v", fields)
+		}
+
+		old.command.Store(state.HighestCommand)
+		f.awaitRunner("store")
+		if head := report(2); head.GetBytes() != 7 || !slices.Contains(old.loggedNewerThan5(), "skerry.raftlog.v1.RegisterRunner.storage_only") {
+			t.Errorf("after the upgrade: %v, and %v in the log", head, old.loggedNewerThan5())
+		}
+	})
 }

@@ -74,7 +74,7 @@ func (k *cluster) simulatedRunner(ctx context.Context, id *pki.Identity, name st
 		dismiss()
 		return &skerryv1.DismissPilotResponse{}
 	})
-	return link.Run(ctx, link.RunConfig{Endpoints: []string{k.url}, Name: name, TLS: id.ClientTLS(pki.RoleCoordinator)}, mux, slog.New(slog.DiscardHandler))
+	return link.Run(ctx, link.RunConfig{Dial: dial, Endpoints: []string{k.url}, Name: name, TLS: id.ClientTLS(pki.RoleCoordinator)}, mux, slog.New(slog.DiscardHandler))
 }
 
 // stateSize returns the records and bytes of a snapshot, without the fixed window of
@@ -125,56 +125,58 @@ func (k *cluster) trip(ctx context.Context, service *pools.Service, agent string
 }
 
 func TestPilotsLeaveNothingInTheState(t *testing.T) {
-	const agents = 10
-	k := secured(t)
-	ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
-	var storage sync.WaitGroup
-	defer storage.Wait()
-	defer cancel()
-	store := k.join("store")
-	storage.Go(func() { _ = k.simulatedRunner(ctx, store, "store") })
-	waittest.Until(k.t, "the storage runner", func() bool { return k.links.Get("store") != nil })
-	service := k.pools.Service((&membership.JoinService{Store: k.node}).NewRunnerToken)
-	must[skerryv1.UpdatePoolResponse](t)(service.UpdatePool(ctx, connect.NewRequest(&skerryv1.UpdatePoolRequest{Spec: &skerryv1.PoolSpec{Name: "sim", MaxPilots: agents}})))
-	for i := range agents {
-		k.token("agent", fmt.Sprint("agent", i))
-		if _, err := k.router.CommitWorkspace(ctx, fmt.Sprint("agent", i), "store", 1); err != nil {
-			t.Fatal(err)
-		}
-	}
-	var last *pki.Identity
-	run := func(pilots int) {
-		for range pilots / agents {
-			var trips sync.WaitGroup
-			for i := range agents {
-				id := newIdentity(t)
-				last = id
-				trips.Go(func() {
-					if err := k.trip(ctx, service, fmt.Sprint("agent", i), id); err != nil {
-						t.Error(err)
-					}
-				})
-			}
-			if trips.Wait(); t.Failed() {
-				t.FailNow()
+	virtual(t, func(t *testing.T) {
+		const agents = 10
+		k := secured(t)
+		ctx, cancel := context.WithTimeout(t.Context(), waittest.Limit(t))
+		var storage sync.WaitGroup
+		defer storage.Wait()
+		defer cancel()
+		store := k.join("store")
+		storage.Go(func() { _ = k.simulatedRunner(ctx, store, "store") })
+		waittest.Until(k.t, "the storage runner", func() bool { return k.links.Get("store") != nil })
+		service := k.pools.Service((&membership.JoinService{Store: k.node}).NewRunnerToken)
+		must[skerryv1.UpdatePoolResponse](t)(service.UpdatePool(ctx, connect.NewRequest(&skerryv1.UpdatePoolRequest{Spec: &skerryv1.PoolSpec{Name: "sim", MaxPilots: agents}})))
+		for i := range agents {
+			k.token("agent", fmt.Sprint("agent", i))
+			if _, err := k.router.CommitWorkspace(ctx, fmt.Sprint("agent", i), "store", 1); err != nil {
+				t.Fatal(err)
 			}
 		}
-	}
-	run(20) // fills the pool's history
-	records, size := k.stateSize()
-	pilots := suitetest.Size(20, 1000)
-	run(pilots)
-	recordsAfter, sizeAfter := k.stateSize()
-	t.Logf("%d records of %d bytes; after %d pilots, %d records of %d bytes", records, size, pilots, recordsAfter, sizeAfter)
-	if records < agents || recordsAfter != records || sizeAfter > size+128 { // epochs and times vary in length
-		t.Error("the state has grown")
-	}
+		var last *pki.Identity
+		run := func(pilots int) {
+			for range pilots / agents {
+				var trips sync.WaitGroup
+				for i := range agents {
+					id := newIdentity(t)
+					last = id
+					trips.Go(func() {
+						if err := k.trip(ctx, service, fmt.Sprint("agent", i), id); err != nil {
+							t.Error(err)
+						}
+					})
+				}
+				if trips.Wait(); t.Failed() {
+					t.FailNow()
+				}
+			}
+		}
+		run(20) // fills the pool's history
+		records, size := k.stateSize()
+		pilots := suitetest.Size(20, 1000)
+		run(pilots)
+		recordsAfter, sizeAfter := k.stateSize()
+		t.Logf("%d records of %d bytes; after %d pilots, %d records of %d bytes", records, size, pilots, recordsAfter, sizeAfter)
+		if records < agents || recordsAfter != records || sizeAfter > size+128 { // epochs and times vary in length
+			t.Error("the state has grown")
+		}
 
-	name := last.Leaf().Name
-	if k.authorizer.RefuseDenied(last.Leaf()) == nil {
-		t.Error("the certificate of a removed pilot is valid")
-	}
-	if err := enroll.Join(ctx, newIdentity(t), k.joinToken("runner", name), k.enrolling(name)); problem.Of(err).GetReason() != problem.PermissionDenied {
-		t.Errorf("joining in its name, which would make it valid again: %v", err)
-	}
+		name := last.Leaf().Name
+		if k.authorizer.RefuseDenied(last.Leaf()) == nil {
+			t.Error("the certificate of a removed pilot is valid")
+		}
+		if err := enroll.Join(ctx, newIdentity(t), k.joinToken("runner", name), k.enrolling(name)); problem.Of(err).GetReason() != problem.PermissionDenied {
+			t.Errorf("joining in its name, which would make it valid again: %v", err)
+		}
+	})
 }

@@ -44,77 +44,83 @@ func restoreCut(t *testing.T, f *fleet, leader *node, cut func()) error {
 // anybody else had it, does not go on with that state: the restore was not
 // acknowledged and has not taken place.
 func TestI9RestoreThatOnlyTheLeaderSaw(t *testing.T) {
-	f := startFleet(t, 3)
-	before := f.mustToken(skerryv1.RoleAgent, "before")
-	leader := f.leader()
-	if err := restoreCut(t, f, leader, func() { f.isolate(leader.name) }); !errors.Is(err, ErrRestoreCut) {
-		t.Errorf("the leader ended with %v", err)
-	}
-	next := f.leader()
-	f.rejoin(leader.name)
-	late := f.mustToken(skerryv1.RoleAgent, "late")
-	for name, secret := range map[string]string{"before": before, "late": late} {
-		if _, err := next.at(secret).inbox.ReadInbox(t.Context(), read(0, 0)); err != nil {
-			t.Errorf("%s: %v", name, err)
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t, 3)
+		before := f.mustToken(skerryv1.RoleAgent, "before")
+		leader := f.leader()
+		if err := restoreCut(t, f, leader, func() { f.isolate(leader.name) }); !errors.Is(err, ErrRestoreCut) {
+			t.Errorf("the leader ended with %v", err)
 		}
-	}
-	if next.state.Read().Agent("after") == nil {
-		t.Error("what was acknowledged before is gone")
-	}
-	leader.start()
-	select {
-	case err := <-leader.served:
-		if !errors.Is(err, ErrDiverged) {
-			t.Errorf("with another state than the cluster's it ended with %v", err)
+		next := f.leader()
+		f.rejoin(leader.name)
+		late := f.mustToken(skerryv1.RoleAgent, "late")
+		for name, secret := range map[string]string{"before": before, "late": late} {
+			if _, err := next.at(secret).inbox.ReadInbox(t.Context(), read(0, 0)); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
 		}
-		leader.served <- nil
-	case <-time.After(waittest.Limit(t)):
-		t.Error("it goes on with another state than the cluster's")
-	}
-	leader.stop()
+		if next.state.Read().Agent("after") == nil {
+			t.Error("what was acknowledged before is gone")
+		}
+		leader.start()
+		select {
+		case err := <-leader.served:
+			if !errors.Is(err, ErrDiverged) {
+				t.Errorf("with another state than the cluster's it ended with %v", err)
+			}
+			leader.served <- nil
+		case <-time.After(waittest.Limit(t)):
+			t.Error("it goes on with another state than the cluster's")
+		}
+		leader.stop()
+	})
 }
 
 // Where the others took it after all, the one that was cut off goes on.
 func TestRestoreThatWasTakenAfterAll(t *testing.T) {
-	f := startFleet(t, 3)
-	leader := f.leader()
-	others := f.followers()
-	err := restoreCut(t, f, leader, func() {
-		for _, n := range others {
-			n.stop()
-		}
-	})
-	if !errors.Is(err, ErrRestoreCut) {
-		t.Errorf("the leader ended with %v", err)
-	}
-	leader.start()
-	others[0].start() // which can't lead: its log is older
-	waittest.Until(f.t, "the one that was cut off leads", leader.leadership.Leads)
-	others[1].start()
-	waittest.Until(f.t, "all have the restored state", func() bool {
-		for _, n := range f.running() {
-			if n.state.Read().Agent("after") != nil || n.state.Read().Cluster().GetLineage() != leader.state.Read().Cluster().GetLineage() {
-				return false
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t, 3)
+		leader := f.leader()
+		others := f.followers()
+		err := restoreCut(t, f, leader, func() {
+			for _, n := range others {
+				n.stop()
 			}
+		})
+		if !errors.Is(err, ErrRestoreCut) {
+			t.Errorf("the leader ended with %v", err)
 		}
-		return leader.state.Read().Cluster().GetLineage() != ""
+		leader.start()
+		others[0].start() // which can't lead: its log is older
+		waittest.Until(f.t, "the one that was cut off leads", leader.leadership.Leads)
+		others[1].start()
+		waittest.Until(f.t, "all have the restored state", func() bool {
+			for _, n := range f.running() {
+				if n.state.Read().Agent("after") != nil || n.state.Read().Cluster().GetLineage() != leader.state.Read().Cluster().GetLineage() {
+					return false
+				}
+			}
+			return leader.state.Read().Cluster().GetLineage() != ""
+		})
+		if _, err := f.leader().token(skerryv1.RoleAgent, "new"); err != nil {
+			t.Error(err)
+		}
 	})
-	if _, err := f.leader().token(skerryv1.RoleAgent, "new"); err != nil {
-		t.Error(err)
-	}
 }
 
 // While the state is replaced no change is taken that rests on the one before.
 func TestNoChangesWhileTheStateIsReplaced(t *testing.T) {
-	k := start(t)
-	k.node.Replacing.Lock()
-	_, _, err := k.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "ann"})
-	var p *problem.Error
-	if !errors.As(err, &p) || p.Reason != problem.NotLeader || !p.Retryable {
-		t.Errorf("%v", err)
-	}
-	k.node.Replacing.Unlock()
-	if _, _, err := k.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "ann"}); err != nil {
-		t.Error(err)
-	}
+	virtual(t, func(t *testing.T) {
+		k := start(t)
+		k.node.Replacing.Lock()
+		_, _, err := k.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "ann"})
+		var p *problem.Error
+		if !errors.As(err, &p) || p.Reason != problem.NotLeader || !p.Retryable {
+			t.Errorf("%v", err)
+		}
+		k.node.Replacing.Unlock()
+		if _, _, err := k.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "ann"}); err != nil {
+			t.Error(err)
+		}
+	})
 }

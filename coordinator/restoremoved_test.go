@@ -34,25 +34,27 @@ func (a adopts) AdoptWorkspace(_ context.Context, req *connect.Request[skerryv1.
 func TestWorkspacesThatCannotBeRestoredHoldUpNoOthers(t *testing.T) {
 	for name, away := range map[string]bool{"their runner is away": true, "their runner refuses them": false} {
 		t.Run(name, func(t *testing.T) {
-			k := start(t)
-			old, stuck, good := newNamed("old"), newNamed("stuck"), newNamed("good")
-			refused := map[string]bool{}
-			for i := range 2 * replication.RestoresAtOnce {
-				refused[fmt.Sprintf("a%02d", i)] = true
-			}
-			old.Transfers, stuck.Transfers, good.Transfers = adopts{}, adopts{refused: refused}, adopts{}
-			k.run(old)
-			stop := k.run(stuck)
-			k.run(good)
-			if away {
-				stop()
-				waittest.Until(k.t, "stuck away", func() bool { return k.links.Get("stuck") == nil })
-			}
-			for i := range 2 * replication.RestoresAtOnce {
-				k.move(fmt.Sprintf("a%02d", i), "old", "stuck")
-			}
-			last := k.move("zoe", "old", "good")
-			waittest.Until(k.t, "the last one restored", func() bool { return k.state.Read().Workspace(last).GetRestore() == nil })
+			virtual(t, func(t *testing.T) {
+				k := start(t)
+				old, stuck, good := newNamed("old"), newNamed("stuck"), newNamed("good")
+				refused := map[string]bool{}
+				for i := range 2 * replication.RestoresAtOnce {
+					refused[fmt.Sprintf("a%02d", i)] = true
+				}
+				old.Transfers, stuck.Transfers, good.Transfers = adopts{}, adopts{refused: refused}, adopts{}
+				k.run(old)
+				stop := k.run(stuck)
+				k.run(good)
+				if away {
+					stop()
+					waittest.Until(k.t, "stuck away", func() bool { return k.links.Get("stuck") == nil })
+				}
+				for i := range 2 * replication.RestoresAtOnce {
+					k.move(fmt.Sprintf("a%02d", i), "old", "stuck")
+				}
+				last := k.move("zoe", "old", "good")
+				waittest.Until(k.t, "the last one restored", func() bool { return k.state.Read().Workspace(last).GetRestore() == nil })
+			})
 		})
 	}
 }

@@ -124,7 +124,7 @@ func (c *Coordinator) wireCluster() {
 		LeaderWait: c.hooks.leaderWait(), HighestCommand: c.hooks.highestCommand}
 	c.discovery = membership.Discovery{Members: c.members, Dial: c.hooks.dialer()}
 	c.authority = &membership.Authority{Store: c.node, Links: c.links, Identity: c.identity, Logger: c.logger, Name: c.cfg.Name,
-		DataDir: c.cfg.DataDir, Hosts: c.cfg.hosts()}
+		DataDir: c.cfg.DataDir, Hosts: c.cfg.hosts(), Dial: c.hooks.dial}
 }
 
 // wireRunners builds the parts that manage runners and their work.

@@ -57,10 +57,49 @@ func (r *Runner) instanceReport() *skerryv1.InstanceReport {
 
 // changed reports the instances, and returns a copy of one. It needs mu.
 func (s instances) changed(i *skerryv1.Instance) *skerryv1.Instance {
-	for ch := range s.watchers {
-		ch <- &skerryv1.WatchWorkspacesResponse{Inventory: true, Instances: s.instanceReport()}
-	}
+	s.reportInstances()
 	return proto.CloneOf(i)
+}
+
+// inventory adds the instances to the last report. It needs mu.
+func (r *Runner) inventory() *skerryv1.WatchWorkspacesResponse {
+	return &skerryv1.WatchWorkspacesResponse{Inventory: true, Instances: r.instanceReport(), Capacity: r.last.GetCapacity()}
+}
+
+// reportInstances needs mu. It drops the oldest report of a watcher that is behind.
+func (r *Runner) reportInstances() {
+	for ch := range r.watchers {
+		if len(ch) == cap(ch) {
+			select {
+			case <-ch:
+			default:
+			}
+		}
+		ch <- r.inventory()
+	}
+}
+
+// EndInstance stops an instance as if its main process had exited.
+func (r *Runner) EndInstance(id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.instances[id].State = skerryv1.InstanceStopped
+	r.reportInstances()
+}
+
+// StartedInstances returns every instance that the runner has started, in order, as it was at its start.
+func (r *Runner) StartedInstances() []*skerryv1.Instance {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.starts)
+}
+
+// refuseIfFull needs mu.
+func (r *Runner) refuseIfFull() error {
+	if summary := r.instanceReport().GetSummary(); summary.GetLive() >= summary.GetMax() {
+		return problem.Connect(problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, "stop one", "the runner is full"))
+	}
+	return nil
 }
 
 // with calls do, under mu, for the caller's instance.
@@ -93,12 +132,14 @@ func (s instances) StartInstance(_ context.Context, req *connect.Request[skerryv
 		return nil, problem.Connect(problem.Draining(s.Info.GetName(), skerryv1.RunnerDraining))
 	case summary.GetProblem() != "":
 		return nil, problem.Connect(problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner", "%s", summary.GetProblem()))
-	case summary.GetLive() >= summary.GetMax():
-		return nil, problem.Connect(problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, "stop one", "the runner is full"))
+	}
+	if err := s.refuseIfFull(); err != nil {
+		return nil, err
 	}
 	i := &skerryv1.Instance{Id: ids.New(ids.Instance, s.number, time.Now()).String(), Agent: agent, Runner: s.Info.GetName(), State: skerryv1.InstanceRunning,
 		Spec: req.Msg.GetSpec(), IdempotencyKey: key, Workspace: req.Header().Get(skerryv1.HeaderWorkspace)}
 	s.instances[i.GetId()] = i
+	s.starts = append(s.starts, proto.CloneOf(i))
 	return connect.NewResponse(&skerryv1.StartInstanceResponse{Instance: s.changed(i)}), nil
 }
 
@@ -146,8 +187,16 @@ func (s instances) PauseInstance(_ context.Context, req *connect.Request[skerryv
 
 // ResumeInstance implements InstanceServiceHandler.
 func (s instances) ResumeInstance(_ context.Context, req *connect.Request[skerryv1.ResumeInstanceRequest]) (*connect.Response[skerryv1.ResumeInstanceResponse], error) {
-	i, err := s.with(req.Header(), req.Msg.GetInstanceId(), func(i *skerryv1.Instance) { i.State = skerryv1.InstanceRunning })
-	return connect.NewResponse(&skerryv1.ResumeInstanceResponse{Instance: i}), err
+	var full error
+	i, err := s.with(req.Header(), req.Msg.GetInstanceId(), func(i *skerryv1.Instance) {
+		if i.GetState() == skerryv1.InstanceStopped {
+			full = s.refuseIfFull()
+		}
+		if full == nil {
+			i.State = skerryv1.InstanceRunning
+		}
+	})
+	return connect.NewResponse(&skerryv1.ResumeInstanceResponse{Instance: i}), cmp.Or(err, full)
 }
 
 // StopInstance implements InstanceServiceHandler.

@@ -6,6 +6,7 @@ package coordinatortest
 import (
 	"context"
 	"log/slog"
+	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -25,6 +26,8 @@ type Runner struct {
 	Info *skerryv1.Runner
 	// APILevel is the level that Attach reports.
 	APILevel uint32
+	// Dial, when set, opens the connections of Run instead of TCP.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// OnShell, when set, replaces the answer of RunShell.
 	OnShell func(context.Context, *skerryv1.RunShellRequest) (*skerryv1.Execution, error)
 	// OnFollow, when set, replaces FollowExecutionLogs.
@@ -44,6 +47,7 @@ type Runner struct {
 
 	mu         sync.Mutex
 	instances  map[string]*skerryv1.Instance
+	starts     []*skerryv1.Instance
 	imageLists int
 	number     uint32
 	attached   int
@@ -85,6 +89,7 @@ func (r *Runner) Run(ctx context.Context, endpoint, token string) error {
 		Endpoints: []string{endpoint},
 		Token:     func() (string, error) { return token, nil },
 		Name:      r.Info.GetName(),
+		Dial:      r.Dial,
 	}, r.Handler(ctx), slog.New(slog.DiscardHandler))
 }
 
@@ -206,7 +211,7 @@ func (c control) WatchWorkspaces(ctx context.Context, _ *connect.Request[skerryv
 	c.mu.Lock()
 	c.watchers[ch] = true
 	if len(c.instances) > 0 { // they may have started since Attach
-		ch <- &skerryv1.WatchWorkspacesResponse{Inventory: true, Instances: c.instanceReport()}
+		ch <- c.inventory()
 	}
 	if c.last != nil {
 		ch <- c.last

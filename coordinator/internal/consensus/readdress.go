@@ -14,7 +14,8 @@ import (
 // (updateLastAppended and handleStaleTerm, up to 1.8.0). A replyGate keeps the two apart.
 type replyGate struct {
 	// change is held while the record is rewritten. Replies wait for it.
-	change sync.RWMutex
+	// It is no mutex, because it is held across timers, which would stop a virtual clock.
+	change chan struct{}
 	// reading is true from such a reply until the same goroutine's next request.
 	reading atomic.Bool
 }
@@ -25,9 +26,14 @@ type replyGates struct{ byID sync.Map }
 func (g *replyGates) of(id raft.ServerID) *replyGate {
 	gate, found := g.byID.Load(id)
 	if !found {
-		gate, _ = g.byID.LoadOrStore(id, new(replyGate))
+		gate, _ = g.byID.LoadOrStore(id, &replyGate{change: make(chan struct{}, 1)})
 	}
 	return gate.(*replyGate) //nolint:forcetypeassert // stored above
+}
+
+func (g *replyGate) lock() (unlock func()) {
+	g.change <- struct{}{}
+	return func() { <-g.change }
 }
 
 // pass sends a request and holds its reply during a change of address.
@@ -40,8 +46,7 @@ func (g *replyGate) pass(req *raft.AppendEntriesRequest, resp *raft.AppendEntrie
 		return err
 	}
 	if resp.Term > req.Term || resp.Success && len(req.Entries) > 0 {
-		g.change.RLock()
-		defer g.change.RUnlock()
+		defer g.lock()()
 		g.reading.Store(true)
 	}
 	return nil
@@ -56,8 +61,7 @@ func (n *Node) SetAddress(ctx context.Context, id raft.ServerID, address raft.Se
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	gate := n.gates.of(id)
-	gate.change.Lock()
-	defer gate.change.Unlock()
+	defer gate.lock()()
 	// A leader sends the next request within twice its commit timeout.
 	for gate.reading.Load() && ctx.Err() == nil && n.Raft.State() == raft.Leader {
 		time.Sleep(time.Millisecond)

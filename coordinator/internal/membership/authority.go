@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"time"
@@ -100,6 +101,8 @@ type Authority struct {
 	Name     string
 	DataDir  string
 	Hosts    []string
+	// Dial reaches the other coordinators; nil: TCP.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 }
 
 // InitAuthority sees to it that the state has an authority and this coordinator,

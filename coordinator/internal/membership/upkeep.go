@@ -119,5 +119,5 @@ func (a *Authority) KeepIdentity(ctx context.Context, endpoints func() []string)
 	var work sync.WaitGroup
 	defer work.Wait()
 	work.Go(func() { a.wakeOnRotation(ctx, wake) })
-	enroll.Keep(ctx, a.Identity, enroll.Config{Endpoints: endpoints, Name: a.Name, Hosts: a.Hosts, Logger: a.Logger}, wake)
+	enroll.Keep(ctx, a.Identity, enroll.Config{Endpoints: endpoints, Name: a.Name, Hosts: a.Hosts, Logger: a.Logger, Dial: a.Dial}, wake)
 }
