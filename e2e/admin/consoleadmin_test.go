@@ -17,7 +17,7 @@ import (
 
 func TestConsoleAdministration(t *testing.T) {
 	t.Parallel()
-	d := devtest.New(t)
+	d := devtest.New(t, "SKERRY_COORDINATOR_RUNNER_GRACE=1h") // a runner that restarts slowly is not down
 	admin := d.Visitor(t, d.Ready.Token)
 	ann, annToken := d.Agent("ann")
 	bob, bobToken := d.Agent("bob")

@@ -61,7 +61,7 @@ func newCluster(t *testing.T, bin string, more map[string]string) *cluster {
 	c.admin = strings.TrimSpace(readFile(t, c.dir+"/c1/admin.token"))
 	c.write("r1.token", c.skerry(c.admin, "cluster", "join-token", "--runner"))
 	c.write("r2.token", c.skerry(c.admin, "token", "create", "--runner", "r2"))
-	c.startRunners()
+	c.awaitRunners(c.launchRunners())
 	return c
 }
 
@@ -71,12 +71,20 @@ func (c *cluster) write(name, text string) {
 
 // start runs a daemon and waits until it is ready.
 func (c *cluster) start(program, name string) {
+	c.awaitStatus(c.launch(program, name), name, "/readyz")
+}
+
+func (c *cluster) launch(program, name string) *exec.Cmd {
 	cmd := exec.Command(filepath.Join(c.bin, program), "--config", filepath.Join(c.dir, name+".yaml"))
 	cmd.Stderr = new(bytes.Buffer)
 	check(c.t, cmd.Start())
 	c.daemons = append(c.daemons, cmd)
-	waittest.WhileRunning(c.t, cmd.Process, name+" is ready", func() error {
-		res, err := http.Get(c.metrics[name] + "/readyz")
+	return cmd
+}
+
+func (c *cluster) awaitStatus(cmd *exec.Cmd, name, path string) {
+	waittest.WhileRunning(c.t, cmd.Process, path+" of "+name, func() error {
+		res, err := http.Get(c.metrics[name] + path)
 		if err != nil {
 			return err
 		}
@@ -88,11 +96,21 @@ func (c *cluster) start(program, name string) {
 	})
 }
 
-func (c *cluster) startRunners() {
+// launchRunners returns when all runners have opened their data. They need no coordinator for that.
+func (c *cluster) launchRunners() map[string]*exec.Cmd {
+	runners := map[string]*exec.Cmd{}
 	for _, name := range c.runners {
-		c.start("runnerd", name)
+		runners[name] = c.launch("runnerd", name)
 	}
-	for _, name := range c.runners {
+	for name, cmd := range runners {
+		c.awaitStatus(cmd, name, "/healthz")
+	}
+	return runners
+}
+
+func (c *cluster) awaitRunners(runners map[string]*exec.Cmd) {
+	for name, cmd := range runners {
+		c.awaitStatus(cmd, name, "/readyz")
 		c.await(name+` +up`, c.admin, "runner", "list")
 	}
 }
@@ -125,12 +143,15 @@ func (c *cluster) abandonOnFailure(agent string) {
 	})
 }
 
-// upgrade restarts the daemons from bin with the same configuration and data.
+// upgrade restarts the daemons from bin with the same configuration and data. The coordinator starts last,
+// because it gives up a rank whose runner is missing for 20 s, and a runner can take that long on a busy host.
 func (c *cluster) upgrade(bin string) {
 	c.stop()
 	c.bin = bin
+	runners := c.launchRunners()
 	c.start("coordinator", "c1")
-	c.startRunners()
+	c.daemons = slices.Concat(c.daemons[len(runners):], c.daemons[:len(runners)]) // it stops last too
+	c.awaitRunners(runners)
 }
 
 func (c *cluster) command(token string, args ...string) *exec.Cmd {

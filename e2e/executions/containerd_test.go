@@ -104,6 +104,8 @@ func TestI3ContainerdRunsOnceUnderKills(t *testing.T) {
 		time.Sleep(time.Duration(r*150/rounds) * time.Millisecond) // varies the point of the kill
 		d.Kill()
 		d.Start()
+		// A sandbox's set-up needs the daemon, and fails after a minute. It must not span several slow restarts.
+		d.Admin().Wait(t, ids[3*r])
 	}
 	c := d.Admin()
 	for _, id := range ids {
