@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	asOtherUser = "setpriv --reuid 54391 --regid 54391 --clear-groups "
+	asOtherUser     = "setpriv --reuid 54391 --regid 54391 --clear-groups "
+	pythonWithHTTPX = "/opt/skerry-tools/mcp1/bin/python"
 	// pythonCall makes a call with each Python client.
-	pythonCall = `PYTHONPYCACHEPREFIX=$HOME/cache PYTHONPATH=$PYTHON_CLIENT python3 -c 'import asyncio, skerry
+	pythonCall = `PYTHONPATH=$PYTHON_CLIENT ` + pythonWithHTTPX + ` -c 'import asyncio, skerry
 async def call(): print((await skerry.AsyncClient().tokens.get_own_token()).token.subject)
 try: print(skerry.Client().tokens.get_own_token().token.subject)
 finally: asyncio.run(call())'`
@@ -41,18 +42,17 @@ func userShell(t *testing.T, d *devtest.Dev) func(line string) (string, error) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to act as another user")
 	}
-	wheels, _ := filepath.Glob(devtest.ClientTools + "/wheels/*-none-any.whl") // the pattern is valid
-	_, err := os.Stat(devtest.ClientTools + "/wheels")
+	_, err := os.Stat(pythonWithHTTPX)
 	suitetest.Require(t, "the Python client's dependencies", err)
-	source, err := filepath.Abs("../../deploy/python/src")
-	if err != nil {
+	source := t.TempDir() // Python saves its bytecode in this copy
+	if err := os.CopyFS(source, os.DirFS("../../deploy/python/src")); err != nil {
 		t.Fatal(err)
 	}
 	home := t.TempDir()
 	return func(line string) (string, error) {
 		cmd := exec.CommandContext(waittest.Context(t), "sh", "-ec", line)
 		cmd.Dir = d.Dir
-		cmd.Env = append(d.Env(), "HOME="+home, "SUDO_UID=", "PATH="+devtest.BinDir+":"+os.Getenv("PATH"), "PYTHON_CLIENT="+strings.Join(append(wheels, source), ":"))
+		cmd.Env = append(d.Env(), "HOME="+home, "SUDO_UID=", "PATH="+devtest.BinDir+":"+os.Getenv("PATH"), "PYTHON_CLIENT="+source)
 		out, err := cmd.CombinedOutput()
 		return string(out), err
 	}
