@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 const runOnce = `run() { docker run --rm "$@"; }; `
@@ -31,13 +32,22 @@ var mountCases = map[string][]string{
 		mv d f; ln -s ~/.config/skerry d; fails docker start -a $c; rm d; mv e d; docker start -a $c`, "/d/old\n/d/*\n/d/new\n", "credentials", "/d/old\n"},
 	"chips": {`c=$(docker run -d --gpus 1 -u $UID:$UID -v $PWD:/w -v $OTHERS/group:/g $IMAGE sleep 1000)
 		docker exec $c sh -c 'echo exec | tee /g/exec >/w/f'; run --gpus 1 -v $PWD:/w $IMAGE sh -c 'echo main >>/w/f'; cat f $OTHERS/group/exec`, "exec\nmain\nexec\n"},
-	"many": {`for i in $(seq 300); do echo $i >$i; binds[i]=-v$PWD/$i:/in/$i:ro; done
-		run ${binds[@]} $IMAGE sh -c 'cat /in/* | wc -l'`, "300\n"},
+}
+
+// checkManyBinds is slow, so only one of the sites runs it in CI.
+func checkManyBinds(t *testing.T, s dockertest.Site, users dockertest.Users, sites []dockertest.Users) {
+	for _, name := range suitetest.Share([]string{"many"}, users, sites) {
+		t.Run(name, func(t *testing.T) {
+			s.In(t).Expect(runOnce+`for i in $(seq 300); do echo $i >$i; binds[i]=-v$PWD/$i:/in/$i:ro; done
+				run ${binds[@]} $IMAGE sh -c 'cat /in/* | wc -l'`, "300\n")
+		})
+	}
 }
 
 func TestDockerClientsMountWithTheirUsersRights(t *testing.T) {
 	t.Parallel()
-	for _, users := range []dockertest.Users{dockertest.RootDaemon, dockertest.OneID, dockertest.IDRange} {
+	sites := []dockertest.Users{dockertest.RootDaemon, dockertest.OneID, dockertest.IDRange}
+	for _, users := range sites {
 		t.Run(string(users), func(t *testing.T) {
 			s := dockertest.Config{Users: users, DevArgs: []string{"--fake-npus", "1"}}.Start(t)
 			s.Env = append(s.Env, "OTHERS="+anotherUsersFiles(t), "DEV="+s.Machines.D.Dir)
@@ -48,6 +58,7 @@ func TestDockerClientsMountWithTheirUsersRights(t *testing.T) {
 			for name, c := range mountCases {
 				t.Run(name, func(t *testing.T) { s.In(t).Expect(runOnce+c[0], c[1:]...) })
 			}
+			checkManyBinds(t, s, users, sites)
 			checkGroups(s, users)
 			s.Expect(`docker rm -f $(docker create $IMAGE true >/dev/null; docker ps -aq); echo grants $(ls ~/.config/skerry/binds).`, "grants .\n")
 			if log := s.Log.String(); strings.Count(log, "bind mounts are") != 1 || !strings.Contains(log, "are mounted") {

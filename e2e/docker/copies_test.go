@@ -45,18 +45,19 @@ var copyCases = map[string][]string{
 	"start during a conflict": {`echo old >f; c=$(docker run -d -v $PWD:/w $IMAGE sh -c 'echo container >/w/f; echo up; sleep 1000')
 		until docker logs $c | grep up; do sleep 0.1; done; echo client >f; fails run -v $PWD:/w:ro $IMAGE cat /w/f
 		mv f mine; run -v $PWD:/w:ro $IMAGE cat /w/f /w/mine`, "125 ", "conflict", "container\nclient\n"},
-	"many":        mountCases["many"],
 	"credentials": {`run -v $HOME:/h:ro $IMAGE sh -c 'echo found $(find /h -name "*.user" -o -name containers).'`, "found .\n"},
 }
 
 func TestDockerClientsMountCopies(t *testing.T) {
 	t.Parallel()
-	for _, users := range []dockertest.Users{dockertest.Root, dockertest.OneID} {
+	sites := []dockertest.Users{dockertest.Root, dockertest.OneID}
+	for _, users := range sites {
 		t.Run(string(users), func(t *testing.T) {
 			s := siteWithCopies(t, users)
 			for name, c := range copyCases {
 				t.Run(name, func(t *testing.T) { s.In(t).Expect(runOnce+c[0], c[1:]...) })
 			}
+			checkManyBinds(t, s, users, sites)
 			copies := `$(find ` + s.Machines.D.Dir + ` -maxdepth 5 -name '@copy-*' 2>&- | head -1 | wc -l)`
 			s.Expect(`echo listed $(docker volume ls -q) `+copies+`; docker rm -f $(docker ps -aq); echo left `+copies, "listed vol 1\n", "left 0\n")
 		})

@@ -2,15 +2,18 @@ package docker
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
 	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // ownerPrelude defines "inside", which runs its input in a container with the current directory, and "foreign".
@@ -92,12 +95,14 @@ func TestDockerClientsUserStaysTheOwner(t *testing.T) {
 	t.Parallel()
 	const largeUID = 1_500_000_123
 	image := imagetest.Debian(t).With(t, become(t, "become", runtime.GOARCH), become(t, "become32", map[string]string{"amd64": "386", "arm64": "arm64"}[runtime.GOARCH]))
+	uids := []int{devtest.OrdinaryUID, largeUID}
 	for _, users := range []dockertest.Users{dockertest.RootDaemon, dockertest.IDRange} {
-		for _, uid := range []int{devtest.OrdinaryUID, largeUID} {
+		for _, uid := range uids {
 			t.Run(fmt.Sprint(users, "-", uid), func(t *testing.T) {
 				s := dockertest.Config{Users: users, UID: uid, DevArgs: []string{"--fake-npus", "1"}}.Start(t)
 				s.Load("debian:latest", image)
-				for name, c := range ownerCases {
+				for _, name := range suitetest.Share(slices.Sorted(maps.Keys(ownerCases)), uid, uids) {
+					c := ownerCases[name]
 					t.Run(name, func(t *testing.T) { s.In(t).Expect(ownerPrelude+c[0], c[1:]...) })
 				}
 				if uid != largeUID { // no file or user of a container has that number

@@ -92,12 +92,17 @@ func TestDockerClientsI7ARootDaemonRefusesADenial(t *testing.T) {
 
 func TestDockerClientsI7NoUserOfAContainerHasMoreRights(t *testing.T) {
 	t.Parallel()
-	for _, users := range []dockertest.Users{dockertest.RootDaemon, dockertest.OneID, dockertest.IDRange} {
+	sites := []dockertest.Users{dockertest.RootDaemon, dockertest.OneID, dockertest.IDRange}
+	var seeds []uint64
+	for seed := range suitetest.Size[uint64](18, 200) {
+		seeds = append(seeds, seed)
+	}
+	for _, users := range sites {
 		t.Run(string(users), func(t *testing.T) {
 			s := dockertest.Config{Users: users, Env: []string{"SKERRY_DOCKER_BINDS=mount", "PROBE=" + probeRights}}.Start(t)
 			s.Shell(`docker pull -q $IMAGE`)
 			mounted := 0
-			for seed := range suitetest.Size[uint64](16, 200) {
+			for _, seed := range suitetest.Share(seeds, users, sites) {
 				t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 					// With a range, the user can take the subordinate ids on the host too.
 					if newRightsTree(seed, users != dockertest.IDRange).compare(s.In(t), users == dockertest.RootDaemon) {

@@ -26,12 +26,15 @@ var (
 // script is a bash script for Docker's clients. It starts in an empty directory, and must succeed.
 type script struct{ name, text string }
 
+// sites are the kinds of site. In CI, each script runs on one of them with mounted binds, and on one with copied binds.
+var sites = []dockertest.Users{dockertest.Root, dockertest.OneID, dockertest.RootDaemon}
+
 func TestDockerClientsGetDockersResults(t *testing.T) {
 	devtest.RequireOffline(t)
 	full := "FULL=" + fullDirectory(t)
 	docker := reference{dockertest.Reference(t, full), map[script]string{}}
 	docker.shell.Load("box:latest", image(t))
-	for _, users := range []dockertest.Users{dockertest.Root, dockertest.OneID, dockertest.RootDaemon} {
+	for _, users := range sites {
 		for _, binds := range []string{"mount", "copy"} {
 			t.Run(string(users)+"-"+binds, func(t *testing.T) {
 				site := dockertest.Config{Users: users, Env: []string{"SKERRY_DOCKER_BINDS=" + binds, full}}.Start(t)
@@ -90,17 +93,35 @@ func fixedScripts(t *testing.T, users dockertest.Users, binds string) (scripts [
 	archive, err := txtar.ParseFile("testdata/cases.txtar")
 	check(t, err)
 	applies := map[string]bool{"": true, "mount": binds == "mount", "copy": binds == "copy", "range": users != dockertest.OneID, "owner": keepsOwner(users, binds)}
+	share := suitetest.Share(archive.Files, users, sitesFor(binds))
 	for _, f := range archive.Files {
 		name, condition, _ := strings.Cut(f.Name, " if ")
 		wanted, known := applies[condition]
 		if !known {
 			t.Fatalf("%s: unknown condition", f.Name)
 		}
-		if wanted {
+		needsCertainSites := condition == "range" || condition == "owner"
+		inShare := slices.ContainsFunc(share, func(g txtar.File) bool { return g.Name == f.Name })
+		if wanted && (inShare || needsCertainSites) {
 			scripts = append(scripts, script{name, string(f.Data)})
 		}
 	}
 	return scripts
+}
+
+// sitesFor has another order for copies, so that a script meets two kinds of site.
+func sitesFor(binds string) []dockertest.Users {
+	if binds == "copy" {
+		return slices.Concat(sites[1:], sites[:1])
+	}
+	return sites
+}
+
+func allSeeds() (all []uint64) {
+	for i := range *seeds {
+		all = append(all, *firstSeed+i)
+	}
+	return all
 }
 
 // keepsOwner reports whether a bind belongs to the user's uid in the container, as with a root Docker daemon, and not to root.
@@ -112,7 +133,7 @@ func keepsOwner(users dockertest.Users, binds string) bool {
 var keepFileCapabilities = strings.NewReplacer("--cap-drop ALL", "--cap-drop ALL --cap-add CHOWN --cap-add DAC_OVERRIDE --cap-add FOWNER", "--cap-drop CHOWN", "--cap-drop KILL")
 
 func generatedScripts(users dockertest.Users, binds string) (scripts []script) {
-	for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+	for _, seed := range suitetest.Share(allSeeds(), users, sitesFor(binds)) {
 		text := generate(seed, binds == "mount")
 		if keepsOwner(users, binds) {
 			text = keepFileCapabilities.Replace(text)

@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // signalGenerator writes a script that signals, stops and restarts one container. It knows the
@@ -30,11 +31,12 @@ func TestDockerClientsGetDockersResultsForSignals(t *testing.T) {
 	devtest.RequireOffline(t)
 	docker := reference{dockertest.Reference(t), map[script]string{}}
 	docker.shell.Load("box:latest", image(t))
-	for _, users := range []dockertest.Users{dockertest.Root, dockertest.OneID} {
+	sites := []dockertest.Users{dockertest.Root, dockertest.OneID}
+	for _, users := range sites {
 		t.Run(string(users), func(t *testing.T) {
 			site := dockertest.Config{Users: users}.Start(t)
 			site.Load("box:latest", image(t))
-			for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+			for _, seed := range suitetest.Share(allSeeds(), users, sites) {
 				s := script{fmt.Sprint("seed", seed), generateSignals(seed)}
 				t.Run(s.name, func(t *testing.T) { s.compare(t, docker.result(t, s), site.In(t)) })
 			}

@@ -9,6 +9,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
 	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/suitetest"
 )
 
 // In these scripts, containers with several users share one bind. $OWNER is the client's uid with Skerry, and
@@ -86,11 +87,12 @@ func TestDockerClientsGetDockersResultsWithUsers(t *testing.T) {
 	box := image(t).With(t, imagetest.Program(t, "setpriv")...).With(t, imagetest.Program(t, "chroot")...)
 	docker := reference{dockertest.Reference(t), map[script]string{}}
 	docker.shell.Load("box:latest", box)
-	for _, users := range []dockertest.Users{dockertest.RootDaemon, dockertest.IDRange, dockertest.OneID} {
+	sites := []dockertest.Users{dockertest.RootDaemon, dockertest.IDRange, dockertest.OneID}
+	for _, users := range sites {
 		t.Run(string(users), func(t *testing.T) {
 			site := dockertest.Config{Users: users, Env: []string{"SKERRY_DOCKER_BINDS=mount"}}.Start(t)
 			site.Load("box:latest", box)
-			for seed := *firstSeed; seed < *firstSeed+*seeds; seed++ {
+			for _, seed := range suitetest.Share(allSeeds(), users, sites) {
 				// Busybox's shell would run its own programs of these names.
 				text := strings.NewReplacer("setpriv", "/bin/setpriv", "chroot", "/bin/chroot").Replace(generateWithUsers(seed, users == dockertest.OneID))
 				s := script{fmt.Sprint("seed", seed), text}
