@@ -79,7 +79,7 @@ lint: bin/tools/golangci-lint ## Check style, import rules and common mistakes
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
 	@deploy/scripts/setup.sh lint
 	@deploy/scripts/lint-scripts.sh
-	@bin/tools/golangci-lint run $(PACKAGES)
+	@GOGC=$${GOGC:-200} bin/tools/golangci-lint run $(PACKAGES)
 
 # Many tests wait for disks, elections and processes, so more packages and tests
 # run concurrently than there are CPUs. The longest packages start first.
@@ -91,7 +91,9 @@ LONGEST := $(if $(filter ./...,$(PACKAGES)),./sandbox ./cas ./runnerd ./coordina
 # As root, a missing prerequisite fails a test, and each package gets its own namespaces.
 # An ordinary user's test skips.
 ISOLATE = $(if $(shell deploy/scripts/isolate.sh true 2>/dev/null && echo yes),-exec '$(CURDIR)/deploy/scripts/isolate.sh')
-RUN_TESTS = $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_BIN='$(CURDIR)/bin' \
+# Each also gets its own /tmp, except in the runs of all packages, most of which would take less time than that mount.
+OWN_TMP = 1
+RUN_TESTS = $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_OWN_TMP=$(OWN_TMP) SKERRY_BIN='$(CURDIR)/bin' \
 	bin/testrun -label $@ $(ISOLATE) -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout $(TEST_TIMEOUT)
 # make test-all runs these last. They need Slurm, Chromium, Node, other
 # projects' SDKs or R, or they spend their time in pip, uv and conda.
@@ -114,6 +116,8 @@ SAMPLE = $(if $(RUN),,1)
 # Property tests get a random seed only in the long suites.
 test test-all quick race: export RAPID_SEED ?= 1
 RUN_SAMPLE = SKERRY_SAMPLE='$(SAMPLE)' $(RUN_TESTS) -tags '$(TAGS)' $(if $(RUN),-name '$(value RUN)',-skip '^$(TOOL_TESTS)$$')
+# By default, each program with the race detector sleeps for a second when it exits.
+RUN_RACE = CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE" $(RUN_TESTS) -race
 # Tests that the caller selects run regardless of deploy/testrun/split.txt.
 SELECTED := $(RUN)$(TAGS)$(filter-out ./...,$(PACKAGES))
 
@@ -125,12 +129,15 @@ build-tests: build build-testrun
 	@deploy/scripts/fetch-modules.sh
 
 .PHONY: test
+test: OWN_TMP = $(if $(SELECTED),1)
 test: $(if $(SELECTED),build-tests,build build-testrun) ## Run the unit tests and one journey for each feature (RUN=NAME or PACKAGES=./cas for any test)
 	@deploy/scripts/setup.sh test
 	@go mod download
 	@$(RUN_SAMPLE) $(if $(SELECTED),,-part short) $(LONGEST) $(PACKAGES)
 
 .PHONY: test-all
+# These tests start daemons, which use CPU time while they wait for their turn.
+test-all: TEST_JOBS = $(shell echo $$(($$(nproc) + 2)))
 test-all: setup build-tests ## Run the other tests of CI: faults, old releases, SDKs and installers (installs them)
 	@$(RUN_SAMPLE) -part rest $(LONGEST) $(PACKAGES)
 	@$(if $(SELECTED),,$(MAKE) --no-print-directory -o setup -o build-tests test-tools)
@@ -160,8 +167,9 @@ test-long: ## Run the suites that are too slow for CI (SUITE=NAME for one of tho
 # These tests mostly compute. More concurrent packages would only make each test slower. The longest starts first.
 test-tools: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
 test-tools: setup build-tests #: Run the tests with Slurm, a browser, SDKs and package installers (installs them)
-	@$(RUN_TESTS) -part short,rest -run '^$(TOOL_TESTS)$$' -skip '^$(HEAVY_TESTS)$$' ./e2e/dockerdiff/ $(filter-out ./runnerd/ ./e2e/dockerdiff/,$(call packages_with,$(TOOL_TESTS)))
-	@CGO_ENABLED=1 $(RUN_TESTS) -race -part short,rest -run '^$(TOOL_TESTS)$$' -skip '^$(HEAVY_TESTS)$$' ./runnerd
+	@SKERRY_SAMPLE='$(SAMPLE)' $(RUN_TESTS) -part short,rest -run '^$(TOOL_TESTS)$$' -skip '^$(HEAVY_TESTS)$$' \
+		./e2e/dockerdiff/ ./e2e/docker/ ./envmgr/rlang/ $(filter-out ./runnerd/,$(call packages_with,$(TOOL_TESTS)))
+	@$(RUN_RACE) -part short,rest -run '^$(TOOL_TESTS)$$' -skip '^$(HEAVY_TESTS)$$' ./runnerd
 	@$(RUN_TESTS) -label test-heavy -p 1 -parallel 1 -part short,rest -run '^$(HEAVY_TESTS)$$' $(call packages_with,$(HEAVY_TESTS))
 
 test-slow: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
@@ -255,14 +263,18 @@ test-hosts: #: Test the sandbox with other bubblewrap builds and Linux 4.19's sy
 	@deploy/scripts/test-hosts.sh
 
 .PHONY: race
-RACE ?= ./runnerd ./coordinator/... ./runnerd/... ./internal/adapter/... ./npu ./envmgr/... ./proto/... ./config/... ./client/... ./cmd/...
+# The detector needs two goroutines, so it gets the packages whose code or tests start or synchronize some. The longest start first.
+DAEMON_DIRS := coordinator runnerd internal/adapter npu/*.go envmgr proto config client cmd
+CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' '^\s*go \w|\.Go\b|AfterFunc|"sync["/]' $(DAEMON_DIRS:%=./%))))
+RACE ?= ./coordinator ./cmd/runnerd ./runnerd $(filter $(call packages_with,Test\w+),$(CONCURRENT))
 # These check large inputs or repeat a step many times, which the detector makes slow. They run without it in CI.
-NO_RACE_TESTS := Test(I3KilledAtEveryStep\w*|F34\w*|EveryLargeResultIsBounded\w+|NewRemediesNameAnAction|StatusLists|F11LogsAreWholeAcrossEdges|FlippedRaftFileNeverPanics|KillNineOfATransfer|ArtifactLimits|PropertyCoversEveryCommandAndTable|I10GzipBombIsCutOff|LongChainOfSnapshotsIsSquashed|AnUnlistedDirectoryKeepsItsMode)
+NO_RACE_TESTS := Test(I3KilledAtEveryStep\w*|F34\w*|EveryLargeResultIsBounded\w+|NewRemediesNameAnAction|StatusLists|F11LogsAreWholeAcrossEdges|FlippedRaftFileNeverPanics|KillNineOfATransfer|ArtifactLimits|PropertyCoversEveryCommandAndTable|I10GzipBombIsCutOff|LongChainOfSnapshotsIsSquashed|AnUnlistedDirectoryKeepsItsMode|LiveReadsMatchCommittedReads|I7LiveReadsUnderASwappingProcess|AnUploadIsRepeatedIfItWasKept|RecipeIsTheTrueAuthorOrUnknown|ArchivesAreConvertedThroughInterruptions|UploadsThatSkopeoWrites|CountLimits|PowerLossReplacesAndDeletesNothing)
 race: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
 race: TEST_PARALLEL = 2
+race: OWN_TMP =
 race: build-tests ## Run the daemons' tests under the race detector (RACE=./... for all; needs a C compiler)
 	@deploy/scripts/setup.sh test
-	@CGO_ENABLED=1 $(RUN_TESTS) -race -skip '^($(NO_RACE_TESTS)|$(TOOL_TESTS))$$' $(RACE)
+	@SKERRY_SAMPLE='$(SAMPLE)' $(RUN_RACE) -skip '^($(NO_RACE_TESTS)|$(TOOL_TESTS))$$' $(RACE)
 
 .PHONY: cross
 cross: ## Check that the client compiles for macOS and Windows
@@ -349,6 +361,13 @@ dev: setup-demo build ## Run a coordinator and a runner here until interrupted
 
 .PHONY: check
 check: lint test ## Everything that must pass before a commit
+
+# The tests of other hosts run one at a time, and leave a CPU to the static checks.
+.PHONY: ci-first ci-static
+ci-first:
+	@$(MAKE) --no-print-directory -j2 test-hosts ci-static
+ci-static:
+	@for check in lint compat cross; do $(MAKE) --no-print-directory $$check || exit; done
 
 .PHONY: ci
 ci: ## What CI runs

@@ -2,7 +2,12 @@
 # Runs a command in new mount and network namespaces. Needs root.
 # The command has loopback only and cannot see the host's containerd. Its ports
 # and mounts cannot collide with those of a test package that runs concurrently.
+# With SKERRY_OWN_TMP=1, it also gets its own /tmp; see own-tmp.sh.
 set -euo pipefail
+if [ -n "${SKERRY_OWN_TMP:-}" ]; then
+	unset SKERRY_OWN_TMP
+	set -- "$(dirname "$0")/own-tmp.sh" "$@"
+fi
 # shellcheck disable=SC2016 # the inner shell expands these
 exec unshare --mount --net bash -ec '
 	PATH=$PATH:/usr/sbin:/sbin ip link set lo up

@@ -7,6 +7,8 @@ cd "$(dirname "$0")/../.."
 baseline=e9883f8
 tools=/opt/skerry-tools/lint/bin
 config=deploy/python/pyproject.toml
+# Outside the checkout, so that a new clone need not analyze the libraries again.
+cache=${XDG_CACHE_HOME:-$HOME/.cache}/skerry/mypy
 
 git cat-file -e "$baseline^{commit}" || { echo "lint: commit $baseline is missing; run git fetch --unshallow" >&2; exit 1; }
 added=$(git -c core.quotePath=off diff --name-only --find-renames --diff-filter=A "$baseline" && git -c core.quotePath=off ls-files --others --exclude-standard)
@@ -31,7 +33,7 @@ if [ ${#python[@]} -gt 0 ]; then # the configuration's paths are relative to its
 	env -C "${config%/*}" $tools/ruff check --quiet --no-cache --config "$PWD/$config" "${python[@]/#/$PWD/}" || status=1
 fi
 for file in "${typed[@]}"; do # one by one, because scripts in different directories may share a name
-	MYPYPATH=deploy/python/src $tools/mypy --config-file $config --cache-dir bin/mypy-cache --follow-imports silent --no-error-summary "$file" || status=1
+	MYPYPATH=deploy/python/src $tools/mypy --config-file $config --cache-dir "$cache/scripts" --follow-imports silent --no-error-summary "$file" || status=1
 done
 
 [[ $# -eq 0 || $* =~ deploy/python/|e2e/clients/ ]] || exit $status
@@ -39,6 +41,6 @@ cd deploy/python
 $tools/python -B unasync.py --check || status=1
 $tools/ruff check --quiet --no-cache --config pyproject.toml . ../../e2e/clients || status=1
 $tools/ruff format --diff --quiet --no-cache --config pyproject.toml . ../../e2e/clients || status=1
-$tools/mypy --cache-dir ../../bin/mypy-cache --no-error-summary src tests unasync.py examples/analysis.py examples/many.py || status=1
+$tools/mypy --cache-dir "$cache/client" --no-error-summary src tests unasync.py examples/analysis.py examples/many.py || status=1
 echo "lint: checked the Python client, ${#shell[@]} shell and ${#python[@]} Python files"
 exit $status

@@ -70,7 +70,7 @@ fi
 [ -x $conda/bin/bwrap ] || install_conda
 check_bubblewrap $debian/usr/bin
 check_bubblewrap $conda/bin
-check "as a user with subuid" $debian/usr/bin ./sandbox.test -test.run InstancesAsAnOrdinaryUser
+SKERRY_SAMPLE=${SAMPLE-1} check "as a user with subuid" $debian/usr/bin ./sandbox.test -test.run InstancesAsAnOrdinaryUser
 check "instances with Linux 4.19's calls" $debian/usr/bin ./oldkernel ./sandbox.test -test.run 'InstanceRoot|I1Instance'
 check "containerd and Linux 4.19's calls" $debian/usr/bin ./oldkernel ./sandbox.test -test.run 'Conformance|I7Sealed'
 check "supervisor with Linux 4.19's calls" $conda/bin ./oldkernel ./supervisor.test -test.run 'Guest|ShimKilled|RecycledPid|F01|F08|F09'
