@@ -55,22 +55,23 @@ func (f *fleet) attach(r *coordinatortest.Runner, endpoints ...string) (stop fun
 		endpoints = f.endpoints()
 	}
 	trust := (&cluster{Coordinator: f.leader().Coordinator, t: f.t}).trust()
-	stop = f.link(r, link.RunConfig{Endpoints: endpoints, Token: func() (string, error) { return token, nil }, TLS: trust})
+	cfg := link.RunConfig{Dial: f.dialer(name), Name: name, Endpoints: endpoints, Token: func() (string, error) { return token, nil }, TLS: trust}
+	stop = f.background(func(ctx context.Context) error {
+		return link.Run(ctx, cfg, r.Handler(ctx), slog.New(slog.DiscardHandler))
+	})
 	f.awaitRunner(name)
 	return stop
 }
 
-// link keeps a runner connected until stop.
-func (f *fleet) link(r *coordinatortest.Runner, cfg link.RunConfig) (stop func()) {
-	cfg.Name = r.Info.GetName()
-	cfg.Dial = f.dialer(cfg.Name)
+// background runs a daemon until stop, or until the test ends.
+func (f *fleet) background(run func(context.Context) error) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- link.Run(ctx, cfg, r.Handler(ctx), slog.New(slog.DiscardHandler)) }()
+	go func() { done <- run(ctx) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; err != nil {
-			f.t.Errorf("runner %s: %v", cfg.Name, err)
+			f.t.Error(err)
 		}
 	})
 	f.t.Cleanup(stop)

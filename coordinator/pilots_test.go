@@ -5,9 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"log/slog"
-	"net/http"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -26,55 +23,13 @@ import (
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
-
-// simulate serves one RPC from a function.
-func simulate[Req, Res any](mux *http.ServeMux, procedure string, f func(context.Context, *Req) *Res) {
-	mux.Handle(procedure, connect.NewUnaryHandler(procedure, func(ctx context.Context, req *connect.Request[Req]) (*connect.Response[Res], error) {
-		return connect.NewResponse(f(ctx, req.Msg)), nil
-	}))
-}
-
-func empty[Req, Res any](context.Context, *Req) *Res { return new(Res) }
 
 // simulatedRunner links a runner without data, until ctx ends or it is dismissed.
 func (k *cluster) simulatedRunner(ctx context.Context, id *pki.Identity, name string) error {
-	ctx, dismiss := context.WithCancel(ctx)
-	defer dismiss()
-	fake, mux := newNamed(name), http.NewServeMux()
-	fake.Info.StorageOnly = name == "store"
-	fake.Report(&skerryv1.WatchWorkspacesResponse{Inventory: true, Capacity: &skerryv1.Capacity{}})
-	mux.Handle("/", fake.Handler(ctx))
-	simulate(mux, rpc.HoldControlServiceListHeldProcedure, empty[skerryv1.ListHeldRequest, skerryv1.ListHeldResponse])
-	simulate(mux, rpc.ReclaimControlServiceEraseWorkspaceProcedure, empty[skerryv1.EraseWorkspaceRequest, skerryv1.EraseWorkspaceResponse])
-	simulate(mux, rpc.WorkspaceServiceListWorkspacesProcedure, empty[skerryv1.ListWorkspacesRequest, skerryv1.ListWorkspacesResponse])
-	simulate(mux, rpc.TransferControlServiceSetGrantKeysProcedure, empty[skerryv1.SetGrantKeysRequest, skerryv1.SetGrantKeysResponse])
-	simulate(mux, rpc.TransferControlServiceFenceWorkspacesProcedure, empty[skerryv1.FenceWorkspacesRequest, skerryv1.FenceWorkspacesResponse])
-	simulate(mux, rpc.StoreControlServiceCheckStoreProcedure, empty[skerryv1.CheckStoreRequest, skerryv1.CheckStoreResponse])
-	simulate(mux, rpc.TransferControlServiceOfferReplicaProcedure, func(context.Context, *skerryv1.OfferReplicaRequest) *skerryv1.OfferReplicaResponse {
-		return &skerryv1.OfferReplicaResponse{Bundle: strings.Repeat("0", 64)}
-	})
-	simulate(mux, rpc.TransferControlServiceAdoptWorkspaceProcedure, func(_ context.Context, req *skerryv1.AdoptWorkspaceRequest) *skerryv1.AdoptWorkspaceResponse {
-		return &skerryv1.AdoptWorkspaceResponse{Workspace: &skerryv1.Workspace{Id: req.Workspace, Epoch: req.Epoch, State: skerryv1.WorkspaceReady}}
-	})
-	simulate(mux, rpc.ReclaimControlServiceAwaitAgentIdleProcedure, func(context.Context, *skerryv1.AwaitAgentIdleRequest) *skerryv1.AwaitAgentIdleResponse {
-		return &skerryv1.AwaitAgentIdleResponse{Idle: true}
-	})
-	simulate(mux, rpc.PilotControlServicePollPilotProcedure, func(call context.Context, req *skerryv1.PollPilotRequest) *skerryv1.PollPilotResponse {
-		if req.WaitMs > 0 {
-			select {
-			case <-call.Done():
-			case <-ctx.Done():
-			}
-		}
-		return &skerryv1.PollPilotResponse{Allocation: &skerryv1.Allocation{Leaving: cmp.Or(req.Leave, req.Known.GetLeaving())}}
-	})
-	simulate(mux, rpc.PilotControlServiceDismissPilotProcedure, func(context.Context, *skerryv1.DismissPilotRequest) *skerryv1.DismissPilotResponse {
-		dismiss()
-		return &skerryv1.DismissPilotResponse{}
-	})
-	return link.Run(ctx, link.RunConfig{Dial: dial, Endpoints: []string{k.url}, Name: name, TLS: id.ClientTLS(pki.RoleCoordinator)}, mux, slog.New(slog.DiscardHandler))
+	h := newHost(name, 0)
+	h.Info.StorageOnly = name == "store"
+	return h.run(ctx, link.RunConfig{Dial: dial, Endpoints: []string{k.url}, Name: name, TLS: id.ClientTLS(pki.RoleCoordinator)})
 }
 
 // stateSize returns the records and bytes of a snapshot, without the fixed window of

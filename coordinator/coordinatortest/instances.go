@@ -11,7 +11,9 @@ import (
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -48,8 +50,10 @@ func (r *Runner) instanceReport() *skerryv1.InstanceReport {
 			a.Workspaces = append(a.Workspaces, i.GetWorkspace())
 		}
 	}
-	for name, a := range agents {
-		a.NamedVolumes = namedVolumes{Runner: r}.of(name)
+	for key := range r.volumes {
+		a := cmp.Or(agents[key.agent], &skerryv1.AgentInstances{Agent: key.agent})
+		a.NamedVolumes = append(a.NamedVolumes, key.name)
+		agents[key.agent] = a
 	}
 	report.Agents = slices.Collect(maps.Values(agents))
 	return report
@@ -66,8 +70,21 @@ func (r *Runner) inventory() *skerryv1.WatchWorkspacesResponse {
 	return &skerryv1.WatchWorkspacesResponse{Inventory: true, Instances: r.instanceReport(), Capacity: r.last.GetCapacity()}
 }
 
-// reportInstances needs mu. It drops the oldest report of a watcher that is behind.
+// reportInstances needs mu.
 func (r *Runner) reportInstances() {
+	if r.ReportLag == 0 {
+		r.sendInventory()
+		return
+	}
+	time.AfterFunc(r.ReportLag, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.sendInventory()
+	})
+}
+
+// sendInventory needs mu. It drops the oldest report of a watcher that is behind.
+func (r *Runner) sendInventory() {
 	for ch := range r.watchers {
 		if len(ch) == cap(ch) {
 			select {
@@ -83,8 +100,24 @@ func (r *Runner) reportInstances() {
 func (r *Runner) EndInstance(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.instances[id].State = skerryv1.InstanceStopped
+	end(r.instances[id], ending.Exited)
 	r.reportInstances()
+}
+
+// EndAllInstances stops the live instances for a cause of package ending.
+func (r *Runner) EndAllInstances(cause string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, i := range r.instances {
+		end(i, cause)
+	}
+	r.reportInstances()
+}
+
+func end(i *skerryv1.Instance, cause string) {
+	if i.GetState() != skerryv1.InstanceStopped {
+		i.State, i.Stopped, i.EndCause, i.EndOwner = skerryv1.InstanceStopped, timestamppb.Now(), cause, ending.Owner(cause)
+	}
 }
 
 // StartedInstances returns every instance that the runner has started, in order, as it was at its start.
@@ -139,6 +172,8 @@ func (s instances) StartInstance(_ context.Context, req *connect.Request[skerryv
 	i := &skerryv1.Instance{Id: ids.New(ids.Instance, s.number, time.Now()).String(), Agent: agent, Runner: s.Info.GetName(), State: skerryv1.InstanceRunning,
 		Spec: req.Msg.GetSpec(), IdempotencyKey: key, Workspace: req.Header().Get(skerryv1.HeaderWorkspace)}
 	s.instances[i.GetId()] = i
+	s.layers[i.GetId()] = &tree{}
+	s.createVolumes(i)
 	s.starts = append(s.starts, proto.CloneOf(i))
 	return connect.NewResponse(&skerryv1.StartInstanceResponse{Instance: s.changed(i)}), nil
 }
@@ -193,7 +228,7 @@ func (s instances) ResumeInstance(_ context.Context, req *connect.Request[skerry
 			full = s.refuseIfFull()
 		}
 		if full == nil {
-			i.State = skerryv1.InstanceRunning
+			i.State, i.Started, i.Stopped, i.EndCause, i.EndOwner = skerryv1.InstanceRunning, timestamppb.Now(), nil, "", ""
 		}
 	})
 	return connect.NewResponse(&skerryv1.ResumeInstanceResponse{Instance: i}), cmp.Or(err, full)
@@ -201,7 +236,10 @@ func (s instances) ResumeInstance(_ context.Context, req *connect.Request[skerry
 
 // StopInstance implements InstanceServiceHandler.
 func (s instances) StopInstance(_ context.Context, req *connect.Request[skerryv1.StopInstanceRequest]) (*connect.Response[skerryv1.StopInstanceResponse], error) {
-	i, err := s.with(req.Header(), req.Msg.GetInstanceId(), func(i *skerryv1.Instance) { i.State, i.Detail = skerryv1.InstanceStopped, req.Msg.GetReason() })
+	i, err := s.with(req.Header(), req.Msg.GetInstanceId(), func(i *skerryv1.Instance) {
+		end(i, ending.OfCall(req.Header()))
+		i.Detail = req.Msg.GetReason()
+	})
 	return connect.NewResponse(&skerryv1.StopInstanceResponse{Instance: i}), err
 }
 
@@ -303,12 +341,6 @@ func (r *Runner) ImageLists() int {
 	return r.imageLists
 }
 
-// ListInstanceFiles implements InstanceFileServiceHandler.
-func (s instances) ListInstanceFiles(_ context.Context, req *connect.Request[skerryv1.ListInstanceFilesRequest]) (*connect.Response[skerryv1.ListInstanceFilesResponse], error) {
-	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)
-	return connect.NewResponse(&skerryv1.ListInstanceFilesResponse{}), err
-}
-
 // GrepInstanceFiles implements InstanceSearchServiceHandler.
 func (s instances) GrepInstanceFiles(_ context.Context, req *connect.Request[skerryv1.GrepInstanceFilesRequest]) (*connect.Response[skerryv1.GrepInstanceFilesResponse], error) {
 	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)
@@ -331,12 +363,6 @@ func (s instances) WatchInstanceFiles(_ context.Context, req *connect.Request[sk
 func (s instances) DownloadInstanceFile(_ context.Context, req *connect.Request[skerryv1.DownloadInstanceFileRequest], _ *connect.ServerStream[skerryv1.DownloadInstanceFileResponse]) error {
 	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)
 	return err
-}
-
-// WriteInstanceFile implements InstanceFileServiceHandler.
-func (s instances) WriteInstanceFile(_ context.Context, req *connect.Request[skerryv1.WriteInstanceFileRequest]) (*connect.Response[skerryv1.WriteInstanceFileResponse], error) {
-	_, err := s.with(req.Header(), req.Msg.GetInstanceId(), nil)
-	return connect.NewResponse(&skerryv1.WriteInstanceFileResponse{}), err
 }
 
 // UploadInstanceFile implements InstanceFileServiceHandler. It only counts the bytes.

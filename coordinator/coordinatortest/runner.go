@@ -42,12 +42,17 @@ type Runner struct {
 	// Instances, when set, is its report without the counts. Images are those that it has.
 	Instances *skerryv1.InstanceReport
 	Images    []*skerryv1.Image
+	// ReportLag is how long a change of instances or named volumes stays unreported.
+	ReportLag time.Duration
 
 	buildOwners sync.Map // by id
 
 	mu         sync.Mutex
 	instances  map[string]*skerryv1.Instance
 	starts     []*skerryv1.Instance
+	layers     map[string]*tree // by instance
+	volumes    map[volumeKey]*tree
+	diskFull   bool
 	imageLists int
 	number     uint32
 	attached   int
@@ -76,6 +81,8 @@ func NewRunner(name string) *Runner {
 		APILevel:   options.Level(),
 		executions: make(map[string]*skerryv1.Execution),
 		instances:  make(map[string]*skerryv1.Instance),
+		layers:     make(map[string]*tree),
+		volumes:    make(map[volumeKey]*tree),
 		files:      make(map[string][]byte),
 		watchers:   make(map[chan *skerryv1.WatchWorkspacesResponse]bool),
 		endLog:     "log-" + name,
@@ -109,6 +116,8 @@ func (r *Runner) Handler(ctx context.Context) http.Handler {
 	mux.Handle(rpc.NewInstanceSearchServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewImageServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewNamedVolumeServiceHandler(namedVolumes{Runner: r}))
+	mux.Handle(rpc.NewInstanceControlServiceHandler(moves{Runner: r}))
+	mux.Handle(rpc.NewVolumeMoveServiceHandler(moves{Runner: r}))
 	mux.Handle(rpc.NewBuildServiceHandler(builds{r}))
 	mux.Handle(rpc.NewImageControlServiceHandler(instances{Runner: r}))
 	if r.Transfers == nil {
@@ -210,7 +219,7 @@ func (c control) WatchWorkspaces(ctx context.Context, _ *connect.Request[skerryv
 	ch := make(chan *skerryv1.WatchWorkspacesResponse, 64)
 	c.mu.Lock()
 	c.watchers[ch] = true
-	if len(c.instances) > 0 { // they may have started since Attach
+	if len(c.instances)+len(c.volumes) > 0 { // they may have started since Attach
 		ch <- c.inventory()
 	}
 	if c.last != nil {
