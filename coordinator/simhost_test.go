@@ -16,6 +16,7 @@ import (
 	"skerry.internal/coordinator/coordinatortest"
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/proto/link"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -30,6 +31,11 @@ type host struct {
 	name string
 	// start and kill are set by a site.
 	start, kill func()
+
+	// latency delays the response to a start, so that a fault can come between. It is set before run.
+	latency time.Duration
+	// broken has the procedures that fail with an internal error.
+	broken sync.Map
 
 	mu         sync.Mutex
 	allocation *skerryv1.Allocation
@@ -101,7 +107,30 @@ func (h *host) run(ctx context.Context, cfg link.RunConfig) error {
 			}
 			return err
 		}))
-	return link.Run(ctx, cfg, mux, slog.New(slog.DiscardHandler))
+	return link.Run(ctx, cfg, h.withFaults(mux), slog.New(slog.DiscardHandler))
+}
+
+func (h *host) withFaults(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, broken := h.broken.Load(r.URL.Path); broken {
+			_ = connect.NewErrorWriter().Write(w, r, problem.Connect(problem.New(connect.CodeInternal, problem.Internal, "repair the disk", "input/output error")))
+			return
+		}
+		if r.URL.Path == rpc.InstanceServiceStartInstanceProcedure {
+			w = lateWriter{w, h.latency}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+type lateWriter struct {
+	http.ResponseWriter
+	delay time.Duration
+}
+
+func (w lateWriter) Write(p []byte) (int, error) {
+	time.Sleep(w.delay)
+	return w.ResponseWriter.Write(p)
 }
 
 // simulateStore serves the calls about workspaces, which have no files.

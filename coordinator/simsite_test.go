@@ -27,6 +27,8 @@ type site struct {
 	hosts   map[string]*host
 	pools   rpc.PoolServiceClient
 	runners rpc.RunnerServiceClient
+	// prepare, if set, changes each host before it starts.
+	prepare func(*host)
 }
 
 // startSite starts n coordinators, and permanent runners with capacity for two instances each.
@@ -100,6 +102,9 @@ func (s *site) boot(h *host, joinToken string) *host {
 	}
 	cfg := link.RunConfig{Dial: s.dialer(h.name), Endpoints: endpoints, Name: h.name, TLS: id.ClientTLS(pki.RoleCoordinator)}
 	h.ReportLag = 500 * time.Millisecond
+	if s.prepare != nil {
+		s.prepare(h)
+	}
 	h.start = func() {
 		stop := s.background(func(ctx context.Context) error { return h.run(ctx, cfg) })
 		h.kill = func() {

@@ -43,6 +43,7 @@ func (r *Runner) instanceReport() *skerryv1.InstanceReport {
 		}
 		if agents[i.GetAgent()] = a; i.GetState() == skerryv1.InstanceStopped {
 			report.Summary.Stopped++
+			a.Stopped++
 			continue
 		}
 		report.Summary.Live++
@@ -130,7 +131,7 @@ func (r *Runner) StartedInstances() []*skerryv1.Instance {
 // refuseIfFull needs mu.
 func (r *Runner) refuseIfFull() error {
 	if summary := r.instanceReport().GetSummary(); summary.GetLive() >= summary.GetMax() {
-		return problem.Connect(problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, "stop one", "the runner is full"))
+		return problem.Connect(problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, "stop one", "the runner is full").Retry())
 	}
 	return nil
 }
