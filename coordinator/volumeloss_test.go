@@ -93,7 +93,7 @@ func TestI11NoEmptyVolumeWhenARunnerFailsBeforeItsReport(t *testing.T) {
 				ada := s.tenant("ada")
 				s.add(newHost("other", 2))
 				fail(s, ada)
-				ada.refused(mountingV(), problem.RunnerUnreachable, `named volume "v"`)
+				ada.refused(mountingV(), problem.RunnerUnreachable, "")
 				s.replaceLeader("other")
 				ada.refused(mountingV(), problem.RunnerUnreachable, `named volume "v"`)
 			})

@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	indexKind = "kind"
+	indexKind     = "kind"
+	indexAnyScope = "kind_in_any_scope"
 	// maxRecords limits the records of one kind in one scope.
 	maxRecords = 10_000
 )
@@ -29,6 +30,11 @@ func (r Reader) Records(scope, kind, name string, now *timestamppb.Timestamp) []
 		index, key = indexID, append(key, name)
 	}
 	return slices.DeleteFunc(all[raftlogv1.Record](r.txn, tableRecords, index, key...), func(r *raftlogv1.Record) bool { return lapsed(r, now) })
+}
+
+// RecordsOfKind lists the records of a kind in all scopes, including those that have expired.
+func (r Reader) RecordsOfKind(kind string) []*raftlogv1.Record {
+	return all[raftlogv1.Record](r.txn, tableRecords, indexAnyScope, kind)
 }
 
 // putRecord also removes the expired records of the same scope and kind.

@@ -127,6 +127,7 @@ var tables = []table{
 	{name: tableRecords, record: "stored", indexes: indexes{
 		byID((*raftlogv1.Record).GetScope, (*raftlogv1.Record).GetKind, (*raftlogv1.Record).GetName),
 		by(indexKind, (*raftlogv1.Record).GetScope, (*raftlogv1.Record).GetKind),
+		by(indexAnyScope, (*raftlogv1.Record).GetKind),
 		some(by(indexAgent, (*raftlogv1.Record).GetAgent)),
 	}},
 	{name: tableMovedInstances, record: "moved_instance", keep: inSameCluster, indexes: indexes{

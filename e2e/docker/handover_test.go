@@ -2,8 +2,6 @@ package docker
 
 import (
 	"fmt"
-	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -57,10 +55,6 @@ docker start db app; until_ok docker exec db ls /dev/shm/up; docker exec app sh 
 	l.Expect(`docker rm -f app; docker run --name last -v data:/data own cat /data/db`, "app\ndb\ndb\n")
 
 	// I11: a pilot saves nothing while the coordinator is down.
-	s.Eventually("the coordinator has noted the volume", func() bool {
-		noted, _ := os.ReadFile(s.Dir + "/head/pilot-volumes.json")
-		return strings.Contains(string(noted), third)
-	})
 	s.Head.Kill()
 	s.Nodes[third].Kill()
 	s.Head.Start()

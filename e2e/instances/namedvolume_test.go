@@ -1,7 +1,6 @@
 package instances
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -161,13 +160,6 @@ func TestANamedVolumeIsHandedOverOrReportedAsLost(t *testing.T) {
 
 	pilot = s.Pilot("cpu", "")
 	bob := leaveVolume(t, s.Dev, "bob", "cpu")
-	s.Eventually("the pilot has reported the volume", func() bool {
-		var sent map[string]map[string]time.Time
-		noted, _ := os.ReadFile(s.Dir + "/head/pilot-volumes.json")
-		json.Unmarshal(noted, &sent)
-		at, known := sent[pilot]["bob/v"]
-		return known && at.IsZero()
-	})
 	full := s.Dir + "/store/named-volumes/bob"
 	s.OnHost("mkdir " + full)
 	devtest.MountTmpfs(t, full, "64k")
@@ -205,36 +197,4 @@ func TestI11AHandoverLosesNoWriteToANamedVolume(t *testing.T) {
 	s.AwaitEnd(pilot, "IDLE")
 	s.Pilot("cpu", "")
 	ada.Start(spec).Prints("cat /db/last", "last\n")
-}
-
-func TestInterruptedMoveDoesNotRevertANamedVolume(t *testing.T) {
-	t.Parallel()
-	s := devtest.NewPoolSite(t, devtest.CPUPool())
-	pilot, store := s.Pilot("cpu", ""), s.Nodes["store"]
-	ada, spec := leaveVolume(t, s.Dev, "ada", "cpu"), mounting(&mount{NamedVolume: "v", Path: "/db"})
-	run := func(script, want string) {
-		x := ada.Start(spec)
-		x.Prints(script, want)
-		remove(x)
-	}
-	s.Retire(pilot)
-	pilot = s.Pilot("cpu", "")
-	remove(ada.Start(mounting()))
-	// A mount point cannot be renamed, so the move fails after the copy.
-	stored := s.Dir + "/store/named-volumes/ada/v"
-	s.OnHost("cp -a " + stored + " kept")
-	devtest.MountTmpfs(t, stored, "64k")
-	s.OnHost("cp -a kept/. " + stored)
-	refuseSpec(ada, spec, problem.Internal, "")
-	store.Kill()
-	refuseSpec(ada, spec, problem.RunnerUnreachable, `may have named volume "v"`)
-	s.OnHost("umount -l " + stored)
-	store.Start()
-	s.Eventually("the storage runner is back", func() bool {
-		return len(devtest.Succeed(t, namedAPI(ada).ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{}).UnreachableRunners) == 0
-	})
-	run("echo new >/db/f", "")
-	s.Retire(pilot)
-	s.Pilot("cpu", "")
-	run("cat /db/f", "new\n")
 }

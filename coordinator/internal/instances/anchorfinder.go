@@ -89,9 +89,14 @@ func (f anchorFinder) otherCopies(ctx context.Context, view state.Reader, holder
 
 // candidates returns the runners that are known to have had the anchor, and the others that the agent may use.
 func (f anchorFinder) candidates(view state.Reader) (likely, others []string) {
+	pilot := f.kind.pilot(view, f.key)
+	if pilot != "" { // an admin may have removed its runner
+		likely = append(likely, pilot)
+	}
 	for _, r := range view.Runners() {
 		name := r.GetName()
 		switch census := f.lister.Links.Census(name); {
+		case name == pilot:
 		case (r.GetStorageOnly() || view.Pilot(name).GetGone()) && !f.kind.outlivesPilot():
 		case name == f.last.runner || f.kind.reported(census, f.key):
 			likely = append(likely, name)
@@ -142,6 +147,9 @@ func (f anchorFinder) only(ctx context.Context, found []string) (string, error) 
 
 // mayHave reports whether a new anchor must wait for a runner that did not respond.
 func (f anchorFinder) mayHave(r *raftlogv1.Runner) bool {
+	if r != nil && f.kind.pilot(f.lister.Store.Read(), f.key) == r.GetName() {
+		return true
+	}
 	if census := f.lister.Links.Census(r.GetName()); census != nil {
 		return f.kind.reported(census, f.key)
 	}

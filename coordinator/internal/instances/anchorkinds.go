@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -19,6 +20,8 @@ type anchorKind interface {
 	// isOn asks a runner, and reported reads its last report.
 	isOn(ctx context.Context, l Lister, at *raftlogv1.Workspace, name string) (bool, error)
 	reported(c *links.Census, key agentKey) bool
+	// pilot returns the one that has it according to the replicated state, or "".
+	pilot(view state.Reader, key agentKey) string
 	// mayBeOn is for a runner that went down under an earlier leader. held is nil if it is unknown.
 	mayBeOn(held *raftlogv1.Holdings, down time.Duration, key agentKey) bool
 	// outlivesPilot is true if a storage runner gets it, or the record of its loss.
@@ -36,6 +39,8 @@ func (groupKind) isOn(ctx context.Context, l Lister, at *raftlogv1.Workspace, na
 }
 
 func (groupKind) reported(c *links.Census, key agentKey) bool { return c.HasGroup(key.agent, key.name) }
+
+func (groupKind) pilot(state.Reader, agentKey) string { return "" }
 
 func (groupKind) mayBeOn(held *raftlogv1.Holdings, down time.Duration, key agentKey) bool {
 	return down <= downDoubt && (held == nil || slices.ContainsFunc(held.GetAgents(), func(h *raftlogv1.Holding) bool {
@@ -63,6 +68,10 @@ func (volumeKind) isOn(ctx context.Context, l Lister, at *raftlogv1.Workspace, n
 
 func (volumeKind) reported(c *links.Census, key agentKey) bool {
 	return c.HasNamedVolume(key.agent, key.name)
+}
+
+func (volumeKind) pilot(view state.Reader, key agentKey) string {
+	return view.Pilot(recordedPilot(view, pilotVolume(key))).GetName()
 }
 
 // mayBeOn never gives a runner up, because an empty volume would then replace the agent's data.

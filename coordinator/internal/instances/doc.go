@@ -34,6 +34,7 @@
 // A volume is copied and then deleted, and no instance runs with it while a storage runner has it.
 // Two copies are therefore equal, and the log need not say which one counts. A volume that was not
 // saved becomes a stored one without files, which refuses starts until its owner deletes it.
+// So that a later leader can do that, the state records a volume's pilot before the pilot gets it.
 //
 // The command that marks a runner as down lists the instances, named volumes and named images that
 // only it has, so that a later leader can name a loss.

@@ -54,7 +54,7 @@ func (h Handover) Save(ctx context.Context, pilot string, saveExecution func(ctx
 	slices.SortFunc(all, func(a, b *skerryv1.Instance) int { return cmp.Compare(a.GetDiskBytes(), b.GetDiskBytes()) })
 	var logSettled sync.Map
 	logsErr := saveEach(ctx, h, all, func(i *skerryv1.Instance, _ routing.Target) error {
-		err := saveExecution(ctx, l, i.GetAgent(), i.GetMainExecution())
+		err := awaitSpace(saveExecution(ctx, l, i.GetAgent(), i.GetMainExecution()), "the log of instance "+i.GetId(), i)
 		logSettled.Store(i, !apiretry.Repeatable(err))
 		return err
 	})
@@ -63,20 +63,17 @@ func (h Handover) Save(ctx context.Context, pilot string, saveExecution func(ctx
 	volumesErr := saveEach(ctx, h, volumes, func(v pilotVolume, to routing.Target) error {
 		err := m.copyVolume(ctx, v.name, pilot, to)
 		saved.Store(v, err == nil)
-		if connect.CodeOf(err) == connect.CodeResourceExhausted { // an admin can free space or raise a limit before the job ends
-			return problem.New(connect.CodeUnavailable, problem.StoreFailed, "free space, or delete the volume",
-				"cannot save %s of agent %q: %v", volumeKind{}.content(v.name), v.agent, err).Retry()
-		}
-		return err
+		return awaitSpace(err, volumeKind{}.content(v.name), v)
 	})
 	err = saveEach(ctx, h, all, func(i *skerryv1.Instance, to routing.Target) error {
 		if settled, _ := logSettled.Load(i); i.GetState() != skerryv1.InstanceStopped || settled != true {
 			return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "wait", "an instance has not stopped yet, or its log is not saved").Retry()
 		}
-		return m.move(ctx, i, to.Link.Name, func(req *skerryv1.ImportInstanceRequest) error {
+		err := m.move(ctx, i, to.Link.Name, func(req *skerryv1.ImportInstanceRequest) error {
 			req.Handover, req.Record.Instance.FromPool = true, view.Pilot(pilot).GetPool()
 			return saveExecution(ctx, l, i.GetAgent(), req.Record.GetPreviousMain())
 		})
+		return awaitSpace(err, "instance "+i.GetId(), i)
 	})
 	for _, v := range volumes {
 		if ok, _ := saved.Load(v); ok == true {
@@ -84,6 +81,14 @@ func (h Handover) Save(ctx context.Context, pilot string, saveExecution func(ctx
 		}
 	}
 	return cmp.Or(logsErr, volumesErr, err)
+}
+
+// awaitSpace makes a lack of space a failure that will pass. An admin can free space or raise a limit before the job ends.
+func awaitSpace(err error, what string, item possession) error {
+	if connect.CodeOf(err) != connect.CodeResourceExhausted {
+		return err
+	}
+	return problem.New(connect.CodeUnavailable, problem.StoreFailed, "free space, or delete it", "cannot save %s of agent %q: %v", what, item.GetAgent(), err).Retry()
 }
 
 // MarkLost records the named volumes that were not saved, so that no later start gets an empty one instead.
@@ -98,7 +103,10 @@ func (h Handover) MarkLost(ctx context.Context, pilot string, lost *raftlogv1.Ho
 		complete = complete && len(held.GetVolumeNames()) == int(held.GetVolumes())
 	}
 	if !complete {
-		volumes = append(volumes, h.Volumes.of(pilot)...)
+		if err := h.Volumes.adoptFile(ctx); err != nil {
+			return err
+		}
+		volumes = append(volumes, recordedVolumes(h.Mover.Store.Read())[pilot]...)
 	}
 	return saveEach(ctx, h, volumes, func(v pilotVolume, to routing.Target) error {
 		if h.isElsewhere(v, pilot) { // the pilot's last report is out of date

@@ -9,11 +9,12 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"skerry.internal/coordinator/internal/images"
 	"skerry.internal/coordinator/internal/input"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/coordinator/internal/statestore"
-	"skerry.internal/internal/api/instancerecord"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -41,6 +42,9 @@ func (h Holdings) Ask(ctx context.Context, runner string) *raftlogv1.Holdings {
 	if len(h.onlyOn(runner)) > 0 { // a copy may be too new for the index
 		h.Index.ReadAll(ctx)
 	}
+	if view := h.Store.Read(); !reachable && view.Pilot(runner).GetGone() {
+		return withVolumes(h.Last(runner), recordedVolumes(view)[runner])
+	}
 	if !reachable {
 		return h.Last(runner)
 	}
@@ -52,7 +56,7 @@ func (h Holdings) Ask(ctx context.Context, runner string) *raftlogv1.Holdings {
 	if err != nil {
 		report = l.Census.Report()
 	}
-	t := volumeTally(report)
+	t := volumeTally(volumesOf(report))
 	for _, i := range instances {
 		held := t.of(i.GetAgent())
 		held.Instances++
@@ -68,10 +72,10 @@ func (h Holdings) Last(runner string) *raftlogv1.Holdings {
 	switch {
 	case record.GetVersion() == "" && census == nil: // it has never connected
 		return &raftlogv1.Holdings{}
-	case !h.Index.Names.Knows(runner) && (census == nil || record.GetHoldings() != nil || len(census.Report().GetAgents()) > 0):
+	case !h.Index.Names.Knows(runner) && (census == nil || record.GetHoldings() != nil || len(census.Report().GetAgents())+len(census.NewVolumes()) > 0):
 		return record.GetHoldings()
 	}
-	t := volumeTally(census.Report())
+	t := volumeTally(knownVolumes(census))
 	for _, a := range census.Report().GetAgents() {
 		if n := a.GetLive() + a.GetStopped(); n > 0 {
 			t.of(a.GetAgent()).Instances = n
@@ -88,16 +92,42 @@ func (h Holdings) onlyOn(runner string) []*skerryv1.ImageName {
 // tally collects holdings by agent.
 type tally map[string]*raftlogv1.Holding
 
-func volumeTally(report *skerryv1.InstanceReport) tally {
-	t := tally{}
-	for _, a := range report.GetAgents() {
-		for _, name := range instancerecord.LastingVolumes(a) {
-			held := t.of(a.GetAgent())
-			held.Volumes++
-			held.VolumeNames = withExample(held.VolumeNames, name)
+// knownVolumes includes those that the last report lacks.
+func knownVolumes(census *links.Census) []pilotVolume {
+	all := volumesOf(census.Report())
+	for agent, names := range census.NewVolumes() {
+		for _, name := range names {
+			if v := (pilotVolume{agent, name}); !slices.Contains(all, v) {
+				all = append(all, v)
+			}
 		}
 	}
+	return all
+}
+
+func volumeTally(volumes []pilotVolume) tally {
+	t := tally{}
+	for _, v := range volumes {
+		held := t.of(v.agent)
+		held.Volumes++
+		held.VolumeNames = withExample(held.VolumeNames, v.name)
+	}
 	return t
+}
+
+// withVolumes replaces the volumes of the agents that have some in a more exact list.
+func withVolumes(held *raftlogv1.Holdings, volumes []pilotVolume) *raftlogv1.Holdings {
+	if len(volumes) == 0 {
+		return held
+	}
+	t := volumeTally(volumes)
+	for _, a := range proto.CloneOf(held).GetAgents() {
+		if exact := t[a.GetAgent()]; exact != nil {
+			a.Volumes, a.VolumeNames = exact.Volumes, exact.VolumeNames
+		}
+		t[a.GetAgent()] = a
+	}
+	return t.with(nil)
 }
 
 func (t tally) of(agent string) *raftlogv1.Holding {

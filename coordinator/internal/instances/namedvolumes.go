@@ -78,7 +78,7 @@ func (s NamedVolumes) DeleteNamedVolume(ctx context.Context, req *connect.Reques
 	if err != nil {
 		return nil, err
 	}
-	return routing.Forward(ctx, to, req.Msg, to.Link.NamedVolumes.DeleteNamedVolume, routing.Repeatable)
+	return deleteVolume(ctx, to, key.name)
 }
 
 func (s NamedVolumes) runnerOf(ctx context.Context, key agentKey) (string, error) {

@@ -1,120 +1,237 @@
 package instances
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
+	"io/fs"
 	"log/slog"
-	"maps"
+	"math"
 	"os"
 	"strings"
-	"sync"
 	"time"
 
+	"connectrpc.com/connect"
+
 	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/records"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/instancerecord"
-	"skerry.internal/internal/base/atomicfile"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// unreportedFor is how long a pilot's report may lack a new volume.
-const unreportedFor = 5 * time.Second
+// pilotVolumeKind is the kind of the record that has a volume's name, and its pilot as the value.
+const pilotVolumeKind = "pilot_volume"
 
-// PilotVolumes remembers which named volumes each pilot has. It keeps that in a file, because a
-// pilot can end while the only coordinator is down. Its volumes would then be replaced by empty ones.
+// PilotVolumes keeps the pilot of each named volume in the replicated state, because a pilot can
+// end together with the leader. Its volumes would then be replaced by empty ones.
+//
+// A record is written before a pilot can get the volume, and deleted only after the pilot has said
+// that it does not have it. A record may so name a volume that does not exist, but none is missing.
 type PilotVolumes struct {
-	Store  statestore.Store
-	Links  links.Directory
+	Store statestore.Store
+	Links links.Directory
+	// File is where releases up to c85bef22 kept the list.
 	File   string
 	Logger *slog.Logger
 
-	mu sync.Mutex
-	// byPilot has each volume as AGENT/NAME, with the time when a start last sent it there.
-	byPilot map[string]map[string]time.Time
+	// changing is held while a volume's record is compared with its pilot, or written.
+	changing task.KeyLock
+	// arriving counts the calls in flight that may create a volume.
+	arriving task.Counter
 }
 
-// lock reads the file at its first call.
-func (p *PilotVolumes) lock() (unlock func()) {
-	p.mu.Lock()
-	if p.byPilot == nil {
-		data, _ := os.ReadFile(p.File) // most clusters have none
-		if json.Unmarshal(data, &p.byPilot) != nil || p.byPilot == nil {
-			p.byPilot = map[string]map[string]time.Time{}
+func (v pilotVolume) String() string { return v.agent + "/" + v.name }
+
+func isRecordName(name string) bool {
+	return name != "" && len(name) <= maxAnchorName && !strings.ContainsRune(name, 0)
+}
+
+// recordedPilot returns "" for a volume without a record. The pilot may have been removed.
+func recordedPilot(view state.Reader, v pilotVolume) string {
+	if !isRecordName(v.name) {
+		return ""
+	}
+	for _, r := range view.Records(records.Agent(v.agent), pilotVolumeKind, v.name, nil) {
+		return string(r.GetValue())
+	}
+	return ""
+}
+
+// recordedVolumes returns the volumes that have a record, by pilot.
+func recordedVolumes(view state.Reader) map[string][]pilotVolume {
+	byPilot := map[string][]pilotVolume{}
+	for _, r := range view.RecordsOfKind(pilotVolumeKind) {
+		pilot := string(r.GetValue())
+		byPilot[pilot] = append(byPilot[pilot], pilotVolume{r.GetAgent(), r.GetName()})
+	}
+	return byPilot
+}
+
+// expect must precede a call that may create volumes on a runner. done takes the call's error.
+func (p *PilotVolumes) expect(ctx context.Context, to *links.Link, agent string, names ...string) (done func(error), _ error) {
+	var volumes []pilotVolume
+	done = func(err error) {
+		for _, v := range volumes {
+			if err == nil || inDoubt(err) {
+				to.Census.AddVolume(v.agent, v.name)
+			}
+			p.arriving.Give(v.String())
 		}
 	}
-	return p.mu.Unlock
-}
-
-// note adds volumes before their runner reports them.
-func (p *PilotVolumes) note(runner, agent string, names ...string) {
-	if len(names) == 0 || p.Store.Read().Pilot(runner) == nil {
-		return
-	}
-	defer p.lock()()
 	for _, name := range names {
-		if !instancerecord.IsCacheVolume(name) {
-			p.volumes(runner)[agent+"/"+name] = time.Now()
+		if instancerecord.IsCacheVolume(name) || !isRecordName(name) { // the runner refuses a bad name
+			continue
+		}
+		v := pilotVolume{agent, name}
+		p.arriving.Take(v.String(), math.MaxUint32)
+		volumes = append(volumes, v)
+		if err := p.recordArrival(ctx, v, to.Name); err != nil {
+			for _, v := range volumes {
+				p.arriving.Give(v.String())
+			}
+			return nil, err
 		}
 	}
+	return done, nil
 }
 
-// volumes needs mu.
-func (p *PilotVolumes) volumes(pilot string) map[string]time.Time {
-	if p.byPilot[pilot] == nil {
-		p.byPilot[pilot] = map[string]time.Time{}
+// recordArrival does nothing for a runner that is no pilot.
+func (p *PilotVolumes) recordArrival(ctx context.Context, v pilotVolume, runner string) error {
+	if p.Store.Read().Pilot(runner) == nil {
+		return nil
 	}
-	return p.byPilot[pilot]
-}
-
-func (p *PilotVolumes) of(pilot string) (all []pilotVolume) {
-	defer p.lock()()
-	for key := range p.byPilot[pilot] {
-		agent, name, _ := strings.Cut(key, "/")
-		all = append(all, pilotVolume{agent, name})
-	}
-	return all
-}
-
-// Run is a leader's task.
-func (p *PilotVolumes) Run(ctx context.Context) {
-	saved, err := os.ReadFile(p.File)
+	unlock, err := p.changing.Lock(ctx, v.String())
 	if err != nil {
-		saved = []byte("{}")
+		return err
 	}
-	failing := false
+	defer unlock()
+	err = p.put(ctx, v, runner)
+	if problem.Of(err).GetReason() == problem.OutcomeUnknown { // that is the record's outcome; nothing has started
+		return problem.New(connect.CodeUnavailable, problem.NotLeader, "repeat the call", "the runner of %s could not be recorded", volumeKind{}.content(v.name)).Retry()
+	}
+	return err
+}
+
+// put deletes the record if pilot is "". It needs changing.
+func (p *PilotVolumes) put(ctx context.Context, v pilotVolume, pilot string) error {
+	if recordedPilot(p.Store.Read(), v) == pilot {
+		return nil
+	}
+	record := &raftlogv1.Record{Scope: records.Agent(v.agent), Kind: pilotVolumeKind, Name: v.name, Agent: v.agent, Value: []byte(pilot)}
+	_, err := p.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_PutRecord{PutRecord: &raftlogv1.PutRecord{Record: record}}})
+	return err
+}
+
+// Run is a leader's task. It makes the records agree with the pilots.
+func (p *PilotVolumes) Run(ctx context.Context) {
+	jobs := &task.Pool{Size: links.MaxConcurrent}
+	defer jobs.Wait()
+	if err := p.adoptFile(ctx); err != nil && ctx.Err() == nil {
+		p.Logger.WarnContext(ctx, "list of the pilots' named volumes not adopted", "file", p.File, "error", err)
+	}
 	task.Every(ctx, time.Second, func() {
-		now := p.refresh()
-		if bytes.Equal(now, saved) {
-			return
+		for pilot, volumes := range p.differences() {
+			jobs.Go(pilot, func() (err error) {
+				for _, v := range volumes {
+					err = errors.Join(err, p.reconcile(ctx, v, pilot))
+				}
+				return err
+			})
 		}
-		err := atomicfile.Write(p.File, now, 0o600)
-		if err == nil {
-			saved = now
-		} else if !failing {
-			p.Logger.WarnContext(ctx, "list of the pilots' named volumes not saved", "error", err)
-		}
-		failing = err != nil
 	})
 }
 
-// refresh applies the reports of the connected pilots, and returns the file's content.
-func (p *PilotVolumes) refresh() []byte {
-	defer p.lock()()
+// differences returns, by pilot, the volumes that have a record or are in its report, but not both.
+// It leaves out the pilots that cannot be asked, and includes those that were removed.
+func (p *PilotVolumes) differences() map[string][]pilotVolume {
 	view := p.Store.Read()
+	reported, differing := map[string]map[pilotVolume]bool{}, map[string][]pilotVolume{}
 	for _, l := range p.Links.All() {
 		if view.Pilot(l.Name) == nil || l.Census.Report() == nil {
 			continue
 		}
-		known := p.volumes(l.Name)
-		maps.DeleteFunc(known, func(_ string, sent time.Time) bool { return time.Since(sent) > unreportedFor })
+		reported[l.Name] = map[pilotVolume]bool{}
 		for _, v := range volumesOf(l.Census.Report()) {
-			known[v.agent+"/"+v.name] = time.Time{}
+			reported[l.Name][v] = true
+			if recordedPilot(view, v) == "" {
+				differing[l.Name] = append(differing[l.Name], v)
+			}
 		}
 	}
-	maps.DeleteFunc(p.byPilot, func(pilot string, known map[string]time.Time) bool {
-		return len(known) == 0 || view.Pilot(pilot) == nil
-	})
-	data, _ := json.Marshal(p.byPilot) // it has only texts and times
-	return data
+	for pilot, volumes := range recordedVolumes(view) {
+		for _, v := range volumes {
+			if view.Pilot(pilot) == nil || reported[pilot] != nil && !reported[pilot][v] {
+				differing[pilot] = append(differing[pilot], v)
+			}
+		}
+	}
+	return differing
+}
+
+// reconcile asks the pilot, because its report can be old.
+func (p *PilotVolumes) reconcile(ctx context.Context, v pilotVolume, pilot string) error {
+	ctx, cancel := context.WithTimeout(ctx, links.AskTimeout)
+	defer cancel()
+	unlock, err := p.changing.Lock(ctx, v.String())
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	recorded := recordedPilot(p.Store.Read(), v)
+	if p.arriving.Of(v.String()) > 0 || recorded != "" && recorded != pilot {
+		return nil
+	}
+	if p.Store.Read().Pilot(pilot) == nil {
+		return p.put(ctx, v, "")
+	}
+	l := p.Links.Get(pilot)
+	if l == nil {
+		return nil
+	}
+	req := connect.NewRequest(&skerryv1.ListNamedVolumesRequest{Name: v.name})
+	req.Header().Set(skerryv1.HeaderAgent, v.agent)
+	res, err := l.NamedVolumes.ListNamedVolumes(ctx, req)
+	if err != nil {
+		return err
+	}
+	if len(res.Msg.GetVolumes()) == 0 {
+		return p.put(ctx, v, "")
+	}
+	return p.put(ctx, v, pilot)
+}
+
+// adoptFile turns File into records, and removes it.
+func (p *PilotVolumes) adoptFile(ctx context.Context) error {
+	unlock, err := p.changing.Lock(ctx, "")
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	data, err := os.ReadFile(p.File)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	var byPilot map[string]map[string]time.Time
+	_ = json.Unmarshal(data, &byPilot) // those releases also read a damaged file as an empty one
+	for pilot, volumes := range byPilot {
+		for key := range volumes {
+			agent, name, _ := strings.Cut(key, "/")
+			v := pilotVolume{agent, name}
+			if !isRecordName(name) || recordedPilot(p.Store.Read(), v) != "" {
+				continue
+			}
+			if err := p.recordArrival(ctx, v, pilot); err != nil {
+				return err
+			}
+		}
+	}
+	return os.Remove(p.File)
 }

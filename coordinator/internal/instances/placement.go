@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -111,8 +112,14 @@ func (p Placement) moveTo(ctx context.Context, i *skerryv1.Instance, to routing.
 	}
 	end := to.Link.Census.BeginStart(i.GetAgent())
 	defer end(true)
-	return s.Handover.Mover.move(ctx, i, to.Link.Name, func(req *skerryv1.ImportInstanceRequest) error {
+	done, err := s.Handover.Volumes.expect(ctx, to.Link, i.GetAgent(), instancerecord.NamedVolumes(i.GetSpec())...)
+	if err != nil {
+		return err
+	}
+	err = s.Handover.Mover.move(ctx, i, to.Link.Name, func(req *skerryv1.ImportInstanceRequest) error {
 		req.Handover = true
 		return nil
 	})
+	done(err)
+	return err
 }

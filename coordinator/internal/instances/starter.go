@@ -38,7 +38,7 @@ type quotas interface {
 	AdmitDevices(ctx context.Context) error
 }
 
-// Starter starts instances. It writes nothing to the replicated state.
+// Starter starts instances. It writes to the replicated state only for a pilot's named volumes.
 type Starter struct {
 	Store     statestore.Store
 	Router    routing.InstanceRouter
@@ -245,13 +245,17 @@ func (s *Starter) send(ctx context.Context, to routing.Target, req *skerryv1.Sta
 		req.WaitMs = proto.Uint32(0) // see startAndAwaitHealth
 	}
 	key := req.GetIdempotencyKey()
+	done, err := s.Handover.Volumes.expect(ctx, to.Link, auth.Caller(ctx).Subject, instancerecord.NamedVolumes(req.GetSpec())...)
+	if err != nil {
+		return nil, err
+	}
 	res, err := routing.Forward(ctx, to, req, to.Link.Instances.StartInstance, routing.ByKey(key))
+	done(err)
 	s.groups.note(agentKey{auth.Caller(ctx).Subject, req.GetSpec().GetGroup()}, to.Link.Name, err)
 	for _, name := range instancerecord.NamedVolumes(req.GetSpec()) {
 		s.volumes.note(agentKey{auth.Caller(ctx).Subject, name}, to.Link.Name, err)
 	}
 	if err == nil {
-		s.Handover.Volumes.note(to.Link.Name, auth.Caller(ctx).Subject, instancerecord.NamedVolumes(req.GetSpec())...)
 		return res.Msg.GetInstance(), nil
 	}
 	if key != "" && len(key) <= maxKey && inDoubt(err) {

@@ -22,7 +22,18 @@ func exportVolume(ctx context.Context, from routing.Target, name string) (*conne
 func importVolume(ctx context.Context, to routing.Target, req *skerryv1.ImportVolumeRequest) error {
 	to.Link.Census.AddGuest(to.Workspace.GetAgent())
 	_, err := routing.Forward(ctx, to, req, to.Link.VolumeMoves.ImportVolume, routing.Reads)
+	if err == nil {
+		to.Link.Census.AddVolume(to.Workspace.GetAgent(), req.GetName())
+	}
 	return err
+}
+
+func deleteVolume(ctx context.Context, at routing.Target, name string) (*connect.Response[skerryv1.DeleteNamedVolumeResponse], error) {
+	res, err := routing.Forward(ctx, at, &skerryv1.DeleteNamedVolumeRequest{Name: name}, at.Link.NamedVolumes.DeleteNamedVolume, routing.Repeatable)
+	if err == nil {
+		at.Link.Census.RemoveVolume(at.Workspace.GetAgent(), name)
+	}
+	return res, err
 }
 
 // dropVolume deletes one runner's copy, if it has one.
@@ -31,7 +42,7 @@ func dropVolume(ctx context.Context, router routing.InstanceRouter, key agentKey
 	if err != nil {
 		return err
 	}
-	_, err = routing.Forward(ctx, at, &skerryv1.DeleteNamedVolumeRequest{Name: key.name}, at.Link.NamedVolumes.DeleteNamedVolume, routing.Repeatable)
+	_, err = deleteVolume(ctx, at, key.name)
 	if connect.CodeOf(err) == connect.CodeNotFound {
 		return nil
 	}
@@ -97,10 +108,15 @@ func (v *storedVolume) bring(ctx context.Context, s *Starter, to routing.Target)
 			"%s has moved to runner %q, which did not take the instance", volumeKind{}.content(v.name), v.sentTo).Retry()
 	}
 	s.volumes.sent.put(v.agentKey, sentMember{runner: v.sentTo, from: v.storage}, doubtLife)
-	if err := s.Handover.Mover.copyVolume(ctx, v.name, v.storage, to); err != nil {
+	done, err := s.Handover.Volumes.expect(ctx, to.Link, v.agent, v.name)
+	if err != nil {
 		return err
 	}
-	s.Handover.Volumes.note(v.sentTo, v.agent, v.name)
+	err = s.Handover.Mover.copyVolume(ctx, v.name, v.storage, to)
+	done(err)
+	if err != nil {
+		return err
+	}
 	return dropVolume(ctx, s.Router, v.agentKey, v.storage)
 }
 

@@ -76,6 +76,8 @@ type Census struct {
 	// guests have, or had, instances there, and so may have executions without a workspace.
 	guests map[string]bool
 	starts []*start
+	// newVolumes has when each was added.
+	newVolumes map[agentVolume]time.Time
 	// ended is when an instance may last have ended.
 	ended time.Time
 	// started and refused are when it last took a start, and last had no capacity for one.
@@ -104,6 +106,7 @@ func (c *Census) Take(report *skerryv1.InstanceReport) {
 		c.ended = time.Now()
 	}
 	c.report = report
+	c.dropReportedVolumes()
 }
 
 // Report returns the last report, which the caller must not change.
@@ -147,13 +150,6 @@ func (c *Census) HasGuest(agent string) bool {
 func (c *Census) HasGroup(agent, group string) bool {
 	return slices.ContainsFunc(c.Report().GetAgents(), func(a *skerryv1.AgentInstances) bool {
 		return a.GetAgent() == agent && slices.Contains(a.GetGroups(), group)
-	})
-}
-
-// HasNamedVolume reports whether the last report lists an agent's named volume.
-func (c *Census) HasNamedVolume(agent, name string) bool {
-	return slices.ContainsFunc(c.Report().GetAgents(), func(a *skerryv1.AgentInstances) bool {
-		return a.GetAgent() == agent && slices.Contains(a.GetNamedVolumes(), name)
 	})
 }
 
