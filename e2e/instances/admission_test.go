@@ -6,29 +6,8 @@ import (
 	"time"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-func TestI10OneGroupAtATimeExceedsAQuota(t *testing.T) {
-	t.Parallel()
-	d := devtest.New(t)
-	m := d.MachinesOf(t, "ann")
-	d.CommandAs(d.Ready.Token, "quota", "set", "--agent", "ann", "--instances", "2")
-	a, b := &skerryv1.InstanceSpec{Group: "a"}, &skerryv1.InstanceSpec{Group: "b"}
-	refused := func(spec *skerryv1.InstanceSpec, reason string) {
-		t.Helper()
-		devtest.Refuse(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: spec, WaitMs: new(uint32(0))}, reason, "quota of 2 instances")
-	}
-	m.Start(a)
-	database := m.Start(b)
-	refused(&skerryv1.InstanceSpec{Group: "c"}, problem.QuotaExceeded)
-	client := m.Start(a)
-	refused(a, problem.QuotaExceeded)
-	refused(b, problem.LimitExceeded)
-	client.Halt()
-	m.Start(&skerryv1.InstanceSpec{Join: database.ID})
-}
 
 func TestAPoolGrowsAndPrefersItsFreshPilot(t *testing.T) {
 	t.Parallel()

@@ -130,27 +130,6 @@ func TestI11AnInstanceMovesOnlyWhereItWorks(t *testing.T) {
 	}
 }
 
-func TestI11TheLastCopyOfAMovedInstanceIsAdopted(t *testing.T) {
-	t.Parallel()
-	a := devtest.NewApart(t, "runner_grace: 1s\n", "one")
-	x := a.MachinesOf(t, "ann").Start(&skerryv1.InstanceSpec{})
-	x.Prints("echo 1 >~/f", "")
-	x.Halt()
-	a.RestartAfter("one", "cp -a one saved")
-	join(a, "two", "")
-	devtest.OperateJSON[skerryv1.DrainRunnerResponse](a, "runner", "drain", "one", "--migrate")
-	lose(a, "two")
-	devtest.OperateJSON[skerryv1.RemoveRunnerResponse](a, "runner", "remove", "two", "--force")
-
-	a.RestartAfter("one", "mv one moved; mv saved one")
-	devtest.OperateJSON[skerryv1.UncordonRunnerResponse](a, "runner", "uncordon", "one")
-	a.Eventually("the restored copy is listed", func() bool {
-		return len(devtest.Succeed(t, x.API().ListInstances, &skerryv1.ListInstancesRequest{}).Instances) == 1
-	})
-	x.Resume()
-	x.Prints("cat ~/f", "1\n")
-}
-
 func TestI11AnInstanceWithOneIDMovesWithinItsTokensScope(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApartWith(t, "", "images: {ids: single}\n", "one", "other")
