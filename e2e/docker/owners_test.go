@@ -2,12 +2,10 @@ package docker
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -95,14 +93,13 @@ func TestDockerClientsUserStaysTheOwner(t *testing.T) {
 	t.Parallel()
 	const largeUID = 1_500_000_123
 	image := imagetest.Debian(t).With(t, become(t, "become", runtime.GOARCH), become(t, "become32", map[string]string{"amd64": "386", "arm64": "arm64"}[runtime.GOARCH]))
-	uids := []int{devtest.OrdinaryUID, largeUID}
-	for _, users := range []dockertest.Users{dockertest.RootDaemon, dockertest.IDRange} {
-		for _, uid := range uids {
+	sites := []dockertest.Users{dockertest.RootDaemon, dockertest.IDRange}
+	for _, users := range sites {
+		for _, uid := range suitetest.Share([]int{devtest.OrdinaryUID, largeUID}, users, sites) {
 			t.Run(fmt.Sprint(users, "-", uid), func(t *testing.T) {
 				s := dockertest.Config{Users: users, UID: uid, DevArgs: []string{"--fake-npus", "1"}}.Start(t)
 				s.Load("debian:latest", image)
-				for _, name := range suitetest.Share(slices.Sorted(maps.Keys(ownerCases)), uid, uids) {
-					c := ownerCases[name]
+				for name, c := range ownerCases {
 					t.Run(name, func(t *testing.T) { s.In(t).Expect(ownerPrelude+c[0], c[1:]...) })
 				}
 				if uid != largeUID { // no file or user of a container has that number
