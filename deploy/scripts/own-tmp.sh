@@ -21,6 +21,14 @@ mount_new() {
 	return $status
 }
 
+# Returns the space of deleted files to the host until the command has ended. The mount option discard would slow each deletion.
+trim() {
+	while kill -0 $$; do
+		sleep 15
+		PATH=$PATH:/usr/sbin:/sbin fstrim /tmp
+	done
+}
+
 # A /tmp that is a mount is usually in memory. Without loop devices, the host's /tmp serves too.
 if ! mountpoint -q /tmp; then
 	work=$(mktemp -d -p /var/tmp)
@@ -32,6 +40,7 @@ if ! mountpoint -q /tmp; then
 			[ ! -d "$entry" ] || mount --rbind --mkdir "$entry" "$work$entry"
 		done < <(needed "$@")
 		mount --no-mtab --move "$work/tmp" /tmp
+		(trim </dev/null &>/dev/null &) # not a child of the command
 	fi
 	rmdir "$work/tmp" "$work"
 fi
