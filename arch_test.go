@@ -222,11 +222,12 @@ const supervisor = module + "sandbox/supervisor"
 // ours. The shim and init are separate processes, and init is inside the sandbox.
 var supervisorParts = map[string][]string{
 	"wire":        {"exitcause", "layer", "sandboxnet", "tmpfs", "userns"},
+	"fdwait":      {},
 	"proc":        {"wire"},
 	"execdir":     {"wire", "proc", "exitcause"},
 	"execlog":     {"wire", "execdir"},
-	"shim":        {"wire", "proc", "execdir", "execlog", "exitcause", "diskquota", "layer", "outage", "sandboxnet", "userns"},
-	"sandboxinit": {"wire", "proc", "bindowner", "exitcause", "layer", "lease", "outage", "passwd", "sandboxnet", "sudo", "userns"},
+	"shim":        {"wire", "proc", "execdir", "execlog", "fdwait", "exitcause", "diskquota", "layer", "outage", "sandboxnet", "userns"},
+	"sandboxinit": {"wire", "proc", "bindowner", "exitcause", "fdwait", "layer", "lease", "outage", "passwd", "sandboxnet", "sudo", "userns"},
 }
 
 func TestSupervisorProcessesStayApart(t *testing.T) {

@@ -18,8 +18,9 @@ import (
 const (
 	// endsPage is how many ends one message may have.
 	endsPage = 256
-	// endsDelay batches completions, and lets the response to the caller go first.
-	endsDelay = 20 * time.Millisecond
+	// endsDelay batches completions, and lets the response to the caller go first. It doubles,
+	// up to busyEndsDelay, while each batch has several.
+	endsDelay, busyEndsDelay = 20 * time.Millisecond, 160 * time.Millisecond
 	// commandBytes of what ran are told with its end.
 	commandBytes = 200
 )
@@ -35,6 +36,7 @@ func (q *Queries) WatchEnds(ctx context.Context, log string, after uint64, send 
 	if log != own {
 		after = 0
 	}
+	delay := endsDelay
 	for first := true; ; first = false {
 		more := q.journal.Ended()
 		page, err := q.journal.EndsAfter(ctx, after, endsPage)
@@ -52,9 +54,10 @@ func (q *Queries) WatchEnds(ctx context.Context, log string, after uint64, send 
 		if len(page) == endsPage {
 			continue
 		}
+		delay = nextEndsDelay(delay, len(page))
 		select {
 		case <-more:
-			if time.Sleep(endsDelay); q.open.Err() != nil {
+			if time.Sleep(delay); q.open.Err() != nil {
 				return nil //nolint:nilerr // the engine has stopped
 			}
 		case <-q.open.Done():
@@ -63,6 +66,13 @@ func (q *Queries) WatchEnds(ctx context.Context, log string, after uint64, send 
 			return ctx.Err()
 		}
 	}
+}
+
+func nextEndsDelay(last time.Duration, batched int) time.Duration {
+	if batched < 2 {
+		return endsDelay
+	}
+	return min(2*last, busyEndsDelay)
 }
 
 func executionEnds(page []journal.End) []*skerryv1.ExecutionEnd {

@@ -141,6 +141,16 @@ func (l *Logs) output(id string) (stdout, stderr *skerryv1.Output) {
 	return l.text(out), l.text(errs)
 }
 
+// finalOutput is output for an execution that has ended. A short log may have come with its verdict.
+func (l *Logs) finalOutput(x *live.Execution) (stdout, stderr *skerryv1.Output) {
+	if h := x.Process.Handle(); h != nil {
+		if out, errs, ok := h.ShortSummary(l.maxBytes, &termtext.Screen{}, &termtext.Screen{}); ok {
+			return l.text(out), l.text(errs)
+		}
+	}
+	return l.output(x.ID)
+}
+
 func (l *Logs) text(s supervisor.StreamSummary) *skerryv1.Output {
 	o := &skerryv1.Output{TotalBytes: s.Total, OmittedBytes: s.Omitted, CollapsedBytes: s.Filtered}
 	o.Binary = !utf8.Valid(s.Head) || !utf8.Valid(s.Tail)

@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"log/slog"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instancecmd"
 	"skerry.internal/runnerd/internal/live"
@@ -12,7 +13,7 @@ import (
 // newExecution returns an execution with its plan.
 func (e *Engine) newExecution(w *workspace.Workspace, record *skerryv1.Execution, l Launch) *live.Execution {
 	x := live.New(w, record, l)
-	x.Process = supervised.New(supervised.Config{Sandbox: commandSandbox{x, e.launcher, e.workspaces}, Log: e.log.With("execution", x.ID), Step: e.step})
+	x.Process = supervised.New(supervised.Config{Sandbox: commandSandbox{x, e.launcher, e.workspaces}, Log: e.log, Name: slog.String("execution", x.ID), Step: e.step})
 	x.Plan = e.planOf(x)
 	return x
 }

@@ -42,7 +42,7 @@ func (e *Engine) finish(x *live.Execution, end finished, committed workspace.Com
 }
 
 func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspace.Committed) *skerryv1.Execution {
-	stdout, stderr := e.Logs.output(x.ID)
+	stdout, stderr := e.Logs.finalOutput(x)
 	result := &skerryv1.Execution{}
 	result.State, result.Verdict = live.Outcome(end.Exit)
 	if e.markCutOff(x, result.Verdict) {

@@ -46,15 +46,7 @@ func (h *Handle) over() bool {
 			return true
 		}
 	}
-	if h.end == nil {
-		return false
-	}
-	select {
-	case <-h.end.gone:
-		return true
-	default:
-		return false
-	}
+	return h.end.done()
 }
 
 // Abort tells a shim whose sandbox has not connected yet that none will come:

@@ -123,7 +123,7 @@ func Init(args []string) error { return sandboxinit.Init(args) }
 func Enter(args []string) error { return sandboxinit.Enter(args) }
 
 // Isolate is the main function of the program that makes a sandbox from a Layout.
-func Isolate(args []string) error { return shim.Isolate(args) }
+func Isolate(args []string) error { return shim.Isolate(args, sandboxinit.Enter) }
 
 // Mount is the main function of the program that mounts Spec.Root for an ordinary user.
 func Mount(args []string) error { return shim.Mount(args) }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/execlog"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -26,6 +27,8 @@ var ErrNeverStarted = errors.New("execution never started")
 type Handle struct {
 	dir string
 	end *shimEnd // nil if the shim isn't our child
+	// instanceDir is set if this handle has started a command in that instance, with Spec.Relayed.
+	instanceDir string
 }
 
 // Dir is the execution's directory.
@@ -58,6 +61,9 @@ func (h *Handle) wait(ctx context.Context) (Exit, error) {
 		case <-ctx.Done():
 			return Exit{}, fmt.Errorf("wait for execution: %w", context.Cause(ctx))
 		}
+		if exit, ok := h.end.reported(); ok {
+			return exit, nil
+		}
 		// Our shim is done: a verdict that exists now is durable.
 		if exit, found, err := ReadExit(h.dir); found || err != nil {
 			return exit, err
@@ -68,6 +74,16 @@ func (h *Handle) wait(ctx context.Context) (Exit, error) {
 		return Exit{}, fmt.Errorf("wait for execution: %w", err)
 	}
 	return exit, nil
+}
+
+// ShortSummary is like FilteredSummary, but reads no file. It returns false, and leaves the filters
+// unused, unless the execution has ended and its supervisor sent the whole log with the verdict.
+func (h *Handle) ShortSummary(limit int, outFilter, errFilter Filter) (stdout, stderr StreamSummary, ok bool) {
+	exit, ok := h.end.reported()
+	if !ok {
+		return stdout, stderr, false
+	}
+	return execlog.SummaryOf(h.end.result.Frames, exit.Log, limit, outFilter, errFilter)
 }
 
 // waitWithoutChild goes by the lock alone.
@@ -180,9 +196,18 @@ func cutOff(err error) bool {
 
 var errNoAnswer = errors.New("the shim ended without an answer")
 
-// dialShim connects to the shim's socket, which is reached through the
-// directory's descriptor, since its path may be too long for an address.
+// dialShim returns a new connection to the shim.
 func (h *Handle) dialShim() (int, error) {
+	fd, err := h.dialSocket()
+	if shimAbsent(err) && h.relays() {
+		return h.end.relay()
+	}
+	return fd, err
+}
+
+// dialSocket connects to the shim's socket, which is reached through the
+// directory's descriptor, since its path may be too long for an address.
+func (h *Handle) dialSocket() (int, error) {
 	d, err := os.Open(h.dir)
 	if err != nil {
 		return -1, err

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"strconv"
+	"sync"
 	"syscall"
 	"time"
 
@@ -43,13 +44,19 @@ func (in Instance) hold(request string, files ...int) (*shimEnd, error) {
 		unix.Close(fd)
 		return nil, notRunning(err)
 	}
-	end, conn := &shimEnd{gone: make(chan struct{})}, os.NewFile(uintptr(fd), "shim")
+	conn := os.NewFile(uintptr(fd), "shim")
+	end := &shimEnd{gone: make(chan struct{}), conn: conn}
+	end.exit = sync.OnceValues(func() (Exit, bool) { return execdir.ParseExit(end.result.Exit) })
 	go func() {
 		defer close(end.gone)
 		defer conn.Close()
-		buf := make([]byte, 256)
+		buf := make([]byte, wire.MaxResult)
 		n, _ := conn.Read(buf)
-		end.complaints = buf[:n]
+		if result, ok := wire.ParseResult(buf[:n]); ok {
+			end.result = result
+		} else {
+			end.complaints = buf[:n]
+		}
 	}()
 	return end, nil
 }
@@ -85,6 +92,7 @@ func (in Instance) AwaitStart(ctx context.Context) error {
 // Start is like the function Start for spec.Command. The instance's shim supervises it.
 func (in Instance) Start(ctx context.Context, dir string, spec Spec) (*Handle, error) {
 	spec.Launch = wire.LaunchInstance
+	spec.Relayed = spec.Input == nil && spec.Main == nil
 	if err := prepareDir(ctx, dir, spec); err != nil {
 		return nil, err
 	}
@@ -97,7 +105,11 @@ func (in Instance) Start(ctx context.Context, dir string, spec Spec) (*Handle, e
 	if err != nil {
 		return nil, err
 	}
-	return &Handle{dir: dir, end: end}, nil
+	h := &Handle{dir: dir, end: end}
+	if spec.Relayed {
+		h.instanceDir = in.dir
+	}
+	return h, nil
 }
 
 // Renew moves the instance's deadline to d from now.

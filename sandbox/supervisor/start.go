@@ -62,7 +62,34 @@ func startShim(shimPath, dir string, stdin *os.File) (*shimEnd, error) {
 type shimEnd struct {
 	gone       chan struct{}
 	complaints []byte // valid once gone is closed
-	reaped     chan struct{}
+	// result is also valid once gone is closed. It is zero unless an instance's shim has sent one.
+	result wire.Result
+	// exit decodes it, on the first caller's stack. It is nil unless it is an instance's shim.
+	exit func() (Exit, bool)
+	// conn is nil unless it is an instance's shim. It is closed before gone.
+	conn   *os.File
+	reaped chan struct{}
+}
+
+// done returns false for nil.
+func (e *shimEnd) done() bool {
+	if e == nil {
+		return false
+	}
+	select {
+	case <-e.gone:
+		return true
+	default:
+		return false
+	}
+}
+
+// reported returns the verdict that came with the end, if one did. It accepts nil.
+func (e *shimEnd) reported() (Exit, bool) {
+	if !e.done() || e.exit == nil {
+		return Exit{}, false
+	}
+	return e.exit()
 }
 
 func (e *shimEnd) await(cmd *exec.Cmd, stderr *os.File) {

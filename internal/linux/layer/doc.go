@@ -3,7 +3,8 @@
 //
 // runnerd-shim layer does all work on a layer's files, chrooted into it. It reads other layers
 // one name at a time and follows no link. A root daemon's helper stays in the host's user
-// namespace, because whiteouts need that before Linux 5.8.
+// namespace, because whiteouts need that before Linux 5.8. The daemon itself only measures and
+// deletes small trees; see smallWalk.
 //
 // An instance's snapshot compares the merged root with the merged image and lists every
 // deletion. Renamed and opaque directories then mean the same to all three methods. The 17th

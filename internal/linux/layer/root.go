@@ -114,6 +114,11 @@ func (r Root) Squash(ctx context.Context, w io.Writer, n int) error {
 
 // Usage measures the disk space and inodes of the root's changes.
 func (r Root) Usage(ctx context.Context) (bytes, inodes int64, err error) {
+	if r.Method != Copy {
+		if size, ok := measureSmall(r.upper()); ok {
+			return size.Bytes, size.Inodes, nil
+		}
+	}
 	size, err := job{Op: opUsage, Root: r}.run(ctx, nil, nil)
 	return size.Bytes, size.Inodes, err
 }
@@ -122,6 +127,9 @@ func (r Root) Usage(ctx context.Context) (bytes, inodes int64, err error) {
 func (r Root) Remove(ctx context.Context) error {
 	_ = os.Remove(r.Dir + impliedSuffix) // only some unpacked layers have it
 	if err := os.Remove(r.Dir); err == nil || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if removeSmall(r.Dir) {
 		return nil
 	}
 	if _, err := (job{Op: opEmpty, Root: r}).run(ctx, nil, nil); err != nil {

@@ -76,8 +76,8 @@ func (j job) usage() (size Size, err error) {
 		size = Size{}
 		seen := links{}
 		err = walk(func(name string, st *unix.Stat_t) error {
-			if !copied.untouched(st) && seen.first(st, name) == "" {
-				size.Bytes, size.Inodes = size.Bytes+st.Blocks*512, size.Inodes+1
+			if !copied.untouched(st) {
+				size.count(seen, name, st)
 			}
 			return nil
 		})
@@ -86,6 +86,14 @@ func (j job) usage() (size Size, err error) {
 		}
 	}
 	return size, err
+}
+
+// count adds an inode, unless it has been seen under another name.
+func (s *Size) count(seen links, name string, st *unix.Stat_t) {
+	if seen.first(st, name) == "" {
+		s.Bytes += st.Blocks * 512
+		s.Inodes++
+	}
 }
 
 func (j job) empty() error {

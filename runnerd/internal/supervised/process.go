@@ -44,8 +44,9 @@ type Config struct {
 	Sandbox Sandbox
 	// Serves is set for an instance, whose supervisor reports its end over a socket.
 	Serves bool
-	// Log has the attributes that name the process.
-	Log *slog.Logger
+	Log    *slog.Logger
+	// Name identifies the process in Log, unless that already does.
+	Name slog.Attr
 	// Step is called where tests crash the daemon. It may be nil.
 	Step func(step string)
 }
@@ -69,6 +70,9 @@ func New(cfg Config) *Process {
 	}
 	return &Process{cfg: cfg, started: make(chan struct{}), stopping: make(chan struct{})}
 }
+
+// log adds the name only when there is something to report, because the handler searches it for credentials.
+func (p *Process) log() *slog.Logger { return p.cfg.Log.With(p.cfg.Name) }
 
 // ErrStopped is returned by Start after a request to stop.
 var ErrStopped = errors.New("stopped before its start")
@@ -126,7 +130,7 @@ func (p *Process) Attach(ctx context.Context, dir string) (Found, error) {
 	}
 	err = p.cfg.Sandbox.Resume()
 	if err != nil {
-		p.cfg.Log.ErrorContext(ctx, "sandbox continues without its network", "err", err)
+		p.log().ErrorContext(ctx, "sandbox continues without its network", "err", err)
 	}
 	return Found{State: state, Resumed: err == nil}, nil
 }
@@ -156,7 +160,7 @@ func (p *Process) Wait(ctx context.Context) (supervisor.Exit, bool) {
 		if ctx.Err() != nil {
 			return supervisor.Exit{}, false
 		}
-		p.cfg.Log.ErrorContext(ctx, "sandbox not made", "err", err)
+		p.log().ErrorContext(ctx, "sandbox not made", "err", err)
 	}
 	if h.Connects() {
 		p.cfg.Step("begun")
@@ -168,10 +172,10 @@ func (p *Process) Wait(ctx context.Context) (supervisor.Exit, bool) {
 	case ctx.Err() != nil:
 		return exit, false
 	case errors.Is(err, supervisor.ErrNeverStarted):
-		p.cfg.Log.WarnContext(ctx, "supervisor not started", "err", err)
+		p.log().WarnContext(ctx, "supervisor not started", "err", err)
 		exit = supervisor.Exit{Kind: supervisor.KindStartFailed, Cause: exitcause.NoSupervisor, Detail: "the supervisor could not start; the runner's log says why"}
 	default:
-		p.cfg.Log.ErrorContext(ctx, "supervisor lost", "err", err)
+		p.log().ErrorContext(ctx, "supervisor lost", "err", err)
 		exit = supervisor.Exit{Kind: supervisor.KindLost, Detail: "its supervisor ended without a verdict"}
 	}
 	exit.Ended = time.Now()
@@ -184,6 +188,6 @@ func (p *Process) Release() { p.cfg.Sandbox.Release() }
 // Forget empties the spec in dir, which may hold secrets. That is cheaper than removing it.
 func (p *Process) Forget(dir string) {
 	if err := os.Truncate(filepath.Join(dir, "spec.json"), 0); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		p.cfg.Log.Warn("input not removed", "err", err)
+		p.log().Warn("input not removed", "err", err)
 	}
 }

@@ -61,7 +61,7 @@ func (p *Process) TryStop(ctx context.Context, stop Stop) error {
 
 func (p *Process) deliver(ctx context.Context, kill bool) {
 	if err := p.notify(ctx, kill); err != nil {
-		p.cfg.Log.WarnContext(ctx, "stop not delivered", "err", err)
+		p.log().WarnContext(ctx, "stop not delivered", "err", err)
 	}
 }
 

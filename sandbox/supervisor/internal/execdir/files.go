@@ -10,7 +10,8 @@
 //	exit.json  the verdict; its presence means nothing of the command is alive
 //	log/       segments of the output
 //	control/   what a sandbox that connects shows to its init
-//	sock       the shim's socket, for status and cancel
+//	sock       the shim's socket, for status and cancel; a command in an instance
+//	           gets it after a second, or when its daemon is gone
 package execdir
 
 import (
@@ -18,6 +19,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -48,6 +50,8 @@ type PendingFile struct {
 	f    *os.File
 	dir  string
 	name string
+	// content is set once it is published.
+	content []byte
 }
 
 func NewPendingFile(dir, name string) (*PendingFile, error) {
@@ -55,7 +59,7 @@ func NewPendingFile(dir, name string) (*PendingFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &PendingFile{f, dir, name}, nil
+	return &PendingFile{f: f, dir: dir, name: name}, nil
 }
 
 // Reserve takes the disk space for the content now, so that it can be written
@@ -75,7 +79,19 @@ func (p *PendingFile) publish(data []byte) error {
 	if _, err := p.f.Write(data); err != nil {
 		return err
 	}
-	return os.Rename(p.f.Name(), filepath.Join(p.dir, p.name))
+	if err := os.Rename(p.f.Name(), filepath.Join(p.dir, p.name)); err != nil {
+		return err
+	}
+	p.content = data
+	return nil
+}
+
+// Published returns the file's content, or nil until it has its name. It accepts a nil file.
+func (p *PendingFile) Published() []byte {
+	if p == nil {
+		return nil
+	}
+	return p.content
 }
 
 // PublishJSON publishes v, which errors call what.
@@ -129,8 +145,18 @@ func Exists(dir, name string) (bool, error) {
 }
 
 func ReadSpec(dir string) (wire.Spec, error) {
+	f, err := os.Open(filepath.Join(dir, SpecFile))
+	if err != nil {
+		return wire.Spec{}, fmt.Errorf("read spec: %w", err)
+	}
+	defer f.Close()
+	return DecodeSpec(f)
+}
+
+// DecodeSpec is ReadSpec for a file that is open already, such as the result of LockForShim.
+func DecodeSpec(f *os.File) (wire.Spec, error) {
 	var s wire.Spec
-	b, err := os.ReadFile(filepath.Join(dir, SpecFile))
+	b, err := io.ReadAll(f)
 	if err != nil {
 		return s, fmt.Errorf("read spec: %w", err)
 	}
@@ -144,21 +170,26 @@ func ReadSpec(dir string) (wire.Spec, error) {
 // ReadExit gives the verdict in dir, or false while there is none. One torn by a
 // power cut, before anybody was told of it, counts as none.
 func ReadExit(dir string) (wire.Exit, bool, error) {
-	var e wire.Exit
 	b, err := os.ReadFile(filepath.Join(dir, ExitFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return e, false, nil
+		return wire.Exit{}, false, nil
 	}
 	if err != nil {
-		return e, false, fmt.Errorf("read exit: %w", err)
+		return wire.Exit{}, false, fmt.Errorf("read exit: %w", err)
 	}
-	if err := json.Unmarshal(b, &e); err != nil {
-		return wire.Exit{}, false, nil //nolint:nilerr // torn by a power cut: not there
+	e, ok := ParseExit(b)
+	return e, ok, nil
+}
+
+// ParseExit decodes the content of an exit file. It returns false for a torn one.
+func ParseExit(b []byte) (e wire.Exit, ok bool) {
+	if json.Unmarshal(b, &e) != nil {
+		return wire.Exit{}, false
 	}
 	if e.Cause == "" {
 		e.Cause, e.CancelReason = exitcause.OfReleased(string(e.Kind), e.Detail)
 	}
-	return e, true, nil
+	return e, true
 }
 
 // WriteExit puts the verdict into a file prepared for it, or a new one if to is nil. It

@@ -20,6 +20,8 @@ type Identity struct {
 	Init   proc.ID `json:"init"`
 	// Host is the host command of a sandbox with a writable root, which is mounted in its namespace.
 	Host proc.ID `json:"host,omitzero"`
+	// Relays is set if the shim of an instance knows wire.AskRelay.
+	Relays bool `json:"relays,omitempty"`
 }
 
 func ReadIdentity(dir string) (Identity, bool, error) {
@@ -35,6 +37,20 @@ func ReadIdentity(dir string) (Identity, bool, error) {
 		return id, false, fmt.Errorf("read identity of %s: %w", dir, err)
 	}
 	return id, true, nil
+}
+
+// ShareIdentity gives a command the identity of its instance, which is id. It links to the
+// instance's file if it can, because creating an inode costs several times as much.
+func ShareIdentity(instanceDir, dir string, id Identity) error {
+	if os.Link(filepath.Join(instanceDir, ShimFile), filepath.Join(dir, ShimFile)) == nil {
+		return nil
+	}
+	file, err := NewPendingFile(dir, ShimFile)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return file.PublishJSON("identity", id)
 }
 
 // ErrJoinEnded means that the execution whose loopback is wanted does not run.

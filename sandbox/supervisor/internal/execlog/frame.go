@@ -59,6 +59,21 @@ func parseFrameHeader(b []byte) (frameHeader, error) {
 
 func (h frameHeader) time() time.Time { return time.Unix(0, h.nanos) }
 
+// parseFrames returns the records before the first damaged frame, and the size of their data.
+func parseFrames(b []byte) (records []LogRecord, size uint64) {
+	for len(b) >= frameHeaderSize {
+		h, err := parseFrameHeader(b)
+		end := frameHeaderSize + int(h.length)
+		if err != nil || end > len(b) {
+			break
+		}
+		records = append(records, LogRecord{size, h.stream, h.time(), b[frameHeaderSize:end]})
+		size += uint64(h.length)
+		b = b[end:]
+	}
+	return records, size
+}
+
 // listSegments gives the start cursors of the segments in dir, in order.
 func listSegments(dir string) ([]uint64, error) {
 	entries, err := os.ReadDir(dir) // sorted, and the names have a fixed width

@@ -32,8 +32,7 @@ type Filter interface {
 // the rest from the tail, where the outcome stands. Text is cut between
 // characters. The limit applies after each stream's filter, which may be nil.
 func Summary(dir string, limit int, outFilter, errFilter Filter) (stdout, stderr StreamSummary, err error) {
-	collectors := map[Stream]*collector{Stdout: newCollector(limit), Stderr: newCollector(limit)}
-	collectors[Stdout].filter, collectors[Stderr].filter = outFilter, errFilter
+	collectors := newCollectors(limit, outFilter, errFilter)
 	r := OpenLog(dir)
 	for cursor := uint64(0); ; {
 		page, err := r.ReadAt(cursor, 1<<20)
@@ -62,6 +61,26 @@ func Summary(dir string, limit int, outFilter, errFilter Filter) (stdout, stderr
 		totals = r.exit.Log
 	}
 	return collectors[Stdout].summary(totals.StdoutBytes), collectors[Stderr].summary(totals.StderrBytes), nil
+}
+
+// SummaryOf is Summary for the result of Writer.Short. It returns false, and leaves the filters
+// unused, unless frames contain all that the totals count.
+func SummaryOf(frames []byte, totals wire.LogStats, limit int, outFilter, errFilter Filter) (stdout, stderr StreamSummary, ok bool) {
+	records, size := parseFrames(frames)
+	if size != totals.TotalBytes {
+		return stdout, stderr, false
+	}
+	collectors := newCollectors(limit, outFilter, errFilter)
+	for _, rec := range records {
+		collectors[rec.Stream].add(rec.Data)
+	}
+	return collectors[Stdout].summary(totals.StdoutBytes), collectors[Stderr].summary(totals.StderrBytes), true
+}
+
+func newCollectors(limit int, outFilter, errFilter Filter) map[Stream]*collector {
+	collectors := map[Stream]*collector{Stdout: newCollector(limit), Stderr: newCollector(limit)}
+	collectors[Stdout].filter, collectors[Stderr].filter = outFilter, errFilter
+	return collectors
 }
 
 // collector keeps the first and the last bytes of a stream.

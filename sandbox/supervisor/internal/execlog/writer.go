@@ -17,7 +17,7 @@ import (
 type Writer struct {
 	dir    string
 	limits wire.LogLimits
-	buf    []byte // header and payload of one frame, for one write(2)
+	buf    *frameBuffer // nil while it is idle
 
 	readers readers
 	// released is closed by Release.
@@ -33,9 +33,20 @@ type Writer struct {
 	tailSize int64     // bytes on disk of the finished ones beyond the head
 	headFull bool
 	headSize int64
-	failure  error // the first write error
-	overfull bool  // it keeps a segment only for its readers
+	failure  error  // the first write error
+	overfull bool   // it keeps a segment only for its readers
+	short    []byte // all frames, until they exceed shortLog
+	long     bool
 }
+
+// shortLog is the size of the frames that fit in a wire.Result, beside a usual verdict.
+const shortLog = wire.MaxResult / 2
+
+// frameBuffer has the header and payload of one frame, for one write(2).
+type frameBuffer [frameHeaderSize + maxFrame]byte
+
+// frameBuffers are reused, because each is far larger than the rest of a command's state.
+var frameBuffers = sync.Pool{New: func() any { return new(frameBuffer) }}
 
 type segment struct {
 	start   uint64
@@ -44,7 +55,7 @@ type segment struct {
 }
 
 func NewWriter(dir string, limits wire.LogLimits) *Writer {
-	return &Writer{dir: dir, limits: limits, buf: make([]byte, frameHeaderSize+maxFrame), readers: openReaders(dir), released: make(chan struct{})}
+	return &Writer{dir: dir, limits: limits, readers: openReaders(dir), released: make(chan struct{})}
 }
 
 // Throttle blocks while the log is over its limits, because a reader is behind.
@@ -76,19 +87,54 @@ func (w *Writer) Release() {
 const lastOutput = 8 << 20
 
 // Payload is where the next payload, at most maxFrame bytes, is to be read into.
-func (w *Writer) Payload() []byte { return w.buf[frameHeaderSize:] }
+func (w *Writer) Payload() []byte { return w.buffer()[frameHeaderSize:] }
+
+func (w *Writer) buffer() []byte {
+	if w.buf == nil {
+		w.buf = frameBuffers.Get().(*frameBuffer)
+	}
+	return w.buf[:]
+}
+
+// Idle gives up the last result of Payload.
+func (w *Writer) Idle() {
+	if w.buf != nil {
+		frameBuffers.Put(w.buf)
+		w.buf = nil
+	}
+}
 
 // Commit appends the first n bytes of payload as one frame.
 func (w *Writer) Commit(stream Stream, n int, at time.Time) {
-	frameHeader{length: uint32(n), stream: stream, nanos: at.UnixNano()}.put(w.buf)
+	frame := w.buffer()[:frameHeaderSize+n]
+	frameHeader{length: uint32(n), stream: stream, nanos: at.UnixNano()}.put(frame)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	err := w.append(w.buf[:frameHeaderSize+n])
+	w.keepShort(frame)
+	err := w.append(frame)
 	w.count(stream, uint64(n))
 	if err != nil {
 		w.stats.DroppedBytes += uint64(n)
 		w.failure = cmp.Or(w.failure, err)
 	}
+}
+
+func (w *Writer) keepShort(frame []byte) {
+	if w.long || len(w.short)+len(frame) > shortLog {
+		w.long, w.short = true, nil
+		return
+	}
+	w.short = append(w.short, frame...)
+}
+
+// Short returns the frames of a short log that was written completely, and otherwise nil.
+func (w *Writer) Short() []byte {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.stats.DroppedBytes > 0 || w.failure != nil {
+		return nil
+	}
+	return w.short
 }
 
 func (w *Writer) count(stream Stream, n uint64) {

@@ -85,20 +85,6 @@ func (g Cgroups) LimitProcesses(limit uint64) error {
 	return nil
 }
 
-// oomKills counts processes that the kernel killed for memory.
-func (g Cgroups) oomKills() int64 {
-	for _, dir := range g {
-		file := "memory.oom_control"
-		if dir.V2 {
-			file = "memory.events"
-		}
-		if n, ok := cgroupKey(dir.Path, file, "oom_kill"); ok {
-			return n
-		}
-	}
-	return 0
-}
-
 // PeakMemory in bytes; 0 if no group tells.
 func (g Cgroups) PeakMemory() int64 {
 	for _, dir := range g {
@@ -118,6 +104,10 @@ func cgroupKey(dir, file, key string) (int64, bool) {
 	if err != nil {
 		return 0, false
 	}
+	return findKey(b, key)
+}
+
+func findKey(b []byte, key string) (int64, bool) {
 	for line := range bytes.Lines(b) {
 		f := bytes.Fields(line)
 		if len(f) == 2 && string(f[0]) == key {

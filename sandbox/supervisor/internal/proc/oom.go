@@ -29,9 +29,8 @@ func (k OOMKills) Since(before OOMKills) OOMKills {
 // OOMCounter attributes a sandbox's kills. The kernel counts a kill in the victim's cgroup, and the
 // event that led to it in the cgroup whose limit was reached. It is safe for concurrent use.
 type OOMCounter struct {
-	groups Cgroups
-
-	mu sync.Mutex
+	mu       sync.Mutex
+	allKills func() int64
 	// ownEvents grows whenever the sandbox runs out of memory at its own limit.
 	ownEvents func() int64
 	events    int64
@@ -41,13 +40,14 @@ type OOMCounter struct {
 
 // CountOOM must precede the sandbox's command. The counter's descriptors stay open until the process exits.
 func (g Cgroups) CountOOM() *OOMCounter {
-	c := &OOMCounter{groups: g, ownEvents: func() int64 { return 0 }}
+	c := &OOMCounter{allKills: g.watchKills(), ownEvents: func() int64 { return 0 }}
 	for _, dir := range g {
 		for _, s := range dir.Settings {
 			switch s.File {
 			case "memory.max":
+				events := newKeyFile(dir.Path, "memory.events")
 				c.ownEvents = func() int64 {
-					n, _ := cgroupKey(dir.Path, "memory.events", "oom")
+					n, _ := events.read("oom")
 					return n
 				}
 			case "memory.limit_in_bytes":
@@ -65,7 +65,7 @@ func (c *OOMCounter) Read() OOMKills {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	more := max(c.groups.oomKills()-c.kills.All, 0) // first, because an event precedes its kill
+	more := max(c.allKills()-c.kills.All, 0) // first, because an event precedes its kill
 	if events := c.ownEvents(); events > c.events {
 		c.events, c.lastEvent = events, time.Now()
 	}
@@ -82,11 +82,12 @@ func (g Cgroups) ownEventsV1(dir string) func() int64 {
 	above, errAbove := subscribeOOM(filepath.Dir(dir))
 	own, err := subscribeOOM(dir)
 	if err != nil || errAbove != nil { // real-time kernels have no notifications
+		kills := g.watchKills()
 		return func() int64 {
 			if limit, _ := cgroupNumber(dir, "memory.limit_in_bytes"); g.PeakMemory() < limit-limit/20 {
 				return 0
 			}
-			return g.oomKills()
+			return kills()
 		}
 	}
 	// Only one of them may have seen an event so far.

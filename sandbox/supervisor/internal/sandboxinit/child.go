@@ -34,7 +34,7 @@ func fork(plan *leaderPlan) (int, syscall.Errno) {
 	return int(pid), errno
 }
 
-// becomeLeader runs in the child and never returns.
+// becomeLeader runs in the child and never returns. It inherits the default action of every signal; see ignoreSignals.
 //
 //go:noinline
 //go:norace
@@ -47,9 +47,6 @@ func becomeLeader(p *leaderPlan) {
 	}
 	if errno != 0 {
 		giveUp(p, stageSetup, errno)
-	}
-	for sig := uintptr(1); sig <= 64; sig++ {
-		syscall.RawSyscall6(unix.SYS_RT_SIGACTION, sig, uintptr(unsafe.Pointer(&p.action[0])), 0, 8, 0, 0)
 	}
 	if errno = takeStreams(p); errno != 0 {
 		giveUp(p, stageInput, errno)

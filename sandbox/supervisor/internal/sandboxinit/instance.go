@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/linux/exitcause"
+	"skerry.internal/sandbox/supervisor/internal/fdwait"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -95,8 +96,10 @@ func reserveThreads(n int) {
 
 // obey ends when the shim does, and init with it.
 func (in *instance) obey() {
-	buf := make([]byte, 16)
+	buf, waiter := make([]byte, 16), fdwait.New()
+	control := []unix.PollFd{{Fd: int32(in.control), Events: unix.POLLIN}}
 	for {
+		_ = waiter.Poll(control, time.Time{}) // otherwise Receive waits
 		n, _, file, err := wire.Receive(in.control, buf, 0)
 		if err != nil || n == 0 {
 			os.Exit(1)

@@ -46,7 +46,6 @@ type leaderPlan struct {
 	image    *[wire.MaxImageBytes / wire.WordBytes]uintptr // if set, it replaces paths, argv and envv
 	message  [1]byte
 	answer   [16]byte
-	action   [64]byte // an all-zero struct sigaction: SIG_DFL
 	cwd      [unix.PathMax]byte
 	noMask   uint64
 	report   [2]uint32 // stage and errno

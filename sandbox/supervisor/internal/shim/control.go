@@ -101,6 +101,7 @@ func (p *process) startPump(out int) {
 	}
 	p.pump = newPump(p.log, out, p.child.err)
 	p.pump.size = [2]pipeSize{newPipeSize(&p.spec), newPipeSize(&p.spec)}
+	p.pump.waiter = p.newWaiter()
 	p.child.out, p.child.err = -1, -1
 	p.pump.stop, _ = unix.Eventfd(0, unix.EFD_CLOEXEC) // without one, it waits for the pipes to close
 	go p.pump.run()

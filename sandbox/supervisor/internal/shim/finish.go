@@ -51,6 +51,15 @@ func (p *process) record(exit wire.Exit) error {
 	return execdir.WriteExit(p.dir, exit, p.exitFile)
 }
 
+// result follows record. Its Exit is empty if the start failed before there was a file for it.
+func (p *process) result() wire.Result {
+	r := wire.Result{Exit: p.exitFile.Published()}
+	if p.log != nil {
+		r.Frames = p.log.Short()
+	}
+	return r
+}
+
 func joinDetail(detail string, notes []string) string {
 	if detail != "" {
 		notes = append([]string{detail}, notes...)

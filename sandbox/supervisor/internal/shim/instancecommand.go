@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
@@ -17,12 +18,15 @@ import (
 type instanceCommand struct {
 	p  *process
 	in *instance
+	// conn is the connection on which the daemon asked for it.
+	conn int
 	// These are the instance's. oomKills is its count when the command started.
-	cgroups  proc.Cgroups
-	forward  *wire.Forward
-	limits   wire.Limits
-	oom      *proc.OOMCounter
-	oomKills proc.OOMKills
+	instanceDir string
+	cgroups     proc.Cgroups
+	forward     *wire.Forward
+	limits      wire.Limits
+	oom         *proc.OOMCounter
+	oomKills    proc.OOMKills
 
 	pid uint32 // in the instance
 	// stopping becomes readable when the instance stops. It is -1 unless the command has its own grace time.
@@ -65,15 +69,22 @@ func (c *instanceCommand) startSession() (err error) {
 	if err := p.openFiles(); err != nil {
 		return err
 	}
-	if p.server, err = listen(p); err != nil {
+	if p.server, err = c.newServer(); err != nil {
 		return err
 	}
-	if err := p.shimFile.PublishJSON("identity", p.identity); err != nil {
+	if err := execdir.ShareIdentity(c.instanceDir, p.dir, p.identity); err != nil {
 		return err
 	}
 	fds := table.descriptors()
 	p.spec.Command.Role = roleOf(&p.spec)
 	return wire.StartSession(p.child.control, p.spec.Command, p.spec.Input, int(fds[0]), int(fds[1]), int(fds[2]))
+}
+
+func (c *instanceCommand) newServer() (*server, error) {
+	if c.p.spec.Relayed {
+		return relayed(c.p, c.conn), nil
+	}
+	return listen(c.p)
 }
 
 // roleOf is for the command of an instance.
@@ -158,9 +169,6 @@ func (c *instanceCommand) release() {
 	p := c.p
 	p.child.close()
 	p.connects.expire(time.Now().Add(connectPatience))
-	if p.shimFile != nil {
-		p.shimFile.Close()
-	}
 	if p.input != nil && p.input.fd >= 0 {
 		unix.Close(p.input.fd)
 	}

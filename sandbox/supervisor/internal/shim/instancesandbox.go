@@ -40,6 +40,7 @@ type instance struct {
 
 func (s *instanceSandbox) start() error {
 	s.shared.holder = s.p.holder
+	s.p.identity.Relays = true
 	if err := s.shared.main.open(); err != nil {
 		return err
 	}
@@ -137,11 +138,13 @@ func (s *instanceSandbox) startCommand(conn, file int) error {
 		return err
 	}
 	p := newProcess("/proc/self/fd/" + strconv.Itoa(dir))
-	p.identity, p.leader, p.child.control = s.p.identity, s.p.leader, session
-	c := &instanceCommand{p: p, in: &s.shared, cgroups: s.cgroups, oom: s.oom, forward: s.p.spec.Forward, limits: s.p.spec.Limits, stopping: -1}
+	p.served, p.identity, p.leader, p.child.control = true, s.p.identity, s.p.leader, session
+	c := &instanceCommand{p: p, in: &s.shared, instanceDir: s.p.dir, conn: conn, cgroups: s.cgroups, oom: s.oom, forward: s.p.spec.Forward, limits: s.p.spec.Limits, stopping: -1}
 	s.commands.Go(func() {
 		if err := p.supervise(c.mode); err != nil {
 			_ = wire.Send(conn, encode(wire.ConnectReply{Refusal: err.Error()}))
+		} else {
+			_ = wire.Send(conn, p.result().Encode()) // a later daemon reads the directory
 		}
 		unix.Close(conn)
 		c.release()

@@ -19,7 +19,8 @@ import (
 // Isolate is "runnerd-shim isolate LAYOUT_FD SOURCES... -- PROGRAM ARGS...", the host command of a
 // sandbox with a root user. It takes the place of bubblewrap, which always sets no_new_privs.
 // It runs as root of the sandbox's user namespace, and starts itself again as the sandbox's pid 1.
-func Isolate(args []string) error {
+// PROGRAM is a mount of this program, so it calls enter instead of starting it for that subcommand.
+func Isolate(args []string, enter func(args []string) error) error {
 	runtime.LockOSThread() // the signal at a parent's death belongs to a thread, and follows one
 	if err := dieWithParent(); err != nil {
 		return err
@@ -39,7 +40,27 @@ func Isolate(args []string) error {
 	if err := furnish(&layout, args[1:end]); err != nil {
 		return err
 	}
-	return unix.Exec(args[end+1], args[end+1:], layout.Env)
+	argv := args[end+1:]
+	if len(argv) < 3 || argv[1] != "enter" {
+		return unix.Exec(argv[0], argv, layout.Env)
+	}
+	if err := become(argv, layout.Env); err != nil {
+		return err
+	}
+	return enter(argv[2:])
+}
+
+// become gives the process the arguments and variables that an exec would.
+func become(argv, env []string) error {
+	os.Args = argv
+	os.Clearenv()
+	for _, pair := range env {
+		name, value, _ := strings.Cut(pair, "=")
+		if err := os.Setenv(name, value); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // lifelineEnv tells pid 1 its end of a pipe that only its parent reads.

@@ -86,6 +86,9 @@ func procAttr(dir string, spec *wire.Spec, table *fdTable) *syscall.ProcAttr {
 		Files: table.descriptors(),
 		Sys:   &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL},
 	}
+	if spec.Root != nil { // the host command is this program, which then starts fewer threads
+		attr.Env = append(attr.Env, "GOMAXPROCS=1")
+	}
 	if c := spec.Credential; c != nil {
 		attr.Sys.Credential = &syscall.Credential{Uid: c.UID, Gid: c.GID, Groups: c.Groups}
 	}

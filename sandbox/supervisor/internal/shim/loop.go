@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/sandbox/supervisor/internal/fdwait"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -14,6 +15,7 @@ const (
 	pollEnd     = iota // of the sandbox
 	pollControl        // init's messages
 	pollServer         // the daemon's requests
+	pollRelay          // the same, before there is a socket
 	pollEvent          // the mode's own
 	pollQuota          // an end of a walk
 	pollInput          // space for input
@@ -22,9 +24,11 @@ const (
 
 // loop serves everything that happens until no process of the command is left.
 func (p *process) loop() {
+	waiter := p.newWaiter()
+	defer waiter.Close()
 	for !p.mode.over() {
 		fds := p.pollList()
-		_, err := unix.Ppoll(fds[:], p.untilNextDeadline(), nil)
+		err := waiter.Poll(fds[:], p.nextDeadline())
 		if err != nil && err != unix.EINTR {
 			p.breakOff("poll: " + err.Error())
 		}
@@ -35,6 +39,9 @@ func (p *process) loop() {
 		}
 		if fds[pollServer].Revents != 0 {
 			p.server.serve()
+		}
+		if fds[pollRelay].Revents != 0 {
+			p.server.serveRelay()
 		}
 		p.input.polled(fds[pollInput].Revents)
 		if fds[pollEvent].Revents != 0 {
@@ -61,7 +68,7 @@ func (p *process) pollList() (fds [pollCount]unix.PollFd) {
 		fds[pollControl].Fd = int32(p.child.control)
 	}
 	if p.server != nil {
-		fds[pollServer].Fd = int32(p.server.fd)
+		fds[pollServer].Fd, fds[pollRelay].Fd = int32(p.server.fd), int32(p.server.relay)
 	}
 	if p.quota != nil {
 		fds[pollQuota].Fd = int32(p.quota.event)
@@ -69,7 +76,16 @@ func (p *process) pollList() (fds [pollCount]unix.PollFd) {
 	return fds
 }
 
-func (p *process) untilNextDeadline() *unix.Timespec {
+// newWaiter returns nil for a process that has a shim of its own, whose loop is locked to a thread.
+func (p *process) newWaiter() *fdwait.Waiter {
+	if !p.served {
+		return nil
+	}
+	return fdwait.New()
+}
+
+// nextDeadline returns zero if there is none.
+func (p *process) nextDeadline() time.Time {
 	next := p.deadline
 	if !p.killAt.IsZero() {
 		next = p.killAt
@@ -79,17 +95,14 @@ func (p *process) untilNextDeadline() *unix.Timespec {
 	} else {
 		next = earliest(next, p.quota.wakeAt())
 	}
-	next = earliest(earliest(next, p.input.wakeAt()), p.connects.wakeAt())
-	if next.IsZero() {
-		return nil
-	}
-	ts := unix.NsecToTimespec(max(time.Until(next), 0).Nanoseconds())
-	return &ts
+	next = earliest(next, p.server.wakeAt())
+	return earliest(earliest(next, p.input.wakeAt()), p.connects.wakeAt())
 }
 
 func (p *process) checkDeadlines(now time.Time) {
 	p.input.expire(now)
 	p.connects.expire(now)
+	p.server.bindIfDue(now)
 	switch {
 	case p.killed:
 	case !p.killAt.IsZero():

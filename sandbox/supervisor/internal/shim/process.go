@@ -18,6 +18,8 @@ type process struct {
 	dir  string
 	spec wire.Spec
 	mode mode
+	// served is set if its instance's shim supervises it.
+	served bool
 
 	child    launched
 	log      *execlog.Writer
@@ -30,7 +32,6 @@ type process struct {
 	holder   *holder // may be nil
 
 	identity execdir.Identity
-	shimFile *execdir.PendingFile
 	exitFile *execdir.PendingFile
 	leader   int // host pid of the command, 0 before it is ready
 
@@ -66,7 +67,7 @@ func (p *process) supervise(choose func() mode) error {
 	}
 	p.started = time.Now()
 	p.deadline = p.started.Add(wire.SetupLimit)
-	p.spec, err = execdir.ReadSpec(p.dir)
+	p.spec, err = execdir.DecodeSpec(lock)
 	if err != nil {
 		p.ended = time.Now()
 		return p.record(wire.Exit{Kind: wire.KindStartFailed, Detail: err.Error()})
@@ -105,15 +106,12 @@ func refuseIfDone(dir string) error {
 // exitReserve is more than a verdict needs, details included.
 const exitReserve = 8 << 10
 
-// openFiles creates the log, and the files that become the identity and the verdict.
+// openFiles creates the log, and the file that becomes the verdict.
 func (p *process) openFiles() (err error) {
 	if err := os.Mkdir(p.path(execdir.LogDir), 0o700); err != nil && !os.IsExist(err) {
 		return fmt.Errorf("make log directory: %w", err)
 	}
 	p.log = execlog.NewWriter(p.path(execdir.LogDir), p.spec.Log)
-	if p.shimFile, err = execdir.NewPendingFile(p.dir, execdir.ShimFile); err != nil {
-		return err
-	}
 	if p.exitFile, err = execdir.NewPendingFile(p.dir, execdir.ExitFile); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/supervisor/internal/execlog"
+	"skerry.internal/sandbox/supervisor/internal/fdwait"
 )
 
 // pump moves output from the pipes into the log until both are at their end.
@@ -18,6 +19,8 @@ type pump struct {
 	done chan struct{}
 	open []int // the read ends that it did not close, once it is done
 	size [2]pipeSize
+	// waiter may be nil. The pump closes it.
+	waiter *fdwait.Waiter
 }
 
 func newPump(log *execlog.Writer, out, err int) *pump {
@@ -30,6 +33,8 @@ const stopRounds = 256
 
 func (p *pump) run() {
 	defer close(p.done)
+	defer p.waiter.Close()
+	defer p.log.Idle()
 	fds := []unix.PollFd{{Fd: int32(p.out), Events: unix.POLLIN}, {Fd: int32(p.err), Events: unix.POLLIN}, {Fd: int32(p.stop), Events: unix.POLLIN}}
 	streams := []execlog.Stream{execlog.Stdout, execlog.Stderr}
 	defer func() {
@@ -42,8 +47,7 @@ func (p *pump) run() {
 	stopping, rounds := false, 0
 	for open := len(streams); open > 0 && rounds < stopRounds; {
 		p.log.Throttle()
-		timeout := max(p.size[0].settle(int(fds[0].Fd)), p.size[1].settle(int(fds[1].Fd)))
-		if _, err := unix.Poll(fds, timeout); err != nil {
+		if err := p.waiter.Poll(fds, p.settlePipes(fds)); err != nil {
 			continue // EINTR: nothing else can go wrong with valid arguments
 		}
 		// Only a poll that began after the stop proves that the pipes are empty.
@@ -61,6 +65,15 @@ func (p *pump) run() {
 			}
 		}
 	}
+}
+
+// settlePipes returns when it must be called again, or zero.
+func (p *pump) settlePipes(fds []unix.PollFd) time.Time {
+	millis := max(p.size[0].settle(int(fds[0].Fd)), p.size[1].settle(int(fds[1].Fd)))
+	if millis < 0 {
+		return time.Time{}
+	}
+	return time.Now().Add(time.Duration(millis) * time.Millisecond)
 }
 
 // forward moves what one read gives; false at the end of the stream.

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
@@ -17,8 +18,10 @@ type sandbox struct {
 	p       *process
 	cgroups proc.Cgroups
 	oom     *proc.OOMCounter // nil until the leader is confined
-	reaper  *reaper
-	initFD  int // pidfd, -1 while unknown
+	// shimFile becomes the identity.
+	shimFile *execdir.PendingFile
+	reaper   *reaper
+	initFD   int // pidfd, -1 while unknown
 }
 
 func (s *sandbox) becomeReaper() (err error) {
@@ -35,6 +38,9 @@ func (s *sandbox) becomeReaper() (err error) {
 func (s *sandbox) prepare() (err error) {
 	p := s.p
 	if err := p.openFiles(); err != nil {
+		return err
+	}
+	if s.shimFile, err = execdir.NewPendingFile(p.dir, execdir.ShimFile); err != nil {
 		return err
 	}
 	if p.identity.BootID, err = proc.BootID(); err != nil {
@@ -155,7 +161,7 @@ func (s *sandbox) lowerProcessLimit(leader int) error {
 func (s *sandbox) letGo(pid int) {
 	p := s.p
 	p.holder.send(pid)
-	err := p.shimFile.PublishJSON("identity", p.identity)
+	err := s.shimFile.PublishJSON("identity", p.identity)
 	if err == nil {
 		p.started = time.Now()
 		err = wire.Send(p.child.control, []byte{wire.MsgGo})

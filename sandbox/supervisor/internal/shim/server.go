@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -16,55 +17,77 @@ import (
 // which only the daemon's user can enter.
 type server struct {
 	p    *process
-	fd   int
+	fd   int // or -1
 	name string
 	buf  []byte // as large as a request can be, once input is taken
 	// patience is how long a client may take to send its request.
 	patience unix.Timeval
+	// relay is the daemon's connection that brings further ones, or -1. The server does not close it.
+	relay int
+	// bindAt is when a relayed server creates its socket, or zero.
+	bindAt time.Time
+}
+
+func newServer(p *process) *server {
+	return &server{p: p, fd: -1, relay: -1, name: p.path(execdir.SockFile), patience: unix.Timeval{Usec: 100_000}}
 }
 
 // listen needs a short name of p's directory: a socket's path is
 // limited to 108 bytes.
 func listen(p *process) (*server, error) {
-	name := p.path(execdir.SockFile)
-	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
-	if err != nil {
+	s := newServer(p)
+	if err := s.bind(); err != nil {
 		return nil, fmt.Errorf("shim socket: %w", err)
 	}
-	_ = unix.Unlink(name)
-	if err = unix.Bind(fd, &unix.SockaddrUnix{Name: name}); err == nil {
+	return s, nil
+}
+
+func (s *server) bind() error {
+	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return err
+	}
+	_ = unix.Unlink(s.name)
+	if err = unix.Bind(fd, &unix.SockaddrUnix{Name: s.name}); err == nil {
 		err = unix.Listen(fd, 16)
 	}
 	if err != nil {
 		unix.Close(fd)
-		return nil, fmt.Errorf("shim socket: %w", err)
+		return err
 	}
-	return &server{p: p, fd: fd, name: name, patience: unix.Timeval{Usec: 100_000}}, nil
+	s.fd = fd
+	return nil
 }
 
-// serve handles the connections that wait. A client that says nothing is cut
-// off after a moment: it must not keep the shim from its other duties. A busy
-// host can make a canceller that slow; its wish is in its file by then.
+// serve handles the connections that wait.
 func (s *server) serve() {
 	for {
 		conn, _, err := unix.Accept4(s.fd, unix.SOCK_CLOEXEC)
 		if err != nil {
 			return
 		}
-		_ = unix.SetsockoptTimeval(conn, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &s.patience)
-		buf := s.buffer()
-		if n, _, file, err := wire.Receive(conn, buf, 0); err == nil && n > 0 {
-			reply := s.react(conn, buf[:n], file)
-			if file >= 0 {
-				unix.Close(file)
-			}
-			if reply == nil {
-				continue // it comes later, and conn is closed then
-			}
-			_ = wire.Send(conn, reply)
-		} else {
-			s.p.checkCancel()
-		}
+		s.handle(conn)
+	}
+}
+
+// handle takes over conn. A client that says nothing is cut
+// off after a moment: it must not keep the shim from its other duties. A busy
+// host can make a canceller that slow; its wish is in its file by then.
+func (s *server) handle(conn int) {
+	_ = unix.SetsockoptTimeval(conn, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &s.patience)
+	buf := s.buffer()
+	n, _, file, err := wire.Receive(conn, buf, 0)
+	if err != nil || n == 0 {
+		s.p.checkCancel()
+		unix.Close(conn)
+		return
+	}
+	reply := s.react(conn, buf[:n], file)
+	if file >= 0 {
+		unix.Close(file)
+	}
+	if reply != nil { // otherwise it comes later, and conn is closed then
+		_ = wire.Send(conn, reply)
 		unix.Close(conn)
 	}
 }

@@ -33,8 +33,10 @@ const LaunchInstance = "instance"
 
 // Requests on the socket of an instance's shim.
 const (
-	// AskRun comes with an execution's directory. The connection ends when it has a verdict.
+	// AskRun comes with an execution's directory. A Result follows when it has a verdict.
 	AskRun = "run"
+	// AskRelay may follow AskRun; see Spec.Relayed. It comes with a connection to the command's shim.
+	AskRelay = "relay"
 	// AskSession is answered with a ConnectReply and a session's socket.
 	AskSession = "session"
 	// AskWait gets no response. The connection ends with the shim.

@@ -75,6 +75,9 @@ type Spec struct {
 	SharedProcs uint64 `json:"sharedProcs,omitempty"`
 	// SmallPipes shrinks the input pipe, and the output pipes while they are quiet. Start sets it if pipes are scarce.
 	SmallPipes bool `json:"smallPipes,omitempty"`
+	// Relayed says that the daemon sends its requests for an instance's command through the
+	// connection of AskRun while there is no socket. A short command then needs none.
+	Relayed bool `json:"relayed,omitempty"`
 	// CPUs are the processors that the command starts on; none: the shim's own.
 	CPUs []int `json:"cpus,omitempty"`
 	// Quota, if set, is watched while the command runs.
