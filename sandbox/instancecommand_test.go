@@ -48,3 +48,18 @@ func TestI2InstanceCommandIsReachableFromItsStart(t *testing.T) {
 		t.Errorf("%+v", r.Exit)
 	}
 }
+
+// Commands borrow init's memory, with which Linux associates the score.
+func TestI10ConcurrentCommandsKeepTheirOOMScore(t *testing.T) {
+	m := newMachine(t, nil)
+	const script = "read own </proc/self/oom_score_adj; echo $own"
+	var commands []*begun
+	for range 30 {
+		commands = append(commands, m.launch(t, script, nil))
+	}
+	for _, command := range commands {
+		if r := command.end(t); r.stdout != "1000\n" {
+			t.Errorf("%q: %+v", r.stdout, r.Exit)
+		}
+	}
+}

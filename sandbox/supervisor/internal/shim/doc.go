@@ -18,7 +18,10 @@
 // below a read-only bind read-only.
 //
 // An instance's supervisor also supervises its commands, each in an ordinary execution
-// directory. A supervisor process per command would cost more than the command.
+// directory. A supervisor process per command would cost more than the command. Those
+// commands wait without a thread, link to the instance's identity, and get a socket only if they
+// last; see relayed. Their verdict is written first and then also sent, so that a daemon that
+// dies loses nothing.
 //
 // An instance's root is mounted in a namespace that only the sandbox's host command is in. It
 // ends with the sandbox, and the host's mount table, which every launch copies, does not grow.

@@ -81,7 +81,7 @@ type Usage struct {
 	UserMicros   int64 `json:"userMicros"`
 	SystemMicros int64 `json:"systemMicros"`
 	// MaxRSSBytes is the largest resident set of any one process; for one that
-	// executed no program, at least init's own (a few MiB).
+	// executed no program or runs in an instance, at least init's own (a few MiB).
 	MaxRSSBytes int64 `json:"maxRssBytes"`
 	// PeakMemoryBytes of all processes together; 0 without a memory cgroup.
 	PeakMemoryBytes int64 `json:"peakMemoryBytes,omitempty"`
