@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -140,7 +141,9 @@ func simulateStore(mux *http.ServeMux) {
 	simulate(mux, rpc.WorkspaceServiceListWorkspacesProcedure, empty[skerryv1.ListWorkspacesRequest, skerryv1.ListWorkspacesResponse])
 	simulate(mux, rpc.TransferControlServiceSetGrantKeysProcedure, empty[skerryv1.SetGrantKeysRequest, skerryv1.SetGrantKeysResponse])
 	simulate(mux, rpc.TransferControlServiceFenceWorkspacesProcedure, empty[skerryv1.FenceWorkspacesRequest, skerryv1.FenceWorkspacesResponse])
-	simulate(mux, rpc.StoreControlServiceCheckStoreProcedure, empty[skerryv1.CheckStoreRequest, skerryv1.CheckStoreResponse])
+	simulate(mux, rpc.StoreControlServiceCheckStoreProcedure, func(_ context.Context, req *skerryv1.CheckStoreRequest) *skerryv1.CheckStoreResponse {
+		return &skerryv1.CheckStoreResponse{Copies: slices.Repeat([]*skerryv1.CheckedCopy{{Intact: true}}, len(req.Copies))}
+	})
 	simulate(mux, rpc.TransferControlServiceOfferReplicaProcedure, func(context.Context, *skerryv1.OfferReplicaRequest) *skerryv1.OfferReplicaResponse {
 		return &skerryv1.OfferReplicaResponse{Bundle: strings.Repeat("0", 64)}
 	})

@@ -238,8 +238,10 @@ func (s instances) ResumeInstance(_ context.Context, req *connect.Request[skerry
 // StopInstance implements InstanceServiceHandler.
 func (s instances) StopInstance(_ context.Context, req *connect.Request[skerryv1.StopInstanceRequest]) (*connect.Response[skerryv1.StopInstanceResponse], error) {
 	i, err := s.with(req.Header(), req.Msg.GetInstanceId(), func(i *skerryv1.Instance) {
+		if i.GetState() != skerryv1.InstanceStopped {
+			i.Detail = req.Msg.GetReason()
+		}
 		end(i, ending.OfCall(req.Header()))
-		i.Detail = req.Msg.GetReason()
 	})
 	return connect.NewResponse(&skerryv1.StopInstanceResponse{Instance: i}), err
 }
