@@ -14,7 +14,6 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/links"
-	"skerry.internal/coordinator/internal/records"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
 	"skerry.internal/coordinator/state"
@@ -47,6 +46,9 @@ type PilotVolumes struct {
 
 func (v pilotVolume) String() string { return v.agent + "/" + v.name }
 
+// scope is the agent's own, so that it cannot use up another's limit of records.
+func (v pilotVolume) scope() string { return "volumes/" + v.agent }
+
 func isRecordName(name string) bool {
 	return name != "" && len(name) <= maxAnchorName && !strings.ContainsRune(name, 0)
 }
@@ -56,7 +58,7 @@ func recordedPilot(view state.Reader, v pilotVolume) string {
 	if !isRecordName(v.name) {
 		return ""
 	}
-	for _, r := range view.Records(records.Agent(v.agent), pilotVolumeKind, v.name, nil) {
+	for _, r := range view.Records(v.scope(), pilotVolumeKind, v.name, nil) {
 		return string(r.GetValue())
 	}
 	return ""
@@ -122,7 +124,7 @@ func (p *PilotVolumes) put(ctx context.Context, v pilotVolume, pilot string) err
 	if recordedPilot(p.Store.Read(), v) == pilot {
 		return nil
 	}
-	record := &raftlogv1.Record{Scope: records.Agent(v.agent), Kind: pilotVolumeKind, Name: v.name, Agent: v.agent, Value: []byte(pilot)}
+	record := &raftlogv1.Record{Scope: v.scope(), Kind: pilotVolumeKind, Name: v.name, Agent: v.agent, Value: []byte(pilot)}
 	_, err := p.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_PutRecord{PutRecord: &raftlogv1.PutRecord{Record: record}}})
 	return err
 }
