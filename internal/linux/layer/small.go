@@ -31,7 +31,7 @@ func (w *smallWalk) below(parent int, name string, depth int) bool {
 	defer dir.Close()
 	names, err := dir.Readdirnames(smallEntries - w.read + 1)
 	w.read += len(names)
-	if w.read > smallEntries || err != nil && err != io.EOF {
+	if w.read > smallEntries || err != nil && err != io.EOF { //nolint:errorlint // os does not wrap it
 		return false
 	}
 	for _, name := range names {

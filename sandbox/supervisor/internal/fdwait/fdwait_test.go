@@ -1,6 +1,7 @@
 package fdwait
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -32,7 +33,7 @@ func TestPoll(t *testing.T) {
 			want := func(what string, deadline time.Time, events int16) {
 				t.Helper()
 				err := w.Poll(fds, deadline)
-				for err == unix.EINTR {
+				for errors.Is(err, unix.EINTR) {
 					err = w.Poll(fds, deadline)
 				}
 				if err != nil || fds[0].Revents != 0 || fds[1].Revents != events {

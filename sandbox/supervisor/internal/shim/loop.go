@@ -29,7 +29,7 @@ func (p *process) loop() {
 	for !p.mode.over() {
 		fds := p.pollList()
 		err := waiter.Poll(fds[:], p.nextDeadline())
-		if err != nil && err != unix.EINTR {
+		if err != nil && err != unix.EINTR { //nolint:errorlint // Poll does not wrap it
 			p.breakOff("poll: " + err.Error())
 		}
 		// The leader's report first: an end of its own outranks a time-out.
