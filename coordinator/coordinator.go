@@ -221,6 +221,7 @@ func (c *Coordinator) start() {
 	c.metrics.watch(c)
 	c.work.Go(func() { c.auditLogs.Run(c.background) })
 	c.work.Go(func() { c.history.replica.Run(c.background) })
+	c.work.Go(func() { orderCopier(c).Run(c.background) })
 	c.serveAdminSocket(c.background)
 	c.work.Go(func() { c.leadership.FollowLeadership(c.background) })
 	c.work.Go(func() { c.node.GuardVersion(c.background, c.cfg.DataDir) })

@@ -190,6 +190,8 @@ var matrix = map[string]cell{
 	"JoinService/RotateAuthority":                forbidden,
 	"InstanceHistoryService/ListInstanceHistory": {body: `{}`},
 	"InstanceHistoryService/ReportInstanceFault": {body: `{"idempotencyKey":"k","cause":"no_capacity"}`},
+	"MemberQueueService/ReadStartOrder":          forbidden,
+	"StartQueueService/AwaitTurns":               {body: `{"waitMs":0}`},
 	"MemberHistoryService/ReadMemberHistory":     forbidden,
 	"MemberService/GetMemberStats":               forbidden,
 	"NamedVolumeService/DeleteNamedVolume":       {body: `{"name":"v"}`, want: problem.NotFound},

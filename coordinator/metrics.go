@@ -113,7 +113,7 @@ func (m *metrics) watch(c *Coordinator) {
 	m.watchRaft(c)
 	m.registerer.MustRegister(c.pools.Collector(), c.gangs)
 	m.registerer.MustRegister(waitreason.OnCoordinator(waitreason.Command, c.pools.Executions.WaitReasons),
-		waitreason.OnCoordinator(waitreason.Instance, c.instances.Starter.Scheduler.WaitReasons))
+		waitreason.OnCoordinator(waitreason.Instance, c.turns.WaitReasons))
 	m.registerer.MustRegister(pki.ExpiryMetric("coordinator", c.identity.NotAfter), pki.ExpiryMetric("authority", c.identity.AuthorityNotAfter),
 		pki.ExpiryMetric("api", c.settings.certificateExpiry))
 }

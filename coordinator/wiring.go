@@ -35,6 +35,7 @@ import (
 	"skerry.internal/coordinator/internal/snapshots"
 	"skerry.internal/coordinator/internal/toolservice"
 	"skerry.internal/coordinator/internal/transfer"
+	"skerry.internal/coordinator/internal/turns"
 	"skerry.internal/coordinator/internal/usage"
 	"skerry.internal/internal/adapter/mcp"
 	"skerry.internal/internal/telemetry/tracing"
@@ -89,6 +90,7 @@ type parts struct {
 	eraser      *reclaim.Eraser
 	guard       *usage.Guard
 	pools       *pools.Manager
+	turns       *turns.Turns
 	instances   *instances.Service
 	gangs       *gangs.Director
 	scrapes     *scrape.Runners
@@ -102,6 +104,7 @@ type parts struct {
 
 // wireCluster builds the parts that manage coordinators and callers.
 func (c *Coordinator) wireCluster() {
+	c.turns = turns.New(c.node)
 	c.quota = &auth.Quota{Store: c.node, Since: time.Since, Most: auth.FamilyBytes}
 	c.observer = &gateway.Observer{Logger: c.logger, Durations: c.metrics.rpc, Failed: c.metrics.failed, Panics: c.metrics.panics, Refused: c.metrics.refused, OnRefusal: c.auditor.Refused}
 	c.leadership = &consensus.Leadership{Node: c.node, Logger: c.logger, Advertise: c.cfg.Advertise}
@@ -138,7 +141,7 @@ func (c *Coordinator) wireRunners() {
 	c.relay = &transfer.Relay{Links: c.links, Refuse: c.observer.Refuser(), Logger: c.logger}
 	c.gangs = gangs.New(gangs.Config{Store: c.node, Links: c.links, Router: c.router, Placer: c.placer, Grants: c.grants, Logger: c.logger})
 	c.router.Gangs = c.gangs.Check
-	c.heads = &replication.Heads{Gangs: c.gangs.Reported, Store: c.node, Events: &c.events, Leadership: c.leadership, Logger: c.logger, Slots: make(chan struct{}, replication.MaxHeadsCommands)}
+	c.heads = &replication.Heads{Freed: c.turns.Freed, Gangs: c.gangs.Reported, Store: c.node, Events: &c.events, Leadership: c.leadership, Logger: c.logger, Slots: make(chan struct{}, replication.MaxHeadsCommands)}
 	c.replicator = &replication.Replicator{Store: c.node, Links: c.links, Damage: &links.Damage{}, Grants: c.grants, Placer: c.placer, Logger: c.logger, Metrics: c.metrics,
 		Policy: c.cfg.Replication.Policy, Interval: c.cfg.Replication.Interval.D()}
 	c.mover = &replication.Mover{Store: c.node, Links: c.links, Placer: c.placer, Replicator: c.replicator, Router: c.router,
@@ -159,7 +162,7 @@ func (c *Coordinator) wireRunners() {
 	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies,
 		Instances: c.holdings.Mover, Names: c.holdings.Index, Images: c.imageReplicas, Holdings: c.holdings.Last}
 	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,
-		Handover:      c.handover,
+		Handover: c.handover, Starts: c.turns,
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: collectLast(c), CheckQuota: c.guard.Check, Holdings: c.holdings})
 	c.executions = routing.ExecutionRouter{Router: c.router, Held: c.pools.Executions}
 	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
@@ -196,11 +199,15 @@ func wireImages(c *Coordinator) {
 func wireInstances(c *Coordinator) {
 	router := routing.InstanceRouter{Router: c.router}
 	lister := instances.Lister{Store: c.node, Links: c.links, Router: router}
-	scheduler := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Router: router, Pools: c.pools.Submitter, Images: c.locator}
+	scheduler := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Router: router, Pools: c.pools.Submitter, Images: c.locator, Turns: c.turns}
 	c.instances = &instances.Service{Router: router, Lister: lister, Images: c.locator,
 		Starter: &instances.Starter{Handover: c.handover, Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard,
 			Replaced: c.history.collector.Recorder.Forget}}
 	c.guard.HoldsDevices = c.instances.HoldsDevices
+}
+
+func orderCopier(c *Coordinator) turns.Copier {
+	return turns.Copier{Turns: c.turns, Leads: c.leadership.Leads, Leader: c.leadership.LeaderEndpoint, Peers: consensus.Client{RoundTripper: c.peers}}
 }
 
 // wireLeader lists what a leader does.
@@ -210,15 +217,19 @@ func (c *Coordinator) wireLeader() {
 	c.leadership.Gained = func() {
 		c.acceptor.ExpectRunners()
 		c.scrapes.Begin()
+		c.turns.Begin()
 	}
-	c.leadership.Lost = c.links.Drop
+	c.leadership.Lost = func() {
+		c.turns.End()
+		c.links.Drop()
+	}
 	c.leadership.Tasks = []func(context.Context){
 		c.snapshots.Run,
 		c.collector.CollectUsage, c.collector.SampleStorage,
 		c.authorizer.EndCalls, c.issuer.PruneTokens, c.timers.FireTimers, c.timers.RecheckLinked, c.drainer.DrainRunners,
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.replicator.RepairDamage, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
-		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.pools.Run, c.gangs.Run,
+		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.pools.Run, c.gangs.Run, c.turns.Run,
 		c.imageReplicas.Run, c.holdings.Mover.Sweep, c.handover.Volumes.Run, c.history.collector.Run, c.reruns.RunStarts, c.reruns.Expire,
 	}
 }
@@ -269,6 +280,8 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewBuildServiceHandler(images.Builds{Store: c.node, Links: c.locator.Finder.Links, Router: c.locator.Finder.Router}, opts...))
 	calls.Handle(rpc.NewInstanceServiceHandler(c.instances, opts...))
 	calls.Handle(rpc.NewInstancePlacementServiceHandler(instances.Placement{Starter: c.instances.Starter}, opts...))
+	calls.Handle(rpc.NewStartQueueServiceHandler(c.turns, opts...))
+	calls.Handle(rpc.NewMemberQueueServiceHandler(orderCopier(c), opts...))
 	calls.Handle(rpc.NewLeaseServiceHandler(instances.Leases{Store: c.node, CheckQuota: c.guard.Check}, opts...))
 	calls.Handle(rpc.NewNamedVolumeServiceHandler(instances.NamedVolumes{Lister: c.instances.Lister}, opts...))
 	calls.Handle(rpc.NewInstanceFileServiceHandler(c.instances, opts...))

@@ -56,6 +56,7 @@ func (r *Runner) instanceReport() *skerryv1.InstanceReport {
 		a.NamedVolumes = append(a.NamedVolumes, key.name)
 		agents[key.agent] = a
 	}
+	r.capacity.report(report, r.APILevel)
 	report.Agents = slices.Collect(maps.Values(agents))
 	return report
 }
@@ -128,14 +129,6 @@ func (r *Runner) StartedInstances() []*skerryv1.Instance {
 	return slices.Clone(r.starts)
 }
 
-// refuseIfFull needs mu.
-func (r *Runner) refuseIfFull() error {
-	if summary := r.instanceReport().GetSummary(); summary.GetLive() >= summary.GetMax() {
-		return problem.Connect(problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, "stop one", "the runner is full").Retry())
-	}
-	return nil
-}
-
 // with calls do, under mu, for the caller's instance.
 func (s instances) with(h http.Header, id string, do func(*skerryv1.Instance)) (*skerryv1.Instance, error) {
 	s.mu.Lock()
@@ -167,7 +160,7 @@ func (s instances) StartInstance(_ context.Context, req *connect.Request[skerryv
 	case summary.GetProblem() != "":
 		return nil, problem.Connect(problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use another runner", "%s", summary.GetProblem()))
 	}
-	if err := s.refuseIfFull(); err != nil {
+	if err := s.refuseIfFull(req.Header()); err != nil {
 		return nil, err
 	}
 	i := &skerryv1.Instance{Id: ids.New(ids.Instance, s.number, time.Now()).String(), Agent: agent, Runner: s.Info.GetName(), State: skerryv1.InstanceRunning,
@@ -226,7 +219,7 @@ func (s instances) ResumeInstance(_ context.Context, req *connect.Request[skerry
 	var full error
 	i, err := s.with(req.Header(), req.Msg.GetInstanceId(), func(i *skerryv1.Instance) {
 		if i.GetState() == skerryv1.InstanceStopped {
-			full = s.refuseIfFull()
+			full = s.refuseIfFull(req.Header())
 		}
 		if full == nil {
 			i.State, i.Started, i.Stopped, i.EndCause, i.EndOwner = skerryv1.InstanceRunning, timestamppb.Now(), nil, "", ""

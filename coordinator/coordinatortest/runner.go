@@ -54,6 +54,7 @@ type Runner struct {
 	volumes    map[volumeKey]*tree
 	diskFull   bool
 	imageLists int
+	capacity   capacity
 	number     uint32
 	attached   int
 	executions map[string]*skerryv1.Execution

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/instances"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/workspace"
 )
@@ -135,6 +136,7 @@ func (t *loadTeller) run(ctx context.Context) {
 			return
 		case <-tick.C:
 		case <-t.runner.engine.Gangs.Changed():
+		case <-instances.Freed(t.runner.submitter.instances):
 		}
 		if t.send(&skerryv1.WatchWorkspacesResponse{}, false) != nil {
 			return // the watch itself finds that the stream has ended

@@ -176,7 +176,7 @@ func (s instanceCalls) ResumeInstance(ctx context.Context, req *connect.Request[
 	}
 	in, err := s.change(req.Header(), req.Msg.InstanceId, func(x *instances.Instance) error {
 		q := instances.Resume{Timeout: timeout, HoldMain: req.Msg.HoldMain || req.Msg.FilesOnly, FilesOnly: req.Msg.FilesOnly, Key: req.Msg.IdempotencyKey,
-			LeaseToken: req.Header().Get(instancerecord.LeaseTokenHeader), NotAllowed: s.submitter.checkInstanceAccess(req.Header(), x)}
+			Waited: instancerecord.ReadWaits(req.Header()).Queue, LeaseToken: req.Header().Get(instancerecord.LeaseTokenHeader), NotAllowed: s.submitter.checkInstanceAccess(req.Header(), x)}
 		if why := req.Header().Get(skerryv1.HeaderOnlyKnown); why != "" {
 			q.NotKnown = problem.Draining(s.submitter.name, why)
 		}

@@ -23,6 +23,7 @@ type api struct {
 	history      rpc.InstanceHistoryServiceClient
 	instances    rpc.InstanceServiceClient
 	npu          rpc.NPUServiceClient
+	placement    rpc.InstancePlacementServiceClient
 	pools        rpc.PoolServiceClient
 	progress     rpc.ProgressServiceClient
 	recipes      rpc.RecipeServiceClient
@@ -49,6 +50,7 @@ func newAPI(calls http.Handler) *api {
 		history:      rpc.NewInstanceHistoryServiceClient(h, base),
 		instances:    rpc.NewInstanceServiceClient(h, base),
 		npu:          rpc.NewNPUServiceClient(h, base),
+		placement:    rpc.NewInstancePlacementServiceClient(h, base),
 		pools:        rpc.NewPoolServiceClient(h, base),
 		progress:     rpc.NewProgressServiceClient(h, base),
 		recipes:      rpc.NewRecipeServiceClient(h, base),

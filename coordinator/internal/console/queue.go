@@ -17,9 +17,21 @@ func cause(waitingFor string) string {
 	return why
 }
 
+type queueData struct {
+	*skerryv1.ListExecutionsResponse
+	// Starts are on no runner yet, so only the first page of all runners has them.
+	Starts []*skerryv1.WaitingStart
+}
+
 func queuePage(v *visit) (any, error) {
-	return call(v, v.api.executions.ListExecutions, &skerryv1.ListExecutionsRequest{
+	list, err := call(v, v.api.executions.ListExecutions, &skerryv1.ListExecutionsRequest{
 		Everybody: true, State: v.Query("state"), Runner: v.Query("runner"), Limit: rowsPerPage, PageToken: v.Query("page")})
+	if err != nil || v.Query("runner")+v.Query("page") != "" || v.Query("state") != "" && v.Query("state") != skerryv1.StateQueued {
+		return queueData{ListExecutionsResponse: list}, err
+	}
+	waiting, err := call(v, v.api.placement.ListWaitingStarts, &skerryv1.ListWaitingStartsRequest{Everybody: true})
+	starts := waiting.GetStarts()
+	return queueData{list, starts[:min(len(starts), rowsPerPage)]}, err
 }
 
 type queuedData struct {

@@ -21,6 +21,8 @@ type affinity struct {
 	// founds says that the start makes a new group or volume, whose other starts wait until release.
 	founds  bool
 	release func()
+	// begun says that the group or the instance to join exists.
+	begun bool
 	// stored are the volumes that must first come from storage runners.
 	stored []*storedVolume
 	// what is on that runner, and other is the way to another one. Both are for errors.
@@ -84,12 +86,12 @@ func (s *Starter) networkAffinity(ctx context.Context, spec *skerryv1.InstanceSp
 		if err != nil {
 			return affinity{}, err
 		}
-		return affinity{runner: to.Link.Name, release: func() {}, what: "the instance to join", other: "join another instance"}, nil
+		return affinity{runner: to.Link.Name, begun: true, release: func() {}, what: "the instance to join", other: "join another instance"}, nil
 	case len(name) > maxAnchorName:
 		return affinity{}, problem.Limit("spec.group", fmt.Sprintf("%d bytes", maxAnchorName), "use a shorter name")
 	case name != "":
 		runner, release, err := s.groups.claim(ctx, s.Lister, groupKind{}, agentKey{auth.Caller(ctx).Subject, name})
-		return affinity{runner: runner, founds: runner == "", release: release, what: fmt.Sprintf("group %.64q", name), other: "start all members in a new group"}, err
+		return affinity{runner: runner, founds: runner == "", begun: runner != "", release: release, what: fmt.Sprintf("group %.64q", name), other: "start all members in a new group"}, err
 	}
 	return affinity{release: func() {}}, nil
 }

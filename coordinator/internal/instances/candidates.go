@@ -72,13 +72,18 @@ func (s *Scheduler) decide(ctx context.Context, q *search, names []string) (deci
 	if q.image == "" || q.need.image.Image != nil {
 		return d, nil
 	}
-	d.able = s.withArchitecture(ctx, q.image, d.able)
+	suited := s.withArchitecture(ctx, q.image, slices.Clone(d.able))
+	if len(suited) < len(d.able) {
+		d.keep(func(h host) bool {
+			return slices.ContainsFunc(suited, func(other host) bool { return other.Architecture() == h.Architecture() })
+		})
+	}
 	if len(d.able) == 0 || len(d.able) == 1 && (q.named != "" || s.Links.Count() < sampleFrom) || !s.preview(ctx, q, d.able[0].Name) {
 		return d, nil
 	}
 	architecture := d.able[0].Architecture()
 	d = place(s.hosts(ctx, q, append(names, s.Images.Index.Near(q.need.image)...)), q.need)
-	d.able = slices.DeleteFunc(d.able, func(h host) bool { return h.Architecture() != architecture })
+	d.keep(func(h host) bool { return h.Architecture() == architecture })
 	return d, nil
 }
 
@@ -95,9 +100,24 @@ func (s *Scheduler) preview(ctx context.Context, q *search, runner string) bool 
 	return err == nil
 }
 
-// hosts describes those of some runners that a search considers.
+// hosts adds what the order of candidates depends on.
 func (s *Scheduler) hosts(ctx context.Context, q *search, names []string) []host {
-	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	hosts := s.candidates(ctx, q, slices.Compact(slices.Sorted(slices.Values(names))))
+	for i := range hosts {
+		h := &hosts[i]
+		if l := s.Links.Get(h.Name); l != nil {
+			h.live, h.memoryFree = l.Census.Live(), l.Inventory().Room.GetMemoryFree()
+			h.live += uint32(l.Census.AwaitingImage.Load()) // or all starts during a copy would choose its runner
+			h.refuses = s.Turns.Refuses(h.Name)
+			h.lacks = s.Images.Index.Lacks(q.need.image, h.Name, h.Architecture())
+			h.tooOld = !l.ReadsLayerTrees() && q.need.image.NeedsLayerTrees(h.Name, h.Architecture())
+		}
+	}
+	return hosts
+}
+
+// candidates describes those of some runners that a search considers.
+func (s *Scheduler) candidates(ctx context.Context, q *search, names []string) []host {
 	var pilots map[string]time.Duration
 	if q.pooled != nil {
 		pilots = s.Pools.Pilots(ctx, q.pooled, names)
@@ -113,12 +133,7 @@ func (s *Scheduler) hosts(ctx context.Context, q *search, names []string) []host
 			h.Schedule = ""
 		}
 		if l := s.Links.Get(r.Name); l != nil {
-			h.Instances, h.live, h.memoryFree = l.Census.Report(), l.Census.Live(), l.Inventory().Room.GetMemoryFree()
-			h.live += uint32(l.Census.AwaitingImage.Load()) // or all starts during a copy would choose its runner
-			h.Gangs = l.Inventory().Gangs
-			h.refuses = l.Census.Refuses()
-			h.lacks = s.Images.Index.Lacks(q.need.image, r.Name, h.Architecture())
-			h.tooOld = !l.ReadsLayerTrees() && q.need.image.NeedsLayerTrees(r.Name, h.Architecture())
+			h.Instances, h.Gangs = l.Census.Report(), l.Inventory().Gangs
 		}
 		hosts = append(hosts, h)
 	}

@@ -9,8 +9,8 @@
 // In a large cluster, a start compares a sample: some runners with the image or its largest
 // layers, and some at random. It reads all runners only if none of those takes the instance.
 //
-// A runner decides whether an instance fits. A start that none takes asks again until its wait ends,
-// and the leader counts a runner as full for a moment after each refusal.
+// A runner decides whether an instance fits. A start that none takes waits in the queue of package turns,
+// and asks again when it is its turn.
 //
 // Starts under a quota of instances are serialized until the runner has the record. The leader
 // asks runners for exact counts only when its own upper limit reaches the quota.

@@ -18,6 +18,7 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/coordinator/internal/turns"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -120,7 +121,7 @@ func (s *Service) startForks(ctx context.Context, req *skerryv1.ForkInstanceRequ
 		start(0, until)
 		return forks, errs[0]
 	}
-	if start(0, time.Now()); mustWait(errs[0]) {
+	if start(0, time.Now()); turns.MustWait(errs[0]) {
 		start(0, until)
 	}
 	if errs[0] != nil {

@@ -56,6 +56,19 @@ type decision struct {
 	rejected []fit.Rejection
 	// permanent says that a permanent runner that executes was considered.
 	permanent bool
+	// barred has the architectures that the image excludes.
+	barred []string
+}
+
+// keep narrows able to the runners whose architecture suits the image.
+func (d *decision) keep(suits func(host) bool) {
+	d.able = slices.DeleteFunc(d.able, func(h host) bool {
+		if suits(h) {
+			return false
+		}
+		d.barred = append(d.barred, h.Architecture())
+		return true
+	})
 }
 
 // place is a pure function, and the order of hosts does not matter.
@@ -70,7 +83,7 @@ func place(hosts []host, n need) (d decision) {
 	}
 	// A registry's tag may have other architectures too, but only the known ones are certain.
 	if slices.ContainsFunc(d.able, n.matches) {
-		d.able = slices.DeleteFunc(d.able, func(h host) bool { return !n.matches(h) })
+		d.keep(n.matches)
 	}
 	markCrowded(d.able)
 	markOld(d.able)
@@ -85,6 +98,9 @@ func place(hosts []host, n need) (d decision) {
 func (d *decision) add(h *host, w *fit.Work) {
 	d.permanent = d.permanent || !h.Storage && !h.Pilot
 	if why := fit.Instance.Reject(&h.Host, w); why.Reason != "" {
+		if why.Reason == fit.Architecture {
+			d.barred = append(d.barred, h.Architecture())
+		}
 		if why.Reason != fit.OutOfScope {
 			d.rejected = append(d.rejected, why)
 		}

@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/turns"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -29,15 +30,19 @@ func (p Placement) AwaitPilot(ctx context.Context, req *connect.Request[skerryv1
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&skerryv1.AwaitPilotResponse{}), p.summon(ctx, q)
+	return connect.NewResponse(&skerryv1.AwaitPilotResponse{}), p.summon(ctx, req.Msg.GetRunner(), q)
 }
 
 // summon leaves it to a start to explain why no permanent runner takes it.
-func (p Placement) summon(ctx context.Context, q *search) error {
+func (p Placement) summon(ctx context.Context, pool string, q *search) error {
 	if q.named != "" {
 		return routing.CheckRunner(p.Starter.Scheduler.Store.Read(), auth.Caller(ctx), q.named, "runner")
 	}
-	err := p.Starter.Scheduler.run(ctx, q, func(string) error { return nil })
+	q.noPlace = true
+	err := p.Starter.Scheduler.Turns.Do(ctx, named(ctx, "pilot "+pool), q.until, func(turn *turns.Call) error {
+		q.turn, q.summons = turn, false
+		return p.Starter.Scheduler.run(ctx, q, func(string) error { return nil })
+	})
 	if q.poolOnly || problem.Of(err).GetReason() == problem.WaitingForPilot {
 		return err
 	}
@@ -95,10 +100,14 @@ func (p Placement) restore(ctx context.Context, id string, resumes bool) error {
 	if err != nil {
 		return err
 	}
-	q.image, q.restored = "", i            // it brings its own
-	s.Scheduler.shortenTime(ctx, q.pooled) // its timeout may be a runner's default
-	_, err = s.startWithAffinity(ctx, req, q)
-	return err
+	q.image, q.restored, q.noPlace = "", i, true // it brings its own image
+	s.Scheduler.shortenTime(ctx, q.pooled)       // its timeout may be a runner's default
+	return s.Scheduler.Turns.Do(ctx, named(ctx, "instance "+id), q.until, func(turn *turns.Call) error {
+		attempt := *q
+		attempt.turn = turn
+		_, err := s.startWithAffinity(ctx, req, &attempt)
+		return err
+	})
 }
 
 // moveTo counts the instance as a start, so that the pilot is not idle meanwhile.

@@ -15,10 +15,10 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/rpcerr"
 	"skerry.internal/coordinator/internal/statestore"
+	"skerry.internal/coordinator/internal/turns"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/api/options"
-	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -33,8 +33,8 @@ type pools interface {
 	// Pilots has those of some runners that are pilots and could run an instance, even if they are full,
 	// with the time that they have left, or 0.
 	Pilots(ctx context.Context, need *skerryv1.Held, among []string) map[string]time.Duration
-	// SummonForInstance requests a pilot with capacity. waiting returns nil once one seems to have it.
-	SummonForInstance(ctx context.Context, need *skerryv1.Held, start string) (waiting func() error, done func(served bool), _ error)
+	// InstanceWait says why no pilot has capacity for an instance. It returns nil if one seems to.
+	InstanceWait(ctx context.Context, need *skerryv1.Held) error
 	// WaitingCalls lists the calls that wait for their workspace to be on a pilot.
 	WaitingCalls(visible func(agent string, scope []string) bool) []*skerryv1.WaitingStart
 }
@@ -47,17 +47,13 @@ type Scheduler struct {
 	Router routing.InstanceRouter
 	Pools  pools
 	Images *Locator
-
-	waiters  waiters
-	waitlist waitlist
+	Turns  *turns.Turns
 }
 
 // search is one start's way through the runners.
 type search struct {
 	need
 	image string
-	// key is the idempotency key, or "".
-	key string
 	// named is the only runner to consider, or "". mounts says that it has the workspace or
 	// the environment.
 	named  string
@@ -66,11 +62,16 @@ type search struct {
 	pooled   *skerryv1.Held
 	poolOnly bool
 	until    time.Time
-	clock    startClock
 	affinity affinity
-	// These are set while it asks for a pilot; see SummonForInstance.
-	pilotWait func() error
-	pilotDone func(served bool)
+	turn     *turns.Call
+	// group is the one that it is a member of, or the instance that it joins. begun says that others wait for it.
+	group string
+	begun bool
+	// noPlace says that it only needs a runner to exist, so it passes the queue.
+	noPlace bool
+	// An attempt sets these. summons says that a further pilot could help, and barred has the architectures that its image excludes.
+	summons bool
+	barred  []string
 	// restored is the instance that comes from a storage runner, in place of a new one.
 	restored *skerryv1.Instance
 	// previewed says that the registry was asked for the image's layers, and refused that it has none for the runner.
@@ -93,7 +94,7 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 		Request: fit.Request{Scope: caller.Runners, Selector: selector, NPU: npu,
 			Needs: fit.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: volumes}},
 		Network: spec.GetNetwork(), Granted: caller.GrantsNetwork(spec.GetNetwork())}}}
-	q.key = input.Clip(req.GetIdempotencyKey(), maxKey)
+	q.group, q.begun = input.Clip(cmp.Or(spec.GetGroup(), spec.GetJoin()), maxAnchorName), req.GetFilesOnly()
 	q.Grouped = spec.GetGroup() != ""
 	q.OnHost, q.chips = spec.GetHostNetwork(), spec.GetNpu()
 	q.Needs.APILevel, _ = routing.SpecLevel(spec)
@@ -105,13 +106,13 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 		return q, nil
 	}
 	if q.named = ""; q.poolOnly || len(view.Pools()) > 0 {
-		q.pooled = &skerryv1.Held{Selector: slices.Clone(req.GetRunnerSelector()), Npus: npu, Cpus: r.CPUs,
+		q.pooled = &skerryv1.Held{Agent: caller.Subject, TokenId: caller.TokenID, Selector: slices.Clone(req.GetRunnerSelector()), Npus: npu, Cpus: r.CPUs,
 			Memory: uint64(cmp.Or(r.Memory, r.Shm)), Volumes: volumes, TimeoutS: spec.GetTimeoutS()}
 	}
 	if pool {
 		q.pooled.Selector = append(q.pooled.Selector, skerryv1.LabelPool+"="+req.GetRunner())
 	}
-	if origin.Of(ctx).Via == origin.Docker { // a container's timeout is only a lease, which its listener renews
+	if req.GetRenewsTimeout() {
 		s.shortenTime(ctx, q.pooled)
 	}
 	return q, nil
@@ -129,21 +130,37 @@ func (s *Scheduler) shortenTime(ctx context.Context, need *skerryv1.Held) {
 	}
 }
 
-// run calls try until a runner takes the instance. While all are full, it waits for as long as the search allows.
-func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) error) (err error) {
-	note, done := s.waitlist.track(auth.Caller(ctx), q.key)
-	defer func() {
-		done(err)
-		if q.pilotDone != nil {
-			q.pilotDone(!mustWait(err))
-			q.pilotWait, q.pilotDone = nil, nil
-		}
-	}()
-	return s.waiters.repeat(ctx, q.until, func() error {
-		err := s.runOnce(ctx, q, s.noteRefusals(try))
-		note(err)
+// run is one attempt: it calls try until a runner takes the instance. If all are full, the start waits in the queue afterwards.
+func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) error) error {
+	try = noteResults(q, try)
+	if next, err := s.runOnOffer(ctx, q, try); !next {
 		return err
-	})
+	}
+	err := s.runOnce(ctx, q, try)
+	if turns.MustWait(err) {
+		q.turn.Wait(s.needOf(ctx, q), q.size(), err)
+	}
+	return err
+}
+
+// runOnOffer tries the runner at which it is the start's turn. With next, all must be considered.
+func (s *Scheduler) runOnOffer(ctx context.Context, q *search, try func(runner string) error) (next bool, _ error) {
+	runner := q.turn.Offer()
+	if runner == "" || q.named != "" || q.noPlace {
+		return true, nil
+	}
+	d, err := s.decide(ctx, q, []string{runner})
+	if err != nil {
+		return false, err
+	}
+	if !slices.ContainsFunc(d.able, func(h host) bool { return h.Name == runner }) {
+		q.turn.Declined(runner)
+		return true, nil
+	}
+	if err = try(runner); turns.IsFull(err) {
+		return !q.turn.WaitAgain(err), err
+	}
+	return declined(err), err
 }
 
 // runOnce calls try for the runners in order of preference.
@@ -155,6 +172,7 @@ func (s *Scheduler) runOnce(ctx context.Context, q *search, try func(runner stri
 	if err != nil {
 		return err
 	}
+	q.barred = d.barred
 	next, err := tryEach(d.able, try)
 	if !next {
 		return err
@@ -182,13 +200,9 @@ func (s *Scheduler) needsPilot(q *search, d decision, err error) bool {
 	return q.pooled != nil && problem.Of(err).GetReason() != problem.Unsupported && !slices.ContainsFunc(d.unable, func(h host) bool { return h.Pooled })
 }
 
-func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runner string) error) (err error) {
-	if q.pilotWait == nil {
-		if q.pilotWait, q.pilotDone, err = s.Pools.SummonForInstance(ctx, q.pooled, q.key); err != nil {
-			return err
-		}
-	}
-	if err := q.pilotWait(); err != nil {
+func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runner string) error) error {
+	q.summons = true
+	if err := s.Pools.InstanceWait(ctx, q.pooled); err != nil {
 		return err
 	}
 	d, err := s.decide(ctx, q, s.everyRunner(q))
@@ -199,7 +213,7 @@ func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runne
 	if !next {
 		return err
 	}
-	if err := q.pilotWait(); err != nil { // other starts have filled it
+	if err := s.Pools.InstanceWait(ctx, q.pooled); err != nil { // other starts have filled it
 		return err
 	}
 	return s.refusal(q, d, err, try)
@@ -207,13 +221,20 @@ func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runne
 
 // tryEach returns the first runner's error, with next, if every runner declined. It prefers one that is only full.
 func tryEach(hosts []host, try func(runner string) error) (next bool, first error) {
-	for _, h := range hosts[:min(len(hosts), maxAttempts)] {
+	attempts := 0
+	for _, h := range hosts {
 		err := try(h.Name)
 		if !declined(err) {
 			return false, err
 		}
-		if first == nil || isFull(err) && !isFull(first) {
+		if first == nil || turns.IsFull(err) && !turns.IsFull(first) {
 			first = err
+		}
+		if !turns.IsBehind(err) {
+			attempts++
+		}
+		if attempts == maxAttempts {
+			break
 		}
 	}
 	return true, first
@@ -227,7 +248,7 @@ func declined(err error) bool {
 	case problem.QuotaExceeded, problem.StoreFailed:
 		return connect.IsWireError(err)
 	}
-	return connect.CodeOf(err) == connect.CodeResourceExhausted
+	return turns.IsBehind(err) || connect.CodeOf(err) == connect.CodeResourceExhausted
 }
 
 // refusal explains why no runner took the instance. err is that of a runner that was tried.

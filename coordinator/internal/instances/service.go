@@ -3,11 +3,13 @@ package instances
 import (
 	"context"
 	"slices"
+	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/routing"
+	"skerry.internal/coordinator/internal/turns"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -110,7 +112,18 @@ func (s *Service) resume(ctx context.Context, to routing.Target, instance *skerr
 	} else if !mayRevert(s.Starter.Store.Read(), to, instance) {
 		refuse = s.refuseFiles
 	}
-	err = s.Starter.admit(ctx, to, instance.GetSpec(), refuse, resume)
+	size := sizeOfResume(ctx, to, instance.GetSpec(), req.Msg.GetFilesOnly())
+	err = s.Starter.Scheduler.Turns.Do(ctx, named(ctx, "instance "+instance.GetId()), time.Now(), func(turn *turns.Call) error {
+		err := s.Starter.admit(ctx, to, instance.GetSpec(), refuse, func(limited bool) error {
+			if err := turn.Ask(to.Link.Name, size, turns.WorkPatience); err != nil {
+				return err
+			}
+			to.Waited = turn.Waits()
+			return resume(limited)
+		})
+		s.Starter.Scheduler.noteResume(ctx, turn, to.Link.Name, size, err)
+		return err
+	})
 	return res, err
 }
 

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/statestore"
 	"skerry.internal/coordinator/internal/task"
+	"skerry.internal/coordinator/internal/turns"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/ending"
@@ -54,14 +55,7 @@ type Starter struct {
 	// doubts has the runner of each key whose start may still be on its way.
 	doubts          cache[string]
 	groups, volumes anchors
-	// waits has the clock of each key whose start was refused.
-	waits cache[startClock]
-}
-
-// startClock times a start across its repetitions.
-type startClock struct {
-	began time.Time
-	pull  time.Duration
+	pulls           pulls
 }
 
 // waitUntil returns the end of a call's wait.
@@ -84,6 +78,7 @@ func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest)
 	if err = cmp.Or(err, instancerecord.CheckMountCount(req.Spec), routing.NotPurged(s.Store.Read(), auth.Caller(ctx).Subject)); err != nil {
 		return nil, err
 	}
+	completeRequest(ctx, req)
 	q, err := s.Scheduler.newSearch(ctx, req, until)
 	if err != nil {
 		return nil, err
@@ -105,13 +100,13 @@ func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest)
 	if err := s.admitDevices(ctx, req.GetSpec()); err != nil {
 		return nil, err
 	}
-	key := agentKey{auth.Caller(ctx).Subject, req.GetIdempotencyKey()}
-	q.clock, _ = s.waits.get(key)
-	q.clock.began = cmp.Or(q.clock.began, time.Now())
-	instance, err := s.startReplacing(ctx, req, q, known)
-	if err != nil && key.name != "" && len(key.name) <= maxKey {
-		s.waits.put(key, q.clock, time.Minute)
-	}
+	var instance *skerryv1.Instance
+	err = s.Scheduler.Turns.Do(ctx, startOf(ctx, req), until, func(turn *turns.Call) (err error) {
+		q.turn = turn
+		instance, err = s.startReplacing(ctx, req, q, known)
+		known = nil
+		return err
+	})
 	return instance, err
 }
 
@@ -133,6 +128,7 @@ func (s *Starter) startWithAffinity(ctx context.Context, req *skerryv1.StartInst
 		return nil, err
 	}
 	defer q.affinity.release()
+	q.begun = q.begun || q.affinity.begun
 	view, caller := s.Store.Read(), auth.Caller(ctx)
 	if err := q.affinity.check(view, caller, req.GetRunner()); err != nil {
 		return nil, err
@@ -186,38 +182,91 @@ func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.
 	if err := routing.CheckProject(s.Store.Read(), auth.Caller(ctx).Subject, to.Link.Name); err != nil {
 		return nil, err
 	}
-	for _, v := range q.affinity.stored {
-		if err := v.bring(ctx, s, to); err != nil {
+	if q.restored != nil {
+		if err := s.bringVolumes(ctx, to, q); err != nil {
 			return nil, err
 		}
-	}
-	if q.restored != nil {
 		return q.restored, Placement{s}.moveTo(ctx, q.restored, to)
 	}
-	to.Link.Census.AwaitingImage.Add(1)
-	began := time.Now()
-	err = s.Scheduler.Images.Ensure(ctx, to, q.image)
-	q.clock.pull += time.Since(began)
-	to.Link.Census.AwaitingImage.Add(-1)
+	if err := q.turn.Ask(to.Link.Name, q.size(), turns.WorkPatience); err != nil {
+		return nil, cmp.Or(s.checkWaiting(ctx, to, req, q), err)
+	}
+	if err := s.bringVolumes(ctx, to, q); err != nil {
+		return nil, err
+	}
+	awaitOlder, leave := s.pulls.enter(pullKey{auth.Caller(ctx).Subject, to.Link.Name, q.image}, q.turn.Since())
+	defer leave()
+	gathered, err := s.ensureImage(ctx, to, q)
 	if err != nil {
 		return nil, err
 	}
+	if gathered {
+		awaitOlder(ctx)
+	}
 	err = s.admit(ctx, to, req.GetSpec(), refuseStart, func(limited bool) error {
-		if req.WaitMs = millisecondsUntil(q.until); limited || q.affinity.founds {
+		if err := q.turn.Ask(to.Link.Name, q.size(), turns.CallPatience); err != nil {
+			return err
+		}
+		if req.WaitMs = millisecondsUntil(q.until); limited || q.affinity.founds || gathered || q.turn.Offer() != "" {
 			req.WaitMs = proto.Uint32(0) // other starts wait for this call
 		}
-		to.Waited = instancerecord.Waits{Queue: time.Since(q.clock.began) - q.clock.pull, Pull: q.clock.pull}
+		if !gathered {
+			leave()
+		}
+		to.Waited = q.turn.Waits()
 		instance, err = s.send(ctx, to, req)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
+	q.turn.Started(to.Link.Name)
+	leave()
 	q.affinity.release()
 	if instance.GetState() != skerryv1.InstanceStarting {
 		return instance, nil
 	}
 	return await(ctx, to, instance, q.until), nil
+}
+
+func (s *Starter) bringVolumes(ctx context.Context, to routing.Target, q *search) error {
+	for _, v := range q.affinity.stored {
+		if err := v.bring(ctx, s, to); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ensureImage reports whether that took so long that other starts may have gathered.
+func (s *Starter) ensureImage(ctx context.Context, to routing.Target, q *search) (slow bool, _ error) {
+	to.Link.Census.AwaitingImage.Add(1)
+	defer to.Link.Census.AwaitingImage.Add(-1)
+	began := time.Now()
+	err := s.Scheduler.Images.Ensure(ctx, to, q.image)
+	q.turn.NotePull(time.Since(began))
+	return time.Since(began) > slowPull, err
+}
+
+// checkWaiting returns the error that a start would get from its quota or its runner, so that it does not wait for that.
+func (s *Starter) checkWaiting(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest, q *search) error {
+	if !q.turn.FirstCheck() {
+		return nil
+	}
+	release, err := s.Quotas.AdmitInstance(ctx, func() (string, int) { return liveMembers(ctx, to, req.GetSpec()) })
+	if release != nil {
+		release()
+	}
+	if err != nil || !to.Link.ReportsFreed() {
+		return err
+	}
+	to.Waited = instancerecord.Waits{OnlyCheck: true}
+	_, err = routing.Forward(ctx, to, req, to.Link.Instances.StartInstance, routing.Reads)
+	copyable := problem.Of(err).GetField() == "spec.image" && q.need.image.Image != nil
+	if !connect.IsWireError(err) || declined(err) || copyable {
+		return nil
+	}
+	return err
 }
 
 // admit calls start if the runner and the caller's quotas allow one more live instance.
@@ -236,7 +285,7 @@ func (s *Starter) admit(ctx context.Context, to routing.Target, spec *skerryv1.I
 	}
 	end := to.Link.Census.BeginStart(auth.Caller(ctx).Subject)
 	err = start(release != nil)
-	end(connect.IsWireError(err))
+	end(connect.IsWireError(err) || turns.IsBehind(err))
 	return err
 }
 

@@ -31,8 +31,6 @@ const (
 	endedLevel = 7
 	// reportLag is how long a runner's report may take to include a new instance.
 	reportLag = 3 * time.Second
-	// refusalLife is longer than a waiting start takes to ask again.
-	refusalLife = 5 * time.Second
 )
 
 // KnowsInstances reports whether the runner's version has instances.
@@ -65,6 +63,18 @@ func (l *Link) ReadsLayerTrees() bool { return l.APILevel >= treeLevel }
 // MovesInstances reports whether the runner serves InstanceControlService.
 func (l *Link) MovesInstances() bool { return l.Census.Report().GetMovesInstances() }
 
+// ReportsFreed reports whether the runner says when a refused start may fit, and can check a start without admitting it.
+func (l *Link) ReportsFreed() bool { return l.Census.Report().GetFreed() != 0 }
+
+// Freed compares two reports. places is negative if it is unknown.
+func Freed(old, now *skerryv1.InstanceReport) (places int, freed bool) {
+	before, after := old.GetSummary(), now.GetSummary()
+	if now.GetFreed() == 0 {
+		return -1, old == nil || after.GetLive() < before.GetLive()
+	}
+	return int(now.GetPlaces()), now.GetFreed() != old.GetFreed() || after.GetMax() != before.GetMax() || after.GetReserve() != before.GetReserve()
+}
+
 // Census is what the leader knows of the instances on one runner. Nothing of it is in
 // the replicated state. The methods that only read accept a nil Census.
 type Census struct {
@@ -80,8 +90,8 @@ type Census struct {
 	newVolumes map[agentVolume]time.Time
 	// ended is when an instance may last have ended.
 	ended time.Time
-	// started and refused are when it last took a start, and last had no capacity for one.
-	started, refused time.Time
+	// started is when it last took a start.
+	started time.Time
 }
 
 // start is an instance that the report may lack. until is zero while its call is in flight.
@@ -170,23 +180,6 @@ func (c *Census) BeginStart(agent string) (end func(refused bool)) {
 			c.started = time.Now()
 		}
 	}
-}
-
-// NoteRefusal records that the runner had no capacity for a start.
-func (c *Census) NoteRefusal() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.refused = time.Now()
-}
-
-// Refuses reports whether starts are waiting for the runner.
-func (c *Census) Refuses() bool {
-	if c == nil {
-		return false
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return time.Since(c.refused) < refusalLife
 }
 
 // StartedWithin reports whether the runner has recently taken a start.

@@ -18,6 +18,8 @@
 // onto pilots that a pool could start. Their number is the demand. An ordered request stays
 // held until its turn.
 //
+// Instances. The queue of starts says which of them want a pilot, and how many wait. Each plan reads that.
+//
 // Projects. A pool's projects are one check of the plan, so other projects create no demand.
 // Calls that reach a pilot without a plan pass routing.CheckProject. Only the leader enforces
 // them, so they need a command version that keeps older coordinators out.

@@ -19,8 +19,9 @@ import (
 
 // fleet is what the leader knows of pools and pilots besides the state.
 type fleet struct {
-	store statestore.Store
-	links links.Directory
+	starts starts
+	store  statestore.Store
+	links  links.Directory
 
 	mu      *monitor
 	leading bool

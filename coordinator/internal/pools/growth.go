@@ -1,16 +1,12 @@
 package pools
 
 import (
-	"maps"
 	"math"
 	"time"
 )
 
 // arrivalLife is how long after a start more are expected. Instances do not move, so only those could use a new pilot.
 const arrivalLife = time.Minute
-
-// askLife is how long a start counts as waiting after its call, and maxWaiting how many do so for one request.
-const askLife, maxWaiting = 10 * time.Second, 4096
 
 // pilotLoad is what instances ask of a pilot.
 type pilotLoad struct {
@@ -41,15 +37,11 @@ func pilotsFor(pilots []pilotLoad, waiting int, cpus float64) int {
 }
 
 // growForInstances raises each pool's demand to what its instances need, within its maximum.
-func (s *scheduler) growForInstances(pilots []*machine, offers []offer, wishes []*wish, needs changes) {
-	loads, waiting := map[string][]pilotLoad{}, map[string]int{}
-	for _, w := range wishes {
-		maps.DeleteFunc(w.starts, func(_ string, asked time.Time) bool { return time.Since(asked) > askLife })
-		waiting[w.pool] += max(w.waiters, len(w.starts))
-	}
+func (s *scheduler) growForInstances(pilots []*machine, offers []offer, waiting map[string]int, needs changes) {
+	loads := map[string][]pilotLoad{}
 	for _, m := range pilots {
 		c := s.links.Census(m.Name)
-		loads[m.pool] = append(loads[m.pool], pilotLoad{m.size.cpus, c.Report().GetSummary().GetLive(), c.Refuses(), c.StartedWithin(arrivalLife)})
+		loads[m.pool] = append(loads[m.pool], pilotLoad{m.size.cpus, c.Report().GetSummary().GetLive(), s.fleet.starts.Refuses(m.Name), c.StartedWithin(arrivalLife)})
 	}
 	for _, o := range offers {
 		if n := min(pilotsFor(loads[o.pool], waiting[o.pool], o.size.cpus), o.vacancies); n > needs.demand[o.pool] && !needs.reserved[o.pool] {

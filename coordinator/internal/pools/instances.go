@@ -1,28 +1,29 @@
 package pools
 
 import (
-	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/coordinator/internal/audit"
 	"skerry.internal/coordinator/internal/auth"
 	"skerry.internal/coordinator/internal/links"
 	"skerry.internal/internal/api/ending"
-	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// maxInstanceWishes limits the different requests for pilots that one agent can have.
-const maxInstanceWishes = 16
+// starts is the queue of instances.
+type starts interface {
+	// Demand passes each request for a pilot, with the number of starts that still wait for it.
+	Demand(each func(need *skerryv1.Held, waiting int))
+	// Refuses reports whether a runner has recently had no capacity for a start.
+	Refuses(runner string) bool
+}
 
 // holdings knows the instances and named images that end with a pilot.
 type holdings interface {
@@ -57,7 +58,7 @@ func (f *fleet) hasRoom(n need) bool {
 	view := f.store.Read()
 	for name := range f.pilots {
 		m, summary := f.accepting(view, name), f.links.Census(name).Report().GetSummary()
-		if m != nil && m.lacks(n) == "" && !f.links.Census(name).Refuses() &&
+		if m != nil && m.lacks(n) == "" && !f.starts.Refuses(name) &&
 			(summary == nil || summary.GetProblem() != "" || f.links.Census(name).Live()+summary.GetReserve() < summary.GetMax()) {
 			return true
 		}
@@ -65,83 +66,42 @@ func (f *fleet) hasRoom(n need) bool {
 	return false
 }
 
-// SummonForInstance requests a pilot with capacity for an instance. waiting returns nil once one seems to have it.
-// The request outlasts done unless it was served. start is the same in each call for one instance, or "".
-func (s *Submitter) SummonForInstance(ctx context.Context, h *skerryv1.Held, start string) (waiting func() error, done func(served bool), _ error) {
-	caller := auth.Caller(ctx)
-	h.Agent, h.TokenId = caller.Subject, caller.TokenID
-	key, err := proto.MarshalOptions{Deterministic: true}.Marshal(h)
-	if err != nil || len(key) > maxNeed {
-		return nil, nil, problem.Limit("spec.volumes", "20 KiB with the runner selector", "name fewer")
+// InstanceWait says why no pilot has capacity for an instance. It returns nil if one seems to.
+func (s *Submitter) InstanceWait(ctx context.Context, h *skerryv1.Held) error {
+	if proto.Size(h) > maxNeed {
+		return problem.Limit("spec.volumes", "20 KiB with the runner selector", "name fewer")
 	}
-	w, n, record := &wish{entry: entry{Held: h}, starts: map[string]time.Time{}}, callerNeed(ctx, h), func() {}
-	s.queue.mu.update(func() {
-		wishes := s.queue.instanceWishes
-		if wishes[string(key)] != nil { // the caller repeats its call until a pilot is up
-			record = audit.Unchanged(ctx)
-		}
-		w = cmp.Or(wishes[string(key)], w)
-		wishes[string(key)], w.asked = w, time.Now()
-		w.waiters++
-		if start != "" && len(w.starts) < maxWaiting {
-			w.starts[start] = w.asked
-		}
-		own := slices.DeleteFunc(slices.Collect(maps.Keys(wishes)), func(key string) bool { return wishes[key].GetAgent() != caller.Subject })
-		if len(own) > maxInstanceWishes {
-			delete(wishes, slices.MinFunc(own, func(a, b string) int { return wishes[a].asked.Compare(wishes[b].asked) }))
-		}
-	})
-	done = func(served bool) {
-		if served {
-			record()
-		}
-		s.queue.mu.update(func() {
-			w.waiters--
-			if end := time.Now().Add(instanceWishLife(ctx)); end.After(w.expires) {
-				w.expires = end
-			}
-			if served {
-				delete(w.starts, start)
-			}
-			if served && w.waiters+len(w.starts) == 0 && s.queue.instanceWishes[string(key)] == w {
-				delete(s.queue.instanceWishes, string(key))
-			}
-		})
-	}
-	return func() error { return s.instanceWait(w, n) }, done, nil
-}
-
-// instanceWishLife is short for a listener, which repeats its call for as long as its client waits.
-func instanceWishLife(ctx context.Context) time.Duration {
-	if via := origin.Of(ctx).Via; via == origin.Docker || via == origin.E2B {
-		return 8 * time.Second
-	}
-	return wishLife
-}
-
-func (s *Submitter) instanceWait(w *wish, n need) error {
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
-	if s.fleet.hasRoom(n) {
+	if s.fleet.hasRoom(callerNeed(ctx, h)) {
 		return nil
 	}
-	why := s.fleet.waitingFor(&w.entry)
+	why := s.fleet.waitingFor(&entry{Held: h, pool: s.queue.instancePools[demandKey(h)]})
 	return problem.New(connect.CodeUnavailable, problem.WaitingForPilot, "repeat the call later", "the instance waits for %s", why.text).Retry().Because(why.reason.Cause())
 }
 
-// instanceClaims returns a claim on a new pilot for each instance that waits for one.
-func (s *scheduler) instanceClaims() (claims []claim, wishes []*wish) {
-	for _, key := range slices.Sorted(maps.Keys(s.queue.instanceWishes)) {
-		w := s.queue.instanceWishes[key]
-		n := s.needOf(&w.entry)
-		switch room := s.fleet.hasRoom(n); {
-		case w.waiters == 0 && time.Now().After(w.expires), !auth.Valid(s.view.Token(w.GetTokenId()), s.store.Now()), room && w.waiters == 0:
-			delete(s.queue.instanceWishes, key)
-		case !room:
-			claims, wishes = append(claims, claim{need: n, fresh: true}), append(wishes, w)
+func demandKey(h *skerryv1.Held) string {
+	key, _ := proto.MarshalOptions{Deterministic: true}.Marshal(h) // its texts were valid in a request
+	return string(key)
+}
+
+// demand is a request of waiting instances for a pilot.
+type demand struct {
+	key     string
+	waiting int
+}
+
+// instanceClaims returns a claim on a new pilot for each request that no pilot has room for.
+func (s *scheduler) instanceClaims() (claims []claim, demands []demand) {
+	s.fleet.starts.Demand(func(h *skerryv1.Held, waiting int) {
+		key := demandKey(h)
+		if at := slices.IndexFunc(demands, func(d demand) bool { return d.key == key }); at >= 0 {
+			demands[at].waiting += waiting
+		} else if n := s.needOf(&entry{Held: h}); auth.Valid(s.view.Token(h.GetTokenId()), s.store.Now()) && !s.fleet.hasRoom(n) {
+			claims, demands = append(claims, claim{need: n, fresh: true}), append(demands, demand{key, waiting})
 		}
-	}
-	return claims, wishes
+	})
+	return claims, demands
 }
 
 // hasInstances reports whether a pilot has live instances. l may be nil.

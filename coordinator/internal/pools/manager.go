@@ -38,6 +38,7 @@ type Config struct {
 	CollectUsage  func(ctx context.Context, runner string) error
 	Holdings      holdings
 	Handover      handover
+	Starts        starts
 	// CheckQuota returns an error if the caller may not make a call.
 	CheckQuota func(ctx context.Context, procedure string, req any) *problem.Error
 }
@@ -63,7 +64,7 @@ type Manager struct {
 func New(cfg Config) *Manager {
 	m := &Manager{store: cfg.Store, links: cfg.Links, mu: &monitor{changed: make(chan struct{}), kick: make(chan struct{}, 1)}}
 	m.queue = &queue{links: m.links, mu: m.mu}
-	m.fleet = &fleet{store: m.store, links: m.links, mu: m.mu}
+	m.fleet = &fleet{store: m.store, links: m.links, starts: cfg.Starts, mu: m.mu}
 	m.jobs = &jobs{logger: cfg.Logger, mu: m.mu}
 	m.dispatcher = &dispatcher{store: m.store, queue: m.queue, router: cfg.Router, checkQuota: cfg.CheckQuota}
 	m.mover = &mover{store: m.store, links: m.links, workspaces: cfg.Mover, chooseStorage: cfg.ChooseStorage, queue: m.queue, fleet: m.fleet, jobs: m.jobs}
@@ -82,7 +83,7 @@ func (m *Manager) reset() {
 	}
 	m.queue.entries, m.queue.loaded, m.queue.wishes = map[string]*entry{}, map[string]*links.Link{}, map[string]*wish{}
 	m.fleet.pilots, m.fleet.pools, m.fleet.leading = map[string]*pilot{}, map[string]*observation{}, false
-	m.queue.instanceWishes = map[string]*wish{}
+	m.queue.instancePools = map[string]string{}
 	m.jobs.byID = map[string]*job{}
 }
 

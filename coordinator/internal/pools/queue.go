@@ -62,12 +62,6 @@ type wish struct {
 	entry
 	// since is the first call of Summon, and asked the last call.
 	since, asked time.Time
-	// waiters counts the starts of instances whose calls wait for it now. starts has when each last
-	// asked, because a client may wait between its calls.
-	waiters int
-	starts  map[string]time.Time
-	// expires is when the request for an instance ends, unless a call waits for it.
-	expires time.Time
 }
 
 // queue mirrors the held executions of all storage runners. Only the leader changes
@@ -81,8 +75,8 @@ type queue struct {
 	entries map[string]*entry
 	loaded  map[string]*links.Link
 	wishes  map[string]*wish // by workspace
-	// instanceWishes are by agent and need.
-	instanceWishes map[string]*wish
+	// instancePools has the pool that the last plan chose for each demand.
+	instancePools map[string]string
 }
 
 // open returns a storage runner's link, once its executions are in the mirror.

@@ -68,16 +68,20 @@ func (s *scheduler) schedule(ctx context.Context) {
 			next, claims = append(next, e), append(claims, claim{need: s.needOf(e), on: l.ws.GetRunner(), busy: l.busy})
 		}
 	}
-	forInstances, wishes := s.instanceClaims()
+	forInstances, demands := s.instanceClaims()
 	s.chargeRanks(pilots)
 	outcomes, needs := plan(append(claims, forInstances...), pilots, offers)
 	for i, e := range next {
 		s.act(ctx, e, claims[i], outcomes[i])
 	}
-	for i, w := range wishes {
-		w.pool = outcomes[len(next)+i].pool
+	waiting := map[string]int{}
+	clear(s.queue.instancePools)
+	for i, d := range demands {
+		pool := outcomes[len(next)+i].pool
+		s.queue.instancePools[d.key] = pool
+		waiting[pool] += d.waiting
 	}
-	s.growForInstances(pilots, offers, wishes, needs)
+	s.growForInstances(pilots, offers, waiting, needs)
 	s.publish(needs)
 	s.retire(ctx, pilots, offers, needs)
 }

@@ -33,6 +33,8 @@ const (
 type Heads struct {
 	// Gangs is called with that part of each inventory. It may be nil.
 	Gangs func(*skerryv1.GangReport)
+	// Freed is told when a runner may have capacity for instances again.
+	Freed func(runner string, places int)
 
 	Store      statestore.Store
 	Leadership leadership
@@ -57,6 +59,7 @@ func (h *Heads) FollowHeads(ctx context.Context, l *links.Link) error {
 	defer feed.flush(ctx)
 	defer done.Wait()
 	defer cancel()
+	var instances *skerryv1.InstanceReport
 	for stream.Receive() {
 		msg := stream.Msg()
 		l.Running.Store(msg.GetRunning())
@@ -64,6 +67,10 @@ func (h *Heads) FollowHeads(ctx context.Context, l *links.Link) error {
 		if msg.GetInventory() || len(msg.GetDevices())+len(msg.GetEnvironments()) > 0 {
 			old := l.Inventory().LaunchProblem
 			l.Take(msg)
+			if places, freed := links.Freed(instances, msg.GetInstances()); freed && h.Freed != nil {
+				h.Freed(l.Name, places)
+			}
+			instances = msg.GetInstances()
 			if h.Gangs != nil {
 				h.Gangs(msg.GetGangs())
 			}

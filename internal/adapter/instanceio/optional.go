@@ -25,7 +25,7 @@ func (o Optional) Create(ctx context.Context, api skerryv1connect.InstanceServic
 			if !LacksCapacity(err) {
 				return in, err
 			}
-			if waiting("waiting for capacity: " + problem.Of(err).GetLimit()); !pause.For(ctx, askEvery) {
+			if waiting("waiting for capacity: " + problem.Of(err).GetLimit()); !pause.For(ctx, minPoll) {
 				return nil, err
 			}
 		}

@@ -2,26 +2,12 @@ package instanceio
 
 import (
 	"context"
-	"fmt"
-	"slices"
-	"sync"
 	"time"
 
 	"skerry.internal/internal/api/apiretry"
-	"skerry.internal/internal/api/bearer"
 	"skerry.internal/internal/api/ending"
-	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
-	skerryv1 "skerry.internal/proto/skerry/v1"
-)
-
-const (
-	// The first start of a line asks this often. With many lines, they share linesAtFullRate of those rates.
-	askEvery, linesAtFullRate = 150 * time.Millisecond, 8
-	// remindEvery is how often the other starts ask, so that a pool counts them.
-	remindEvery = 5 * time.Second
-	// turnLimit is how long one attempt holds up its line. A slower one is usually getting its image.
-	turnLimit = 500 * time.Millisecond
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // LacksCapacity reports whether a start was refused until a runner has capacity, or a pool has a pilot.
@@ -49,125 +35,44 @@ func FaultOfStart(err error) *Fault {
 	return nil
 }
 
-// LineOf returns the same text for starts that wait for the same capacity.
-func LineOf(req *skerryv1.StartInstanceRequest) string {
-	s := req.GetSpec()
-	return fmt.Sprintln(req.Runner, req.RunnerSelector, req.Npu, s.GetCpus(), s.GetMemory(), s.GetShm(), s.GetTimeoutS(), s.GetNetwork(),
-		s.GetNpu(), s.GetNpuKind(), s.GetHostNetwork(), s.GetGroup(), s.GetJoin(), s.GetEnvironmentId(), s.GetVolumes(), instancerecord.NamedVolumes(s))
-}
-
-// Queue orders a listener's starts that wait for capacity, oldest first. The zero value is ready.
+// Queue repeats starts while the cluster lacks capacity or is unreachable. The coordinator keeps their order.
 type Queue struct {
-	mu    sync.Mutex
-	lines map[string][]*waiter
+	API skerryv1connect.StartQueueServiceClient
+	// Refresh, unless it is 0, repeats a start at least this often, for a current reason.
+	Refresh time.Duration
+
+	turns turns
 }
 
-// waiter is one start. The Queue's lock guards refusal and slow.
-type waiter struct {
-	line string
-	wake chan struct{}
-	// refusal is nil until it has to wait.
-	refusal error
-	slow    bool
-}
-
-// Do repeats attempt while the cluster lacks capacity or is unreachable. It passes each reason to waiting.
-// When ctx ends, it returns the last reason. It does not interrupt an attempt, whose outcome would then be unknown.
-func (q *Queue) Do(ctx context.Context, line string, waiting func(error), attempt func() error) error {
-	w, err := q.enter(bearer.Of(ctx) + " " + line)
-	defer q.leave(w)
+// Do passes each reason to waiting. When ctx ends, it returns the last reason. It does not interrupt an attempt,
+// whose outcome would then be unknown.
+func (q *Queue) Do(ctx context.Context, waiting func(error), attempt func() error) error {
 	var failed failures
-	for {
+	var refusal error
+	for since := time.Now(); ; {
+		err := attempt()
 		if LacksCapacity(err) {
-			failed = failures{}
-			waiting(err)
-			if !q.awaitTurn(ctx, w) {
-				return err
-			}
-		}
-		err = q.try(w, attempt)
-		if LacksCapacity(err) {
+			failed, refusal = failures{}, err
 			PatienceOf(ctx).Note(nil)
-			continue
-		}
-		if !failed.retry(ctx, err) {
+		} else if !failed.retry(ctx, err) {
 			return err
 		}
 		waiting(err)
-	}
-}
-
-// enter returns the refusal of an earlier start that is waiting.
-func (q *Queue) enter(line string) (*waiter, error) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	w := &waiter{line: line, wake: make(chan struct{}, 1)}
-	if first := q.first(line); first != nil {
-		w.refusal = first.refusal
-	}
-	if q.lines == nil {
-		q.lines = map[string][]*waiter{}
-	}
-	q.lines[line] = append(q.lines[line], w)
-	return w, w.refusal
-}
-
-func (q *Queue) leave(w *waiter) {
-	q.update(w, func() {
-		q.lines[w.line] = slices.DeleteFunc(q.lines[w.line], func(other *waiter) bool { return other == w })
-		if len(q.lines[w.line]) == 0 {
-			delete(q.lines, w.line)
-		}
-	})
-}
-
-// first returns the start whose turn it is, or nil. It needs mu.
-func (q *Queue) first(line string) *waiter {
-	for _, w := range q.lines[line] {
-		if w.refusal != nil && !w.slow {
-			return w
+		if refusal != nil && !q.await(ctx, since, refusal) { // also after an outage, so that a new leader learns the order first
+			return err
 		}
 	}
-	return nil
 }
 
-// update wakes the next start if a change ends w's turn.
-func (q *Queue) update(w *waiter, change func()) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	hadTurn := q.first(w.line) == w
-	change()
-	if next := q.first(w.line); hadTurn && next != nil && next != w && len(next.wake) == 0 {
-		next.wake <- struct{}{}
+// await reports whether ctx is still live.
+func (q *Queue) await(ctx context.Context, since time.Time, refusal error) bool {
+	limited := ctx
+	if q.Refresh > 0 {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, q.Refresh)
+		defer cancel()
 	}
-}
-
-func (q *Queue) try(w *waiter, attempt func() error) error {
-	ended := false
-	limit := time.AfterFunc(turnLimit, func() { q.update(w, func() { w.slow = !ended }) })
-	defer limit.Stop()
-	err := attempt()
-	q.update(w, func() {
-		ended, w.slow, w.refusal = true, false, nil
-		if LacksCapacity(err) {
-			w.refusal = err
-		}
-	})
-	return err
-}
-
-func (q *Queue) awaitTurn(ctx context.Context, w *waiter) bool {
-	q.mu.Lock()
-	delay := remindEvery
-	if q.first(w.line) == w {
-		delay = min(delay, askEvery*time.Duration(max(1, len(q.lines)/linesAtFullRate)))
-	}
-	q.mu.Unlock()
-	select {
-	case <-ctx.Done():
-	case <-w.wake:
-	case <-time.After(delay):
-	}
+	q.turns.await(limited, q.API, since, refusal)
 	return ctx.Err() == nil
 }
 

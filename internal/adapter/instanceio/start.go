@@ -90,8 +90,8 @@ func ExpiryLabel(in *skerryv1.Instance) string {
 	return "expires"
 }
 
-// Attempt makes one call for a Queue. A start that has waited does not
-// wait for its boot here, because that would hold up its line.
+// Attempt makes one call for a Queue. A start that has waited leaves further waits
+// to the Queue, because an agent's concurrent calls are limited.
 func Attempt(ctx context.Context, api skerryv1connect.InstanceServiceClient, req *skerryv1.StartInstanceRequest, waited bool) (*skerryv1.Instance, error) {
 	req.WaitMs = cmp.Or(req.WaitMs, new(uint32(poll.Milliseconds())))
 	if waited {

@@ -18,6 +18,30 @@ type capacity struct {
 	asked atomic.Int64
 	// kills is the host's latest count, or 0 during recovery.
 	kills atomic.Int64
+	// freed counts the changes after which a refused start may fit. awaited says that the runner has been full since
+	// it was last empty, so that changes signals each.
+	freed   atomic.Uint64
+	awaited atomic.Bool
+	changes chan struct{}
+}
+
+func (c *capacity) free() {
+	c.freed.Add(1)
+	if !c.awaited.Load() {
+		return
+	}
+	select {
+	case c.changes <- struct{}{}:
+	default:
+	}
+}
+
+// Freed signals that the coordinator should get a Report now. m may be nil.
+func Freed(m *Manager) <-chan struct{} {
+	if m == nil {
+		return nil
+	}
+	return m.capacity.changes
 }
 
 // room returns the limits and the free memory. It reads files, so it precedes the Manager's lock.
@@ -32,17 +56,45 @@ func (c *Config) room() occupancy.Runner {
 }
 
 // checkCapacity returns an error if an instance may not become live. It needs mu.
-func (m *Manager) checkCapacity(room occupancy.Runner, r *instancestate.Record) error {
+func (m *Manager) checkCapacity(room occupancy.Runner, r *instancestate.Record, waited time.Duration) error {
 	m.capacity.asked.Store(time.Now().Unix())
+	awaited := m.capacity.awaited.Swap(true) // first, so that no end goes unreported
+	room, in := withLive(m, room), occupant(r, &size{})
+	in.Waited = waited
+	err := m.capacity.gate.Admit(room, in, time.Now())
+	m.capacity.awaited.Store(err != nil || len(room.Live)+1 >= room.Max || awaited && len(room.Live) > 0)
+	return err
+}
+
+// withLive needs mu.
+func withLive(m *Manager, room occupancy.Runner) occupancy.Runner {
 	for _, x := range m.live.all() {
 		if other, run := x.current(); other.Live() {
-			room.Live = append(room.Live, occupant(other, &run.size))
+			in := occupant(other, &run.size)
+			in.Age = time.Since(run.began)
+			room.Live = append(room.Live, in)
 		}
 	}
 	if len(room.Live) == 0 && len(m.cfg.Executions.All()) == 0 { // nothing that the runner could wait for
 		room.Memory = 0
 	}
-	return m.capacity.gate.Admit(room, occupant(r, &size{}), time.Now())
+	return room
+}
+
+// checkEased reports memory that has become free without the end of an instance.
+func checkEased(m *Manager) {
+	room := m.cfg.room()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.capacity.gate.Eased(withLive(m, room), time.Now()) {
+		m.capacity.free()
+	}
+}
+
+func awaitsMemory(m *Manager) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.capacity.gate.AwaitsMemory()
 }
 
 func occupant(r *instancestate.Record, s *size) occupancy.Instance {

@@ -3,9 +3,12 @@ package instances
 import (
 	"context"
 	"fmt"
+	"time"
 
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/internal/occupancy"
 )
 
 // acquireChips waits for the run's lease. The sandbox's Release ends it.
@@ -29,14 +32,21 @@ func checkPilotChips(m *Manager, req Request) error {
 	if req.Chips == nil || m.cfg.Cutoff() == nil {
 		return nil
 	}
-	held := 0
+	m.capacity.awaited.Store(true)
+	held, earlier := 0, 0
 	for _, x := range m.byID {
-		if r := x.Record(); r.Lease() != "" {
-			held += r.Launch.Devices.Count
+		r, run := x.current()
+		if r.Lease() == "" {
+			continue
+		}
+		if held += r.Launch.Devices.Count; time.Since(run.began) >= req.Waited.Queue {
+			earlier += r.Launch.Devices.Count
 		}
 	}
-	if held == 0 || held+req.Chips.Count <= req.RunnerChips {
+	fits := func(held int) bool { return held == 0 || held+req.Chips.Count <= req.RunnerChips }
+	if fits(held) {
 		return nil
 	}
-	return problem.Limit("spec.npu", fmt.Sprintf("%d chips of this pilot, of which instances hold %d", req.RunnerChips, held), "wait, or stop some").Retry()
+	e := problem.Limit("spec.npu", fmt.Sprintf("%d chips of this pilot, of which instances hold %d", req.RunnerChips, held), "wait, or stop some")
+	return occupancy.Lacks(e, instancerecord.LacksChips, fits(earlier))
 }

@@ -122,6 +122,9 @@ func (x *Instance) step(e instancestate.Event) (step, error) {
 	x.m.groups.Update(x.id, memberState(next))
 	x.publish(before, next)
 	x.m.live.store(x, next)
+	if before.Live() && !next.Live() {
+		x.m.capacity.free()
+	}
 	return step{next, x.run, effects}, nil
 }
 

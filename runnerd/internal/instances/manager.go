@@ -53,7 +53,7 @@ func New(cfg Config) *Manager {
 	m := &Manager{cfg: cfg, tasks: newTasks(), groups: groups.New(cfg.Dir), offers: make(chan *Run),
 		byID: map[string]*Instance{}, byKey: map[agentKey]*Instance{}}
 	m.live.members = map[*Instance]struct{}{}
-	m.capacity.gate = occupancy.NewGate()
+	m.capacity.gate, m.capacity.changes = occupancy.NewGate(), make(chan struct{}, 1)
 	m.History = outbox.Open(cfg.Dir + ".outbox")
 	m.volumes = volumes.New(m.tasks.ctx, cfg.VolumeDir, cfg.Volumes, cfg.Log)
 	m.layers = layeruse.New(layeruse.Config{Disk: cfg.Disk, Volumes: m.volumes, Executions: cfg.Executions, Log: cfg.Log,

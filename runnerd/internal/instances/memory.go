@@ -26,7 +26,9 @@ type size struct {
 func watchSizes(ctx context.Context, m *Manager) {
 	var last time.Time
 	for delay := busySizes; pause.For(ctx, delay); {
-		if time.Since(last) < idleSizes && time.Since(time.Unix(m.capacity.asked.Load(), 0)) > idleSizes {
+		if awaitsMemory(m) {
+			checkEased(m)
+		} else if time.Since(last) < idleSizes && time.Since(time.Unix(m.capacity.asked.Load(), 0)) > idleSizes {
 			continue
 		}
 		inits := accepting(ctx, m)

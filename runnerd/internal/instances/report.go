@@ -21,6 +21,7 @@ func (m *Manager) Report() *skerryv1.InstanceReport {
 	for agent, size := range m.cfg.Images.StoredBytes() {
 		agents.of(agent).DiskBytes = size
 	}
+	freed, live := m.capacity.freed.Load(), 0 // before the count, which then includes its cause
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, x := range m.byID {
@@ -30,6 +31,9 @@ func (m *Manager) Report() *skerryv1.InstanceReport {
 			summary.Live++
 		} else {
 			summary.Stopped++
+		}
+		if r.Live() {
+			live++
 		}
 		if r.Live() && r.Status.Layer != "" {
 			m.rootMode, m.layer = r.Status.RootMode, r.Status.Layer
@@ -46,7 +50,8 @@ func (m *Manager) Report() *skerryv1.InstanceReport {
 		}
 	}
 	summary.RootMode, summary.Layer = m.rootMode, m.layer
-	return &skerryv1.InstanceReport{Summary: summary, MovesInstances: true, ProxyOnly: proxyOnly, Agents: agents.sorted()}
+	return &skerryv1.InstanceReport{Summary: summary, MovesInstances: true, ProxyOnly: proxyOnly, Agents: agents.sorted(),
+		Freed: freed + 1, Places: uint32(m.capacity.gate.Places(limits.Max, live))}
 }
 
 type agentReports map[string]*skerryv1.AgentInstances

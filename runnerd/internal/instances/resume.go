@@ -18,6 +18,8 @@ type Resume struct {
 	HoldMain, FilesOnly bool
 	// Key, if it is the instance's latest, makes the request do nothing.
 	Key string
+	// Waited is how long it has waited for capacity.
+	Waited time.Duration
 	// LeaseToken, if set, takes over the grant of leases.
 	LeaseToken string
 	// NotKnown, if set, refuses all but such a repetition. NotAllowed refuses to start the instance or its main process.
@@ -114,7 +116,7 @@ func (q Resume) restart(ctx context.Context, x *Instance) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if err := m.checkCapacity(room, r); err != nil {
+	if err := m.checkCapacity(room, r, q.Waited); err != nil {
 		return err
 	}
 	return x.Apply(ctx, restart)

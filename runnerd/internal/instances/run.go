@@ -19,6 +19,8 @@ const recordWait = 5 * time.Second
 
 // Run is an instance's life from one start to the next stop.
 type Run struct {
+	// began is its admission, or the daemon's start.
+	began    time.Time
 	Instance *Instance
 	sandbox  Sandbox
 	// ctx ends with a request to stop, with the sandbox, or with the Manager.
@@ -38,7 +40,7 @@ type Run struct {
 }
 
 func newRun(x *Instance) *Run {
-	r := &Run{Instance: x, sandbox: x.m.cfg.NewSandbox(x), done: make(chan struct{})}
+	r := &Run{began: time.Now(), Instance: x, sandbox: x.m.cfg.NewSandbox(x), done: make(chan struct{})}
 	r.killsChecked = x.m.capacity.kills.Load()
 	r.ctx, r.cancel = context.WithCancel(x.m.tasks.ctx)
 	return r

@@ -91,6 +91,9 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 	if err != nil {
 		return nil, err
 	}
+	if req.Waited.OnlyCheck {
+		return nil, problem.Limit("", "the capacity of this runner, for which earlier starts wait", "repeat the call").Retry()
+	}
 	start := instancestate.Start{Tier: m.cfg.Tier, ProxyOnly: m.proxyOnly(r), Waited: req.Waited}
 	room := m.cfg.room()
 	m.mu.Lock()
@@ -101,7 +104,7 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 	if err := checkPilotChips(m, req); err != nil {
 		return nil, err
 	}
-	if err := m.checkCapacity(room, r); err != nil {
+	if err := m.checkCapacity(room, r, req.Waited.Queue); err != nil {
 		return nil, err
 	}
 	if err := m.volumes.CheckCount(status.Agent, instancerecord.NamedVolumes(status.Spec)); err != nil {

@@ -11,8 +11,10 @@
 // until its first instances have settled.
 //
 // Groups start one member at a time, and do not declare their size. They could all hold one place
-// and wait for another. So a waiting member precedes new work, a new group leaves memory for one
-// more member, and one group of a family at a time may exceed the number of instances.
+// and wait for another. So a new group leaves memory for one more member, and one group of a family
+// at a time may exceed the number of instances.
+//
+// The order of starts is the coordinator's. A refusal tells it what is lacking, and Eased when to ask again.
 //
 // The kernel's other limits lower the number of instances. Their use is estimated, because
 // an ordinary user cannot measure most of them.

@@ -10,8 +10,8 @@ import (
 	"skerry.internal/proto/problem"
 )
 
-// waitLife is how long a refused member keeps its turn without asking again.
-const waitLife = 7 * time.Second
+// waitLife is how long a refused start counts as waiting. The coordinator asks again sooner.
+const waitLife = 45 * time.Second
 
 // Instance is one that is live, or asks to be.
 type Instance struct {
@@ -26,6 +26,8 @@ type Instance struct {
 	Observed time.Duration
 	// Delayed is how long it has been live without a sandbox, for example during a pull.
 	Delayed time.Duration
+	// Age is how long it has been live, and Waited how long it has asked to be.
+	Age, Waited time.Duration
 }
 
 // Runner is a runner at one time.
@@ -65,15 +67,15 @@ type Gate struct {
 	waiting map[string]wait
 	// refused has the agents whose latest starts all lacked memory.
 	refused map[string]wait
+	short   map[shape]short
 	// loans are by family.
 	loans map[string]loan
 	ended history
 }
 
-type wait struct {
-	agent       string
-	first, last time.Time
-}
+type wait struct{ first, last time.Time }
+
+func (w wait) renewed(now time.Time) wait { return wait{cmp.Or(w.first, now), now} }
 
 // loan counts the places that a group has beyond its family's limit.
 type loan struct {
@@ -83,7 +85,7 @@ type loan struct {
 
 // NewGate returns a Gate that knows no earlier instance.
 func NewGate() *Gate {
-	return &Gate{waiting: map[string]wait{}, refused: map[string]wait{}, loans: map[string]loan{}, ended: history{}}
+	return &Gate{waiting: map[string]wait{}, refused: map[string]wait{}, short: map[shape]short{}, loans: map[string]loan{}, ended: history{}}
 }
 
 // Admit returns a retryable error if an instance must wait.
@@ -91,30 +93,16 @@ func (g *Gate) Admit(r Runner, in Instance, now time.Time) error {
 	g.forget(r, now)
 	members := r.members(in.Group)
 	if members > 0 && members < r.Max {
-		w, known := g.waiting[in.Group]
-		if !known {
-			w.first = now
-		}
-		g.waiting[in.Group] = wait{in.Agent, w.first, now}
+		g.waiting[in.Group] = g.waiting[in.Group].renewed(now)
 	}
-	ahead := 0
-	for _, w := range g.waiting {
-		if members == 0 && w.agent == in.Agent {
-			ahead++
-		}
-	}
-	full := g.checkCount(r, in.Family, ahead)
+	full := g.checkCount(r, in.Family)
 	if full != nil && !g.mayBorrow(r, in, members) {
 		return full
 	}
-	if in.Grouped && members == 0 {
-		ahead++
-	}
-	refused := g.refused[in.Agent]
-	refused.first, refused.last = cmp.Or(refused.first, now), now
-	if err := checkMemory(r, in, ahead, g.ended, now.Sub(refused.first) > patience); err != nil && !g.isStuck(r, in.Group, now) {
-		g.refused[in.Agent] = refused
-		return err
+	if short := g.checkMemory(r, in, now); short != nil {
+		g.refused[in.Agent] = g.refused[in.Agent].renewed(now)
+		g.noteShort(r, in, now)
+		return Lacks(short, instancerecord.LacksMemory, g.passed(r, in, now))
 	}
 	delete(g.refused, in.Agent)
 	delete(g.waiting, in.Group)
@@ -126,6 +114,19 @@ func (g *Gate) Admit(r Runner, in Instance, now time.Time) error {
 	return nil
 }
 
+// checkMemory lets a new group start only if there is memory for a second member.
+func (g *Gate) checkMemory(r Runner, in Instance, now time.Time) *problem.Error {
+	others := 0
+	if in.Grouped && r.members(in.Group) == 0 {
+		others = 1
+	}
+	overdue := now.Sub(cmp.Or(g.refused[in.Agent].first, now)) > patience
+	if err := checkMemory(r, in, others, g.ended, overdue); err != nil && !g.isStuck(r, in.Group, now) {
+		return err
+	}
+	return nil
+}
+
 // Ended records the size of an instance that has run.
 func (g *Gate) Ended(in Instance, now time.Time) { g.ended.add(in, now) }
 
@@ -133,6 +134,7 @@ func (g *Gate) forget(r Runner, now time.Time) {
 	g.ended.forget(now)
 	maps.DeleteFunc(g.waiting, func(_ string, w wait) bool { return now.Sub(w.last) > waitLife })
 	maps.DeleteFunc(g.refused, func(_ string, w wait) bool { return now.Sub(w.last) > waitLife })
+	maps.DeleteFunc(g.short, func(_ shape, s short) bool { return now.Sub(s.last) > waitLife })
 	for family, l := range g.loans {
 		l.places = min(l.places, r.members(l.group)-1)
 		g.loans[family] = l
@@ -144,20 +146,22 @@ func (g *Gate) forget(r Runner, now time.Time) {
 
 // checkCount gives the reserve only to a family that has fewer instances than are free. Each family
 // therefore leaves about half of what it finds there to the next. A loan takes nothing from other families.
-func (g *Gate) checkCount(r Runner, family string, ahead int) error {
+func (g *Gate) checkCount(r Runner, family string) error {
 	own := r.count(func(in Instance) bool { return in.Family == family })
-	free := r.Max - len(r.Live) - ahead
+	free, lacks := r.Max-len(r.Live), instancerecord.LacksPlaces
 	for borrower, l := range g.loans {
 		if borrower != family {
 			free += l.places
+		} else {
+			lacks = instancerecord.LacksShare
 		}
 	}
 	switch {
 	case free <= 0, len(r.Live) >= instancerecord.GroupCeiling(r.Max):
-		return problem.Limit("", fmt.Sprintf("%d instances on this runner (%s)", r.Max, cmp.Or(r.LimitedBy, MaxKey)), "stop some, or use another runner").Retry()
+		return Lacks(problem.Limit("", fmt.Sprintf("%d instances on this runner (%s)", r.Max, cmp.Or(r.LimitedBy, MaxKey)), "stop some, or use another runner"), lacks, false)
 	case free <= r.Reserve && own >= free:
-		return problem.Limit("", fmt.Sprintf("%d instances for your family on this runner, which keeps the last %d of %s for agents that have fewer (instances.reserve_percent)", own, r.Reserve, r.places()),
-			"stop some, or use another runner").Retry()
+		return Lacks(problem.Limit("", fmt.Sprintf("%d instances for your family on this runner, which keeps the last %d of %s for agents that have fewer (instances.reserve_percent)", own, r.Reserve, r.places()),
+			"stop some, or use another runner"), instancerecord.LacksShare, false)
 	}
 	return nil
 }

@@ -1,10 +1,13 @@
 package occupancy
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
 	"time"
+
+	"skerry.internal/proto/problem"
 )
 
 const (
@@ -196,8 +199,8 @@ func TestI10ALoanIsLimitedAndLeavesTheReserve(t *testing.T) {
 		t.Errorf("%d are live", len(s.Live))
 	}
 	s.end(func(in Instance) bool { return in.Group == "a" || in.Agent == "bob" })
-	if s.start(Instance{}) || !s.start(Instance{Group: "b"}) {
-		t.Error("new work took the place of a waiting member")
+	if !s.start(Instance{Group: "b"}) || s.start(Instance{}) {
+		t.Error("want one free place")
 	}
 }
 
@@ -224,5 +227,54 @@ func TestLargeInstancesDoNotHoldUpAStartForEver(t *testing.T) {
 	}
 	if waited != patience+time.Second {
 		t.Errorf("waited %s", waited)
+	}
+}
+
+func TestARefusalSaysWhatIsLacking(t *testing.T) {
+	lacks := func(s *site, in Instance) string {
+		in.Group = cmp.Or(in.Group, "new")
+		wait := problem.Of(s.gate.Admit(s.Runner, in, s.now)).GetWait()
+		return fmt.Sprint(wait.GetLacks(), " ", wait.GetPassed())
+	}
+	want := func(got, want string) {
+		t.Helper()
+		if got != want {
+			t.Errorf("lacks %q, want %q", got, want)
+		}
+	}
+	s := newSite(Runner{Max: 4, Reserve: 1}, 0, 0)
+	s.start(Instance{Family: "ann", Group: "a"})
+	s.fill(Instance{Family: "ann"})
+	want(lacks(s, Instance{Family: "ann"}), "share false")
+	s.start(Instance{Family: "ann", Group: "a"})
+	want(lacks(s, Instance{Family: "ann"}), "share false") // the loan leaves the place to others
+	if places := s.gate.Places(s.Max, len(s.Live)); places != 1 || !s.start(Instance{Family: "bob"}) {
+		t.Errorf("%d places for another family", places)
+	}
+	want(lacks(s, Instance{Family: "bob"}), "places false")
+
+	s = newSite(Runner{Max: 99, Memory: 4 * gib}, gib, 0)
+	s.Live = []Instance{{Agent: "bob", Age: time.Hour}, {Agent: "bob", Age: time.Minute}, {Agent: "bob", Age: time.Second}}
+	s.pass(t, time.Minute)
+	s.Live = append(s.Live, Instance{Agent: "ann", Age: time.Hour}) // it makes a burst, in which limits count
+	large := Instance{Agent: "ann", Request: 2 * gib}
+	for waited, passed := range map[time.Duration]bool{0: false, 2 * time.Second: false, 2 * time.Minute: true} {
+		large.Waited = waited
+		want(lacks(s, large), fmt.Sprint("memory ", passed))
+	}
+}
+
+func TestMemoryThatBecomesFreeIsReportedOnce(t *testing.T) {
+	s := newSite(Runner{Max: 99, Memory: gib}, 2*mib, 0)
+	s.fill(Instance{})
+	var waited time.Duration
+	for ; !s.gate.Eased(s.Runner, s.now); waited += step {
+		if waited > growTime {
+			t.Fatal("idle instances have settled, and nothing was reported")
+		}
+		s.pass(t, step)
+	}
+	if waited != settleTime || s.gate.Eased(s.Runner, s.now) || !s.start(Instance{}) {
+		t.Errorf("reported after %s; want one report, when a start fits", waited)
 	}
 }

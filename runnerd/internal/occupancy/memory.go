@@ -29,7 +29,7 @@ func (in Instance) settled() bool { return in.Observed >= settleTime }
 
 // checkMemory also keeps the instance's size free for each of some others. After a long wait beside
 // instances that neither grow nor end, it no longer assumes that the new one is like them.
-func checkMemory(r Runner, in Instance, others int, ended history, overdue bool) error {
+func checkMemory(r Runner, in Instance, others int, ended history, overdue bool) *problem.Error {
 	if r.Memory == 0 {
 		return nil
 	}
@@ -52,7 +52,7 @@ func checkMemory(r Runner, in Instance, others int, ended history, overdue bool)
 	if need <= r.Free-r.Headroom-kept {
 		return nil
 	}
-	e := problem.Limit("", "the memory for instances on this runner (instances.memory_percent)", "wait, stop some, or use another runner").Retry()
+	e := problem.Limit("", "the memory for instances on this runner (instances.memory_percent)", "wait, stop some, or use another runner")
 	e.Message += fmt.Sprintf(": %d MiB are free, recent starts may take %d MiB, and this one needs about %d MiB", max(r.Free-r.Headroom, 0)>>20, kept>>20, need>>20)
 	return e
 }

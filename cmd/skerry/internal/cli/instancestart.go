@@ -2,10 +2,11 @@ package cli
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"math"
-	"sync"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,9 +14,9 @@ import (
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 func instanceStart(a *app) *cobra.Command {
@@ -149,29 +150,50 @@ func (w *startWait) firstWait() *uint32 {
 	return new(waitMS(tellAfter))
 }
 
-// create repeats a start while the runners are full.
+// create repeats a start while it waits in the coordinator's queue, where its key keeps its place.
 func (w *startWait) create(ctx context.Context, c *client.Client, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
-	for {
-		var reporting sync.Mutex
-		report := func(detail string) {
-			reporting.Lock()
-			defer reporting.Unlock()
-			w.report(detail)
-		}
-		stop := instanceio.WatchPull(ctx, c.Images, req.Spec.GetImage(), report) // the call itself waits for a pilot's image
-		starting, started := w.app.starting(ctx, "instance", "instance list")
-		in, err := instanceio.Create(starting, c.Instances, req, report)
-		started()
-		stop()
-		p := problem.Of(err)
-		if w.background || p.GetReason() != problem.LimitExceeded || !p.GetRetryable() {
-			return in, err
-		}
-		w.report("waiting for capacity: " + p.GetLimit())
-		if !pause.For(ctx, time.Second/2) {
-			return nil, err
-		}
+	if req.IdempotencyKey == "" {
+		req.IdempotencyKey, req.FirstUse = "start."+rand.Text(), true
 	}
+	in, err := w.attempt(ctx, c, req)
+	if !w.waitsAfter(err) {
+		return in, err
+	}
+	w.reportRefusal(req, err)
+	queue := instanceio.Queue{API: skerryv1connect.NewStartQueueServiceClient(c.Connection()), Refresh: 5 * time.Second}
+	_ = queue.Do(instanceio.WithPatience(ctx, time.Minute), func(err error) { w.reportRefusal(req, err) }, func() error { // err has the last result
+		if in, err = w.attempt(ctx, c, req); w.waitsAfter(err) || instanceio.IsOutage(err) {
+			return err
+		}
+		return nil
+	})
+	return in, err
+}
+
+// waitsAfter is true for a pilot even with --background, because no instance exists yet.
+func (w *startWait) waitsAfter(err error) bool {
+	return problem.Of(err).GetReason() == problem.WaitingForPilot || !w.background && instanceio.LacksCapacity(err)
+}
+
+func (w *startWait) reportRefusal(req *skerryv1.StartInstanceRequest, err error) {
+	switch p := problem.Of(err); {
+	case p.GetReason() == problem.WaitingForPilot:
+		w.report(strings.TrimSuffix("waiting for a pilot of pool "+req.Runner, " of pool "))
+	case instanceio.LacksCapacity(err):
+		w.report("waiting for capacity: " + p.GetLimit())
+	default:
+		w.report("waiting for the cluster: " + display.Message(err))
+	}
+}
+
+func (w *startWait) attempt(ctx context.Context, c *client.Client, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
+	defer instanceio.WatchPull(ctx, c.Images, req.Spec.GetImage(), w.report)() // the call itself waits for a pilot's image
+	res, err := startWork(ctx, w.app, "instance", "instance list", c.Instances.StartInstance, req)
+	if err != nil {
+		req.FirstUse = req.FirstUse && instanceio.LacksCapacity(err) // no runner has it
+		return nil, err
+	}
+	return res.Msg.Instance, nil
 }
 
 // limit applies --wait. It sets no deadline, because the server would see that pass first.

@@ -38,6 +38,9 @@ type workItem struct {
 	Since      time.Time `json:"since"`
 	Detail     string    `json:"detail,omitempty"`
 	WaitingFor string    `json:"waitingFor,omitempty"`
+	// Position is that of the oldest in the queue of starts, and Wants what each asks for.
+	Position uint32 `json:"position,omitempty"`
+	Wants    string `json:"wants,omitempty"`
 }
 
 // fetchWork returns a value for printWork, or for --json.
@@ -120,7 +123,7 @@ func (w *workStatus) addStarts(ctx context.Context, c *client.Client, everybody 
 		return err
 	}
 	for _, s := range res.Msg.Starts {
-		w.add(workItem{Kind: s.Kind, Count: s.Count, Agent: s.Agent, Since: s.Since.AsTime(), WaitingFor: s.WaitingFor})
+		w.add(workItem{Kind: s.Kind, Count: s.Count, Agent: s.Agent, Since: s.Since.AsTime(), WaitingFor: s.WaitingFor, Position: s.Position, Wants: s.Wants})
 	}
 	return nil
 }
@@ -175,7 +178,14 @@ func (a *app) printWork(w *workStatus) error {
 	if err != nil {
 		return err
 	}
-	return a.workTable([]string{"WAITING", "AGENT", "TIME", "WAITS FOR"}, w.Waiting, func(item workItem) []string { return []string{item.WaitingFor} })
+	return a.workTable([]string{"WAITING", "AGENT", "TIME", "WAITS FOR"}, w.Waiting, func(item workItem) []string { return []string{item.reason()} })
+}
+
+func (item workItem) reason() string {
+	if item.Position == 0 {
+		return item.WaitingFor
+	}
+	return fmt.Sprintf("%s (position %d, wants %s)", item.WaitingFor, item.Position, item.Wants)
 }
 
 func (a *app) workTable(header []string, items []workItem, rest func(workItem) []string) error {

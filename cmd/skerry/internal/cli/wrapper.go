@@ -102,7 +102,8 @@ func (w *wrapper) awaitPilot(ctx context.Context, a *app, api *client.Client) er
 		return err
 	}
 	placement, shown := skerryv1connect.NewInstancePlacementServiceClient(api.Connection()), ""
-	err = new(instanceio.Queue).Do(ctx, "", func(reason error) {
+	queue := instanceio.Queue{API: skerryv1connect.NewStartQueueServiceClient(api.Connection()), Refresh: time.Second}
+	err = queue.Do(ctx, func(reason error) {
 		text := strings.TrimSuffix(display.OneLine(display.Message(reason)), "; "+problem.Of(reason).GetRemedy())
 		if text != shown {
 			fmt.Fprintf(a.stderr, "skerry: %s\n", strings.Replace(text, "the instance waits", "the command waits", 1))

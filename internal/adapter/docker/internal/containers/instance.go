@@ -141,8 +141,8 @@ func (i instance) wake(ctx context.Context, why purpose) (*skerryv1.Instance, er
 // send repeats a call while the runners are full.
 func (i instance) send(ctx context.Context, call bootCall) (in *skerryv1.Instance, err error) {
 	for lookups := 0; ; lookups++ {
-		err = i.queue(ctx, call.line, func(waited bool) (err error) {
-			in, err = call.attempt(ctx, waited)
+		err = i.queue(ctx, func(waited bool) (err error) {
+			in, err = call(ctx, waited)
 			return err
 		})
 		if problem.Of(err).GetField() != "spec.image" || lookups == maxLookups {
@@ -184,11 +184,8 @@ func (i instance) regainImage(ctx context.Context, refusal error) error {
 	return fault
 }
 
-// bootCall creates or resumes an instance. line is its place in the table's queue.
-type bootCall struct {
-	line    string
-	attempt func(ctx context.Context, waited bool) (*skerryv1.Instance, error)
-}
+// bootCall creates or resumes an instance.
+type bootCall func(ctx context.Context, waited bool) (*skerryv1.Instance, error)
 
 func (i instance) resume(id string, why purpose) bootCall {
 	req := &skerryv1.ResumeInstanceRequest{InstanceId: id, HoldMain: why == beforeMain, FilesOnly: why == forFiles,
@@ -196,13 +193,13 @@ func (i instance) resume(id string, why purpose) bootCall {
 	if why == forMain {
 		req.IdempotencyKey = i.b.get().StartKey
 	}
-	return bootCall{id, func(ctx context.Context, _ bool) (*skerryv1.Instance, error) {
+	return func(ctx context.Context, _ bool) (*skerryv1.Instance, error) {
 		res, err := i.api().ResumeInstance(ctx, connect.NewRequest(req))
 		if err != nil {
 			return nil, err
 		}
 		return res.Msg.Instance, nil
-	}}
+	}
 }
 
 func (i instance) create(ctx context.Context, why purpose) (bootCall, error) {
@@ -210,18 +207,18 @@ func (i instance) create(ctx context.Context, why purpose) (bootCall, error) {
 	r, cfg := i.b.get(), i.b.t.cfg
 	spec, err := i.b.t.spec(r)
 	if err != nil {
-		return bootCall{}, err
+		return nil, err
 	}
 	req := &skerryv1.StartInstanceRequest{Spec: spec, Runner: cfg.Runner, IdempotencyKey: i.key(), FirstUse: !r.Requested, Npu: r.Chips,
-		HoldMain: why != forMain, FilesOnly: why == forFiles && spec.Npu > 0}
+		RenewsTimeout: true, HoldMain: why != forMain, FilesOnly: why == forFiles && spec.Npu > 0}
 	if err := copies(i).addTo(req); err != nil {
-		return bootCall{}, err
+		return nil, err
 	}
 	if err := i.b.t.placeGroup(ctx, req); err != nil {
-		return bootCall{}, err
+		return nil, err
 	}
 	i.b.update(func(r *record) { r.Requested = true })
-	return bootCall{instanceio.LineOf(req), func(ctx context.Context, waited bool) (*skerryv1.Instance, error) {
+	return func(ctx context.Context, waited bool) (*skerryv1.Instance, error) {
 		in, err := newerOptions.Try(req, func(text string) { cfg.Warn(text) }, func(req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
 			return i.attempt(ctx, req, waited)
 		})
@@ -230,7 +227,7 @@ func (i instance) create(ctx context.Context, why purpose) (bootCall, error) {
 			req.Runner = cfg.Runner // placeGroup may have named a pilot that is ending
 		}
 		return in, explainHostNetwork(req.Spec, err)
-	}}, i.b.save()
+	}, i.b.save()
 }
 
 func (i instance) attempt(ctx context.Context, req *skerryv1.StartInstanceRequest, waited bool) (*skerryv1.Instance, error) {

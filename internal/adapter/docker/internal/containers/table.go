@@ -27,6 +27,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/volumes"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // Config has what containers use.
@@ -63,6 +64,7 @@ type Table struct {
 // Open reads an earlier listener's containers, and follows all containers until ctx ends.
 func (t *Table) Open(ctx context.Context, cfg Config) error {
 	t.cfg, t.ctx, t.byID, t.execs = cfg, ctx, map[string]*box{}, map[string]*exec{}
+	t.starts.API = skerryv1connect.NewStartQueueServiceClient(cfg.API.Connection())
 	all, err := t.records().All()
 	if err != nil {
 		return err

@@ -35,14 +35,14 @@ func clientOf(ctx context.Context) context.Context {
 }
 
 // queue repeats a call while the cluster lacks capacity. It returns a fault if the start is given up.
-func (i instance) queue(ctx context.Context, line string, call func(waited bool) error) error {
+func (i instance) queue(ctx context.Context, call func(waited bool) error) error {
 	b := i.b
 	wanted, leave := context.WithCancel(ctx)
 	defer leave()
 	defer context.AfterFunc(clientOf(ctx), leave)()
 	defer b.update(func(r *record) { r.queued = false })
 	var reason error
-	err := b.t.starts.Do(wanted, line, func(err error) {
+	err := b.t.starts.Do(wanted, func(err error) {
 		if instanceio.LacksCapacity(err) && !instanceio.LacksCapacity(reason) && b.t.waitLog.due() {
 			b.t.cfg.Log.Warn("containers are waiting for capacity: " + protocol.Message(err))
 		}
@@ -90,7 +90,7 @@ func (i instance) restore(ctx context.Context, why purpose) error {
 		return err
 	}
 	api := skerryv1connect.NewInstancePlacementServiceClient(i.b.t.cfg.API.Connection())
-	return i.queue(ctx, id, func(bool) error {
+	return i.queue(ctx, func(bool) error {
 		_, err := api.RestoreInstance(ctx, connect.NewRequest(&skerryv1.RestoreInstanceRequest{InstanceId: id}))
 		if connect.CodeOf(err) == connect.CodeUnimplemented { // an older coordinator hands nothing over
 			return nil

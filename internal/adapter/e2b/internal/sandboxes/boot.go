@@ -37,7 +37,7 @@ func (s *Service) start(r *http.Request, req *skerryv1.StartInstanceRequest) (*s
 		req.IdempotencyKey, req.FirstUse = earlier, false
 	}
 	var in *skerryv1.Instance
-	fault, err := s.queue(r.Context(), instanceio.LineOf(req), req.Spec.Labels, func(waited bool) (err error) {
+	fault, err := s.queue(r.Context(), req.Spec.Labels, func(waited bool) (err error) {
 		in, err = instanceio.Attempt(ctx, s.api.Instances, req, waited)
 		req.FirstUse = req.FirstUse && instanceio.LacksCapacity(err) // no runner has it
 		return err

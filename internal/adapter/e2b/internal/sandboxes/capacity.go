@@ -32,7 +32,7 @@ func capacityWait(labels map[string]string) (time.Duration, bool) {
 
 // queue repeats a call while the cluster lacks capacity. It also returns a fault if the start has been given up,
 // even if its last attempt has succeeded.
-func (s *Service) queue(ctx context.Context, line string, labels map[string]string, attempt func(waited bool) error) (*instanceio.Fault, error) {
+func (s *Service) queue(ctx context.Context, labels map[string]string, attempt func(waited bool) error) (*instanceio.Fault, error) {
 	wanted := ctx
 	if wait, limited := capacityWait(labels); limited {
 		var cancel context.CancelFunc
@@ -40,7 +40,7 @@ func (s *Service) queue(ctx context.Context, line string, labels map[string]stri
 		defer cancel()
 	}
 	var reason error
-	err := s.starts.Do(wanted, line, func(err error) { reason = err }, func() error { return attempt(reason != nil) })
+	err := s.starts.Do(wanted, func(err error) { reason = err }, func() error { return attempt(reason != nil) })
 	switch {
 	case ctx.Err() != nil:
 		return instanceio.FaultOfStart(cmp.Or(err, reason)), err

@@ -117,7 +117,7 @@ func (s *Service) connect(w http.ResponseWriter, r *http.Request, in *skerryv1.I
 func (s *Service) resume(ctx context.Context, in *skerryv1.Instance, timeout uint32) (pending string, _ error) {
 	deadline := s.readyDeadline(in.Spec.Labels)
 	var resumed *skerryv1.Instance
-	fault, err := s.queue(ctx, in.Id, in.Spec.Labels, func(bool) error {
+	fault, err := s.queue(ctx, in.Spec.Labels, func(bool) error {
 		res, err := s.api.Instances.ResumeInstance(context.WithoutCancel(ctx), connect.NewRequest(&skerryv1.ResumeInstanceRequest{InstanceId: in.Id, TimeoutS: timeout}))
 		if err == nil {
 			resumed = res.Msg.Instance

@@ -20,6 +20,7 @@ import (
 	"skerry.internal/internal/format/units"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 const (
@@ -42,6 +43,7 @@ type Service struct {
 // Mount adds the routes to the control plane, and the health check to a sandbox's port.
 func Mount(keyed, envd *http.ServeMux, monitor *protocol.Monitor, cfg protocol.Config, tokens *access.Tokens) *Service {
 	s := &Service{api: monitor.API, cfg: cfg, tokens: tokens, monitor: monitor}
+	s.starts.API = skerryv1connect.NewStartQueueServiceClient(s.api.Connection())
 	for pattern, handle := range map[string]protocol.Handler{
 		"POST /sandboxes": s.create, "POST /v2/sandboxes": s.create, "GET /sandboxes": s.list, "GET /v2/sandboxes": s.list,
 		"DELETE /sandboxes/{id}": s.watched(s.kill), "GET /sandboxes/{id}/metrics": s.watched(s.metrics),

@@ -1,0 +1,144 @@
+package startqueue
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+// offerLife is how long a runner waits for the ticket whose turn it is.
+const offerLife = 3 * time.Second
+
+// Ask reports whether a start may call a runner now. If others wait for that, they get their turn after patience.
+// If it may not, why is the refusal that holds for it, or nil if it is only not its turn.
+func (t *Ticket) Ask(name string, size Size, patience time.Duration) (may bool, why error) {
+	r := t.q.runner(name)
+	if t.size != size {
+		t.setContends(false)
+		t.size = size
+	}
+	contested := r.contested(t)
+	if r.offer != t && (t.line.awaitsOlder(t) || contested && !r.admits(t)) {
+		if m := r.markFor(t.Agent, size); m != nil {
+			why = m.err
+		}
+		return false, why
+	}
+	t.epoch = r.epoch
+	if t.offer != r {
+		t.release()
+	}
+	if r.offer == t || r.offer == nil && (contested || t.contends) {
+		r.give(t, patience)
+	}
+	return true, nil
+}
+
+// admits decides for a start that has no offer. No contender could use one, or it would have it.
+func (r *runner) admits(t *Ticket) bool {
+	if r.offer != nil || r.keptFrom(t) {
+		return false
+	}
+	if m := r.markFor(t.Agent, t.size); m == nil || m == r.full {
+		return m == nil
+	}
+	sameSize := func(other *Ticket) bool { return other != t && other.size == t.size && other.wants(r) }
+	return !slices.ContainsFunc(*t.line.listOf(t), sameSize)
+}
+
+// keptFrom reports whether r is kept for a reservation or for begun work.
+func (r *runner) keptFrom(t *Ticket) bool {
+	if t.size.Begun {
+		return false
+	}
+	return r.reserved != nil && r.reserved != t || slices.ContainsFunc(t.line.begun, func(other *Ticket) bool { return other.wants(r) })
+}
+
+// suits reports whether r could be offered to a contender.
+func (r *runner) suits(t *Ticket) bool {
+	return t.offer == nil && r.markFor(t.Agent, t.size) == nil && t.wants(r) && !t.line.awaitsOlder(t) && !r.keptFrom(t)
+}
+
+// seek marks the runners that a contender could be offered.
+func (q *Queue) seek(t *Ticket) {
+	for r := range t.need.runners {
+		if r.offer == nil && r.suits(t) {
+			q.changed[r] = true
+		}
+	}
+}
+
+// Dispatch makes the offers that are possible. It returns the tickets that have become due.
+func (q *Queue) Dispatch() (woken []*Ticket) {
+	if len(q.changed) > 0 {
+		for _, r := range slices.SortedFunc(maps.Keys(q.changed), func(a, b *runner) int { return cmp.Compare(a.name, b.name) }) {
+			if t := r.choose(); t != nil {
+				r.give(t, max(offerLife, t.held.Sub(q.now)))
+				q.woken = append(q.woken, t)
+			}
+		}
+		clear(q.changed)
+	}
+	woken, q.woken = q.woken, nil
+	return woken
+}
+
+func (r *runner) choose() *Ticket {
+	if r.offer != nil || !r.contested(nil) {
+		return nil
+	}
+	for _, l := range r.q.round() {
+		if at := slices.IndexFunc(l.begun, r.suits); at >= 0 {
+			return l.begun[at]
+		}
+		if r.full != nil || !l.waitsFor(r) {
+			continue
+		}
+		if at := slices.IndexFunc(l.fresh, r.suits); at >= 0 {
+			return l.fresh[at]
+		}
+	}
+	return nil
+}
+
+func (l *line) waitsFor(r *runner) bool {
+	for _, n := range l.needs {
+		if n.runners[r] {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *runner) give(t *Ticket, life time.Duration) {
+	if r.offer != t {
+		r.offer, t.offer = t, r
+		t.line.offers++
+		t.line.family.offers++
+	}
+	lapses := r.q.now.Add(life)
+	r.lapses = lapses
+	r.q.at(lapses, func() {
+		if r.offer == t && r.lapses.Equal(lapses) {
+			t.lapse()
+		}
+	})
+}
+
+// lapse lets others pass a ticket that has not used its offer. It stays due.
+func (t *Ticket) lapse() {
+	t.release()
+	t.busy, t.review = true, true
+	t.refresh()
+}
+
+func (t *Ticket) release() {
+	r := t.offer
+	if r == nil {
+		return
+	}
+	r.offer, t.offer, t.q.changed[r] = nil, nil, true
+	t.line.offers--
+	t.line.family.offers--
+}

@@ -1,0 +1,68 @@
+package turns
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/startqueue"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// IsFull reports whether a start was refused for capacity that other instances will free.
+func IsFull(err error) bool {
+	p := problem.Of(err)
+	return p.GetReason() == problem.LimitExceeded && p.GetRetryable()
+}
+
+// MustWait includes the wait for a pilot.
+func MustWait(err error) bool {
+	return IsFull(err) || problem.Of(err).GetReason() == problem.WaitingForPilot
+}
+
+func runnersAway(err error) bool {
+	reason := problem.Of(err).GetReason()
+	return reason == problem.RunnerUnreachable || reason == problem.NoRunner
+}
+
+var errBehind = errors.New("earlier starts wait for the runner")
+
+// IsBehind reports whether a start was refused because it is not its turn.
+func IsBehind(err error) bool { return errors.Is(err, errBehind) }
+
+// behind takes the runner's last refusal that holds for the start, or nil.
+func behind(runner string, why error) error {
+	if why != nil {
+		return rewrite(why).Because(errBehind)
+	}
+	return problem.Limit("", fmt.Sprintf("the capacity of runner %q, for which earlier starts wait", runner), "wait, stop some, or use another runner").Retry().Because(errBehind)
+}
+
+// rewrite returns an error of the coordinator or of a runner, with the same text, in a form that can be changed.
+func rewrite(err error) *problem.Error {
+	if own, ok := errors.AsType[*problem.Error](err); ok {
+		e := *own
+		return &e
+	}
+	p := problem.Of(err)
+	message := strings.TrimSuffix(messageOf(err), "; "+p.GetRemedy())
+	return &problem.Error{Code: connect.CodeOf(err), Reason: p.GetReason(), Field: p.GetField(), Limit: p.GetLimit(), Remedy: p.GetRemedy(),
+		Retryable: p.GetRetryable(), Message: strings.TrimPrefix(message, p.GetField()+": ")}
+}
+
+func messageOf(err error) string {
+	wire, _ := errors.AsType[*connect.Error](problem.Connect(err))
+	return wire.Message()
+}
+
+// refusal ends a call that has waited. err is that of its last attempt.
+func (c *Call) refusal(err error) error {
+	wait := &skerryv1.CapacityWait{Ticket: c.ticket.ID, Lacks: problem.Of(err).GetWait().GetLacks()}
+	c.tenure.step(func(*startqueue.Queue) { wait.Position = uint32(c.ticket.Position()) })
+	e := rewrite(c.need.reason(err))
+	e.Wait = wait
+	return e
+}
