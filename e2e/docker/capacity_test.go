@@ -35,7 +35,7 @@ func TestDockerClientsAndTheCLIStartOldestFirst(t *testing.T) {
 	var want, got []string
 	for n := range starts {
 		want = append(want, fmt.Sprint(n))
-		script := fmt.Sprintf("skerry instance start --image $IMAGE --env N=%d", n)
+		script := fmt.Sprintf("skerry instance start --image $IMAGE --env N=%d -- sleep 1000", n)
 		if n%2 == 0 {
 			script = fmt.Sprintf("docker run -d -e N=%d $IMAGE sleep 1000", n)
 		}
