@@ -15,7 +15,6 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/coordinator/coordinatortest"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"

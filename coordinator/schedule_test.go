@@ -48,7 +48,7 @@ type workload interface {
 }
 
 // workloads has a constructor for each. Add one for a further check.
-var workloads = []func(*schedule) workload{newEpisodes, newCommands, newTokens}
+var workloads = []func(*schedule) workload{newEpisodes, newCommands, newTokens, newQueued}
 
 // fault injects one, and returns what ends it. choice selects its victim.
 type fault func(s *schedule, choice int) (end func())

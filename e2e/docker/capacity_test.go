@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -52,7 +53,11 @@ func TestDockerClientsAndTheCLIStartOldestFirst(t *testing.T) {
 		})
 	}
 	s.Expect("skerry status", "(instances.max) (position 1, wants 1 place)")
-	s.Expect("skerry instance start --workdir relative 2>&1 || echo refused", "workdir", "refused")
+	for _, mistake := range []string{"--workdir relative", "--network nope", "--image nope", "--memory 9999G"} {
+		if said := s.Shell("fails skerry instance start " + mistake); strings.Contains(said, "capacity") {
+			t.Errorf("%s: %s", mistake, said)
+		}
+	}
 	for len(got) < starts {
 		var oldest *skerryv1.Instance
 		s.Machines.D.Eventually("the next start", func() bool {

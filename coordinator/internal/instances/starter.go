@@ -189,7 +189,7 @@ func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.
 		return q.restored, Placement{s}.moveTo(ctx, q.restored, to)
 	}
 	if err := q.turn.Ask(to.Link.Name, q.size(), turns.WorkPatience); err != nil {
-		return nil, cmp.Or(s.checkWaiting(ctx, to, req, q), err)
+		return nil, cmp.Or(s.checkWaiting(ctx, to, req, q.turn), err)
 	}
 	if err := s.bringVolumes(ctx, to, q); err != nil {
 		return nil, err
@@ -246,27 +246,6 @@ func (s *Starter) ensureImage(ctx context.Context, to routing.Target, q *search)
 	err := s.Scheduler.Images.Ensure(ctx, to, q.image)
 	q.turn.NotePull(time.Since(began))
 	return time.Since(began) > slowPull, err
-}
-
-// checkWaiting returns the error that a start would get from its quota or its runner, so that it does not wait for that.
-func (s *Starter) checkWaiting(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest, q *search) error {
-	if !q.turn.FirstCheck() {
-		return nil
-	}
-	release, err := s.Quotas.AdmitInstance(ctx, func() (string, int) { return liveMembers(ctx, to, req.GetSpec()) })
-	if release != nil {
-		release()
-	}
-	if err != nil || !to.Link.ReportsFreed() {
-		return err
-	}
-	to.Waited = instancerecord.Waits{OnlyCheck: true}
-	_, err = routing.Forward(ctx, to, req, to.Link.Instances.StartInstance, routing.Reads)
-	copyable := problem.Of(err).GetField() == "spec.image" && q.need.image.Image != nil
-	if !connect.IsWireError(err) || declined(err) || copyable {
-		return nil
-	}
-	return err
 }
 
 // admit calls start if the runner and the caller's quotas allow one more live instance.

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/fit"
 	"skerry.internal/coordinator/internal/routing"
 	"skerry.internal/coordinator/internal/turns"
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/internal/format/units"
 	"skerry.internal/proto/problem"
@@ -84,6 +85,30 @@ func noteResults(q *search, try func(runner string) error) func(runner string) e
 		}
 		return err
 	}
+}
+
+// checkWaiting returns the error that a start would get from its quota or from a runner, so that it does not wait for that.
+func (s *Starter) checkWaiting(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest, turn *turns.Call) error {
+	if turn.Checked() {
+		return nil
+	}
+	release, err := s.Quotas.AdmitInstance(ctx, func() (string, int) { return liveMembers(ctx, to, req.GetSpec()) })
+	if err != nil {
+		return err
+	}
+	if release != nil {
+		release()
+	}
+	if to.Link.ReportsFreed() {
+		to.Waited = instancerecord.Waits{OnlyCheck: true}
+		_, err = routing.Forward(ctx, to, req, to.Link.Instances.StartInstance, routing.Reads)
+	}
+	mayBeCopied := problem.Of(err).GetField() == "spec.image" && s.Scheduler.Links.Count() > 1
+	if connect.IsWireError(err) && !turns.IsFull(err) && !mayBeCopied {
+		return err
+	}
+	turn.SetChecked()
+	return nil
 }
 
 // sizeOfResume counts a resume for file calls as begun work, because it usually ends a container's run.

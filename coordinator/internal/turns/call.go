@@ -161,12 +161,11 @@ func (c *Call) Waits() instancerecord.Waits {
 // NotePull adds to the time that the start has waited for its image.
 func (c *Call) NotePull(d time.Duration) { c.record.pull += d }
 
-// FirstCheck reports true once for a start, whose request a runner should then check although it has to wait.
-func (c *Call) FirstCheck() bool {
-	first := !c.record.checked
-	c.record.checked = true
-	return first
-}
+// Checked reports whether a runner has found nothing wrong with the request, although the start has to wait.
+func (c *Call) Checked() bool { return c.record.checked }
+
+// SetChecked makes Checked true for the start's further calls.
+func (c *Call) SetChecked() { c.record.checked = true }
 
 // Offer returns the runner at which it is the start's turn, or "".
 func (c *Call) Offer() (runner string) {

@@ -133,7 +133,7 @@ type startWait struct {
 }
 
 func (w *startWait) register(c *cobra.Command) {
-	c.Flags().DurationVar(&w.most, "wait", 0, "maximum time to wait; then skerry exits with 124 and the start continues (default: unlimited)")
+	c.Flags().DurationVar(&w.most, "wait", 0, "maximum time to wait; then skerry exits with 124 and the start continues, or fails if it is still in the queue (default: unlimited)")
 	c.Flags().BoolVar(&w.background, "background", false, "do not wait")
 	w.healthyFlag(c)
 	c.MarkFlagsMutuallyExclusive("background", "wait-healthy")
@@ -182,7 +182,7 @@ func (w *startWait) reportRefusal(req *skerryv1.StartInstanceRequest, err error)
 	case instanceio.LacksCapacity(err):
 		w.report("waiting for capacity: " + p.GetLimit())
 	default:
-		w.report("waiting for the cluster: " + display.Message(err))
+		w.report("waiting until the cluster responds again")
 	}
 }
 
