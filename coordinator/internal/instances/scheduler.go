@@ -224,6 +224,9 @@ func tryEach(hosts []host, try func(runner string) error) (next bool, first erro
 	attempts := 0
 	for _, h := range hosts {
 		err := try(h.Name)
+		if turns.IsBehind(err) && turns.IsBehind(first) {
+			continue
+		}
 		if !declined(err) {
 			return false, err
 		}

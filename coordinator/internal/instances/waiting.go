@@ -74,10 +74,16 @@ func (s *Scheduler) needOf(ctx context.Context, q *search) *turns.Need {
 
 // noteResults tells the queue what each runner has said.
 func noteResults(q *search, try func(runner string) error) func(runner string) error {
+	var behind error
 	return func(runner string) error {
+		if behind != nil && !q.turn.May(runner, q.size()) { // as most of a full cluster's runners are
+			return behind
+		}
 		err := try(runner)
 		switch {
-		case q.noPlace || turns.IsBehind(err):
+		case q.noPlace:
+		case turns.IsBehind(err):
+			behind = err
 		case turns.IsFull(err) && connect.IsWireError(err):
 			q.turn.Refused(runner, err)
 		case declined(err):

@@ -175,15 +175,23 @@ func (c *Call) Offer() (runner string) {
 
 // Ask returns an error unless the start may use a runner now. Others that wait for it get their turn after patience.
 func (c *Call) Ask(runner string, size Size, patience time.Duration) error {
+	if may, why := c.ask(runner, size, patience); !may {
+		return behind(runner, why)
+	}
+	return nil
+}
+
+// May is Ask without the cost of an error.
+func (c *Call) May(runner string, size Size) bool {
+	may, _ := c.ask(runner, size, WorkPatience)
+	return may
+}
+
+func (c *Call) ask(runner string, size Size, patience time.Duration) (may bool, why error) {
 	c.tenure.compare(runner)
-	var may bool
-	var why error
 	c.size = size
 	c.tenure.step(func(*startqueue.Queue) { may, why = c.ticket.Ask(runner, size, patience) })
-	if may {
-		return nil
-	}
-	return behind(runner, why)
+	return may, why
 }
 
 // Started records that a runner has taken the start.
