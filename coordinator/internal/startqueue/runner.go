@@ -192,7 +192,8 @@ func (q *Queue) notePassed(t *Ticket, r *runner, passed bool) {
 		return
 	}
 	own := t.line.reserved
-	if t.passed++; t.passed < maxPassed || !t.contends || r.reserved != nil && r != own {
+	t.passed++
+	if t.passed < maxPassed || !t.contends || r.reserved != nil && r != own {
 		return
 	}
 	if own != nil {

@@ -17,8 +17,10 @@ const (
 	// A start is remembered after its call for placeLife. Its demand for a pilot lasts for pilotLife, because an agent
 	// may do other work until that is up.
 	placeLife, pilotLife = time.Minute, 10 * time.Minute
-	// CallPatience is how long others wait for a call to a runner, and WorkPatience for a copy or a boot.
-	CallPatience, WorkPatience = 10 * time.Second, 500 * time.Millisecond
+	// CallPatience is how long others wait for a call to a runner.
+	CallPatience = 10 * time.Second
+	// WorkPatience is how long they wait for a copy or a boot.
+	WorkPatience = 500 * time.Millisecond
 )
 
 // Size is what a runner's admission depends on.
