@@ -15,6 +15,7 @@ import (
 type queued struct {
 	*schedule
 	agent asker
+	host  *host
 	all   map[string]*queuedStart
 }
 
@@ -22,8 +23,7 @@ type queued struct {
 type queuedStart struct{ asked, refused time.Time }
 
 func newQueued(s *schedule) workload {
-	s.add(newHost("line", 1))
-	return &queued{schedule: s, agent: s.asker("eve"), all: map[string]*queuedStart{}}
+	return &queued{schedule: s, host: s.add(newHost("line", 1)), agent: s.asker("eve"), all: map[string]*queuedStart{}}
 }
 
 func (w *queued) request(random *rand.Rand) func(context.Context) {
@@ -46,7 +46,7 @@ func (w *queued) request(random *rand.Rand) func(context.Context) {
 		})
 		if err == nil {
 			time.Sleep(life)
-			w.hosts["line"].EndInstance(id)
+			w.host.EndInstance(id)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func (w *queued) request(random *rand.Rand) func(context.Context) {
 // check is the queue's order: of two starts that have waited, the one that waited before the other was asked for begins first.
 func (w *queued) check() {
 	var earlier []string
-	for _, i := range w.hosts["line"].StartedInstances() {
+	for _, i := range w.host.StartedInstances() {
 		key := i.GetIdempotencyKey()
 		own := w.all[key]
 		if own == nil || own.refused.IsZero() {
