@@ -18,8 +18,9 @@ func (s share) compare(other share) int {
 
 type family struct {
 	share
-	name  string
-	lines int
+	name string
+	// These count what its agents have. Limits apply here, because an agent can make children at will.
+	lines, tickets, needs int
 }
 
 // line has the tickets of one agent.

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// maxNeeds limits the different needs of one agent. A start with a further one keeps its age, but does not contend.
+// maxNeeds limits the different needs of one family. A start with a further one keeps its age, but does not contend.
 const maxNeeds = 1024
 
 // Need is shared by an agent's waiting starts that the same runners could take.
@@ -102,9 +102,10 @@ func (t *Ticket) join(key string) bool {
 	}
 	t.part()
 	if l.needs[key] == nil {
-		if len(l.needs) >= maxNeeds {
+		if l.family.needs >= maxNeeds {
 			return false
 		}
+		l.family.needs++
 		l.needs[key] = &Need{q: t.q, key: key, line: l, runners: map[*runner]bool{}, tickets: map[*Ticket]bool{}}
 	}
 	t.need = l.needs[key]
@@ -122,6 +123,7 @@ func (t *Ticket) part() {
 	t.need = nil
 	if delete(n.tickets, t); len(n.tickets) == 0 {
 		delete(n.line.needs, n.key)
+		n.line.family.needs--
 		for r := range n.runners {
 			delete(r.needs, n)
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// MaxTickets limits the starts of one agent that are remembered between calls.
+// MaxTickets limits the starts of one family that are remembered between calls.
 const MaxTickets = 32768
 
 // Queue is the state of all waiting starts. Its caller begins each step with Advance, and ends it with Dispatch.
@@ -96,13 +96,14 @@ func (q *Queue) oldestAlike(l *line, alike uint64) (oldest *Ticket) {
 func (q *Queue) add(l *line, s Start, since time.Time) *Ticket {
 	t := &Ticket{Start: s, Since: since, q: q, line: l, serial: q.next()}
 	l.all[t] = true
+	l.family.tickets++
 	if s.ID != 0 {
 		l.byID[s.ID] = t
 	}
 	return t
 }
 
-// Wait makes a ticket contend after an attempt. A new need has no runners yet. It returns nil if the agent has too many.
+// Wait makes a ticket contend after an attempt. A new need has no runners yet. It returns nil if the family has too many.
 func (t *Ticket) Wait(need string, size Size) *Need {
 	t.release()
 	t.q.arrive(t)
@@ -126,7 +127,7 @@ func (t *Ticket) Pause() {
 
 // Leave ends a call. The ticket is remembered for life. With gone, its client is not expected to call again.
 func (t *Ticket) Leave(life time.Duration, gone bool) {
-	if life == 0 || len(t.line.all) > MaxTickets {
+	if life == 0 || t.line.family.tickets > MaxTickets {
 		t.remove()
 		return
 	}
@@ -149,6 +150,7 @@ func (t *Ticket) remove() {
 	t.Pause()
 	t.q.arrive(t)
 	delete(l.all, t)
+	l.family.tickets--
 	delete(l.byID, t.ID)
 	t.watch = nil
 	t.q.dropIfEmpty(l)

@@ -168,6 +168,31 @@ func TestAnUnusedOfferLapses(t *testing.T) {
 	}
 }
 
+func TestI10AFamilysTicketsAndNeedsAreLimited(t *testing.T) {
+	s := newSite(t)
+	child := func(n int) Start { return Start{Agent: fmt.Sprint("child", n%7), Family: "ann", ID: uint64(n + 1)} }
+	for n := range maxNeeds + 1 {
+		ticket := s.Enter(child(n))
+		if waits := ticket.Wait(fmt.Sprint(n), Size{}) != nil; waits != (n < maxNeeds) {
+			t.Fatalf("need %d: waits is %t", n, waits)
+		}
+		ticket.Leave(time.Minute, false)
+	}
+	for n := range MaxTickets + 1 {
+		if known := s.Expect(child(n), s.now, time.Minute) != nil; known != (n < MaxTickets) {
+			t.Fatalf("ticket %d: known is %t", n, known)
+		}
+	}
+	if s.Enter(Start{Agent: "bob", Family: "bob"}).Wait("", Size{}) == nil {
+		t.Error("another family cannot wait")
+	}
+	own := s.Enter(child(0))
+	own.Leave(0, false)
+	if s.Expect(child(MaxTickets), s.now, time.Minute) == nil || s.Enter(child(MaxTickets)).Wait("new", Size{}) == nil {
+		t.Error("a ticket and its need have ended, but still count")
+	}
+}
+
 // rounds is the model of fair turns: a list of families, each a list of agents, each a list of starts.
 type rounds [][][]*job
 

@@ -21,7 +21,7 @@ func (w *Watch) Due() (ids []uint64) {
 	return ids
 }
 
-// Attend adds a ticket to a watch. One that is unknown is expected for a moment, and is due, unless the agent has too many.
+// Attend adds a ticket to a watch. One that is unknown is expected for a moment, and is due, unless the family has too many.
 func (q *Queue) Attend(w *Watch, s Start, since time.Time) {
 	t := q.Expect(s, since, offerLife)
 	if t == nil {
@@ -55,7 +55,7 @@ func (q *Queue) EndWatch(w *Watch) {
 	})
 }
 
-// Expect returns the ticket of a start that has waited since a time, or nil if the agent has too many. If it is new,
+// Expect returns the ticket of a start that has waited since a time, or nil if the family has too many. If it is new,
 // the agent's later starts wait for its call, for at most patience.
 func (q *Queue) Expect(s Start, since time.Time, patience time.Duration) *Ticket {
 	l := q.lineOf(s)
@@ -65,7 +65,8 @@ func (q *Queue) Expect(s Start, since time.Time, patience time.Duration) *Ticket
 		}
 		return t
 	}
-	if len(l.all) >= MaxTickets {
+	if l.family.tickets >= MaxTickets {
+		q.dropIfEmpty(l)
 		return nil
 	}
 	t := q.add(l, s, since)
