@@ -33,7 +33,7 @@ func Virtual() bool { return time.Now().Year() < 2020 }
 
 // Limit returns how long a wait that starts now may take.
 func Limit(t testing.TB) time.Duration {
-	if Virtual() {
+	if _, plain := t.(*testing.T); plain && Virtual() { // its Deadline would panic
 		return virtualLimit
 	}
 	timed, ok := t.(interface{ Deadline() (time.Time, bool) })

@@ -4106,7 +4106,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\bqueue_ms\x18\x01 \x01(\rR\aqueueMs\x12\x17\n" +
 	"\apull_ms\x18\x02 \x01(\rR\x06pullMs\x12\x1b\n" +
 	"\tunpack_ms\x18\x03 \x01(\rR\bunpackMs\x12\x17\n" +
-	"\aboot_ms\x18\x04 \x01(\rR\x06bootMs\"\xcd\x03\n" +
+	"\aboot_ms\x18\x04 \x01(\rR\x06bootMs\"\xd3\x03\n" +
 	"\x14StartInstanceRequest\x12+\n" +
 	"\x04spec\x18\x01 \x01(\v2\x17.skerry.v1.InstanceSpecR\x04spec\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12'\n" +
@@ -4121,8 +4121,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	" \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\n" +
 	"holdMounts\x12%\n" +
 	"\n" +
-	"files_only\x18\v \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\tfilesOnly\x12%\n" +
-	"\x0erenews_timeout\x18\f \x01(\bR\rrenewsTimeoutB\n" +
+	"files_only\x18\v \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\tfilesOnly\x12+\n" +
+	"\x0erenews_timeout\x18\f \x01(\bB\x04\xea\x84\x1c\x00R\rrenewsTimeoutB\n" +
 	"\n" +
 	"\b_wait_ms\"H\n" +
 	"\x15StartInstanceResponse\x12/\n" +
