@@ -156,3 +156,30 @@ func TestI10OneGroupAtATimeExceedsAQuota(t *testing.T) {
 		ann.start(&startRequest{Spec: &skerryv1.InstanceSpec{Join: database.GetId()}})
 	})
 }
+
+func TestI3AKeyWaitsForTheStorageRunnerThatHasItsInstance(t *testing.T) {
+	for name, fail := range map[string]func(*site, *host){
+		"it is down":                  func(s *site, store *host) { s.lose(store) },
+		"a new leader finds it down":  func(s *site, store *host) { s.lose(store); s.replaceLeader("other") },
+		"a new leader has not met it": func(s *site, store *host) { store.kill(); s.replaceLeader("other") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, func(t *testing.T) {
+				s := startPoolSite(t, 1)
+				pilot, ada, store := s.pilot(2, 0), s.tenant("ada"), s.hosts["store"]
+				keyed := func() *startRequest { return &startRequest{IdempotencyKey: "once"} }
+				id := ada.start(keyed()).GetId()
+				s.add(newHost("other", 2))
+				s.retire(pilot)
+				fail(s, store)
+				ada.refused(keyed(), problem.OutcomeUnknown, `runner "store" is unreachable`)
+				ada.start(&startRequest{IdempotencyKey: "new", FirstUse: true})
+				store.start()
+				s.awaitRunner("store")
+				if got := ada.start(keyed()).GetId(); got != id {
+					t.Errorf("the key started %s after %s", got, id)
+				}
+			})
+		})
+	}
+}

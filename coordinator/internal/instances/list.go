@@ -126,7 +126,7 @@ func (l Lister) runners(caller auth.Identity, req *skerryv1.ListInstancesRequest
 	}
 	for _, r := range view.Runners() {
 		name := r.GetName()
-		if r.GetStorageOnly() && !l.mayStore(r) || !caller.Allows(name) || named != "" && view.Pilot(name).GetPool() != named {
+		if r.GetStorageOnly() && !l.mayStore(r, agent, req.GetIdempotencyKey() != "") || !caller.Allows(name) || named != "" && view.Pilot(name).GetPool() != named {
 			continue
 		}
 		if census := l.Links.Census(name); census == nil || census.HasGuest(agent) || req.GetEverybody() && req.GetAgent() == "" && census.Report() != nil {
@@ -136,13 +136,19 @@ func (l Lister) runners(caller auth.Identity, req *skerryv1.ListInstancesRequest
 	return asked, false, nil
 }
 
-// mayStore reports whether pilots may have handed anything over to a storage runner.
-func (l Lister) mayStore(r *raftlogv1.Runner) bool {
+// mayStore reports whether pilots may have handed anything over to a storage runner. Its recorded
+// holdings can lack the latest handover, so the lookup of a key does not rely on them.
+func (l Lister) mayStore(r *raftlogv1.Runner, agent string, forKey bool) bool {
 	if link := l.Links.Get(r.GetName()); link != nil {
 		return link.HandsOver()
 	}
-	return slices.ContainsFunc(r.GetHoldings().GetAgents(), func(h *raftlogv1.Holding) bool { return h.GetInstances()+h.GetVolumes() > 0 }) ||
-		slices.ContainsFunc(l.Links.Census(r.GetName()).Report().GetAgents(), func(a *skerryv1.AgentInstances) bool {
+	census := l.Links.Census(r.GetName())
+	if census == nil && (forKey || r.GetHoldings() == nil) { // it has not connected to this leader
+		return r.GetVersion() != ""
+	}
+	return census.HasGuest(agent) ||
+		slices.ContainsFunc(r.GetHoldings().GetAgents(), func(h *raftlogv1.Holding) bool { return h.GetInstances()+h.GetVolumes() > 0 }) ||
+		slices.ContainsFunc(census.Report().GetAgents(), func(a *skerryv1.AgentInstances) bool {
 			return a.GetStopped() > 0 || len(a.GetNamedVolumes()) > 0
 		})
 }

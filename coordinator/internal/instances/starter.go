@@ -344,7 +344,7 @@ func (s *Starter) find(ctx context.Context, key, named string) (*skerryv1.Instan
 	view := s.Store.Read()
 	doubtful := slices.DeleteFunc(res.GetUnreachableRunners(), func(name string) bool {
 		r := view.Runner(name)
-		return named != "" && name != named || r.GetVersion() == "" || r.GetStorageOnly() || view.Pilot(name).GetGone() ||
+		return named != "" && name != named || r.GetVersion() == "" || view.Pilot(name).GetGone() ||
 			r.GetState() != skerryv1.RunnerUp && s.Store.Now().Sub(r.GetChanged().AsTime()) > downDoubt
 	})
 	if len(doubtful) == 0 {
