@@ -143,7 +143,10 @@ func TestAgentsTakeTurnsAndSeeTheirPositions(t *testing.T) {
 }
 
 func TestStartsKeepTheirPlacesUnderANewLeader(t *testing.T) {
-	for name, c := range map[string]struct{ nodes, clients int }{"a follower takes over": {3, 3}, "the only coordinator restarts": {1, 1}} {
+	for name, c := range map[string]struct {
+		nodes, clients int
+		away           time.Duration
+	}{"a follower takes over": {3, 3, 0}, "the only coordinator restarts": {1, 1, 0}, "it is away for long": {1, 1, time.Minute}} {
 		t.Run(name, func(t *testing.T) {
 			virtual(t, func(t *testing.T) {
 				f, r := startFleet(t, c.nodes), instanceRunner("r1", 1)
@@ -153,6 +156,7 @@ func TestStartsKeepTheirPlacesUnderANewLeader(t *testing.T) {
 				old := f.leader()
 				old.kill()
 				r.EndInstance(r.StartedInstances()[0].GetId())
+				time.Sleep(c.away)
 				old.start()
 				wantOrder(t, serve(r, 1, 13), want)
 			})
@@ -171,6 +175,52 @@ func TestStartsKeepTheirPlacesWhileTheirRunnerRestarts(t *testing.T) {
 		f.attach(r)
 		wantOrder(t, serve(r, 1, 13), want)
 	})
+}
+
+// The runner fails while it is the oldest start's turn, and returns with a free place just before the others call.
+func TestAStartKeepsItsTurnWhileItsRunnerIsAway(t *testing.T) {
+	for _, kind := range []string{"new key", "known key", "resume"} {
+		for _, away := range []time.Duration{8 * time.Second, 2 * time.Minute} {
+			t.Run(fmt.Sprint(kind, " for ", away), func(t *testing.T) {
+				virtual(t, func(t *testing.T) {
+					f, r := startFleet(t, 1), instanceRunner("r1", 1)
+					stop, ann := f.attach(r), f.asker("ann")
+					stopped := ann.stop(ann.start(namedStart("stopped")).GetId()).GetId()
+					blocker := ann.start(namedStart("blocker")).GetId()
+					call := func(name string) error {
+						if name == "old" && kind == "resume" {
+							return ann.resume(stopped)
+						}
+						req := namedStart(name)
+						req.Runner, req.FirstUse = "r1", kind == "new key"
+						_, err := ann.try(req)
+						return err
+					}
+					refused := func(names ...string) {
+						t.Helper()
+						for _, name := range names {
+							if call(name) == nil {
+								t.Fatalf("%s has started", name)
+							}
+							time.Sleep(time.Second) // each calls regularly
+						}
+					}
+					refused("old", "young", "old", "young", "old")
+					r.EndInstance(blocker)
+					time.Sleep(500 * time.Millisecond) // the runner reports the place
+					stop()
+					for range away / (2 * time.Second) {
+						refused("young", "old")
+					}
+					f.attach(r)
+					refused("young")
+					if err := call("old"); err != nil {
+						t.Error(err)
+					}
+				})
+			})
+		}
+	}
 }
 
 func TestANewRunnerServesTheQueueFirst(t *testing.T) {

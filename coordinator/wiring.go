@@ -174,7 +174,7 @@ func (c *Coordinator) wireRunners() {
 	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect}
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Events: &c.events, Completions: c.completions, Grants: c.grants, Heads: c.heads,
 		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Holdings: c.holdings, Refuse: c.observer.Refuser(), Logger: c.logger,
-		Version: c.version, Grace: c.cfg.RunnerGrace.D(), Images: images.Watcher{Index: c.locator.Index, Supplier: c.locator.Supplier}}
+		Version: c.version, Grace: c.cfg.RunnerGrace.D(), Images: images.Watcher{Index: c.locator.Index, Supplier: c.locator.Supplier}, Connecting: c.turns.Connecting}
 	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger, Migrator: migrator}
 	wireInstances(c)
 }

@@ -53,7 +53,7 @@ func (s *Service) ResumeInstance(ctx context.Context, req *connect.Request[skerr
 	}
 	to, instance, err := s.get(ctx, req.Msg.GetInstanceId())
 	if err != nil {
-		return nil, err
+		return nil, s.Starter.Scheduler.Turns.Failed(ctx, named(ctx, "instance "+req.Msg.GetInstanceId()), err)
 	}
 	if req.Msg.GetIdempotencyKey() != "" && !to.Link.KnowsGroups() { // it would take a lookup of the key for a resume
 		return nil, routing.TooOld(to.Link, "idempotencyKey", "this option")

@@ -91,7 +91,7 @@ func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest)
 		}
 		defer unlock()
 		if known, err = s.repeat(ctx, req, q); err != nil || known != nil && !ending.Replaceable(known) {
-			return known, err
+			return known, s.Scheduler.Turns.Failed(ctx, startOf(ctx, req), err)
 		}
 	}
 	if why := routing.WhyOnlyKnown(ctx); why != "" {

@@ -82,6 +82,8 @@ type Acceptor struct {
 	Logger      *slog.Logger
 	Version     string
 	Grace       time.Duration
+	// Connecting precedes the first call that is routed to a new link.
+	Connecting func(runner string)
 }
 
 // ServeLink takes a runner's connection and lives as long as it does.
@@ -171,6 +173,7 @@ func (a *Acceptor) runLink(ctx context.Context, l *links.Link) error {
 	}
 	defer stopImages()
 	l.Assigned.Store(int32(len(a.Store.Read().WorkspacesOfRunner(l.Name))))
+	a.Connecting(l.Name)
 	if !a.Links.Add(l) {
 		return rpcerr.ShuttingDown()
 	}

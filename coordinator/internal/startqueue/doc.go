@@ -18,4 +18,7 @@
 //
 // A ticket contends only while its client seems to be there: during a call, during a watch, and between
 // calls that come regularly. Otherwise it keeps its age, but others pass it.
+//
+// A start that has waited under another leader, or whose runner is unreachable, is expected: its agent's later
+// starts wait for its next call. If its calls keep failing, that ends, and begins again when a runner connects.
 package startqueue

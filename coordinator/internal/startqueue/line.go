@@ -3,6 +3,7 @@ package startqueue
 import (
 	"cmp"
 	"slices"
+	"time"
 )
 
 // share is the state of one party in a round.
@@ -35,6 +36,8 @@ type line struct {
 	begun, fresh, expected list
 	// reserved is the runner that one of its tickets has reserved, or nil.
 	reserved *runner
+	// settles is when the order of its starts counts as known, or zero if that was never in doubt.
+	settles time.Time
 }
 
 func byTurn(a, b *line) int {
@@ -59,9 +62,15 @@ func (l *line) ahead(t *Ticket) int {
 	return n
 }
 
-// awaitsOlder reports whether a start that precedes t has yet to return to this leader.
+// awaitsOlder reports whether a start that precedes t may have yet to return to this leader.
 func (l *line) awaitsOlder(t *Ticket) bool {
-	return len(l.expected) > 0 && !t.size.Begun && byAge(l.expected[0], t) < 0
+	return !t.size.Begun && (t.q.now.Before(l.settles) || len(l.expected) > 0 && byAge(l.expected[0], t) < 0)
+}
+
+func (l *line) reconsider() {
+	for _, n := range l.needs {
+		n.reconsider()
+	}
 }
 
 type list []*Ticket

@@ -111,7 +111,7 @@ func (t *Ticket) Wait(need string, size Size) *Need {
 		t.setContends(false)
 		t.size = size
 	}
-	t.busy, t.review = false, false
+	t.busy, t.review, t.interrupted = false, false, false
 	if t.join(need) {
 		t.refresh()
 		t.q.seek(t)
@@ -121,6 +121,7 @@ func (t *Ticket) Wait(need string, size Size) *Need {
 
 // Pause ends a ticket's wait, because its attempt has failed for another reason. It keeps its age.
 func (t *Ticket) Pause() {
+	t.interrupted = false
 	t.release()
 	t.part()
 }

@@ -156,6 +156,66 @@ func TestANewLeaderWaitsForOlderStarts(t *testing.T) {
 	}
 }
 
+// A watch that waited for the election understates the ages of its starts.
+func TestANewLeaderLetsClientsCorrectTheirAges(t *testing.T) {
+	s := newSite(t, &host{name: "r", places: 1})
+	old, young := Start{Agent: "ann", Family: "ann", ID: 1}, Start{Agent: "ann", Family: "ann", ID: 2}
+	began, late, next := s.now.Add(-time.Minute), &Watch{}, &Watch{}
+	s.Attend(late, old, began.Add(1500*time.Millisecond))
+	s.Attend(late, young, began.Add(time.Second))
+	s.EndWatch(late)
+	s.ids = 1
+	s.ask(&job{name: "young", agent: "ann"})
+	s.pass(300 * time.Millisecond)
+	s.Attend(next, old, began)
+	s.EndWatch(next)
+	if s.pass(2 * time.Second); len(s.started) > 0 {
+		t.Fatal("the young start has begun")
+	}
+	s.ids = 0
+	if s.ask(&job{name: "old", agent: "ann"}).host == nil {
+		t.Fatal("the old start still waits")
+	}
+	s.drain("young")
+}
+
+func TestAStartWhoseRunnerStaysAwayHoldsOthersBackBriefly(t *testing.T) {
+	s := fullSite(t)
+	s.askAll("ann", 1)
+	away := s.waiting[0].ticket
+	failFor := func(seconds int) {
+		for range seconds {
+			s.Enter(away.Start)
+			away.Interrupt()
+			away.Leave(time.Minute, false)
+			s.pass(time.Second)
+		}
+	}
+	away.Leave(time.Minute, false)
+	failFor(1)
+	s.end(s.started[0])
+	for _, limit := range []time.Duration{maxReturn, offerLife} {
+		later := s.ask(&job{agent: "ann"})
+		if later.host != nil {
+			t.Fatal("a later start was not held back")
+		}
+		if failFor(int(limit.Seconds())); later.host == nil {
+			t.Fatalf("a later start waits for more than %s", limit)
+		}
+		s.end(later)
+		failFor(60)
+		s.Connecting("other")
+	}
+}
+
+func TestARunnerThatReturnsIsOfferedToTheStartThatLostIt(t *testing.T) {
+	s := fullSite(t)
+	s.askAll("ann", 2)
+	s.waiting[0].ticket.Declined("r")
+	s.Connecting("r")
+	s.drain("ann1", "ann2")
+}
+
 func TestAnUnusedOfferLapses(t *testing.T) {
 	s := fullSite(t)
 	s.askAll("ann", 2)

@@ -51,6 +51,8 @@ type Ticket struct {
 	busy bool
 	// expected says that it waited before an outage or under another leader, and has yet to return.
 	expected bool
+	// interrupted says that it has waited, and that its last attempt met an unreachable runner.
+	interrupted bool
 	// returns is when it ceases to be expected. Calls that fail extend that, at most to lastReturn.
 	returns, lastReturn time.Time
 	review              bool

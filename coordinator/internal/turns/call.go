@@ -87,6 +87,15 @@ func (t *Turns) Do(ctx context.Context, s Start, until time.Time, attempt func(*
 	}
 }
 
+// Failed takes the result of a call that has ended before Do, and returns it. If a runner was unreachable, the start keeps its turn.
+func (t *Turns) Failed(ctx context.Context, s Start, err error) error {
+	if runnersAway(err) {
+		c, _ := t.enter(auth.Caller(ctx).Subject, s)
+		c.leave(ctx, err)
+	}
+	return err
+}
+
 func (t *Turns) enter(agent string, s Start) (c *Call, repeated bool) {
 	start := startqueue.Start{Agent: agent, Family: t.store.Read().Root(agent), ID: hash([]byte(s.Name)), Alike: hash(s.Alike)}
 	c = &Call{tenure: t.tenure.Load(), attended: s.Attended}

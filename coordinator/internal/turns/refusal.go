@@ -25,7 +25,7 @@ func MustWait(err error) bool {
 
 func runnersAway(err error) bool {
 	reason := problem.Of(err).GetReason()
-	return reason == problem.RunnerUnreachable || reason == problem.NoRunner
+	return reason == problem.RunnerUnreachable || reason == problem.NoRunner || reason == problem.OutcomeUnknown
 }
 
 var errBehind = errors.New("earlier starts wait for the runner")

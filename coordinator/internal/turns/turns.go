@@ -91,6 +91,11 @@ func (t *Turns) Freed(runner string, places int) {
 	t.tenure.Load().step(func(q *startqueue.Queue) { q.Freed(runner, places) })
 }
 
+// Connecting precedes the first call to a runner that has connected.
+func (t *Turns) Connecting(runner string) {
+	t.tenure.Load().step(func(q *startqueue.Queue) { q.Connecting(runner) })
+}
+
 // Refuses reports whether a runner has recently had no capacity for a start, or still has starts waiting since.
 func (t *Turns) Refuses(runner string) (refuses bool) {
 	t.tenure.Load().step(func(q *startqueue.Queue) { refuses = q.Refuses(runner) })

@@ -58,22 +58,27 @@ func (q *Queue) Do(ctx context.Context, waiting func(error), attempt func() erro
 			return err
 		}
 		waiting(err)
-		if refusal != nil && !q.await(ctx, since, refusal) { // also after an outage, so that a new leader learns the order first
+		for refusal != nil { // also after an outage, so that a new leader learns the order first
+			outage := q.await(ctx, since, refusal)
+			if outage == nil || !failed.retry(ctx, outage) { // the start itself decides whether to give up
+				break
+			}
+			err = outage
+			waiting(err)
+		}
+		if refusal != nil && ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-// await reports whether ctx is still live.
-func (q *Queue) await(ctx context.Context, since time.Time, refusal error) bool {
-	limited := ctx
+func (q *Queue) await(ctx context.Context, since time.Time, refusal error) (outage error) {
 	if q.Refresh > 0 {
 		var cancel context.CancelFunc
-		limited, cancel = context.WithTimeout(ctx, q.Refresh)
+		ctx, cancel = context.WithTimeout(ctx, q.Refresh)
 		defer cancel()
 	}
-	q.turns.await(limited, q.API, since, refusal)
-	return ctx.Err() == nil
+	return q.turns.await(ctx, q.API, since, refusal)
 }
 
 // LabelLeaseNPU is a container's label or a sandbox's metadata that replaces its listener's InstanceSpec.lease_npu.

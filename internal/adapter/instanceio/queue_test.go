@@ -14,6 +14,8 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+var errNoLeader = problem.Connect(problem.New(connect.CodeUnavailable, problem.NotLeader, "", "no leader").Retry())
+
 // leader makes the tickets of due due, once.
 type leader struct {
 	due chan uint64
@@ -50,15 +52,19 @@ func (l *leader) with(after time.Duration, do func()) {
 	do()
 }
 
-// startOnce is refused once, with a ticket, and then sends that.
-func startOnce(ctx context.Context, q *Queue, ticket uint64, started chan<- uint64) {
+func refusalWith(ticket uint64) error {
 	refusal := problem.Limit("", "1 instance", "wait").Retry()
 	refusal.Wait = &skerryv1.CapacityWait{Ticket: ticket}
+	return refusal
+}
+
+// startOnce is refused once, with a ticket, and then sends that.
+func startOnce(ctx context.Context, q *Queue, ticket uint64, started chan<- uint64) {
 	refused := false
 	go func() {
 		_ = q.Do(ctx, func(error) { refused = true }, func() error {
 			if !refused {
-				return refusal
+				return refusalWith(ticket)
 			}
 			started <- ticket
 			return nil
@@ -97,23 +103,52 @@ func TestOneCallWaitsForAllStarts(t *testing.T) {
 
 func TestStartsAskAgainIfNobodyTellsThem(t *testing.T) {
 	for name, c := range map[string]struct {
-		ticket uint64
-		fails  error
-		within time.Duration
+		ticket   uint64
+		fails    error
+		from, to time.Duration
 	}{
-		"an older coordinator": {0, nil, 0},
-		"after a downgrade":    {1, connect.NewError(connect.CodeUnimplemented, context.Canceled), 0},
-		"a long outage":        {1, problem.Connect(problem.New(connect.CodeUnavailable, problem.NotLeader, "", "no leader").Retry()), outageLimit},
+		"an older coordinator": {0, nil, 0, time.Second},
+		"after a downgrade":    {1, connect.NewError(connect.CodeUnimplemented, context.Canceled), 0, time.Second},
+		"a long outage":        {1, errNoLeader, outageLimit + repeatFor, 2*outageLimit + repeatFor},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				started, began := make(chan uint64, 1), time.Now()
 				startOnce(t.Context(), &Queue{API: &leader{fails: c.fails}}, c.ticket, started)
 				<-started
-				if took := time.Since(began); took < c.within || took > c.within+time.Second {
+				if took := time.Since(began); took < c.from || took > c.to {
 					t.Errorf("it asked again after %s", took)
 				}
 			})
 		})
 	}
+}
+
+// A start that reached the next leader before its watch would have lost its age.
+func TestAStartReportsALongOutageAndThenAwaitsItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, attempts, reasons, done := &leader{due: make(chan uint64), fails: errNoLeader}, 0, make(chan error, 999), make(chan error)
+		go func() {
+			done <- (&Queue{API: l}).Do(t.Context(), func(err error) { reasons <- err }, func() error {
+				if attempts++; attempts == 1 {
+					return refusalWith(1)
+				}
+				return nil
+			})
+		}()
+		l.with(outageLimit+time.Second, func() {
+			if len(reasons) < 2 || !LacksCapacity(<-reasons) || !IsOutage(<-reasons) {
+				t.Fatal("it has not reported the refusal and then the outage")
+			}
+		})
+		l.with(20*time.Second, func() { l.fails = nil })
+		select {
+		case l.due <- 1:
+		case <-done:
+			t.Fatal("it did not await its turn")
+		}
+		if err := <-done; err != nil || attempts != 2 {
+			t.Errorf("%d attempts: %v", attempts, err)
+		}
+	})
 }

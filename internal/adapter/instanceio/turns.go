@@ -28,7 +28,7 @@ const (
 	gatherPerStart = 4 * time.Microsecond
 	// At most maxDue starts are repeated in each duePause, so that they stay within the agent's concurrent calls.
 	maxDue, duePause = 64, 50 * time.Millisecond
-	// After outageLimit without a leader, the starts themselves meet the outage.
+	// After outageLimit without a leader, the starts are told of the outage.
 	outageLimit, outagePause = 10 * time.Second, 200 * time.Millisecond
 )
 
@@ -50,16 +50,18 @@ type watch struct {
 type waiter struct {
 	ticket uint64
 	since  time.Time
-	due    chan struct{}
+	// due gets nil, or a long outage.
+	due chan error
 }
 
-func (t *turns) await(ctx context.Context, api skerryv1connect.StartQueueServiceClient, since time.Time, refusal error) {
-	own := &waiter{problem.Of(refusal).GetWait().GetTicket(), since, make(chan struct{})}
+// await returns nil if the start should be repeated or ctx has ended.
+func (t *turns) await(ctx context.Context, api skerryv1connect.StartQueueServiceClient, since time.Time, refusal error) (outage error) {
+	own := &waiter{problem.Of(refusal).GetWait().GetTicket(), since, make(chan error, 1)}
 	if own.ticket == 0 { // an older coordinator, or a wait for something else
 		defer t.polling.Add(-1)
 		delay := min(minPoll+time.Duration(t.polling.Add(1)-1)*pollPerStart, maxPoll)
 		pause.For(ctx, delay/2+rand.N(delay)) //nolint:gosec // no secret
-		return
+		return nil
 	}
 	token := bearer.Of(ctx)
 	t.change(token, func(w *watch) {
@@ -71,7 +73,7 @@ func (t *turns) await(ctx context.Context, api skerryv1connect.StartQueueService
 		w.starts[own] = true
 	})
 	select {
-	case <-own.due:
+	case outage = <-own.due:
 	case <-ctx.Done():
 		t.change(token, func(w *watch) {
 			if w != nil {
@@ -79,6 +81,7 @@ func (t *turns) await(ctx context.Context, api skerryv1connect.StartQueueService
 			}
 		})
 	}
+	return outage
 }
 
 func (t *turns) change(token string, change func(*watch)) {
@@ -125,23 +128,25 @@ func (t *turns) run(ctx context.Context, api skerryv1connect.StartQueueServiceCl
 		} else {
 			failing = cmp.Or(failing, time.Now())
 			pause.For(ctx, outagePause)
-			if !IsOutage(err) || time.Since(failing) > outageLimit {
+			if !IsOutage(err) {
 				due = all
+			} else if time.Since(failing) > outageLimit {
+				t.release(w, all, err)
 			}
 		}
-		t.release(w, due[:min(len(due), maxDue)])
+		t.release(w, due[:min(len(due), maxDue)], nil)
 		if len(due) > maxDue {
 			pause.For(ctx, duePause)
 		}
 	}
 }
 
-func (t *turns) release(w *watch, due []*waiter) {
+func (t *turns) release(w *watch, due []*waiter, outage error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, own := range due {
 		delete(w.starts, own)
-		close(own.due)
+		own.due <- outage
 	}
 }
 
