@@ -71,7 +71,7 @@ func ask(t *testing.T, prefix string, count int, clients ...func(context.Context
 	for n := range count {
 		names = append(names, fmt.Sprint(prefix, n))
 		go clients[n%len(clients)](t.Context(), namedStart(names[n]))
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(100 * time.Millisecond) // their order is beyond doubt
 	}
 	return names
 }
@@ -80,7 +80,7 @@ func ask(t *testing.T, prefix string, count int, clients ...func(context.Context
 func serve(r *coordinatortest.Runner, from, count int) (names []string) {
 	for n := from; n < count; n++ {
 		for waited := 0; len(r.StartedInstances()) <= n && waited < 100; waited++ {
-			time.Sleep(200 * time.Millisecond)
+			time.Sleep(200 * time.Millisecond) // until the next has started
 		}
 		if all := r.StartedInstances(); len(all) > n {
 			r.EndInstance(all[n].GetId())
@@ -107,7 +107,7 @@ func TestStartsBeginOldestFirstWhicheverClientAsks(t *testing.T) {
 				r.APILevel = level
 				f.attach(r)
 				want := ask(t, "s", 25, f.asker("ann").everyClient()...)
-				time.Sleep(time.Minute)
+				time.Sleep(time.Minute) // every client repeats its call
 				wantOrder(t, serve(r, 0, 25), want)
 			})
 		})
@@ -125,7 +125,7 @@ func TestAgentsTakeTurnsAndSeeTheirPositions(t *testing.T) {
 		large := namedStart("large")
 		large.Spec.Memory, large.Spec.Cpus = "2G", 1
 		go bob.listener(impatient, large)
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // every client repeats its call
 		list := func() (rows []string) {
 			for _, s := range must[skerryv1.ListWaitingStartsResponse](t)(bob.placement.ListWaitingStarts(t.Context(), connect.NewRequest(&skerryv1.ListWaitingStartsRequest{}))).GetStarts() {
 				rows = append(rows, fmt.Sprint(s.GetCount(), " at ", s.GetPosition(), ", ", s.GetWants(), ", ", s.GetWaitingFor()))
@@ -135,7 +135,7 @@ func TestAgentsTakeTurnsAndSeeTheirPositions(t *testing.T) {
 		want := []string{"2 at 2, 1 place, capacity: the runner is full", "1 at 6, 1 place, 1 CPU, 2.0 GiB of memory, capacity: the runner is full"}
 		wantOrder(t, list(), want)
 		leave()
-		time.Sleep(11 * time.Second)
+		time.Sleep(11 * time.Second) // the list keeps a start for 10 seconds
 		wantOrder(t, list(), want[:1])
 		wantOrder(t, serve(r, 0, 7), strings.Fields("a0 a1 b0 a2 b1 a3 a4"))
 		wantOrder(t, list(), nil)
@@ -152,11 +152,11 @@ func TestStartsKeepTheirPlacesUnderANewLeader(t *testing.T) {
 				f, r := startFleet(t, c.nodes), instanceRunner("r1", 1)
 				f.attach(r)
 				want := ask(t, "s", 13, f.asker("ann").everyClient()[:c.clients]...)
-				time.Sleep(12 * time.Second)
+				time.Sleep(12 * time.Second) // every client repeats its call
 				old := f.leader()
 				old.kill()
 				r.EndInstance(r.StartedInstances()[0].GetId())
-				time.Sleep(c.away)
+				time.Sleep(c.away) // no coordinator runs
 				old.start()
 				wantOrder(t, serve(r, 1, 13), want)
 			})
@@ -171,7 +171,7 @@ func TestStartsKeepTheirPlacesWhileTheirRunnerRestarts(t *testing.T) {
 		want := ask(t, "s", 13, f.asker("ann").listener)
 		stop()
 		r.EndInstance(r.StartedInstances()[0].GetId())
-		time.Sleep(5 * time.Second)
+		time.Sleep(5 * time.Second) // their calls fail
 		f.attach(r)
 		wantOrder(t, serve(r, 1, 13), want)
 	})
@@ -231,7 +231,7 @@ func TestANewRunnerServesTheQueueFirst(t *testing.T) {
 		want := ask(t, "s", 5, ann.listener)
 		ask(t, "late", 1, ann.polling(0, 0))
 		f.attach(second)
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // it takes what fits
 		wantOrder(t, serve(second, 0, 0), want[1:4])
 	})
 }
@@ -244,10 +244,10 @@ func TestAResumeWaitsWithTheStarts(t *testing.T) {
 		stopped := ann.stop(ann.start(namedStart("stopped")).GetId()).GetId()
 		ask(t, "before", 2, ann.listener)
 		go func() { _ = ann.queue.Do(t.Context(), func(error) {}, func() error { return ann.resume(stopped) }) }()
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // the resume waits
 		ask(t, "after", 1, ann.listener)
 		serve(r, 1, 3)
-		time.Sleep(time.Minute)
+		time.Sleep(time.Minute) // the last start would have begun
 		if state, started := ann.get(stopped).GetState(), serve(r, 0, 0); state != skerryv1.InstanceRunning || len(started) != 3 {
 			t.Errorf("it is %s after %q", state, started)
 		}
@@ -265,7 +265,7 @@ func TestAWaitingStartLearnsThatItsRunnerDrains(t *testing.T) {
 			_, err := ann.try(req)
 			result <- err
 		}()
-		time.Sleep(time.Second)
+		time.Sleep(time.Second) // the start waits
 		runners, began := rpc.NewRunnerServiceClient(bearer{f, f.admin}, fleetURL), time.Now()
 		must[skerryv1.DrainRunnerResponse](t)(runners.DrainRunner(t.Context(), connect.NewRequest(&skerryv1.DrainRunnerRequest{Runner: "r1"})))
 		if err := <-result; problem.Of(err).GetReason() != problem.RunnerDraining || time.Since(began) > time.Second {
