@@ -45,7 +45,7 @@ type Queue struct {
 }
 
 // Do passes each reason to waiting. When ctx ends, it returns the last reason. It does not interrupt an attempt,
-// whose outcome would then be unknown.
+// whose outcome would then be unknown. A start's age counts from this call, so Do must also make the first attempt.
 func (q *Queue) Do(ctx context.Context, waiting func(error), attempt func() error) error {
 	var failed failures
 	var refusal error

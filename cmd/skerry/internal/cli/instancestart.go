@@ -151,22 +151,26 @@ func (w *startWait) firstWait() *uint32 {
 }
 
 // create repeats a start while it waits in the coordinator's queue, where its key keeps its place.
-func (w *startWait) create(ctx context.Context, c *client.Client, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
+func (w *startWait) create(ctx context.Context, c *client.Client, req *skerryv1.StartInstanceRequest) (in *skerryv1.Instance, err error) {
 	if req.IdempotencyKey == "" {
 		req.IdempotencyKey, req.FirstUse = "start."+rand.Text(), true
 	}
-	in, err := w.attempt(ctx, c, req)
-	if !w.waitsAfter(err) {
-		return in, err
+	queued := false
+	waiting := func(reason error) {
+		queued = true
+		w.reportRefusal(req, reason)
 	}
-	w.reportRefusal(req, err)
 	queue := instanceio.Queue{API: skerryv1connect.NewStartQueueServiceClient(c.Connection()), Refresh: 5 * time.Second}
-	_ = queue.Do(instanceio.WithPatience(ctx, time.Minute), func(err error) { w.reportRefusal(req, err) }, func() error { // err has the last result
-		if in, err = w.attempt(ctx, c, req); w.waitsAfter(err) || instanceio.IsOutage(err) {
+	_ = queue.Do(instanceio.WithPatience(ctx, time.Minute), waiting, func() error { // err has the last result
+		in, err = w.attempt(ctx, c, req)
+		if w.waitsAfter(err) || queued && instanceio.IsOutage(err) {
 			return err
 		}
 		return nil
 	})
+	if w.waitsAfter(err) { // an interrupt or --wait has ended the wait
+		return nil, fmt.Errorf("stopped waiting, and started no instance: %w", err)
+	}
 	return in, err
 }
 
