@@ -66,6 +66,14 @@ func (a asker) everyClient() []func(context.Context, *skerryv1.StartInstanceRequ
 	return []func(context.Context, *skerryv1.StartInstanceRequest){a.listener, a.polling(0, 5*time.Second), a.polling(30*time.Second, 0), keyless}
 }
 
+// waiting returns the agent's rows of skerry status.
+func (a asker) waiting() (rows []string) {
+	for _, s := range call(a.t, a.placement.ListWaitingStarts, &skerryv1.ListWaitingStartsRequest{}).GetStarts() {
+		rows = append(rows, fmt.Sprint(s.GetCount(), " at ", s.GetPosition(), ", ", s.GetWants(), ", ", s.GetWaitingFor()))
+	}
+	return rows
+}
+
 // ask starts count instances in turn through some clients, and returns their names.
 func ask(t *testing.T, prefix string, count int, clients ...func(context.Context, *skerryv1.StartInstanceRequest)) (names []string) {
 	for n := range count {
@@ -126,19 +134,13 @@ func TestAgentsTakeTurnsAndSeeTheirPositions(t *testing.T) {
 		large.Spec.Memory, large.Spec.Cpus = "2G", 1
 		go bob.listener(impatient, large)
 		time.Sleep(time.Minute) // every client repeats its call
-		list := func() (rows []string) {
-			for _, s := range must[skerryv1.ListWaitingStartsResponse](t)(bob.placement.ListWaitingStarts(t.Context(), connect.NewRequest(&skerryv1.ListWaitingStartsRequest{}))).GetStarts() {
-				rows = append(rows, fmt.Sprint(s.GetCount(), " at ", s.GetPosition(), ", ", s.GetWants(), ", ", s.GetWaitingFor()))
-			}
-			return rows
-		}
 		want := []string{"2 at 2, 1 place, capacity: the runner is full", "1 at 6, 1 place, 1 CPU, 2.0 GiB of memory, capacity: the runner is full"}
-		wantOrder(t, list(), want)
+		wantOrder(t, bob.waiting(), want)
 		leave()
 		time.Sleep(11 * time.Second) // the list keeps a start for 10 seconds
-		wantOrder(t, list(), want[:1])
+		wantOrder(t, bob.waiting(), want[:1])
 		wantOrder(t, serve(r, 0, 7), strings.Fields("a0 a1 b0 a2 b1 a3 a4"))
-		wantOrder(t, list(), nil)
+		wantOrder(t, bob.waiting(), nil)
 	})
 }
 
@@ -174,6 +176,28 @@ func TestStartsKeepTheirPlacesWhileTheirRunnerRestarts(t *testing.T) {
 		time.Sleep(5 * time.Second) // their calls fail
 		f.attach(r)
 		wantOrder(t, serve(r, 1, 13), want)
+	})
+}
+
+func TestStartsStayListedWhileTheirRunnerIsAway(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		f, r := startFleet(t, 1), instanceRunner("r1", 1)
+		stop, ann, bob := f.attach(r), f.asker("ann"), f.asker("bob")
+		ask(t, "s", 3, ann.listener)
+		impatient, leave := context.WithCancel(t.Context())
+		go ann.listener(impatient, namedStart("impatient"))
+		time.Sleep(time.Second) // it waits too
+		stop()
+		time.Sleep(time.Minute) // their calls fail
+		const away = ` at 0, 1 place, runner "r1" is unreachable and may already have an instance with this idempotency key`
+		wantOrder(t, ann.waiting(), []string{"3" + away})
+		wantOrder(t, bob.waiting(), nil)
+		leave()
+		time.Sleep(11 * time.Second) // the list keeps a start for 10 seconds
+		wantOrder(t, ann.waiting(), []string{"2" + away})
+		f.attach(r)
+		time.Sleep(5 * time.Second) // they call again
+		wantOrder(t, ann.waiting(), []string{"2 at 1, 1 place, capacity: the runner is full"})
 	})
 }
 

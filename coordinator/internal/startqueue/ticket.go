@@ -85,9 +85,12 @@ func (t *Ticket) Due() bool { return t.offer != nil || t.review || t.need == nil
 func (t *Ticket) Need() *Need { return t.need }
 
 // Waits reports whether it counts as a waiting start.
-func (t *Ticket) Waits(now time.Time) bool {
-	return t.need != nil && (t.attended() || now.Sub(t.left) < Recent)
-}
+func (t *Ticket) Waits(now time.Time) bool { return t.need != nil && t.recent(now) }
+
+// Interrupted reports whether it has waited, and its client still calls although no runner can be asked.
+func (t *Ticket) Interrupted(now time.Time) bool { return t.interrupted && t.recent(now) }
+
+func (t *Ticket) recent(now time.Time) bool { return t.attended() || now.Sub(t.left) < Recent }
 
 // Watcher returns the watch that names it, or nil.
 func (t *Ticket) Watcher() *Watch { return t.watch }

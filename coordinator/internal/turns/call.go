@@ -41,7 +41,16 @@ type record struct {
 	began   time.Time
 	pull    time.Duration
 	checked bool
+	status
+}
+
+// status is what the list says about a start.
+type status struct {
 	refusal error
+	// wants is that of its last need, or "" if it has waited only under another leader.
+	wants string
+	// scope is that of the token whose call was last interrupted.
+	scope []string
 }
 
 // Call is one call of a start. Only one goroutine uses it.
@@ -103,18 +112,18 @@ func (t *Turns) enter(agent string, s Start) (c *Call, repeated bool) {
 		c.ticket = q.Enter(start)
 		c.record, repeated = c.ticket.Owner.(*record)
 		if !repeated || start.ID == 0 { // only a key shows that it is the same start
-			c.record = &record{wake: make(chan struct{}, 1), began: time.Now(), checked: repeated, refusal: c.record.lastRefusal()}
+			c.record = &record{wake: make(chan struct{}, 1), began: time.Now(), checked: repeated, status: statusOf(c.ticket)}
 			c.ticket.Owner = c.record
 		}
 	})
 	return c, repeated
 }
 
-func (r *record) lastRefusal() error {
-	if r == nil {
-		return nil
+func statusOf(t *startqueue.Ticket) status {
+	if r, ok := t.Owner.(*record); ok {
+		return r.status
 	}
-	return r.refusal
+	return status{}
 }
 
 func (c *Call) leave(ctx context.Context, err error) {
@@ -125,6 +134,7 @@ func (c *Call) leave(ctx context.Context, err error) {
 			life = 0
 		case c.need == nil && runnersAway(err):
 			c.ticket.Interrupt()
+			c.record.refusal, c.record.scope = err, auth.Caller(ctx).Runners
 		case c.need == nil:
 			c.ticket.Pause()
 		case c.attended || c.ticket.Watcher() != nil:
@@ -240,7 +250,8 @@ func (c *Call) Wait(need *Need, size Size, refusal error) {
 			n.SetRunners(runners)
 			signal(c.tenure.needed)
 		}
-		c.need, c.record.refusal = needOf(n), refusal
+		c.need = needOf(n)
+		c.record.refusal, c.record.wants = refusal, need.Wants
 	})
 }
 

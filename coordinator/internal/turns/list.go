@@ -14,7 +14,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// row has the starts of one need.
+// row has the starts of one need, or one interrupted start.
 type row struct {
 	need            *Need
 	agent           string
@@ -28,6 +28,9 @@ func (t *Turns) rows() (rows []row) {
 	t.tenure.Load().step(func(q *startqueue.Queue) {
 		oldest, counts, now := map[*startqueue.Need]*startqueue.Ticket{}, map[*startqueue.Need]uint32{}, time.Now()
 		for ticket := range q.Tickets() {
+			if ticket.Interrupted(now) {
+				rows = append(rows, interruptedRow(ticket))
+			}
 			if n := ticket.Need(); ticket.Waits(now) {
 				if counts[n]++; oldest[n] == nil || ticket.Since.Before(oldest[n].Since) {
 					oldest[n] = ticket
@@ -35,14 +38,20 @@ func (t *Turns) rows() (rows []row) {
 			}
 		}
 		for n, ticket := range oldest {
-			r, _ := ticket.Owner.(*record)
-			rows = append(rows, row{needOf(n), ticket.Agent, r.lastRefusal(), ticket.Since, counts[n], uint32(ticket.Position())})
+			rows = append(rows, row{needOf(n), ticket.Agent, statusOf(ticket).refusal, ticket.Since, counts[n], uint32(ticket.Position())})
 		}
 	})
 	for i, r := range rows {
 		rows[i].refusal = r.need.reason(r.refusal)
 	}
 	return rows
+}
+
+// interruptedRow has no position, because the start does not contend.
+func interruptedRow(ticket *startqueue.Ticket) row {
+	s := statusOf(ticket)
+	need := &Need{Scope: s.scope, Wants: cmp.Or(s.wants, "a runner")}
+	return row{need: need, agent: ticket.Agent, refusal: s.refusal, since: ticket.Since, count: 1}
 }
 
 // List merges an agent's starts that want the same and have the same reason.
@@ -80,6 +89,8 @@ func (t *Turns) WaitReasons() (reasons []waitreason.Reason) {
 		label := cmp.Or(waitreason.Of(r.refusal), waitreason.Pilot)
 		if IsFull(r.refusal) {
 			label = waitreason.RunnersFull
+		} else if runnersAway(r.refusal) {
+			label = waitreason.RunnerDown
 		}
 		for range r.count {
 			reasons = append(reasons, label)

@@ -38,7 +38,9 @@ func behind(runner string, why error) error {
 	if why != nil {
 		return rewrite(why).Because(errBehind)
 	}
-	return problem.Limit("", fmt.Sprintf("the capacity of runner %q, for which earlier starts wait", runner), "wait, stop some, or use another runner").Retry().Because(errBehind)
+	e := problem.Limit("", fmt.Sprintf("the capacity of runner %q, for which earlier starts wait", runner), "wait, stop some, or use another runner")
+	e.Message = fmt.Sprintf("earlier starts wait for runner %q", runner)
+	return e.Retry().Because(errBehind)
 }
 
 // rewrite returns an error of the coordinator or of a runner, with the same text, in a form that can be changed.
