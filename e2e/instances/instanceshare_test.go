@@ -13,6 +13,7 @@ import (
 	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 func TestI10CommandsInInstancesTakeNoSlots(t *testing.T) {
@@ -67,6 +68,19 @@ func TestI10AnAgentCannotTakeAllInstances(t *testing.T) {
 	devtest.Refuse(t, ann.API().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: stopped.ID}, problem.LimitExceeded, "instances.reserve_percent")
 	bob.Start(nil).Prints("echo share", "share\n")
 	devtest.Refuse(t, bob.API().StartInstance, &skerryv1.StartInstanceRequest{WaitMs: new(uint32(0))}, problem.LimitExceeded, "4 instances on this runner (instances.max)")
+}
+
+// A ticket that the leader does not know holds the agent's later starts back, so no runner has refused them.
+func TestI10AStartBehindOthersNamesTheLimit(t *testing.T) {
+	t.Parallel()
+	m := devtest.NewMachines(t, "instances: {max: 1}")
+	m.Start(nil)
+	queue := skerryv1connect.NewStartQueueServiceClient(m.HTTP())
+	devtest.Succeed(t, queue.AwaitTurns, &skerryv1.AwaitTurnsRequest{Tickets: []uint64{1}, WaitedMs: []uint64{60_000}})
+	for _, key := range []string{"", "", "key", "key"} { // a runner checks only the first call of each
+		req := &skerryv1.StartInstanceRequest{IdempotencyKey: key, WaitMs: new(uint32(0))}
+		devtest.Refuse(t, m.API().StartInstance, req, problem.LimitExceeded, "1 instances on this runner (instances.max)")
+	}
 }
 
 func TestI10APoolGrowsWhenOnlyTheReserveIsLeft(t *testing.T) {

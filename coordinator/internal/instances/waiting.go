@@ -94,6 +94,7 @@ func noteResults(q *search, try func(runner string) error) func(runner string) e
 }
 
 // checkWaiting returns the error that a start would get from its quota or from a runner, so that it does not wait for that.
+// If that is a lack of capacity, it becomes the reason for the wait.
 func (s *Starter) checkWaiting(ctx context.Context, to routing.Target, req *skerryv1.StartInstanceRequest, turn *turns.Call) error {
 	if turn.Checked() {
 		return nil
@@ -114,6 +115,9 @@ func (s *Starter) checkWaiting(ctx context.Context, to routing.Target, req *sker
 		return err
 	}
 	turn.SetChecked()
+	if problem.Of(err).GetWait().GetLacks() != "" {
+		return turns.Behind(err)
+	}
 	return nil
 }
 

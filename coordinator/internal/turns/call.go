@@ -197,7 +197,7 @@ func (c *Call) Offer() (runner string) {
 // Ask returns an error unless the start may use a runner now. Others that wait for it get their turn after patience.
 func (c *Call) Ask(runner string, size Size, patience time.Duration) error {
 	if may, why := c.ask(runner, size, patience); !may {
-		return behind(runner, why)
+		return Behind(why)
 	}
 	return nil
 }
@@ -211,7 +211,12 @@ func (c *Call) May(runner string, size Size) bool {
 func (c *Call) ask(runner string, size Size, patience time.Duration) (may bool, why error) {
 	c.tenure.compare(runner)
 	c.size = size
-	c.tenure.step(func(*startqueue.Queue) { may, why = c.ticket.Ask(runner, size, patience) })
+	c.tenure.step(func(*startqueue.Queue) {
+		may, why = c.ticket.Ask(runner, size, patience)
+		if why == nil && IsFull(c.record.refusal) { // it keeps its reason during another start's turn
+			why = c.record.refusal
+		}
+	})
 	return may, why
 }
 

@@ -2,7 +2,6 @@ package turns
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -33,13 +32,13 @@ var errBehind = errors.New("earlier starts wait for the runner")
 // IsBehind reports whether a start was refused because it is not its turn.
 func IsBehind(err error) bool { return errors.Is(err, errBehind) }
 
-// behind takes the runner's last refusal that holds for the start, or nil.
-func behind(runner string, why error) error {
+// Behind refuses a start whose turn has not come. why is the refusal that names the limit, or nil.
+func Behind(why error) error {
 	if why != nil {
 		return rewrite(why).Because(errBehind)
 	}
-	e := problem.Limit("", fmt.Sprintf("the capacity of runner %q, for which earlier starts wait", runner), "wait, stop some, or use another runner")
-	e.Message = fmt.Sprintf("earlier starts wait for runner %q", runner)
+	e := problem.Limit("", "the runner's capacity, for which earlier starts wait", "wait, stop some, or use another runner")
+	e.Message = errBehind.Error()
 	return e.Retry().Because(errBehind)
 }
 

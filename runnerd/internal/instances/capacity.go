@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/instancestate"
 	"skerry.internal/runnerd/internal/occupancy"
 	"skerry.internal/sandbox/supervisor"
@@ -64,6 +65,20 @@ func (m *Manager) checkCapacity(room occupancy.Runner, r *instancestate.Record, 
 	err := m.capacity.gate.Admit(room, in, time.Now())
 	m.capacity.awaited.Store(err != nil || len(room.Live)+1 >= room.Max || awaited && len(room.Live) > 0)
 	return err
+}
+
+// refuseWaiting refuses a start whose turn has not come. The error names a limit if the start would exceed one.
+func refuseWaiting(m *Manager, req Request, r *instancestate.Record) error {
+	room := m.cfg.room()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := checkPilotChips(m, req); err != nil {
+		return err
+	}
+	if err := m.capacity.gate.Check(withLive(m, room), occupant(r, &size{}), time.Now()); err != nil {
+		return err
+	}
+	return problem.Limit("", "the capacity of this runner, for which earlier starts wait", "repeat the call").Retry()
 }
 
 // withLive needs mu.

@@ -92,7 +92,7 @@ func (m *Manager) Start(ctx context.Context, req Request) (*Instance, error) {
 		return nil, err
 	}
 	if req.Waited.OnlyCheck {
-		return nil, problem.Limit("", "the capacity of this runner, for which earlier starts wait", "repeat the call").Retry()
+		return nil, refuseWaiting(m, req, r)
 	}
 	start := instancestate.Start{Tier: m.cfg.Tier, ProxyOnly: m.proxyOnly(r), Waited: req.Waited}
 	room := m.cfg.room()

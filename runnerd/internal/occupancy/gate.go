@@ -114,6 +114,18 @@ func (g *Gate) Admit(r Runner, in Instance, now time.Time) error {
 	return nil
 }
 
+// Check returns the limit that an instance would exceed, or nil. It records nothing.
+func (g *Gate) Check(r Runner, in Instance, now time.Time) error {
+	full := g.checkCount(r, in.Family)
+	if full != nil && !g.mayBorrow(r, in, r.members(in.Group)) {
+		return full
+	}
+	if short := g.checkMemory(r, in, now); short != nil {
+		return Lacks(short, instancerecord.LacksMemory, false)
+	}
+	return nil
+}
+
 // checkMemory lets a new group start only if there is memory for a second member.
 func (g *Gate) checkMemory(r Runner, in Instance, now time.Time) *problem.Error {
 	others := 0
