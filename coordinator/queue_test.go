@@ -161,6 +161,10 @@ func TestStartsKeepTheirPlacesUnderANewLeader(t *testing.T) {
 				time.Sleep(c.away) // no coordinator runs
 				old.start()
 				wantOrder(t, serve(r, 1, 13), want)
+				least := 12*time.Second + c.away
+				if got := time.Duration(r.StartedInstances()[1].GetStartTimes().GetQueueMs()) * time.Millisecond; got < least {
+					t.Errorf("the record has %s in the queue, want at least %s", got, least)
+				}
 			})
 		})
 	}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -165,6 +166,7 @@ func (s instances) StartInstance(_ context.Context, req *connect.Request[skerryv
 	}
 	i := &skerryv1.Instance{Id: ids.New(ids.Instance, s.number, time.Now()).String(), Agent: agent, Runner: s.Info.GetName(), State: skerryv1.InstanceRunning,
 		Spec: req.Msg.GetSpec(), IdempotencyKey: key, Workspace: req.Header().Get(skerryv1.HeaderWorkspace)}
+	i.StartTimes = &skerryv1.StartTimes{QueueMs: uint32(instancerecord.ReadWaits(req.Header()).Queue.Milliseconds())}
 	s.instances[i.GetId()] = i
 	s.layers[i.GetId()] = &tree{}
 	s.createVolumes(i)

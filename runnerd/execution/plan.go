@@ -2,6 +2,7 @@ package execution
 
 import (
 	"log/slog"
+
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instancecmd"
 	"skerry.internal/runnerd/internal/live"

@@ -174,9 +174,13 @@ func (c *Call) Since() (since time.Time) {
 	return since
 }
 
-// Waits returns what this leader has seen of the start's waits.
+// Waits returns the start's waits so far. All time under earlier leaders counts as time in the queue.
 func (c *Call) Waits() instancerecord.Waits {
-	return instancerecord.Waits{Queue: time.Since(c.record.began) - c.record.pull, Pull: c.record.pull}
+	began := c.record.began
+	if c.ticket.ID != 0 {
+		began = c.Since()
+	}
+	return instancerecord.Waits{Queue: time.Since(began) - c.record.pull, Pull: c.record.pull}
 }
 
 // NotePull adds to the time that the start has waited for its image.
