@@ -93,7 +93,8 @@ LONGEST := $(if $(filter ./...,$(PACKAGES)),./sandbox ./cas ./runnerd ./coordina
 ISOLATE = $(if $(shell deploy/scripts/isolate.sh true 2>/dev/null && echo yes),-exec '$(CURDIR)/deploy/scripts/isolate.sh')
 # Each also gets its own /tmp, except in the runs of all packages, most of which would take less time than that mount.
 OWN_TMP = 1
-RUN_TESTS = $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_OWN_TMP=$(OWN_TMP) SKERRY_BIN='$(CURDIR)/bin' \
+# Without timer slack, the monitor thread of each busy Go process wakes thousands of times a second.
+RUN_TESTS = $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_OWN_TMP=$(OWN_TMP) SKERRY_TIMER_SLACK_NS=1000000 SKERRY_BIN='$(CURDIR)/bin' \
 	bin/testrun -label $@ $(ISOLATE) -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout $(TEST_TIMEOUT)
 # make test-all runs these last. They need Slurm, Chromium, Node, other
 # projects' SDKs or R, or they spend their time in pip, uv and conda.

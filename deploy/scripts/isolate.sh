@@ -3,7 +3,11 @@
 # The command has loopback only and cannot see the host's containerd. Its ports
 # and mounts cannot collide with those of a test package that runs concurrently.
 # With SKERRY_OWN_TMP=1, it also gets its own /tmp; see own-tmp.sh.
+# SKERRY_TIMER_SLACK_NS lets the timers of all its processes expire that much later.
 set -euo pipefail
+if [ -n "${SKERRY_TIMER_SLACK_NS:-}" ]; then
+	echo "$SKERRY_TIMER_SLACK_NS" >/proc/self/timerslack_ns
+fi
 if [ -n "${SKERRY_OWN_TMP:-}" ]; then
 	unset SKERRY_OWN_TMP
 	set -- "$(dirname "$0")/own-tmp.sh" "$@"
