@@ -58,7 +58,7 @@ linters:
   exclusions:
     generated: strict
     rules:
-      - path-except: (coordinator/state|runnerd/internal/instancestate)/.*
+      - path-except: (coordinator/state|runnerd/internal/instance/instancestate)/.*
         linters: [forbidigo]
       - path: (cas|sandbox/supervisor)/internal/ # exported only to the rest of the store or the supervisor
         linters: [revive]

@@ -51,6 +51,17 @@ func packages(t *testing.T) []pkg {
 	return all
 }
 
+// packageAt fails the test if a package has moved, because a rule about it would check nothing.
+func packageAt(t *testing.T, dir string) pkg {
+	t.Helper()
+	all := packages(t)
+	i := slices.IndexFunc(all, func(p pkg) bool { return p.ImportPath == module+dir })
+	if i < 0 {
+		t.Fatalf("%s has no package; update the rule that names it", dir)
+	}
+	return all[i]
+}
+
 // area is the first element of a path in the module, or the second below internal; "" outside the module.
 func area(path string) string {
 	rest, ok := strings.CutPrefix(path, module)
@@ -157,7 +168,7 @@ func TestCoordinatorPartsKeepTheirBoundaries(t *testing.T) {
 		if !ok {
 			continue
 		}
-		allowed := slices.Concat(coordinatorLeaves, coordinatorParts[from])
+		allowed := slices.Concat(coordinatorLeaves, coordinatorParts[path.Base(from)])
 		for _, dep := range p.Imports {
 			restricted := strings.HasPrefix(dep, parts) || dep == module+"coordinator" || dep == "github.com/hashicorp/raft"
 			if restricted && !slices.Contains(allowed, path.Base(dep)) {
@@ -306,7 +317,7 @@ func TestNoNewImportablePackage(t *testing.T) {
 
 // Only package launch turns a policy into a sandbox, so that none bypasses the hooks.
 func TestOneLaunchPath(t *testing.T) {
-	const launch = module + "runnerd/internal/launch"
+	const launch = module + "runnerd/internal/exec/launch"
 	found := false
 	for _, p := range packages(t) {
 		if area(p.ImportPath) != "runnerd" {

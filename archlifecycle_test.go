@@ -10,7 +10,7 @@ import (
 
 // The engine calls the instances through an interface, and they never call it.
 func TestKindsDoNotImportTheEngine(t *testing.T) {
-	kinds := []string{"instances", "instancecmd", "ranks", "toolhost"}
+	kinds := []string{"instance/instances", "instance/instancecmd", "exec/ranks", "tools/toolhost"}
 	found := 0
 	for _, p := range packages(t) {
 		if !slices.Contains(kinds, strings.TrimPrefix(p.ImportPath, module+"runnerd/internal/")) {
@@ -18,7 +18,7 @@ func TestKindsDoNotImportTheEngine(t *testing.T) {
 		}
 		found++
 		if slices.Contains(p.Imports, module+"runnerd/execution") {
-			t.Errorf("%s imports the engine; use runnerd/internal/live", p.ImportPath)
+			t.Errorf("%s imports the engine; use runnerd/internal/exec/live", p.ImportPath)
 		}
 	}
 	if found != len(kinds) {
@@ -28,21 +28,18 @@ func TestKindsDoNotImportTheEngine(t *testing.T) {
 
 // instanceParts lists what the parts of an instance must not depend on, even indirectly.
 var instanceParts = map[string][]string{
-	"instances":     {"execution", "internal/launch", "internal/services", "internal/instancehost"},
-	"instancestate": {"internal/instances", "internal/volumes", "internal/groups"},
-	"volumes":       {"internal/instancestate", "internal/groups"},
-	"groups":        {"internal/instancestate", "internal/volumes"},
+	"instances":     {"execution", "internal/exec/launch", "internal/instance/services", "internal/instance/instancehost"},
+	"instancestate": {"internal/instance/instances", "internal/instance/volumes", "internal/instance/groups"},
+	"volumes":       {"internal/instance/instancestate", "internal/instance/groups"},
+	"groups":        {"internal/instance/instancestate", "internal/instance/volumes"},
 }
 
 // A function that submits an execution would hide a dependency on the engine, and would need the execution's type.
 func TestInstancePartsStayApart(t *testing.T) {
-	for _, p := range packages(t) {
-		forbidden := instanceParts[strings.TrimPrefix(p.ImportPath, module+"runnerd/internal/")]
-		if forbidden == nil {
-			continue
-		}
+	for name, forbidden := range instanceParts {
+		p := packageAt(t, "runnerd/internal/instance/"+name)
 		for _, dep := range forbidden {
-			if slices.Contains(p.Deps, module+"runnerd/"+dep) {
+			if slices.Contains(p.Deps, packageAt(t, "runnerd/"+dep).ImportPath) {
 				t.Errorf("%s depends on runnerd/%s", p.Name, dep)
 			}
 		}
@@ -58,10 +55,8 @@ func TestInstancePartsStayApart(t *testing.T) {
 
 func TestAnExecutionsKindIsChosenOnce(t *testing.T) {
 	var files []string
-	for _, p := range packages(t) {
-		if !slices.Contains([]string{"execution", "internal/live", "internal/launch"}, strings.TrimPrefix(p.ImportPath, module+"runnerd/")) {
-			continue
-		}
+	for _, dir := range []string{"execution", "internal/exec/live", "internal/exec/launch"} {
+		p := packageAt(t, "runnerd/"+dir)
 		for _, name := range p.GoFiles {
 			for n := range ast.Preorder(parseSource(t, p.ImportPath, name)) {
 				if test, ok := n.(*ast.BinaryExpr); ok && types.ExprString(test.Y) == "nil" && isKind(test.X) {

@@ -107,7 +107,7 @@ func TestCoordinatorTypesStaySmall(t *testing.T) {
 }
 
 // largeTypes may keep more methods than their limit, but not gain any.
-var largeTypes = map[string]int{"coordinator/internal/routing.Router": 42, "runnerd/journal.Journal": 67, "runnerd/workspace.Workspace": 73}
+var largeTypes = map[string]int{"coordinator/internal/exec/routing.Router": 42, "runnerd/journal.Journal": 67, "runnerd/workspace.Workspace": 73}
 
 // The released methods in forward.go do not count, as long as each only calls another type.
 func TestRunnerTypesStaySmall(t *testing.T) {

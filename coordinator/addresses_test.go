@@ -13,8 +13,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"skerry.internal/coordinator/ca"
-	"skerry.internal/coordinator/internal/consensus"
-	"skerry.internal/coordinator/internal/membership"
+	"skerry.internal/coordinator/internal/cluster/consensus"
+	"skerry.internal/coordinator/internal/cluster/membership"
 	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/internal/testkit/waittest"
 	pki "skerry.internal/proto/identity"

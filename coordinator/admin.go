@@ -8,9 +8,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/coordinator/internal/adminsocket"
-	"skerry.internal/coordinator/internal/gateway"
-	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/access/gateway"
+	"skerry.internal/coordinator/internal/access/rules"
+	"skerry.internal/coordinator/internal/cluster/adminsocket"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )

@@ -7,8 +7,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/access/rules"
 	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"

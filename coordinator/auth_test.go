@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/access/rules"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	"skerry.internal/proto/skerry/peer/v1/peerv1connect"

@@ -10,7 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/config"
-	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

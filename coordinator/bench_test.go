@@ -19,9 +19,9 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/coordinatortest"
-	"skerry.internal/coordinator/internal/consensus"
-	"skerry.internal/coordinator/internal/gateway"
-	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/access/gateway"
+	"skerry.internal/coordinator/internal/access/rules"
+	"skerry.internal/coordinator/internal/cluster/consensus"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"

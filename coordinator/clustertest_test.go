@@ -20,7 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/config"
-	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/coordinator/internal/cluster/consensus"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/internal/testkit/waittest"

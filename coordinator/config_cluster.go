@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/coordinator/internal/consensus"
-	"skerry.internal/coordinator/internal/input"
+	"skerry.internal/coordinator/internal/base/input"
+	"skerry.internal/coordinator/internal/cluster/consensus"
 	"skerry.internal/internal/base/endpoint"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/coordinator/internal/reclaim"
+	"skerry.internal/coordinator/internal/files/reclaim"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

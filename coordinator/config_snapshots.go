@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/coordinator/internal/snapshots"
+	"skerry.internal/coordinator/internal/cluster/snapshots"
 )
 
 // Snapshots schedules backups of the cluster state; see docs/backup.md.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/proto/problem"
 )
 

@@ -1,6 +1,6 @@
 package coordinator
 
-import "skerry.internal/coordinator/internal/consensus"
+import "skerry.internal/coordinator/internal/cluster/consensus"
 
 // ErrRemoved is returned by Serve when this coordinator was removed from its
 // cluster.

@@ -19,7 +19,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/coordinator/internal/cluster/consensus"
 	"skerry.internal/internal/testkit/waittest"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -14,7 +14,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/coordinatortest"
-	"skerry.internal/coordinator/internal/auth"
+	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/internal/testkit/waittest"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/problem"

@@ -12,7 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/coordinator/internal/links"
+	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/internal/telemetry/panics"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/coordinator/internal/consensus"
-	"skerry.internal/coordinator/internal/history"
-	"skerry.internal/coordinator/internal/usage"
+	"skerry.internal/coordinator/internal/access/usage"
+	"skerry.internal/coordinator/internal/cluster/consensus"
+	"skerry.internal/coordinator/internal/instance/history"
 )
 
 // History says how long the records of instances are kept; see docs/faults.md.

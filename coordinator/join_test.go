@@ -14,8 +14,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/access/rules"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/enroll"
 	pki "skerry.internal/proto/identity"

@@ -13,8 +13,8 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/access/rules"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"

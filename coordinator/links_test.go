@@ -9,7 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/coordinator/internal/replication"
+	"skerry.internal/coordinator/internal/files/replication"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/link"
 	skerryv1 "skerry.internal/proto/skerry/v1"

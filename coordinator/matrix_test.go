@@ -17,9 +17,9 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/coordinator/internal/gateway"
-	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/access/gateway"
+	"skerry.internal/coordinator/internal/access/rules"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"

@@ -18,8 +18,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"skerry.internal/config"
-	"skerry.internal/coordinator/internal/consensus"
-	"skerry.internal/coordinator/internal/membership"
+	"skerry.internal/coordinator/internal/cluster/consensus"
+	"skerry.internal/coordinator/internal/cluster/membership"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/testkit/waittest"
 	pki "skerry.internal/proto/identity"

@@ -8,9 +8,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/coordinator/internal/gateway"
-	"skerry.internal/coordinator/internal/links"
-	"skerry.internal/coordinator/internal/spoiled"
+	"skerry.internal/coordinator/internal/access/gateway"
+	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/internal/monitor/spoiled"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/telemetry/waitreason"
 	pki "skerry.internal/proto/identity"

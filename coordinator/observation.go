@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/coordinator/internal/audit"
-	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/coordinator/internal/gateway"
+	"skerry.internal/coordinator/internal/access/audit"
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/access/gateway"
 	"skerry.internal/internal/telemetry/tracing"
 )
 

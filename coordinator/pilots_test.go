@@ -13,8 +13,8 @@ import (
 	"google.golang.org/protobuf/encoding/protodelim"
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/coordinator/internal/membership"
-	"skerry.internal/coordinator/internal/pools"
+	"skerry.internal/coordinator/internal/cluster/membership"
+	"skerry.internal/coordinator/internal/fleet/pools"
 	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/enroll"

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"skerry.internal/coordinator/internal/membership"
+	"skerry.internal/coordinator/internal/cluster/membership"
 )
 
 // watchRaft registers gauges of this coordinator's part in the cluster.

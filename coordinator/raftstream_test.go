@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"skerry.internal/coordinator/internal/consensus"
+	"skerry.internal/coordinator/internal/cluster/consensus"
 	"skerry.internal/internal/testkit/waittest"
 	pki "skerry.internal/proto/identity"
 )

@@ -10,8 +10,8 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/config"
-	"skerry.internal/coordinator/internal/consensus"
-	"skerry.internal/coordinator/internal/snapshots"
+	"skerry.internal/coordinator/internal/cluster/consensus"
+	"skerry.internal/coordinator/internal/cluster/snapshots"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 

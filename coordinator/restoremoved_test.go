@@ -8,7 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/coordinator/internal/replication"
+	"skerry.internal/coordinator/internal/files/replication"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"

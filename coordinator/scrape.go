@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
-	"skerry.internal/coordinator/internal/rules"
-	"skerry.internal/coordinator/internal/scrape"
+	"skerry.internal/coordinator/internal/access/rules"
+	"skerry.internal/coordinator/internal/monitor/scrape"
 	"skerry.internal/internal/telemetry/exposition"
 )
 

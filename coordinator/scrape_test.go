@@ -7,7 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/coordinator/internal/rules"
+	"skerry.internal/coordinator/internal/access/rules"
 	"skerry.internal/internal/api/tokenrole"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -11,8 +11,8 @@ import (
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/coordinator/internal/auth"
-	"skerry.internal/coordinator/internal/gateway"
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/access/gateway"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"

@@ -10,8 +10,8 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/coordinator/internal/inbox"
-	"skerry.internal/coordinator/internal/transfer"
+	"skerry.internal/coordinator/internal/exec/inbox"
+	"skerry.internal/coordinator/internal/files/transfer"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"

@@ -9,7 +9,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/internal/linux/hostbind"
-	"skerry.internal/runnerd/internal/binds"
+	"skerry.internal/runnerd/internal/host/binds"
 )
 
 // Binds says which of their own directories the users of skerry docker can mount; see docs/bind-mounts.md.

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"skerry.internal/internal/base/dirlock"
-	"skerry.internal/runnerd/internal/owner"
+	"skerry.internal/runnerd/internal/cluster/owner"
 	"skerry.internal/runnerd/journal"
 )
 

@@ -15,8 +15,8 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/userns"
-	"skerry.internal/runnerd/internal/images"
-	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/image/images"
+	"skerry.internal/runnerd/internal/image/imagestore"
 )
 
 // Images configures the images of instances and commands; see docs/images.md.

@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/internal/base/pause"
-	"skerry.internal/runnerd/internal/health"
+	"skerry.internal/runnerd/internal/host/health"
 )
 
 // pilotPatience is how long a leaving pilot waits for its disk, so that it can hand its data over.

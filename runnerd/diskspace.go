@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/base/ballast"
-	"skerry.internal/runnerd/internal/diskuse"
+	"skerry.internal/runnerd/internal/disk/diskuse"
 	"skerry.internal/runnerd/outputs"
 	"skerry.internal/runnerd/upkeep"
 )

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/config"
-	"skerry.internal/runnerd/internal/launch"
+	"skerry.internal/runnerd/internal/exec/launch"
 )
 
 // warnings describes settings that are valid but probably not what was meant.

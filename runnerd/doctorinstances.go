@@ -8,8 +8,8 @@ import (
 
 	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/internal/linux/layer"
-	"skerry.internal/runnerd/internal/hostlimits"
-	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/host/hostlimits"
+	"skerry.internal/runnerd/internal/instance/instances"
 	"skerry.internal/sandbox"
 )
 

@@ -16,7 +16,7 @@ import (
 	"skerry.internal/internal/telemetry/redact"
 	"skerry.internal/npu"
 	"skerry.internal/runnerd/devices"
-	"skerry.internal/runnerd/internal/acceptance"
+	"skerry.internal/runnerd/internal/device/acceptance"
 	"skerry.internal/sandbox"
 )
 

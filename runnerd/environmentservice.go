@@ -13,7 +13,7 @@ import (
 	"skerry.internal/envmgr/rlang"
 	"skerry.internal/proto/ids"
 	"skerry.internal/runnerd/environments"
-	"skerry.internal/runnerd/internal/programs"
+	"skerry.internal/runnerd/internal/environment/programs"
 	"skerry.internal/runnerd/workspace"
 )
 

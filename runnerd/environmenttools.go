@@ -10,7 +10,7 @@ import (
 	"syscall"
 
 	"skerry.internal/internal/linux/hostprobe"
-	"skerry.internal/runnerd/internal/programs"
+	"skerry.internal/runnerd/internal/environment/programs"
 )
 
 // packageTools returns uv and the conda program, as configured or as found on the host.

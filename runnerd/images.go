@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"skerry.internal/config"
-	"skerry.internal/runnerd/internal/images"
+	"skerry.internal/runnerd/internal/image/images"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/containerd"
 )

@@ -13,9 +13,9 @@ import (
 	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/instancefiles"
-	"skerry.internal/runnerd/internal/instances"
-	"skerry.internal/runnerd/internal/services"
+	"skerry.internal/runnerd/internal/instance/instancefiles"
+	"skerry.internal/runnerd/internal/instance/instances"
+	"skerry.internal/runnerd/internal/instance/services"
 	"skerry.internal/sandbox/supervisor"
 )
 

@@ -17,7 +17,7 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
-	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instance/instances"
 )
 
 // attach is called by the coordinator before any other call of a link. A runner

@@ -7,10 +7,10 @@ import (
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/userns"
 	"skerry.internal/runnerd/environments"
-	"skerry.internal/runnerd/internal/cleaners"
-	"skerry.internal/runnerd/internal/imagestore"
-	"skerry.internal/runnerd/internal/instances"
-	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/disk/cleaners"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/image/imagestore"
+	"skerry.internal/runnerd/internal/instance/instances"
 )
 
 // mounts implements live.Mounts.

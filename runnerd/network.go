@@ -11,7 +11,7 @@ import (
 	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/internal/format/textfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/launch"
+	"skerry.internal/runnerd/internal/exec/launch"
 	"skerry.internal/sandbox/egress"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"skerry.internal/config"
-	"skerry.internal/runnerd/internal/launch"
+	"skerry.internal/runnerd/internal/exec/launch"
 )
 
 func load(t *testing.T, yaml string) (Config, error) {

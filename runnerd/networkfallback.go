@@ -9,7 +9,7 @@ import (
 	"skerry.internal/internal/base/netfallback"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/toolhost"
+	"skerry.internal/runnerd/internal/tools/toolhost"
 	"skerry.internal/runnerd/rpc"
 	"skerry.internal/sandbox"
 )

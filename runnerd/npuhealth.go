@@ -11,7 +11,7 @@ import (
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/npu"
 	"skerry.internal/npu/tool"
-	"skerry.internal/runnerd/internal/pidorigin"
+	"skerry.internal/runnerd/internal/device/pidorigin"
 )
 
 // NPUHealth says how busy and broken devices are treated.

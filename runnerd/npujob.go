@@ -10,7 +10,7 @@ import (
 
 	"skerry.internal/npu"
 	"skerry.internal/npu/ascend"
-	"skerry.internal/runnerd/internal/gres"
+	"skerry.internal/runnerd/internal/device/gres"
 )
 
 // ForJob returns n restricted to the count devices of the batch job that this

@@ -7,7 +7,7 @@ import (
 	"skerry.internal/config"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/allocation"
+	"skerry.internal/runnerd/internal/cluster/allocation"
 )
 
 // Pilot configures a runner that a pool starts as a batch job; see docs/pools.md.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"skerry.internal/config"
-	"skerry.internal/runnerd/internal/launch"
+	"skerry.internal/runnerd/internal/exec/launch"
 )
 
 // Project is the host identity of a project's commands; see docs/volumes.md.

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/proto/ids"
-	"skerry.internal/runnerd/internal/rankcopy"
+	"skerry.internal/runnerd/internal/exec/rankcopy"
 	"skerry.internal/runnerd/workspace"
 )
 

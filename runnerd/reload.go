@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"skerry.internal/config"
-	"skerry.internal/runnerd/internal/imagestore"
-	"skerry.internal/runnerd/internal/launch"
+	"skerry.internal/runnerd/internal/exec/launch"
+	"skerry.internal/runnerd/internal/image/imagestore"
 	"skerry.internal/runnerd/rpc"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"

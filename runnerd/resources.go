@@ -8,7 +8,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/hostmemory"
+	"skerry.internal/runnerd/internal/host/hostmemory"
 )
 
 // Resources says what commands may request.

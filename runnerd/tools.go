@@ -10,7 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/proto/problem"
-	"skerry.internal/runnerd/internal/toolhost"
+	"skerry.internal/runnerd/internal/tools/toolhost"
 )
 
 // Tools configures the services behind the optional toolsets; see docs/toolsets.md.

@@ -10,7 +10,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/internal/api/toolspec"
-	"skerry.internal/runnerd/internal/toolhost"
+	"skerry.internal/runnerd/internal/tools/toolhost"
 )
 
 // ModelTools configures the model behind subagents and evolve runs; see docs/subagents.md.

@@ -12,7 +12,7 @@ import (
 	"skerry.internal/config"
 	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/proto/problem"
-	"skerry.internal/runnerd/internal/toolhost"
+	"skerry.internal/runnerd/internal/tools/toolhost"
 	"skerry.internal/sandbox"
 )
 

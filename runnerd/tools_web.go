@@ -11,7 +11,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/internal/api/toolspec"
-	"skerry.internal/runnerd/internal/toolhost"
+	"skerry.internal/runnerd/internal/tools/toolhost"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/egress"
 )

@@ -1,6 +1,6 @@
 package placement
 
-import "skerry.internal/coordinator/internal/fit"
+import "skerry.internal/coordinator/internal/fleet/fit"
 
 type (
 	// Runner is what is known of one. Slices and maps are only read.

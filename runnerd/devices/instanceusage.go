@@ -6,7 +6,7 @@ import (
 	"time"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/meter"
+	"skerry.internal/runnerd/internal/exec/meter"
 	"skerry.internal/runnerd/journal"
 )
 

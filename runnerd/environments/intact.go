@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"skerry.internal/cas"
-	"skerry.internal/runnerd/internal/cleaners"
+	"skerry.internal/runnerd/internal/disk/cleaners"
 )
 
 // shownTree is what is known of a revision's published directory.

@@ -14,7 +14,7 @@ import (
 	"skerry.internal/envmgr"
 	"skerry.internal/proto/ids"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/cleaners"
+	"skerry.internal/runnerd/internal/disk/cleaners"
 	"skerry.internal/runnerd/journal"
 	"skerry.internal/runnerd/workspace"
 )

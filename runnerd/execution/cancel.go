@@ -13,8 +13,8 @@ import (
 	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/live"
-	"skerry.internal/runnerd/internal/supervised"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/exec/supervised"
 )
 
 // Cancel asks for the end of an execution; Await tells when it has come.

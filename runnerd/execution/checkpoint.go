@@ -8,7 +8,7 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/runnerd/workspace"
 )
 

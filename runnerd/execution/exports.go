@@ -1,9 +1,9 @@
 package execution
 
 import (
-	"skerry.internal/runnerd/internal/live"
-	"skerry.internal/runnerd/internal/portforward"
-	"skerry.internal/runnerd/internal/ranks"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/exec/portforward"
+	"skerry.internal/runnerd/internal/exec/ranks"
 	"skerry.internal/sandbox/supervisor"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/live"
-	"skerry.internal/runnerd/internal/supervised"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/exec/supervised"
 )
 
 func TestCutOffDetailNamesTheCause(t *testing.T) {

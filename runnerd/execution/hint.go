@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/hint"
-	"skerry.internal/runnerd/internal/live"
-	"skerry.internal/runnerd/internal/shell"
+	"skerry.internal/runnerd/internal/exec/hint"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/exec/shell"
 	"skerry.internal/sandbox"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"sync/atomic"
 
-	"skerry.internal/runnerd/internal/instancecmd"
-	"skerry.internal/runnerd/internal/live"
-	"skerry.internal/runnerd/internal/portforward"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/exec/portforward"
+	"skerry.internal/runnerd/internal/instance/instancecmd"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
 )

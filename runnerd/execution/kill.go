@@ -5,8 +5,8 @@ import (
 
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/exitcause"
-	"skerry.internal/runnerd/internal/live"
-	"skerry.internal/runnerd/internal/supervised"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/exec/supervised"
 	"skerry.internal/sandbox/supervisor"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"skerry.internal/internal/format/termtext"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/live"
-	"skerry.internal/runnerd/internal/ranks"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/exec/ranks"
 	"skerry.internal/sandbox/supervisor"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/sandbox/supervisor"
 )
 

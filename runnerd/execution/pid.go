@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/instancecmd"
-	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/instance/instancecmd"
 )
 
 // endedSearch limits how many of an agent's latest records are searched for a pid.

@@ -4,10 +4,10 @@ import (
 	"log/slog"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/instancecmd"
-	"skerry.internal/runnerd/internal/live"
-	"skerry.internal/runnerd/internal/ranks"
-	"skerry.internal/runnerd/internal/supervised"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/exec/ranks"
+	"skerry.internal/runnerd/internal/exec/supervised"
+	"skerry.internal/runnerd/internal/instance/instancecmd"
 	"skerry.internal/runnerd/workspace"
 )
 

@@ -12,7 +12,7 @@ import (
 	"skerry.internal/internal/api/everybody"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/runnerd/journal"
 )
 

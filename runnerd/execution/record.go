@@ -13,8 +13,8 @@ import (
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/base/retry"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/health"
-	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/host/health"
 	"skerry.internal/runnerd/workspace"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"skerry.internal/internal/api/ending"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/health"
+	"skerry.internal/runnerd/internal/host/health"
 )
 
 func TestI12ResultThatTheDiskCannotRecordIsFailed(t *testing.T) {

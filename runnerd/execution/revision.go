@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
 )

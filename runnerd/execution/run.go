@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
 )

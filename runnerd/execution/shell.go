@@ -7,8 +7,8 @@ import (
 
 	"skerry.internal/internal/format/skillpack"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/live"
-	"skerry.internal/runnerd/internal/shell"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/exec/shell"
 	"skerry.internal/sandbox"
 )
 

@@ -8,7 +8,7 @@ import (
 	"skerry.internal/internal/telemetry/traceparent"
 	"skerry.internal/internal/telemetry/tracing"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/exec/live"
 )
 
 // SetTracer turns tracing on, unless t is nil. Call it before Recover.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/live"
-	"skerry.internal/runnerd/internal/meter"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/exec/meter"
 	"skerry.internal/sandbox/supervisor"
 )
 

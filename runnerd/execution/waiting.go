@@ -3,7 +3,7 @@ package execution
 import (
 	"skerry.internal/internal/telemetry/waitreason"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/exec/live"
 )
 
 // waitReasons returns a reason for each queued execution. A gang counts once, on the runner of its rank 0.

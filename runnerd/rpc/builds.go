@@ -8,7 +8,7 @@ import (
 	"skerry.internal/internal/api/buildrecord"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/builds"
+	"skerry.internal/runnerd/internal/image/builds"
 )
 
 // buildCalls is BuildService.

@@ -17,7 +17,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/internal/instance/instancestate"
 	"skerry.internal/runnerd/workspace"
 )
 

@@ -15,7 +15,7 @@ import (
 	"skerry.internal/internal/format/depfile"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/pyproject"
+	"skerry.internal/runnerd/internal/environment/pyproject"
 	"skerry.internal/runnerd/workspace"
 )
 

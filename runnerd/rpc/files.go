@@ -15,8 +15,8 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/rankcopy"
-	"skerry.internal/runnerd/internal/skillsets"
+	"skerry.internal/runnerd/internal/exec/rankcopy"
+	"skerry.internal/runnerd/internal/tools/skillsets"
 	"skerry.internal/runnerd/workspace"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/rankcopy"
+	"skerry.internal/runnerd/internal/exec/rankcopy"
 	"skerry.internal/runnerd/transfer"
 )
 

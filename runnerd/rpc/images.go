@@ -11,7 +11,7 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/image/imagestore"
 	"skerry.internal/runnerd/transfer"
 )
 

@@ -10,8 +10,8 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/instances"
-	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/internal/instance/instances"
+	"skerry.internal/runnerd/internal/instance/instancestate"
 )
 
 // applyChips sets the chips that an instance holds. A kind without any only checks that the runner has it.

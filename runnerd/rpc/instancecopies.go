@@ -13,7 +13,7 @@ import (
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/instancefiles"
+	"skerry.internal/runnerd/internal/instance/instancefiles"
 )
 
 func (s instanceFiles) readCopy(ctx context.Context, h http.Header, q *skerryv1.DownloadInstanceFileRequest, out io.Writer) error {

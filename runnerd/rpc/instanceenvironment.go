@@ -8,8 +8,8 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/instances"
-	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/internal/instance/instances"
+	"skerry.internal/runnerd/internal/instance/instancestate"
 )
 
 // maxOutdated limits the instances that the result of a change names.

@@ -6,7 +6,7 @@ import (
 	"connectrpc.com/connect"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instance/instances"
 )
 
 // instanceHistory implements RunnerHistoryService. instances may be nil.

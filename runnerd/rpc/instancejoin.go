@@ -4,7 +4,7 @@ import (
 	"net/http"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/groupspec"
+	"skerry.internal/runnerd/internal/instance/groupspec"
 )
 
 // applyJoin completes a spec from the instance that it joins, if it names one.

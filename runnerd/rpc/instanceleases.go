@@ -18,10 +18,10 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/instancecmd"
-	"skerry.internal/runnerd/internal/instances"
-	"skerry.internal/runnerd/internal/leases"
-	"skerry.internal/runnerd/internal/live"
+	"skerry.internal/runnerd/internal/device/leases"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/instance/instancecmd"
+	"skerry.internal/runnerd/internal/instance/instances"
 	"skerry.internal/sandbox"
 )
 

@@ -10,8 +10,8 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/healthcheck"
-	"skerry.internal/runnerd/internal/instancestate"
+	"skerry.internal/runnerd/internal/instance/healthcheck"
+	"skerry.internal/runnerd/internal/instance/instancestate"
 )
 
 // mainProcess checks a spec's main process, as far as that needs no image.

@@ -9,8 +9,8 @@ import (
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/groupspec"
-	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instance/groupspec"
+	"skerry.internal/runnerd/internal/instance/instances"
 )
 
 // connectInstance needs a token that may use both the old and the new policy.

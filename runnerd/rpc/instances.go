@@ -15,9 +15,9 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/instances"
-	"skerry.internal/runnerd/internal/instancestate"
-	"skerry.internal/runnerd/internal/services"
+	"skerry.internal/runnerd/internal/instance/instances"
+	"skerry.internal/runnerd/internal/instance/instancestate"
+	"skerry.internal/runnerd/internal/instance/services"
 	"skerry.internal/runnerd/workspace"
 )
 

@@ -11,7 +11,7 @@ import (
 	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/instancefiles"
+	"skerry.internal/runnerd/internal/instance/instancefiles"
 )
 
 // GrepInstanceFiles implements InstanceSearchService.

@@ -22,9 +22,9 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/groupspec"
-	"skerry.internal/runnerd/internal/instances"
-	"skerry.internal/runnerd/internal/profilespec"
+	"skerry.internal/runnerd/internal/instance/groupspec"
+	"skerry.internal/runnerd/internal/instance/instances"
+	"skerry.internal/runnerd/internal/instance/profilespec"
 	"skerry.internal/sandbox"
 )
 

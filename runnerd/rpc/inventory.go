@@ -9,8 +9,8 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/damage"
-	"skerry.internal/runnerd/internal/toolhost"
+	"skerry.internal/runnerd/internal/disk/damage"
+	"skerry.internal/runnerd/internal/tools/toolhost"
 )
 
 // inventory is what the runner reports to placement.

@@ -7,7 +7,7 @@ import (
 
 	"skerry.internal/internal/api/instancerecord"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instance/instances"
 )
 
 // namedVolumes implements NamedVolumeService.

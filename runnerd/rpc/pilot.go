@@ -12,8 +12,8 @@ import (
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/allocation"
-	"skerry.internal/runnerd/internal/health"
+	"skerry.internal/runnerd/internal/cluster/allocation"
+	"skerry.internal/runnerd/internal/host/health"
 	"skerry.internal/runnerd/journal"
 )
 

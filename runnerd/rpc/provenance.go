@@ -10,7 +10,7 @@ import (
 	"skerry.internal/envmgr"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/recipe"
+	"skerry.internal/runnerd/internal/files/recipe"
 	"skerry.internal/runnerd/workspace"
 )
 

@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/hostmemory"
+	"skerry.internal/runnerd/internal/host/hostmemory"
 )
 
 // roomEvery is how old the room that is told may be: it changes all the time, and

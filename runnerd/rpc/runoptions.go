@@ -16,10 +16,10 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/allocation"
-	"skerry.internal/runnerd/internal/imagestore"
-	"skerry.internal/runnerd/internal/instances"
-	"skerry.internal/runnerd/internal/skillsets"
+	"skerry.internal/runnerd/internal/cluster/allocation"
+	"skerry.internal/runnerd/internal/image/imagestore"
+	"skerry.internal/runnerd/internal/instance/instances"
+	"skerry.internal/runnerd/internal/tools/skillsets"
 	"skerry.internal/runnerd/workspace"
 )
 

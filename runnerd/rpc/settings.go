@@ -6,7 +6,7 @@ import (
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/imagestore"
+	"skerry.internal/runnerd/internal/image/imagestore"
 )
 
 // settings are the fields of Config that Reconfigure changes.

@@ -8,7 +8,7 @@ import (
 	"skerry.internal/internal/format/skillpack"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/skillsets"
+	"skerry.internal/runnerd/internal/tools/skillsets"
 	"skerry.internal/runnerd/workspace"
 )
 

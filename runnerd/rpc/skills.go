@@ -18,7 +18,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	keeper "skerry.internal/runnerd/artifacts"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/skillsets"
+	"skerry.internal/runnerd/internal/tools/skillsets"
 	"skerry.internal/runnerd/transfer"
 )
 

@@ -8,7 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/move"
+	"skerry.internal/runnerd/internal/files/move"
 	"skerry.internal/runnerd/transfer"
 	"skerry.internal/runnerd/workspace"
 )

@@ -8,7 +8,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/instances"
+	"skerry.internal/runnerd/internal/instance/instances"
 )
 
 // usageCalls is UsageControlService.

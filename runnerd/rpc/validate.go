@@ -19,7 +19,7 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/runnerd/internal/shell"
+	"skerry.internal/runnerd/internal/exec/shell"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox"
 )

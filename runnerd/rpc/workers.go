@@ -6,7 +6,7 @@ import (
 	"connectrpc.com/connect"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/toolhost"
+	"skerry.internal/runnerd/internal/tools/toolhost"
 	"skerry.internal/runnerd/workspace"
 )
 

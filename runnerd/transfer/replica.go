@@ -12,7 +12,7 @@ import (
 	"skerry.internal/cas/peer"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/bundle"
+	"skerry.internal/runnerd/internal/files/bundle"
 	"skerry.internal/runnerd/workspace"
 )
 

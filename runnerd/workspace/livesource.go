@@ -14,7 +14,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/proto/problem"
-	"skerry.internal/runnerd/internal/livetree"
+	"skerry.internal/runnerd/internal/files/livetree"
 )
 
 // liveBuffer is how much of a live file is read in one call.

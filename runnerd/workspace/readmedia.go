@@ -8,7 +8,7 @@ import (
 	"skerry.internal/internal/api/mediahandle"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/media"
+	"skerry.internal/runnerd/internal/tools/media"
 )
 
 // Read returns the page of text or the media that req selects. Its limit must be set.

@@ -1,0 +1,123 @@
+package routing
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/internal/api/action"
+	"skerry.internal/internal/base/starter"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// environmentID converts the id or name of an existing environment to an id. A name
+// is looked up on the caller's usual runner, and then among its own environments
+// on its other runners.
+func (c environmentRouter) environmentID(ctx context.Context, field, text string) (string, error) {
+	if !isEnvironmentName(text) {
+		return ownEnvironment(ctx, text), nil
+	}
+	env, err := c.environmentNamed(ctx, field, text, "")
+	return env.GetId(), err
+}
+
+// usedEnvironmentID is environmentID for a call that runs where w says. It starts
+// to build a starter base that is missing there.
+func (c environmentRouter) usedEnvironmentID(ctx context.Context, field, text string, w Request) (string, error) {
+	if !isEnvironmentName(text) {
+		return ownEnvironment(ctx, text), nil
+	}
+	to, err := c.Router.routeRunner(ctx, w)
+	if err != nil {
+		return "", err
+	}
+	env, err := c.environmentNamed(ctx, field, text, w.runner)
+	unbuilt := env.GetShared() && env.GetHead() == "" || problem.Of(err).GetReason() == problem.NotFound
+	if !unbuilt || !starter.Is(text) {
+		return env.GetId(), err
+	}
+	res, err := begun(ctx, c.Router, to, "", &skerryv1.CreateEnvironmentRequest{Name: text, WaitMs: proto.Uint32(0)}, to.Link.Environments.CreateEnvironment)
+	if problem.Of(err).GetField() == "language" { // a runner without starter bases
+		return "", problem.Missing(field, "no such environment: upgrade runner %s to use starter bases", to.Link.Name)
+	}
+	if err != nil {
+		return "", moveField(err, field)
+	}
+	return res.Msg.GetEnvironment().GetId(), nil
+}
+
+func isEnvironmentName(text string) bool {
+	_, notEnvironment := ids.Parse(ids.Environment, text)
+	_, notRevision := ids.Parse(ids.Revision, text)
+	return text != "" && notEnvironment != nil && notRevision != nil
+}
+
+// environmentNamed searches one runner, or all of the caller's if runner is empty.
+func (c environmentRouter) environmentNamed(ctx context.Context, field, name, runner string) (*skerryv1.Environment, error) {
+	id, view := auth.Caller(ctx), c.Router.Store.Read()
+	first := cmp.Or(runner, usualRunner(view, id))
+	if first != "" {
+		if own, base, err := c.environmentsNamed(ctx, first, name); err != nil || own != nil || base != nil {
+			return cmp.Or(own, base), err
+		}
+	}
+	var found *skerryv1.Environment
+	for _, ws := range view.WorkspacesOfAgent(id.Subject) {
+		if runner != "" || ws.GetRunner() == first || !id.Allows(ws.GetRunner()) || starter.Is(name) {
+			continue
+		}
+		own, _, err := c.environmentsNamed(ctx, ws.GetRunner(), name)
+		if err != nil {
+			return nil, err
+		}
+		if own != nil && found != nil {
+			return nil, problem.Invalid(field, "use its id", "%q is %s on runner %s and %s on runner %s", name, found.GetId(), found.GetRunner(), own.GetId(), own.GetRunner())
+		}
+		found = cmp.Or(found, own)
+	}
+	if found == nil {
+		missing := problem.Missing(field, "no such environment")
+		return nil, missing.Suggest("check the name with %s", action.ListEnvironments)
+	}
+	return found, nil
+}
+
+// environmentsNamed returns the caller's environment and the base with this name on
+// a runner. Of several bases, the newest that is ready counts.
+func (c environmentRouter) environmentsNamed(ctx context.Context, runner, name string) (own, base *skerryv1.Environment, err error) {
+	res, err := c.listEnvironments(ctx, runner)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, e := range res.Msg.GetEnvironments() {
+		switch {
+		case !strings.EqualFold(e.GetName(), name):
+		case e.GetAgent() == auth.Caller(ctx).Subject:
+			own = e
+		case e.GetShared() && (e.GetHead() != "" || base.GetHead() == ""):
+			base = e
+		}
+	}
+	return own, base, nil
+}
+
+func (c environmentRouter) listEnvironments(ctx context.Context, runner string) (*connect.Response[skerryv1.ListEnvironmentsResponse], error) {
+	if ws := c.Router.Store.Read().WorkspaceOf(auth.Caller(ctx).Subject, runner); ws != nil {
+		ws, err := c.Router.Admit(ctx, ws)
+		if err = cmp.Or(err, Usable(ws)); err != nil {
+			return nil, err
+		}
+		runner = ws.GetRunner()
+	}
+	to, err := c.Router.reachRunner(ctx, runner)
+	if err != nil {
+		return nil, err
+	}
+	return Forward(ctx, to, &skerryv1.ListEnvironmentsRequest{Runner: runner}, to.Link.Environments.ListEnvironments, Reads)
+}

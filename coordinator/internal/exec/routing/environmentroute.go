@@ -1,0 +1,119 @@
+package routing
+
+import (
+	"cmp"
+	"context"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/action"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+)
+
+// environmentRouter resolves the names and ids of environments to their runners.
+type environmentRouter struct{ Router *Router }
+
+func (c *Router) environments() environmentRouter { return environmentRouter{c} }
+
+// routeByID finds the runner of an environment or a revision: the one
+// that its workspace moved to, or else the one whose number the id carries. Ids
+// that are malformed, or of runners that are unknown or not for the token, all get
+// the same error.
+func (c environmentRouter) routeByID(ctx context.Context, kind ids.Kind, field, text string) (Target, error) {
+	missing := problem.Missing(field, "no such %s", map[ids.Kind]string{ids.Environment: "environment", ids.Revision: "revision"}[kind])
+	switch kind {
+	case ids.Environment:
+		missing = missing.Suggest("choose a name or ID from %s", action.ListEnvironments)
+	case ids.Revision:
+		missing = missing.Suggest("use an ID (rev_...) from %s", action.ListRevisions)
+	}
+	id, err := ids.Parse(kind, text)
+	if err != nil {
+		return Target{}, missing
+	}
+	runner, err := c.environmentHome(ctx, text, c.Router.Store.Read().RunnerByNumber(id.Runner()).GetName())
+	if err != nil {
+		return Target{}, err
+	}
+	if runner == "" || !auth.Caller(ctx).Allows(runner) {
+		return Target{}, missing
+	}
+	return c.Router.reachRunner(ctx, runner)
+}
+
+// environmentHome returns the runner that has an environment or revision that was
+// created on origin. It fails if the caller's workspace there is lost or moving.
+func (c environmentRouter) environmentHome(ctx context.Context, id, origin string) (string, error) {
+	view, agent := c.Router.Store.Read(), auth.Caller(ctx).Subject
+	// Ids are recorded at the end of a move, so wait for one that may carry this id.
+	ws := view.WorkspaceWith(id)
+	if ws == nil {
+		ws = view.WorkspaceOf(agent, origin)
+	}
+	if ws == nil {
+		ws = movedFrom(view, agent, origin)
+	}
+	if ws == nil && (origin == "" || view.PoolRunner(origin)) {
+		ws = view.Pooled(agent)
+	}
+	if ws.GetAgent() == agent {
+		ws, err := c.Router.Admit(ctx, ws)
+		if err = cmp.Or(err, Usable(ws)); err != nil {
+			return "", err
+		}
+	}
+	if ws := c.Router.Store.Read().WorkspaceWith(id); ws != nil {
+		return ws.GetRunner(), nil
+	}
+	return origin, nil
+}
+
+// movedFrom returns an agent's workspace that left a runner, unless the agent has
+// another one there.
+func movedFrom(view state.Reader, agent, runner string) *raftlogv1.Workspace {
+	if view.WorkspaceOf(agent, runner) != nil {
+		return nil
+	}
+	if b := view.BranchOf(agent, runner); b != nil {
+		return view.Workspace(b.GetWorkspace())
+	}
+	// A workspace that its runner lost leaves no branch.
+	for _, ws := range view.WorkspacesOfAgent(agent) {
+		if id, err := ids.Parse(ids.Workspace, ws.GetId()); err == nil && id.Runner() == view.Runner(runner).GetNumber() {
+			return ws
+		}
+	}
+	return nil
+}
+
+// environmentRunner is where a command that uses an environment runs. named is
+// the runner that the call names; "" for none.
+func (c environmentRouter) environmentRunner(ctx context.Context, id, named string) (string, error) {
+	const field = "options.environmentId"
+	to, err := c.routeByID(ctx, ids.Environment, field, id)
+	if err != nil {
+		return "", err
+	}
+	at := to.Workspace.GetRunner()
+	if named != "" && named != at {
+		return "", problem.Invalid(field, "leave the runner out, or use an environment of "+named, "the environment is on runner %q", at)
+	}
+	if ws := movedFrom(c.Router.Store.Read(), auth.Caller(ctx).Subject, at); ws != nil && named == "" {
+		return "", problem.Invalid(field, "ship the environment to "+ws.GetRunner()+", or name runner "+at+" to start a new, empty workspace there",
+			"the workspace moved to runner %q, and this environment of runner %q did not move with it", ws.GetRunner(), at)
+	}
+	return at, nil
+}
+
+// findEnvironment returns an environment's id and runner, and leaves the gate again.
+func (c environmentRouter) findEnvironment(ctx context.Context, field, text string) (id, runner string, err error) {
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	if id, err = c.environmentID(ctx, field, text); err != nil {
+		return "", "", err
+	}
+	to, err := c.routeByID(ctx, ids.Environment, field, id)
+	return id, to.Workspace.GetRunner(), err
+}

@@ -1,0 +1,77 @@
+package routing
+
+import (
+	"cmp"
+	"context"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/base/statestore"
+	"skerry.internal/proto/ids"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// EnvironmentService implements skerry.v1.EnvironmentService: it routes by the runner that an id
+// carries, and the runner does the work and knows whose an environment is.
+type EnvironmentService struct {
+	rpc.UnimplementedEnvironmentServiceHandler // forwarded by rule
+	Store                                      statestore.Store
+	Grants                                     grants
+	Router                                     *Router
+	Launcher                                   *Launcher
+}
+
+func begun[Req, Res any](ctx context.Context, c *Router, to Target, key string, msg *Req, call unary[Req, Res]) (*connect.Response[Res], error) {
+	end, err := c.beginStart(&to, key != "")
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	return Forward(ctx, to, msg, call, ByKey(key))
+}
+
+// ListEnvironments implements EnvironmentServiceHandler. An agent that has no
+// runner yet has no environments.
+func (s *EnvironmentService) ListEnvironments(ctx context.Context, req *connect.Request[skerryv1.ListEnvironmentsRequest]) (*connect.Response[skerryv1.ListEnvironmentsResponse], error) {
+	id, view, name := auth.Caller(ctx), s.Store.Read(), req.Msg.GetRunner()
+	if name != "" && !id.Allows(name) {
+		return nil, id.OutOfScope(name, "runner")
+	}
+	name = cmp.Or(name, usualRunner(view, id))
+	if name == "" {
+		return connect.NewResponse(&skerryv1.ListEnvironmentsResponse{}), nil
+	}
+	if ws := view.Pooled(id.Subject); ws != nil && namesPool(view, name) {
+		name = ws.GetRunner()
+	}
+	if view.Runner(name) == nil {
+		return nil, UnknownRunner(view, id, name, "runner")
+	}
+	return s.Router.environments().listEnvironments(ctx, name)
+}
+
+// CreateEnvironment implements EnvironmentServiceHandler.
+func (s *EnvironmentService) CreateEnvironment(ctx context.Context, req *connect.Request[skerryv1.CreateEnvironmentRequest]) (*connect.Response[skerryv1.CreateEnvironmentResponse], error) {
+	if err := s.Launcher.Prepare(ctx, req.Msg.GetRunner()); err != nil {
+		return nil, err
+	}
+	w := Request{runner: req.Msg.GetRunner(), field: "runner", executes: true}
+	base, err := s.Router.environments().usedEnvironmentID(ctx, "base", req.Msg.GetBase(), w)
+	if err != nil {
+		return nil, err
+	}
+	if req.Msg.Base = base; base != "" && w.runner == "" {
+		to, err := s.Router.environments().routeByID(ctx, ids.Environment, "base", base)
+		if err != nil {
+			return nil, err
+		}
+		w.runner = to.Workspace.GetRunner()
+	}
+	to, err := s.Router.routeRunner(ctx, w)
+	if err != nil {
+		return nil, err
+	}
+	return begun(ctx, s.Router, to, req.Msg.GetIdempotencyKey(), req.Msg, to.Link.Environments.CreateEnvironment)
+}

@@ -1,0 +1,163 @@
+package routing
+
+import (
+	"cmp"
+	"context"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/base/rpcerr"
+	"skerry.internal/coordinator/internal/base/statestore"
+	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// NPUService implements skerry.v1.NPUService: it routes, by runner or by the runner that a job's id
+// carries.
+type NPUService struct {
+	rpc.UnimplementedNPUServiceHandler // forwarded by rule
+	Store                              statestore.Store
+	Links                              links.Directory
+	Router                             *Router
+	Executions                         ExecutionRouter
+	Launcher                           *Launcher
+}
+
+// deviceRunner is a target on the named runner, else on the one that the agent
+// uses, else on the first with devices; none at all: ok is false.
+func (c *Router) deviceRunner(ctx context.Context, name string) (to Target, ok bool, err error) {
+	id, view := auth.Caller(ctx), c.Store.Read()
+	if name != "" && !id.Allows(name) {
+		return Target{}, false, id.OutOfScope(name, "runner")
+	}
+	name = cmp.Or(name, usualRunner(view, id))
+	if name == "" {
+		for _, r := range view.Runners() {
+			if l := c.Links.Get(r.GetName()); l != nil && id.Allows(r.GetName()) && len(l.Inventory().Devices) > 0 {
+				name = r.GetName()
+				break
+			}
+		}
+	}
+	if name == "" {
+		return Target{}, false, nil
+	}
+	if view.Runner(name) == nil {
+		return Target{}, false, UnknownRunner(view, id, name, "runner")
+	}
+	to, err = c.reachRunner(ctx, name)
+	return to, true, err
+}
+
+// onDevices asks the runner that deviceRunner finds; without one the answer is empty.
+func onDevices[Req, Res any](ctx context.Context, c *Router, runner string, msg *Req,
+	call func(rpc.NPUServiceClient, context.Context, *connect.Request[Req]) (*connect.Response[Res], error)) (*connect.Response[Res], error) {
+	to, ok, err := c.deviceRunner(ctx, runner)
+	if err != nil {
+		return nil, err
+	}
+	if !ok {
+		return connect.NewResponse(new(Res)), nil
+	}
+	return Forward(ctx, to, msg, func(ctx context.Context, req *connect.Request[Req]) (*connect.Response[Res], error) {
+		return call(to.Link.NPU, ctx, req)
+	}, Reads)
+}
+
+// ListDevices implements NPUServiceHandler.
+func (s *NPUService) ListDevices(ctx context.Context, req *connect.Request[skerryv1.ListDevicesRequest]) (*connect.Response[skerryv1.ListDevicesResponse], error) {
+	res, err := onDevices(ctx, s.Router, req.Msg.GetRunner(), req.Msg, rpc.NPUServiceClient.ListDevices)
+	if err != nil || res.Msg.GetRunner() != "" {
+		return res, err
+	}
+	for _, r := range s.Store.Read().Runners() {
+		if auth.Caller(ctx).Allows(r.GetName()) && s.Links.Get(r.GetName()) == nil {
+			res.Msg.UnreachableRunners = append(res.Msg.UnreachableRunners, r.GetName())
+		}
+	}
+	return res, nil
+}
+
+// GetDeviceUsage implements NPUServiceHandler.
+func (s *NPUService) GetDeviceUsage(ctx context.Context, req *connect.Request[skerryv1.GetDeviceUsageRequest]) (*connect.Response[skerryv1.GetDeviceUsageResponse], error) {
+	return onDevices(ctx, s.Router, req.Msg.GetRunner(), req.Msg, rpc.NPUServiceClient.GetDeviceUsage)
+}
+
+// ListWorkloads implements NPUServiceHandler.
+func (s *NPUService) ListWorkloads(ctx context.Context, req *connect.Request[skerryv1.ListWorkloadsRequest]) (*connect.Response[skerryv1.ListWorkloadsResponse], error) {
+	return onDevices(ctx, s.Router, req.Msg.GetRunner(), req.Msg, rpc.NPUServiceClient.ListWorkloads)
+}
+
+// ListJobs implements NPUServiceHandler.
+func (s *NPUService) ListJobs(ctx context.Context, req *connect.Request[skerryv1.ListJobsRequest]) (*connect.Response[skerryv1.ListJobsResponse], error) {
+	ask := func(ctx context.Context, runner string) (*connect.Response[skerryv1.ListJobsResponse], error) {
+		res, err := onDevices(ctx, s.Router, runner, req.Msg, rpc.NPUServiceClient.ListJobs)
+		for _, job := range msgOf(res).GetJobs() {
+			s.Executions.describe(ctx, job.GetExecution())
+		}
+		return res, err
+	}
+	asked, err := s.Router.runnersToAsk(ctx, req.Msg.GetRunner())
+	if err != nil {
+		return nil, err
+	}
+	if len(asked) < 2 {
+		return ask(ctx, req.Msg.GetRunner())
+	}
+	pages, missing, err := FanOut(ctx, asked, true, func(ctx context.Context, ws *raftlogv1.Workspace) (*connect.Response[skerryv1.ListJobsResponse], error) {
+		return ask(ctx, ws.GetRunner())
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(pages) == 0 {
+		return nil, rpcerr.Unreachable(missing[0])
+	}
+	out, more := &skerryv1.ListJobsResponse{UnreachableRunners: missing}, false
+	for _, page := range pages {
+		out.Jobs = append(out.Jobs, page.Msg.GetJobs()...)
+		more = more || page.Msg.GetNextPageToken() != ""
+	}
+	if s.Store.Read().Homed(auth.Caller(ctx).Subject) != nil {
+		out.Jobs = withoutCopies(out.Jobs, (*skerryv1.Job).GetExecution)
+	}
+	out.Jobs, out.NextPageToken = NewestPage(out.Jobs, int(cmp.Or(req.Msg.GetLimit(), defaultExecutions)), more)
+	return connect.NewResponse(out), nil
+}
+
+// DrainDevice implements NPUServiceHandler.
+func (s *NPUService) DrainDevice(ctx context.Context, req *connect.Request[skerryv1.DrainDeviceRequest]) (*connect.Response[skerryv1.DrainDeviceResponse], error) {
+	if req.Msg.GetRunner() == "" {
+		return nil, problem.Invalid("runner", "name the device's runner", "is empty")
+	}
+	to, _, err := s.Router.deviceRunner(ctx, req.Msg.GetRunner())
+	if err != nil {
+		return nil, err
+	}
+	return Forward(ctx, to, req.Msg, to.Link.NPU.DrainDevice, Repeatable)
+}
+
+// SubmitJob implements NPUServiceHandler.
+func (s *NPUService) SubmitJob(ctx context.Context, req *connect.Request[skerryv1.SubmitJobRequest]) (*connect.Response[skerryv1.SubmitJobResponse], error) {
+	needs, err := needsOf(ctx, "", req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	w := Request{runner: req.Msg.GetRunner(), needs: needs, field: "runner", npu: max(req.Msg.GetDevices(), 1), executes: true}
+	res, err := s.Launcher.start(ctx, w, &skerryv1.HeldRequest{Request: &skerryv1.HeldRequest_Job{Job: req.Msg}})
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&skerryv1.SubmitJobResponse{Job: res.job}), nil
+}
+
+// moveField names an error's field as the call has it.
+func moveField(err error, field string) error {
+	e := rpcerr.From(err)
+	e.Field = field
+	return e
+}

@@ -1,0 +1,174 @@
+package artifact
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/base/input"
+	"skerry.internal/coordinator/internal/base/rpcerr"
+	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/format/units"
+	"skerry.internal/internal/telemetry/mask"
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/link"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
+	"skerry.internal/proto/wire"
+)
+
+const (
+	// maxBases limits the earlier recipes that a runner compares a new one with.
+	maxBases = 16
+	// maxReason limits the text that says why a version has no recipe.
+	maxReason = 300
+	// maxCommandText limits the command in the response to a declaration.
+	maxCommandText = 1000
+)
+
+// add gives a version that was just declared its recipe, or records why it has none. It returns the
+// candidates if the author is not known. The version exists either way, so a failure here does not
+// fail the declaration.
+func (r Recipes) add(ctx context.Context, d declaration, v *raftlogv1.ArtifactVersion) []*skerryv1.ResultAuthor {
+	ours := v.GetAgent() == auth.Caller(ctx).Subject && v.GetWorkspace() == d.to.Workspace.GetId()
+	if v.GetRecipe() != "" || !ours || !r.Artifacts.Store.Read().KeepsRecipes() {
+		return nil
+	}
+	none, err := r.keep(ctx, d, v)
+	if err != nil {
+		r.Artifacts.Copies.Logger.WarnContext(ctx, "recipe not kept", "version", v.GetId(), "error", err)
+		none.why = notStored(err)
+	}
+	why := input.Clip(none.why, maxReason)
+	if why == "" || why == v.GetNoRecipe() {
+		return none.candidates
+	}
+	if err := r.change(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Missing{Missing: why}}); err != nil {
+		r.Artifacts.Copies.Logger.WarnContext(ctx, "missing recipe not recorded", "version", v.GetId(), "error", err)
+	}
+	return none.candidates
+}
+
+// missing says why a version has no recipe. It is zero if the version has one.
+type missing struct {
+	why        string
+	candidates []*skerryv1.ResultAuthor
+}
+
+// author returns the command of a version's recipe, or nil if the caller cannot read one.
+func (r Recipes) author(ctx context.Context, v *raftlogv1.ArtifactVersion) *skerryv1.ResultAuthor {
+	recipe, err := r.Find(ctx, &skerryv1.ArtifactSelector{Id: v.GetArtifact(), Version: v.GetNumber()})
+	if err != nil {
+		return nil
+	}
+	text := mask.Command(recipe.Document.GetCommand())
+	if len(text) > maxCommandText {
+		text = input.Clip(text, maxCommandText) + "..."
+	}
+	return &skerryv1.ResultAuthor{ExecutionId: recipe.Document.GetExecutionId(), Command: text, Path: recipe.Document.GetPath()}
+}
+
+// notStored gives no details, because every agent of the project can read its text.
+func notStored(err error) string {
+	reason := rpcerr.Relayed(err).Reason
+	if reason == problem.LimitExceeded {
+		return "the runner had no space for it; free some and declare the file again"
+	}
+	return fmt.Sprintf("it could not be stored (%s); declare the file again", reason)
+}
+
+// keep asks the runner for the recipe, and records it. As for a version, the runner pins first.
+func (r Recipes) keep(ctx context.Context, d declaration, v *raftlogv1.ArtifactVersion) (missing, error) {
+	to := d.to
+	if d.req.GetNoRecipe() {
+		return missing{why: "it was declared without one"}, nil
+	}
+	if !to.Link.TracesAuthors() {
+		return missing{why: "its runner was too old to know which command made it; upgrade the runner and declare the file again"}, nil
+	}
+	id := ids.New(ids.ArtifactVersion, to.Link.Number, r.Artifacts.Store.Now()).String()
+	r.Artifacts.Copies.declaring.begin(id)
+	defer r.Artifacts.Copies.declaring.end(id)
+	kept, err := r.ask(ctx, to, &skerryv1.KeepRecipeRequest{RecipeId: id, Agent: to.Workspace.GetAgent(), Workspace: to.Workspace.GetId(), Epoch: to.Workspace.GetEpoch(),
+		Path: v.GetPath(), Digest: v.GetDigest(), Bases: recipeBases(r.Artifacts.Store.Read(), v, to.Link.Name), ExecutionId: d.req.GetExecutionId(), AnyPath: true})
+	if err != nil || kept.GetMissing() != "" {
+		return missing{kept.GetMissing(), kept.GetCandidates()}, err
+	}
+	err = r.record(ctx, v, &raftlogv1.ArtifactVersion{Id: id, Runner: to.Link.Name, Tree: input.Clip(kept.GetTree(), input.MaxDigest), Size: kept.GetAddedBytes(),
+		AsRecipe: &raftlogv1.RecipeRecord{Bytes: kept.GetBytes(), SharesWith: input.Clip(kept.GetBase(), input.MaxDigest)}})
+	switch {
+	case err == nil:
+		return missing{}, nil
+	case isUnknown(err):
+		r.Artifacts.Copies.declaring.doubt(id)
+		return missing{}, err
+	}
+	r.Artifacts.Copies.dropVersions(ctx, to.Link, id)
+	if rpcerr.From(err).Reason == problem.LimitExceeded {
+		return missing{why: fmt.Sprintf("its %s would exceed a quota; free some space and declare the file again", units.FormatSize(kept.GetAddedBytes()))}, nil
+	}
+	return missing{}, err
+}
+
+// ask supplies the records that the runner lacks, because the workspace has moved since.
+func (r Recipes) ask(ctx context.Context, to routing.Target, req *skerryv1.KeepRecipeRequest) (*skerryv1.KeepRecipeResponse, error) {
+	keep := rpc.NewRecipeControlServiceClient(to.Link.Conn, link.BaseURL, wire.ClientOptions()...).KeepRecipe
+	res, err := routing.Forward(ctx, to, req, keep, routing.Repeatable)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range res.Msg.GetUnknownExecutions() {
+		e, err := r.Execution(ctx, id, 0)
+		if err != nil { // it stays a candidate, without its command
+			continue
+		}
+		e.Stdout, e.Stderr, e.Changes = nil, nil, nil
+		req.Executions = append(req.Executions, e)
+	}
+	if len(req.Executions) > 0 {
+		if res, err = routing.Forward(ctx, to, req, keep, routing.Repeatable); err != nil {
+			return nil, err
+		}
+	}
+	return res.Msg, nil
+}
+
+// recipeBases lists the latest recipes of a version's agent and workspace that a runner has.
+func recipeBases(view state.Reader, v *raftlogv1.ArtifactVersion, runner string) (out []string) {
+	for _, r := range view.ArtifactsBy(v.GetAgent()) {
+		if r.GetAsRecipe() != nil && r.GetWorkspace() == v.GetWorkspace() && state.HasCopy(r, runner) {
+			out = append(out, r.GetId())
+		}
+	}
+	slices.SortFunc(out, func(a, b string) int { return cmp.Compare(b, a) }) // ids start with their time
+	return out[:min(len(out), maxBases)]
+}
+
+// record refuses a recipe that would use up a quota: the agent's commands would stop.
+func (r Recipes) record(ctx context.Context, v, recipe *raftlogv1.ArtifactVersion) error {
+	op := &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Keep{Keep: recipe}, MostBytes: r.Artifacts.ProjectBytes.Load()}
+	id := auth.Caller(ctx)
+	if recipe.GetSize() > 0 && recipe.GetSize() >= r.StorageLeft(ctx) {
+		return problem.New(connect.CodeResourceExhausted, problem.LimitExceeded, "", "the storage quota is too small")
+	}
+	follows := &raftlogv1.ArtifactVersion{Size: recipe.GetSize(), Base: v.GetId()}
+	if err := r.Artifacts.artifactShare(id, &raftlogv1.DeclareArtifact{Version: follows, MostBytes: op.GetMostBytes()}); err != nil {
+		return err
+	}
+	if err := r.Artifacts.Quota.MakeRoom(id, op); err != nil {
+		return err
+	}
+	return r.change(context.WithoutCancel(ctx), op)
+}
+
+func (r Recipes) change(ctx context.Context, op *raftlogv1.ChangeRecipe) error {
+	_, err := r.Artifacts.apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_ChangeRecipe{ChangeRecipe: op}})
+	return err
+}

@@ -1,0 +1,169 @@
+package artifact
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/encoding/protojson"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/base/rpcerr"
+	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/toolpolicy"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// maxRecipeBytes limits a recipe's document. The limits of a command keep it below 2 MiB.
+const maxRecipeBytes = 4 << 20
+
+// Recipes makes, finds, shares and releases the recipes of versions.
+type Recipes struct {
+	Artifacts *Service
+	// Execution reads a record of the caller or a descendant, on whichever runner has it.
+	Execution func(ctx context.Context, id string, waitMS uint32) (*skerryv1.Execution, error)
+	// StorageLeft returns the bytes that the caller's storage quotas still allow.
+	StorageLeft func(ctx context.Context) uint64
+}
+
+// Recipe is a version's recipe, as a caller may use it.
+type Recipe struct {
+	Reference *skerryv1.ArtifactReference
+	Status    *skerryv1.RecipeStatus
+	Version   *raftlogv1.ArtifactVersion
+	Record    *raftlogv1.ArtifactVersion
+	Document  *skerryv1.Recipe
+	// Own: the caller declared the version, or is an ancestor of the agent that did.
+	Own bool
+}
+
+// Find reads a recipe from a runner that has it.
+func (r Recipes) Find(ctx context.Context, sel *skerryv1.ArtifactSelector) (*Recipe, error) {
+	a, v, err := r.Artifacts.findArtifact(ctx, sel)
+	if err != nil {
+		return nil, err
+	}
+	view := r.Artifacts.Store.Read()
+	out := &Recipe{Reference: reference(a, v), Status: r.Artifacts.recipeStatus(v), Version: v, Record: view.ArtifactVersion(v.GetRecipe()),
+		Document: &skerryv1.Recipe{}, Own: auth.Caller(ctx).InFamily(view, v.GetAgent())}
+	switch {
+	case out.Record == nil:
+		return nil, noRecipe(v)
+	case !out.Own && !out.Record.GetAsRecipe().GetShared():
+		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "ask that agent to share it", "the recipe is private to agent %q", v.GetAgent())
+	}
+	err = r.AtCopies(ctx, out, func(at routing.Target) error { return readDocument(ctx, at, out.Record.GetId(), out.Document) })
+	return out, err
+}
+
+// AtCopies makes a call at a runner that has the recipe, or at the next one if that fails.
+func (r Recipes) AtCopies(ctx context.Context, recipe *Recipe, call func(routing.Target) error) error {
+	err := r.Artifacts.Copies.atCopies(ctx, recipe.Record, call)
+	if problem.Of(err).GetReason() == problem.ArtifactLost {
+		e := rpcerr.From(err)
+		e.Remedy = "release it, and declare the file again; enable workspace replication to keep recipes on two runners"
+		return e
+	}
+	return err
+}
+
+func readDocument(ctx context.Context, at routing.Target, id string, into *skerryv1.Recipe) error {
+	var text bytes.Buffer
+	var offset uint64
+	err := passBytes(ctx, at, id, &offset, func(data []byte) error {
+		if text.Write(data); text.Len() > maxRecipeBytes {
+			return fmt.Errorf("recipe %s has over %d bytes", id, maxRecipeBytes)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(text.Bytes(), into)
+}
+
+func noRecipe(v *raftlogv1.ArtifactVersion) error {
+	e := problem.New(connect.CodeFailedPrecondition, problem.NoRecipe, "declare a file that a command wrote", "version %d has no recipe: %s", v.GetNumber(), whyNoRecipe(v))
+	e.Field = "artifact"
+	return e
+}
+
+func whyNoRecipe(v *raftlogv1.ArtifactVersion) string {
+	return cmp.Or(v.GetNoRecipe(), "none was kept when it was declared; declare the file again")
+}
+
+// ShareRecipe implements RecipeServiceHandler.
+func (r Recipes) ShareRecipe(ctx context.Context, req *connect.Request[skerryv1.ShareRecipeRequest]) (*connect.Response[skerryv1.ShareRecipeResponse], error) {
+	a, v, err := r.Artifacts.findArtifact(ctx, req.Msg.GetArtifact())
+	switch {
+	case err != nil:
+		return nil, err
+	case !auth.Caller(ctx).InFamily(r.Artifacts.Store.Read(), v.GetAgent()):
+		return nil, notOwner(v, "ask that agent or one of its ancestors")
+	case req.Msg.GetShared() && !auth.Caller(ctx).RunsAnyCommand(): // it gives others more than the token can read
+		return nil, toolpolicy.Denied("use a token that may call run_shell without limits", "sharing a recipe, because it restricts run_shell")
+	case v.GetRecipe() == "":
+		return nil, noRecipe(v)
+	}
+	if err := r.change(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Share{Share: req.Msg.GetShared()}}); err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(&skerryv1.ShareRecipeResponse{Artifact: reference(a, v), Status: r.Artifacts.recipeStatus(v)}), nil
+}
+
+// ReleaseRecipe implements RecipeServiceHandler.
+func (r Recipes) ReleaseRecipe(ctx context.Context, req *connect.Request[skerryv1.ReleaseRecipeRequest]) (*connect.Response[skerryv1.ReleaseRecipeResponse], error) {
+	s := r.Artifacts
+	a, v, err := s.findRecord(ctx, req.Msg.GetArtifact())
+	if err != nil {
+		return nil, err
+	}
+	if !auth.Caller(ctx).Oversees(s.Store.Read(), v.GetAgent()) {
+		return nil, notOwner(v, "ask that agent, one of its ancestors, or an admin")
+	}
+	if gone := recipesOf(s.Store.Read(), v); len(gone) > 0 {
+		why := fmt.Sprintf("agent %s released it", auth.Caller(ctx).Subject)
+		if err := r.change(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Release{Release: why}}); err != nil {
+			return nil, err
+		}
+		s.Copies.dropDeleted(ctx, gone)
+		v = cmp.Or(s.Store.Read().ArtifactVersion(v.GetId()), v)
+	}
+	return connect.NewResponse(&skerryv1.ReleaseRecipeResponse{Artifact: reference(a, v), Status: s.recipeStatus(v)}), nil
+}
+
+func notOwner(v *raftlogv1.ArtifactVersion, remedy string) error {
+	return problem.New(connect.CodePermissionDenied, problem.PermissionDenied, remedy, "agent %q declared version %d", v.GetAgent(), v.GetNumber())
+}
+
+// Reference names a version, or only its id if it was deleted.
+func (r Recipes) Reference(version string) *skerryv1.ArtifactReference {
+	view := r.Artifacts.Store.Read()
+	if v := view.ArtifactVersion(version); v != nil {
+		return reference(view.Artifact(v.GetArtifact()), v)
+	}
+	return &skerryv1.ArtifactReference{VersionId: version}
+}
+
+func recipesOf(view state.Reader, versions ...*raftlogv1.ArtifactVersion) (out []*raftlogv1.ArtifactVersion) {
+	for _, v := range versions {
+		if recipe := view.ArtifactVersion(v.GetRecipe()); recipe != nil {
+			out = append(out, recipe)
+		}
+	}
+	return out
+}
+
+func (s *Service) recipeStatus(v *raftlogv1.ArtifactVersion) *skerryv1.RecipeStatus {
+	recipe := s.Store.Read().ArtifactVersion(v.GetRecipe())
+	if recipe == nil {
+		return &skerryv1.RecipeStatus{State: skerryv1.RecipeNone, Reason: whyNoRecipe(v)}
+	}
+	state, copies, _ := s.stateOf(recipe)
+	return &skerryv1.RecipeStatus{State: state, Runners: copies, Shared: recipe.GetAsRecipe().GetShared(), Bytes: recipe.GetAsRecipe().GetBytes(), CountedBytes: recipe.GetSize()}
+}

@@ -1,0 +1,273 @@
+package replication
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/base/input"
+	"skerry.internal/coordinator/internal/base/rpcerr"
+	"skerry.internal/coordinator/internal/base/task"
+	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	migrationsAtOnce = 8
+	migrationRetry   = 2 * time.Second
+	maxObstacles     = 50
+)
+
+type artifacts interface {
+	CopyTo(ctx context.Context, v *raftlogv1.ArtifactVersion, runner string) error
+}
+
+// Migrator moves the data of draining runners. What remains follows from the state,
+// so a new leader continues without a record of its own.
+type Migrator struct {
+	Mover     *Mover
+	Gate      *routing.Gate
+	Artifacts artifacts
+	Instances instanceMover
+	Names     imageIndex
+	Images    imageCopier
+	// Holdings returns what only a runner had when it last reported, or nil.
+	Holdings func(runner string) *raftlogv1.Holdings
+
+	mu   sync.Mutex
+	jobs map[string]*migration // by drain id
+}
+
+// migration is one drain's work in flight on this leader. Instances and images do not wait
+// behind busy workspaces.
+type migration struct{ workspaces, instances attempts }
+
+// attempts runs moves, and remembers how they ended.
+type attempts struct {
+	pool task.Pool
+	// failures has the last failure of each item.
+	failures sync.Map
+}
+
+// pendingMove is something that a draining runner still has.
+type pendingMove struct {
+	id      string
+	attempt func() error
+}
+
+type failure struct {
+	err error
+	// final: the attempt began after the deadline, so there will be no other.
+	final bool
+	ended time.Time
+}
+
+// Retain forgets finished drains. With nil, it waits for all jobs and forgets everything.
+func (m *Migrator) Retain(draining map[string]bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, job := range m.jobs {
+		if draining == nil {
+			job.workspaces.pool.Wait()
+			job.instances.pool.Wait()
+		}
+		if !draining[id] && job.workspaces.pool.Idle() && job.instances.pool.Idle() {
+			delete(m.jobs, id)
+		}
+	}
+}
+
+func (m *Migrator) jobOf(r *raftlogv1.Runner) *migration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	id := r.GetDrain().GetId()
+	if m.jobs == nil {
+		m.jobs = map[string]*migration{}
+	}
+	if m.jobs[id] == nil {
+		m.jobs[id] = &migration{
+			workspaces: attempts{pool: task.Pool{Size: migrationsAtOnce, Retry: migrationRetry}},
+			instances:  attempts{pool: task.Pool{Size: migrationsAtOnce, Retry: migrationRetry}},
+		}
+	}
+	return m.jobs[id]
+}
+
+// Advance starts the moves that a draining runner still needs, and returns its
+// progress. It ends when nothing is left, or all that is left has failed after the deadline.
+func (m *Migrator) Advance(ctx context.Context, r *raftlogv1.Runner, past bool) *raftlogv1.Migration {
+	view, job := m.Mover.Store.Read(), &m.jobOf(r).workspaces
+	// After a leader change, no failure is final until the runners have reconnected.
+	past = past && !slices.ContainsFunc(view.Runners(), func(r *raftlogv1.Runner) bool {
+		return r.GetState() == skerryv1.RunnerUp && m.Mover.Links.Get(r.GetName()) == nil
+	})
+	last := r.GetDrain().GetMigration()
+	out := &raftlogv1.Migration{To: last.GetTo(), Workspaces: last.GetWorkspaces(), Ended: true}
+	var moves []pendingMove
+	for _, ws := range view.WorkspacesOfRunner(r.GetName()) {
+		if !ws.GetLost() {
+			out.WorkspacesLeft++
+			moves = append(moves, pendingMove{ws.GetId(), func() error { return m.moveWorkspace(ctx, r, ws.GetId(), past) }})
+		}
+	}
+	for _, ws := range view.Restoring() {
+		if view.Branch(ws.GetHandover()).GetRunner() == r.GetName() || ws.GetRestore().GetRunner() == r.GetName() {
+			out.WorkspacesLeft++
+			out.Ended = m.giveUpRestore(out, r, ws, past) && out.GetEnded()
+		}
+	}
+	for _, v := range view.ArtifactsAt(r.GetName()) {
+		if !m.keptElsewhere(view, v, r.GetName()) {
+			out.ArtifactsLeft++
+			moves = append(moves, pendingMove{v.GetId(), func() error { return m.copyArtifact(ctx, r, v) }})
+		}
+	}
+	job.tryAll(out, moves, past)
+	m.advanceInstances(ctx, out, r, past && out.GetEnded()) // an instance may wait for its workspace
+	return out
+}
+
+func (j *attempts) last(id string) failure {
+	known, _ := j.failures.Load(id)
+	last, _ := known.(failure)
+	return last
+}
+
+// tryAll reports the last failures in out, and starts an attempt for each move whose last one was not
+// final. It begins with those that have waited longest, so that moves that keep failing starve no others.
+func (j *attempts) tryAll(out *raftlogv1.Migration, moves []pendingMove, past bool) {
+	ended := map[string]time.Time{}
+	for _, move := range moves {
+		last := j.last(move.id)
+		ended[move.id] = last.ended
+		if last.err != nil {
+			report(out, move.id, last.err)
+		}
+		out.Ended = out.GetEnded() && last.final
+	}
+	slices.SortStableFunc(moves, func(a, b pendingMove) int { return ended[a.id].Compare(ended[b.id]) })
+	for _, move := range moves {
+		if j.last(move.id).final {
+			continue
+		}
+		j.pool.Go(move.id, func() error {
+			err := move.attempt()
+			j.failures.Store(move.id, failure{err: err, final: past && err != nil, ended: time.Now()})
+			return err
+		})
+	}
+}
+
+func report(out *raftlogv1.Migration, id string, err error) {
+	if len(out.GetObstacles()) == maxObstacles {
+		return
+	}
+	o := obstacleOf(err)
+	o.Id = id
+	out.Obstacles = append(out.Obstacles, o)
+}
+
+func obstacleOf(err error) *raftlogv1.Obstacle {
+	o := &raftlogv1.Obstacle{Reason: problem.Internal, Message: err.Error(), Remedy: "see the logs of the coordinator and the runners"}
+	if p := problem.Of(err); p != nil {
+		o.Reason, o.Remedy = p.GetReason(), p.GetRemedy()
+	}
+	if wire, ok := errors.AsType[*connect.Error](err); ok {
+		o.Message = strings.TrimSuffix(wire.Message(), "; "+o.Remedy)
+	}
+	var typed *problem.Error
+	if errors.As(err, &typed) {
+		o.Reason, o.Message, o.Remedy = typed.Reason, typed.Message, typed.Remedy
+	}
+	o.Reason, o.Message, o.Remedy = input.Clip(o.Reason, input.MaxLabelText), input.Clip(o.Message, input.MaxDetail), input.Clip(o.Remedy, input.MaxDetail)
+	return o
+}
+
+// giveUpRestore reports whether the drain should end without a restore that needs its runner.
+func (m *Migrator) giveUpRestore(out *raftlogv1.Migration, r *raftlogv1.Runner, ws *raftlogv1.Workspace, past bool) bool {
+	const grace = time.Hour
+	late := m.Mover.Store.Now().Sub(r.GetDrain().GetDeadline().AsTime())
+	if !past || m.Mover.Router.Restorable(ws) && late < grace {
+		return false
+	}
+	report(out, ws.GetId(), routing.Usable(ws))
+	return true
+}
+
+// keptElsewhere reports whether a runner that is not leaving has an intact copy.
+func (m *Migrator) keptElsewhere(view state.Reader, v *raftlogv1.ArtifactVersion, runner string) bool {
+	for _, name := range v.GetCopies() {
+		if other := view.Runner(name); name != runner && other != nil && other.GetDrain() == nil && m.Mover.Replicator.Damage.Of(name, skerryv1.CopyArtifact, v.GetId()) == nil {
+			return true
+		}
+	}
+	return false
+}
+
+func (m *Migrator) copyArtifact(ctx context.Context, from *raftlogv1.Runner, v *raftlogv1.ArtifactVersion) error {
+	to, err := m.destination(from, &raftlogv1.Workspace{Agent: v.GetAgent()}, func(runner string) bool { return !state.HasCopy(v, runner) })
+	if err != nil {
+		return err
+	}
+	return m.Artifacts.CopyTo(ctx, v, to)
+}
+
+// moveWorkspace copies a workspace while it is in use, and hands it over when it is idle.
+func (m *Migrator) moveWorkspace(ctx context.Context, from *raftlogv1.Runner, id string, past bool) error {
+	ws, l := m.Mover.Store.Read().Workspace(id), m.Mover.Links.Get(from.GetName())
+	switch {
+	case ws.GetRunner() != from.GetName():
+		return nil
+	case l == nil:
+		return rpcerr.Unreachable(from.GetName())
+	case ws.GetRestore() != nil:
+		return routing.Usable(ws)
+	case ws.GetHead().GetState() == skerryv1.WorkspaceNeedsRepair:
+		return leftBehind(ws)
+	}
+	to, err := m.workspaceDestination(from, ws)
+	if err != nil {
+		return err
+	}
+	if d := m.Mover.Replicator.handoverDamage(from.GetName(), id); d != nil {
+		return damagedSource(problem.StoreFailed, id, to, d)
+	}
+	if state.Behind(ws) || ws.GetReplica() != nil && ws.GetReplica().GetRunner() != to {
+		if err := m.Mover.Replicator.replicateTo(ctx, ws, to, true); err != nil {
+			return err
+		}
+	}
+	release, err := m.quiesce(ctx, l, ws, past && !from.GetDrain().GetLeaveRunning())
+	if err != nil {
+		return err
+	}
+	defer release()
+	view := m.Mover.Store.Read()
+	if view.Runner(from.GetName()).GetDrain().GetId() != from.GetDrain().GetId() || view.Workspace(id).GetEpoch() != ws.GetEpoch() {
+		return nil // the drain was ended or replaced, or an admin moved the workspace
+	}
+	_, _, err = m.Mover.ReassignWorkspace(ctx, id, to, false)
+	return err
+}
+
+func askIdle(ctx context.Context, l *links.Link, agent string, wait time.Duration) (*skerryv1.AwaitAgentIdleResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, wait+links.AskTimeout)
+	defer cancel()
+	res, err := l.Reclaim.AwaitAgentIdle(ctx, connect.NewRequest(&skerryv1.AwaitAgentIdleRequest{Agent: agent, WaitMs: uint32(wait.Milliseconds())}))
+	if connect.CodeOf(err) == connect.CodeUnimplemented {
+		return nil, routing.TooOld(l, "migrate", "migration")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg, nil
+}

@@ -1,0 +1,87 @@
+package replication
+
+import (
+	"context"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// RecipeFork asks for a child of the caller that starts from the recipe of a version.
+type RecipeFork struct {
+	Name, Runner  string
+	Version       *raftlogv1.ArtifactVersion
+	OmitSensitive bool
+	// Network is the policy that the child's command will name.
+	Network string
+	// Devices is the number that the command will ask for.
+	Devices int
+	Rerun   *raftlogv1.Rerun
+
+	to *links.Link
+}
+
+// ChooseRunner checks the runner of f. Without one, it prefers a healthy runner with enough devices.
+func (s *ForkService) ChooseRunner(ctx context.Context, f *RecipeFork) (err error) {
+	id, view := auth.Caller(ctx), s.Store.Read()
+	fits := func(name string) bool {
+		l := s.Links.Get(name)
+		return l != nil && l.KeepsRecipes() && id.Allows(name) && view.Runner(name).GetSchedule() == ""
+	}
+	original := view.Workspace(f.Version.GetWorkspace())
+	preferred := []string{original.GetHome(), f.Version.GetRunner(), original.GetRunner(), view.Agent(id.Subject).GetDefaultRunner()}
+	suits := func(name string) bool { // the pilots of a storage runner bring the devices
+		return fits(name) && (name == original.GetHome() || canRun(s.Links.Get(name), f.Devices))
+	}
+	confirms := func(name string) bool { return suits(name) && s.Links.Get(name).TracesAuthors() }
+	for _, ok := range []func(string) bool{confirms, suits, fits} { // a runner that only fits says itself what it lacks
+		if f.Runner == "" {
+			f.Runner = s.choose(id.Subject, preferred, ok)
+		}
+	}
+	if f.Runner == "" {
+		return problem.New(connect.CodeUnavailable, problem.NoRunner, "repeat the call when a runner is up", "no runner can take a rerun").Retry()
+	}
+	if f.to, err = s.destination(ctx, original, f.Runner); err == nil && !f.to.KeepsRecipes() {
+		return routing.TooOld(f.to, "runner", "reruns")
+	}
+	return err
+}
+
+func (s *ForkService) choose(agent string, preferred []string, ok func(string) bool) string {
+	if i := slices.IndexFunc(preferred, ok); i >= 0 {
+		return preferred[i]
+	}
+	return s.Router.Placer.Choose(&raftlogv1.Workspace{Agent: agent}, ok)
+}
+
+func canRun(l *links.Link, devices int) bool {
+	if l == nil || l.Inventory().LaunchProblem != "" {
+		return false
+	}
+	for _, d := range l.Inventory().Devices {
+		devices -= int(d.GetCount())
+	}
+	return devices <= 0
+}
+
+// PrepareRecipe follows ChooseRunner. It returns "not found" if from cannot offer the recipe.
+func (s *ForkService) PrepareRecipe(ctx context.Context, from routing.Target, f RecipeFork) (*PreparedFork, error) {
+	// A rerun can be repeated, so its workspace needs no replica.
+	from.Workspace = &raftlogv1.Workspace{Id: f.Version.GetWorkspace(), Runner: from.Link.Name, ReplicationPolicy: skerryv1.ReplicateNone}
+	return s.prepare(ctx, from, f.to, &skerryv1.ForkOffer{Agent: f.Name, Recipe: f.Version.GetRecipe(), OmitSensitive: f.OmitSensitive})
+}
+
+// CreateRerun creates the child.
+func (s *ForkService) CreateRerun(ctx context.Context, p *PreparedFork, f RecipeFork) error {
+	p.op.Rerun = f.Rerun
+	_, err := s.create(ctx, p, auth.Fork{Name: f.Name, Network: f.Network})
+	return err
+}

@@ -1,0 +1,97 @@
+package runners
+
+import (
+	"context"
+	"strings"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/base/rpcerr"
+	"skerry.internal/coordinator/internal/exec/routing"
+	pki "skerry.internal/proto/identity"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const removalRemedy = "drain it with --migrate first (skerry runner drain), or use --force and lose the data that has no other copy"
+
+// holdings knows the instances and named images that only one runner has. Nil means unknown.
+type holdings interface {
+	Ask(ctx context.Context, runner string) *raftlogv1.Holdings
+	Last(runner string) *raftlogv1.Holdings
+	Describe(held *raftlogv1.Holdings) []string
+	ReportLoss(ctx context.Context, runner, event string, lost *raftlogv1.Holdings)
+}
+
+// RemoveRunner implements RunnerServiceHandler. The runner's tokens and
+// certificate are void with it, so that it does not come back by itself.
+func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv1.RemoveRunnerRequest]) (*connect.Response[skerryv1.RemoveRunnerResponse], error) {
+	name, view := req.Msg.GetRunner(), s.Store.Read()
+	if view.Runner(name) == nil {
+		return nil, routing.UnknownRunner(view, auth.Caller(ctx), name, "runner")
+	}
+	if id := s.onlyGoodCopy(view, name); id != "" && !req.Msg.GetForce() {
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, "keep it up until the repair has finished, or use --force and lose what is damaged",
+			"runner %q has %s, whose other copies are damaged", name, id)
+	}
+	lost, err := s.checkHoldings(ctx, name, req.Msg.GetForce())
+	if err != nil {
+		return nil, err
+	}
+	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RemoveRunner{RemoveRunner: &raftlogv1.RemoveRunner{Name: name, Force: req.Msg.GetForce()}}})
+	if err != nil {
+		return nil, removalRefused(err)
+	}
+	s.Holdings.ReportLoss(ctx, name, "was removed", lost)
+	if view.Holder(pki.RoleRunner, name) != nil {
+		_, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_DenyMember{DenyMember: &raftlogv1.DenyMember{Role: pki.RoleRunner, Name: name}}})
+		if err != nil {
+			return nil, err
+		}
+	}
+	out := &skerryv1.RemoveRunnerResponse{Runner: s.apiRunner(answer.GetRunner()), Losses: s.Holdings.Describe(lost)}
+	if lost == nil {
+		out.Losses = []string{"any instances and named images that it had; they are unknown, so no agent was notified"}
+	}
+	for _, ws := range s.Store.Read().WorkspacesOfRunner(name) {
+		out.LostWorkspaces = append(out.LostWorkspaces, ws.GetId())
+	}
+	if l := s.Links.Get(name); l != nil {
+		_ = l.Conn.Close()
+	}
+	return connect.NewResponse(out), nil
+}
+
+func removalRefused(err error) error {
+	e := rpcerr.From(err)
+	if e.Reason == problem.RunnerInUse {
+		e.Remedy = removalRemedy
+	}
+	return e
+}
+
+// checkHoldings returns what a removal loses, and refuses that without force.
+func (s *Service) checkHoldings(ctx context.Context, name string, force bool) (*raftlogv1.Holdings, error) {
+	const most = 10
+	held := s.Holdings.Ask(ctx, name)
+	lines := s.Holdings.Describe(held)
+	switch {
+	case force, held != nil && len(lines) == 0:
+		return held, nil
+	case held == nil:
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, "start or upgrade it and "+removalRemedy,
+			"runner %q may have the only copy of instances or named images or volumes; it is down or too old, and this leader has no list of them", name)
+	case len(lines) > most:
+		lines = append(lines[:most], "...")
+	}
+	if view := s.Store.Read(); len(view.WorkspacesOfRunner(name))+len(view.ArtifactsAt(name)) > 0 { // the state's own check comes later
+		lines = append(lines, "it also has workspaces or artifacts")
+	}
+	remedy := removalRemedy
+	if s.Links.Get(name) == nil {
+		remedy = "start it and " + remedy + "; skerry workspace reassign recovers replicated workspaces"
+	}
+	return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, remedy, "runner %q has the only copy of %s", name, strings.Join(lines, "; "))
+}

@@ -1,0 +1,186 @@
+package images
+
+import (
+	"cmp"
+	"time"
+	"unique"
+
+	"skerry.internal/coordinator/internal/fleet/links"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// layer identifies a layer. A manifest that lies about one of the fields names another layer.
+type layer = unique.Handle[layerFields]
+
+type layerFields struct {
+	digest, diffID string
+	size           int64
+}
+
+func layerOf(m *skerryv1.ImageLayer) layer {
+	return unique.Make(layerFields{m.GetDigest(), m.GetDiffId(), m.GetSize()})
+}
+
+func layerMessage(l layer, tree string) *skerryv1.ImageLayer {
+	return &skerryv1.ImageLayer{Digest: l.Value().digest, DiffId: l.Value().diffID, Size: l.Value().size, Tree: tree}
+}
+
+// inventory is what one link has reported. The index's lock guards it.
+type inventory struct {
+	link *links.Link
+	// images are keyed by owner and ID.
+	images map[ownedName]*indexedImage
+	layers map[layer]heldLayer
+	peer   *skerryv1.PeerAddress
+	group  *pullGroup
+
+	revision uint64
+	// advanced is closed and replaced with each revision. It is also closed when the link ends.
+	advanced chan struct{}
+}
+
+// indexedImage is one owner's copy on one runner. It is never changed.
+type indexedImage struct {
+	id, agent, architecture string
+	names                   []indexedName // the first is its ID
+	layers                  []layer
+	trees                   bool
+}
+
+type indexedName struct {
+	name  string
+	given time.Time
+}
+
+// heldLayer counts the uses of a layer on a runner. Public ones are by a registry's images and by pulls.
+type heldLayer struct {
+	uses, public int32
+	// tree is that of a public use. It is empty while the layer is an archive.
+	tree string
+}
+
+// meaning is one image that a name or ID means on some runners.
+type meaning struct {
+	// given is the latest time in copies.
+	given  time.Time
+	copies map[*inventory]namedCopy
+}
+
+type namedCopy struct {
+	image *indexedImage
+	given time.Time
+}
+
+// catalog inverts the inventories of the connected runners.
+type catalog struct {
+	// meanings are keyed by name and image ID.
+	meanings map[ownedName]map[string]*meaning
+	// offered has the runners with the tree of a layer from a registry.
+	offered map[layer]map[*inventory]struct{}
+}
+
+// put sets an element of a nested map, and drop removes one.
+func put[K, L comparable, V any](m map[K]map[L]V, outer K, inner L, value V) {
+	if m[outer] == nil {
+		m[outer] = map[L]V{}
+	}
+	m[outer][inner] = value
+}
+
+func drop[K, L comparable, V any](m map[K]map[L]V, outer K, inner L) {
+	delete(m[outer], inner)
+	if len(m[outer]) == 0 {
+		delete(m, outer)
+	}
+}
+
+func (c catalog) add(inv *inventory, m *skerryv1.IndexedImage) {
+	img := &indexedImage{id: m.GetId(), agent: m.GetAgent(), architecture: m.GetArchitecture(), names: []indexedName{{name: m.GetId()}}}
+	for _, n := range m.GetNames() {
+		img.names = append(img.names, indexedName{n.GetNormalized(), n.GetGiven().AsTime()})
+	}
+	for _, stored := range m.GetLayers() {
+		l := layerOf(stored)
+		img.layers = append(img.layers, l)
+		img.trees = img.trees || stored.GetTree() != ""
+		c.count(inv, l, 1, img.agent == "", stored.GetTree())
+	}
+	inv.images[ownedName{img.agent, img.id}] = img
+	for _, n := range img.names {
+		key := ownedName{img.agent, n.name}
+		is := c.meanings[key][img.id]
+		if is == nil {
+			is = &meaning{copies: map[*inventory]namedCopy{}}
+			put(c.meanings, key, img.id, is)
+		}
+		is.copies[inv] = namedCopy{img, n.given}
+		is.given = later(is.given, n.given)
+	}
+}
+
+func (c catalog) remove(inv *inventory, img *indexedImage) {
+	delete(inv.images, ownedName{img.agent, img.id})
+	for _, l := range img.layers {
+		c.count(inv, l, -1, img.agent == "", "")
+	}
+	for _, n := range img.names {
+		key := ownedName{img.agent, n.name}
+		if is := c.meanings[key][img.id]; is != nil && !is.remove(inv) {
+			drop(c.meanings, key, img.id)
+		}
+	}
+}
+
+// remove reports whether a copy is left.
+func (m *meaning) remove(inv *inventory) bool {
+	delete(m.copies, inv)
+	var latest time.Time
+	for _, other := range m.copies {
+		latest = later(latest, other.given)
+		if latest.Equal(m.given) {
+			break
+		}
+	}
+	m.given = latest
+	return len(m.copies) > 0
+}
+
+func later(a, b time.Time) time.Time {
+	if b.After(a) {
+		return b
+	}
+	return a
+}
+
+// count adds or removes one use of a layer.
+func (c catalog) count(inv *inventory, l layer, change int32, public bool, tree string) {
+	held := inv.layers[l]
+	held.uses += change
+	if public {
+		held.public += change
+		held.tree = cmp.Or(tree, held.tree)
+	}
+	if held.public == 0 {
+		held.tree = ""
+	}
+	inv.layers[l] = held
+	if held.uses == 0 {
+		delete(inv.layers, l)
+	}
+	if held.tree == "" {
+		drop(c.offered, l, inv)
+	} else {
+		put(c.offered, l, inv, struct{}{})
+	}
+}
+
+// meaningsOf returns those of a name for an agent, in the order in which a runner looks it up.
+func (c catalog) meaningsOf(agent, name string) (all []*meaning) {
+	for _, m := range c.meanings[ownedName{agent, name}] {
+		all = append(all, m)
+	}
+	if agent == "" {
+		return all
+	}
+	return append(all, c.meaningsOf("", name)...)
+}

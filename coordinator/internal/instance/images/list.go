@@ -1,0 +1,134 @@
+package images
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	defaultPage = 200
+	maxPage     = 1000
+)
+
+// ListImages implements ImageServiceHandler.
+func (s Service) ListImages(ctx context.Context, req *connect.Request[skerryv1.ListImagesRequest]) (*connect.Response[skerryv1.ListImagesResponse], error) {
+	caller, m := auth.Caller(ctx), req.Msg
+	asked, err := s.listed(caller, m)
+	if err != nil {
+		return nil, err
+	}
+	ask := &skerryv1.ListStoredImagesRequest{Agent: caller.Subject, Everybody: m.GetEverybody(), Image: m.GetImage(), Limit: cmp.Or(m.GetLimit(), defaultPage),
+		NamePrefix: m.GetNamePrefix(), IdPrefix: m.GetIdPrefix()}
+	listings, missing, err := routing.FanOut(ctx, asked, m.GetRunner() == "", func(ctx context.Context, at *raftlogv1.Workspace) (listing, error) {
+		return s.Finder.list(ctx, at.GetRunner(), ask)
+	})
+	if err != nil {
+		return nil, err
+	}
+	var waiting string
+	for _, l := range listings {
+		waiting = cmp.Or(waiting, l.GetPullWaitingFor())
+	}
+	if m.GetImage() != "" && !m.GetEverybody() {
+		holders := locationOf(m.GetImage(), listings).Holders
+		listings = slices.DeleteFunc(listings, func(l listing) bool { return !in(holders)(l.runner) })
+	}
+	images := merge(listings, func(image *skerryv1.Image, name indexedName) bool {
+		return m.GetRunner() == "" && s.Finder.Index.hasMoved(image, name, caller.Allows)
+	})
+	images = slices.DeleteFunc(images, func(image *skerryv1.Image) bool { return !strings.HasPrefix(image.GetId(), m.GetIdPrefix()) })
+	out := &skerryv1.ListImagesResponse{Images: images[:min(len(images), int(ask.GetLimit()))], UnreachableRunners: missing, PullWaitingFor: waiting,
+		Truncated: len(images) > int(ask.GetLimit()) || slices.ContainsFunc(listings, listing.GetTruncated)}
+	for _, image := range out.Images {
+		if image.GetAgent() != "" && image.GetAgent() != caller.Subject {
+			image.Config = nil // its variables can be secrets
+		}
+	}
+	return connect.NewResponse(out), nil
+}
+
+// listed checks a request and returns the runners to ask.
+func (s Service) listed(caller auth.Identity, m *skerryv1.ListImagesRequest) (asked []*raftlogv1.Workspace, _ error) {
+	view := s.Store.Read()
+	switch {
+	case m.GetEverybody() && caller.Role != skerryv1.RoleAdmin:
+		return nil, problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "omit everybody, or use an admin token", "only an admin can list the images of all agents")
+	case m.GetLimit() > maxPage:
+		return nil, problem.Limit("limit", "1000 images", "request fewer, or name an image or a runner")
+	case m.GetRunner() != "":
+		return []*raftlogv1.Workspace{{Runner: m.GetRunner()}}, routing.CheckRunner(view, caller, m.GetRunner(), "runner")
+	}
+	return runnersToList(view, s.Finder.Links, caller, (*links.Link).KnowsInstances), nil
+}
+
+// runnersToList returns the caller's runners that have a feature, and the permanent ones that are down.
+func runnersToList(view state.Reader, connected links.Directory, caller auth.Identity, knows func(*links.Link) bool) (asked []*raftlogv1.Workspace) {
+	for _, r := range view.Runners() {
+		link := connected.Get(r.GetName())
+		if caller.Allows(r.GetName()) && (link != nil && knows(link) || link == nil && view.Pilot(r.GetName()) == nil) {
+			asked = append(asked, &raftlogv1.Workspace{Runner: r.GetName()})
+		}
+	}
+	return asked
+}
+
+// merge joins the copies of each image, newest first. A name stays with the image that got it last.
+// moved reports whether that is one outside the listings.
+func merge(listings []listing, moved func(*skerryv1.Image, indexedName) bool) (images []*skerryv1.Image) {
+	type imageKey struct{ agent, id string }
+	type nameKey struct{ agent, name, architecture string }
+	type claim struct {
+		image *skerryv1.Image
+		text  string
+		given time.Time
+	}
+	merged, claims := map[imageKey]*skerryv1.Image{}, map[nameKey]claim{}
+	for _, l := range listings {
+		for _, stored := range l.GetImages() {
+			found := cmp.Or(stored.GetImage(), &skerryv1.Image{})
+			key, names := imageKey{found.GetAgent(), found.GetId()}, found.GetNames()
+			if merged[key] == nil {
+				found.Names, found.Runners = nil, nil
+				merged[key], images = found, append(images, found)
+			}
+			image := merged[key]
+			if image.Runners = append(image.Runners, l.runner); found.GetLastUsed().AsTime().After(image.GetLastUsed().AsTime()) {
+				image.LastUsed = found.GetLastUsed()
+			}
+			for i, text := range names[:min(len(names), len(stored.GetNamed()))] {
+				name, given := nameKey{agent: key.agent, name: normalized(text)}, stored.GetNamed()[i].AsTime()
+				if key.agent == "" {
+					name.architecture = image.GetArchitecture()
+				}
+				if given.After(claims[name].given) {
+					claims[name] = claim{image, text, given}
+				}
+			}
+		}
+	}
+	for key, c := range claims {
+		if !moved(c.image, indexedName{key.name, c.given}) {
+			c.image.Names = append(c.image.Names, c.text)
+		}
+	}
+	for _, image := range images {
+		slices.Sort(image.Names)
+	}
+	slices.SortFunc(images, func(a, b *skerryv1.Image) int {
+		return cmp.Or(b.GetCreated().AsTime().Compare(a.GetCreated().AsTime()), strings.Compare(a.GetId(), b.GetId()))
+	})
+	return images
+}

@@ -1,0 +1,82 @@
+package images
+
+import (
+	"context"
+	"slices"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/internal/api/action"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// PullImage implements ImageServiceHandler. The other runners get a moved tag when they next use it.
+func (s Service) PullImage(ctx context.Context, req *connect.Request[skerryv1.PullImageRequest]) (*connect.Response[skerryv1.PullImageResponse], error) {
+	m := req.Msg
+	var at Location
+	if m.GetRunner() == "" || m.GetIfMissing() {
+		at = s.locate(ctx, "", m.GetReference())
+	}
+	to, err := s.pullTarget(ctx, m, at)
+	if err != nil {
+		return nil, err
+	}
+	out := &skerryv1.PullImageResponse{}
+	if m.GetIfMissing() && m.GetReference() != "" {
+		out.Image, err = s.withoutResolving(ctx, to, m.GetReference(), at)
+		out.AlreadyStored = out.Image != nil && in(at.Holders)(to.Link.Name)
+	}
+	if out.Image == nil && err == nil {
+		out.Image, err = s.Supplier.Pull(ctx, to, m.GetReference())
+	}
+	if err != nil {
+		return nil, err
+	}
+	return connect.NewResponse(out), nil
+}
+
+func (s Service) pullTarget(ctx context.Context, m *skerryv1.PullImageRequest, at Location) (routing.Target, error) {
+	view := s.Store.Read()
+	pulls := func(name string) bool { return s.Finder.Index.mayPull(at, name) }
+	permanent := func(name string) bool { return view.Pilot(name) == nil }
+	done := func(name string) bool { return m.GetIfMissing() && permanent(name) && in(at.Holders)(name) }
+	tests := []func(string) bool{done, pulls, s.healthy, permanent, in(at.Holders), s.usable}
+	switch {
+	case m.GetPool() == "":
+		return s.choose(ctx, m.GetRunner(), tests...)
+	case m.GetRunner() != "":
+		return routing.Target{}, problem.Invalid("pool", "set only one of them", "cannot be combined with runner")
+	case view.Pool(m.GetPool()) == nil:
+		e := problem.Missing("pool", "no pool %.64q", m.GetPool())
+		e.Remedy = "use a name from skerry slurm status"
+		return routing.Target{}, e
+	}
+	stores := func(name string) bool { return view.Runner(name).GetStorageOnly() }
+	if !slices.ContainsFunc(s.connected(ctx), stores) {
+		e := problem.New(connect.CodeUnavailable, problem.NoRunner, "", "no storage runner that the token allows is connected").
+			Suggest("%s", action.CheckRunners).Retry()
+		e.Field = "pool"
+		return routing.Target{}, e
+	}
+	return s.choose(ctx, "", slices.Insert(tests, 0, stores)...)
+}
+
+// withoutResolving gets a registry's image to a runner as a start would. It returns nil if the runner must pull it alone.
+func (s Service) withoutResolving(ctx context.Context, to routing.Target, ref string, at Location) (_ *skerryv1.Image, err error) {
+	runner := to.Link.Name
+	switch pulls := s.Finder.Index.mayPull(at, runner); {
+	case in(at.Holders)(runner):
+	case !pulls:
+		_, err = s.Supplier.provide(ctx, to, "", ref, at)
+	case s.Supplier.directs(to.Link):
+		err = s.Supplier.obtain(ctx, to, ref)
+	default:
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.Finder.Describe(ctx, "", ref, runner), nil
+}

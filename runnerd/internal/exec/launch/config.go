@@ -1,0 +1,57 @@
+package launch
+
+import (
+	"log/slog"
+	"time"
+
+	"skerry.internal/internal/linux/sandboxnet"
+	"skerry.internal/runnerd/devices"
+	"skerry.internal/runnerd/environments"
+	"skerry.internal/runnerd/internal/device/leases"
+	"skerry.internal/runnerd/internal/host/binds"
+	"skerry.internal/runnerd/internal/image/images"
+	"skerry.internal/runnerd/internal/image/imagestore"
+	"skerry.internal/sandbox"
+	"skerry.internal/sandbox/egress"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// Config has what the hooks manage. The caller closes these after the Launcher.
+type Config struct {
+	DataDir, Shim string
+	// ToolProgram returns the path of runnerd-tools, or "" if it is not installed.
+	ToolProgram  func() string
+	ExecutionDir func(id string) string
+	Settings     func() Settings
+	// Prefixes is called only during a launch, because prefixes need the engine.
+	Prefixes func() *environments.Prefixes
+	// BuildLimits has the CPUs and memory of a build step.
+	BuildLimits sandbox.Limits
+	Accounts    Accounts
+	Binds       *binds.Resolver
+	Host        *sandbox.Host
+	CPUs        *sandbox.Processors
+	Images      *images.Allowlist // for containerd
+	ImageStore  *imagestore.Store // for bubblewrap
+	Gateway     *egress.Gateway
+	Devices     *devices.Devices // nil if the host has none
+	Leases      *leases.Server
+	Log         *slog.Logger
+	// Peers returns the members of an instance's group, itself included. It is called for each DNS query.
+	Peers func(instance string) []sandboxnet.Peer
+}
+
+// Settings are what a reload can change. A launch reads them once.
+type Settings struct {
+	// HostFallback adds the policy netfallback.Host to Networks.
+	HostFallback bool
+	Base         sandbox.Policy
+	Grace        time.Duration
+	Log          supervisor.LogLimits
+	Binds        binds.Settings
+	// MaxTmpfs limits each tmpfs that an instance requests, in bytes, unless it is 0.
+	MaxTmpfs uint64
+	// Networks and Volumes are indexed by name.
+	Networks map[string]Network
+	Volumes  map[string]Volume
+}

@@ -1,0 +1,80 @@
+package launch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"skerry.internal/proto/ids"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/image/imagestore"
+	"skerry.internal/sandbox"
+)
+
+// storedImageHook gives a command a read-only image from the runner's store.
+func storedImageHook(store *imagestore.Store) hook {
+	var pulling sync.Map // execution id to image
+	return hook{
+		acquire: func(ctx context.Context, record *skerryv1.Execution, l execution.Launch) error {
+			if l.Image == "" {
+				return nil
+			}
+			pulling.Store(record.Id, l.Image)
+			defer pulling.Delete(record.Id)
+			_, _, err := store.Flat(ctx, record.Agent, l.Image, record.Id, nil, nil)
+			return refuseImage(err)
+		},
+		waitingFor: func(id string) string {
+			if name, ok := pulling.Load(id); ok {
+				return "image: " + cmp.Or(store.WaitingFor(name.(string)), "pulling "+name.(string))
+			}
+			return ""
+		},
+		apply: func(r *request, p *sandbox.Policy) error {
+			if r.Image != "" { // later hooks mount other files for an image
+				p.Image, p.Root = r.Image, &sandbox.Root{}
+			}
+			return nil
+		},
+		complete: func(ctx context.Context, r *request, p *sandbox.Policy) error {
+			if r.Image == "" {
+				return nil
+			}
+			dirs, files := p.MountPoints()
+			dir, image, err := store.Flat(ctx, r.workspace.Agent, r.Image, r.id, dirs, files)
+			if err != nil {
+				return refuseImage(err)
+			}
+			p.Root.Dir, p.Root.Env = dir, image.GetConfig().GetEnv()
+			return errors.Join(os.MkdirAll(r.dir, 0o700), os.WriteFile(filepath.Join(r.dir, live.ImageFile), []byte(image.Id), 0o600))
+		},
+		resume: func(r *request) error {
+			if r.Image == "" {
+				return nil
+			}
+			id, err := os.ReadFile(filepath.Join(r.dir, live.ImageFile))
+			if err == nil {
+				_, err = store.Hold(string(id), r.id)
+			}
+			return err
+		},
+		release: func(id string) {
+			if _, err := ids.Parse(ids.Instance, id); err != nil { // a stopped instance keeps its image
+				store.Release(id)
+			}
+		},
+	}
+}
+
+func refuseImage(err error) error {
+	if p, ok := errors.AsType[*problem.Error](err); ok {
+		return errors.Join(refuse("%s; %s", p.Message, p.Remedy), p)
+	}
+	return err
+}

@@ -1,0 +1,83 @@
+package instances
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/base/pause"
+	"skerry.internal/runnerd/internal/instance/instancestate"
+	"skerry.internal/sandbox/supervisor"
+)
+
+// Sizes are measured every busySizes while starts arrive, and otherwise every idleSizes.
+const busySizes, idleSizes = 250 * time.Millisecond, 15 * time.Second
+
+// size is what a run's memory has been.
+type size struct {
+	peak     atomic.Int64
+	measured atomic.Pointer[time.Time]
+}
+
+// watchSizes measures the live instances, less often if that is slow.
+func watchSizes(ctx context.Context, m *Manager) {
+	var last time.Time
+	for delay := busySizes; pause.For(ctx, delay); {
+		if awaitsMemory(m) {
+			checkEased(m)
+		} else if time.Since(last) < idleSizes && time.Since(time.Unix(m.capacity.asked.Load(), 0)) > idleSizes {
+			continue
+		}
+		inits := accepting(ctx, m)
+		now := time.Now()
+		last = now
+		if len(inits) == 0 {
+			continue
+		}
+		sizes := m.cfg.Memory.Sizes(slices.DeleteFunc(slices.Collect(maps.Values(inits)), func(pid int) bool { return pid == 0 }))
+		for r, init := range inits {
+			r.size.peak.Store(max(r.size.peak.Load(), sizes[init]))
+			r.size.measured.Store(&now)
+		}
+		delay = min(max(8*time.Since(now), busySizes), 3*busySizes)
+	}
+}
+
+// accepting returns the runs that have a sandbox, with the pid of its init, or 0.
+func accepting(ctx context.Context, m *Manager) map[*Run]int {
+	ctx, cancel := context.WithTimeout(ctx, statusWait)
+	defer cancel()
+	inits := map[*Run]int{}
+	for _, x := range m.where((*instancestate.Record).Live) {
+		if record, r := x.current(); record.Run.Accepting {
+			inits[r] = r.sandbox.Init(ctx)
+		}
+	}
+	return inits
+}
+
+// watchKills marks the instances that lose a process for the host's memory. No verdict reports a background process.
+func watchKills(ctx context.Context, m *Manager) {
+	for pause.For(ctx, tickEvery) {
+		kills := m.cfg.Memory.HostKills()
+		m.capacity.kills.Store(kills)
+		for _, x := range m.where(func(r *instancestate.Record) bool { return r.Run.Accepting && !r.Hit() }) {
+			if _, r := x.current(); r.killsChecked != kills && r.checkKills(ctx) == nil {
+				r.killsChecked = kills
+			}
+		}
+	}
+}
+
+func (r *Run) checkKills(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, statusWait)
+	defer cancel()
+	status, err := r.Handle().Status(ctx)
+	if err == nil && (status.HostMemory || r.Instance.m.cfg.Kills.Hit(status.LeaderPID, status.Started)) {
+		r.Instance.Note(instancestate.Fault{Cause: ending.HostMemory, Detail: supervisor.HostMemoryDetail})
+	}
+	return err
+}
