@@ -55,7 +55,7 @@ func TestUserPagesNameNoTests(t *testing.T) {
 		text, _ := os.ReadFile(page)
 		name := regexp.MustCompile(`\bTest[A-Z]\w+`).Find(text)
 		if name != nil && !slices.Contains([]string{"design.md", "profiling.md"}, filepath.Base(page)) {
-			t.Errorf("%s names %s; move that to docs/profiling.md or CONTRIBUTING.md", page, name)
+			t.Errorf("%s names %s; move that to docs/develop/profiling.md or CONTRIBUTING.md", page, name)
 		}
 	}
 }

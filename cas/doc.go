@@ -7,7 +7,7 @@
 // path never looks at the live directory: ReadDir, Lookup, OpenFile, Walk and
 // Diff see committed objects only.
 //
-// The bytes on disk are described in docs/cas-format.md. Packs are the truth;
+// The bytes on disk are described in docs/develop/cas-format.md. Packs are the truth;
 // every index can be rebuilt from them.
 //
 // # Trust

@@ -9,7 +9,7 @@ import (
 	"skerry.internal/coordinator/internal/cluster/snapshots"
 )
 
-// Snapshots schedules backups of the cluster state; see docs/backup.md.
+// Snapshots schedules backups of the cluster state; see docs/operate/backup.md.
 type Snapshots struct {
 	// Time between the snapshots that the leader saves, at least 1s. 0 disables them.
 	Interval config.Duration `yaml:"interval"`

@@ -15,7 +15,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// reloadable are the keys that Reload applies; docs/reload.md lists them. The
+// reloadable are the keys that Reload applies; docs/operate/reload.md lists them. The
 // daemon's main applies log.level.
 var reloadable = []string{"log.level", "limits.max_in_flight", "limits.project_artifacts", "snapshots."}
 

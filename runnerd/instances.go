@@ -18,7 +18,7 @@ import (
 	"skerry.internal/sandbox/cgroup"
 )
 
-// Instances limits long-lived sandboxes; see docs/instances.md.
+// Instances limits long-lived sandboxes; see docs/guides/instances.md.
 type Instances struct {
 	// Maximum number of instances that are starting, running or paused. 0 refuses instances.
 	Max int `yaml:"max"`

@@ -15,7 +15,7 @@ import (
 	"skerry.internal/sandbox"
 )
 
-// reloadable are the keys that Reload applies; docs/reload.md lists them. Code must
+// reloadable are the keys that Reload applies; docs/operate/reload.md lists them. Code must
 // read them from Daemon.settings. The daemon's main applies log.level.
 var reloadable = []string{
 	"log.level", "tls.ca_file", "network.default", "network.policies", "volumes", "binds.trees", "binds.hide", "default_timeout", "max_timeout", "grace", "max_grace", "forward_idle",

@@ -13,7 +13,7 @@ import (
 	"skerry.internal/runnerd/internal/tools/toolhost"
 )
 
-// Tools configures the services behind the optional toolsets; see docs/toolsets.md.
+// Tools configures the services behind the optional toolsets; see docs/guides/toolsets.md.
 type Tools struct {
 	// Maximum number of tool workers. An agent has one for each service that it used in the last five minutes. 0 means 256.
 	MaxWorkers uint16 `yaml:"max_workers"`

@@ -10,7 +10,7 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
-const chooseFallback = "set network.without_namespaces to deny-sockets or host in the runner's configuration (docs/restricted-hosts.md)"
+const chooseFallback = "set network.without_namespaces to deny-sockets or host in the runner's configuration (docs/operate/restricted-hosts.md)"
 
 // tryNetwork reports whether sandboxes can have a network namespace, or may do without.
 func (p *prober) tryNetwork(ctx context.Context) bool {

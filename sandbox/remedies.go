@@ -14,7 +14,7 @@ const (
 
 	// containerRemedy has all settings, because each obstacle hides the next.
 	containerRemedy = "in a container, use docker run --user 1000:1000 --security-opt seccomp=unconfined --security-opt apparmor=unconfined --security-opt systempaths=unconfined; " +
-		"in a pod, set hostUsers: false, runAsUser: 1000, runAsGroup: 1000, procMount: Unmasked, and Unconfined seccomp and AppArmor profiles (docs/restricted-hosts.md)"
+		"in a pod, set hostUsers: false, runAsUser: 1000, runAsGroup: 1000, procMount: Unmasked, and Unconfined seccomp and AppArmor profiles (docs/operate/restricted-hosts.md)"
 
 	// inheritedLimit is what a user namespace shows, whatever the limits above it are.
 	inheritedLimit = "2147483647"

@@ -12,5 +12,5 @@
 // again: what has arrived is there already.
 //
 // The wire is not this package's: a Source is what a receiver asks, and
-// Server.Fetch answers. docs/transfer-protocol.md has the rules.
+// Server.Fetch answers. docs/develop/transfer-protocol.md has the rules.
 package peer

@@ -297,7 +297,7 @@ func readTree(t *testing.T, dir string) map[string]string {
 	return all
 }
 
-// The encodings of docs/cas-format.md, to make trees that no snapshot makes.
+// The encodings of docs/develop/cas-format.md, to make trees that no snapshot makes.
 
 func encodeDir(entries ...[]byte) []byte {
 	b := binary.AppendUvarint([]byte{'S', 'K', 'D', 1, 0}, uint64(len(entries)))

@@ -15,10 +15,10 @@ done
 # The manual's files are installed: those that it links, those that it names by path, and the table in monitoring.md.
 manual=share/doc/skerry
 {
-	grep -ohP '\]\(\.\./\Kdeploy/[^)#]+' $manual/docs/*.md | sed "s|^|$manual/|"
+	grep -ohP '\]\(\.\./\.\./\Kdeploy/[^)#]+' $manual/docs/*/*.md | sed "s|^|$manual/|"
 	grep -ohP '\]\(\Kdeploy/[^)#]+' $manual/README.md | sed "s|^|$manual/|"
-	grep -ohP '/usr/\Kshare/(doc/)?skerry[\w./-]*\w' $manual/docs/*.md
-	grep -oP '^\| \x60\K[\w/-]+\.(yml|json)' $manual/docs/monitoring.md | sed 's|^|share/skerry/monitoring/|'
+	grep -ohP '/usr/\Kshare/(doc/)?skerry[\w./-]*\w' $manual/docs/*/*.md
+	grep -oP '^\| \x60\K[\w/-]+\.(yml|json)' $manual/docs/operate/monitoring.md | sed 's|^|share/skerry/monitoring/|'
 } | sort -u | xargs ls -d >/dev/null
 bash -ec '. share/bash-completion/completions/skerry; complete -p skerry'
 share/skerry/demo/run.sh | tail -1

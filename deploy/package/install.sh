@@ -41,8 +41,9 @@ put 644 share/skerry/monitoring/rules deploy/prometheus/rules/*.yml
 put 644 share/skerry/demo deploy/demo/{analyse.py,proteins.fasta}
 put 755 share/skerry/demo deploy/demo/run.sh
 put 644 share/doc/skerry README.md LICENSE
-put 644 share/doc/skerry/docs docs/*.{md,png,svg}
-put 644 share/doc/skerry/docs/reference docs/reference/*.md
+for part in docs/ docs/*/; do
+	put 644 "share/doc/skerry/${part%/}" "$part"*.*
+done
 # The manual links to these, and runs some of them by these paths.
 find deploy/{examples,nginx,systemd} deploy/python/{README.md,pyproject.toml,src,examples} -name __pycache__ -prune -o -type f -print | while read -r file; do
 	mode=644

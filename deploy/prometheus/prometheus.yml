@@ -1,4 +1,4 @@
-# Discovers and scrapes all of Skerry's daemons, including pilots. docs/monitoring.md says more.
+# Discovers and scrapes all of Skerry's daemons, including pilots. docs/operate/monitoring.md says more.
 # 1. Copy this file and rules/ to /etc/prometheus/.
 # 2. Put skerry.token (skerry token create --metrics prometheus) and cluster-ca.crt beside it.
 # 3. Replace head:7420 with the address of your coordinator.

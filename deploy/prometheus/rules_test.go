@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-const operations = "../../docs/monitoring.md"
+const operations = "../../docs/operate/alerts.md"
 
 // promtool checks and tests the files with Prometheus' own means.
 func TestPromtool(t *testing.T) {
@@ -79,7 +79,7 @@ func TestEveryAlertHasARunbookAndATest(t *testing.T) {
 			t.Errorf("%s: %s has no runbook under a heading of that name", r.Alert, operations)
 		}
 		delete(known, r.Alert)
-		if want := "docs/monitoring.md#" + strings.ToLower(r.Alert); r.Annotations["runbook"] != want {
+		if want := "docs/operate/alerts.md#" + strings.ToLower(r.Alert); r.Annotations["runbook"] != want {
 			t.Errorf("%s: runbook is %q, want %q", r.Alert, r.Annotations["runbook"], want)
 		}
 		if r.Annotations["summary"] == "" || r.Annotations["description"] == "" || (r.Labels["severity"] != "warning" && r.Labels["severity"] != "critical") {

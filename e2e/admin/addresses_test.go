@@ -8,7 +8,7 @@ import (
 	"skerry.internal/internal/testkit/suitetest"
 )
 
-// The steps of docs/cluster.md, with the context that coordinator init wrote.
+// The steps of docs/operate/cluster.md, with the context that coordinator init wrote.
 func TestClusterOutlivesItsFirstMemberAndItsSubnet(t *testing.T) {
 	t.Parallel()
 	s, first := devtest.NewSetupShell(t), suitetest.FreeAddress(t)

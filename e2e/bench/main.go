@@ -1,4 +1,4 @@
-// Command bench measures the launch budgets of docs/benchmarks.md: it starts
+// Command bench measures the launch budgets of docs/develop/benchmarks.md: it starts
 // "skerry dev" on a fresh data directory and compares, alternating in one run,
 // executions through the API with bare bubblewrap.
 package main

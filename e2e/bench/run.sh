@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Measures the budgets side by side; see
-# docs/benchmarks.md for figures. The store's part needs some 6 GiB below
+# docs/develop/benchmarks.md for figures. The store's part needs some 6 GiB below
 # BENCH_DIR (default /var/tmp), and 25 GiB for the large file, which is left out
 # where there is less.
 set -euo pipefail

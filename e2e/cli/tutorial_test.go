@@ -112,7 +112,7 @@ func usesOnlyListedTools(s devtest.MCPSession, page string) {
 
 func TestAgentTutorial(t *testing.T) {
 	t.Parallel()
-	d, dir := followTutorial(t, "docs/tutorial-agent.md")
+	d, dir := followTutorial(t, "docs/start/tutorial-agent.md")
 
 	var written, shown mcpConfiguration
 	text, err := os.ReadFile(filepath.Join(dir, ".mcp.json"))
@@ -122,8 +122,8 @@ func TestAgentTutorial(t *testing.T) {
 	server := written.MCPServers.Skerry
 	s := d.MCPAt(t, strings.TrimPrefix(server.Headers["Authorization"], "Bearer "), strings.TrimPrefix(server.URL, d.Ready.Endpoint+"/mcp"))
 	s.Shows("read_file", `{"path":"squares.txt"}`, "16\n25\n")
-	usesOnlyListedTools(s, "docs/tutorial-agent.md")
-	usesOnlyListedTools(s, "docs/tutorial-npu.md")
+	usesOnlyListedTools(s, "docs/start/tutorial-agent.md")
+	usesOnlyListedTools(s, "docs/start/tutorial-npu.md")
 
 	_, block, _ := strings.Cut(readPage(t, "README.md"), "```json\n")
 	if err := json.NewDecoder(strings.NewReader(block)).Decode(&shown); err != nil {
@@ -152,5 +152,5 @@ func TestCondaTutorial(t *testing.T) {
 	mirror := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.FileServer(http.Dir(tools + "/packages"))}} //nolint:gosec // a test's own server
 	mirror.Start()
 	defer mirror.Close()
-	followTutorial(t, "docs/tutorial-npu.md", "HOME="+t.TempDir(), "MAMBA_CHANNEL_ALIAS="+mirror.URL, "PATH="+tools+"/micromamba/bin:"+os.Getenv("PATH"))
+	followTutorial(t, "docs/start/tutorial-npu.md", "HOME="+t.TempDir(), "MAMBA_CHANNEL_ALIAS="+mirror.URL, "PATH="+tools+"/micromamba/bin:"+os.Getenv("PATH"))
 }

@@ -41,7 +41,7 @@ func (b *testbed) must(c command, args ...string) string {
 	return out
 }
 
-// All coordinators are lost with their disks. As docs/backup.md has it, a new
+// All coordinators are lost with their disks. As docs/operate/backup.md has it, a new
 // cluster takes the saved state, and runners that join it bring all files along:
 // they refused it, since it was not the cluster that they knew.
 func TestAllCoordinatorsLost(t *testing.T) {

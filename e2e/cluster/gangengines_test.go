@@ -46,11 +46,11 @@ func testRay(t *testing.T, g *gangbed, bin string) {
 
 // runsRay takes the script from the manual. Ray gives its agents 15 s to start, so it fails on an overloaded host.
 func runsRay(u user, bin string, flags ...string) {
-	page, err := os.ReadFile("../../docs/multi-node.md")
+	page, err := os.ReadFile("../../docs/guides/multi-node.md")
 	noError(u.t, err)
 	script := regexp.MustCompile("```sh\n([^`]*ray start[^`]*)```").FindSubmatch(page)
 	if script == nil {
-		u.t.Fatal("docs/multi-node.md has no script for Ray")
+		u.t.Fatal("docs/guides/multi-node.md has no script for Ray")
 	}
 	u.put("driver.py")
 	u.put("sitecustomize.py")

@@ -1,5 +1,5 @@
 // Package compat checks the built programs against the promises of the releases
-// named in testdata/releases. See docs/compatibility.md.
+// named in testdata/releases. See docs/reference/compatibility.md.
 package compat
 
 import (

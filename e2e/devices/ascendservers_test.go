@@ -13,7 +13,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// manualsReset is the command in docs/device-health.md.
+// manualsReset is the command in docs/operate/device-health.md.
 const manualsReset = `yes | npu-smi set -t reset -i "$CARD" -c 0`
 
 // ascendRunner is a runner on a simulated server with four chips.

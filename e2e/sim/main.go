@@ -1,6 +1,6 @@
 // Command sim measures a coordinator at scale: real coordinators hold the state
 // of very many workspaces while very many simulated runners keep links with
-// them. It prints a table, and JSON with -json; docs/benchmarks.md has the figures.
+// them. It prints a table, and JSON with -json; docs/develop/benchmarks.md has the figures.
 package main
 
 import (

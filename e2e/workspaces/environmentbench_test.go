@@ -37,7 +37,7 @@ const (
 	bulkMiB       = 1024
 )
 
-// TestMeasureEnvironmentInstalls and the next print the figures of docs/benchmarks.md
+// TestMeasureEnvironmentInstalls and the next print the figures of docs/develop/benchmarks.md
 // that are about environments, for make bench. They judge none.
 func TestMeasureEnvironmentInstalls(t *testing.T) { newEnvironmentBench(t).transaction() }
 

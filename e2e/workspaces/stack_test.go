@@ -17,7 +17,7 @@ import (
 )
 
 // These tests download real packages from the host's configured sources. They log
-// the figures of docs/benchmarks.md, and judge no time.
+// the figures of docs/develop/benchmarks.md, and judge no time.
 
 const (
 	stackMicromamba   = "/opt/skerry-tools/micromamba/bin/micromamba"

@@ -170,7 +170,7 @@ func (c Config) until(ctx context.Context, what string, call func(ctx context.Co
 			}
 			last = fmt.Errorf("%s at %s: %w", what, endpoint, err)
 			if errors.Is(err, identity.ErrPin) {
-				last = fmt.Errorf("%w; use a current token of this cluster, and an address where no proxy terminates TLS (docs/certificates.md#reverse-proxies)", last)
+				last = fmt.Errorf("%w; use a current token of this cluster, and an address where no proxy terminates TLS (docs/operate/certificates.md#reverse-proxies)", last)
 			}
 			if refused(err) {
 				return fmt.Errorf("%w: %w", ErrRefused, last)

@@ -1,5 +1,5 @@
 // Package grant signs the tokens that allow one runner to read one tree of
-// another (docs/transfer-protocol.md). It is the coordinator's half: the other,
+// another (docs/develop/transfer-protocol.md). It is the coordinator's half: the other,
 // which checks them, is cas/peer, of which the coordinator knows nothing.
 package grant
 
@@ -40,7 +40,7 @@ func Sign(key ed25519.PrivateKey, tree, source, audience string, now time.Time, 
 	return "skg1." + text.EncodeToString(body) + "." + text.EncodeToString(sig), nil
 }
 
-// encode lays the body out as docs/transfer-protocol.md has it; bytes are not limited.
+// encode lays the body out as docs/develop/transfer-protocol.md has it; bytes are not limited.
 func encode(key ed25519.PublicKey, root []byte, source, audience string, from, until time.Time) []byte {
 	id := sha256.Sum256(key)
 	b := append([]byte("SKG\x01"), id[:8]...)

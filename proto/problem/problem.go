@@ -129,7 +129,7 @@ const (
 	// Remedy: Drain it and reassign its workspaces before you remove it.
 	RunnerInUse = "RUNNER_IN_USE"
 	// WorkspaceLost (failed_precondition): The workspace's runner was removed or lost its data. Remedy: Recover it with `skerry
-	// workspace reassign`; see docs/recovery.md.
+	// workspace reassign`; see docs/operate/recovery.md.
 	WorkspaceLost = "WORKSPACE_LOST"
 	// VersionSkew (failed_precondition): The runner has a different major version. Remedy: Install matching versions.
 	VersionSkew = "VERSION_SKEW"

@@ -7,7 +7,7 @@
 // The target restores each batch as a small tree beside the workspace, renames the files into
 // place and calls syncfs once. This preserves metadata like any restore and avoids an fsync
 // per file. Entries that an idle target already has are completed first, and journaled in
-// runs. See docs/transfer-protocol.md.
+// runs. See docs/develop/transfer-protocol.md.
 //
 // A sensitive file is copied only if the end of the path that makes it sensitive stays the
 // same. A rename could expose a credential to the read tools, or create a git hook.

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Encoder appends the primitives of the object encodings (docs/cas-format.md).
+// Encoder appends the primitives of the object encodings (docs/develop/cas-format.md).
 type Encoder struct{ B []byte }
 
 func (e *Encoder) U8(v byte)        { e.B = append(e.B, v) }

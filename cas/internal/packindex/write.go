@@ -100,7 +100,7 @@ func saveIndexRun(path string, first, last uint64, src *runSource, faults fault.
 	return atomicfile.SyncDir(dir)
 }
 
-// writeRun writes the whole file, as docs/cas-format.md has it.
+// writeRun writes the whole file, as docs/develop/cas-format.md has it.
 func writeRun(f *os.File, first, last uint64, src *runSource) error {
 	sum := &summingWriter{f: f}
 	out := bufio.NewWriterSize(sum, 256<<10)

@@ -1,5 +1,5 @@
 # Recording and alert rules. Each alert's runbook is the section of its name in
-# docs/monitoring.md; skerry_test.yml tests them (promtool test rules).
+# docs/operate/monitoring.md; skerry_test.yml tests them (promtool test rules).
 groups:
   - name: skerry-recorded
     rules:
@@ -24,7 +24,7 @@ groups:
         annotations:
           summary: Cluster {{ $labels.cluster }} has no leader
           description: No coordinator leads. No call is answered (NOT_LEADER); executions that run go on.
-          runbook: docs/monitoring.md#skerrynoleader
+          runbook: docs/operate/alerts.md#skerrynoleader
       - alert: SkerryMembersUnhealthy
         expr: >-
           max by (cluster) (skerry_raft_members{state="voter"} and on (cluster, instance) skerry_raft_leader == 1)
@@ -34,21 +34,21 @@ groups:
         annotations:
           summary: "{{ $value }} coordinators of {{ $labels.cluster }} are not healthy"
           description: They are unreachable, far behind, or cannot write to disk. The cluster tolerates fewer failures until they recover.
-          runbook: docs/monitoring.md#skerrymembersunhealthy
+          runbook: docs/operate/alerts.md#skerrymembersunhealthy
       - alert: SkerryElections
         expr: max by (cluster) (delta(skerry_raft_term[15m])) > 3
         labels: {severity: warning}
         annotations:
           summary: Coordinators of {{ $labels.cluster }} elect leaders again and again
           description: The term grew by {{ $value | humanize }} in 15 minutes. Each election stops calls for seconds.
-          runbook: docs/monitoring.md#skerryelections
+          runbook: docs/operate/alerts.md#skerryelections
       - alert: SkerryDiskStalled
         expr: max_over_time(skerry_raft_stalled[2m]) == 1
         labels: {severity: critical}
         annotations:
           summary: The disk of coordinator {{ $labels.instance }} does not take the log
           description: A write to the Raft log took longer than raft.stall_timeout. A leader gives way when that happens.
-          runbook: docs/monitoring.md#skerrydiskstalled
+          runbook: docs/operate/alerts.md#skerrydiskstalled
       - alert: SkerryDiskUnwritable
         expr: skerry_raft_disk_unwritable == 1
         for: 1m
@@ -56,7 +56,7 @@ groups:
         annotations:
           summary: The disk of coordinator {{ $labels.instance }} is full or refuses writes
           description: The coordinator cannot store the Raft log, so the cluster tolerates one failure less. skerry cluster status shows the cause.
-          runbook: docs/monitoring.md#skerrydiskunwritable
+          runbook: docs/operate/alerts.md#skerrydiskunwritable
       - alert: SkerryCoordinatorShortOfRoom
         expr: skerry_coordinator_disk_free_bytes < 2 * 1024 ^ 3
         for: 10m
@@ -64,7 +64,7 @@ groups:
         annotations:
           summary: The data directory of coordinator {{ $labels.instance }} gets full
           description: "{{ $value | humanize1024 }}B are free. A coordinator that can't write leaves the cluster without its vote."
-          runbook: docs/monitoring.md#skerrycoordinatorshortofroom
+          runbook: docs/operate/alerts.md#skerrycoordinatorshortofroom
       - alert: SkerryCommitSlow
         expr: cluster:skerry_raft_commit_duration_seconds:p99_5m > 0.5
         for: 10m
@@ -72,7 +72,7 @@ groups:
         annotations:
           summary: Changes of the state of {{ $labels.cluster }} are slow
           description: One of a hundred takes {{ $value | humanizeDuration }} or longer to be committed.
-          runbook: docs/monitoring.md#skerrycommitslow
+          runbook: docs/operate/alerts.md#skerrycommitslow
       - alert: SkerryCallsFail
         expr: cluster:skerry_coordinator_rpc_failures:ratio_rate5m > 0.05
         for: 5m
@@ -80,7 +80,7 @@ groups:
         annotations:
           summary: Calls to {{ $labels.cluster }} fail by Skerry's own fault
           description: "{{ $value | humanizePercentage }} of all calls end internal, unknown or data_loss."
-          runbook: docs/monitoring.md#skerrycallsfail
+          runbook: docs/operate/alerts.md#skerrycallsfail
       - alert: SkerrySnapshotOld
         expr: >-
           time() - max by (cluster) (skerry_coordinator_snapshot_last_timestamp_seconds)
@@ -90,7 +90,7 @@ groups:
         annotations:
           summary: "Cluster {{ $labels.cluster }} has no recent snapshot"
           description: No coordinator has a scheduled snapshot from the last two intervals.
-          runbook: docs/monitoring.md#skerrysnapshotold
+          runbook: docs/operate/alerts.md#skerrysnapshotold
 
   - name: skerry-runners
     rules:
@@ -101,7 +101,7 @@ groups:
         annotations:
           summary: "{{ $value }} runners of {{ $labels.cluster }} are down"
           description: The leader has no link to them. Their workspaces can't be used until they are back, or are moved.
-          runbook: docs/monitoring.md#skerryrunnerdown
+          runbook: docs/operate/alerts.md#skerryrunnerdown
       - alert: SkerryRunnerDetached
         expr: skerry_runner_attached == 0
         for: 5m
@@ -109,7 +109,7 @@ groups:
         annotations:
           summary: Runner {{ $labels.instance }} runs but no coordinator sends it work
           description: It cannot reach a coordinator, or is refused.
-          runbook: docs/monitoring.md#skerryrunnerdetached
+          runbook: docs/operate/alerts.md#skerryrunnerdetached
       - alert: SkerryQueueGrows
         expr: >-
           delta(skerry_runner_executions_queued[15m]) > 0 and skerry_runner_executions_queued > 0
@@ -120,7 +120,7 @@ groups:
         annotations:
           summary: Runner {{ $labels.instance }} has more work than slots
           description: All slots are taken and the queue has grown for half an hour.
-          runbook: docs/monitoring.md#skerryqueuegrows
+          runbook: docs/operate/alerts.md#skerryqueuegrows
       - alert: SkerryExecutionsLost
         # A missing program also ends as start_failed. Older runners have only the second metric, which includes those.
         expr: >-
@@ -130,14 +130,14 @@ groups:
         annotations:
           summary: Executions on {{ $labels.instance }} end {{ $labels.verdict }}
           description: About {{ $value | humanize }} in 15 minutes, by the fault of the host or its set-up and not of the command.
-          runbook: docs/monitoring.md#skerryexecutionslost
+          runbook: docs/operate/alerts.md#skerryexecutionslost
       - alert: SkerryCommitFailures
         expr: increase(skerry_runner_commit_failures_total[15m]) > 0
         labels: {severity: critical}
         annotations:
           summary: Workspaces on {{ $labels.instance }} can't be committed
           description: Their files are safe, but they refuse writers until a retry succeeds.
-          runbook: docs/monitoring.md#skerrycommitfailures
+          runbook: docs/operate/alerts.md#skerrycommitfailures
       - alert: SkerryWorkspacesStuck
         expr: skerry_runner_workspaces_stuck > 0
         for: 5m
@@ -145,7 +145,7 @@ groups:
         annotations:
           summary: "{{ $value }} workspaces on {{ $labels.instance }} have changes that cannot be committed"
           description: Their commands do not finish, and they refuse new work until a commit succeeds.
-          runbook: docs/monitoring.md#skerryworkspacesstuck
+          runbook: docs/operate/alerts.md#skerryworkspacesstuck
       - alert: SkerryStoreShortOfRoom
         expr: skerry_runner_store_disk_free_bytes < 2 * 1024 ^ 3 or predict_linear(skerry_runner_store_disk_free_bytes[1h], 4 * 3600) < 0
         for: 10m
@@ -153,35 +153,35 @@ groups:
         annotations:
           summary: The data directory of runner {{ $labels.instance }} gets full
           description: Less than 2 GiB are free, or none will be in four hours if it goes on as in the last one.
-          runbook: docs/monitoring.md#skerrystoreshortofroom
+          runbook: docs/operate/alerts.md#skerrystoreshortofroom
       - alert: SkerryStoreRefuses
         expr: increase(skerry_runner_store_refused_total[10m]) > 0
         labels: {severity: critical}
         annotations:
           summary: Runner {{ $labels.instance }} refuses work for want of room
           description: Calls that write get LIMIT_EXCEEDED until there is more room than store.min_free and its like say.
-          runbook: docs/monitoring.md#skerrystorerefuses
+          runbook: docs/operate/alerts.md#skerrystorerefuses
       - alert: SkerryRunnerDiskFailed
         expr: max_over_time(skerry_runner_disk_failed[5m]) == 1
         labels: {severity: critical}
         annotations:
           summary: The disk of runner {{ $labels.instance }} has failed
           description: It returns errors, hangs or is read-only. The runner takes no new work meanwhile, and skerry runner list shows the cause.
-          runbook: docs/monitoring.md#skerryrunnerdiskfailed
+          runbook: docs/operate/alerts.md#skerryrunnerdiskfailed
       - alert: SkerryImageFilesDeleted
         expr: increase(skerry_runner_image_damaged_trees_total[1h]) > 0
         labels: {severity: warning}
         annotations:
           summary: Unpacked images on runner {{ $labels.instance }} have lost files
           description: A scratch cleaner probably deletes files in data_dir. Images are unpacked again, but running instances and workspaces lose files.
-          runbook: docs/monitoring.md#skerryimagefilesdeleted
+          runbook: docs/operate/alerts.md#skerryimagefilesdeleted
       - alert: SkerryStoreDamaged
         expr: increase(skerry_runner_store_damaged_records_total[1h]) > 0 or increase(skerry_runner_cache_mismatches_total[1h]) > 0
         labels: {severity: critical}
         annotations:
           summary: The store or a workspace of runner {{ $labels.instance }} is damaged
           description: Records don't have the digest that they were stored under, or files changed behind their time stamps. A disk or memory is failing.
-          runbook: docs/monitoring.md#skerrystoredamaged
+          runbook: docs/operate/alerts.md#skerrystoredamaged
       - alert: SkerryDamageNotRepaired
         expr: skerry_runner_store_damaged_objects > 0
         for: 5m
@@ -189,14 +189,14 @@ groups:
         annotations:
           summary: Runner {{ $labels.instance }} has damage that is not repaired
           description: The cluster has not replaced {{ $value }} damaged objects that snapshots, environments, replicas or artifacts need.
-          runbook: docs/monitoring.md#skerrydamagenotrepaired
+          runbook: docs/operate/alerts.md#skerrydamagenotrepaired
       - alert: SkerryUpkeepFails
         expr: increase(skerry_runner_store_collections_total{result="error"}[3h]) > 0
         labels: {severity: warning}
         annotations:
           summary: Runner {{ $labels.instance }} can't collect garbage
           description: What no snapshot needs stays on its disk. The log says why.
-          runbook: docs/monitoring.md#skerryupkeepfails
+          runbook: docs/operate/alerts.md#skerryupkeepfails
       - alert: SkerryInstallsFail
         expr: >-
           sum by (cluster, job, instance, manager) (increase(skerry_runner_environment_changes_total{state="failed"}[1h])) >= 5
@@ -207,7 +207,7 @@ groups:
         annotations:
           summary: "Most {{ $labels.manager }} environment changes on {{ $labels.instance }} fail"
           description: At least five failed in the last hour, and fewer succeeded. A package source may be unreachable.
-          runbook: docs/monitoring.md#skerryinstallsfail
+          runbook: docs/operate/alerts.md#skerryinstallsfail
 
   - name: skerry-instances
     rules:
@@ -217,7 +217,7 @@ groups:
         annotations:
           summary: Instances on {{ $labels.instance }} stopped unexpectedly
           description: About {{ $value | humanize }} in 15 minutes, with the cause {{ $labels.cause }}.
-          runbook: docs/monitoring.md#skerryinstanceslost
+          runbook: docs/operate/alerts.md#skerryinstanceslost
       - alert: SkerryInstancesHit
         expr: |
           (sum by (cluster, runner, cause) (increase(skerry_coordinator_instance_faults_total[1h])) >= 3)
@@ -226,7 +226,7 @@ groups:
         annotations:
           summary: Faults of the cluster spoil results on {{ $labels.runner }}
           description: The cause {{ $labels.cause }} hit {{ $value | humanizePercentage }} of the last hour's instances.
-          runbook: docs/monitoring.md#skerryinstanceshit
+          runbook: docs/operate/alerts.md#skerryinstanceshit
       - alert: SkerryInstancesNearLimit
         expr: sum without (state) (skerry_runner_instances{state=~"starting|running|paused"}) >= 0.9 * (skerry_runner_instances_limit > 0)
         for: 30m
@@ -234,7 +234,7 @@ groups:
         annotations:
           summary: Runner {{ $labels.instance }} is near its limit of instances
           description: It has had at least 90% of instances.max for half an hour, so it may refuse the agents that have many.
-          runbook: docs/monitoring.md#skerryinstancesnearlimit
+          runbook: docs/operate/alerts.md#skerryinstancesnearlimit
       - alert: SkerryImagePullsFail
         expr: >-
           (increase(skerry_runner_image_pulls_total{result="error"}[1h]) >= 5)
@@ -244,7 +244,7 @@ groups:
         annotations:
           summary: Most image pulls on {{ $labels.instance }} fail
           description: At least five failed in the last hour, and fewer succeeded. A registry may be unreachable.
-          runbook: docs/monitoring.md#skerryimagepullsfail
+          runbook: docs/operate/alerts.md#skerryimagepullsfail
       - alert: SkerryImageReplicasBehind
         expr: skerry_coordinator_image_replicas_behind > 0
         for: 1h
@@ -252,7 +252,7 @@ groups:
         annotations:
           summary: Named images in {{ $labels.cluster }} have no replica
           description: Replication has been behind for an hour. {{ $value }} names would be lost with their runner.
-          runbook: docs/monitoring.md#skerryimagereplicasbehind
+          runbook: docs/operate/alerts.md#skerryimagereplicasbehind
 
   - name: skerry-devices
     rules:
@@ -263,7 +263,7 @@ groups:
         annotations:
           summary: "{{ $value }} devices of {{ $labels.instance }} are withdrawn"
           description: They failed a health check or a probe, and are not allocated.
-          runbook: docs/monitoring.md#skerrydevicewithdrawn
+          runbook: docs/operate/alerts.md#skerrydevicewithdrawn
       - alert: SkerryDeviceQuarantined
         expr: skerry_npu_devices{state="quarantined"} > 0
         for: 10m
@@ -271,7 +271,7 @@ groups:
         annotations:
           summary: "{{ $value }} devices of {{ $labels.instance }} are quarantined"
           description: A test program failed on them. They are not allocated until a reset works or an admin undrains them.
-          runbook: docs/monitoring.md#skerrydevicequarantined
+          runbook: docs/operate/alerts.md#skerrydevicequarantined
       - alert: SkerryDeviceHot
         expr: skerry_npu_temperature_celsius > 85
         for: 5m
@@ -279,7 +279,7 @@ groups:
         annotations:
           summary: "Device {{ $labels.device }} of {{ $labels.instance }} is at {{ $value }} degrees Celsius"
           description: The device may throttle or shut down.
-          runbook: docs/monitoring.md#skerrydevicehot
+          runbook: docs/operate/alerts.md#skerrydevicehot
       - alert: SkerryDeviceIdle
         expr: skerry_npu_held and on (cluster, instance, device) skerry_npu_utilization_ratio < 0.02
         for: 1h
@@ -287,7 +287,7 @@ groups:
         annotations:
           summary: "Device {{ $labels.device }} of {{ $labels.instance }} is leased but idle"
           description: Its utilization has been under 2% for an hour, and nobody else can use it.
-          runbook: docs/monitoring.md#skerrydeviceidle
+          runbook: docs/operate/alerts.md#skerrydeviceidle
       - alert: SkerryDeviceScanFails
         expr: max without (reason) (skerry_npu_scan_failed) == 1
         for: 5m
@@ -295,7 +295,7 @@ groups:
         annotations:
           summary: "The {{ $labels.driver }} device scan fails on {{ $labels.instance }}"
           description: The management tool fails or its output cannot be parsed, so device health is unknown.
-          runbook: docs/monitoring.md#skerrydevicescanfails
+          runbook: docs/operate/alerts.md#skerrydevicescanfails
       - alert: SkerryDeviceQueueLong
         expr: skerry_npu_longest_wait_seconds > 3600
         for: 5m
@@ -303,7 +303,7 @@ groups:
         annotations:
           summary: "A request on {{ $labels.instance }} has waited {{ $value | humanizeDuration }} for devices"
           description: Demand exceeds the available devices.
-          runbook: docs/monitoring.md#skerrydevicequeuelong
+          runbook: docs/operate/alerts.md#skerrydevicequeuelong
 
   - name: skerry-moves
     rules:
@@ -313,7 +313,7 @@ groups:
         annotations:
           summary: Transfers to runner {{ $labels.instance }} fail
           description: About {{ $value | humanize }} of the last 15 minutes did not bring all files.
-          runbook: docs/monitoring.md#skerrytransfersfail
+          runbook: docs/operate/alerts.md#skerrytransfersfail
       - alert: SkerryReplicasBehind
         expr: >-
           min_over_time(skerry_coordinator_replicas_behind[30m]) > 0
@@ -323,7 +323,7 @@ groups:
         annotations:
           summary: Replication in {{ $labels.cluster }} does not get on
           description: At least {{ $value }} workspaces have had no replica of their head for half an hour, and attempts fail. What a lost runner has beyond the replicas would be lost.
-          runbook: docs/monitoring.md#skerryreplicasbehind
+          runbook: docs/operate/alerts.md#skerryreplicasbehind
       - alert: SkerryRestoreBlocked
         expr: max by (cluster) (skerry_coordinator_restores_blocked) > 0
         for: 10m
@@ -331,7 +331,7 @@ groups:
         annotations:
           summary: Workspaces in {{ $labels.cluster }} cannot be restored
           description: The restores of {{ $value }} workspaces fail or wait, so their agents cannot work.
-          runbook: docs/monitoring.md#skerryrestoreblocked
+          runbook: docs/operate/alerts.md#skerryrestoreblocked
 
   - name: skerry-daemons
     rules:
@@ -342,7 +342,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} {{ $labels.instance }} does not answer"
           description: Its metrics can't be read. It does not run, or the network between is broken.
-          runbook: docs/monitoring.md#skerrytargetdown
+          runbook: docs/operate/alerts.md#skerrytargetdown
       - alert: SkerryPanics
         # Older coordinators have only the second metric.
         expr: increase(skerry_recovered_panics_total[1h]) > 0 or increase(skerry_coordinator_panics_total[1h]) > 0
@@ -350,14 +350,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }} {{ $labels.instance }} recovered from a panic"
           description: An operation failed and the daemon continues. Its log has the stack.
-          runbook: docs/monitoring.md#skerrypanics
+          runbook: docs/operate/alerts.md#skerrypanics
       - alert: SkerryDaemonRestarts
         expr: changes(process_start_time_seconds{job=~"skerry-.*"}[1h]) >= 3
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} {{ $labels.instance }} starts again and again"
           description: It started {{ $value }} times within an hour.
-          runbook: docs/monitoring.md#skerrydaemonrestarts
+          runbook: docs/operate/alerts.md#skerrydaemonrestarts
       - alert: SkerryReloadFailed
         expr: skerry_config_last_reload_successful == 0
         for: 5m
@@ -365,7 +365,7 @@ groups:
         annotations:
           summary: "{{ $labels.job }} {{ $labels.instance }} rejected its configuration"
           description: The daemon continues with the previous one, but may fail at its next start.
-          runbook: docs/monitoring.md#skerryreloadfailed
+          runbook: docs/operate/alerts.md#skerryreloadfailed
       - alert: SkerryCertificateExpires
         # Members' certificates live a day and are renewed after two thirds of it.
         expr: >-
@@ -377,7 +377,7 @@ groups:
         annotations:
           summary: The {{ $labels.certificate }} certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}
           description: It should have been renewed before. When it ends, connections that need it are refused.
-          runbook: docs/monitoring.md#skerrycertificateexpires
+          runbook: docs/operate/alerts.md#skerrycertificateexpires
 
   - name: skerry-pools
     rules:
@@ -388,7 +388,7 @@ groups:
         annotations:
           summary: Pool {{ $labels.pool }} cannot start pilots
           description: The scheduler refuses its jobs or is unreachable, or its pilots fail.
-          runbook: docs/monitoring.md#skerrypoolcannotgrow
+          runbook: docs/operate/alerts.md#skerrypoolcannotgrow
       - alert: SkerryProvisionerDown
         expr: >-
           time() - max by (cluster, pool) (skerry_coordinator_pool_provisioner_seen_timestamp_seconds) > 300
@@ -398,4 +398,4 @@ groups:
         annotations:
           summary: Pool {{ $labels.pool }} has no provisioner
           description: It has pilots or waiting commands, but its provisioner has stopped calling.
-          runbook: docs/monitoring.md#skerryprovisionerdown
+          runbook: docs/operate/alerts.md#skerryprovisionerdown

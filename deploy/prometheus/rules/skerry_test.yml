@@ -548,7 +548,7 @@ tests:
             exp_annotations:
               summary: The runner certificate of r1 ends in 3h 30m 0s
               description: It should have been renewed before. When it ends, connections that need it are refused.
-              runbook: docs/monitoring.md#skerrycertificateexpires
+              runbook: docs/operate/alerts.md#skerrycertificateexpires
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 30m

@@ -28,7 +28,7 @@ func TestReferenceTools(t *testing.T) {
 			sections.WriteString("\n" + docstest.Table([]string{"Parameter", "Type", "Constraints", "Description"}, table))
 		}
 	}
-	docstest.Check(t, "mcp-tools.md", "# MCP tool reference\n\nA tool is listed only for tokens with its permission. `upload_files` and `download_files` need [`skerry mcp --local-dir`](../mcp.md#copy-local-files). The [MCP guide](../mcp.md) covers connections, results and errors.\n\n"+
+	docstest.Check(t, "mcp-tools.md", "# MCP tool reference\n\nA tool is listed only for tokens with its permission. `upload_files` and `download_files` need [`skerry mcp --local-dir`](../guides/mcp.md#copy-local-files). The [MCP guide](../guides/mcp.md) covers connections, results and errors.\n\n"+
 		docstest.Table([]string{"Tool", "Purpose", "Toolset", "Permission", "Annotations"}, index)+sections.String())
 }
 
@@ -58,7 +58,7 @@ func paramRows(prefix string, params []param, of *jsonschema.Schema) (table [][]
 	for _, p := range params {
 		name, s := prefix+p.name, of.Properties[p.name]
 		if p.configOnly() {
-			table = append(table, []string{"`" + name + "`", "", "[policy](../tool-policy.md) only", p.Tag.Get("jsonschema")})
+			table = append(table, []string{"`" + name + "`", "", "[policy](../operate/tool-policy.md) only", p.Tag.Get("jsonschema")})
 			continue
 		}
 		table = append(table, []string{"`" + name + "`", s.Type, constraints(p, s), strings.ReplaceAll(s.Description, "*", `\*`)})

@@ -9,7 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Reason is the value of a label, so it never changes. docs/monitoring.md describes each.
+// Reason is the value of a label, so it never changes. docs/operate/monitoring.md describes each.
 type Reason string
 
 // The reasons.

@@ -11,7 +11,7 @@ import (
 // returns how many those were. The store may be open. It fails the test if none matches.
 func DamageStore(t testing.TB, store string, match func(stored []byte) bool) (damaged int) {
 	t.Helper()
-	const header, storedAt = 64, 48 // docs/cas-format.md
+	const header, storedAt = 64, 48 // docs/develop/cas-format.md
 	packs, _ := filepath.Glob(filepath.Join(store, "packs", "*.pack"))
 	for _, path := range packs {
 		b, err := os.ReadFile(path)

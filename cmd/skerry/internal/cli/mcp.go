@@ -33,7 +33,7 @@ func mcpCommand(a *app) *cobra.Command {
 	var cfg mcpOptions
 	cmd := &cobra.Command{
 		Use: "mcp", Short: "Serve the Model Context Protocol (MCP) on standard input and output", Args: cobra.NoArgs,
-		Long: "Serve the agent's tools to an MCP client that starts this command; see docs/mcp.md.\n" +
+		Long: "Serve the agent's tools to an MCP client that starts this command; see docs/guides/mcp.md.\n" +
 			"The endpoint and token are found as for any other command. Executions continue after the client exits.",
 		Example: "  skerry mcp\n  skerry mcp --local-dir ~/project\n  SKERRY_ENDPOINT=https://skerry.example:7420 SKERRY_TOKEN=... skerry mcp",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -37,7 +37,7 @@ func Message(err error) string {
 		text += "; " + lostRemedy
 	}
 	if problem.Of(err) == nil && strings.HasPrefix(strings.TrimPrefix(text, "HTTP status "), "413 ") {
-		text = "a proxy refused the size of the request; raise its limit, such as nginx's client_max_body_size (docs/certificates.md#reverse-proxies)"
+		text = "a proxy refused the size of the request; raise its limit, such as nginx's client_max_body_size (docs/operate/certificates.md#reverse-proxies)"
 	}
 	return strings.Replace(err.Error(), wireError.Error(), text, 1)
 }
@@ -97,7 +97,7 @@ func unreachableRemedy(err error) string {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return "pass its current CA certificate with --ca-file or SKERRY_CA_FILE"
 	case errors.As(err, new(x509.HostnameError)):
-		return "if the coordinator has moved, it gets a new certificate once the cluster has a leader (docs/cluster.md#change-addresses); " +
+		return "if the coordinator has moved, it gets a new certificate once the cluster has a leader (docs/operate/cluster.md#change-addresses); " +
 			"otherwise use a name that its certificate has, or add this one to its tls.names"
 	case errors.As(err, new(endpoint.LocalError)):
 		return "check the endpoint and its coordinator, or start one here with: skerry dev"

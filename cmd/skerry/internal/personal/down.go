@@ -71,7 +71,7 @@ func lossOf(pilots []string) error {
 		return nil
 	}
 	return fmt.Errorf("%s ended without a handover, so workspaces have only their last copied snapshot; "+
-		"see docs/slurm-pilots.md#recover-files-after-a-failed-handover", strings.Join(pilots, ", "))
+		"see docs/reference/slurm-pilots.md#recover-files-after-a-failed-handover", strings.Join(pilots, ", "))
 }
 
 func (c *Cluster) activeJobs(ctx context.Context) ([]slurm.Job, error) {

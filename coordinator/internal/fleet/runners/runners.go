@@ -140,7 +140,7 @@ func untilExpiry(ctx context.Context, id auth.Identity) (context.Context, contex
 // admitRunner checks the request for a link and gives the runner its number.
 func (a *Acceptor) admitRunner(r *http.Request, id auth.Identity) (uint32, error) {
 	if err := link.CheckUpgrade(r); err != nil {
-		return 0, problem.Invalid("", "links are opened by runnerd; a proxy must pass on the Upgrade header (docs/certificates.md#reverse-proxies)", "%v", err)
+		return 0, problem.Invalid("", "links are opened by runnerd; a proxy must pass on the Upgrade header (docs/operate/certificates.md#reverse-proxies)", "%v", err)
 	}
 	if name := r.Header.Get(link.HeaderRunner); name != id.Subject {
 		return 0, problem.New(connect.CodePermissionDenied, problem.PermissionDenied,

@@ -76,7 +76,7 @@ def read(status: int, body: bytes) -> Any:
     if status >= 500:  # a proxy's, which may have passed the call on
         raise lost(f"HTTP status {status}")
     if status == 413:
-        remedy = "raise the proxy's limit, such as nginx's client_max_body_size (docs/certificates.md#reverse-proxies)"
+        remedy = "raise the proxy's limit, such as nginx's client_max_body_size (docs/operate/certificates.md#reverse-proxies)"
         raise SkerryError("a proxy refused the size of the request", reason="LIMIT_EXCEEDED", code="resource_exhausted", remedy=remedy)
     words = "the endpoint redirects" if 300 <= status < 400 else f"HTTP status {status} is no answer of the API"
     raise SkerryError(words, reason="INVALID_ARGUMENT", field="endpoint", remedy="set it to the final address of a coordinator")

@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: skerry/peer/v1/peer.proto
 
-// Transfer of snapshots between two stores. docs/transfer-protocol.md has the rules.
+// Transfer of snapshots between two stores. docs/develop/transfer-protocol.md has the rules.
 
 package peerv1
 

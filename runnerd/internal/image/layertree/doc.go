@@ -1,5 +1,5 @@
 // Package layertree stores a layer's tar archive in the CAS, as its files and their headers.
-// docs/cas-format.md has the format.
+// docs/develop/cas-format.md has the format.
 //
 // The headers are kept as the archive has them, so they lose no owner, mode, time, link, attribute
 // or whiteout, and Join returns the same bytes. A runner can therefore check a layer from a peer

@@ -64,7 +64,7 @@ func checkLayer(root layer.Root, host layer.Host) error {
 	}
 	err := root.Verify()
 	if errors.Is(err, layer.ErrStripped) {
-		return problem.New(connect.CodeDataLoss, problem.InstanceNotRunning, "ask the operator to restore the runner's data_dir with them (docs/backup.md), or start another instance",
+		return problem.New(connect.CodeDataLoss, problem.InstanceNotRunning, "ask the operator to restore the runner's data_dir with them (docs/operate/backup.md), or start another instance",
 			"the instance's files were %v, so it could show wrong files", err)
 	}
 	return err
@@ -88,7 +88,7 @@ func (s Roots) Recover(ctx context.Context, r *instancestate.Record) bool {
 		return false
 	}
 	if err := root.CheckMark(root.Dir); errors.Is(err, layer.ErrStripped) {
-		s.Log.ErrorContext(ctx, "an instance cannot be resumed; see docs/backup.md", "instance", r.Status.Id, "err", err)
+		s.Log.ErrorContext(ctx, "an instance cannot be resumed; see docs/operate/backup.md", "instance", r.Status.Id, "err", err)
 	}
 	return exists(root)
 }

@@ -2,7 +2,7 @@
 //
 // Source: skerry/peer/v1/peer.proto
 
-// Transfer of snapshots between two stores. docs/transfer-protocol.md has the rules.
+// Transfer of snapshots between two stores. docs/develop/transfer-protocol.md has the rules.
 package peerv1connect
 
 import (
