@@ -47,7 +47,7 @@ func (h typeIndex) addFile(pkg string, file *ast.File) {
 			}
 			// A struct whose only field points to another type is a view of that type's state.
 			if len(fields) == 1 {
-				if to, ok := fields[0].Type.(*ast.StarExpr); ok && strings.HasPrefix(resolve(to), pkg+".") {
+				if to, ok := fields[0].Type.(*ast.StarExpr); ok && isLocal(to) {
 					h.add(resolve(to), nil, []string{resolve(spec.Name)})
 				}
 			}
@@ -61,6 +61,12 @@ func (h typeIndex) addFile(pkg string, file *ast.File) {
 		}
 		return true
 	})
+}
+
+// isLocal reports whether a type is declared in the package that names it.
+func isLocal(typ ast.Expr) bool {
+	name, _, _ := strings.Cut(types.ExprString(typ), "[")
+	return !strings.Contains(name, ".")
 }
 
 // methods counts a type's methods, with those of the types that it embeds and of its wrappers.
@@ -85,52 +91,71 @@ func parseSource(t *testing.T, pkg, name string) *ast.File {
 	return file
 }
 
-func TestCoordinatorTypesStaySmall(t *testing.T) {
-	all := typeIndex{}
-	for _, p := range packages(t) {
-		if a := area(p.ImportPath); !slices.Contains(libraries("coordinator", "api"), a) { // generated methods do not count
-			continue
-		}
-		for _, name := range p.GoFiles {
-			all.addFile(p.ImportPath, parseSource(t, p.ImportPath, name))
-		}
-	}
-	if all[module+"coordinator.Coordinator"] == nil {
-		t.Fatal("found no methods of Coordinator")
-	}
-	for typ := range all {
-		limited := strings.HasPrefix(typ, module+"coordinator.") || strings.HasPrefix(typ, module+"coordinator/internal/")
-		if n, most := all.methods(typ, map[string]bool{}), cmp.Or(largeTypes[strings.TrimPrefix(typ, module)], 30); limited && n > most {
-			t.Errorf("%s has %d methods, including embedded types and wrappers; split it to stay within %d", typ, n, most)
-		}
-	}
+// largeTypes may keep more methods than their limit, but not gain any. Split one when you next work in it.
+var largeTypes = map[string]int{
+	"cas.Store":                                         159,
+	"cas.walker":                                        53,
+	"cmd/skerry/internal/cli.app":                       66,
+	"cmd/skerry/internal/personal.Cluster":              58,
+	"coordinator/internal/exec/routing.Router":          42,
+	"coordinator/state.Reader":                          107,
+	"coordinator/state.processor":                       230,
+	"envmgr.Service":                                    93,
+	"internal/adapter/docker/internal/containers.box":   86,
+	"internal/adapter/docker/internal/containers.draft": 47,
+	"internal/format/depfile.parser":                    57,
+	"npu.Keeper":                                        83,
+	"npu/ascend.Driver":                                 55,
+	"npu/ascend.sandboxedQuery":                         57,
+	"runnerd/devices.Devices":                           91,
+	"runnerd/journal.Journal":                           67,
+	"runnerd/workspace.Workspace":                       73,
+	"sandbox.Policy":                                    59,
 }
 
-// largeTypes may keep more methods than their limit, but not gain any.
-var largeTypes = map[string]int{"coordinator/internal/exec/routing.Router": 42, "runnerd/journal.Journal": 67, "runnerd/workspace.Workspace": 73}
+// methodLimit returns the most methods that a type may have.
+func methodLimit(typ string) int {
+	if strings.HasPrefix(typ, "coordinator.") || strings.HasPrefix(typ, "coordinator/internal/") {
+		return 30
+	}
+	return 45
+}
 
-// The released methods in forward.go do not count, as long as each only calls another type.
-func TestRunnerTypesStaySmall(t *testing.T) {
+// productTypes leaves out generated code and fixtures. The runner's released methods
+// in forward.go do not count either, as long as each only calls another type.
+func productTypes(t *testing.T) typeIndex {
 	all := typeIndex{}
 	for _, p := range packages(t) {
-		if area(p.ImportPath) != "runnerd" {
+		if slices.Contains([]string{"", "e2e", "testkit"}, area(p.ImportPath)) || strings.HasSuffix(p.Name, "test") {
 			continue
 		}
 		for _, name := range p.GoFiles {
+			if strings.HasSuffix(name, ".pb.go") || strings.HasSuffix(name, ".connect.go") {
+				continue
+			}
 			file := parseSource(t, p.ImportPath, name)
 			file.Decls = slices.DeleteFunc(file.Decls, func(d ast.Decl) bool {
 				f, ok := d.(*ast.FuncDecl)
-				return ok && name == "forward.go" && f.Name.IsExported() && len(f.Body.List) == 1
+				return ok && area(p.ImportPath) == "runnerd" && name == "forward.go" && f.Name.IsExported() && len(f.Body.List) == 1
 			})
 			all.addFile(p.ImportPath, file)
 		}
 	}
-	if all[module+"runnerd/execution.Engine"] == nil {
-		t.Fatal("found no methods of Engine")
-	}
+	return all
+}
+
+func TestTypesStaySmall(t *testing.T) {
+	all := productTypes(t)
 	for typ := range all {
-		if n, most := all.methods(typ, map[string]bool{}), cmp.Or(largeTypes[strings.TrimPrefix(typ, module)], 45); n > most {
-			t.Errorf("%s has %d methods, including embedded types and wrappers; split it to stay within %d", typ, n, most)
+		name := strings.TrimPrefix(typ, module)
+		most := cmp.Or(largeTypes[name], methodLimit(name))
+		if n := all.methods(typ, map[string]bool{}); n > most {
+			t.Errorf("%s has %d methods, including embedded types and wrappers; split it to stay within %d", name, n, most)
+		}
+	}
+	for name, most := range largeTypes {
+		if n := all.methods(module+name, map[string]bool{}); n < most {
+			t.Errorf("%s has only %d methods; lower or remove its entry in largeTypes", name, n)
 		}
 	}
 }

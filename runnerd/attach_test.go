@@ -35,7 +35,7 @@ func TestAttachToTheClusterThatGoesOn(t *testing.T) {
 		{"the one that goes on", "cl_2", 7, []string{"cl_3", "cl_1"}, true},
 		{"the first, which is over", "cl_1", 7, nil, false},
 	} {
-		if err := d.attach(t.Context(), tt.cluster, tt.number, tt.former...); (err == nil) != tt.ok {
+		if err := d.cluster.Claim.Attach(t.Context(), tt.cluster, tt.number, tt.former...); (err == nil) != tt.ok {
 			t.Errorf("%s: %v", tt.name, err)
 		}
 	}

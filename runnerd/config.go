@@ -164,7 +164,7 @@ type Store struct {
 	// Maximum number of objects in the store. 0 means unlimited.
 	MaxObjects uint64 `yaml:"max_objects"`
 	// New work is refused when the file system of data_dir has less free space than this. Agents that use much of it are refused earlier, and others
-	// may then continue down to a quarter of it; see docs/operate/disk-space.md.
+	// may then continue down to a quarter of it; see docs/reference/disk-space.md.
 	MinFree config.Bytes `yaml:"min_free"`
 	// New work is refused when that file system has fewer free inodes than this.
 	MinFreeInodes uint64 `yaml:"min_free_inodes"`
@@ -172,7 +172,7 @@ type Store struct {
 	ChangeTracking string `yaml:"change_tracking"`
 }
 
-// REAPI is the remote cache for build tools; see docs/operate/backup.md.
+// REAPI is the remote cache for build tools; see docs/reference/store-tools.md.
 type REAPI struct {
 	// Address of the Remote Execution API build cache. Empty disables it. Without TLS it must be a loopback address.
 	Listen string `yaml:"listen"`

@@ -2,7 +2,6 @@ package runnerd
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"math"
 	"os"
@@ -19,7 +18,7 @@ import (
 	"skerry.internal/runnerd/internal/image/imagestore"
 )
 
-// Images configures the images of instances and commands; see docs/guides/images.md.
+// Images configures the images of instances and commands; see docs/operate/images.md.
 type Images struct {
 	// Images that agents may pull, as HOST/REPOSITORY with an optional :TAG. A * matches any text in the repository or tag, and
 	// *.DOMAIN matches subdomains. Uploads need no entry.
@@ -186,17 +185,4 @@ func (c Config) layerOptions(shim, dir string) layer.Options {
 		o.Sharing = layer.Sharing(c.Images.Sharing)
 	}
 	return o
-}
-
-func openImages(ctx context.Context, d *Daemon) (err error) {
-	d.imageStore, err = imagestore.Open(ctx, d.store, imagestore.Config{
-		Probe: d.cfg.layerOptions(d.shim, filepath.Join(d.cfg.DataDir, "images")), StoreOnly: d.cfg.StorageOnly, Admit: d.diskGuard.Admit,
-		Settings: func() imagestore.Settings { return d.settings.Load().images }, KeepInodes: int64(d.cfg.Store.MinFreeInodes),
-		Reclaim: func(ctx context.Context) error {
-			defer d.diskGuard.Forget()
-			return d.keeper.Reclaim(ctx, "", 0, d.transfers.ForgetServed)
-		},
-		LowOnSpace: func(ctx context.Context) bool { return lowOnSpace(ctx, d.keeper) },
-	}, d.deps.Logger, d.deps.Metrics)
-	return err
 }

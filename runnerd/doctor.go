@@ -77,7 +77,7 @@ func diagnose(ctx context.Context, cfg Config, backends []string) (Diagnosis, er
 		}
 		if d.Selected == "" && cfg.Sandbox.uses(backend) && report.Tier != sandbox.TierNone && report.Tier.AtLeast(cfg.Sandbox.requiredTier()) {
 			d.Selected = backend
-			d.Warnings = append(d.Warnings, cfg.Network.fallbackWarnings(networkFallback(report))...)
+			d.Warnings = append(d.Warnings, cfg.Network.fallbackWarnings(report)...)
 		}
 	}
 	if !cfg.StorageOnly {

@@ -29,7 +29,7 @@ func newCondaHost(t *testing.T) *condaHost {
 func (h *condaHost) make(req envmgr.CreateRequest) (envmgr.Environment, envmgr.Revision) {
 	h.t.Helper()
 	req.Channels = []string{h.channel.URL}
-	e, rev, err := h.environments.Create(h.t.Context(), ada, req)
+	e, rev, err := h.environment.Service.Create(h.t.Context(), ada, req)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func (h *condaHost) by(manager, env string, op envmgr.Operation, packages ...str
 	} else if op == envmgr.OpInstall {
 		req.IndexURL = h.index.url
 	}
-	_, rev, err := h.environments.Change(h.t.Context(), ada, req)
+	_, rev, err := h.environment.Service.Change(h.t.Context(), ada, req)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func (h *condaHost) refuses(env string, head envmgr.Revision, manager string, op
 	if r.State != envmgr.Failed || !strings.Contains(r.Failure.Detail, want) || r.Failure.Remedy == "" {
 		h.t.Errorf("%s %s: %s %+v", op, spec, r.State, r.Failure)
 	}
-	if _, now, err := h.environments.Head(h.t.Context(), ada, env); err != nil || now.ID != head.ID {
+	if _, now, err := h.environment.Service.Head(h.t.Context(), ada, env); err != nil || now.ID != head.ID {
 		h.t.Errorf("%s %s moved the head: %v %v", op, spec, now.ID, err)
 	}
 }
@@ -93,7 +93,7 @@ func TestCondaEnvironment(t *testing.T) {
 		t.Errorf("not traced: %+v", first.Packages)
 	}
 	for file, want := range map[string]string{"share/beta": "at /opt/env/share\n", "share/made": "made\n", "lib/beta.so": "\x7fELF\x00/opt/env/lib\x00end"} {
-		b, err := os.ReadFile(filepath.Join(h.prefixes.Path(first.ID), file))
+		b, err := os.ReadFile(filepath.Join(h.environment.Prefixes.Path(first.ID), file))
 		if got := string(b); err != nil || !strings.HasPrefix(got, strings.TrimSuffix(want, "\x00end")) || strings.Contains(got, "placeholder") {
 			t.Errorf("%s: %q %v", file, got, err)
 		}
@@ -101,7 +101,7 @@ func TestCondaEnvironment(t *testing.T) {
 	for spec, want := range map[string]string{"lost": "nowhere", "cut": "cut-1.0-0", "broken": "no such device", "failing": "failing: its script"} {
 		h.refuses(env.ID, first, "conda", envmgr.OpInstall, spec, want)
 	}
-	_, rev, err := h.environments.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall, Packages: []string{"failing"}, Channels: []string{h.channel.URL}, OnlyBinary: true})
+	_, rev, err := h.environment.Service.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall, Packages: []string{"failing"}, Channels: []string{h.channel.URL}, OnlyBinary: true})
 	if err != nil {
 		t.Fatal(err)
 	}

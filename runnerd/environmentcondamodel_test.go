@@ -61,7 +61,7 @@ type modelState struct {
 func (h *condaHost) versionsOnDisk(rev envmgr.Revision) map[string]string {
 	have := map[string]string{}
 	for _, name := range modelNames {
-		version, _ := os.ReadFile(filepath.Join(h.prefixes.Path(rev.ID), "share", string(name)))
+		version, _ := os.ReadFile(filepath.Join(h.environment.Prefixes.Path(rev.ID), "share", string(name)))
 		have[string(name)] = string(version)
 	}
 	return have
@@ -126,7 +126,7 @@ func TestCondaModel(t *testing.T) {
 				h.checkModel(next)
 				if random.IntN(6) > 0 {
 					now = next
-				} else if _, err := h.environments.Rollback(t.Context(), ada, env.ID, now.rev.ID); err != nil {
+				} else if _, err := h.environment.Service.Rollback(t.Context(), ada, env.ID, now.rev.ID); err != nil {
 					t.Fatal(err)
 				}
 			}

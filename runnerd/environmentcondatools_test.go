@@ -39,14 +39,14 @@ func openCondaTool(t *testing.T, dir, tool string, c *envmgrtest.Channel, x *ind
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.releaseQueue() // as a coordinator does when it connects
+	d.exec.ReleaseQueue() // as a coordinator does when it connects
 	h := &condaHost{&environmentHost{d, x, t, map[string]string{}}, c}
 	t.Cleanup(func() {
 		if h.Daemon != nil {
 			_ = d.Close()
 		}
 	})
-	if err := d.attach(t.Context(), "cl_test", 7); err != nil {
+	if err := d.cluster.Claim.Attach(t.Context(), "cl_test", 7); err != nil {
 		t.Fatal(err)
 	}
 	return h
@@ -147,7 +147,7 @@ func TestCondaLocks(t *testing.T) {
 				lock := envmgr.LockOf(env, made)
 				p := lock.Layers[0].Packages
 				p[0].SHA256, p[0].MD5, p[1].SHA256 = "", md5, ""
-				_, rev, err := h.environments.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpRebuild, Lock: &lock})
+				_, rev, err := h.environment.Service.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpRebuild, Lock: &lock})
 				if err != nil {
 					t.Fatal(err)
 				}

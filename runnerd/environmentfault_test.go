@@ -38,20 +38,20 @@ func (shell) Plan(_ context.Context, _ envmgr.Environment, rev envmgr.Revision, 
 
 // askEnvironment makes an environment and changes it, under a key each.
 func (r *faultReport) askEnvironment(ctx context.Context, d *Daemon) error {
-	if err := d.attach(ctx, "cl_test", 7); err != nil {
+	if err := d.cluster.Claim.Attach(ctx, "cl_test", 7); err != nil {
 		return err
 	}
-	env, made, err := d.environments.Create(ctx, ada, envmgr.CreateRequest{Name: "science", Language: envmgr.Python, Key: "make"})
+	env, made, err := d.environment.Service.Create(ctx, ada, envmgr.CreateRequest{Name: "science", Language: envmgr.Python, Key: "make"})
 	if err != nil {
 		return err
 	}
-	_, changed, err := d.environments.Change(ctx, ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall, Packages: []string{"one"}, Key: "change"})
+	_, changed, err := d.environment.Service.Change(ctx, ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall, Packages: []string{"one"}, Key: "change"})
 	if err != nil {
 		return err
 	}
 	for _, rev := range []envmgr.Revision{made, changed} {
 		for rev.State == envmgr.Building {
-			if _, rev, err = d.environments.Await(ctx, ada, rev.ID, time.Second); err != nil {
+			if _, rev, err = d.environment.Service.Await(ctx, ada, rev.ID, time.Second); err != nil {
 				return err
 			}
 			if ctx.Err() != nil {
@@ -59,14 +59,14 @@ func (r *faultReport) askEnvironment(ctx context.Context, d *Daemon) error {
 			}
 		}
 	}
-	if err := d.environments.Collect(ctx); err != nil {
+	if err := d.environment.Service.Collect(ctx); err != nil {
 		return err
 	}
-	env, r.Revisions, err = d.environments.History(ctx, ada, env.ID)
+	env, r.Revisions, err = d.environment.Service.History(ctx, ada, env.ID)
 	if err != nil {
 		return err
 	}
-	log, err := os.ReadFile(filepath.Join(d.prefixes.Path(env.Head), "log"))
+	log, err := os.ReadFile(filepath.Join(d.environment.Prefixes.Path(env.Head), "log"))
 	r.Ran, r.Head = string(log), env.Head
 	if err != nil {
 		return err

@@ -43,13 +43,13 @@ func TestF34HostileSteps(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.releaseQueue() // as a coordinator does when it connects
+	d.exec.ReleaseQueue() // as a coordinator does when it connects
 	t.Cleanup(func() { _ = d.Close() })
-	if err := d.attach(t.Context(), "cl_test", 7); err != nil {
+	if err := d.cluster.Claim.Attach(t.Context(), "cl_test", 7); err != nil {
 		t.Fatal(err)
 	}
 	h := &environmentHost{Daemon: d, t: t, agents: map[string]string{}}
-	env, rev, err := h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "target", Language: envmgr.Python})
+	env, rev, err := h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "target", Language: envmgr.Python})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -76,7 +76,7 @@ func TestF34HostileSteps(t *testing.T) {
 		"kills its supervisor": {"kill -9 1; kill -9 -1", "exited with"},
 		"fails":                {"echo broken >&2; exit 7", "broken"},
 	} {
-		_, rev, err := h.environments.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall, Packages: []string{c.script}})
+		_, rev, err := h.environment.Service.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall, Packages: []string{c.script}})
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
@@ -88,19 +88,19 @@ func TestF34HostileSteps(t *testing.T) {
 		if all := r.Failure.Detail + " " + r.Failure.Step; !strings.Contains(all, c.says) || strings.ContainsAny(r.Failure.Detail, "\x1b\x07") || len(r.Failure.Detail) > 30_000 {
 			t.Errorf("%s: %.300q", name, all)
 		}
-		if _, head, err := h.environments.Head(t.Context(), ada, env.ID); err != nil || head.ID != first.ID {
+		if _, head, err := h.environment.Service.Head(t.Context(), ada, env.ID); err != nil || head.ID != first.ID {
 			t.Errorf("%s moved the head", name)
 		}
 	}
 	h.noDebris(first.ID)
 	// What was locked away in the prefix can be kept, and removed.
-	_, rev, err = h.environments.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall,
+	_, rev, err = h.environment.Service.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall,
 		Packages: []string{"mkdir -p /opt/env/closed/in && touch /opt/env/closed/in/f && chmod 000 /opt/env/closed/in && chmod 500 /opt/env/closed" + good}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	h.ready(rev)
-	if err := h.environments.Delete(t.Context(), ada, env.ID); err != nil {
+	if err := h.environment.Service.Delete(t.Context(), ada, env.ID); err != nil {
 		t.Fatal(err)
 	}
 	h.noDebris()

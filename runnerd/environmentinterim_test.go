@@ -41,7 +41,7 @@ func (h scriptHost) startReader(rev envmgr.Revision) (finish func(scriptHost) st
 	h.t.Helper()
 	id := h.start("ada", rev.ID, 1, "echo evil >/opt/env/file; cat /opt/env/file; until [ -e go ]; do sleep 0.02; done; cat /opt/env/file")
 	waittest.Until(h.t, "the command runs", func() bool { return h.find("ada", id).GetStdout().GetText() != "" })
-	signal := h.workspaces.Open(h.agents["ada"]).Tree() + "/go"
+	signal := h.files.Workspaces.Open(h.agents["ada"]).Tree() + "/go"
 	return func(h scriptHost) string {
 		if err := os.WriteFile(signal, nil, 0o600); err != nil {
 			h.t.Fatal(err)
@@ -54,7 +54,7 @@ func TestF35CommandsKeepTheirInterimTree(t *testing.T) {
 	t.Parallel()
 	h, release := openHeldHost(t, t.TempDir())
 	first := h.build(ada, envmgr.CreateRequest{Name: "e"}, largeInstall)
-	interim, private := h.prefixes.Path(first.ID), h.file(first, "file", "good")
+	interim, private := h.environment.Prefixes.Path(first.ID), h.file(first, "file", "good")
 	other := h.build(otherAgent, envmgr.CreateRequest{Name: "e"}, "echo good >/opt/env/file")
 	if filepath.Base(interim) != "interim" || private.Mode() != 0o644 || os.SameFile(private, h.file(other, "file", "good")) {
 		t.Fatalf("%s has mode %v, or is shared", interim, private.Mode())
@@ -77,8 +77,8 @@ func TestInterimTreeOfABaseIsReadOnlyForAll(t *testing.T) {
 	base := h.build(envmgr.Caller{Agent: "root", Admin: true}, envmgr.CreateRequest{Name: "base", Shared: true}, largeInstall)
 	derived := h.build(otherAgent, envmgr.CreateRequest{Name: "e", Base: base.Environment}, "echo evil >/opt/env/file")
 	h.file(derived, "file", "evil")
-	if got := h.startReader(base)(h); got != "good\ngood\n" || filepath.Base(h.prefixes.Path(base.ID)) != "interim" {
-		t.Errorf("the command read %q in %s", got, h.prefixes.Path(base.ID))
+	if got := h.startReader(base)(h); got != "good\ngood\n" || filepath.Base(h.environment.Prefixes.Path(base.ID)) != "interim" {
+		t.Errorf("the command read %q in %s", got, h.environment.Prefixes.Path(base.ID))
 	}
 }
 
@@ -96,14 +96,14 @@ func TestInterimTreeIsNotShownAfterARestart(t *testing.T) {
 	dir := t.TempDir()
 	h, release := openHeldHost(t, dir)
 	rev := h.build(ada, envmgr.CreateRequest{Name: "e"}, largeInstall)
-	interim, finish, agents := h.prefixes.Path(rev.ID), h.startReader(rev), h.agents
+	interim, finish, agents := h.environment.Prefixes.Path(rev.ID), h.startReader(rev), h.agents
 	release()
 	if err := errors.Join(h.stop(), os.RemoveAll(filepath.Dir(interim)+"/tree"), os.WriteFile(interim+"/file", []byte("damaged\n"), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	h, _ = openHeldHost(t, dir)
 	h.agents = agents
-	if err := h.prefixes.ShowByID(t.Context(), rev.ID); err != nil {
+	if err := h.environment.Prefixes.ShowByID(t.Context(), rev.ID); err != nil {
 		t.Fatal(err)
 	}
 	h.file(rev, "file", "good")
@@ -118,9 +118,9 @@ func TestInterimTreeIsDeletedWithItsEnvironment(t *testing.T) {
 	t.Parallel()
 	h, release := openHeldHost(t, t.TempDir())
 	rev := h.build(ada, envmgr.CreateRequest{Name: "e"}, largeInstall)
-	interim := h.prefixes.Path(rev.ID)
+	interim := h.environment.Prefixes.Path(rev.ID)
 	release()
-	if err := h.environments.Delete(t.Context(), ada, rev.Environment); err != nil {
+	if err := h.environment.Service.Delete(t.Context(), ada, rev.Environment); err != nil {
 		t.Fatal(err)
 	}
 	h.untilRemoved(filepath.Dir(interim))

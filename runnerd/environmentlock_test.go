@@ -35,9 +35,9 @@ func TestLockWithSomeDigests(t *testing.T) {
 		}
 	}
 	wrong := lock(strings.Repeat("0", 64))
-	_, rev, err := h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "again", Lock: wrong, IndexURL: x.url})
+	_, rev, err := h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "again", Lock: wrong, IndexURL: x.url})
 	refused("pip", rev, err)
-	_, rev, err = h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "again", Lock: lock(x.digest("beta-1.5-py3-none-any.whl")), IndexURL: x.url})
+	_, rev, err = h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "again", Lock: lock(x.digest("beta-1.5-py3-none-any.whl")), IndexURL: x.url})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,11 +47,11 @@ func TestLockWithSomeDigests(t *testing.T) {
 	if noUV != nil {
 		return // TestUVEnvironment says what is missing
 	}
-	env, rev, err := h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "fast", Language: envmgr.Python, Manager: "uv"})
+	env, rev, err := h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "fast", Language: envmgr.Python, Manager: "uv"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	h.ready(rev)
-	_, rev, err = h.environments.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpRebuild, Lock: wrong, IndexURL: x.url})
+	_, rev, err = h.environment.Service.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpRebuild, Lock: wrong, IndexURL: x.url})
 	refused("uv", rev, err)
 }

@@ -61,7 +61,7 @@ func TestCondaWithoutHostPython(t *testing.T) {
 	for language, want := range map[envmgr.Language]string{envmgr.Python: "beta=1.5 pip=1 python=" + python.Version, envmgr.R: "beta=1.5 r-base=4.3.1"} {
 		env, _ := h.make(envmgr.CreateRequest{Name: string(language), Language: language, Manager: "conda"})
 		r := h.ready(h.by("conda", env.ID, envmgr.OpInstall, "beta"))
-		_, err := os.Stat(filepath.Join(h.prefixes.Path(r.ID), ".skerry-python"))
+		_, err := os.Stat(filepath.Join(h.environment.Prefixes.Path(r.ID), ".skerry-python"))
 		if names(r) != want || (err == nil) != (language == envmgr.R) {
 			t.Errorf("%s: %s; the driver's Python: %v", language, names(r), err)
 		}

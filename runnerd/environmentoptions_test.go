@@ -33,7 +33,7 @@ func (p *pipTrial) createFrom(m *skerryv1.CreateEnvironmentRequest) (envmgr.Revi
 		return envmgr.Revision{}, err
 	}
 	r := p.await(envmgr.Revision{ID: res.Msg.Revision.GetId()})
-	p.env, err = p.environments.Get(p.t.Context(), ada, r.Environment)
+	p.env, err = p.environment.Service.Get(p.t.Context(), ada, r.Environment)
 	return r, err
 }
 
@@ -281,7 +281,7 @@ func TestPipEditableBuildOutput(t *testing.T) {
 		p.prints(p.has(p.installPaths("-e ."), "demo=1.3"), "python -c 'import demo'", "1.3 demo.fast new data 7")
 		gone := p.has(p.change(p.env.ID, envmgr.OpUninstall, "demo"), "")
 		p.prints(gone, "find /opt/env -path '*demo*' -type f ! -name '*.pyc'", "")
-		if _, err := p.environments.Rollback(t.Context(), ada, p.env.ID, first.ID); err != nil {
+		if _, err := p.environment.Service.Rollback(t.Context(), ada, p.env.ID, first.ID); err != nil {
 			t.Fatal(err)
 		}
 		p.prints(first, `echo "STAMP = 'edited'" >src/demo/stamp.py; python -c 'import demo'`, "1.2 demo.fast edited data 7")
@@ -327,7 +327,7 @@ func TestPipUninstallKeepsSharedModules(t *testing.T) {
 		p.ready(p.installPaths(full))
 		both := p.ready(p.install("headless"))
 		for removed, left := range map[string]string{"headless": "full", "full": "headless"} {
-			if _, err := p.environments.Rollback(t.Context(), ada, p.env.ID, both.ID); err != nil {
+			if _, err := p.environment.Service.Rollback(t.Context(), ada, p.env.ID, both.ID); err != nil {
 				t.Fatal(err)
 			}
 			p.prints(p.has(p.change(p.env.ID, envmgr.OpUninstall, removed), left+"=1.0"), "python -c 'import cv'; find /opt/env -path '*overlaps/*' -name cv.py -path '*"+removed+"*'", left)

@@ -54,7 +54,7 @@ func newPipTrialWith(t *testing.T, manager string, configure func(*Config)) *pip
 func (p *pipTrial) begin(c envmgr.Caller, req envmgr.CreateRequest) envmgr.Revision {
 	p.t.Helper()
 	req.Name, req.Language, req.Manager, req.IndexURL = "trial", envmgr.Python, p.manager, p.index.url
-	env, rev, err := p.environments.Create(p.t.Context(), c, req)
+	env, rev, err := p.environment.Service.Create(p.t.Context(), c, req)
 	if err != nil {
 		p.t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ func TestREnvironment(t *testing.T) {
 	repository := scienceRepository(t)
 	url := repository.Serve()
 	h := openEnvironmentHost(t, t.TempDir(), newIndex(t), func(c *Config) { c.Environments.CRAN = url }, nil)
-	env, rev, err := h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "stats", Language: envmgr.R})
+	env, rev, err := h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "stats", Language: envmgr.R})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -53,7 +53,7 @@ func TestREnvironment(t *testing.T) {
 		if r.State != envmgr.Failed || !strings.Contains(r.Failure.Detail, want) {
 			t.Errorf("%s: %s %+v", name, r.State, r.Failure)
 		}
-		if _, head, err := h.environments.Head(t.Context(), ada, env.ID); err != nil || head.ID != first.ID {
+		if _, head, err := h.environment.Service.Head(t.Context(), ada, env.ID); err != nil || head.ID != first.ID {
 			t.Errorf("%s moved the head", name)
 		}
 		h.noDebris(first.ID)
@@ -73,7 +73,7 @@ func TestREnvironment(t *testing.T) {
 	repository.Add("basal", "2.0", "", rFiles("one", "one <- function() 100\n"))
 	repository.Index()
 	lock := envmgr.LockOf(env, first)
-	_, rev, err = h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "again", Lock: &lock})
+	_, rev, err = h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "again", Lock: &lock})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func TestREnvironment(t *testing.T) {
 
 func (h *environmentHost) changeR(env string, op envmgr.Operation, packages ...string) envmgr.Revision {
 	h.t.Helper()
-	_, rev, err := h.environments.Change(h.t.Context(), ada, envmgr.ChangeRequest{Environment: env, Operation: op, Packages: packages})
+	_, rev, err := h.environment.Service.Change(h.t.Context(), ada, envmgr.ChangeRequest{Environment: env, Operation: op, Packages: packages})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -109,7 +109,7 @@ func TestREnvironmentOffline(t *testing.T) {
 	h := openEnvironmentHost(t, t.TempDir(), newIndex(t), func(c *Config) {
 		c.Environments.Offline, c.Environments.CRAN, c.Sandbox.ReadOnly = true, "file://"+repository.Dir, []string{repository.Dir}
 	}, nil)
-	env, rev, err := h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "stats", Language: envmgr.R})
+	env, rev, err := h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "stats", Language: envmgr.R})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +135,7 @@ func TestRenvLockInstallsArchivedVersions(t *testing.T) {
 	url := repository.Serve()
 	h := openEnvironmentHost(t, t.TempDir(), newIndex(t), func(c *Config) { c.Environments.CRAN = url }, nil)
 	create := func(req envmgr.CreateRequest) (envmgr.Environment, envmgr.Revision) {
-		env, rev, err := h.environments.Create(t.Context(), ada, req)
+		env, rev, err := h.environment.Service.Create(t.Context(), ada, req)
 		if err != nil {
 			t.Fatal(err)
 		}

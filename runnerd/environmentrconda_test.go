@@ -67,7 +67,7 @@ func newCondaRHost(t *testing.T, change func(*Config)) *condaHost {
 
 func (h *condaHost) cran(env string, op envmgr.Operation, packages ...string) envmgr.Revision {
 	h.t.Helper()
-	_, rev, err := h.environments.Change(h.t.Context(), ada, envmgr.ChangeRequest{Environment: env, Manager: "cran", Operation: op, Packages: packages})
+	_, rev, err := h.environment.Service.Change(h.t.Context(), ada, envmgr.ChangeRequest{Environment: env, Manager: "cran", Operation: op, Packages: packages})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func TestREnvironmentAboveConda(t *testing.T) {
 	h.channel.Add(condaR(t, "4.2.2"), condaR(t, "9.0.0"), condaRPackage(t, "lower", "1.0"), condaRPackage(t, "lower", "0.5"),
 		condaLibrary(t, "1"), condaLibrary(t, "2"), envmgrtest.Package{Name: "bundle", Version: "1", Depends: []string{"r-lower", "num 1"}})
 	base, _ := h.make(envmgr.CreateRequest{Name: "base", Language: envmgr.R, Manager: "conda", Packages: []string{"r-base=4.2", "bundle"}})
-	env, first, err := h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "mine", Base: base.ID, Manager: "cran", Packages: []string{"user", "incode"}})
+	env, first, err := h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "mine", Base: base.ID, Manager: "cran", Packages: []string{"user", "incode"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func TestREnvironmentAboveConda(t *testing.T) {
 	wantPackages(t, h.changeR(env.ID, envmgr.OpUninstall, "user"), "num=1 r-base=4.2.2 r-lower=1.0 incode=0.3")
 
 	// A rollback restores the layer, and later changes build on it.
-	if _, err := h.environments.Rollback(t.Context(), ada, env.ID, hiding.ID); err != nil {
+	if _, err := h.environment.Service.Rollback(t.Context(), ada, env.ID, hiding.ID); err != nil {
 		t.Fatal(err)
 	}
 	wantPackages(t, h.changeR(env.ID, envmgr.OpUninstall, "lower"), names(second))
@@ -182,14 +182,14 @@ func TestRenvLockGetsItsRAndBioconductor(t *testing.T) {
 	_, again := h.make(envmgr.CreateRequest{Name: "other patch", File: exported})
 	wantPackages(t, again, "r-base="+minor+".8 later=1.1 soft=1.1")
 
-	_, rev, err := h.environments.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall, File: lock("9.0.0")})
+	_, rev, err := h.environment.Service.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall, File: lock("9.0.0")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if r := h.await(rev); r.State != envmgr.Failed || !strings.Contains(r.Failure.Detail, "is for R 9.0.0") {
 		t.Errorf("%s %+v", r.State, r.Failure)
 	}
-	_, _, err = h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "host", Manager: "cran", File: lock("9.0.0")})
+	_, _, err = h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "host", Manager: "cran", File: lock("9.0.0")})
 	if refused := new(envmgr.Error); !errors.As(err, &refused) || !strings.Contains(refused.Remedy, "leave out the manager") {
 		t.Error(err)
 	}

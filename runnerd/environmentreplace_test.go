@@ -66,7 +66,7 @@ func TestCondaFallsBackToFlexiblePriority(t *testing.T) {
 			first.Add(tinyR, envmgrtest.Package{Name: "lib", Version: "1"})
 			second.Add(envmgrtest.Package{Name: "lib", Version: "2"}, envmgrtest.Package{Name: "app", Version: "1", Depends: []string{"lib >=2"}})
 			h := openCondaTool(t, t.TempDir(), tool, first, newIndex(t), second.URL)
-			_, r, err := h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "e", Language: envmgr.R, Manager: "conda", Packages: []string{"app"}, Channels: []string{first.URL, second.URL}})
+			_, r, err := h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "e", Language: envmgr.R, Manager: "conda", Packages: []string{"app"}, Channels: []string{first.URL, second.URL}})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -149,9 +149,9 @@ func openEnvironmentHost(t *testing.T, dir string, x *index, change func(*Config
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.releaseQueue() // as a coordinator does when it connects
+	d.exec.ReleaseQueue() // as a coordinator does when it connects
 	t.Cleanup(func() { _ = d.Close() })
-	if err := d.attach(t.Context(), "cl_test", 7); err != nil {
+	if err := d.cluster.Claim.Attach(t.Context(), "cl_test", 7); err != nil {
 		t.Fatal(err)
 	}
 	return &environmentHost{d, x, t, map[string]string{}}
@@ -160,7 +160,7 @@ func openEnvironmentHost(t *testing.T, dir string, x *index, change func(*Config
 func (h *environmentHost) await(rev envmgr.Revision) envmgr.Revision {
 	h.t.Helper()
 	waittest.Until(h.t, "the build of "+rev.ID+" ends", func() bool {
-		_, r, err := h.environments.Await(h.t.Context(), envmgr.Caller{Admin: true}, rev.ID, 10*time.Second)
+		_, r, err := h.environment.Service.Await(h.t.Context(), envmgr.Caller{Admin: true}, rev.ID, 10*time.Second)
 		if err != nil {
 			h.t.Fatal(err)
 		}
@@ -181,7 +181,7 @@ func (h *environmentHost) ready(rev envmgr.Revision) envmgr.Revision {
 
 func (h *environmentHost) create(name string) envmgr.Environment {
 	h.t.Helper()
-	e, rev, err := h.environments.Create(h.t.Context(), ada, envmgr.CreateRequest{Name: name, Language: envmgr.Python})
+	e, rev, err := h.environment.Service.Create(h.t.Context(), ada, envmgr.CreateRequest{Name: name, Language: envmgr.Python})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -195,7 +195,7 @@ func (h *environmentHost) change(env string, op envmgr.Operation, packages ...st
 	if op == envmgr.OpInstall {
 		req.IndexURL = h.index.url
 	}
-	_, rev, err := h.environments.Change(h.t.Context(), ada, req)
+	_, rev, err := h.environment.Service.Change(h.t.Context(), ada, req)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -238,7 +238,7 @@ func TestPipEnvironment(t *testing.T) {
 		if failed.State != envmgr.Failed || failed.Failure == nil || !strings.Contains(failed.Failure.Detail, want) {
 			t.Errorf("%s: %s %+v", spec, failed.State, failed.Failure)
 		}
-		if _, head, err := h.environments.Head(t.Context(), ada, env.ID); err != nil || head.ID != first.ID {
+		if _, head, err := h.environment.Service.Head(t.Context(), ada, env.ID); err != nil || head.ID != first.ID {
 			t.Errorf("%s moved the head: %v %v", spec, head.ID, err)
 		}
 		h.noDebris(first.ID)
@@ -259,21 +259,21 @@ func TestPipEnvironment(t *testing.T) {
 	if names(third) != "beta=1.5" {
 		t.Errorf("uninstall: %s %+v", names(third), third.Failure)
 	}
-	if e, err := h.environments.Rollback(t.Context(), ada, env.ID, first.ID); err != nil || e.Head != first.ID {
+	if e, err := h.environment.Service.Rollback(t.Context(), ada, env.ID, first.ID); err != nil || e.Head != first.ID {
 		t.Fatalf("rollback: %+v %v", e, err)
 	}
-	if _, err := os.Stat(filepath.Join(h.prefixes.Path(first.ID), "bin", "python")); err != nil {
+	if _, err := os.Stat(filepath.Join(h.environment.Prefixes.Path(first.ID), "bin", "python")); err != nil {
 		t.Errorf("the prefix of the head is not there: %v", err)
 	}
 	lock := envmgr.LockOf(env, second)
-	made, rev, err := h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "again", Lock: &lock, IndexURL: x.url})
+	made, rev, err := h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "again", Lock: &lock, IndexURL: x.url})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if r := h.ready(rev); names(r) != names(second) || !r.Packages[0].Requested || r.Packages[1].Requested {
 		t.Errorf("rebuilt %+v from a lock of %+v", r.Packages, second.Packages)
 	}
-	if err := h.environments.Delete(t.Context(), ada, made.ID); err != nil {
+	if err := h.environment.Service.Delete(t.Context(), ada, made.ID); err != nil {
 		t.Error(err)
 	}
 }
@@ -281,7 +281,7 @@ func TestPipEnvironment(t *testing.T) {
 // noDebris: only heads have directories.
 func (h *environmentHost) noDebris(heads ...string) {
 	h.t.Helper()
-	if err := h.environments.Collect(h.t.Context()); err != nil {
+	if err := h.environment.Service.Collect(h.t.Context()); err != nil {
 		h.t.Error(err)
 	}
 	entries, err := os.ReadDir(filepath.Join(h.cfg.DataDir, "environments"))
@@ -289,7 +289,7 @@ func (h *environmentHost) noDebris(heads ...string) {
 		h.t.Fatal(err)
 	}
 	for _, e := range entries {
-		_, err := os.Stat(h.prefixes.Path(e.Name()))
+		_, err := os.Stat(h.environment.Prefixes.Path(e.Name()))
 		if (err == nil) != slices.Contains(heads, e.Name()) {
 			h.t.Errorf("revision %s is there: %v, heads are %v", e.Name(), err == nil, heads)
 		}

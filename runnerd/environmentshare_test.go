@@ -62,10 +62,10 @@ func openScriptHostAt(t *testing.T, dir string, change func(*Environments), step
 	if err != nil {
 		t.Fatal(err)
 	}
-	d.releaseQueue() // as a coordinator does when it connects
+	d.exec.ReleaseQueue() // as a coordinator does when it connects
 	stop := sync.OnceValue(d.Close)
 	t.Cleanup(func() { _ = stop() })
-	if err := d.attach(t.Context(), "cl_test", 7); err != nil {
+	if err := d.cluster.Claim.Attach(t.Context(), "cl_test", 7); err != nil {
 		t.Fatal(err)
 	}
 	return scriptHost{&environmentHost{Daemon: d, t: t, agents: map[string]string{}}, stop}
@@ -74,7 +74,7 @@ func openScriptHostAt(t *testing.T, dir string, change func(*Environments), step
 func (h scriptHost) build(c envmgr.Caller, req envmgr.CreateRequest, script ...string) envmgr.Revision {
 	h.t.Helper()
 	req.Language, req.Packages = envmgr.Python, script
-	_, rev, err := h.environments.Create(h.t.Context(), c, req)
+	_, rev, err := h.environment.Service.Create(h.t.Context(), c, req)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -83,7 +83,7 @@ func (h scriptHost) build(c envmgr.Caller, req envmgr.CreateRequest, script ...s
 
 func (h scriptHost) install(into envmgr.Revision, script string) envmgr.Revision {
 	h.t.Helper()
-	_, rev, err := h.environments.Change(h.t.Context(), envmgr.Caller{Agent: into.Agent}, envmgr.ChangeRequest{Environment: into.Environment, Operation: envmgr.OpInstall, Packages: []string{script}})
+	_, rev, err := h.environment.Service.Change(h.t.Context(), envmgr.Caller{Agent: into.Agent}, envmgr.ChangeRequest{Environment: into.Environment, Operation: envmgr.OpInstall, Packages: []string{script}})
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -93,7 +93,7 @@ func (h scriptHost) install(into envmgr.Revision, script string) envmgr.Revision
 // file checks the content of a file in a head.
 func (h scriptHost) file(rev envmgr.Revision, name, want string) os.FileInfo {
 	h.t.Helper()
-	path := filepath.Join(h.prefixes.Path(rev.ID), name)
+	path := filepath.Join(h.environment.Prefixes.Path(rev.ID), name)
 	if got, err := os.ReadFile(path); err != nil || string(got) != want+"\n" {
 		h.t.Fatalf("%s is %q, want %q: %v %+v", name, got, want, err, rev.Failure)
 	}
@@ -123,10 +123,10 @@ func TestInstallScriptsCannotChangeSharedFiles(t *testing.T) {
 			t.Fatalf("state %s", failed.State)
 		}
 		h.file(h.install(rev, "true"), "same", "same")
-		if _, err := h.environments.Rollback(t.Context(), ada, rev.Environment, rev.ID); err != nil {
+		if _, err := h.environment.Service.Rollback(t.Context(), ada, rev.Environment, rev.ID); err != nil {
 			t.Fatal(err)
 		}
-		if err := h.prefixes.Hide(t.Context(), rev); err != nil { // as a slow Collect would
+		if err := h.environment.Prefixes.Hide(t.Context(), rev); err != nil { // as a slow Collect would
 			t.Fatal(err)
 		}
 		h.file(rev, "file", "good")
@@ -169,7 +169,7 @@ func TestInstallScriptsCannotPoisonArchives(t *testing.T) {
 		"; mkfifo fifo; seq 1000 >large; ln -s "+secret+" link"))
 	h.ready(h.install(rev, "ln -s "+filepath.Dir(secret)+" downloads"))
 	h.file(h.build(otherAgent, envmgr.CreateRequest{Name: "e"}, "cp "+good+" /opt/env/file"), "file", "good")
-	if cached, err := os.ReadDir(h.prefixes.Archives()); err != nil || len(cached) != 2 {
+	if cached, err := os.ReadDir(h.environment.Prefixes.Archives()); err != nil || len(cached) != 2 {
 		t.Errorf("want only the digests of good and evil: %v %v", cached, err)
 	}
 	h.ready(h.install(rev, "mkdir downloads; head -c 999 /dev/zero >downloads/p"))

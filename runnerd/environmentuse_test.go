@@ -25,12 +25,12 @@ func (h *environmentHost) start(agent, revision string, key int64, command strin
 	if h.agents[agent] == "" {
 		h.agents[agent] = ids.New(ids.Workspace, 7, time.Now()).String()
 	}
-	w, err := h.workspaces.Get(h.t.Context(), h.agents[agent], agent, 1)
+	w, err := h.files.Workspaces.Get(h.t.Context(), h.agents[agent], agent, 1)
 	if err != nil {
 		h.t.Fatal(err)
 	}
 	record := &skerryv1.Execution{Agent: agent, Command: &skerryv1.Command{}, IdempotencyKey: fmt.Sprint("use", key)}
-	id, err := h.engine.Submit(h.t.Context(), w, record, execution.Launch{Argv: []string{"sh", "-c", command}, Timeout: time.Minute, Environment: revision}, wrapperspb.Int64(key))
+	id, err := h.exec.Engine.Submit(h.t.Context(), w, record, execution.Launch{Argv: []string{"sh", "-c", command}, Timeout: time.Minute, Environment: revision}, wrapperspb.Int64(key))
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -40,7 +40,7 @@ func (h *environmentHost) start(agent, revision string, key int64, command strin
 func (h *environmentHost) ended(agent, id string) *skerryv1.Execution {
 	h.t.Helper()
 	ctx := waittest.Context(h.t)
-	e, err := h.engine.AwaitEnd(ctx, agent, id)
+	e, err := h.exec.Engine.AwaitEnd(ctx, agent, id)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -60,7 +60,7 @@ func TestF35RunningCommandsKeepTheirRevision(t *testing.T) {
 	show := `python -c 'import alpha; print(alpha.VALUE)'`
 	running := h.start("ada", first.ID, 1, show+`; while [ ! -e go ]; do sleep 0.05; done; `+show)
 	waittest.Until(t, "the command's first line", func() bool {
-		e, err := h.engine.Get(t.Context(), "ada", running)
+		e, err := h.exec.Engine.Get(t.Context(), "ada", running)
 		if err != nil || skerryv1.Terminal(e.GetState()) {
 			t.Fatalf("%v %v", e, err)
 		}
@@ -70,13 +70,13 @@ func TestF35RunningCommandsKeepTheirRevision(t *testing.T) {
 	if second.State != envmgr.Ready {
 		t.Fatalf("%+v", second.Failure)
 	}
-	if err := h.environments.Delete(t.Context(), ada, env.ID); err != nil {
+	if err := h.environment.Service.Delete(t.Context(), ada, env.ID); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := os.Stat(h.prefixes.Path(first.ID)); err != nil {
+	if _, err := os.Stat(h.environment.Prefixes.Path(first.ID)); err != nil {
 		t.Errorf("the revision in use was removed: %v", err)
 	}
-	workspace := h.workspaces.Open(h.find("ada", running).GetWorkspace())
+	workspace := h.files.Workspaces.Open(h.find("ada", running).GetWorkspace())
 	if err := os.WriteFile(workspace.Tree()+"/go", nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +91,7 @@ func TestF35RunningCommandsKeepTheirRevision(t *testing.T) {
 
 func (h *environmentHost) find(agent, id string) *skerryv1.Execution {
 	h.t.Helper()
-	e, err := h.engine.Get(h.t.Context(), agent, id)
+	e, err := h.exec.Engine.Get(h.t.Context(), agent, id)
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -107,25 +107,25 @@ func TestBases(t *testing.T) {
 	h := openEnvironmentHost(t, t.TempDir(), x, nil, nil)
 	admin, bea := envmgr.Caller{Agent: "root", Admin: true}, envmgr.Caller{Agent: "bea"}
 	ctx := t.Context()
-	if _, _, err := h.environments.Create(ctx, ada, envmgr.CreateRequest{Name: "base", Language: envmgr.Python, Shared: true}); reasonOf(err) != envmgr.Protected {
+	if _, _, err := h.environment.Service.Create(ctx, ada, envmgr.CreateRequest{Name: "base", Language: envmgr.Python, Shared: true}); reasonOf(err) != envmgr.Protected {
 		t.Errorf("an agent made a base: %v", err)
 	}
-	base, rev, err := h.environments.Create(ctx, admin, envmgr.CreateRequest{Name: "base", Language: envmgr.Python, Shared: true})
+	base, rev, err := h.environment.Service.Create(ctx, admin, envmgr.CreateRequest{Name: "base", Language: envmgr.Python, Shared: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	h.ready(rev)
-	_, rev, err = h.environments.Change(ctx, admin, envmgr.ChangeRequest{Environment: base.ID, Operation: envmgr.OpInstall, Packages: []string{"alpha"}, IndexURL: x.url})
+	_, rev, err = h.environment.Service.Change(ctx, admin, envmgr.ChangeRequest{Environment: base.ID, Operation: envmgr.OpInstall, Packages: []string{"alpha"}, IndexURL: x.url})
 	if err != nil {
 		t.Fatal(err)
 	}
 	based := h.ready(rev)
-	if names := h.environments.Bases(); len(names) != 1 || names[0] != "base" {
+	if names := h.environment.Service.Bases(); len(names) != 1 || names[0] != "base" {
 		t.Errorf("bases told: %q", names)
 	}
 	for _, err := range []error{
-		h.environments.Delete(ctx, bea, base.ID), second(h.environments.Rollback(ctx, bea, base.ID, based.ID)),
-		third(h.environments.Change(ctx, bea, envmgr.ChangeRequest{Environment: base.ID, Operation: envmgr.OpUninstall, Packages: []string{"alpha"}})),
+		h.environment.Service.Delete(ctx, bea, base.ID), second(h.environment.Service.Rollback(ctx, bea, base.ID, based.ID)),
+		third(h.environment.Service.Change(ctx, bea, envmgr.ChangeRequest{Environment: base.ID, Operation: envmgr.OpUninstall, Packages: []string{"alpha"}})),
 	} {
 		if reasonOf(err) != envmgr.Protected {
 			t.Errorf("an agent changed a base: %v", err)
@@ -134,14 +134,14 @@ func TestBases(t *testing.T) {
 	if e := h.ended("bea", h.start("bea", based.ID, 1, `python -c 'import alpha; print(alpha.VALUE)'`)); e.GetStdout().GetText() != "1\n" {
 		t.Errorf("%v: %q %q", e.GetVerdict(), e.GetStdout().GetText(), e.GetStderr().GetText())
 	}
-	own, rev, err := h.environments.Create(ctx, bea, envmgr.CreateRequest{Name: "mine", Base: base.ID})
+	own, rev, err := h.environment.Service.Create(ctx, bea, envmgr.CreateRequest{Name: "mine", Base: base.ID})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if r := h.ready(rev); names(r) != "alpha=1.0" || r.Packages[0].URL == "" {
 		t.Errorf("from a base: %+v", r.Packages)
 	}
-	_, rev, err = h.environments.Change(ctx, bea, envmgr.ChangeRequest{Environment: own.ID, Operation: envmgr.OpInstall, Packages: []string{"beta"}, IndexURL: x.url})
+	_, rev, err = h.environment.Service.Change(ctx, bea, envmgr.ChangeRequest{Environment: own.ID, Operation: envmgr.OpInstall, Packages: []string{"beta"}, IndexURL: x.url})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,10 +149,10 @@ func TestBases(t *testing.T) {
 		t.Errorf("%s", names(r))
 	}
 	// Another agent's own is not there.
-	if _, err := h.environments.Get(ctx, ada, own.ID); reasonOf(err) != envmgr.NotFound {
+	if _, err := h.environment.Service.Get(ctx, ada, own.ID); reasonOf(err) != envmgr.NotFound {
 		t.Errorf("ada sees what is bea's: %v", err)
 	}
-	if list, err := h.environments.List(ctx, ada); err != nil || len(list) != 1 || list[0].ID != base.ID {
+	if list, err := h.environment.Service.List(ctx, ada); err != nil || len(list) != 1 || list[0].ID != base.ID {
 		t.Errorf("ada's list: %v %v", list, err)
 	}
 }
@@ -178,37 +178,37 @@ func TestCancelledChanges(t *testing.T) {
 	env := h.create("science")
 	ctx := t.Context()
 	begin := func(spec string) envmgr.Revision {
-		_, rev, err := h.environments.Change(ctx, ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall, Packages: []string{spec}, IndexURL: x.url})
+		_, rev, err := h.environment.Service.Change(ctx, ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall, Packages: []string{spec}, IndexURL: x.url})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return rev
 	}
 	slow, waiting, last := begin("slow"), begin("beta"), begin("beta")
-	if err := h.environments.Delete(ctx, ada, env.ID); reasonOf(err) != envmgr.NotReady {
+	if err := h.environment.Service.Delete(ctx, ada, env.ID); reasonOf(err) != envmgr.NotReady {
 		t.Errorf("deleted under a change: %v", err)
 	}
-	if err := h.environments.Cancel(ctx, ada, waiting.ID); err != nil {
+	if err := h.environment.Service.Cancel(ctx, ada, waiting.ID); err != nil {
 		t.Fatal(err)
 	}
 	if r := h.await(waiting); r.State != envmgr.Cancelled || len(r.Steps) != 0 {
 		t.Errorf("in the queue: %s %+v", r.State, r.Steps)
 	}
 	waittest.Until(t, "the slow change's step runs", func() bool {
-		_, r, err := h.environments.Revision(ctx, ada, slow.ID)
+		_, r, err := h.environment.Service.Revision(ctx, ada, slow.ID)
 		if err != nil {
 			t.Fatalf("%+v %v", r, err)
 		}
 		return len(r.Steps) == 1 && h.find("ada", r.Steps[0].Execution).GetState() == skerryv1.StateRunning
 	})
-	if err := h.environments.Cancel(ctx, ada, slow.ID); err != nil {
+	if err := h.environment.Service.Cancel(ctx, ada, slow.ID); err != nil {
 		t.Fatal(err)
 	}
 	if r := h.await(slow); r.State != envmgr.Cancelled || r.Failure.Reason != envmgr.WasCancelled {
 		t.Errorf("while it ran: %s %+v", r.State, r.Failure)
 	}
 	done := h.ready(last)
-	if err := h.environments.Cancel(ctx, ada, done.ID); err != nil {
+	if err := h.environment.Service.Cancel(ctx, ada, done.ID); err != nil {
 		t.Errorf("cancel of what has ended: %v", err)
 	}
 	h.noDebris(done.ID)
@@ -221,11 +221,11 @@ func TestWheelOfTheWorkspace(t *testing.T) {
 	h := openEnvironmentHost(t, t.TempDir(), x, nil, nil)
 	env := h.create("science")
 	name, content := wheel("mine", "3.1", "VALUE = 3\n")
-	sum, size, err := h.wheels.Put(bytes.NewReader(content), 1<<20)
+	sum, size, err := h.environment.Wheels.Put(bytes.NewReader(content), 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, rev, err := h.environments.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall,
+	_, rev, err := h.environment.Service.Change(t.Context(), ada, envmgr.ChangeRequest{Environment: env.ID, Operation: envmgr.OpInstall,
 		Wheels: []envmgr.Wheel{{Name: name, SHA256: sum, Bytes: size}}, IndexURL: x.url})
 	if err != nil {
 		t.Fatal(err)
@@ -234,7 +234,7 @@ func TestWheelOfTheWorkspace(t *testing.T) {
 	if names(r) != "mine=3.1" || r.Packages[0].Source != "workspace" || r.Packages[0].SHA256 != sum {
 		t.Errorf("%+v", r.Packages)
 	}
-	if _, _, err := h.wheels.Put(bytes.NewReader(content), 10); reasonOf(err) != envmgr.OverLimit {
+	if _, _, err := h.environment.Wheels.Put(bytes.NewReader(content), 10); reasonOf(err) != envmgr.OverLimit {
 		t.Errorf("a wheel over the limit: %v", err)
 	}
 }
@@ -258,7 +258,7 @@ func TestUVEnvironment(t *testing.T) {
 	h := openEnvironmentHost(t, t.TempDir(), x, func(c *Config) {
 		c.Environments.UV, c.Sandbox.ReadOnly = uvProgram, []string{"/opt/skerry-tools"}
 	}, nil)
-	env, rev, err := h.environments.Create(t.Context(), ada, envmgr.CreateRequest{Name: "fast", Language: envmgr.Python, Manager: "uv"})
+	env, rev, err := h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "fast", Language: envmgr.Python, Manager: "uv"})
 	if err != nil {
 		t.Fatal(err)
 	}

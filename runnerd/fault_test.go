@@ -113,7 +113,7 @@ func crashingDaemon(dir string, managers []envmgr.Manager, ask func(*faultReport
 	if err != nil {
 		return err
 	}
-	d.releaseQueue() // as a coordinator does when it connects
+	d.exec.ReleaseQueue() // as a coordinator does when it connects
 	if err := ask(&report, ctx, d); err != nil {
 		return errors.Join(err, d.Close())
 	}
@@ -132,7 +132,7 @@ const askGateway = `until (exec 3<>/dev/tcp/127.0.0.1/3128; printf 'x\r\n\r\n' >
 
 func (r *faultReport) ask(ctx context.Context, d *Daemon) error {
 	const agent = "a"
-	known, err := d.workspaces.Recorded(ctx)
+	known, err := d.files.Workspaces.Recorded(ctx)
 	if err != nil {
 		return err
 	}
@@ -140,7 +140,7 @@ func (r *faultReport) ask(ctx context.Context, d *Daemon) error {
 	for earlier := range known {
 		id = earlier
 	}
-	w, err := d.workspaces.Get(ctx, id, agent, 1)
+	w, err := d.files.Workspaces.Get(ctx, id, agent, 1)
 	if err != nil {
 		return err
 	}
@@ -155,18 +155,18 @@ func (r *faultReport) ask(ctx context.Context, d *Daemon) error {
 		for pooled && r.metric("prepared_sandboxes", "") == 0 && ctx.Err() == nil {
 			time.Sleep(time.Millisecond)
 		}
-		id, err := d.engine.Submit(ctx, w, record, launch, wrapperspb.Int64(int64(n)))
+		id, err := d.exec.Engine.Submit(ctx, w, record, launch, wrapperspb.Int64(int64(n)))
 		if err != nil {
 			return err
 		}
-		e, err := d.engine.AwaitEnd(ctx, agent, id)
+		e, err := d.exec.Engine.AwaitEnd(ctx, agent, id)
 		if err != nil {
 			return err
 		}
 		r.Executions = append(r.Executions, e)
 	}
 	r.Prepared = r.metric("launches_total", "prepared")
-	all, err := d.engine.List(ctx, agent, "", "", 10)
+	all, err := d.exec.Engine.List(ctx, agent, "", "", 10)
 	if err != nil || len(all) != faultCommands {
 		return fmt.Errorf("%d executions: %w", len(all), err)
 	}

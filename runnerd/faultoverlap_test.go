@@ -26,14 +26,14 @@ const (
 // askOverlapping runs an ordered command between two concurrent ones. None ends
 // before all have started.
 func (r *faultReport) askOverlapping(ctx context.Context, d *Daemon) error {
-	w, err := d.workspaces.Get(ctx, "ws_"+strings.Repeat("0", 26), "a", 1)
+	w, err := d.files.Workspaces.Get(ctx, "ws_"+strings.Repeat("0", 26), "a", 1)
 	if err != nil {
 		return err
 	}
 	var started []string
 	for n := range overlapping {
 		script := fmt.Sprintf("echo %d >> ran; touch f%[1]d; until [ $(wc -l < ran) -ge %d ]; do sleep 0.05; done; exit %[1]d", n, overlapping)
-		id, err := d.engine.Submit(ctx, w, &skerryv1.Execution{Agent: "a", Command: &skerryv1.Command{}, IdempotencyKey: fmt.Sprint(n)},
+		id, err := d.exec.Engine.Submit(ctx, w, &skerryv1.Execution{Agent: "a", Command: &skerryv1.Command{}, IdempotencyKey: fmt.Sprint(n)},
 			execution.Launch{Argv: []string{"sh", "-c", script}, Timeout: 5 * time.Minute, Concurrent: n != 1, CheckpointEvery: 20 * time.Millisecond}, wrapperspb.Int64(int64(n)))
 		if err != nil {
 			return err
@@ -41,7 +41,7 @@ func (r *faultReport) askOverlapping(ctx context.Context, d *Daemon) error {
 		started = append(started, id)
 	}
 	for _, id := range started {
-		e, err := d.engine.AwaitEnd(ctx, "a", id)
+		e, err := d.exec.Engine.AwaitEnd(ctx, "a", id)
 		if err != nil {
 			return err
 		}

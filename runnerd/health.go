@@ -13,7 +13,7 @@ const trialTimeout = 30 * time.Second
 
 // tryLaunch runs an empty command with the configured mounts and limits.
 func (d *Daemon) tryLaunch(ctx context.Context) error {
-	return d.settings.Load().tryLaunch(ctx, d.host)
+	return d.settings.Load().tryLaunch(ctx, d.host.Sandboxes)
 }
 
 func (c Config) tryLaunch(ctx context.Context, host *sandbox.Host) error {
@@ -38,13 +38,13 @@ func (c Config) trial(ctx context.Context, host *sandbox.Host) (int, error) {
 // launchProblem returns why new work cannot start, or "". Agents see the text, so
 // it names no host path.
 func (d *Daemon) launchProblem() string {
-	if why := d.disk.Problem(); why != "" {
+	if why := d.disk.Health.Problem(); why != "" {
 		return why
 	}
-	if d.health.Failing() {
+	if d.host.Health.Failing() {
 		return "cannot start sandboxes; the runner's log has the cause"
 	}
-	if limit := d.keeper.Exceeded(context.Background()); limit != "" {
+	if limit := d.disk.Keeper.Exceeded(context.Background()); limit != "" {
 		return "no free space for new work: " + limit
 	}
 	return ""

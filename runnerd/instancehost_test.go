@@ -35,11 +35,11 @@ func newInstanceHost(t *testing.T) *instanceHost {
 	h.reopen()
 	t.Cleanup(func() {
 		defer h.Close()
-		h.must(h.instances.Erase(context.Background(), "ada"))
+		h.must(h.Daemon.instance.Manager.Erase(context.Background(), "ada"))
 	})
-	_, err := h.imageStore.Upload(t.Context(), "ada", "box", bytes.NewReader(imagetest.Busybox(t).Archive(t, "box")))
+	_, err := h.image.Store.Upload(t.Context(), "ada", "box", bytes.NewReader(imagetest.Busybox(t).Archive(t, "box")))
 	h.must(err)
-	x, err := h.instances.Start(t.Context(), instances.Request{Status: &skerryv1.Instance{Agent: "ada", Spec: &skerryv1.InstanceSpec{Image: "box", TimeoutS: 3600}},
+	x, err := h.Daemon.instance.Manager.Start(t.Context(), instances.Request{Status: &skerryv1.Instance{Agent: "ada", Spec: &skerryv1.InstanceSpec{Image: "box", TimeoutS: 3600}},
 		Launch: execution.Launch{Timeout: time.Hour}})
 	h.must(err)
 	h.id = x.ID()
@@ -60,13 +60,13 @@ func (h *instanceHost) reopen() {
 	cfg.DataDir, cfg.Name, cfg.Sandbox.Shim = h.dir, "node1", shimBinary
 	d, err := New(context.Background(), cfg, Deps{Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})), Metrics: prometheus.NewRegistry()})
 	h.must(err)
-	d.releaseQueue()
+	d.exec.ReleaseQueue()
 	h.Daemon = d
 }
 
 func (h *instanceHost) instance() *instances.Instance {
 	h.t.Helper()
-	x, err := h.instances.Find("ada", h.id)
+	x, err := h.Daemon.instance.Manager.Find("ada", h.id)
 	h.must(err)
 	return x
 }
@@ -101,13 +101,13 @@ func (h *instanceHost) submit(user, cwd, script string) (id string, err error) {
 		return "", err
 	}
 	record := &skerryv1.Execution{Agent: "ada", Command: &skerryv1.Command{Instance: h.id}}
-	return h.engine.Submit(h.t.Context(), w, record, l, record)
+	return h.exec.Engine.Submit(h.t.Context(), w, record, l, record)
 }
 
 func (h *instanceHost) ended(id string, err error) *skerryv1.Execution {
 	h.t.Helper()
 	h.must(err)
-	e, err := h.engine.AwaitEnd(h.t.Context(), "ada", id)
+	e, err := h.exec.Engine.AwaitEnd(h.t.Context(), "ada", id)
 	h.must(err)
 	return e
 }
@@ -118,7 +118,7 @@ func (h *instanceHost) serve() (id string) {
 	id, err := h.submit("", "", "echo up; exec sleep 1000")
 	h.must(err)
 	h.await("the server", func() bool {
-		e, _ := h.engine.Get(h.t.Context(), "ada", id)
+		e, _ := h.exec.Engine.Get(h.t.Context(), "ada", id)
 		return e.GetStdout().GetText() == "up\n"
 	})
 	return id

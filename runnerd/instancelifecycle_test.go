@@ -29,7 +29,7 @@ func TestI2InstanceTransitions(t *testing.T) {
 		running: func() error { return instances.Resume{}.Apply(t.Context(), h.instance()) },
 		paused:  func() error { return h.instance().Pause(t.Context()) },
 		stopped: func() error {
-			return services.Stop(t.Context(), h.engine.Runtime.Executions, h.instance(), &skerryv1.StopInstanceRequest{Reason: "enough"}, ending.Requested)
+			return services.Stop(t.Context(), h.exec.Engine.Runtime.Executions, h.instance(), &skerryv1.StopInstanceRequest{Reason: "enough"}, ending.Requested)
 		},
 	}
 	state, server, marks := running, "", ""
@@ -56,7 +56,7 @@ func TestI2InstanceTransitions(t *testing.T) {
 					t.Fatalf("the server ended as %v", e.Verdict)
 				}
 				server = ""
-			case !h.engine.Live(server):
+			case !h.exec.Engine.Live(server):
 				t.Fatalf("the server ended as %v", h.ended(server, nil).Verdict)
 			}
 			id, err := h.submit("", "", "printf x >>/marks; cat /marks")

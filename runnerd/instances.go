@@ -1,24 +1,17 @@
 package runnerd
 
 import (
-	"context"
-	"path/filepath"
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/api/rootmode"
 	"skerry.internal/runnerd/internal/host/hostlimits"
 	"skerry.internal/runnerd/internal/host/hostmemory"
-	"skerry.internal/runnerd/internal/instance/instancehost"
+	"skerry.internal/runnerd/internal/instance"
 	"skerry.internal/runnerd/internal/instance/instances"
 	"skerry.internal/runnerd/internal/instance/occupancy"
-	"skerry.internal/runnerd/internal/instance/profilespec"
-	"skerry.internal/runnerd/journal"
-	"skerry.internal/sandbox"
-	"skerry.internal/sandbox/cgroup"
 )
 
-// Instances limits long-lived sandboxes; see docs/guides/instances.md.
+// Instances limits long-lived sandboxes; see docs/operate/instances.md.
 type Instances struct {
 	// Maximum number of instances that are starting, running or paused. 0 refuses instances.
 	Max int `yaml:"max"`
@@ -67,59 +60,30 @@ func (i Instances) within(host []occupancy.HostLimit) (_ Instances, limitedBy st
 	return i, limitedBy
 }
 
-// instanceConfig needs the engine, the launcher and the image store.
-func instanceConfig(d *Daemon) instances.Config {
-	workspaces, shared, log := d.workspaceConfig(), d.engine.Runtime, d.deps.Logger
-	dir := filepath.Join(d.cfg.DataDir, "instances")
-	var host []occupancy.HostLimit
+func (d *Daemon) instanceConfig() instance.Config {
+	var kernel []occupancy.HostLimit
 	if !d.cfg.StorageOnly {
-		host = hostlimits.Read()
+		kernel = hostlimits.Read()
 	}
-	if fit, by := d.cfg.Instances.within(host); by != occupancy.MaxKey {
-		log.Info("the host allows fewer instances than instances.max", "instances", fit.Max, "limit", by)
+	if fit, by := d.cfg.Instances.within(kernel); by != occupancy.MaxKey {
+		d.deps.Logger.Info("the host allows fewer instances than instances.max", "instances", fit.Max, "limit", by)
 	}
-	return instances.Config{Dir: dir, VolumeDir: filepath.Join(d.cfg.DataDir, "named-volumes"), Shim: d.shim,
-		Open: shared.Open, Executions: shared.Executions, IDs: shared.IDs, Workspaces: shared.Workspaces, Admit: shared.Admit,
-		Records: journal.Instances{Journal: d.journal}, Journal: d.journal, Images: d.imageStore, Launcher: d.launcher,
-		ChangedDirs: d.store.ChangedDirs, Space: d.keeper.Limits, Health: d.disk, HostFails: shared.HostFails, Chips: shared.Leases, Log: log, Metrics: d.deps.Metrics,
-		Memory: memoryGauge(d), Kills: shared.Kills, Cutoff: d.allocation.Cutoff, Tier: d.launcher.Tier(),
-		Cgroups:    profilespec.Cgroups{Memory: d.host.HasCgroup(cgroup.Memory), CPU: d.host.HasCgroup(cgroup.CPU), Pids: d.host.HasCgroup(cgroup.Pids)},
-		Roots:      instancehost.Roots{Images: d.imageStore, Prefixes: d.prefixes, Launcher: d.launcher, Shim: d.shim, Log: log},
-		Volumes:    volumeDirs(d),
-		Disk:       instancehost.Disk{Dir: dir},
-		NewSandbox: instancehost.Sandboxes{Launcher: d.launcher, Shims: shared.Shims, Log: log}.New,
-		Limits: func() instances.Limits {
-			s := d.settings.Load()
-			fit, by := s.Instances.within(host)
-			return instances.Limits{Max: fit.Max, Reserve: fit.reserve(), LimitedBy: by, Bytes: int64(s.Instances.Disk), Entries: int64(s.Limits.WorkspaceEntries),
-				MemoryPercent: s.Instances.MemoryPercent, KeepStopped: s.Instances.KeepStopped.D(), Hold: s.MaxTimeout.D()}
-		},
-		AgentUID: func(ctx context.Context, agent string) (int, error) {
-			if workspaces.UIDs == 0 {
-				return -1, nil
-			}
-			uid, err := d.journal.AgentUID(ctx, agent, workspaces.FirstUID, workspaces.UIDs)
-			return int(uid), err
-		}}
+	limits := func() instances.Limits {
+		s := d.settings.Load()
+		fit, by := s.Instances.within(kernel)
+		return instances.Limits{Max: fit.Max, Reserve: fit.reserve(), LimitedBy: by, Bytes: int64(s.Instances.Disk), Entries: int64(s.Limits.WorkspaceEntries),
+			MemoryPercent: s.Instances.MemoryPercent, KeepStopped: s.Instances.KeepStopped.D(), Hold: s.MaxTimeout.D()}
+	}
+	return instance.Config{Enabled: d.cfg.Instances.Max > 0, Limits: limits, Memory: d.memoryGauge(), Allocation: d.allocation,
+		EvictAfter: func() time.Duration { return d.settings.Load().images.EvictAfter }}
 }
 
 // memoryGauge leaves out a default reserve that nothing enforces. The measured use already includes the daemon's.
-func memoryGauge(d *Daemon) *hostmemory.Gauge {
-	all, pool := hostmemory.FindAllocation(), d.host.MemoryCgroup()
-	total, _ := d.engine.Capacity()
+func (d *Daemon) memoryGauge() *hostmemory.Gauge {
+	all, pool := hostmemory.FindAllocation(), d.host.Sandboxes.MemoryCgroup()
+	total, _ := d.exec.Engine.Capacity()
 	if usual, err := (Resources{}).capacity(all.Size); err == nil && pool == "" && total.Memory >= usual.Memory {
 		total.Memory = all.Size
 	}
 	return hostmemory.NewGauge(all, total.Memory, pool)
-}
-
-// logRootMode explains at startup what instances lack with one id.
-func logRootMode(d *Daemon) {
-	if d.imageStore.RootMode() == rootmode.Single && d.launcher.Backend() == sandbox.Bubblewrap && d.cfg.Instances.Max > 0 {
-		d.deps.Logger.Info("instances: "+rootmode.Limit, "remedy", rootmode.Remedy)
-	}
-}
-
-func volumeDirs(d *Daemon) instancehost.Volumes {
-	return instancehost.Volumes{Images: d.imageStore, StoreOnly: d.cfg.StorageOnly}
 }

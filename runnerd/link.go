@@ -6,80 +6,10 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"slices"
-	"strconv"
 	"strings"
-	"sync"
-
-	"connectrpc.com/connect"
 
 	"skerry.internal/internal/format/textfile"
-	"skerry.internal/proto/ids"
-	"skerry.internal/proto/link"
-	"skerry.internal/proto/problem"
-	"skerry.internal/runnerd/internal/instance/instances"
 )
-
-// attach is called by the coordinator before any other call of a link. A runner
-// belongs to one cluster for ever, or to one that goes on with the state of a
-// former one: its ids carry the number that it got there.
-func (d *Daemon) attach(ctx context.Context, cluster string, number uint32, former ...string) error {
-	if number == 0 || number > ids.MaxRunner {
-		return problem.Invalid("runnerNumber", "send a number from 1 to 16777215", "%d is out of range", number)
-	}
-	// The number first: a cluster that gives another one is not taken for the former.
-	for _, meta := range [][2]string{{metaNumber, strconv.FormatUint(uint64(number), 10)}, {metaCluster, cluster}} {
-		key, value := meta[0], meta[1]
-		have, err := d.journal.Meta(ctx, key)
-		if err != nil {
-			return err
-		}
-		goesOn := key == metaCluster && slices.Contains(former, have)
-		if have != "" && have != value && !goesOn {
-			return problem.New(connect.CodeFailedPrecondition, problem.InvalidArgument, "give the runner a new data_dir, or its old coordinator",
-				"this runner's %s is %s, not %s", key, have, value)
-		}
-		if have != value {
-			if err := d.journal.SetMeta(ctx, map[string]string{key: value}); err != nil {
-				return err
-			}
-		}
-	}
-	d.engine.SetNumber(number)
-	return nil
-}
-
-func (d *Daemon) setAttached(attached bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.attached = attached
-	close(d.changed)
-	d.changed = make(chan struct{})
-}
-
-// AwaitAttached returns when a coordinator is attached, or with ctx's error.
-func (d *Daemon) AwaitAttached(ctx context.Context) error {
-	for {
-		d.mu.Lock()
-		attached, changed := d.attached, d.changed
-		d.mu.Unlock()
-		if attached {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-}
-
-// Ready reports whether a coordinator is attached.
-func (d *Daemon) Ready() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.attached
-}
 
 // Run serves the coordinators until ctx ends. Calls that wait are answered then,
 // so that the link can close in order. token is for a runner without a certificate.
@@ -94,11 +24,11 @@ func (d *Daemon) Run(ctx context.Context, token func() (string, error)) error {
 		}
 	}
 	go func() {
-		ended <- d.allocation.Run(ctx, confirm, cutOff(d.engine, d.allocation))
+		ended <- d.allocation.Run(ctx, confirm, cutOff(d.exec.Engine, d.allocation))
 		cancel()
 	}()
 	go func() {
-		ended <- superviseDisk(ctx, d)
+		ended <- d.disk.Supervise(ctx, d.allocation)
 		cancel()
 	}()
 	err := d.serve(ctx, token)
@@ -108,36 +38,18 @@ func (d *Daemon) Run(ctx context.Context, token func() (string, error)) error {
 
 func (d *Daemon) serve(ctx context.Context, token func() (string, error)) error {
 	defer context.AfterFunc(ctx, func() {
-		d.engine.Stop()
-		d.workspaces.StopWatching()
+		d.exec.Engine.Stop()
+		d.files.Workspaces.StopWatching()
 	})()
-	cfg, keep, err := d.membership.enter(ctx, token)
-	if err != nil || ctx.Err() != nil {
-		return err
-	}
-	d.relay.prepare(cfg.TLS, cfg.Token, cfg.Proxy)
-	if cfg.Token != nil {
-		d.token, cfg.CurrentTLS = cfg.Token, d.trust.Load
-		d.trust.Store(cfg.TLS)
-	}
-	defer d.relay.close()
-	cfg.Name, cfg.OnLink = d.cfg.Name, d.onLink
-	var kept sync.WaitGroup
-	defer kept.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	kept.Go(func() { keep(ctx) })
-	kept.Go(func() { d.health.Run(ctx) })
-	kept.Go(func() { d.disk.Run(ctx, func(detail string) { instances.MarkDiskTrouble(d.instances, detail) }) })
-	return link.Run(ctx, cfg, d.handler, d.deps.Logger)
+	watchDisk := func(ctx context.Context) { d.disk.Health.Run(ctx, d.instance.MarkDiskTrouble) }
+	return d.cluster.Serve(ctx, token, d.handler, d.host.Health.Run, watchDisk)
 }
 
-func (d *Daemon) onLink(endpoint string, up bool) {
-	d.relay.onLink(endpoint, up)
-	if !up {
-		d.setAttached(false)
-	}
-}
+// AwaitAttached returns when a coordinator is attached, or with ctx's error.
+func (d *Daemon) AwaitAttached(ctx context.Context) error { return d.cluster.AwaitAttached(ctx) }
+
+// Ready reports whether a coordinator is attached.
+func (d *Daemon) Ready() bool { return d.cluster.Ready() }
 
 // Token reads the configured token file; each dial calls it, so that a new
 // token is used without a restart.

@@ -3,13 +3,10 @@ package runnerd
 import (
 	"fmt"
 
-	"connectrpc.com/connect"
-
 	"skerry.internal/config"
 	"skerry.internal/internal/base/netfallback"
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/internal/tools/toolhost"
+	"skerry.internal/runnerd/internal/host"
 	"skerry.internal/runnerd/rpc"
 	"skerry.internal/sandbox"
 )
@@ -37,12 +34,6 @@ func (n Network) fallback() sandbox.Network {
 	return map[string]sandbox.Network{withoutDenySockets: sandbox.NetworkNone, withoutHost: sandbox.NetworkHost}[n.WithoutNamespaces]
 }
 
-// networkFallback returns the fallback that applies on a host, or "".
-func networkFallback(report sandbox.Report) string {
-	_, fallback := netfallback.Split(string(report.Tier))
-	return fallback
-}
-
 // withFallback adds the policy that gives the host's network. A default allowlist stays, and is refused.
 func withFallback(n rpc.Networks, fallback string) rpc.Networks {
 	if n.Fallback = fallback; fallback != netfallback.Host {
@@ -55,8 +46,9 @@ func withFallback(n rpc.Networks, fallback string) rpc.Networks {
 	return n
 }
 
-// fallbackWarnings describes what a fallback means for the other settings.
-func (n Network) fallbackWarnings(fallback string) (out []string) {
+// fallbackWarnings describes what a host's fallback means for the other settings.
+func (n Network) fallbackWarnings(report sandbox.Report) (out []string) {
+	fallback := host.FallbackOf(report)
 	if fallback != "" && n.Default != skerryv1.NetworkNone {
 		out = append(out, "network.default: this host cannot enforce an allowlist, so work that names no policy is refused; set it to none")
 	}
@@ -64,9 +56,4 @@ func (n Network) fallbackWarnings(fallback string) (out []string) {
 		out = append(out, "network.without_namespaces: every token can reach this host's network, its loopback services and other agents' servers")
 	}
 	return out
-}
-
-// refuseWorker is Config.grant on a host with a fallback. A worker has an allowlist and serves on its own loopback.
-func refuseWorker(string) (toolhost.Grant, error) {
-	return toolhost.Grant{}, problem.New(connect.CodeFailedPrecondition, problem.ToolUnavailable, netfallback.Remedy, "the tool needs a network namespace, and %s", netfallback.Cause)
 }

@@ -13,9 +13,9 @@ import (
 	"skerry.internal/npu/ascend"
 	"skerry.internal/npu/cdi"
 	"skerry.internal/npu/fake"
-	"skerry.internal/npu/manifest"
 	"skerry.internal/npu/nvidia"
 	"skerry.internal/runnerd/devices"
+	"skerry.internal/runnerd/internal/device"
 )
 
 // NPU says which accelerators there are for agents, and who comes first.
@@ -160,9 +160,9 @@ func (n NPU) allDrivers(env driverEnv) []npu.Driver {
 const defaultFake = 8
 
 // openDevices takes up the leases of devices, where the host has any.
-func (d *Daemon) openDevices(ctx context.Context) (err error) {
-	probe := devices.Prober(d.host)
-	drivers := d.cfg.NPU.drivers(driverEnv{dataDir: d.cfg.DataDir, bwrap: d.cfg.Sandbox.Bwrap, probe: probe, leased: func() []npu.Device { return leased(d.devices) }})
+func (d *Daemon) openDevices(ctx context.Context) error {
+	probe := devices.Prober(d.host.Sandboxes)
+	drivers := d.cfg.NPU.drivers(driverEnv{dataDir: d.cfg.DataDir, bwrap: d.cfg.Sandbox.Bwrap, probe: probe, leased: d.device.Leased})
 	if d.cfg.StorageOnly || len(drivers) == 0 {
 		return nil
 	}
@@ -174,13 +174,8 @@ func (d *Daemon) openDevices(ctx context.Context) (err error) {
 		}
 	}
 	policy := npu.Policy{Weights: n.Weights, MaxHeld: n.PerAgent, ReserveAfter: n.ReserveAfter.D()}
-	changed := func() { d.engine.Gangs.Announce() } // devices change only after the engine has recovered
-	d.devices, err = devices.Open(ctx, npu.KeeperConfig{Policy: policy, ScanEvery: n.ScanEvery.D(), Changed: changed, Health: n.Health.keeperConfig(d.shim, n.codes())}, drivers, d.journal, probe, d.deps.Logger)
-	if err == nil {
-		err = d.devices.Register(d.deps.Metrics, n.MetricsAgents)
-	}
-	if err == nil {
-		d.workloads, err = devices.OpenWorkloads(n.Workloads, manifest.Options{Assets: n.Assets}, d.deps.Logger)
-	}
-	return err
+	changed := func() { d.exec.Engine.Gangs.Announce() } // devices change only after the engine has recovered
+	return d.device.Open(ctx, d.runner, &d.disk, device.Config{
+		Keeper:  npu.KeeperConfig{Policy: policy, ScanEvery: n.ScanEvery.D(), Changed: changed, Health: n.Health.keeperConfig(d.host.Shim, n.codes())},
+		Drivers: drivers, Probe: probe, MetricsAgents: n.MetricsAgents, Workloads: n.Workloads, Assets: n.Assets})
 }

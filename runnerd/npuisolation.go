@@ -6,7 +6,6 @@ import (
 	"skerry.internal/internal/linux/mountns"
 	"skerry.internal/npu"
 	"skerry.internal/npu/ascend"
-	"skerry.internal/runnerd/devices"
 )
 
 // Values of AscendPaths.Scan.
@@ -41,13 +40,4 @@ func (a AscendPaths) bwrap(env driverEnv) string {
 		return ""
 	}
 	return cmp.Or(env.bwrap, "bwrap")
-}
-
-func leased(broker *devices.Devices) (held []npu.Device) {
-	for _, status := range broker.Devices() {
-		if status.Holder != nil {
-			held = append(held, status.Device)
-		}
-	}
-	return held
 }

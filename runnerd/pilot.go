@@ -10,7 +10,7 @@ import (
 	"skerry.internal/runnerd/internal/cluster/allocation"
 )
 
-// Pilot configures a runner that a pool starts as a batch job; see docs/operate/pools.md.
+// Pilot configures a runner that a pool starts as a batch job; see docs/reference/pools.md.
 type Pilot struct {
 	// End of the allocation, as an RFC 3339 time or in seconds since 1970. Empty means no limit.
 	Expires string `yaml:"expires"`
@@ -36,7 +36,7 @@ type Allocation struct {
 // stay open until then.
 func (d *Daemon) SetAllocation(a Allocation) {
 	if a.Signalled {
-		d.engine.Runtime.Executions.Signalled()
+		d.exec.Engine.Runtime.Executions.Signalled()
 	}
 	d.allocation.Set(a.Expires, a.Reason, a.Message)
 }

@@ -65,7 +65,7 @@ func (d *Daemon) Reload(ctx context.Context, next Config) (config.Changes, error
 		return config.Changes{}, err
 	}
 	if len(s.Volumes) > 0 { // a runner that started without volumes has no mount point for them
-		if err := d.host.MakePlaces([]sandbox.Bind{{Source: s.DataDir, Target: sandbox.DataDir}}); err != nil {
+		if err := d.host.Sandboxes.MakePlaces([]sandbox.Bind{{Source: s.DataDir, Target: sandbox.DataDir}}); err != nil {
 			return config.Changes{}, fmt.Errorf("volumes: %w", err)
 		}
 	}
@@ -77,8 +77,8 @@ func (d *Daemon) Reload(ctx context.Context, next Config) (config.Changes, error
 		d.deps.Logger.WarnContext(ctx, "doubtful configuration", "detail", warning)
 	}
 	d.services.Reconfigure(d.applySettings)
-	d.engine.Gangs.Announce() // the coordinator refuses gangs by the volumes and policies that it knows
-	if err := d.workspaces.SetLimits(d.workspaceLimits(s.Limits)); err != nil {
+	d.exec.Engine.Gangs.Announce() // the coordinator refuses gangs by the volumes and policies that it knows
+	if err := d.files.Workspaces.SetLimits(d.workspaceLimits(s.Limits)); err != nil {
 		d.deps.Logger.WarnContext(ctx, "some workspaces keep their old file system quota", "err", err)
 	}
 	for _, warning := range s.warnings() {
@@ -91,7 +91,7 @@ func (d *Daemon) Reload(ctx context.Context, next Config) (config.Changes, error
 // under the old ones.
 func (d *Daemon) tryLimits(ctx context.Context, old, next *settings) error {
 	try := func(s *settings) error {
-		code, err := s.trial(ctx, d.host)
+		code, err := s.trial(ctx, d.host.Sandboxes)
 		if err == nil && code != 0 {
 			return fmt.Errorf("an empty command exits with status %d", code)
 		}
@@ -109,19 +109,16 @@ func (d *Daemon) tryLimits(ctx context.Context, old, next *settings) error {
 // reloadCertificates changes nothing if it fails.
 func (d *Daemon) reloadCertificates(t TLS) (err error) {
 	var trust *tls.Config
-	if d.trust.Load() != nil {
+	if d.cluster.UsesCAFile() {
 		if trust, err = t.config(); err != nil {
 			return err
 		}
 	}
-	if d.cache != nil {
-		if err := d.cache.ReloadCertificate(); err != nil {
-			return fmt.Errorf("reapi: %w", err)
-		}
+	if err := d.disk.ReloadCertificate(); err != nil {
+		return err
 	}
 	if trust != nil {
-		d.trust.Store(trust)
-		d.relay.prepare(trust, d.token, d.membership.proxy)
+		d.cluster.SetTrust(trust)
 	}
 	return nil
 }
@@ -133,13 +130,13 @@ func (d *Daemon) applySettings(c *rpc.Config) {
 	c.MaxGrace = s.MaxGrace.D()
 	c.MaxResources, c.Volumes = d.maxResources(), s.volumeList()
 	c.Networks = rpc.Networks{Default: s.Network.Default, All: slices.Sorted(maps.Keys(s.Network.Policies)), Public: s.Network.public(),
-		Host: s.Network.host(), Missing: d.host.Report().Require(sandbox.NetworkAllowed)}
-	c.Networks = withFallback(c.Networks, networkFallback(d.host.Report()))
-	if d.host.Report().Has(sandbox.NetworkDirect) {
+		Host: s.Network.host(), Missing: d.host.Sandboxes.Report().Require(sandbox.NetworkAllowed)}
+	c.Networks = withFallback(c.Networks, d.host.NetworkFallback())
+	if d.host.Sandboxes.Report().Has(sandbox.NetworkDirect) {
 		c.Networks.Direct = s.Network.direct()
 	}
 }
 
 func (d *Daemon) workspaceLimits(l Limits) (maxFileBytes int64, quota workspace.Quota) {
-	return int64(l.UploadBytes), workspace.Quota{Bytes: int64(l.WorkspaceBytes), Entries: int64(l.WorkspaceEntries), Project: d.host.Report().Has(sandbox.ProjectQuota)}
+	return int64(l.UploadBytes), workspace.Quota{Bytes: int64(l.WorkspaceBytes), Entries: int64(l.WorkspaceEntries), Project: d.host.Sandboxes.Report().Has(sandbox.ProjectQuota)}
 }

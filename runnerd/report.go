@@ -10,9 +10,9 @@ import (
 // each responded. It blocks if one is stuck. A full disk or an unreachable
 // coordinator does not block it, because a restart would not help.
 func (d *Daemon) Probe(ctx context.Context) {
-	_ = d.journal.SetMeta(ctx, nil) // an empty transaction
-	d.engine.Load()
-	d.engine.Capacity()
+	_ = d.disk.Journal.SetMeta(ctx, nil) // an empty transaction
+	d.exec.Engine.Load()
+	d.exec.Engine.Capacity()
 }
 
 // report adds the result of the host's probes at startup to the process's report.
@@ -20,7 +20,7 @@ func (d *Daemon) report(ctx context.Context, req *skerryv1.ReportDaemonRequest) 
 	s := d.settings.Load()
 	out := d.deps.Report(ctx, req, s.loaded)
 	if out.Files != nil {
-		out.Files["doctor.txt"] = Diagnosis{Report: d.host.Report(), Warnings: s.warnings()}.String()
+		out.Files["doctor.txt"] = Diagnosis{Report: d.host.Sandboxes.Report(), Warnings: s.warnings()}.String()
 	}
 	return out
 }

@@ -58,14 +58,14 @@ func (r Resources) capacity(host int64) (execution.Resources, error) {
 func (d *Daemon) maxResources() execution.Resources {
 	s := d.settings.Load()
 	r, limits := s.Resources, s.Limits
-	total, _ := d.engine.Capacity()
+	total, _ := d.exec.Engine.Capacity()
 	memory := min(cmp.Or(int64(r.MaxMemory), int64(limits.Memory), total.Memory), total.Memory)
 	return execution.Resources{CPUs: min(cmp.Or(r.MaxCPUs, limits.CPUs, total.CPUs), total.CPUs), Memory: memory, Shm: min(cmp.Or(int64(r.MaxShm), memory), total.Memory)}
 }
 
 // reserveMemory sets the host's reserve aside and returns the remaining capacity.
 func (d *Daemon) reserveMemory() (execution.Resources, error) {
-	host, err := d.host.Memory()
+	host, err := d.host.Sandboxes.Memory()
 	if err != nil {
 		return execution.Resources{}, err
 	}
@@ -76,7 +76,7 @@ func (d *Daemon) reserveMemory() (execution.Resources, error) {
 	if err != nil || !d.cfg.Resources.EnforceMemory || d.cfg.StorageOnly {
 		return capacity, err
 	}
-	if err := d.host.LimitMemory(capacity.Memory); err != nil {
+	if err := d.host.Sandboxes.LimitMemory(capacity.Memory); err != nil {
 		d.deps.Logger.Warn("the host's memory reserve applies only to commands that request memory", "why", err)
 	}
 	return capacity, nil

@@ -212,7 +212,7 @@ func openSandbox(ctx context.Context, cfg Config, base sandbox.Config, log *slog
 		report := host.Report()
 		if report.Tier.AtLeast(required) {
 			tellMissing(log, report, cfg.Pilot.Expires != "")
-			for _, warning := range cfg.Network.fallbackWarnings(networkFallback(report)) {
+			for _, warning := range cfg.Network.fallbackWarnings(report) {
 				log.Warn("doubtful configuration", "detail", warning)
 			}
 			log.Info("sandbox", "backend", backend, "tier", report.Tier)

@@ -1,10 +1,7 @@
 package runnerd
 
 import (
-	"cmp"
-	"context"
 	"errors"
-	"path/filepath"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -58,22 +55,4 @@ func (c Config) grant(worker string) (toolhost.Grant, error) {
 	default:
 		return toolhost.Grant{}, problem.New(connect.CodeFailedPrecondition, problem.ToolUnavailable, "ask the operator to upgrade the runner", "the runner has no tool worker %.64q", worker)
 	}
-}
-
-// toolProgram returns the path of runnerd-tools, or "" if it is not installed.
-func (d *Daemon) toolProgram() string {
-	path, _ := filepath.EvalSymlinks(filepath.Join(filepath.Dir(d.shim), "runnerd-tools"))
-	return path
-}
-
-func (d *Daemon) openWorkers(ctx context.Context) (err error) {
-	if d.toolProgram() != "" && !d.cfg.StorageOnly {
-		grant := d.cfg.grant
-		if networkFallback(d.host.Report()) != "" {
-			grant = refuseWorker
-		}
-		d.workers, err = toolhost.Open(ctx, toolhost.Config{Dir: filepath.Join(d.cfg.DataDir, "workers"),
-			Max: cmp.Or(int(d.cfg.Tools.MaxWorkers), 256), Grant: grant, Launcher: d.launcher, API: &d.relay, Log: d.deps.Logger})
-	}
-	return err
 }

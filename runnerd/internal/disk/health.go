@@ -1,4 +1,4 @@
-package runnerd
+package disk
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/runnerd/internal/cluster/allocation"
 	"skerry.internal/runnerd/internal/host/health"
 )
 
@@ -20,14 +21,14 @@ const settleTime = 30 * time.Second
 
 const metaDiskTrouble = "disk_trouble"
 
-// newDisk needs the journal.
-func newDisk(ctx context.Context, d *Daemon) *health.Disk {
-	disk := health.NewDisk(health.DeviceOf(d.cfg.DataDir), d.deps.Logger)
+// newHealth needs the journal.
+func (g *Group) newHealth(ctx context.Context) *health.Disk {
+	disk := health.NewDisk(health.DeviceOf(g.runner.DataDir), g.runner.Log)
 	var last health.Trouble
-	if text, err := d.journal.Meta(ctx, metaDiskTrouble); err == nil && json.Unmarshal([]byte(text), &last) == nil {
+	if text, err := g.Journal.Meta(ctx, metaDiskTrouble); err == nil && json.Unmarshal([]byte(text), &last) == nil {
 		disk.SetLastTrouble(last)
 	}
-	d.deps.Metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_disk_failed",
+	g.runner.Metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_disk_failed",
 		Help: "1 while the disk of data_dir returns errors, hangs or is read-only. The runner takes no new work then."}, func() float64 {
 		if disk.Problem() != "" {
 			return 1
@@ -37,11 +38,11 @@ func newDisk(ctx context.Context, d *Daemon) *health.Disk {
 	return disk
 }
 
-// superviseDisk returns nil when ctx ends, or an error when the daemon cannot continue.
-func superviseDisk(ctx context.Context, d *Daemon) error {
+// Supervise returns nil when ctx ends, or an error when the daemon cannot continue.
+func (g *Group) Supervise(ctx context.Context, clock *allocation.Clock) error {
 	var failedFor time.Duration
 	storeFailure := make(chan error, 1)
-	go func() { storeFailure <- awaitStoreFailure(ctx, d) }() // a hung disk blocks it
+	go func() { storeFailure <- g.awaitStoreFailure(ctx) }() // a hung disk blocks it
 	for {
 		select {
 		case <-ctx.Done():
@@ -50,13 +51,13 @@ func superviseDisk(ctx context.Context, d *Daemon) error {
 			return err
 		case <-time.After(time.Second):
 		}
-		why := d.disk.LastingProblem()
+		why := g.Health.LastingProblem()
 		if why == "" {
 			failedFor = 0
 			continue
 		}
 		failedFor += time.Second
-		if job, _ := d.allocation.Status(); job.GetLeaving() != nil && failedFor > pilotPatience {
+		if job, _ := clock.Status(); job.GetLeaving() != nil && failedFor > pilotPatience {
 			return errors.New("the handover is impossible: " + why)
 		}
 	}
@@ -64,28 +65,28 @@ func superviseDisk(ctx context.Context, d *Daemon) error {
 
 // awaitStoreFailure returns the store's error when the disk works again, or nil when ctx ends. Meanwhile it
 // records the disk's troubles, so that the next daemon can mark the work whose marks were not written.
-func awaitStoreFailure(ctx context.Context, d *Daemon) error {
+func (g *Group) awaitStoreFailure(ctx context.Context) error {
 	savedAt := time.Now()
-	for saved := d.disk.LastTrouble(); pause.For(ctx, time.Second); {
-		if d.disk.Problem() != "" {
+	for saved := g.Health.LastTrouble(); pause.For(ctx, time.Second); {
+		if g.Health.Problem() != "" {
 			continue
 		}
-		failure := d.store.Failed()
+		failure := g.Store.Failed()
 		if failure != nil {
-			d.disk.SetLastTrouble(health.Trouble{Detail: "the runner's disk has lost a write", Seen: time.Now()})
+			g.Health.SetLastTrouble(health.Trouble{Detail: "the runner's disk has lost a write", Seen: time.Now()})
 		}
 		if saved.Detail == health.Full && time.Since(savedAt) > settleTime {
-			d.disk.Settle(saved)
+			g.Health.Settle(saved)
 		}
-		if last := d.disk.LastTrouble(); last != saved {
+		if last := g.Health.LastTrouble(); last != saved {
 			text, _ := json.Marshal(last) // it has only a text and a time
-			if d.journal.SetMeta(ctx, map[string]string{metaDiskTrouble: string(text)}) != nil {
+			if g.Journal.SetMeta(ctx, map[string]string{metaDiskTrouble: string(text)}) != nil {
 				continue
 			}
 			saved, savedAt = last, time.Now()
 		}
-		if failure != nil && d.disk.Check(ctx) == nil {
-			d.imageStore.Guard.DropUnsynced()
+		if failure != nil && g.Health.Check(ctx) == nil {
+			g.Health.Recovering()
 			return failure
 		}
 	}

@@ -1,13 +1,10 @@
-package runnerd
+package instance
 
 import (
 	"context"
 	"time"
 
-	"skerry.internal/internal/linux/layer"
-	"skerry.internal/internal/linux/userns"
 	"skerry.internal/runnerd/environments"
-	"skerry.internal/runnerd/internal/disk/cleaners"
 	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/runnerd/internal/image/imagestore"
 	"skerry.internal/runnerd/internal/instance/instances"
@@ -43,13 +40,4 @@ func (m mounts) Lost(ctx context.Context, x *live.Execution, since time.Time) st
 func (m mounts) Unmarked(x *live.Execution) bool {
 	in, err := m.instances.Find(x.Agent, x.Plan.RunsIn)
 	return err == nil && in.Record().Live() && in.Record().Run.Fault == ""
-}
-
-func protectFromCleaners(ctx context.Context, d *Daemon) {
-	cleaners.Protect(ctx, d.cfg.DataDir, func() layer.Host {
-		if host, err := d.imageStore.Host(ctx); err == nil {
-			return host
-		}
-		return layer.Host{IDs: userns.Single(), Shim: d.shim}
-	}, d.deps.Logger)
 }

@@ -1,0 +1,3 @@
+// Package base is a group with no code of its own.
+// Its packages are small helpers for all other groups.
+package base
