@@ -15,7 +15,7 @@ func TestReferenceCLI(t *testing.T) {
 	docstest.Check(t, "cli.md", `# Command reference
 
 The help of [skerry](#skerry), [runnerd](#runnerd) and [coordinator](#coordinator). Flags that a command
-inherits are described at its parent. For an introduction, see [the skerry command](../cli.md).
+inherits are described at its parent. For an introduction, see [the skerry command](../guides/command-line.md).
 `+helpPages(t, bin, "skerry")+helpPages(t, bin, "runnerd")+helpPages(t, bin, "coordinator"))
 }
 

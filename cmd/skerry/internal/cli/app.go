@@ -125,13 +125,7 @@ func (a *app) command() *cobra.Command {
 	flags.StringVar(&a.config.Token, "token", "", "bearer token; visible in ps, so prefer the variable (default: $SKERRY_TOKEN, then the context file)")
 	flags.StringVar(&a.config.ContextFile, "context", "", "file with a saved endpoint and token (default: $SKERRY_CONTEXT, then skerry/context.json in the user's configuration directory)")
 	flags.StringVar(&a.config.CAFile, "ca-file", "", "PEM file of CAs to trust for https (default: $SKERRY_CA_FILE, then the system's CAs)")
-	root.AddCommand(shCommand(a), runCommand(a), execCommand(a), topCommand(a), portForwardCommand(a), fileCommand(a), workspaceCommand(a), transferCommand(a), artifactCommand(a),
-		runnerCommand(a), tokenCommand(a), approvalCommand(a), agentCommand(a), volumeCommand(a), envCommand(a), npuCommand(a), timerCommand(a), inboxCommand(a), clusterCommand(a), devCommand(a), outputCommand(a), mcpCommand(a), doctorCommand(a), versionCommand(a))
-	root.AddCommand(upCommand(a), statusCommand(a), downCommand(a), dialCommand(a))
-	root.AddCommand(instanceCommand(a), imageCommand(a))
-	root.AddCommand(slurmCommand(a), skillCommand(a), scienceDiscoveryCommand(a), e2bCommand(a), dockerCommand(a))
-	root.AddCommand(daemonCommand(a), debugCommand(a), deletionCommand(a))
-	root.AddCommand(auditCommand(a), usageCommand(a), quotaCommand(a), checkCommand(a))
+	addByTask(a, root)
 	completeFrom(a, root)
 	return group(root)
 }

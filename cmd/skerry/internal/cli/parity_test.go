@@ -82,7 +82,7 @@ func TestEveryToolHasACommand(t *testing.T) {
 	if err != nil || len(listed.Tools) < 20 {
 		t.Fatalf("%v, %v", listed, err)
 	}
-	manual, err := os.ReadFile("../../../../docs/guides/command-line.md")
+	manual, err := os.ReadFile("../../../../docs/reference/command-line.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -92,8 +92,8 @@ func TestEveryToolHasACommand(t *testing.T) {
 		if !ok {
 			continue // its command is "skerry mcp call"
 		}
-		if !strings.Contains(string(manual), "`"+tool.Name+"`") && !strings.HasPrefix(tool.Name, "environment_") {
-			t.Errorf("%s: docs/guides/command-line.md does not tell which command does the same", tool.Name)
+		if !strings.Contains(string(manual), "`"+tool.Name+"`") {
+			t.Errorf("%s: docs/reference/command-line.md does not tell which command does the same", tool.Name)
 		}
 		var commands []*cobra.Command
 		for _, name := range by.commands {
