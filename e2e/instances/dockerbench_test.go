@@ -110,8 +110,15 @@ func TestMeasureDocker(t *testing.T) {
 		e.docker("run -d --network none --name idle IMAGE sleep 3000")
 	}
 	syscall.Sync()
+	// A row has no budget if the client's own time decides it: the CLI's start, Compose's
+	// first wait, or the share of the CPUs that the client takes during episodes.
+	const noBudget = 0
 	report := func(what string, own, podman, docker, budget float64) {
-		t.Logf("%s: %.1f; Podman %.1f; %.2f x (budget %g); Docker %.1f; %.2f x", what, own, podman, own/podman, budget, docker, own/docker)
+		var target string
+		if budget != noBudget {
+			target = fmt.Sprintf(" (budget %g)", budget)
+		}
+		t.Logf("%s: %.1f; Podman %.1f; %.2f x%s; Docker %.1f; %.2f x", what, own, podman, own/podman, target, docker, own/docker)
 	}
 	for _, row := range []struct {
 		name   string
@@ -120,8 +127,8 @@ func TestMeasureDocker(t *testing.T) {
 		lines  []string
 	}{
 		{"run", 15, 0.25, []string{"run --rm IMAGE true"}},
-		{"exec", 15, 0.15, []string{"exec idle true"}},
-		{"compose", 5, 0.3, []string{"compose up --wait", "compose down"}},
+		{"exec", 15, noBudget, []string{"exec idle true"}},
+		{"compose", 5, noBudget, []string{"compose up --wait", "compose down"}},
 	} {
 		t.Run(row.name, func(*testing.T) {
 			ms := medians(row.rounds, ours.calls(row.lines...), podman.calls(row.lines...), docker.calls(row.lines...), ours.calls("--version"))
@@ -130,14 +137,14 @@ func TestMeasureDocker(t *testing.T) {
 	}
 	t.Run("episodes", func(*testing.T) {
 		rate := func(e dockerEngine) float64 { return b.perMinute(e.episodes, e.episode) }
-		report("episodes per minute with the CLI", rate(ours), rate(podman), rate(docker), 10)
+		report("episodes per minute with the CLI", rate(ours), rate(podman), rate(docker), noBudget)
 	})
 	t.Run("sdk", func(*testing.T) {
 		own := ours.withSDK()
 		ofPodman := podman.withSDK()
 		ofDocker := docker.withSDK()
 		for i, what := range []string{"a run in ms", "an exec in ms", "episodes per minute"} {
-			report(what+" with the SDK", own[i], ofPodman[i], ofDocker[i], []float64{0.25, 0.15, 10}[i])
+			report(what+" with the SDK", own[i], ofPodman[i], ofDocker[i], []float64{0.25, 0.15, noBudget}[i])
 		}
 	})
 }
