@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Fails if the protobuf or Go API is incompatible with a release named in
 # e2e/compat/testdata/releases, and lists the exported names that the last one lacks.
-# See docs/reference/compatibility.md.
+# See docs/develop/releases.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath -tags=grpcnotrace'
@@ -44,7 +44,7 @@ for release in $(<e2e/compat/testdata/releases); do
 	go_breaks >"$work/breaks"
 	cat "$work/breaks"
 	if [ $broken -ne 0 ] || [ -s "$work/breaks" ]; then
-		echo "compat: the changes above break programs written against ${release:0:7}; see docs/reference/compatibility.md" >&2
+		echo "compat: the changes above break programs written against ${release:0:7}; see docs/develop/releases.md" >&2
 		status=1
 	else
 		echo "compat: the protobuf and Go APIs are compatible with ${release:0:7}"

@@ -139,18 +139,32 @@ func TestAgentTutorial(t *testing.T) {
 	devtest.MCPSession{T: t, ClientSession: stdio}.Shows("run_shell", `{"command":"echo connected","wait_ms":30000}`, "---\nconnected\n")
 }
 
-func TestCondaTutorial(t *testing.T) {
-	t.Parallel()
-	tools := filepath.Dir(devtest.ClientTools)
-	if _, err := os.Stat(tools + "/packages/conda-forge"); err != nil && os.Getenv("SKERRY_REQUIRE_PROBES") == "" {
+// packageMirror serves the packages that make setup has stored. Its index lists all wheels for every project.
+func packageMirror(t *testing.T) (url string) {
+	dir := filepath.Dir(devtest.ClientTools) + "/packages"
+	if _, err := os.Stat(dir + "/conda-forge"); err != nil && os.Getenv("SKERRY_REQUIRE_PROBES") == "" {
 		t.Skip("run make setup: ", err)
 	}
 	l, err := net.Listen("tcp", "127.0.0.2:0") // sandboxes do not use the proxy for 127.0.0.1
 	if err != nil {
 		t.Fatal(err)
 	}
-	mirror := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.FileServer(http.Dir(tools + "/packages"))}} //nolint:gosec // a test's own server
+	mux := http.NewServeMux()
+	mux.Handle("/", http.FileServer(http.Dir(dir)))
+	mux.Handle("/simple/", http.RedirectHandler("/wheels/", http.StatusFound))
+	mirror := &httptest.Server{Listener: l, Config: &http.Server{Handler: mux}} //nolint:gosec // a test's own server
 	mirror.Start()
-	defer mirror.Close()
-	followTutorial(t, "docs/start/tutorial-npu.md", "HOME="+t.TempDir(), "MAMBA_CHANNEL_ALIAS="+mirror.URL, "PATH="+tools+"/micromamba/bin:"+os.Getenv("PATH"))
+	t.Cleanup(mirror.Close)
+	return mirror.URL
+}
+
+func TestPipTutorial(t *testing.T) {
+	t.Parallel()
+	followTutorial(t, "docs/start/tutorial-environment.md", "HOME="+t.TempDir(), "PIP_INDEX_URL="+packageMirror(t)+"/simple")
+}
+
+func TestCondaTutorial(t *testing.T) {
+	t.Parallel()
+	micromamba := filepath.Dir(devtest.ClientTools) + "/micromamba/bin"
+	followTutorial(t, "docs/start/tutorial-npu.md", "HOME="+t.TempDir(), "MAMBA_CHANNEL_ALIAS="+packageMirror(t), "PATH="+micromamba+":"+os.Getenv("PATH"))
 }

@@ -1,5 +1,5 @@
 # Recording and alert rules. Each alert's runbook is the section of its name in
-# docs/operate/monitoring.md; skerry_test.yml tests them (promtool test rules).
+# docs/operate/alerts.md; skerry_test.yml tests them (promtool test rules).
 groups:
   - name: skerry-recorded
     rules:
