@@ -36,7 +36,8 @@ func (n Network) fallback() sandbox.Network {
 
 // withFallback adds the policy that gives the host's network. A default allowlist stays, and is refused.
 func withFallback(n rpc.Networks, fallback string) rpc.Networks {
-	if n.Fallback = fallback; fallback != netfallback.Host {
+	n.Fallback = fallback
+	if fallback != netfallback.Host {
 		return n
 	}
 	n.All, n.Public, n.Host = append(n.All, fallback), append(n.Public, fallback), append(n.Host, fallback)

@@ -52,35 +52,54 @@ func (h Handover) Save(ctx context.Context, pilot string, saveExecution func(ctx
 		return err
 	}
 	slices.SortFunc(all, func(a, b *skerryv1.Instance) int { return cmp.Compare(a.GetDiskBytes(), b.GetDiskBytes()) })
-	var logSettled sync.Map
-	logsErr := saveEach(ctx, h, all, func(i *skerryv1.Instance, _ routing.Target) error {
-		err := awaitSpace(saveExecution(ctx, l, i.GetAgent(), i.GetMainExecution()), "the log of instance "+i.GetId(), i)
-		logSettled.Store(i, !apiretry.Repeatable(err))
-		return err
-	})
-	volumes := volumesOf(report)
-	var saved sync.Map
-	volumesErr := saveEach(ctx, h, volumes, func(v pilotVolume, to routing.Target) error {
-		err := m.copyVolume(ctx, v.name, pilot, to)
-		saved.Store(v, err == nil)
-		return awaitSpace(err, volumeKind{}.content(v.name), v)
-	})
-	err = saveEach(ctx, h, all, func(i *skerryv1.Instance, to routing.Target) error {
-		if settled, _ := logSettled.Load(i); i.GetState() != skerryv1.InstanceStopped || settled != true {
+	saveLog := func(agent, id string) error { return saveExecution(ctx, l, agent, id) }
+	settled, logsErr := h.saveLogs(ctx, all, saveLog)
+	saved, volumesErr := h.saveVolumes(ctx, pilot, volumesOf(report))
+	movesErr := saveEach(ctx, h, all, func(i *skerryv1.Instance, to routing.Target) error {
+		if i.GetState() != skerryv1.InstanceStopped || !settled[i] {
 			return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "wait", "an instance has not stopped yet, or its log is not saved").Retry()
 		}
 		err := m.move(ctx, i, to.Link.Name, func(req *skerryv1.ImportInstanceRequest) error {
 			req.Handover, req.Record.Instance.FromPool = true, view.Pilot(pilot).GetPool()
-			return saveExecution(ctx, l, i.GetAgent(), req.Record.GetPreviousMain())
+			return saveLog(i.GetAgent(), req.Record.GetPreviousMain())
 		})
 		return awaitSpace(err, "instance "+i.GetId(), i)
 	})
-	for _, v := range volumes {
-		if ok, _ := saved.Load(v); ok == true {
+	for v, ok := range saved {
+		if ok {
 			_ = dropVolume(ctx, m.Router, agentKey(v), pilot) // an instance that has not moved may mount it
 		}
 	}
-	return cmp.Or(logsErr, volumesErr, err)
+	return cmp.Or(logsErr, volumesErr, movesErr)
+}
+
+// saveLogs saves the log of each main process. An instance is settled if its log is saved, or never can be.
+func (h Handover) saveLogs(ctx context.Context, all []*skerryv1.Instance, save func(agent, id string) error) (settled map[*skerryv1.Instance]bool, _ error) {
+	var mu sync.Mutex
+	settled = map[*skerryv1.Instance]bool{}
+	err := saveEach(ctx, h, all, func(i *skerryv1.Instance, _ routing.Target) error {
+		err := save(i.GetAgent(), i.GetMainExecution())
+		err = awaitSpace(err, "the log of instance "+i.GetId(), i)
+		mu.Lock()
+		defer mu.Unlock()
+		settled[i] = !apiretry.Repeatable(err)
+		return err
+	})
+	return settled, err
+}
+
+// saveVolumes copies named volumes, and leaves them on the pilot.
+func (h Handover) saveVolumes(ctx context.Context, pilot string, all []pilotVolume) (saved map[pilotVolume]bool, _ error) {
+	var mu sync.Mutex
+	saved = map[pilotVolume]bool{}
+	err := saveEach(ctx, h, all, func(v pilotVolume, to routing.Target) error {
+		err := h.Mover.copyVolume(ctx, v.name, pilot, to)
+		mu.Lock()
+		defer mu.Unlock()
+		saved[v] = err == nil
+		return awaitSpace(err, volumeKind{}.content(v.name), v)
+	})
+	return saved, err
 }
 
 // awaitSpace makes a lack of space a failure that will pass. An admin can free space or raise a limit before the job ends.
