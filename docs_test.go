@@ -2,6 +2,7 @@ package skerry
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -12,57 +13,134 @@ import (
 var (
 	localLink   = regexp.MustCompile(`\]\(([\w./-]*)(?:#([\w-]+))?\)`)
 	heading     = regexp.MustCompile(`(?m)^#+ (.*)`)
+	codeBlock   = regexp.MustCompile("(?ms)^ *```.*?^ *```")
+	testName    = regexp.MustCompile(`\bTest[A-Z]\w+`)
 	punctuation = regexp.MustCompile(`[^\w -]`)
 )
 
-func TestLinksInTheManualResolve(t *testing.T) {
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/reference/*.md", "deploy/*/*.md"} {
-		pages, _ := filepath.Glob(pattern)
-		if len(pages) == 0 {
+// pages returns the text of each page that matches a pattern.
+func pages(t *testing.T, patterns ...string) map[string]string {
+	t.Helper()
+	all := map[string]string{}
+	for _, pattern := range patterns {
+		names, _ := filepath.Glob(pattern)
+		if len(names) == 0 {
 			t.Errorf("no page matches %s", pattern)
 		}
-		for _, page := range pages {
-			text, _ := os.ReadFile(page)
-			for _, m := range localLink.FindAllStringSubmatch(string(text), -1) {
-				target := page
-				if m[1] != "" {
-					target = filepath.Join(filepath.Dir(page), m[1])
-				}
-				if _, err := os.Stat(target); err != nil || m[2] != "" && !slices.Contains(anchors(target), m[2]) {
-					t.Errorf("%s: broken link %s", page, m[0])
-				}
+		for _, name := range names {
+			text, err := os.ReadFile(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			all[name] = string(text)
+		}
+	}
+	return all
+}
+
+func resolves(target, anchor string) bool {
+	_, err := os.Stat(target)
+	return err == nil && (anchor == "" || slices.Contains(anchors(target), anchor))
+}
+
+func TestLinksInTheManualResolve(t *testing.T) {
+	for page, text := range pages(t, "*.md", "docs/*.md", "docs/*/*.md", "deploy/*/*.md", "deploy/examples/*/*.md") {
+		for _, m := range localLink.FindAllStringSubmatch(text, -1) {
+			target := page
+			if m[1] != "" {
+				target = filepath.Join(filepath.Dir(page), m[1])
+			}
+			if !resolves(target, m[2]) {
+				t.Errorf("%s: broken link %s", page, m[0])
 			}
 		}
 	}
 }
 
-func TestTheREADMELinksEveryPage(t *testing.T) {
-	readme, err := os.ReadFile("README.md")
+// Errors, alerts, help and comments name pages by their path from the repository's root.
+func TestPagesThatTheCodeNamesExist(t *testing.T) {
+	// deploy/testrun's tests have imaginary pages.
+	found, err := exec.Command("git", "grep", "--no-index", "--exclude-standard", "-IoE", `docs/[A-Za-z0-9/-]+\.md(#[a-z0-9-]+)?`, "--", ":!deploy/testrun").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
-	pages, _ := filepath.Glob("docs/*.md")
-	for _, page := range pages {
-		if !strings.Contains(string(readme), "]("+page+")") {
-			t.Errorf("README.md does not link %s; add it to the table of pages", page)
+	for line := range strings.Lines(string(found)) {
+		file, link, _ := strings.Cut(strings.TrimSpace(line), ":")
+		if page, anchor, _ := strings.Cut(link, "#"); !resolves(page, anchor) {
+			t.Errorf("%s names %s, which does not exist", file, link)
+		}
+	}
+}
+
+func TestEveryPageIsInItsIndex(t *testing.T) {
+	indexes := pages(t, "README.md", "docs/*/README.md")
+	for page := range pages(t, "docs/*/*.md") {
+		index, link := filepath.Dir(page)+"/README.md", filepath.Base(page)
+		if page == index {
+			index, link = "README.md", page
+		}
+		if !strings.Contains(indexes[index], "]("+link+")") {
+			t.Errorf("%s does not link %s", index, link)
+		}
+	}
+	for page := range pages(t, "docs/*.md") {
+		if page != "docs/design.md" {
+			t.Errorf("%s is in no part of the manual; see CONTRIBUTING.md", page)
+		}
+	}
+}
+
+func TestGuidesAreShortAndBeginWithAnExample(t *testing.T) {
+	for page, text := range pages(t, "docs/guides/[a-z]*.md") {
+		if n := len(strings.Fields(text)); n >= 900 {
+			t.Errorf("%s has %d words; move its edge cases to docs/reference, or split it", page, n)
+		}
+		introduction, _, hasExample := strings.Cut(text, "```")
+		if !hasExample || len(strings.Fields(introduction)) > 100 {
+			t.Errorf("%s has no example within its first 100 words", page)
+		}
+	}
+}
+
+// A link can reach only the first of two equal headings.
+func TestHeadingsOfAPageDiffer(t *testing.T) {
+	for page := range pages(t, "*.md", "docs/*/*.md") {
+		all := anchors(page)
+		for i, anchor := range all {
+			if slices.Contains(all[:i], anchor) {
+				t.Errorf("%s has two headings for #%s", page, anchor)
+			}
+		}
+	}
+}
+
+func TestOnlyTheTableOfReleasesHasTheirCommits(t *testing.T) {
+	const list, table = "e2e/compat/testdata/releases", "docs/reference/compatibility.md"
+	commits := strings.Fields(pages(t, list)[list])
+	for page, text := range pages(t, "*.md", "docs/*.md", "docs/*/*.md") {
+		want := 0
+		if page == table {
+			want = 1
+		}
+		for _, commit := range commits {
+			if n := strings.Count(text, commit[:7]); n != want {
+				t.Errorf("%s names the commit %.7s %d times, want %d; use its version from %s", page, commit, n, want, table)
+			}
 		}
 	}
 }
 
 func TestUserPagesNameNoTests(t *testing.T) {
-	pages, _ := filepath.Glob("docs/*.md")
-	for _, page := range append(pages, "README.md") {
-		text, _ := os.ReadFile(page)
-		name := regexp.MustCompile(`\bTest[A-Z]\w+`).Find(text)
-		if name != nil && !slices.Contains([]string{"design.md", "profiling.md"}, filepath.Base(page)) {
-			t.Errorf("%s names %s; move that to docs/develop/profiling.md or CONTRIBUTING.md", page, name)
+	for page, text := range pages(t, "README.md", "docs/*/*.md") {
+		if name := testName.FindString(text); name != "" && filepath.Dir(page) != "docs/develop" {
+			t.Errorf("%s names %s; move that to docs/develop or CONTRIBUTING.md", page, name)
 		}
 	}
 }
 
 func anchors(page string) (all []string) {
 	text, _ := os.ReadFile(page)
-	for _, m := range heading.FindAllStringSubmatch(string(text), -1) {
+	for _, m := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(string(text), ""), -1) {
 		all = append(all, strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
 	}
 	return all
