@@ -145,7 +145,7 @@ func (s *Placer) placeAgent(view state.Reader, id auth.Identity, w Request) (str
 // NoneEligible reports why placement found no runner.
 func NoneEligible(rejected []fit.Rejection) error {
 	e := problem.New(connect.CodeUnavailable, problem.NoRunner, "", "no runner is up").
-		Suggest("start a runnerd, or wait until one is up (%s)", action.ListRunners).Retry()
+		Suggest("start a runnerd, or wait until one is up (%s); if the token has a runner scope, check that it matches a runner", action.ListRunners).Retry()
 	// Of runners outside of the token's scope nothing is told.
 	visible := slices.DeleteFunc(rejected, func(r fit.Rejection) bool { return r.Reason == fit.OutOfScope })
 	if slices.ContainsFunc(visible, func(r fit.Rejection) bool { return r.Reason != fit.Down }) {
