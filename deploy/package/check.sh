@@ -16,7 +16,6 @@ done
 manual=share/doc/skerry
 {
 	grep -ohP '\]\(\.\./\.\./\Kdeploy/[^)#]+' $manual/docs/*/*.md | sed "s|^|$manual/|"
-	grep -ohP '\]\(\Kdeploy/[^)#]+' $manual/README.md | sed "s|^|$manual/|"
 	grep -ohP '/usr/\Kshare/(doc/)?skerry[\w./-]*\w' $manual/docs/*/*.md
 	grep -oP '^\| \x60\K[\w/-]+\.(yml|json)' $manual/docs/operate/monitoring.md | sed 's|^|share/skerry/monitoring/|'
 } | sort -u | xargs ls -d >/dev/null

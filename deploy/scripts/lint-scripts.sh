@@ -11,7 +11,7 @@ config=deploy/python/pyproject.toml
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/skerry/mypy
 
 git cat-file -e "$baseline^{commit}" || { echo "lint: commit $baseline is missing; run git fetch --unshallow" >&2; exit 1; }
-added=$(git -c core.quotePath=off diff --name-only --find-renames --diff-filter=A "$baseline" && git -c core.quotePath=off ls-files --others --exclude-standard)
+added=$(git -c core.quotePath=off diff --name-only --find-renames -l0 --diff-filter=A "$baseline" -- ':!*.go' ':!*.md' && git -c core.quotePath=off ls-files --others --exclude-standard)
 [ $# -eq 0 ] || added=$(grep -Fxf <(printf '%s\n' "$@") <<<"$added" || true)
 
 shell=() python=() typed=()
