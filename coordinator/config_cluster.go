@@ -21,7 +21,7 @@ type Cluster struct {
 	Advertise string `yaml:"advertise"`
 	// Create a new cluster. Applies only when data_dir is empty.
 	Bootstrap bool `yaml:"bootstrap"`
-	// Coordinators through which to join an existing cluster. Applies only when data_dir is empty.
+	// Coordinators through which to join an existing cluster when data_dir is empty. A member whose address has changed also reports it to them.
 	Join []string `yaml:"join"`
 	// File with a token from "skerry cluster join-token --coordinator".
 	JoinTokenFile string `yaml:"join_token_file"`

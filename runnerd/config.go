@@ -26,7 +26,7 @@ const EnvPrefix = "SKERRY_RUNNERD_"
 // Config is /etc/skerry/runnerd.yaml. Every key can be overridden by an
 // environment variable SKERRY_RUNNERD_<KEY> and by a flag.
 type Config struct {
-	// Directory for the journal, store, workspaces and executions. It must be on a local file system.
+	// Directory for the journal, store, workspaces and executions. It must be on a local file system, except with storage_only.
 	DataDir string `yaml:"data_dir"`
 	// Name of the runner. It must match the subject of its token.
 	Name string `yaml:"name"`

@@ -130,7 +130,7 @@ func (g *Group) OpenRankCopies(ctx context.Context, b Base, prefixes *environmen
 	return err
 }
 
-// Stop ends the calls that wait for a lease or an execution.
+// Stop refuses new leases and executions, and ends the calls that wait for one.
 func (g *Group) Stop() {
 	if g.Leases != nil {
 		g.Leases.Close()

@@ -80,8 +80,8 @@ func (g *Group) Start() {
 // Peers returns the members of an instance's group.
 func (g *Group) Peers(id string) []sandboxnet.Peer { return g.Manager.Groups().Peers(id) }
 
-// HoldsLease reports whether the holder of a lease is a live instance.
-func (g *Group) HoldsLease(holder string) bool { return instances.HoldsLease(g.Manager, holder) }
+// HoldsLease reports whether a lease belongs to the current run of an instance.
+func (g *Group) HoldsLease(lease string) bool { return instances.HoldsLease(g.Manager, lease) }
 
 // MarkDiskTrouble marks the instances that a fault of the disk affects.
 func (g *Group) MarkDiskTrouble(detail string) { instances.MarkDiskTrouble(g.Manager, detail) }
