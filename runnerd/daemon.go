@@ -14,6 +14,7 @@ import (
 	"net/http"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -50,6 +51,7 @@ type Deps struct {
 	ConfirmAllocation func(context.Context, *Daemon)
 
 	managers []envmgr.Manager // for tests; nil: those of the configuration
+	scanWait time.Duration    // for tests; 0: defaultScanWait
 }
 
 // Daemon is one runner. Its owner calls Run and then Close.

@@ -1,12 +1,14 @@
 package runnerd
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"skerry.internal/internal/format/textfile"
 )
@@ -41,8 +43,26 @@ func (d *Daemon) serve(ctx context.Context, token func() (string, error)) error 
 		d.exec.Engine.Stop()
 		d.files.Workspaces.StopWatching()
 	})()
+	d.awaitDevices(ctx)
 	watchDisk := func(ctx context.Context) { d.disk.Health.Run(ctx, d.instance.MarkDiskTrouble) }
 	return d.cluster.Serve(ctx, token, d.handler, d.host.Health.Run, watchDisk)
+}
+
+// defaultScanWait is half of the shortest replication.reassign_after.
+const defaultScanWait = 5 * time.Second
+
+// awaitDevices delays the link until the first scan has ended, so that the runner is not up without its
+// chips. A runner with unfinished executions does not wait, because a gang ends if a runner stays away.
+func (d *Daemon) awaitDevices(ctx context.Context) {
+	running, queued := d.exec.Engine.Load()
+	if d.device.Devices == nil || running+queued > 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(d.deps.scanWait, defaultScanWait))
+	defer cancel()
+	if err := d.device.Devices.Scanned(ctx); errors.Is(err, context.DeadlineExceeded) {
+		d.deps.Logger.Warn("the first scan of devices is slow; the runner offers them when it ends")
+	}
 }
 
 // AwaitAttached returns when a coordinator is attached, or with ctx's error.

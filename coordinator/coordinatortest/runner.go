@@ -207,6 +207,9 @@ func (c control) Attach(_ context.Context, req *connect.Request[skerryv1.AttachR
 	c.number = req.Msg.GetRunnerNumber()
 	c.attached++
 	res := &skerryv1.AttachResponse{Runner: c.Info, ApiLevel: c.APILevel, Instances: c.instanceReport()}
+	if c.last.GetInventory() {
+		res.Inventory = c.last
+	}
 	for _, ex := range c.executions {
 		if ex.GetCommand().GetInstance() != "" {
 			res.Agents = append(res.Agents, ex.GetAgent())

@@ -32,7 +32,6 @@ func firstDay(d *devtest.Dev) string { return time.Now().UTC().AddDate(0, 0, -1)
 func TestUsageCountsOnceAcrossARestart(t *testing.T) {
 	t.Parallel()
 	d := devtest.NewWith(t, []string{"--fake-npus", "2"})
-	d.AwaitOffered(t, 2)
 	c, ann := d.Agent("ann")
 	_, bob := d.Agent("bob")
 	job := c.Start(t, "for ((i = 0; i < 100000; i++)); do :; done; sleep 600", &skerryv1.RunOptions{Npu: 2, Background: true})

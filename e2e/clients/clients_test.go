@@ -37,7 +37,6 @@ func newOthers(t *testing.T) *devtest.Others {
 	a.Node("two")
 	a.Up("one")
 	a.Up("two")
-	a.AwaitOffered(t, 4)
 	o := &devtest.Others{Apart: a, T: t, Dir: t.TempDir()}
 	name, content := devtest.PureWheel("alpha", "1.0")
 	o.Wheel = filepath.Join(o.Dir, name)

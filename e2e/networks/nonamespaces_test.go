@@ -71,7 +71,6 @@ func onHardenedHost(t *testing.T, choice string, test func(*testing.T, hardenedS
 			}
 			s.user = devtest.ImageUser{Dev: s.D, T: t, Dir: t.TempDir(), Token: s.Token}
 			s.Load("box", imagetest.Bash(t))
-			s.D.AwaitOffered(t, 1)
 			test(t, s)
 			s.refusesWhatNeedsANamespace(t)
 		})

@@ -44,7 +44,11 @@ func (s control) Attach(ctx context.Context, req *connect.Request[skerryv1.Attac
 	running, queued := s.inventory.load()
 	runner := proto.CloneOf(s.runner)
 	runner.Number, runner.Running, runner.Queued = req.Msg.RunnerNumber, uint32(running), uint32(queued)
-	res := &skerryv1.AttachResponse{Instance: s.instance, ApiLevel: options.Level(), Runner: runner, Instances: s.inventory.instances()}
+	now := s.inventory.get()
+	now.Room = new(hostRoom).get(s.inventory.data)
+	runner.Devices, runner.Environments = now.Devices, now.Environments // for older coordinators
+	res := &skerryv1.AttachResponse{Instance: s.instance, ApiLevel: options.Level(), Runner: runner, Inventory: now}
+	res.Instances, now.Instances = now.Instances, nil
 	var err error
 	if s.journal != nil {
 		res.Agents, err = journal.Instances{Journal: s.journal}.Agents(ctx)

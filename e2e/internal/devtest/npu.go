@@ -18,7 +18,6 @@ func NewNPUs(t *testing.T, count string) (d *Dev, state string) {
 	state = t.TempDir()
 	d = New(t, "SKERRY_RUNNERD_NPU_DRIVERS=fake", "SKERRY_RUNNERD_NPU_FAKE="+count, "SKERRY_RUNNERD_NPU_FAKE_STATE="+state, "SKERRY_RUNNERD_NPU_SCAN_EVERY=100ms")
 	d.Eventually("all chips are free", func() bool { return !strings.Contains(d.chips(t), "-") })
-	d.AwaitOffered(t, strings.Count(d.chips(t), "f"))
 	return d, state
 }
 
@@ -52,12 +51,12 @@ func (d *Dev) AwaitChips(t *testing.T, want string) {
 		}
 	}()
 	d.Eventually("chips are "+want, func() bool { got = d.chips(t); return got == want })
-	d.AwaitOffered(t, strings.Count(want, "f")+strings.Count(want, "h"))
+	d.awaitOffered(t, strings.Count(want, "f")+strings.Count(want, "h"))
 }
 
-// AwaitOffered waits until placement counts at least n chips. The coordinator
+// awaitOffered waits until placement counts at least n chips. The coordinator
 // learns of them with the runner's next load report.
-func (d *Dev) AwaitOffered(t *testing.T, n int) {
+func (d *Dev) awaitOffered(t *testing.T, n int) {
 	t.Helper()
 	d.Eventually("the coordinator counts the chips", func() bool {
 		res, err := d.Admin().Runners.ListRunners(t.Context(), connect.NewRequest(&skerryv1.ListRunnersRequest{}))

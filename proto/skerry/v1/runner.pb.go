@@ -2539,7 +2539,9 @@ type AttachResponse struct {
 	ApiLevel  uint32          `protobuf:"varint,3,opt,name=api_level,json=apiLevel,proto3" json:"api_level,omitempty"`
 	Instances *InstanceReport `protobuf:"bytes,4,opt,name=instances,proto3" json:"instances,omitempty"`
 	// The agents that have executions in its journal.
-	Agents        []string `protobuf:"bytes,5,rep,name=agents,proto3" json:"agents,omitempty"`
+	Agents []string `protobuf:"bytes,5,rep,name=agents,proto3" json:"agents,omitempty"`
+	// The first inventory, without its instances. An older runner sends it only in WatchWorkspaces.
+	Inventory     *WatchWorkspacesResponse `protobuf:"bytes,6,opt,name=inventory,proto3" json:"inventory,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2605,6 +2607,13 @@ func (x *AttachResponse) GetInstances() *InstanceReport {
 func (x *AttachResponse) GetAgents() []string {
 	if x != nil {
 		return x.Agents
+	}
+	return nil
+}
+
+func (x *AttachResponse) GetInventory() *WatchWorkspacesResponse {
+	if x != nil {
+		return x.Inventory
 	}
 	return nil
 }
@@ -3310,13 +3319,14 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\rAttachRequest\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12#\n" +
-	"\rrunner_number\x18\x02 \x01(\rR\frunnerNumber\"\xc5\x01\n" +
+	"\rrunner_number\x18\x02 \x01(\rR\frunnerNumber\"\x87\x02\n" +
 	"\x0eAttachResponse\x12)\n" +
 	"\x06runner\x18\x01 \x01(\v2\x11.skerry.v1.RunnerR\x06runner\x12\x1a\n" +
 	"\binstance\x18\x02 \x01(\tR\binstance\x12\x1b\n" +
 	"\tapi_level\x18\x03 \x01(\rR\bapiLevel\x127\n" +
 	"\tinstances\x18\x04 \x01(\v2\x19.skerry.v1.InstanceReportR\tinstances\x12\x16\n" +
-	"\x06agents\x18\x05 \x03(\tR\x06agents\"\x18\n" +
+	"\x06agents\x18\x05 \x03(\tR\x06agents\x12@\n" +
+	"\tinventory\x18\x06 \x01(\v2\".skerry.v1.WatchWorkspacesResponseR\tinventory\"\x18\n" +
 	"\x16WatchWorkspacesRequest\"\xca\x04\n" +
 	"\x17WatchWorkspacesResponse\x124\n" +
 	"\n" +
@@ -3472,46 +3482,47 @@ var file_skerry_v1_runner_proto_depIdxs = []int32{
 	16, // 24: skerry.v1.CountLiveResponse.instances:type_name -> skerry.v1.InstanceReport
 	14, // 25: skerry.v1.AttachResponse.runner:type_name -> skerry.v1.Runner
 	16, // 26: skerry.v1.AttachResponse.instances:type_name -> skerry.v1.InstanceReport
-	44, // 27: skerry.v1.WatchWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
-	21, // 28: skerry.v1.WatchWorkspacesResponse.devices:type_name -> skerry.v1.DeviceCount
-	20, // 29: skerry.v1.WatchWorkspacesResponse.room:type_name -> skerry.v1.HostRoom
-	45, // 30: skerry.v1.WatchWorkspacesResponse.volumes:type_name -> skerry.v1.Volume
-	19, // 31: skerry.v1.WatchWorkspacesResponse.capacity:type_name -> skerry.v1.Capacity
-	16, // 32: skerry.v1.WatchWorkspacesResponse.instances:type_name -> skerry.v1.InstanceReport
-	38, // 33: skerry.v1.WatchWorkspacesResponse.gangs:type_name -> skerry.v1.GangReport
-	39, // 34: skerry.v1.GangReport.ranks:type_name -> skerry.v1.LiveRank
-	41, // 35: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
-	12, // 36: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
-	0,  // 37: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
-	4,  // 38: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
-	6,  // 39: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
-	8,  // 40: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
-	10, // 41: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
-	34, // 42: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
-	36, // 43: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
-	30, // 44: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
-	32, // 45: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
-	23, // 46: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
-	26, // 47: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
-	28, // 48: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
-	13, // 49: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
-	1,  // 50: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
-	5,  // 51: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
-	7,  // 52: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
-	9,  // 53: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
-	11, // 54: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
-	35, // 55: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
-	37, // 56: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
-	31, // 57: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
-	33, // 58: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
-	24, // 59: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
-	27, // 60: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
-	29, // 61: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
-	49, // [49:62] is the sub-list for method output_type
-	36, // [36:49] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	37, // 27: skerry.v1.AttachResponse.inventory:type_name -> skerry.v1.WatchWorkspacesResponse
+	44, // 28: skerry.v1.WatchWorkspacesResponse.workspaces:type_name -> skerry.v1.Workspace
+	21, // 29: skerry.v1.WatchWorkspacesResponse.devices:type_name -> skerry.v1.DeviceCount
+	20, // 30: skerry.v1.WatchWorkspacesResponse.room:type_name -> skerry.v1.HostRoom
+	45, // 31: skerry.v1.WatchWorkspacesResponse.volumes:type_name -> skerry.v1.Volume
+	19, // 32: skerry.v1.WatchWorkspacesResponse.capacity:type_name -> skerry.v1.Capacity
+	16, // 33: skerry.v1.WatchWorkspacesResponse.instances:type_name -> skerry.v1.InstanceReport
+	38, // 34: skerry.v1.WatchWorkspacesResponse.gangs:type_name -> skerry.v1.GangReport
+	39, // 35: skerry.v1.GangReport.ranks:type_name -> skerry.v1.LiveRank
+	41, // 36: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
+	12, // 37: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
+	0,  // 38: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
+	4,  // 39: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
+	6,  // 40: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
+	8,  // 41: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
+	10, // 42: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
+	34, // 43: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
+	36, // 44: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
+	30, // 45: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
+	32, // 46: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
+	23, // 47: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
+	26, // 48: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
+	28, // 49: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
+	13, // 50: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
+	1,  // 51: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
+	5,  // 52: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
+	7,  // 53: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
+	9,  // 54: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
+	11, // 55: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
+	35, // 56: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
+	37, // 57: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
+	31, // 58: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
+	33, // 59: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
+	24, // 60: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
+	27, // 61: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
+	29, // 62: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
+	50, // [50:63] is the sub-list for method output_type
+	37, // [37:50] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runner_proto_init() }

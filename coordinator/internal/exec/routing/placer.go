@@ -229,6 +229,6 @@ func (s *Placer) Serves(id auth.Identity, service string) bool {
 	})
 }
 
-// inventoryWait is how long a runner that has just connected may take to report its
+// inventoryWait is how long an older runner that has just connected may take to report its
 // services. After that it is assumed to have all.
 const inventoryWait = time.Second

@@ -186,6 +186,7 @@ func (a *Acceptor) runLink(ctx context.Context, l *links.Link) error {
 		return fmt.Errorf("mark runner up: %w", err)
 	}
 	a.Logger.InfoContext(ctx, "runner up", "runner", l.Name, "number", l.Number)
+	a.Events.LaunchProblem(a.Store.Read(), l.Name, "", l.Inventory().LaunchProblem)
 	err = a.follow(ctx, l)
 	stopImages()
 	a.Events.Add(a.Store.Read(), l.Name, "disconnected", departure(err))
@@ -238,7 +239,7 @@ func (a *Acceptor) attach(ctx context.Context, l *links.Link) error {
 	l.APILevel = res.Msg.GetApiLevel()
 	l.IsPilot = a.Store.Read().Pilot(l.Name) != nil
 	l.Instance = input.Clip(res.Msg.GetInstance(), input.MaxDetail)
-	l.Take(&skerryv1.WatchWorkspacesResponse{Devices: told.GetDevices(), Environments: told.GetEnvironments(), Instances: res.Msg.GetInstances()})
+	l.Take(firstInventory(res.Msg))
 	noteGuests(a.Store.Read(), l, res.Msg.GetAgents())
 	if known := a.Store.Read().Runner(l.Name); sameRunner(known, told) {
 		return nil
@@ -247,6 +248,16 @@ func (a *Acceptor) attach(ctx context.Context, l *links.Link) error {
 		RegisterRunner: &raftlogv1.RegisterRunner{Name: l.Name, Version: told.GetVersion(), Tier: told.GetTier(),
 			Labels: told.GetLabels(), Slots: told.GetSlots(), StorageOnly: told.GetStorageOnly()}}})
 	return err
+}
+
+// firstInventory is what placement knows from the moment that a runner is up until its first report.
+func firstInventory(res *skerryv1.AttachResponse) *skerryv1.WatchWorkspacesResponse {
+	inventory := res.GetInventory()
+	if inventory == nil { // an older runner
+		inventory = &skerryv1.WatchWorkspacesResponse{Devices: res.GetRunner().GetDevices(), Environments: res.GetRunner().GetEnvironments()}
+	}
+	inventory.Instances = res.GetInstances()
+	return inventory
 }
 
 // noteGuests finds the agents whose executions on a runner belong to no workspace.
