@@ -44,6 +44,15 @@ DIST := dist
 packages: $(if $(wildcard bin/runnerd-shim),,build) bin/tools/nfpm ## Build .deb, .rpm and tarballs into dist/ (ARCHES=arm64 FORMATS=rpm for a part)
 	@deploy/package/build.sh '$(VERSION)' '$(DIST)' '$(ARCHES)' '$(FORMATS)'
 
+# A tag cannot contain the + or ~ that a version can.
+IMAGE_TAG = $(subst ~,-,$(subst +,_,$(VERSION)))
+IMAGE_ARCHIVE = $(DIST)/skerry-$(IMAGE_TAG).oci.tar
+PROGRAMS :=
+.PHONY: image
+image: $(if $(PROGRAMS)$(wildcard bin/runnerd-shim),,build) ## Build the OCI image into dist/ (as root; ARCHES=amd64 for one, and PROGRAMS=bin to skip compiling)
+	@deploy/scripts/setup.sh image
+	@deploy/package/image.sh '$(VERSION)' '$(IMAGE_TAG)' '$(IMAGE_ARCHIVE)' '$(ARCHES)' '$(PROGRAMS)'
+
 .PHONY: tools
 tools: bin/tools/buf ## Build the pinned developer tools into bin/tools/
 bin/tools/buf: deploy/tools/go.mod
@@ -155,7 +164,7 @@ quick: $(if $(DRY),build-testrun,build-tests bin/tools/golangci-lint) ## Lint an
 		-quick -base '$(BASE)' -commit '$(COMMIT)' $(if $(DRY),-n) -lint deploy/scripts/lint-files.sh ./...
 
 # The suite NAME is the target test-NAME. CI runs CI_SUITES, so make test-long omits them by default.
-LONG_SUITES := slow fresh sample load newest harness services docker docker-tools campaign slurm slurm-vm stack model vm old-kernel density nfs packages
+LONG_SUITES := slow fresh sample load newest harness services docker docker-tools campaign slurm slurm-vm kubernetes stack model vm old-kernel density nfs packages
 CI_SUITES := tools install hosts
 SUITES := $(LONG_SUITES) $(CI_SUITES) podman
 UNKNOWN_SUITES = $(filter-out $(SUITES),$(SUITE))
@@ -227,6 +236,13 @@ test-slurm: setup build-tests #: Run pilots through Slurm's faults (as root)
 test-slurm-vm: #: Run a pilot under Slurm's cgroup v2 plugins in a Debian 13 VM (as root)
 	@deploy/scripts/setup.sh vmtest
 	@VMTEST_GUEST=slurm deploy/vmtest/vmtest run
+
+NODE_DIR := /var/tmp/skerry-kubernetes
+test-kubernetes: build #: Install the chart on a one-node Kubernetes with simulated chips (as root; installs it; ARGS='-run NAME')
+	@deploy/scripts/setup.sh kubernetes
+	@$(MAKE) --no-print-directory image VERSION='$(VERSION)' ARCHES=amd64 PROGRAMS=bin IMAGE_ARCHIVE=bin/skerry.oci.tar
+	@NODE_ARCHIVE='$(CURDIR)/bin/skerry.oci.tar' SKERRY_IMAGE='skerry:$(IMAGE_TAG)' SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) -tags grpcnotrace,kubernetes \
+		-exec "'$(CURDIR)/e2e/kubernetes/node.sh' run '$(abspath $(NODE_DIR))'" -count=1 -timeout 60m -v ./e2e/kubernetes $(ARGS)
 
 test-stack: setup build #: Build the scientific stack and the starter bases beside the bare tools (downloads packages)
 	@SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -tags stack -count=1 -timeout 60m -v -run '^TestStack' ./e2e/workspaces

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the programs in BIN and their support files under DESTDIR/PREFIX.
-# The programs in bin/ generate the completions, so BIN may be for another architecture.
+# The programs in HOST_BIN (default: bin) generate the completions, so BIN may be for another architecture.
 # Usage, from the top of the source tree: install.sh BIN PREFIX [DESTDIR]
 set -euo pipefail
 umask 022
@@ -27,9 +27,9 @@ service skerry user/skerry-slurm
 write lib/sysusers.d/skerry-coordinator.conf <deploy/systemd/skerry-coordinator.sysusers.conf
 
 for program in skerry coordinator runnerd; do
-	bin/$program completion bash | write share/bash-completion/completions/$program
-	bin/$program completion zsh | write share/zsh/site-functions/_$program
-	bin/$program completion fish | write share/fish/vendor_completions.d/$program.fish
+	"${HOST_BIN:-bin}/$program" completion bash | write share/bash-completion/completions/$program
+	"${HOST_BIN:-bin}/$program" completion zsh | write share/zsh/site-functions/_$program
+	"${HOST_BIN:-bin}/$program" completion fish | write share/fish/vendor_completions.d/$program.fish
 	awk -v program=$program -f deploy/package/man.awk docs/reference/cli.md | gzip -9n | write share/man/man1/$program.1.gz
 done
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | tools | long | newest | harness | docker-tools | services | podman | bench | images | lint | fresh | vmtest | vmtest-arm64]   (default: tools)
+# Usage: setup.sh [demo | test | tools | long | newest | harness | docker-tools | services | podman | bench | images | lint | fresh | vmtest | vmtest-arm64 | helm | image | kubernetes]   (default: tools)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
@@ -103,6 +103,21 @@ for_vmtest_arm64() {
 	command -v cpio >/dev/null || need+=(cpio)
 }
 
+for_image() {
+	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
+	command -v jq >/dev/null || need+=(jq)
+	[ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || need+=(debian-archive-keyring)
+}
+
+for_kubernetes() {
+	for_image
+	command -v busybox >/dev/null || need+=(busybox-static)
+	command -v openssl >/dev/null || need+=(openssl)
+	command -v gcc >/dev/null || need+=(gcc libc6-dev)
+	PATH=$PATH:/usr/sbin:/sbin command -v ip >/dev/null || need+=(iproute2)
+	PATH=$PATH:/usr/sbin:/sbin command -v iptables >/dev/null || need+=(iptables)
+}
+
 case $goal in
 demo) for_demo ;;
 test) for_test ;;
@@ -113,7 +128,10 @@ lint) for_lint ;;
 fresh) for_fresh ;;
 vmtest) for_vmtest ;;
 vmtest-arm64) for_vmtest_arm64 ;;
-*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | docker-tools | services | podman | bench | images | lint | fresh | vmtest | vmtest-arm64]" >&2; exit 2 ;;
+helm) ;;
+image) for_image ;;
+kubernetes) for_kubernetes ;;
+*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | docker-tools | services | podman | bench | images | lint | fresh | vmtest | vmtest-arm64 | helm | image | kubernetes]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
@@ -173,8 +191,40 @@ linters() {
 	"${sudo[@]}" /usr/bin/python3 -m pip --python $to/bin/python install --quiet --no-input --disable-pip-version-check --no-compile --only-binary :all: --require-hashes -r $lock
 	"${sudo[@]}" cp $lock $to
 }
+
+conda_tool() { # directory, what it has when it is there, packages
+	[ ! -e "$tools/$1/$2" ] || return 0
+	need_root "${@:3}"
+	echo "setup: installing ${*:3} in $tools/$1"
+	if ! "${sudo[@]:-env}" "$(command -v micromamba || echo micromamba)" create --quiet --yes --copy --prefix "$tools/$1" --channel conda-forge "${@:3}"; then
+		echo "setup: installing ${*:3} needs micromamba in PATH; those tests are left out" >&2
+		[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
+	fi
+}
+
+# unpack DIRECTORY PACKAGE [SUITE] extracts a package, so the host gets none of its services or binfmt_misc handlers.
+unpack() {
+	[ ! -e "$tools/$1" ] || return 0
+	need_root "$2"
+	echo "setup: unpacking $2 in $tools/$1"
+	"${sudo[@]}" env DEBIAN_MIRROR="${DEBIAN_MIRROR:-}" deploy/package/debian.sh unpack "${3:-bookworm}" "$2" "$tools/$1"
+}
+
+helm() { SKERRY_REQUIRE_PROBES=1 conda_tool helm bin/helm kubernetes-helm=4.2.0; }
+
+kubernetes() {
+	helm
+	SKERRY_REQUIRE_PROBES=1 conda_tool kubernetes bin/coredns kubernetes-{server,node,client}=1.34.3 etcd=3.4.16 runc=1.4.1 coredns=1.8.4
+	unpack cni containernetworking-plugins
+	# Pods with a user namespace need containerd 2, which no Debian release has.
+	unpack containerd2 containerd unstable
+}
+
 case $goal in
 lint) linters; exit ;;
+helm) helm; exit ;;
+image) unpack qemu-user qemu-user-static; exit ;;
+kubernetes) kubernetes; exit ;;
 demo | test | fresh | vmtest*) exit ;;
 esac
 
@@ -191,15 +241,6 @@ tool() { # directory, what it has when it is there, package
 tool uv bin/uv uv==0.13.9
 tool rattler rattler/__init__.py py-rattler==0.28.0
 
-conda_tool() { # directory, what it has when it is there, packages
-	[ ! -e "$tools/$1/$2" ] || return 0
-	need_root "${@:3}"
-	echo "setup: installing ${*:3} in $tools/$1"
-	if ! "${sudo[@]:-env}" "$(command -v micromamba || echo micromamba)" create --quiet --yes --copy --prefix "$tools/$1" --channel conda-forge "${@:3}"; then
-		echo "setup: installing ${*:3} needs micromamba in PATH; those tests are left out" >&2
-		[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
-	fi
-}
 conda_tool python3.6 bin/pip python=3.6 pip=21.3
 conda_tool micromamba bin/micromamba 'micromamba>=2'
 # renv is the reference for R's locks. It has no compiled code, so the host's R can load it.
