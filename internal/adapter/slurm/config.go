@@ -2,7 +2,6 @@ package slurm
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
@@ -12,6 +11,7 @@ import (
 	"unicode"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/adapter/provision"
 )
 
 // Config is pools.yaml. deploy/examples/pools.yaml describes its keys.
@@ -39,7 +39,7 @@ func Load(path string) (Config, error) {
 	dir := filepath.Dir(path)
 	c.StateDir = resolve(dir, cmp.Or(c.StateDir, strings.TrimSuffix(path, filepath.Ext(path))+".state"))
 	if strings.ContainsAny(filepath.ToSlash(c.StateDir), `%\`) || hasControl(c.StateDir) {
-		return c, invalid("state_dir", "choose another directory", "%q has a character that Slurm interprets in file names", c.StateDir)
+		return c, provision.Invalid("state_dir", "choose another directory", "%q has a character that Slurm interprets in file names", c.StateDir)
 	}
 	for _, p := range c.Pools {
 		p.RunnerdConfig = resolve(dir, p.RunnerdConfig)
@@ -75,11 +75,11 @@ func installedRunnerd() string {
 func (c *Config) Validate() error {
 	switch {
 	case len(c.Pools) == 0:
-		return invalid("pools", "add one, as in pools: {cpu: {time_limit: 4h, max: 2}}", "is empty")
+		return provision.Invalid("pools", "add one, as in pools: {cpu: {time_limit: 4h, max: 2}}", "is empty")
 	case c.Interval.D() < 100*time.Millisecond || c.Interval.D() > 2*time.Minute:
-		return invalid("interval", "use the default, 15s", "is not from 100ms to 2m")
+		return provision.Invalid("interval", "use the default, 15s", "is not from 100ms to 2m")
 	case c.CommandTimeout.D() < time.Second:
-		return invalid("command_timeout", "use the default, 30s", "is less than 1s")
+		return provision.Invalid("command_timeout", "use the default, 30s", "is less than 1s")
 	}
 	if err := c.UseCoordinators(c.Coordinators); err != nil {
 		return err
@@ -100,7 +100,7 @@ func (c *Config) UseCoordinators(endpoints []string) error {
 	for _, text := range endpoints {
 		url, err := config.Endpoint(strings.TrimSpace(text))
 		if err != nil || !strings.HasPrefix(url, "https://") {
-			return invalid("coordinators", "list the https addresses at which compute nodes reach a cluster made by coordinator init", "pilots cannot join %q", text)
+			return provision.Invalid("coordinators", "list the https addresses at which compute nodes reach a cluster made by coordinator init", "pilots cannot join %q", text)
 		}
 		c.Coordinators = append(c.Coordinators, url)
 	}
@@ -109,9 +109,5 @@ func (c *Config) UseCoordinators(endpoints []string) error {
 
 // Names returns the pools' names in order.
 func (c *Config) Names() []string { return slices.Sorted(maps.Keys(c.Pools)) }
-
-func invalid(field, remedy, format string, args ...any) *config.FieldError {
-	return &config.FieldError{Field: field, Problem: fmt.Sprintf(format, args...), Remedy: remedy}
-}
 
 func hasControl(text string) bool { return strings.ContainsFunc(text, unicode.IsControl) }

@@ -83,8 +83,8 @@ func (f files) prune(pilot string, now time.Time) {
 // taskExit is what srun adds after the real error.
 var taskExit = lazyre.New(`\nsrun: error: .*Exited with exit code.*`)
 
-// lastWords returns the end of a pilot's log as one line, from runnerd's error if it has one.
-func (f files) lastWords(pilot string) string {
+// logTail returns the end of a pilot's log.
+func (f files) logTail(pilot string) string {
 	log, err := os.Open(f.path(pilot, logFile))
 	if err != nil {
 		return ""
@@ -94,11 +94,5 @@ func (f files) lastWords(pilot string) string {
 	size, _ := log.Seek(0, io.SeekEnd)
 	n, _ := log.ReadAt(tail, max(0, size-int64(len(tail))))
 	text := "\n" + strings.TrimSpace(string(tail[:n]))
-	text = cmp.Or(taskExit.ReplaceAllString(text, ""), text)
-	start := strings.LastIndex(text, "\nrunnerd: ")
-	if start < 0 {
-		start = strings.LastIndex(text, "\n")
-	}
-	text = strings.Join(strings.Fields(text[start:]), " ")
-	return strings.ToValidUTF8(text[:min(len(text), 400)], "")
+	return cmp.Or(taskExit.ReplaceAllString(text, ""), text)
 }

@@ -1,18 +1,10 @@
 package slurm
 
 import (
-	"context"
 	"log/slog"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
-
-	"connectrpc.com/connect"
-
-	"skerry.internal/proto/problem"
-	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 func TestInvalidProjects(t *testing.T) {
@@ -39,37 +31,5 @@ func TestWarningOfOpenPools(t *testing.T) {
 		if got := strings.Join(regexp.MustCompile(`pool=\w+`).FindAllString(log.String(), -1), " "); got != c.want {
 			t.Errorf("%+v: %s", c, &log)
 		}
-	}
-}
-
-// echoingPools stores whatever it gets, as a coordinator does with fields that it does not know.
-type echoingPools struct {
-	skerryv1connect.PoolServiceClient
-	enforces bool
-	stored   *skerryv1.PoolSpec
-}
-
-func (e *echoingPools) ListPools(context.Context, *connect.Request[skerryv1.ListPoolsRequest]) (*connect.Response[skerryv1.ListPoolsResponse], error) {
-	return connect.NewResponse(&skerryv1.ListPoolsResponse{EnforcesProjects: e.enforces}), nil
-}
-
-func (e *echoingPools) UpdatePool(_ context.Context, req *connect.Request[skerryv1.UpdatePoolRequest]) (*connect.Response[skerryv1.UpdatePoolResponse], error) {
-	e.stored = req.Msg.Spec
-	return connect.NewResponse(&skerryv1.UpdatePoolResponse{Pool: &skerryv1.Pool{Spec: e.stored}}), nil
-}
-
-func TestOlderCoordinatorGetsNoRestrictedPool(t *testing.T) {
-	cfg, err := load(t, "pools: {a: {time_limit: 1h, projects: [bio]}}")
-	if err != nil {
-		t.Fatal(err)
-	}
-	api := &echoingPools{}
-	m := New(cfg, api, nil, slog.New(slog.DiscardHandler)).newManager("a")
-	if err := m.report(t.Context(), nil, nil); problem.Of(err).GetReason() != problem.UpgradePending || api.stored != nil {
-		t.Errorf("an older coordinator got %v: %v", api.stored, err)
-	}
-	api.enforces = true
-	if err := m.report(t.Context(), nil, nil); err != nil || !slices.Equal(api.stored.GetProjects(), []string{"bio"}) {
-		t.Errorf("a current coordinator got %v: %v", api.stored, err)
 	}
 }

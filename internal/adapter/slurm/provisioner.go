@@ -1,48 +1,43 @@
 package slurm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/url"
 	"os"
-	"time"
+	"path/filepath"
+	"slices"
 
-	"skerry.internal/client"
+	"skerry.internal/internal/adapter/provision"
 	"skerry.internal/internal/format/slurm"
 	"skerry.internal/internal/linux/hostbind"
-	"skerry.internal/proto/problem"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-// Scheduler is a batch system. An error should be a *slurm.Error, which has a reason.
-type Scheduler interface {
-	// Submit queues the script at a path, and returns the job's id.
-	Submit(ctx context.Context, script string) (string, error)
-	// Jobs lists the user's jobs, including those that ended recently.
-	Jobs(ctx context.Context) ([]slurm.Job, error)
-	Cancel(ctx context.Context, id string) error
-}
-
-// Provisioner manages the pools of one configuration.
+// Provisioner manages the pools of one pools.yaml.
 type Provisioner struct {
-	cfg       Config
-	api       skerryv1connect.PoolServiceClient
-	scheduler Scheduler
-	log       *slog.Logger
-	// id survives a restart, so the coordinator does not take that for a second provisioner.
-	id string
+	cfg   *Config
+	site  *site
+	pools *provision.Provisioner
+	log   *slog.Logger
 }
 
 var errRoot = errors.New("pilots do not run as root; run this command as the ordinary user who is to own the Slurm jobs")
 
 // New returns a provisioner for a configuration from Load that has coordinators.
-func New(cfg Config, api skerryv1connect.PoolServiceClient, scheduler Scheduler, log *slog.Logger) *Provisioner {
+func New(cfg Config, api skerryv1connect.PoolServiceClient, commands Commands, log *slog.Logger) *Provisioner {
 	host, _ := os.Hostname()
-	return &Provisioner{cfg: cfg, api: api, scheduler: scheduler, log: log, id: host + ":" + cfg.StateDir}
+	common := provision.Config{ID: host + ":" + cfg.StateDir, Interval: cfg.Interval.D(), RequestTimeout: cfg.CommandTimeout.D()}
+	for _, name := range cfg.Names() {
+		common.Pools = append(common.Pools, cfg.Pools[name].common())
+	}
+	s := &site{cfg: &cfg, commands: commands}
+	return &Provisioner{cfg: &cfg, site: s, pools: provision.New(common, api, s, log), log: log}
 }
 
 // Run manages the pools until ctx ends. Their pilots continue afterwards. It fails
@@ -61,30 +56,12 @@ func (p *Provisioner) Run(ctx context.Context) error {
 		p.log.Warn("pilots on other nodes cannot reach a loopback address; set coordinators in the configuration", "coordinator", u)
 	}
 	p.warnOfOpenPools()
-	pools := p.managers()
-	for {
-		jobs, listErr := p.scheduler.Jobs(ctx)
-		next := time.Now().Add(p.cfg.Interval.D())
-		for _, m := range pools {
-			switch err := m.step(ctx, jobs, listErr); {
-			case err == nil || ctx.Err() != nil:
-			case m.pool == nil && !client.Temporary(err):
-				return fmt.Errorf("pool %s: %w", m.cfg.name, err)
-			default:
-				m.log.Warn("pool not updated", "error", err)
-			}
-		}
-		if !awaitStep(ctx, pools, next) {
-			return nil
-		}
-	}
+	return p.pools.Run(ctx)
 }
 
-func (p *Provisioner) managers() (pools []*manager) {
-	for _, name := range p.cfg.Names() {
-		pools = append(pools, p.newManager(name))
-	}
-	return pools
+// Shutdown calls [provision.Provisioner.Shutdown].
+func (p *Provisioner) Shutdown(ctx context.Context, waiting func(names []string)) (lost []string, _ error) {
+	return p.pools.Shutdown(ctx, waiting)
 }
 
 // Prepare records the pilots of a job for submission by hand, and returns its name and script.
@@ -93,21 +70,38 @@ func (p *Provisioner) Prepare(ctx context.Context, pool string, nodes uint32) (p
 		return "", "", errRoot
 	}
 	p.warnOfOpenPools()
-	m := p.newManager(pool)
-	update := &skerryv1.UpdatePoolRequest{Spec: m.cfg.spec(), Provisioner: p.id}
-	if _, err := p.update(ctx, update); err != nil && problem.Of(err).GetReason() != problem.AlreadyExists {
-		return "", "", err
-	}
-	pilots, err := m.create(ctx, nodes)
-	if err != nil {
-		return "", "", err
-	}
-	return pilots[0], p.cfg.Script(pool, pilots[0], pilots[1:]...), nil
+	err = p.pools.Record(ctx, p.cfg.Pools[pool].common(), nodes, func(pilots []provision.Pilot) (err error) {
+		pilot = pilots[0].Name
+		script, err = p.site.write(pool, pilots)
+		return err
+	})
+	return pilot, script, err
 }
 
-func problemOf(err error) *skerryv1.PoolProblem {
-	if e, ok := errors.AsType[*slurm.Error](err); ok {
-		return &skerryv1.PoolProblem{Reason: e.Reason, Message: e.Message}
+// warnOfOpenPools names the pools without projects, if the choice of a pool decides who pays.
+func (p *Provisioner) warnOfOpenPools() {
+	accounts := map[string]bool{}
+	for _, pool := range p.cfg.Pools {
+		accounts[pool.Account] = true
 	}
-	return &skerryv1.PoolProblem{Reason: slurm.SchedulerError, Message: err.Error()}
+	for _, name := range p.cfg.Names() {
+		if pool := p.cfg.Pools[name]; len(accounts) > 1 && len(pool.Projects) == 0 {
+			p.log.Warn("pools have different accounts, and any project's work can be charged to this one; set its projects",
+				"pool", name, "account", cmp.Or(pool.Account, "(default)"))
+		}
+	}
+}
+
+// ActiveJobs returns the jobs that were submitted from a state directory and have not ended.
+func ActiveJobs(ctx context.Context, commands Commands, stateDir string) ([]slurm.Job, error) {
+	pools, _ := os.ReadDir(stateDir) // it is created with the first pilot
+	ours := map[string]bool{}
+	for _, pool := range pools {
+		maps.Copy(ours, files(filepath.Join(stateDir, pool.Name())).submitted())
+	}
+	if len(ours) == 0 {
+		return nil, nil
+	}
+	jobs, err := commands.Jobs(ctx)
+	return slices.DeleteFunc(jobs, func(job slurm.Job) bool { return job.Ended() || !ours[job.Name] }), err
 }

@@ -13,7 +13,7 @@ import (
 	"skerry.internal/internal/format/slurm"
 )
 
-// Step is a Scheduler with one job: a step of the caller's allocation, with a pilot on each node.
+// Step implements Commands with one job: a step of the caller's allocation, with a pilot on each node.
 type Step struct {
 	job  slurm.Job
 	srun *exec.Cmd
@@ -42,7 +42,7 @@ func (p *Provisioner) StartStep(ctx context.Context, pool string, job slurm.Shap
 		return nil, err
 	}
 	go func() { _ = s.srun.Wait(); close(s.done) }()
-	p.scheduler = s
+	p.site.commands = s
 	return s, nil
 }
 
@@ -56,12 +56,12 @@ var taskLayout = lazyre.New(`^(SRUN_|SLURM_(NTASKS|NPROCS|CPU_BIND|MEM_BIND|GPUS
 // Name returns the name of the step's first pilot, which is also that of its group.
 func (s *Step) Name() string { return s.job.Name }
 
-// Submit implements Scheduler.
+// Submit implements Commands.
 func (s *Step) Submit(context.Context, string) (string, error) {
 	return "", &slurm.Error{Reason: slurm.PolicyLimit, Message: "this cluster has only the nodes of job " + s.job.ID}
 }
 
-// Jobs implements Scheduler.
+// Jobs implements Commands.
 func (s *Step) Jobs(context.Context) ([]slurm.Job, error) {
 	job := s.job
 	select {
@@ -74,5 +74,5 @@ func (s *Step) Jobs(context.Context) ([]slurm.Job, error) {
 	return []slurm.Job{job}, nil
 }
 
-// Cancel implements Scheduler. It ends the step, and never the caller's job.
+// Cancel implements Commands. It ends the step, and never the caller's job.
 func (s *Step) Cancel(context.Context, string) error { return s.srun.Process.Signal(syscall.SIGTERM) }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"skerry.internal/internal/format/batch"
 )
 
 // ErrNoJob means that the process is not part of a job on a compute node.
@@ -52,5 +54,5 @@ func (c Client) getenv(name string) string {
 	return ""
 }
 
-// SandboxMemory returns the part of a job's memory that a pilot offers. The rest is for its daemon.
-func SandboxMemory(job int64) int64 { return job - min(max(job/20, 256<<20), 16<<30, job/2) }
+// SandboxMemory is batch.SandboxMemory.
+func SandboxMemory(job int64) int64 { return batch.SandboxMemory(job) }

@@ -1,6 +1,10 @@
 package slurm
 
-import "strings"
+import (
+	"strings"
+
+	"skerry.internal/internal/format/batch"
+)
 
 // Reasons for a failed command.
 const (
@@ -16,14 +20,7 @@ const (
 )
 
 // Error is the failure of a Slurm command.
-type Error struct {
-	Reason, Message string
-	// Uncertain means that the command may have taken effect.
-	Uncertain bool
-}
-
-// Error implements error.
-func (e *Error) Error() string { return e.Message }
+type Error = batch.Error
 
 const sleeping = "sleeping and retrying"
 

@@ -6,24 +6,17 @@ import (
 	"os"
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
 	provisioner "skerry.internal/internal/adapter/slurm"
 	"skerry.internal/internal/format/slurm"
 	"skerry.internal/proto/problem"
-	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 func slurmCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "slurm", Short: "Start runners as Slurm jobs when agents need them", Example: "  skerry slurm run --config pools.yaml\n  skerry slurm status"}
-	return group(c, slurmRun(a), slurmStatus(a), slurmScript(a), slurmStop(a), slurmDelete(a))
-}
-
-func pools(c *client.Client) skerryv1connect.PoolServiceClient {
-	return skerryv1connect.NewPoolServiceClient(c.Connection())
+	return group(c, slurmRun(a), poolStatus(a, c.Use), slurmScript(a), poolStop(a, c.Use), poolDelete(a, c.Use))
 }
 
 func poolsFlag(c *cobra.Command) *string {
@@ -110,44 +103,4 @@ func slurmScript(a *app) *cobra.Command {
 
 func (a *app) printScript(pilot, script string) error {
 	return a.report(map[string]string{"pilot": pilot, "script": script}, "%s", script)
-}
-
-func slurmStop(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use: "stop PILOT", Short: "Make a pilot hand over its data and leave", Example: "  skerry slurm stop npu-pilot-4k7q", Args: cobra.ExactArgs(1),
-		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			listed, err := pools(c).ListPools(cmd.Context(), connect.NewRequest(&skerryv1.ListPoolsRequest{}))
-			if err != nil {
-				return err
-			}
-			for _, pool := range listed.Msg.Pools {
-				for _, p := range pool.Pilots {
-					if p.Name != args[0] {
-						continue
-					}
-					req := &skerryv1.EndPilotRequest{Pilot: p.Name, Gone: p.State == skerryv1.PilotPending,
-						Reason: &skerryv1.PoolProblem{Reason: slurm.Cancelled, Message: "an admin stopped it"}}
-					return call(cmd, a, pools(c).EndPilot, req, func(*skerryv1.EndPilotResponse) error {
-						if p.Group != "" {
-							return a.println(p.Name, "is leaving, with the other pilots of its job")
-						}
-						return a.println(p.Name, "is leaving")
-					})
-				}
-			}
-			return problem.Missing("PILOT", "no pool has a pilot %q; see skerry slurm status", args[0])
-		}),
-	}
-}
-
-func slurmDelete(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use: "delete POOL", Short: "Delete a pool that has no pilots", Example: "  skerry slurm delete npu", Args: cobra.ExactArgs(1),
-		Long: "Delete a pool. Commands that only it could serve fail. Remove it from a running provisioner first, which would create it again.",
-		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			return call(cmd, a, pools(c).DeletePool, &skerryv1.DeletePoolRequest{Pool: args[0]}, func(*skerryv1.DeletePoolResponse) error {
-				return a.println("deleted pool", args[0])
-			})
-		}),
-	}
 }

@@ -20,7 +20,7 @@ func tasks(a *app) []task {
 		section("Job", execCommand(a), npuCommand(a), topCommand(a), portForwardCommand(a), inboxCommand(a), timerCommand(a)),
 		section("Data", workspaceCommand(a), artifactCommand(a), transferCommand(a), volumeCommand(a), deletionCommand(a)),
 		section("Access and Usage", tokenCommand(a), agentCommand(a), usageCommand(a), quotaCommand(a), auditCommand(a)),
-		section("Administration", runnerCommand(a), checkCommand(a), clusterCommand(a), daemonCommand(a), debugCommand(a)),
+		section("Administration", runnerCommand(a), poolCommand(a), checkCommand(a), clusterCommand(a), daemonCommand(a), debugCommand(a)),
 	}
 }
 

@@ -1,4 +1,4 @@
-package slurm
+package provision
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// demandPoll is how often the coordinator is asked between two calls of squeue.
+	// demandPoll is how often the coordinator is asked between two lists of jobs.
 	demandPoll = 500 * time.Millisecond
 	// firstLook is how soon the step after a change reports its outcome.
 	firstLook = 3 * time.Second
@@ -39,7 +39,7 @@ func (m *manager) mustGrow(ctx context.Context) bool {
 	if m.pool == nil || m.reported != nil {
 		return false
 	}
-	res, err := m.parent.update(ctx, &skerryv1.UpdatePoolRequest{Spec: m.cfg.spec(), Provisioner: m.parent.id})
+	res, err := m.parent.update(ctx, &skerryv1.UpdatePoolRequest{Spec: m.cfg.Spec(), Provisioner: m.parent.cfg.ID})
 	if err != nil {
 		return false // the next step reports it
 	}

@@ -1,33 +1,15 @@
-package slurm
+package provision
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"skerry.internal/internal/base/pause"
-	"skerry.internal/internal/format/slurm"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
-
-// ActiveJobs returns the jobs that were submitted from a state directory and have not ended.
-func ActiveJobs(ctx context.Context, scheduler Scheduler, stateDir string) ([]slurm.Job, error) {
-	pools, _ := os.ReadDir(stateDir) // it is created with the first pilot
-	ours := map[string]bool{}
-	for _, pool := range pools {
-		maps.Copy(ours, files(filepath.Join(stateDir, pool.Name())).submitted())
-	}
-	if len(ours) == 0 {
-		return nil, nil
-	}
-	jobs, err := scheduler.Jobs(ctx)
-	return slices.DeleteFunc(jobs, func(job slurm.Job) bool { return job.Ended() || !ours[job.Name] }), err
-}
 
 // Shutdown cancels the pilots' work, and returns once they have handed their data over and their jobs
 // have ended. Run must not be running. It returns the pilots that had run, but ended without a handover.
@@ -40,7 +22,7 @@ func (p *Provisioner) Shutdown(ctx context.Context, waiting func(names []string)
 		}
 	}()
 	for wait := 200 * time.Millisecond; ; wait = min(wait*5/4, 5*time.Second) {
-		jobs, err := p.scheduler.Jobs(ctx)
+		jobs, err := p.site.Jobs(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -48,7 +30,7 @@ func (p *Provisioner) Shutdown(ctx context.Context, waiting func(names []string)
 		for _, m := range pools {
 			m.closing = true
 			if err := m.step(ctx, jobs, nil); err != nil {
-				return nil, fmt.Errorf("pool %s: %w", m.cfg.name, err)
+				return nil, fmt.Errorf("pool %s: %w", m.cfg.Name, err)
 			}
 			left = append(left, m.remaining(jobs)...)
 		}
@@ -61,20 +43,19 @@ func (p *Provisioner) Shutdown(ctx context.Context, waiting func(names []string)
 	}
 }
 
-func (m *manager) remaining(jobs []slurm.Job) (names []string) {
+func (m *manager) remaining(jobs []Job) (names []string) {
 	for _, p := range m.pool.Pilots {
 		names = append(names, p.Name)
 	}
-	submitted := m.files.submitted()
 	for _, job := range jobs {
-		if submitted[job.Name] && !job.Ended() {
+		if job.Pool == m.cfg.Name && job.active() {
 			names = append(names, job.Name)
 		}
 	}
 	return names
 }
 
-func (m *manager) endAll(ctx context.Context, jobs map[string]slurm.Job) (err error) {
+func (m *manager) endAll(ctx context.Context, jobs map[string]Job) (err error) {
 	why := &skerryv1.PoolProblem{Reason: skerryv1.PilotShutdown, Message: "the cluster was shut down"}
 	for _, p := range m.pool.Pilots {
 		if p.End.GetReason() == why.Reason {
@@ -82,7 +63,7 @@ func (m *manager) endAll(ctx context.Context, jobs map[string]slurm.Job) (err er
 		}
 		// The coordinator gives up a pilot that has not joined. One that has just joined hands over.
 		err = errors.Join(err, m.end(ctx, p.Name, false, why))
-		if job := jobs[p.Name]; p.State == skerryv1.PilotPending && job.ID != "" && !job.Ended() {
+		if job := jobs[p.Name]; p.State == skerryv1.PilotPending && job.active() {
 			m.cancel(ctx, job)
 		}
 	}

@@ -1,4 +1,4 @@
-package slurm
+package provision
 
 import (
 	"cmp"
@@ -12,8 +12,9 @@ import (
 
 func jobName(p *skerryv1.Pilot) string { return cmp.Or(p.Group, p.Name) }
 
-// othersOf names the pilots that share the job of a first one.
-func othersOf(pool *skerryv1.Pool, first *skerryv1.Pilot) (names []string) {
+// pilotsOfJob names a first pilot, and those that share its job.
+func pilotsOfJob(pool *skerryv1.Pool, first *skerryv1.Pilot) []string {
+	names := []string{first.Name}
 	for _, p := range pool.Pilots {
 		if p.Group == first.Name && p.Name != first.Name {
 			names = append(names, p.Name)

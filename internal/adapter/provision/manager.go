@@ -1,18 +1,15 @@
-package slurm
+package provision
 
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
-	"skerry.internal/config"
-	"skerry.internal/internal/format/slurm"
+	"skerry.internal/internal/format/batch"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -20,8 +17,7 @@ import (
 // manager manages one pool. Losing its memory only restarts timers.
 type manager struct {
 	parent   *Provisioner
-	cfg      *Pool
-	files    files
+	cfg      Pool
 	log      *slog.Logger
 	scaler   scaler
 	patience patience
@@ -49,29 +45,27 @@ type sighting struct {
 	since  time.Time
 }
 
-func (p *Provisioner) newManager(name string) *manager {
-	cfg := p.cfg.Pools[name]
-	return &manager{parent: p, cfg: cfg, files: p.cfg.files(name), log: p.log.With("pool", name), unconfirmed: map[string]*skerryv1.PoolProblem{},
-		scaler:   scaler{idleTimeout: cfg.IdleTimeout.D(), lead: cfg.Handover.D() + min(10*time.Minute, cfg.maxTimeout()/4), backoff: 2 * p.cfg.Interval.D()},
-		patience: patience{submit: 4 * p.cfg.CommandTimeout.D(), start: cfg.StartTimeout.D()}}
+func (p *Provisioner) newManager(pool Pool) *manager {
+	keys, maxTimeout := pool.Keys, time.Duration(pool.Spec().MaxTimeoutS)*time.Second
+	return &manager{parent: p, cfg: pool, log: p.log.With("pool", pool.Name), unconfirmed: map[string]*skerryv1.PoolProblem{},
+		scaler:   scaler{idleTimeout: keys.IdleTimeout.D(), lead: keys.Handover.D() + min(10*time.Minute, maxTimeout/4), backoff: 2 * p.cfg.Interval},
+		patience: patience{submit: 4 * p.cfg.RequestTimeout, start: keys.StartTimeout.D()}}
 }
 
 // step reports the scheduler's jobs and acts on the response. Without a list of jobs it only reports.
-func (m *manager) step(ctx context.Context, all []slurm.Job, listErr error) error {
+func (m *manager) step(ctx context.Context, all []Job, listErr error) error {
 	m.changed = false
-	// The directory is read first: a pilot that somebody prepares meanwhile must not look like a stray.
-	submitted := m.files.submitted()
-	jobs := map[string]slurm.Job{}
+	jobs := map[string]Job{}
 	for _, job := range all {
 		// If a script was submitted twice, the job that can hold the runner counts.
-		if other, twice := jobs[job.Name]; !twice || other.Ended() || other.Queued() && !job.Ended() {
+		if other, twice := jobs[job.Name]; !twice || other.Phase == Ended || other.Phase == Queued && job.active() {
 			jobs[job.Name] = job
 		}
 	}
 	if err := m.report(ctx, jobs, listErr); err != nil || listErr != nil {
 		return err
 	}
-	m.cancelStrays(ctx, jobs, submitted)
+	m.cancelStrays(ctx, jobs)
 	if ended, err := m.endLost(ctx, jobs); ended || err != nil {
 		m.changed = ended
 		return err // the next step plans with the new state
@@ -89,15 +83,15 @@ func (m *manager) step(ctx context.Context, all []slurm.Job, listErr error) erro
 		errs = append(errs, m.end(ctx, p.Name, false, &skerryv1.PoolProblem{Reason: reasonIdle, Message: "it had no work"}))
 	}
 	for _, p := range plan.withdraw {
-		if job := jobs[p.Name]; job.Queued() && m.cancel(ctx, job) { // one that has started retires later
+		if job := jobs[p.Name]; job.Phase == Queued && m.cancel(ctx, job) { // one that has started retires later
 			errs = append(errs, m.end(ctx, p.Name, true, &skerryv1.PoolProblem{Reason: reasonNotNeeded, Message: "the demand ended while its job was queued"}))
 		}
 	}
 	return errors.Join(append(errs, m.submit(ctx, plan.groups), m.submit(ctx, slices.Repeat([]uint32{1}, plan.submit)))...)
 }
 
-func (m *manager) report(ctx context.Context, jobs map[string]slurm.Job, listErr error) error {
-	req := &skerryv1.UpdatePoolRequest{Spec: m.cfg.spec(), Provisioner: m.parent.id, Jobs: map[string]*skerryv1.PilotJob{}}
+func (m *manager) report(ctx context.Context, jobs map[string]Job, listErr error) error {
+	req := &skerryv1.UpdatePoolRequest{Spec: m.cfg.Spec(), Provisioner: m.parent.cfg.ID, Jobs: map[string]*skerryv1.PilotJob{}}
 	if m.pool == nil { // learn the pilots first
 		res, err := m.parent.update(ctx, req)
 		if err != nil {
@@ -130,7 +124,7 @@ func (m *manager) report(ctx context.Context, jobs map[string]slurm.Job, listErr
 }
 
 // problem returns why the pool cannot grow, or nil.
-func (m *manager) problem(jobs map[string]slurm.Job, listErr error) *skerryv1.PoolProblem {
+func (m *manager) problem(jobs map[string]Job, listErr error) *skerryv1.PoolProblem {
 	if listErr != nil {
 		return problemOf(listErr)
 	}
@@ -141,9 +135,7 @@ func (m *manager) problem(jobs map[string]slurm.Job, listErr error) *skerryv1.Po
 		delete(m.unconfirmed, pilot)
 	}
 	for _, p := range m.pool.Pilots {
-		if obstacle := jobs[p.Name].Obstacle(); obstacle != nil {
-			// The remedy names the key, and only the pool knows its value.
-			obstacle.Message = strings.Replace(obstacle.Message, "time_limit", fmt.Sprintf("time_limit (%v)", config.Duration(m.cfg.TimeLimit)), 1)
+		if obstacle := jobs[p.Name].Obstacle; obstacle != nil {
 			return problemOf(obstacle)
 		}
 	}
@@ -159,22 +151,19 @@ func (m *manager) has(pilot string) bool {
 	return slices.ContainsFunc(m.pool.Pilots, func(p *skerryv1.Pilot) bool { return p.Name == pilot || p.Group == pilot })
 }
 
-// cancelStrays cancels the jobs of pilots that have ended, and prunes their files.
-func (m *manager) cancelStrays(ctx context.Context, jobs map[string]slurm.Job, submitted map[string]bool) {
-	prune := m.now.Sub(m.pruned) > time.Hour
-	for pilot := range submitted {
-		switch job, listed := jobs[pilot]; {
-		case m.has(pilot):
-		case listed && !job.Ended():
-			// A pilot that was dismissed exits by itself, and Slurm should record that as a success.
-			if job.Queued() || job.State != "COMPLETING" && !m.exiting(pilot) {
-				m.cancel(ctx, job)
-			}
-		case prune:
-			m.files.prune(pilot, time.Now())
+// cancelStrays cancels the jobs of pilots that have ended, and prunes their records.
+func (m *manager) cancelStrays(ctx context.Context, jobs map[string]Job) {
+	for pilot, job := range jobs {
+		if job.Pool != m.cfg.Name || !job.active() || m.has(pilot) {
+			continue
+		}
+		// A pilot that was dismissed exits by itself, and the scheduler should record that as a success.
+		if job.Phase == Queued || job.Phase != Ending && !m.exiting(pilot) {
+			m.cancel(ctx, job)
 		}
 	}
-	if prune {
+	if m.now.Sub(m.pruned) > time.Hour {
+		m.parent.site.Prune(m.cfg.Name, func(pilot string) bool { return m.has(pilot) || jobs[pilot].active() })
 		m.pruned = m.now
 	}
 }
@@ -186,7 +175,7 @@ func (m *manager) exiting(pilot string) bool {
 }
 
 // endLost ends the pilots whose jobs cannot serve any more, and reports whether one was new.
-func (m *manager) endLost(ctx context.Context, jobs map[string]slurm.Job) (ended bool, err error) {
+func (m *manager) endLost(ctx context.Context, jobs map[string]Job) (ended bool, err error) {
 	seen := map[string]sighting{}
 	for _, p := range m.pool.Pilots {
 		job := jobs[jobName(p)]
@@ -196,14 +185,14 @@ func (m *manager) endLost(ctx context.Context, jobs map[string]slurm.Job) (ended
 		}
 		seen[p.Name] = now
 		end := m.patience.fate(p, job, m.now.Sub(now.since))
-		if end == nil && p.Group != "" && job.State == "RUNNING" && p.State != skerryv1.PilotUp && m.files.exited(p.Name) {
+		if end == nil && p.Group != "" && job.Phase == Running && p.State != skerryv1.PilotUp && m.parent.site.Exited(m.cfg.Name, p.Name) {
 			end = exitOf(p, job)
 		}
 		if end == nil {
 			continue
 		}
 		if reason := end.Reason.Reason; reason == reasonStartFailed || reason == reasonFailed {
-			if words := m.files.lastWords(p.Name); words != "" {
+			if words := lastWords(m.parent.site.LogTail(ctx, m.cfg.Name, p.Name)); words != "" {
 				end.Reason.Message += ": " + words
 			}
 		}
@@ -220,10 +209,10 @@ func (m *manager) endLost(ctx context.Context, jobs map[string]slurm.Job) (ended
 }
 
 // endOutdated cancels the queued jobs of an earlier configuration, and reports whether it found one.
-func (m *manager) endOutdated(ctx context.Context, jobs map[string]slurm.Job) (ended bool, err error) {
+func (m *manager) endOutdated(ctx context.Context, jobs map[string]Job) (ended bool, err error) {
 	for _, p := range m.pool.Pilots {
 		job := jobs[p.Name]
-		if p.State == skerryv1.PilotPending && job.Queued() && m.files.outdated(p.Name, m.parent.cfg.Script(m.cfg.name, p.Name, othersOf(m.pool, p)...)) && m.cancel(ctx, job) {
+		if p.State == skerryv1.PilotPending && job.Phase == Queued && m.parent.site.Outdated(m.cfg.Name, pilotsOfJob(m.pool, p)) && m.cancel(ctx, job) {
 			why := &skerryv1.PoolProblem{Reason: reasonOutdated, Message: "the pool's configuration changed while its job was queued"}
 			ended, err = true, errors.Join(err, m.end(ctx, p.Name, true, why))
 		}
@@ -240,9 +229,9 @@ func (m *manager) end(ctx context.Context, pilot string, gone bool, why *skerryv
 	return err
 }
 
-func (m *manager) cancel(ctx context.Context, job slurm.Job) bool {
+func (m *manager) cancel(ctx context.Context, job Job) bool {
 	m.log.Info("cancelling job", "pilot", job.Name, "job", job.ID)
-	err := m.parent.scheduler.Cancel(ctx, job.ID)
+	err := m.parent.site.Cancel(ctx, job.ID)
 	if err != nil {
 		m.log.Warn("job not cancelled", "job", job.ID, "error", err)
 	}
@@ -256,38 +245,28 @@ func (m *manager) submit(ctx context.Context, sizes []uint32) error {
 		if err != nil {
 			return err
 		}
-		// A stop waits for sbatch, so that no pilot is left without its job.
-		id, err := m.parent.scheduler.Submit(context.WithoutCancel(ctx), m.files.path(pilots[0], scriptFile))
-		if failure, ok := errors.AsType[*slurm.Error](err); ok && failure.Uncertain {
-			m.unconfirmed[pilots[0]] = problemOf(err)
+		// A stop waits for the scheduler, so that no pilot is left without its job.
+		id, err := m.parent.site.Submit(context.WithoutCancel(ctx), m.cfg.Name, pilots)
+		if failure, ok := errors.AsType[*batch.Error](err); ok && failure.Uncertain {
+			m.unconfirmed[pilots[0].Name] = problemOf(err)
 			return nil
 		} else if err != nil {
-			for _, pilot := range pilots {
-				m.files.prune(pilot, time.Now())
-			}
-			return m.end(ctx, pilots[0], true, problemOf(err))
+			return m.end(ctx, pilots[0].Name, true, problemOf(err))
 		}
 		m.changed = true
-		m.log.Info("submitted pilot", "pilot", pilots[0], "job", id, "nodes", nodes)
+		m.log.Info("submitted pilot", "pilot", pilots[0].Name, "job", id, "nodes", nodes)
 	}
 	return nil
 }
 
-// create records the pilots of one job and writes their files. The job has the first one's name.
-func (m *manager) create(ctx context.Context, nodes uint32) (pilots []string, err error) {
-	res, err := m.parent.api.CreatePilot(ctx, connect.NewRequest(&skerryv1.CreatePilotRequest{Pool: m.cfg.name, Nodes: nodes}))
+// create records the pilots of one job. The job has the first one's name.
+func (m *manager) create(ctx context.Context, nodes uint32) (pilots []Pilot, err error) {
+	res, err := m.parent.api.CreatePilot(ctx, connect.NewRequest(&skerryv1.CreatePilotRequest{Pool: m.cfg.Name, Nodes: nodes}))
 	if err != nil {
 		return nil, err
 	}
-	all := append([]*skerryv1.CreatePilotResponse{res.Msg}, res.Msg.Others...)
-	for _, created := range all {
-		pilots = append(pilots, created.Pilot.Name)
-	}
-	script := m.parent.cfg.Script(m.cfg.name, pilots[0], pilots[1:]...)
-	for _, created := range all {
-		if err := m.files.create(created.Pilot.Name, script, created.JoinToken); err != nil {
-			return nil, errors.Join(err, m.end(ctx, pilots[0], true, &skerryv1.PoolProblem{Reason: reasonStateDir, Message: err.Error()}))
-		}
+	for _, created := range append([]*skerryv1.CreatePilotResponse{res.Msg}, res.Msg.Others...) {
+		pilots = append(pilots, Pilot{Name: created.Pilot.Name, JoinToken: created.JoinToken})
 		if m.pool != nil {
 			m.pool.Pilots = append(m.pool.Pilots, created.Pilot)
 		}

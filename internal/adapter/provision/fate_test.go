@@ -1,17 +1,19 @@
-package slurm
+package provision
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
-	"skerry.internal/internal/format/slurm"
+	"skerry.internal/internal/format/batch"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func TestFate(t *testing.T) {
 	w := patience{submit: 2 * time.Minute, start: 10 * time.Minute}
+	jobs := map[string]Job{"PENDING": {Phase: Queued}, "CONFIGURING": {Phase: Preparing}, "RUNNING": {Phase: Running}, "SUSPENDED": {Phase: Suspended},
+		"COMPLETING": {Phase: Ending}, "EVICTING": {Phase: Ending, End: batch.Preempted}, "FAILED": {Phase: Ended}, "NODE_FAIL": {Phase: Ended, End: batch.NodeFailure},
+		"OUT_OF_MEMORY": {Phase: Ended, End: batch.OutOfMemory}, "PREEMPTED": {Phase: Ended, End: batch.Preempted}}
 	for _, c := range []struct {
 		pilot, knownID, job string
 		minutes             time.Duration
@@ -35,12 +37,16 @@ func TestFate(t *testing.T) {
 		{"down", "7", "PENDING", 0, "REQUEUED gone=true"},
 		{"down", "7", "OUT_OF_MEMORY", 0, "OUT_OF_MEMORY gone=true"},
 		{"down", "7", "FAILED", 0, "PILOT_FAILED gone=true"},
+		{"up", "7", "COMPLETING", 0, ""},
+		{"up", "7", "EVICTING", 0, "PREEMPTED gone=false"},
+		{"down", "7", "EVICTING", 0, "PREEMPTED gone=false"},
+		{"leaving", "7", "EVICTING", 20, ""},
 		{"leaving", "7", "COMPLETING", 20, ""},
 		{"leaving", "7", "NODE_FAIL", 0, ""},
 		{"leaving", "7", "NODE_FAIL", 1, "NODE_FAILURE gone=true"},
 		{"leaving", "7", "PREEMPTED", 0, "PREEMPTED gone=true"},
 	} {
-		job, got := slurm.Job{State: c.job}, ""
+		job, got := jobs[c.job], ""
 		if c.job != "" {
 			job.ID = "7"
 		}
@@ -49,16 +55,6 @@ func TestFate(t *testing.T) {
 		}
 		if got != c.want {
 			t.Errorf("%+v: got %q", c, got)
-		}
-	}
-}
-
-func TestBlockedJobNamesTheTimeLimit(t *testing.T) {
-	m := &manager{cfg: &Pool{TimeLimit: timeLimit(2 * time.Hour)}, pool: &skerryv1.Pool{Pilots: []*skerryv1.Pilot{{Name: "p"}}}}
-	for _, reason := range []string{"PartitionTimeLimit", "PartitionConfig"} {
-		got := m.problem(map[string]slurm.Job{"p": {ID: "7", State: "PENDING", Reason: reason}}, nil)
-		if !strings.Contains(got.GetMessage(), "the pool's time_limit (2h") {
-			t.Errorf("%s: %v", reason, got)
 		}
 	}
 }

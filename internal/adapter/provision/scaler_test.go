@@ -1,4 +1,4 @@
-package slurm
+package provision
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 
 	"google.golang.org/protobuf/types/known/timestamppb"
 
-	"skerry.internal/internal/format/slurm"
+	"skerry.internal/internal/format/batch"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -59,7 +59,7 @@ func (w *world) advance(load int) {
 		case due:
 			p.State, p.Expires = skerryv1.PilotUp, timestamppb.New(w.now.Add(w.lifetime))
 		case p.Expires != nil && !w.now.Before(p.Expires.AsTime()):
-			w.end(p, slurm.TimeLimit)
+			w.end(p, batch.TimeLimit)
 		}
 	}
 	for _, p := range w.up() {

@@ -1,4 +1,4 @@
-package slurm
+package provision
 
 import (
 	"cmp"
@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/base/retry"
-	"skerry.internal/internal/format/slurm"
+	"skerry.internal/internal/format/batch"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -122,7 +122,7 @@ func (s scaler) retire(c census, least, most int, now time.Time) (out []*skerryv
 }
 
 // ordinaryEnds do not suggest that the next pilot will fail.
-var ordinaryEnds = []string{reasonIdle, reasonNotNeeded, reasonOutdated, slurm.TimeLimit, slurm.Cancelled, slurm.Preempted, slurm.Requeued, slurm.NodeFailure,
+var ordinaryEnds = []string{reasonIdle, reasonNotNeeded, reasonOutdated, batch.TimeLimit, batch.Cancelled, batch.Preempted, batch.Requeued, batch.NodeFailure, batch.Terminated,
 	skerryv1.PilotReplaced, skerryv1.PilotRemoved, skerryv1.PilotShutdown}
 
 // failures returns the pilots that failed in a row, newest first. A later pilot that

@@ -19,13 +19,13 @@ import (
 // shownEnded is how many ended pilots of a pool the table shows. --json has all.
 const shownEnded = 5
 
-func slurmStatus(a *app) *cobra.Command {
+func poolStatus(a *app, parent string) *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "Show pools, their pilots and their problems", Example: "  skerry slurm status", Args: cobra.NoArgs,
+		Use: "status", Short: "Show pools, their pilots and their problems", Example: "  skerry " + parent + " status", Args: cobra.NoArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, pools(c).ListPools, &skerryv1.ListPoolsRequest{}, func(res *skerryv1.ListPoolsResponse) error {
 				if len(res.Pools) == 0 {
-					return a.println("no pools; create them with: skerry slurm run --config pools.yaml")
+					return a.println("no pools; add some to the Helm chart's pools, or create them with: skerry slurm run --config pools.yaml")
 				}
 				if err := a.table(poolRows(res.Pools)); err != nil {
 					return err

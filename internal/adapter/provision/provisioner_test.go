@@ -1,0 +1,43 @@
+package provision
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"testing"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/proto/skerry/v1/skerryv1connect"
+)
+
+// echoingPools stores whatever it gets, as a coordinator does with fields that it does not know.
+type echoingPools struct {
+	skerryv1connect.PoolServiceClient
+	enforces bool
+	stored   *skerryv1.PoolSpec
+}
+
+func (e *echoingPools) ListPools(context.Context, *connect.Request[skerryv1.ListPoolsRequest]) (*connect.Response[skerryv1.ListPoolsResponse], error) {
+	return connect.NewResponse(&skerryv1.ListPoolsResponse{EnforcesProjects: e.enforces}), nil
+}
+
+func (e *echoingPools) UpdatePool(_ context.Context, req *connect.Request[skerryv1.UpdatePoolRequest]) (*connect.Response[skerryv1.UpdatePoolResponse], error) {
+	e.stored = req.Msg.Spec
+	return connect.NewResponse(&skerryv1.UpdatePoolResponse{Pool: &skerryv1.Pool{Spec: e.stored}}), nil
+}
+
+func TestOlderCoordinatorGetsNoRestrictedPool(t *testing.T) {
+	pool := Pool{Name: "a", Spec: func() *skerryv1.PoolSpec { return &skerryv1.PoolSpec{Name: "a", Projects: []string{"bio"}} }}
+	api := &echoingPools{}
+	m := New(Config{}, api, nil, slog.New(slog.DiscardHandler)).newManager(pool)
+	if err := m.report(t.Context(), nil, nil); problem.Of(err).GetReason() != problem.UpgradePending || api.stored != nil {
+		t.Errorf("an older coordinator got %v: %v", api.stored, err)
+	}
+	api.enforces = true
+	if err := m.report(t.Context(), nil, nil); err != nil || !slices.Equal(api.stored.GetProjects(), []string{"bio"}) {
+		t.Errorf("a current coordinator got %v: %v", api.stored, err)
+	}
+}
