@@ -23,7 +23,7 @@ func (d *Daemon) openCalls(context.Context) error {
 	calls := rpc.Config{
 		Data: cfg.DataDir, Name: cfg.Name, Version: d.deps.Version, Labels: cfg.Labels, Slots: cfg.slots(),
 		StorageOnly: cfg.StorageOnly, Allocation: d.allocation, MaxRequestBytes: maxRequestBytes,
-		Owner: d.host.Accounts.Owner, LaunchProblem: d.launchProblem,
+		Owner: d.host.Accounts.Owner, LaunchProblem: d.launchProblem, OwnDrain: d.drain.Status,
 		TierAtLeast: func(tier string) bool { return d.host.Sandboxes.Report().Tier.AtLeast(sandbox.Tier(tier)) },
 		Instance:    claim.Owner.String(), Suspect: claim.Suspect.Load, Attached: claim.Attach, Watched: d.onWatched,
 		Refresh: d.cluster.RefreshCertificate, Coordinators: d.cluster.LearnCoordinators,

@@ -22,6 +22,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/cluster"
 	"skerry.internal/runnerd/internal/cluster/allocation"
+	"skerry.internal/runnerd/internal/cluster/owndrain"
 	"skerry.internal/runnerd/internal/device"
 	"skerry.internal/runnerd/internal/disk"
 	"skerry.internal/runnerd/internal/environment"
@@ -63,6 +64,7 @@ type Daemon struct {
 	deps       Deps
 	runner     host.Runner
 	allocation *allocation.Clock
+	drain      owndrain.Drain
 
 	// Each group imports only those above it, and can be closed even if it was not opened.
 	host        host.Group

@@ -74,7 +74,7 @@ func command() *cobra.Command {
 			if printConfig {
 				return config.Print(cmd.OutOrStdout(), cfg)
 			}
-			return serve(cmd.Context(), cfg, src.Again(), nil)
+			return serve(cmd.Context(), cfg, src.Again(), role{})
 		},
 	}
 	c.Flags().StringVar(&path, "config", defaultConfig, "YAML configuration file; SKERRY_RUNNERD_<KEY> variables and flags override it")
@@ -82,19 +82,27 @@ func command() *cobra.Command {
 	c.Flags().StringVar(&name, "name", "", "overrides name")
 	c.Flags().StringVar(&metricsListen, "metrics-listen", "", "overrides metrics_listen")
 	c.Flags().BoolVar(&printConfig, "print-config", false, "print the effective configuration and exit")
-	c.AddCommand(joinCommand(), pilotCommand(), pilotDaemonCommand(), doctor(), casCommand(), &cobra.Command{
+	c.AddCommand(joinCommand(), pilotCommand(), pilotDaemonCommand(), podCommand(), podDaemonCommand(), doctor(), casCommand(), &cobra.Command{
 		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
 		Run: func(cmd *cobra.Command, _ []string) { fmt.Fprintln(cmd.OutOrStdout(), version) },
 	})
 	return c
 }
 
-// serve runs the daemon, and beside it a pilot's job, which may be nil. The daemon stops when that fails.
-// A permanent runner starts again if an error of its disk has left the store unusable.
-func serve(ctx context.Context, cfg runnerd.Config, src config.Source, job *pilot.Watcher) error {
+// role is what differs in a job or a pod. The zero value is a service on a host.
+type role struct {
+	pilot bool
+	// beside runs until its context ends with the daemon. The daemon stops if it fails.
+	beside func(context.Context, *runnerd.Daemon) error
+	// confirm is runnerd.Deps.ConfirmAllocation.
+	confirm func(context.Context, *runnerd.Daemon)
+}
+
+// serve runs the daemon. A permanent runner starts again if an error of its disk has left the store unusable.
+func serve(ctx context.Context, cfg runnerd.Config, src config.Source, r role) error {
 	for {
-		err := serveOnce(ctx, cfg, src, job)
-		if job != nil || !errors.Is(err, cas.ErrFailed) || !pause.For(ctx, time.Second) {
+		err := serveOnce(ctx, cfg, src, r)
+		if r.pilot || !errors.Is(err, cas.ErrFailed) || !pause.For(ctx, time.Second) {
 			return err
 		}
 		slog.WarnContext(ctx, "restarting after a disk error", "err", err)
@@ -104,21 +112,18 @@ func serve(ctx context.Context, cfg runnerd.Config, src config.Source, job *pilo
 	}
 }
 
-func serveOnce(ctx context.Context, cfg runnerd.Config, src config.Source, job *pilot.Watcher) error {
+func serveOnce(ctx context.Context, cfg runnerd.Config, src config.Source, r role) error {
 	process := daemon.NewProcess("runnerd", version, cfg.Log, os.Stderr)
 	slog.SetDefault(process.Logger)
 	if len(cfg.Coordinators) == 0 {
 		return &config.FieldError{Field: "coordinators", Problem: "is empty", Remedy: "run runnerd join, or list at least one endpoint, such as https://head:7420"}
 	}
-	deps := runnerd.Deps{Logger: process.Logger, Metrics: process.Registry, Version: version, Report: process.Report}
-	if job != nil {
-		deps.ConfirmAllocation = job.Confirm
-	}
+	deps := runnerd.Deps{Logger: process.Logger, Metrics: process.Registry, Version: version, Report: process.Report, ConfirmAllocation: r.confirm}
 	d, err := runnerd.New(ctx, cfg, deps)
 	if err != nil {
 		return err
 	}
-	if job == nil { // a pilot leaves nothing on its node
+	if !r.pilot { // a pilot leaves nothing on its node
 		hostbind.Register(process.Logger, hostbind.InConfig(cfg)...)
 	}
 	process.Manage(daemon.Service{Probe: d.Probe, Reload: func(ctx context.Context) (changes config.Changes, err error) {
@@ -134,15 +139,15 @@ func serveOnce(ctx context.Context, cfg runnerd.Config, src config.Source, job *
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	group, ctx := errgroup.WithContext(ctx)
-	ln, err := listenForMetrics(process.Logger, cfg.MetricsListen, job != nil)
+	ln, err := listenForMetrics(process.Logger, cfg.MetricsListen, r.pilot)
 	if err != nil {
 		return errors.Join(err, d.Close())
 	}
 	if ln != nil {
 		group.Go(func() error { return daemon.ServeMetrics(ctx, ln, process.Registry, daemon.Health(d.Ready)) })
 	}
-	if job != nil {
-		group.Go(func() error { return job.Run(ctx, d) })
+	if r.beside != nil {
+		group.Go(func() error { return r.beside(ctx, d) })
 	}
 	group.Go(func() error { return process.Run(ctx) })
 	group.Go(func() error {

@@ -13,6 +13,8 @@ import (
 
 	"skerry.internal/cmd/internal/setup"
 	"skerry.internal/cmd/runnerd/internal/pilot"
+	"skerry.internal/cmd/runnerd/internal/pod"
+	"skerry.internal/cmd/runnerd/internal/slurmjob"
 	"skerry.internal/config"
 	"skerry.internal/runnerd"
 )
@@ -23,14 +25,16 @@ type pilotOptions struct {
 	pilot.Options
 	config, scratch, tokenFile string
 	labels                     []string
+	scheduler                  string
+	pod                        pod.Job
 }
 
 func pilotCommand() *cobra.Command {
 	var o pilotOptions
 	c := &cobra.Command{
-		Use: "pilot ENDPOINT...", Short: "Run as a pilot inside a Slurm job", Args: cobra.MinimumNArgs(1), RunE: o.run,
+		Use: "pilot ENDPOINT...", Short: "Run as a pilot inside a Slurm or Kubernetes job", Args: cobra.MinimumNArgs(1), RunE: o.run,
 		Long: "Join a cluster with the job's CPUs, memory and devices, and leave before the job ends.\n" +
-			"The batch scripts of \"skerry slurm\" call this command.",
+			"The batch scripts of \"skerry slurm\" and the Jobs of the Helm chart call this command.",
 		Example: "  runnerd pilot head --name cpu-pilot-1 --token-file cpu-pilot-1.token --time-limit 4h",
 	}
 	f := c.Flags()
@@ -41,15 +45,22 @@ func pilotCommand() *cobra.Command {
 	f.StringArrayVar(&o.labels, "label", nil, "KEY=VALUE; can be repeated")
 	f.IntVar(&o.Devices, "devices", 0, "number of accelerators that the job requested")
 	f.IntVar(&o.Slots, "slots", 0, "overrides slots")
-	f.DurationVar(&o.TimeLimit, "time-limit", 0, "the job's time limit, in case Slurm does not report its end")
+	f.DurationVar(&o.TimeLimit, "time-limit", 0, "the job's time limit, in case the scheduler does not report its end")
 	f.DurationVar(&o.Handover, "handover", time.Minute, "time reserved for the handover before the job ends")
+	f.StringVar(&o.scheduler, "scheduler", "slurm", "what has started the job: slurm or kubernetes")
+	f.IntVar(&o.pod.CPUs, "cpus", 0, "with kubernetes, the pod's CPUs")
+	f.Int64Var(&o.pod.Memory, "memory", 0, "with kubernetes, the pod's memory in bytes")
 	_ = errors.Join(c.MarkFlagRequired("name"), c.MarkFlagRequired("token-file")) // the flags exist
 	return c
 }
 
 func (o *pilotOptions) run(cmd *cobra.Command, args []string) (err error) {
 	ctx := cmd.Context()
-	job, err := pilot.CurrentJob(ctx)
+	scheduler, err := o.chosenScheduler()
+	if err != nil {
+		return err
+	}
+	job, err := scheduler.Enter(ctx)
 	if err != nil {
 		return err
 	}
@@ -72,7 +83,17 @@ func (o *pilotOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	return pilot.Supervise(ctx, job, pilotDaemon, file)
+	return pilot.Supervise(ctx, pilotDaemon, "--scheduler="+o.scheduler, file)
+}
+
+func (o *pilotOptions) chosenScheduler() (pilot.Scheduler, error) {
+	switch o.scheduler {
+	case "slurm":
+		return slurmjob.Scheduler{}, nil
+	case "kubernetes":
+		return o.pod, nil
+	}
+	return nil, fmt.Errorf("--scheduler: %q is unknown; use slurm or kubernetes", o.scheduler)
 }
 
 func (o *pilotOptions) load(endpoints []string) (cfg runnerd.Config, err error) {
@@ -98,14 +119,22 @@ func (o *pilotOptions) load(endpoints []string) (cfg runnerd.Config, err error) 
 
 // pilotDaemonCommand is the child process of runnerd pilot.
 func pilotDaemonCommand() *cobra.Command {
-	return &cobra.Command{
+	var o pilotOptions
+	c := &cobra.Command{
 		Use: pilotDaemon + " CONFIG", Hidden: true, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg, src := runnerd.DefaultConfig(), config.Source{Path: args[0]}
 			if err := config.Load(&cfg, src); err != nil {
 				return err
 			}
-			return serve(context.WithoutCancel(cmd.Context()), cfg, src, pilot.Watch(cmd.Context(), cfg.Pilot))
+			scheduler, err := o.chosenScheduler()
+			if err != nil {
+				return err
+			}
+			job := scheduler.Watch(cmd.Context(), cfg.Pilot)
+			return serve(context.WithoutCancel(cmd.Context()), cfg, src, role{pilot: true, beside: job.Run, confirm: job.Confirm})
 		},
 	}
+	c.Flags().StringVar(&o.scheduler, "scheduler", "slurm", "as for runnerd pilot")
+	return c
 }

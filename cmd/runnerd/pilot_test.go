@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"skerry.internal/cmd/runnerd/internal/pilot"
-	"skerry.internal/internal/format/slurm"
 )
 
 func TestAPilotListensForMetricsOnlyIfConfigured(t *testing.T) {
@@ -19,7 +18,7 @@ func TestAPilotListensForMetricsOnlyIfConfigured(t *testing.T) {
 		}
 		cfg, err := o.load([]string{"head"})
 		if err == nil {
-			cfg, err = o.Confine(t.Context(), cfg, slurm.Allocation{CPUs: 1}, t.TempDir())
+			cfg, err = o.Confine(t.Context(), cfg, pilot.Job{CPUs: 1}, t.TempDir())
 		}
 		if err != nil || cfg.MetricsListen != want {
 			t.Errorf("%s: metrics_listen is %q, %v", text, cfg.MetricsListen, err)

@@ -245,7 +245,7 @@ func Missing(field, format string, args ...any) *Error {
 
 // Draining refuses to start something on a runner that is draining or drained.
 func Draining(runner, schedule string) *Error {
-	return New(connect.CodeUnavailable, RunnerDraining, "use another runner, or retry after an admin uncordons this one",
+	return New(connect.CodeUnavailable, RunnerDraining, "use another runner, or retry after this one is uncordoned or its pod is replaced",
 		"runner %q is %s and starts nothing new", runner, schedule).Retry()
 }
 

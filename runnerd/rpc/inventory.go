@@ -23,6 +23,7 @@ type inventory struct {
 	toolServices  []string
 	damage        *damage.Monitor
 	launchProblem func() string
+	ownDrain      func() *skerryv1.RunnerDrain
 	current       func() settings
 	polled        *atomic.Bool // see pilot
 	submitter     *submitter
@@ -44,6 +45,9 @@ func (s inventory) get() *skerryv1.WatchWorkspacesResponse {
 	}
 	if s.launchProblem != nil {
 		now.LaunchProblem = s.launchProblem()
+	}
+	if s.ownDrain != nil {
+		now.OwnDrain = s.ownDrain()
 	}
 	if s.damage != nil {
 		now.DamageRevision = s.damage.Revision()

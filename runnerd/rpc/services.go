@@ -115,6 +115,8 @@ type Config struct {
 	Suspect func() bool
 	// LaunchProblem returns why commands cannot start, or "". It may be nil.
 	LaunchProblem func() string
+	// OwnDrain returns the drain that the runner has started itself, or nil. It may be nil.
+	OwnDrain func() *skerryv1.RunnerDrain
 	// StorageOnly makes the runner hold executions for pilots.
 	StorageOnly bool
 	// Allocation is the time that the runner has. It may be nil, and else needs Journal.
@@ -239,7 +241,7 @@ func (s *Services) control() control {
 	return control{instance: c.Instance, attached: c.Attached, watched: c.Watched, refresh: c.Refresh, coordinators: c.Coordinators,
 		engine: s.engine, journal: c.Journal, workspaces: s.workspaces, status: s.status, log: s.log,
 		runner:    &skerryv1.Runner{Name: c.Name, State: skerryv1.RunnerUp, Tier: c.Tier, Labels: c.Labels, StorageOnly: c.StorageOnly, Version: c.Version, Slots: uint32(c.Slots)},
-		inventory: inventory{c.Data, s.engine, c.Environments, c.Devices, c.Workers, c.ToolServices, c.Damage, c.LaunchProblem, s.current, &s.polled, s.submitter()}}
+		inventory: inventory{c.Data, s.engine, c.Environments, c.Devices, c.Workers, c.ToolServices, c.Damage, c.LaunchProblem, c.OwnDrain, s.current, &s.polled, s.submitter()}}
 }
 
 func (s *Services) status(w *workspace.Workspace) *skerryv1.Workspace {

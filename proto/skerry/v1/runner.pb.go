@@ -2679,7 +2679,9 @@ type WatchWorkspacesResponse struct {
 	// Part of the inventory.
 	Instances *InstanceReport `protobuf:"bytes,29,opt,name=instances,proto3" json:"instances,omitempty"`
 	// Part of the inventory.
-	Gangs         *GangReport `protobuf:"bytes,30,opt,name=gangs,proto3" json:"gangs,omitempty"`
+	Gangs *GangReport `protobuf:"bytes,30,opt,name=gangs,proto3" json:"gangs,omitempty"`
+	// Set while the runner drains itself because its container ends. Part of the inventory.
+	OwnDrain      *RunnerDrain `protobuf:"bytes,31,opt,name=own_drain,json=ownDrain,proto3" json:"own_drain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2808,6 +2810,13 @@ func (x *WatchWorkspacesResponse) GetInstances() *InstanceReport {
 func (x *WatchWorkspacesResponse) GetGangs() *GangReport {
 	if x != nil {
 		return x.Gangs
+	}
+	return nil
+}
+
+func (x *WatchWorkspacesResponse) GetOwnDrain() *RunnerDrain {
+	if x != nil {
+		return x.OwnDrain
 	}
 	return nil
 }
@@ -3327,7 +3336,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\tinstances\x18\x04 \x01(\v2\x19.skerry.v1.InstanceReportR\tinstances\x12\x16\n" +
 	"\x06agents\x18\x05 \x03(\tR\x06agents\x12@\n" +
 	"\tinventory\x18\x06 \x01(\v2\".skerry.v1.WatchWorkspacesResponseR\tinventory\"\x18\n" +
-	"\x16WatchWorkspacesRequest\"\xca\x04\n" +
+	"\x16WatchWorkspacesRequest\"\xff\x04\n" +
 	"\x17WatchWorkspacesResponse\x124\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x14.skerry.v1.WorkspaceR\n" +
@@ -3344,7 +3353,8 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\bcapacity\x18\x1b \x01(\v2\x13.skerry.v1.CapacityR\bcapacity\x12'\n" +
 	"\x0fdamage_revision\x18\x1c \x01(\x04R\x0edamageRevision\x127\n" +
 	"\tinstances\x18\x1d \x01(\v2\x19.skerry.v1.InstanceReportR\tinstances\x12+\n" +
-	"\x05gangs\x18\x1e \x01(\v2\x15.skerry.v1.GangReportR\x05gangs\"|\n" +
+	"\x05gangs\x18\x1e \x01(\v2\x15.skerry.v1.GangReportR\x05gangs\x123\n" +
+	"\town_drain\x18\x1f \x01(\v2\x16.skerry.v1.RunnerDrainR\bownDrain\"|\n" +
 	"\n" +
 	"GangReport\x12\x1a\n" +
 	"\bnetworks\x18\x01 \x03(\tR\bnetworks\x12'\n" +
@@ -3490,39 +3500,40 @@ var file_skerry_v1_runner_proto_depIdxs = []int32{
 	19, // 32: skerry.v1.WatchWorkspacesResponse.capacity:type_name -> skerry.v1.Capacity
 	16, // 33: skerry.v1.WatchWorkspacesResponse.instances:type_name -> skerry.v1.InstanceReport
 	38, // 34: skerry.v1.WatchWorkspacesResponse.gangs:type_name -> skerry.v1.GangReport
-	39, // 35: skerry.v1.GangReport.ranks:type_name -> skerry.v1.LiveRank
-	41, // 36: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
-	12, // 37: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
-	0,  // 38: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
-	4,  // 39: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
-	6,  // 40: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
-	8,  // 41: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
-	10, // 42: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
-	34, // 43: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
-	36, // 44: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
-	30, // 45: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
-	32, // 46: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
-	23, // 47: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
-	26, // 48: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
-	28, // 49: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
-	13, // 50: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
-	1,  // 51: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
-	5,  // 52: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
-	7,  // 53: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
-	9,  // 54: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
-	11, // 55: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
-	35, // 56: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
-	37, // 57: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
-	31, // 58: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
-	33, // 59: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
-	24, // 60: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
-	27, // 61: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
-	29, // 62: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
-	50, // [50:63] is the sub-list for method output_type
-	37, // [37:50] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	22, // 35: skerry.v1.WatchWorkspacesResponse.own_drain:type_name -> skerry.v1.RunnerDrain
+	39, // 36: skerry.v1.GangReport.ranks:type_name -> skerry.v1.LiveRank
+	41, // 37: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
+	12, // 38: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
+	0,  // 39: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
+	4,  // 40: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
+	6,  // 41: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
+	8,  // 42: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
+	10, // 43: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
+	34, // 44: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
+	36, // 45: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
+	30, // 46: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
+	32, // 47: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
+	23, // 48: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
+	26, // 49: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
+	28, // 50: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
+	13, // 51: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
+	1,  // 52: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
+	5,  // 53: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
+	7,  // 54: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
+	9,  // 55: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
+	11, // 56: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
+	35, // 57: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
+	37, // 58: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
+	31, // 59: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
+	33, // 60: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
+	24, // 61: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
+	27, // 62: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
+	29, // 63: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
+	51, // [51:64] is the sub-list for method output_type
+	38, // [38:51] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runner_proto_init() }

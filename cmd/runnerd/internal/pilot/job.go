@@ -3,30 +3,41 @@ package pilot
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"strconv"
 	"time"
 
 	"skerry.internal/config"
-	"skerry.internal/internal/format/slurm"
+	"skerry.internal/internal/format/batch"
 	"skerry.internal/runnerd"
 )
 
-func client() slurm.Client { return slurm.Client{Environ: os.Environ(), Timeout: 10 * time.Second} }
+// Scheduler is the system that has started this process.
+type Scheduler interface {
+	// Enter describes the job, and prepares the goroutine that will call Supervise. It fails outside a job.
+	Enter(ctx context.Context) (Job, error)
+	// Watch is called in the daemon's process, before the daemon starts. terminated ends with SIGTERM.
+	Watch(terminated context.Context, cfg runnerd.Pilot) Watcher
+}
 
-// CurrentJob returns the allocation of this process. It fails outside a job and as root.
-func CurrentJob(ctx context.Context) (slurm.Allocation, error) {
-	job, err := client().Allocation(ctx)
-	if err != nil {
-		return job, fmt.Errorf("%w; submit the output of \"skerry slurm script\" with sbatch", err)
-	}
-	if os.Geteuid() == 0 {
-		return job, errors.New("a pilot does not run as root; submit it as an ordinary user")
-	}
-	return job, nil
+// Watcher keeps a daemon's allocation equal to the scheduler's view of the job.
+type Watcher interface {
+	// Run follows the job until ctx ends. The daemon stops if it fails.
+	Run(ctx context.Context, d *runnerd.Daemon) error
+	// Confirm is runnerd.Deps.ConfirmAllocation.
+	Confirm(ctx context.Context, d *runnerd.Daemon)
+}
+
+// Job is what a pilot has on its node.
+type Job struct {
+	CPUs int
+	// Memory is in bytes, or 0 if the scheduler does not limit it.
+	Memory int64
+	// End is zero if the scheduler reported none.
+	End time.Time
+	// OwnsCgroup means that the pilot may create cgroups below the job's.
+	OwnsCgroup bool
 }
 
 // Options are a pool's settings for its pilots.
@@ -39,7 +50,7 @@ type Options struct {
 }
 
 // Confine restricts a runner's configuration to a job's allocation.
-func (o Options) Confine(ctx context.Context, cfg runnerd.Config, job slurm.Allocation, dataDir string) (_ runnerd.Config, err error) {
+func (o Options) Confine(ctx context.Context, cfg runnerd.Config, job Job, dataDir string) (_ runnerd.Config, err error) {
 	cfg.Name, cfg.DataDir, cfg.JoinTokenFile, cfg.StorageOnly = o.Name, dataDir, "", false
 	defaults, labels := runnerd.DefaultConfig(), map[string]string{}
 	maps.Copy(labels, cfg.Labels)
@@ -47,11 +58,13 @@ func (o Options) Confine(ctx context.Context, cfg runnerd.Config, job slurm.Allo
 	cfg.Labels, cfg.Slots = labels, cmp.Or(o.Slots, cfg.Slots)
 	// Pilots can share a node, so none listens on a port unless metrics_listen is set.
 	cfg.REAPI.Listen, cfg.Peer = "", runnerd.Peer{}
-	// Slurm owns the job's cgroup, and containerd would start processes outside it.
-	cfg.Sandbox.NoCgroups, cfg.Sandbox.Backends, cfg.Resources.EnforceMemory = true, defaults.Sandbox.Backends, false
+	cfg.Sandbox.Backends = defaults.Sandbox.Backends // containerd would start processes outside the job
+	if !job.OwnsCgroup {
+		cfg.Sandbox.NoCgroups, cfg.Resources.EnforceMemory = true, false
+	}
 	cfg.Resources.CPUs = float64(job.CPUs)
 	if job.Memory > 0 {
-		cfg.Resources.Memory = config.Bytes(slurm.SandboxMemory(job.Memory))
+		cfg.Resources.Memory = config.Bytes(batch.SandboxMemory(job.Memory))
 		// The kernel does not blame a process for its tmpfs files, and could kill other commands instead.
 		most := cfg.Resources.Memory / 3
 		cfg.Limits.TmpBytes, cfg.Limits.ShmBytes = min(cmp.Or(cfg.Limits.TmpBytes, defaults.Limits.TmpBytes), most), min(cmp.Or(cfg.Limits.ShmBytes, defaults.Limits.ShmBytes), most)
@@ -60,7 +73,7 @@ func (o Options) Confine(ctx context.Context, cfg runnerd.Config, job slurm.Allo
 		job.End = time.Now().Add(o.TimeLimit)
 	}
 	if left := time.Until(job.End); !job.End.IsZero() && left <= o.Handover {
-		return cfg, fmt.Errorf("the job has only %v left, and the handover takes %v; lower the pool's handover, or ask why Slurm shortened the job", left.Round(time.Second), o.Handover)
+		return cfg, fmt.Errorf("the job has only %v left, and the handover takes %v; lower the pool's handover, or ask why the scheduler shortened the job", left.Round(time.Second), o.Handover)
 	}
 	cfg.Pilot = runnerd.Pilot{Handover: config.Duration(o.Handover)}
 	if !job.End.IsZero() {

@@ -12,20 +12,18 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
-
-	"skerry.internal/internal/format/slurm"
 )
 
 // maxRestarts limits how often a daemon that crashed is started again. A new daemon
 // takes over the executions and can still hand their data over.
 const maxRestarts = 3
 
-// Supervise runs this program with args on the job's CPUs, and forwards Slurm's warning
-// signal. The end of ctx is forwarded as SIGTERM. When it returns, no descendant is alive.
-func Supervise(ctx context.Context, job slurm.Allocation, args ...string) error {
-	// Children inherit this thread's affinity, and its end would send their parent-death signal.
+// Supervise runs this program with args, and forwards SIGUSR1, a scheduler's warning.
+// The end of ctx is forwarded as SIGTERM. When it returns, no descendant is alive.
+func Supervise(ctx context.Context, args ...string) error {
+	// The end of this thread would send the children's parent-death signal.
 	runtime.LockOSThread()
-	if err := errors.Join(bind(job), unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)); err != nil {
+	if err := unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0); err != nil {
 		return fmt.Errorf("confine the daemon: %w", err)
 	}
 	defer killDescendants()
@@ -76,25 +74,6 @@ func runChild(ctx context.Context, args []string, warnings <-chan os.Signal) (st
 			return status, errors.Join(err, child.Release())
 		}
 	}
-}
-
-// bind restricts the thread to as many CPUs as the job has, if Slurm did not.
-// Consecutive jobs get different ones.
-func bind(job slurm.Allocation) error {
-	var allowed, chosen unix.CPUSet
-	if err := unix.SchedGetaffinity(0, &allowed); err != nil || allowed.Count() <= job.CPUs {
-		return err
-	}
-	var cpus []int
-	for cpu := 0; len(cpus) < allowed.Count(); cpu++ {
-		if allowed.IsSet(cpu) {
-			cpus = append(cpus, cpu)
-		}
-	}
-	for i := range job.CPUs {
-		chosen.Set(cpus[(job.Job*job.CPUs+i)%len(cpus)])
-	}
-	return unix.SchedSetaffinity(0, &chosen)
 }
 
 // killDescendants kills children until none is left. A subreaper inherits their

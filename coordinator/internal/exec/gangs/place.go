@@ -89,7 +89,7 @@ func (d *Director) claimOf(view state.Reader, g *gang) (c claim, refusal error) 
 	c.candidates, refusal = d.survey(view, demand{caller: caller, head: g.head, need: s.GetNeed(), network: s.GetNetwork(), granted: true, refused: g.refused})
 	for _, m := range s.GetMembers()[1:] {
 		runner := m.GetRank().GetRunner()
-		leaving := d.Links.Get(runner) != nil && view.Runner(runner).GetSchedule() != ""
+		leaving := d.Links.Get(runner) != nil && links.Schedule(view.Runner(runner), d.Links.Get(runner)) != ""
 		c.ranks = append(c.ranks, slot{runner: runner, broken: skerryv1.Terminal(m.GetRank().GetState()) || g.refused[runner] != "" || leaving,
 			movable: m.GetLacksDevices() && s.GetPlacements() < maxMoves})
 	}

@@ -60,9 +60,9 @@ func (s *Placer) Describe(view state.Reader, agent string, names []string) []fit
 
 // describe is what placement has to know of one runner, for an agent of a project.
 func (s *Placer) describe(view state.Reader, r *raftlogv1.Runner, project string) fit.Runner {
-	p := fit.Runner{Name: r.GetName(), Labels: r.GetLabels(), Tier: r.GetTier(), Slots: r.GetSlots(), Schedule: r.GetSchedule(),
-		Storage: r.GetStorageOnly(), Pilot: view.Pilot(r.GetName()) != nil}
 	l := s.Links.Get(r.GetName())
+	p := fit.Runner{Name: r.GetName(), Labels: r.GetLabels(), Tier: r.GetTier(), Slots: r.GetSlots(), Schedule: links.Schedule(r, l),
+		Storage: r.GetStorageOnly(), Pilot: view.Pilot(r.GetName()) != nil}
 	if l == nil {
 		return p
 	}

@@ -11,6 +11,7 @@ import (
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/internal/base/task"
+	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
@@ -175,7 +176,7 @@ func (c *Router) beginStart(to *Target, keyed bool) (end func(), err error) {
 	to.Link.Starting.Add(1)
 	end = func() { to.Link.Starting.Add(-1) }
 	runner := c.Store.Read().Runner(name)
-	if s := runner.GetSchedule(); (s == skerryv1.RunnerDraining || s == skerryv1.RunnerDrained) && !Migrating(runner) {
+	if s := links.Schedule(runner, to.Link); links.Exiting(to.Link) || (s == skerryv1.RunnerDraining || s == skerryv1.RunnerDrained) && !Migrating(runner) {
 		end()
 		if !keyed {
 			return nil, problem.Draining(name, s)

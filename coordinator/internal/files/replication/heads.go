@@ -66,6 +66,9 @@ func (h *Heads) FollowHeads(ctx context.Context, l *links.Link) error {
 		l.Queued.Store(msg.GetQueued())
 		if msg.GetInventory() || len(msg.GetDevices())+len(msg.GetEnvironments()) > 0 {
 			old := l.Inventory().LaunchProblem
+			if msg.GetOwnDrain() != nil && !links.Exiting(l) {
+				h.Events.Add(h.Store.Read(), l.Name, skerryv1.RunnerDraining, links.OwnDrainReason)
+			}
 			l.Take(msg)
 			if places, freed := links.Freed(instances, msg.GetInstances()); freed && h.Freed != nil {
 				h.Freed(l.Name, places)

@@ -33,7 +33,7 @@ func (s *ForkService) ChooseRunner(ctx context.Context, f *RecipeFork) (err erro
 	id, view := auth.Caller(ctx), s.Store.Read()
 	fits := func(name string) bool {
 		l := s.Links.Get(name)
-		return l != nil && l.KeepsRecipes() && id.Allows(name) && view.Runner(name).GetSchedule() == ""
+		return l != nil && l.KeepsRecipes() && id.Allows(name) && links.Schedule(view.Runner(name), l) == ""
 	}
 	original := view.Workspace(f.Version.GetWorkspace())
 	preferred := []string{original.GetHome(), f.Version.GetRunner(), original.GetRunner(), view.Agent(id.Subject).GetDefaultRunner()}

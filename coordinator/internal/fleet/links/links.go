@@ -109,6 +109,8 @@ type inventory struct {
 	DamageRevision uint64
 	// Gangs is nil for a runner that is too old for them.
 	Gangs *skerryv1.GangReport
+	// OwnDrain is set while the runner drains itself before it exits.
+	OwnDrain *skerryv1.RunnerDrain
 }
 
 // Inventory returns what the runner last reported.
@@ -143,6 +145,7 @@ func (l *Link) Take(msg *skerryv1.WatchWorkspacesResponse) {
 	}
 	told.Capacity, told.Volumes = msg.GetCapacity(), msg.GetVolumes()[:min(len(msg.GetVolumes()), maxVolumes)]
 	told.DamageRevision, told.Gangs = msg.GetDamageRevision(), msg.GetGangs()
+	told.OwnDrain = msg.GetOwnDrain()
 	l.told.Store(told)
 	if report := msg.GetInstances(); report != nil {
 		l.Census.Take(report)

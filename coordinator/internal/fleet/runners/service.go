@@ -94,6 +94,11 @@ func (s *Service) apiRunner(r *raftlogv1.Runner) *skerryv1.Runner {
 		out.State, out.LastSeen = skerryv1.RunnerUp, timestamppb.New(live.Conn.LastSeen())
 		out.Running, out.Queued = live.Running.Load(), live.Queued.Load()
 	}
+	if schedule := links.Schedule(r, live); schedule != out.Schedule {
+		own := live.Inventory().OwnDrain
+		out.Schedule, out.ScheduleReason = schedule, links.OwnDrainReason
+		out.Drain = &skerryv1.RunnerDrain{Started: own.GetStarted(), Deadline: own.GetDeadline(), Remaining: out.Running + out.Queued, Instances: out.Instances.GetLive()}
+	}
 	return out
 }
 

@@ -61,7 +61,7 @@ func (p Placement) RestoreInstance(ctx context.Context, req *connect.Request[ske
 	}
 	i, err := recordAt(ctx, at, id)
 	if view := p.Starter.Store.Read(); i.GetState() == skerryv1.InstanceStopped && view.Pilot(at.Link.Name).GetReason() != "" {
-		err = awaitHandover(view, at, refuseStart(view, at.Link.Name))
+		err = awaitHandover(view, at, refuseStart(view, at.Link))
 	}
 	return connect.NewResponse(&skerryv1.RestoreInstanceResponse{}), err
 }
@@ -116,7 +116,7 @@ func (p Placement) moveTo(ctx context.Context, i *skerryv1.Instance, to routing.
 	if !to.Link.HandsOver() {
 		return routing.TooOld(to.Link, "instanceId", "instances from a storage runner")
 	}
-	if err := refuseStart(s.Store.Read(), to.Link.Name); err != nil {
+	if err := refuseStart(s.Store.Read(), to.Link); err != nil {
 		return err
 	}
 	end := to.Link.Census.BeginStart(i.GetAgent())

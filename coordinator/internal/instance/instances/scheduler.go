@@ -268,7 +268,7 @@ func (s *Scheduler) refusal(q *search, d decision, err error, try func(runner st
 	case fit.Down:
 		return rpcerr.Unreachable(q.named)
 	case fit.Draining:
-		return problem.Draining(q.named, s.Store.Read().Runner(q.named).GetSchedule())
+		return problem.Draining(q.named, links.Schedule(s.Store.Read().Runner(q.named), s.Links.Get(q.named)))
 	case fit.Cordoned:
 		return problem.New(connect.CodeFailedPrecondition, problem.RunnerCordoned, "name another runner, or omit the runner to have one chosen",
 			"runner %q is cordoned and takes no new instances", q.named)
@@ -278,8 +278,9 @@ func (s *Scheduler) refusal(q *search, d decision, err error, try func(runner st
 }
 
 // refuseStart returns an error if a runner takes no further instance, wherever it was placed.
-func refuseStart(view state.Reader, runner string) error {
-	if s := view.Runner(runner).GetSchedule(); s == skerryv1.RunnerDraining || s == skerryv1.RunnerDrained {
+func refuseStart(view state.Reader, l *links.Link) error {
+	runner := l.Name
+	if s := links.Schedule(view.Runner(runner), l); s == skerryv1.RunnerDraining || s == skerryv1.RunnerDrained {
 		return problem.Draining(runner, s)
 	}
 	if view.Pilot(runner).GetReason() != "" {

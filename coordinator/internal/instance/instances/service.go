@@ -9,6 +9,7 @@ import (
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/internal/instance/turns"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
@@ -140,7 +141,8 @@ func handsOver(view state.Reader, to routing.Target) bool {
 }
 
 // refuseFiles returns an error from a drain's deadline to its end, while it stops and moves the instances.
-func (s *Service) refuseFiles(view state.Reader, runner string) error {
+func (s *Service) refuseFiles(view state.Reader, l *links.Link) error {
+	runner := l.Name
 	r := view.Runner(runner)
 	if r.GetSchedule() == skerryv1.RunnerDraining && !s.Starter.Store.Now().Before(r.GetDrain().GetDeadline().AsTime()) {
 		e := problem.Draining(runner, r.GetSchedule())

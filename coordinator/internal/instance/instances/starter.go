@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/base/task"
 	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/internal/instance/turns"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
@@ -249,10 +250,10 @@ func (s *Starter) ensureImage(ctx context.Context, to routing.Target, q *search)
 }
 
 // admit calls start if the runner and the caller's quotas allow one more live instance.
-func (s *Starter) admit(ctx context.Context, to routing.Target, spec *skerryv1.InstanceSpec, refuse func(view state.Reader, runner string) error, start func(limited bool) error) error {
+func (s *Starter) admit(ctx context.Context, to routing.Target, spec *skerryv1.InstanceSpec, refuse func(state.Reader, *links.Link) error, start func(limited bool) error) error {
 	to.Link.Starting.Add(1) // first, so that a drain either waits for the call or refuses it
 	defer to.Link.Starting.Add(-1)
-	if err := refuse(s.Store.Read(), to.Link.Name); err != nil {
+	if err := refuse(s.Store.Read(), to.Link); err != nil {
 		return err
 	}
 	release, err := s.Quotas.AdmitInstance(ctx, func() (string, int) { return liveMembers(ctx, to, spec) })

@@ -99,7 +99,7 @@ func (v *storedVolume) bring(ctx context.Context, s *Starter, to routing.Target)
 	if !to.Link.HandsOver() {
 		return routing.TooOld(to.Link, "spec.mounts", "named volumes from a storage runner")
 	}
-	if err := refuseStart(s.Store.Read(), to.Link.Name); err != nil {
+	if err := refuseStart(s.Store.Read(), to.Link); err != nil {
 		return err
 	}
 	v.sentTo = cmp.Or(v.sentTo, to.Link.Name)

@@ -145,7 +145,7 @@ func (s *Scheduler) noteResume(ctx context.Context, turn *turns.Call, runner str
 	q := &search{need: need{Work: fit.Work{Request: fit.Request{Needs: fit.Needs{Memory: size.Memory}}}, chips: size.Chips}}
 	n := &turns.Need{Key: fmt.Sprintf("resume %q %q %v", auth.Caller(ctx).TokenID, runner, size), Scope: auth.Caller(ctx).Runners, Wants: q.wants()}
 	n.Runners = func([]string) []string {
-		if s.Links.Get(runner) == nil || refuseStart(s.Store.Read(), runner) != nil && !size.Begun {
+		if l := s.Links.Get(runner); l == nil || refuseStart(s.Store.Read(), l) != nil && !size.Begun {
 			return nil
 		}
 		return []string{runner}

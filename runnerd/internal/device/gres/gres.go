@@ -1,4 +1,4 @@
-// Package gres finds out which of a host's devices belong to a batch job.
+// Package gres finds out which of a host's devices belong to a batch job or a pod.
 package gres
 
 import (
@@ -66,15 +66,34 @@ func (j Job) Select(host []npu.Device) ([]npu.DeviceID, error) {
 	if len(selected) == j.Count || len(selected) > j.Count && source == slurmGPUs {
 		return ids(selected), nil
 	}
-	if len(host) == 0 {
-		return nil, fmt.Errorf("the pool has %d device(s) per pilot, more than the node's 0; check the partition and the node's driver, or simulate devices with the runner's npu.fake", j.Count)
+	if j.Getenv("KUBERNETES_SERVICE_HOST") != "" && j.Getenv("SLURM_JOB_ID") == "" {
+		return nil, j.podError(source, len(selected), len(host))
 	}
-	if source != "" {
-		return nil, fmt.Errorf("the pool has %d device(s) per pilot, but %s=%s selects %d of the node's %d; correct the pool's gres or devices",
-			j.Count, source, j.Getenv(source), len(selected), len(host))
+	return nil, j.slurmError(source, len(selected), len(host))
+}
+
+func (j Job) slurmError(source string, selected, host int) error {
+	switch {
+	case host == 0:
+		return fmt.Errorf("the pool has %d device(s) per pilot, more than the node's 0; check the partition and the node's driver, or simulate devices with the runner's npu.fake", j.Count)
+	case source != "":
+		return fmt.Errorf("the pool has %d device(s) per pilot, but %s=%s selects %d of the node's %d; correct the pool's gres or devices",
+			j.Count, source, j.Getenv(source), selected, host)
 	}
-	return nil, fmt.Errorf("cannot tell which %d of the node's %d device(s) belong to this job; set ConstrainDevices in Slurm (before 23.02, only for a GRES named gpu), or a variable such as ASCEND_RT_VISIBLE_DEVICES in a prolog",
-		j.Count, len(host))
+	return fmt.Errorf("cannot tell which %d of the node's %d device(s) belong to this job; set ConstrainDevices in Slurm (before 23.02, only for a GRES named gpu), or a variable such as ASCEND_RT_VISIBLE_DEVICES in a prolog",
+		j.Count, host)
+}
+
+func (j Job) podError(source string, selected, host int) error {
+	switch {
+	case host == 0:
+		return fmt.Errorf("the pod requested %d device(s), but finds none; set the chart's runtimeClassName or extraVolumes, so that it has the driver and npu-smi", j.Count)
+	case source != "":
+		return fmt.Errorf("the pod requested %d device(s), but %s=%s selects %d of the %d that it sees; request whole chips, and do not set that variable yourself",
+			j.Count, source, j.Getenv(source), selected, host)
+	}
+	return fmt.Errorf("cannot tell which %d of the node's %d device(s) belong to this pod, because ASCEND_VISIBLE_DEVICES is not set; check the chart's devices.fromAnnotation, or request all of them",
+		j.Count, host)
 }
 
 // listed returns the devices of one kind that a variable lists.
@@ -98,13 +117,13 @@ func (j Job) usable(devices []npu.Device) []npu.Device {
 	return slices.DeleteFunc(slices.Clone(devices), func(d npu.Device) bool { return !j.Usable(d) })
 }
 
-// parseList reads a list such as 0,2-3, or Volcano's Ascend910-0,Ascend910-1. It returns nil for anything else, such as NoDevFiles.
+// parseList reads a list such as 0,2-3, or Volcano's Ascend910-0,Ascend910-1 and npu-0. It returns nil for anything else, such as NoDevFiles.
 func parseList(text string) (numbers []int) {
 	for part := range strings.SplitSeq(text, ",") {
 		from, to, isRange := strings.Cut(strings.TrimSpace(part), "-")
 		if !isRange {
 			to = from
-		} else if strings.HasPrefix(from, "Ascend") { // a virtual chip, such as Ascend910-2c-100-0, is no number
+		} else if strings.HasPrefix(from, "Ascend") || from == "npu" { // a virtual chip, such as Ascend910-2c-100-0, is no number
 			from = to
 		}
 		first, err1 := strconv.ParseUint(from, 10, 10)

@@ -1,4 +1,4 @@
-package pilot
+package slurmjob
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"skerry.internal/cmd/runnerd/internal/pilot"
 	"skerry.internal/internal/format/slurm"
 	"skerry.internal/runnerd"
 )
@@ -23,9 +24,9 @@ const (
 	earlyWarning = 90 * time.Second
 )
 
-// Watcher keeps a daemon's allocation equal to Slurm's view of the job. It has to poll,
+// watcher keeps a daemon's allocation equal to Slurm's view of the job. It has to poll,
 // because a batch script gets no signal when its limit changes or a grace time starts.
-type Watcher struct {
+type watcher struct {
 	handover   time.Duration
 	job        int
 	terminated <-chan struct{}
@@ -39,8 +40,8 @@ type Watcher struct {
 }
 
 // Watch starts to catch the warning signal. terminated ends with SIGTERM.
-func Watch(terminated context.Context, cfg runnerd.Pilot) *Watcher {
-	w := &Watcher{handover: cfg.Handover.D(), terminated: terminated.Done(), warnings: make(chan os.Signal, 1)}
+func (Scheduler) Watch(terminated context.Context, cfg runnerd.Pilot) pilot.Watcher {
+	w := &watcher{handover: cfg.Handover.D(), terminated: terminated.Done(), warnings: make(chan os.Signal, 1)}
 	w.job, _ = strconv.Atoi(os.Getenv("SLURM_JOB_ID")) // the parent has checked it
 	if seconds, err := strconv.ParseInt(cfg.Expires, 10, 64); err == nil {
 		w.end = time.Unix(seconds, 0)
@@ -50,7 +51,7 @@ func Watch(terminated context.Context, cfg runnerd.Pilot) *Watcher {
 }
 
 // Run follows the job until ctx ends.
-func (w *Watcher) Run(ctx context.Context, d *runnerd.Daemon) error {
+func (w *watcher) Run(ctx context.Context, d *runnerd.Daemon) error {
 	if w.isTerminated() && !d.Ready() {
 		return errors.New("the job was ended while the daemon started")
 	}
@@ -76,7 +77,7 @@ func (w *Watcher) Run(ctx context.Context, d *runnerd.Daemon) error {
 }
 
 // awaitTermination takes SIGCONT as a notice: Slurm sends it to all processes before it sends SIGTERM to any.
-func (w *Watcher) awaitTermination(ctx context.Context, d *runnerd.Daemon) {
+func (w *watcher) awaitTermination(ctx context.Context, d *runnerd.Daemon) {
 	notices := make(chan os.Signal, 1)
 	signal.Notify(notices, syscall.SIGCONT)
 	defer signal.Stop(notices)
@@ -96,7 +97,7 @@ func (w *Watcher) awaitTermination(ctx context.Context, d *runnerd.Daemon) {
 
 // Confirm is runnerd.Deps.ConfirmAllocation. It asks twice, because a request times out
 // if the job is suspended meanwhile.
-func (w *Watcher) Confirm(ctx context.Context, d *runnerd.Daemon) {
+func (w *watcher) Confirm(ctx context.Context, d *runnerd.Daemon) {
 	if !w.refresh(ctx, d, false) {
 		w.refresh(ctx, d, false)
 	}
@@ -104,7 +105,7 @@ func (w *Watcher) Confirm(ctx context.Context, d *runnerd.Daemon) {
 
 // refresh applies Slurm's view, and reports whether it got one. Without one, the known
 // end stays, and a warning signal is believed. SIGTERM overrides both.
-func (w *Watcher) refresh(ctx context.Context, d *runnerd.Daemon, warning bool) bool {
+func (w *watcher) refresh(ctx context.Context, d *runnerd.Daemon, warning bool) bool {
 	term, err := w.ask(ctx)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -133,7 +134,7 @@ func (w *Watcher) refresh(ctx context.Context, d *runnerd.Daemon, warning bool) 
 
 // killReason returns why the job got SIGTERM. Slurm logs that only on the job's first node,
 // and a shared file system can show it late, so the other pilots ask squeue too.
-func (w *Watcher) killReason(ctx context.Context) string {
+func (w *watcher) killReason(ctx context.Context) string {
 	if task, _ := strconv.Atoi(os.Getenv("SLURM_PROCID")); task > 0 {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
@@ -145,7 +146,7 @@ func (w *Watcher) killReason(ctx context.Context) string {
 }
 
 // ask gives up at SIGTERM, which leaves no time to wait.
-func (w *Watcher) ask(ctx context.Context) (slurm.Term, error) {
+func (w *watcher) ask(ctx context.Context) (slurm.Term, error) {
 	if w.isTerminated() {
 		return slurm.Term{}, context.Canceled
 	}
@@ -161,7 +162,7 @@ func (w *Watcher) ask(ctx context.Context) (slurm.Term, error) {
 	return client().Term(ctx, w.job)
 }
 
-func (w *Watcher) isTerminated() bool {
+func (w *watcher) isTerminated() bool {
 	select {
 	case <-w.terminated:
 		return true
@@ -171,7 +172,7 @@ func (w *Watcher) isTerminated() bool {
 }
 
 // warned keeps the known end, unless the warning shows that the job was shortened.
-func (w *Watcher) warned(now time.Time) runnerd.Allocation {
+func (w *watcher) warned(now time.Time) runnerd.Allocation {
 	a := runnerd.Allocation{Reason: slurm.TimeLimit, Message: "the job is near its time limit"}
 	if end := now.Add(w.handover); w.end.IsZero() || w.end.After(end.Add(earlyWarning)) {
 		a.Expires = end

@@ -1,0 +1,55 @@
+package slurmjob
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/cmd/runnerd/internal/pilot"
+	"skerry.internal/internal/format/slurm"
+)
+
+// Scheduler implements pilot.Scheduler.
+type Scheduler struct{}
+
+func client() slurm.Client { return slurm.Client{Environ: os.Environ(), Timeout: 10 * time.Second} }
+
+// Enter implements pilot.Scheduler. It also fails as root.
+func (Scheduler) Enter(ctx context.Context) (pilot.Job, error) {
+	job, err := client().Allocation(ctx)
+	if err != nil {
+		return pilot.Job{}, fmt.Errorf("%w; submit the output of \"skerry slurm script\" with sbatch", err)
+	}
+	if os.Geteuid() == 0 {
+		return pilot.Job{}, errors.New("a pilot does not run as root; submit it as an ordinary user")
+	}
+	runtime.LockOSThread() // the daemon inherits this thread's affinity
+	if err := bind(job); err != nil {
+		return pilot.Job{}, fmt.Errorf("confine the daemon: %w", err)
+	}
+	return pilot.Job{CPUs: job.CPUs, Memory: job.Memory, End: job.End}, nil
+}
+
+// bind restricts the thread to as many CPUs as the job has, if Slurm did not.
+// Consecutive jobs get different ones.
+func bind(job slurm.Allocation) error {
+	var allowed, chosen unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &allowed); err != nil || allowed.Count() <= job.CPUs {
+		return err
+	}
+	var cpus []int
+	for cpu := 0; len(cpus) < allowed.Count(); cpu++ {
+		if allowed.IsSet(cpu) {
+			cpus = append(cpus, cpu)
+		}
+	}
+	for i := range job.CPUs {
+		chosen.Set(cpus[(job.Job*job.CPUs+i)%len(cpus)])
+	}
+	return unix.SchedSetaffinity(0, &chosen)
+}

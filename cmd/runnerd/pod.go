@@ -1,0 +1,142 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"skerry.internal/cmd/runnerd/internal/pilot"
+	"skerry.internal/cmd/runnerd/internal/pod"
+	"skerry.internal/config"
+	"skerry.internal/internal/format/textfile"
+	"skerry.internal/proto/enroll"
+	"skerry.internal/proto/identity"
+	"skerry.internal/runnerd"
+)
+
+const (
+	podDaemon = "pod-daemon"
+	// stopGrace limits the grace of cancelled commands. The chart's pods get as long again to commit their files.
+	stopGrace = time.Minute
+)
+
+type podOptions struct {
+	config, tokenFile string
+	devices, cpus     int
+	drain             time.Duration
+}
+
+func podCommand() *cobra.Command {
+	var o podOptions
+	c := &cobra.Command{
+		Use: "pod", Short: "Run as the main process of a Kubernetes pod", Args: cobra.NoArgs, RunE: o.run,
+		Long: "Join the cluster unless the runner has a certificate, offer only the pod's devices, and drain at SIGTERM.\n" +
+			"The Helm chart calls this command.",
+		Example: "  runnerd pod --token-file /run/skerry/join/token --devices 8 --drain 10m",
+	}
+	f := c.Flags()
+	f.StringVar(&o.config, "config", defaultConfig, "YAML configuration file; SKERRY_RUNNERD_<KEY> variables override it")
+	f.StringVar(&o.tokenFile, "token-file", "", "file with a join token")
+	f.IntVar(&o.devices, "devices", 0, "number of accelerators that the pod requested")
+	f.IntVar(&o.cpus, "cpus", 0, "the pod's CPUs, unless resources.cpus is set")
+	f.DurationVar(&o.drain, "drain", 0, "how long running work may continue after SIGTERM")
+	_ = c.MarkFlagRequired("token-file") // the flag exists
+	return c
+}
+
+func podConfig(path string) (runnerd.Config, config.Source, error) {
+	cfg, src := runnerd.DefaultConfig(), config.Source{Path: path, EnvPrefix: runnerd.EnvPrefix, Environ: os.Environ()}
+	err := config.Load(&cfg, src)
+	return cfg, src.Again(), err
+}
+
+func (o *podOptions) run(cmd *cobra.Command, _ []string) error {
+	ctx := cmd.Context()
+	if err := pod.Require(); err != nil {
+		return err
+	}
+	cfg, _, err := podConfig(o.config)
+	if err != nil {
+		return err
+	}
+	log := cfg.Log.New(os.Stderr)
+	if !cfg.StorageOnly {
+		pod.Prepare(log)
+	}
+	if err := os.MkdirAll(cfg.DataDir, 0o711); err != nil {
+		return fmt.Errorf("data_dir: %w", err)
+	}
+	if err := o.confine(ctx, cfg); err != nil {
+		return err
+	}
+	if err := o.join(ctx, cfg, log); err != nil {
+		return fmt.Errorf("join the cluster: %w; see docs/reference/kubernetes.md#a-volume-is-lost", err)
+	}
+	return pilot.Supervise(ctx, podDaemon, o.config, o.drain.String())
+}
+
+// confine passes the pod's allocation on in variables, so that a reload keeps it.
+func (o *podOptions) confine(ctx context.Context, cfg runnerd.Config) error {
+	own, err := cfg.NPU.ForJob(ctx, cfg.DataDir, o.devices)
+	if err != nil {
+		return fmt.Errorf("devices: %w", err)
+	}
+	for key, value := range map[string]string{
+		"NPU_DRIVERS":    strings.Join(own.Drivers, ","),
+		"NPU_ONLY":       strings.Join(own.Only, ","),
+		"RESOURCES_CPUS": fmt.Sprint(cmp.Or(cfg.Resources.CPUs, float64(o.cpus))),
+	} {
+		if err := os.Setenv(runnerd.EnvPrefix+key, value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// join does not leave the token to the daemon. The file always has a valid one, with which a denied runner would return.
+func (o *podOptions) join(ctx context.Context, cfg runnerd.Config, log *slog.Logger) error {
+	id, err := identity.Open(filepath.Join(cfg.DataDir, "tls"))
+	if err != nil || id.Ready() && time.Now().Before(id.NotAfter()) {
+		return err
+	}
+	token, err := textfile.Token(o.tokenFile)
+	if err != nil {
+		return err
+	}
+	return enroll.Join(ctx, id, token, enroll.Config{Name: cfg.Name, Endpoints: func() []string { return cfg.Coordinators }, Proxy: joinProxy(cfg.Proxy), Logger: log})
+}
+
+// podDaemonCommand is the child process of runnerd pod.
+func podDaemonCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: podDaemon + " CONFIG DRAIN", Hidden: true, Args: cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cfg, src, err := podConfig(args[0])
+			if err != nil {
+				return err
+			}
+			wait, err := time.ParseDuration(args[1])
+			if err != nil {
+				return err
+			}
+			serving, stop := context.WithCancel(context.WithoutCancel(cmd.Context()))
+			defer stop()
+			return serve(serving, cfg, src, role{beside: func(ctx context.Context, d *runnerd.Daemon) error {
+				select {
+				case <-cmd.Context().Done():
+					d.Drain(ctx, wait, stopGrace)
+					stop()
+				case <-ctx.Done():
+				}
+				return nil
+			}})
+		},
+	}
+}
