@@ -38,9 +38,9 @@ init_pid() {
 
 build_programs() (
 	export CGO_ENABLED=0
-	build=("$top/deploy/scripts/go-build.sh" -trimpath -buildvcs=false -tags grpcnotrace -ldflags '-s -w' -o "$top/bin/tools/")
-	env -C "$top/deploy/tools/deviceplugin" "${build[@]}" .
-	env -C "$top" "${build[@]}" ./e2e/kubernetes/node/ascendhost
+	flags=(-trimpath -buildvcs=false -ldflags '-s -w')
+	go -C "$top/deploy/tools/deviceplugin" build "${flags[@]}" -tags grpcnotrace -o "$top/bin/tools/deviceplugin"
+	go -C "$top" test -c -vet=off "${flags[@]}" -tags grpcnotrace,ascendhost -o bin/tools/ascendhost ./e2e/kubernetes/node/ascendhost
 )
 
 # make_cgroups creates a child of this process's cgroup in each hierarchy, and lists them.
@@ -53,6 +53,8 @@ make_cgroups() {
 		child=$parent/skerry-node-$$
 		mkdir "$child"
 		echo "$child"
+		# By default, the whole node would get the CPU time of one busy process beside it.
+		[ ! -e "$child/cpu.shares" ] || echo 4096 >"$child/cpu.shares"
 		[ "$controllers" = cpuset ] || continue
 		cat "$parent/cpuset.cpus" >"$child/cpuset.cpus"
 		cat "$parent/cpuset.mems" >"$child/cpuset.mems"
@@ -160,7 +162,7 @@ run:[1-9]*)
 	start
 	program=$1
 	# go test keeps its program in the host's /tmp, which the node does not see.
-	if [[ $program = /* && ! /proc/$(init_pid)/root$program -ef $program ]]; then
+	if [[ $program = /* && -e $program && ! /proc/$(init_pid)/root$program -ef $program ]]; then
 		install -D -t "$state/command" "$program"
 		program=$state/command/${program##*/}
 	fi
