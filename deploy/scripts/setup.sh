@@ -60,6 +60,7 @@ for_tools() {
 	[ -x /usr/sbin/slurmctld ] && [ -x /usr/sbin/slurmd ] && command -v sbatch >/dev/null || programs+=(slurmctld slurmd slurm-client)
 	[ -x /usr/sbin/nginx ] && [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] || programs+=(nginx libnginx-mod-stream)
 	[ -x /usr/sbin/sshd ] || programs+=(openssh-server)
+	command -v tcsh >/dev/null || need+=(tcsh)
 	[ -x /usr/sbin/munged ] || programs+=(munge)
 	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
 	# The comparison with Docker, whose daemon needs this library.

@@ -19,6 +19,13 @@ func Quote(text string) string {
 
 // ForLogin returns a command line that csh, fish and zsh read as a POSIX shell does.
 func ForLogin(argv ...string) string {
+	if strings.Contains(strings.Join(argv, ""), "\n") { // no quoting of a line break suits both csh and sh
+		line := "exec"
+		for _, arg := range argv {
+			line += " " + Quote(arg)
+		}
+		argv = []string{"sh", "-c", `eval "$(printf %b "$1")"`, "sh", strings.NewReplacer(`\`, `\\`, "\n", `\n`).Replace(line)}
+	}
 	special := strings.NewReplacer(`'`, `'\''`, `!`, `'\!'`, `\`, `'\\'`)
 	words := make([]string, len(argv))
 	for i, arg := range argv {

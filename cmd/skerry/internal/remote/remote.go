@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"skerry.internal/internal/base/loginshell"
 	"skerry.internal/internal/base/rendezvous"
 	"skerry.internal/internal/base/shellword"
 )
@@ -55,12 +56,15 @@ func (h Host) run(ctx context.Context, stdin io.Reader, argv ...string) (string,
 // skerryFailed is the exit code for skerry's own errors.
 const skerryFailed = 125
 
-// inLogin runs a program with the environment of a login, in which sites put Slurm and proxies.
-const inLogin = `if command -v bash >/dev/null; then exec bash -lc 'exec "$@"' skerry "$@"; fi; exec "$@"`
+// inLogin wraps a command so that it has the environment of a login, in which sites put Slurm and proxies.
+func inLogin(argv ...string) []string {
+	const withBash = `s=$1; shift; if command -v bash >/dev/null; then exec bash --norc -c "$s" skerry "$@"; fi; exec "$@"`
+	return append([]string{"sh", "-c", withBash, "sh", loginshell.ForCommand + `exec "$@"`}, argv...)
+}
 
 // Call runs a skerry command that ends with Respond, and decodes its result.
 func (h Host) Call(ctx context.Context, result any, program string, args ...string) error {
-	out, err := h.run(ctx, nil, append([]string{"sh", "-c", inLogin, "sh", program}, args...)...)
+	out, err := h.run(ctx, nil, inLogin(append([]string{program}, args...)...)...)
 	if err != nil {
 		return err
 	}
@@ -90,7 +94,7 @@ const inspect = `d=${XDG_DATA_HOME:-$HOME/.local/share}/skerry; [ "$(id -u)" != 
 
 // Inspect describes the host, and the cluster in dir. An empty dir is the default one.
 func (h Host) Inspect(ctx context.Context, dir string) (Site, error) {
-	out, err := h.run(ctx, nil, "sh", "-c", inLogin, "sh", "sh", "-c", inspect, "sh", rendezvous.Marker, dir)
+	out, err := h.run(ctx, nil, inLogin("sh", "-c", inspect, "sh", rendezvous.Marker, dir)...)
 	if err != nil {
 		return Site{}, err
 	}
