@@ -24,6 +24,8 @@ type Config struct {
 
 	// inJob makes pilots a step of the caller's job.
 	inJob bool
+	// programDirs are added to the PATH of jobs.
+	programDirs []string
 }
 
 // Load reads a configuration and applies the defaults. Paths are relative to its file.
@@ -36,6 +38,7 @@ func Load(path string) (Config, error) {
 	if err != nil {
 		return c, err
 	}
+	c.programDirs = programDirs()
 	dir := filepath.Dir(path)
 	c.StateDir = resolve(dir, cmp.Or(c.StateDir, strings.TrimSuffix(path, filepath.Ext(path))+".state"))
 	if strings.ContainsAny(filepath.ToSlash(c.StateDir), `%\`) || hasControl(c.StateDir) {

@@ -64,7 +64,7 @@ func (f files) submitted() map[string]bool {
 // outdated reports whether a pilot was submitted with another script.
 func (f files) outdated(pilot, script string) bool {
 	old, err := os.ReadFile(f.path(pilot, scriptFile))
-	return err == nil && string(old) != script
+	return err == nil && configured(string(old)) != configured(script)
 }
 
 func (f files) exited(pilot string) bool {

@@ -17,7 +17,15 @@ func TestScriptOfOneNodeIsStable(t *testing.T) {
 	want := "#!/bin/bash -l\n#SBATCH " + strings.Join(strings.Fields(`--job-name=p --nodes=1 --ntasks=1 --cpus-per-task=1 --time=60 --signal=B:USR1@300
 		--chdir=/s/a --output=/s/a/p.log --open-mode=append --export=NONE --no-requeue`), "\n#SBATCH ") + "\nset -e\nprepare\nunset SKERRY_TOKEN\nexec /r pilot \\\n  " +
 		strings.Join(strings.Fields("https://head:7420 --name=p --token-file=/s/a/p.token --config=/c --time-limit=1h0m0s --handover=5m0s --label=pool=a"), " \\\n  ") + "\n"
-	if got := c.Script("a", "p"); got != want {
+	queued := files(t.TempDir())
+	if err := queued.create("p", want, ""); err != nil {
+		t.Fatal(err)
+	}
+	got := c.Script("a", "p")
+	if !queued.outdated("p", strings.Replace(got, "prepare", "other", 1)) {
+		t.Error("another setup does not outdate the job")
+	}
+	if queued.outdated("p", got) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

@@ -8,22 +8,20 @@ import (
 	"time"
 
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/base/loginshell"
 	"skerry.internal/internal/base/shellword"
 	"skerry.internal/internal/format/slurm"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // Script returns the batch script of a pilot, and of the others in its job. It has the paths of join tokens, but no secret.
-// It depends only on the configuration, so a different script marks an outdated job.
+// Outside its environment blocks, it depends only on the configuration, so a different script marks an outdated job.
 func (c *Config) Script(pool, pilot string, others ...string) string {
 	p, files := c.Pools[pool], c.files(pool)
 	var b strings.Builder
-	b.WriteString("#!" + p.shell() + "\n")
-	for _, option := range p.options(pilot, files, 1+len(others)) {
-		fmt.Fprintf(&b, "#SBATCH %s\n", directiveWord(option))
-	}
+	b.WriteString(p.header(pilot, files, 1+len(others)) + environmentBlock(dropDefaultPath+c.extendPath()+loginVariables))
 	if len(others) == 0 && !c.inJob {
-		return b.String() + c.start(p, "exec ", shellword.Quote("--name="+pilot), shellword.Quote("--token-file="+files.path(pilot, tokenFile)))
+		return b.String() + c.login(p, loginshell.ForFile) + c.start(p, "exec ", shellword.Quote("--name="+pilot), shellword.Quote("--token-file="+files.path(pilot, tokenFile)))
 	}
 	// The options override a site's defaults, by which the end of one pilot could kill the others before their handover.
 	b.WriteString("unset SLURM_CPUS_PER_TASK SLURM_TRES_PER_TASK\n") // they would override --whole
@@ -31,8 +29,8 @@ func (c *Config) Script(pool, pilot string, others ...string) string {
 	if c.inJob { // the job has its own task count, and may already run a step
 		fmt.Fprintf(&b, "--nodes=%[1]d --ntasks=%[1]d --overlap --job-name=%s ", 1+len(others), shellword.Quote(pilot))
 	}
-	fmt.Fprintf(&b, "--ntasks-per-node=1 --whole --cpu-bind=none --mpi=none --kill-on-bad-exit=0 --wait=0 --export=ALL \\\n  %s -c %s",
-		p.shell(), shellword.Quote(taskPrologue+c.start(p, "", `--name="${skerry_files##*/}"`, `--token-file="$skerry_files`+tokenFile+`"`)))
+	fmt.Fprintf(&b, "--ntasks-per-node=1 --whole --cpu-bind=none --mpi=none --kill-on-bad-exit=0 --wait=0 --export=ALL \\\n  /bin/bash -c %s",
+		shellword.Quote(c.login(p, loginshell.ForCommand)+taskPrologue+c.start(p, "", `--name="${skerry_files##*/}"`, `--token-file="$skerry_files`+tokenFile+`"`)))
 	for _, arg := range slices.Concat([]string{"pilot", string(files), pilot}, slices.Sorted(slices.Values(others))) {
 		b.WriteString(" \\\n  " + shellword.Quote(arg))
 	}
@@ -52,18 +50,32 @@ trap ": >\"\$skerry_files` + exitFile + `\"" EXIT
 export SLURM_JOB_GPUS=$SLURM_STEP_GPUS
 `
 
-func (p *Pool) shell() string {
-	if p.Setup == "" {
-		return "/bin/bash"
+// EmptyScript returns a batch script that requests the job of a pilot, and does nothing.
+func (c *Config) EmptyScript(pool, name string) string {
+	return c.Pools[pool].header(name, c.files(pool), 1) + "exit 0\n"
+}
+
+func (p *Pool) header(pilot string, files files, nodes int) string {
+	text := "#!/bin/bash\n"
+	for _, option := range p.options(pilot, files, nodes) {
+		text += "#SBATCH " + directiveWord(option) + "\n"
 	}
-	return "/bin/bash -l" // a login shell defines module
+	return text
+}
+
+// login returns the commands that define module and the like, if the pool has a setup that may use them.
+func (c *Config) login(p *Pool, enter string) string {
+	if p.Setup == "" {
+		return ""
+	}
+	return environmentBlock(enter + c.extendPath()) // a profile can replace PATH
 }
 
 // start returns the commands that run a pilot. Its identity is in shell words.
 func (c *Config) start(p *Pool, exec string, identity ...string) string {
 	text := "set -e\n"
 	if p.Setup != "" {
-		text += strings.TrimSpace(p.Setup) + "\n"
+		text += strings.TrimSpace(p.Setup) + "\n" + environmentBlock(c.extendPath())
 	}
 	words := []string{"unset SKERRY_TOKEN\n" + exec + shellword.Quote(p.Runnerd) + " pilot"}
 	for _, endpoint := range slices.Sorted(slices.Values(c.Coordinators)) {
