@@ -41,7 +41,7 @@ func pilotCommand() *cobra.Command {
 	f.StringVar(&o.Name, "name", "", "name of the pilot")
 	f.StringVar(&o.tokenFile, "token-file", "", "file with the pilot's join token; it is deleted after use")
 	f.StringVar(&o.config, "config", "", "YAML file with further settings of the runner")
-	f.StringVar(&o.scratch, "scratch", "", "node-local directory, in which $VARIABLES are expanded (default: $SLURM_TMPDIR, $TMPDIR or /tmp)")
+	f.StringVar(&o.scratch, "scratch", "", "node-local directory, in which $VARIABLES are expanded (default: the first of $SLURM_TMPDIR, $TMPDIR, /tmp and /var/tmp that works)")
 	f.StringArrayVar(&o.labels, "label", nil, "KEY=VALUE; can be repeated")
 	f.IntVar(&o.Devices, "devices", 0, "number of accelerators that the job requested")
 	f.IntVar(&o.Slots, "slots", 0, "overrides slots")
@@ -76,7 +76,7 @@ func (o *pilotOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if cfg, err = o.Confine(ctx, cfg, job, scratch.DataDir()); err != nil {
 		return err
 	}
-	if err := o.join(ctx, cfg); err != nil {
+	if err := o.join(ctx, &cfg); err != nil {
 		return err
 	}
 	file, err := scratch.WriteConfig(cfg)

@@ -2,7 +2,6 @@ package pilot
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,10 +24,6 @@ const (
 	// savedFile marks a directory whose data was handed over.
 	savedFile = "saved"
 )
-
-// sharedFileSystems are by their statfs magic numbers.
-var sharedFileSystems = map[uint32]string{unix.NFS_SUPER_MAGIC: "NFS", unix.CEPH_SUPER_MAGIC: "CephFS", unix.SMB2_SUPER_MAGIC: "SMB",
-	0x0bd00bd0: "Lustre", 0x47504653: "GPFS", 0x19830326: "BeeGFS"}
 
 // Scratch is a pilot's private directory. It is locked while the pilot runs.
 type Scratch struct {
@@ -56,30 +51,6 @@ func NewScratch(parent string) (*Scratch, error) {
 	}
 	s.sweep.Go(func() { sweep(parent) })
 	return s, os.Mkdir(s.DataDir(), 0o711)
-}
-
-func scratchParent(setting string) (_ string, err error) {
-	parent := os.Expand(setting, func(name string) string {
-		if os.Getenv(name) == "" {
-			err = fmt.Errorf("$%s is not set in the job", name)
-		}
-		return os.Getenv(name)
-	})
-	if err != nil {
-		return "", err
-	}
-	parent = cmp.Or(parent, os.Getenv("SLURM_TMPDIR"), os.TempDir())
-	if !filepath.IsAbs(parent) {
-		return "", fmt.Errorf("%s is not an absolute path", parent)
-	}
-	var stat unix.Statfs_t
-	if err := errors.Join(os.MkdirAll(parent, 0o700), unix.Statfs(parent, &stat)); err != nil {
-		return "", err
-	}
-	if name := sharedFileSystems[uint32(stat.Type)]; name != "" {
-		return "", fmt.Errorf("%s is on %s; set the pool's scratch to a node-local directory", parent, name)
-	}
-	return parent, nil
 }
 
 func lock(path string) (*os.File, error) {
