@@ -31,7 +31,12 @@ var passed = []string{"PATH", "HOME", "USER", "LOGNAME", "SHELL", "TZ", "LD_LIBR
 
 // Submit submits a batch script and returns the job's id.
 func (c Client) Submit(ctx context.Context, script string) (string, error) {
-	out, err := c.run(ctx, "sbatch", "--parsable", script)
+	return c.submit(ctx, script)
+}
+
+// submit takes options that override those in the script.
+func (c Client) submit(ctx context.Context, script string, options ...string) (string, error) {
+	out, err := c.run(ctx, "sbatch", slices.Concat([]string{"--parsable"}, options, []string{script})...)
 	if err != nil {
 		return "", err
 	}

@@ -42,6 +42,7 @@ var causes = []struct {
 	{"invalid partition", InvalidPartition, false},
 	{"no partition specified", InvalidPartition, false},
 	{"partition not available", InvalidPartition, false},
+	{"not permitted to use this partition", InvalidPartition, false},
 	{"accounting/qos policy", PolicyLimit, false},
 	{"generic resource", InvalidResources, false},
 	{"configuration is not available", InvalidResources, false},

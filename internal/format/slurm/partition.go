@@ -14,6 +14,10 @@ import (
 type Nodes struct {
 	Partition string
 	Default   bool
+	// State is the partition's: up, down, drain or inactive.
+	State string
+	// Names is a host list such as n[1-4].
+	Names string
 	// MaxTime is 0 if jobs have no limit.
 	MaxTime time.Duration
 	// CPUs is what a job can get on one node, and Mebibytes is the node's memory.
@@ -21,11 +25,17 @@ type Nodes struct {
 	GRES            map[string]int
 }
 
-var nodesRow = lazyre.New(`(?m)^([^|\s*]+)(\*?)\|([^|\n]*)\|(\d{1,6})\+?\|(\d{1,10})\+?\|([^|\n]*)\|([^|\n]*)$`)
+// Closed reports whether the partition refuses new jobs.
+func (n Nodes) Closed() bool { return n.State == "drain" || strings.HasPrefix(n.State, "inact") }
+
+// Down reports whether the partition queues jobs, but starts none.
+func (n Nodes) Down() bool { return n.State == "down" }
+
+var nodesRow = lazyre.New(`(?m)^([^|\s*]+)(\*?)\|([^|\n]*)\|(\d{1,6})\+?\|(\d{1,10})\+?\|([^|\n]*)\|([^|\n]*)\|([^|\n]*)\|([^|\n]*)$`)
 
 // Partitions lists the nodes of a partition, or of all that the user can see.
 func (c Client) Partitions(ctx context.Context, name string) ([]Nodes, error) {
-	args := []string{"--noheader", "--exact", "--format=%P|%l|%c|%m|%B|%G"}
+	args := []string{"--noheader", "--exact", "--format=%P|%l|%c|%m|%B|%G|%a|%N"}
 	if name != "" {
 		args = append(args, "--partition="+name)
 	}
@@ -35,7 +45,7 @@ func (c Client) Partitions(ctx context.Context, name string) ([]Nodes, error) {
 
 func parseNodes(out string) (all []Nodes) {
 	for _, m := range nodesRow().FindAllStringSubmatch(out, -1) {
-		n := Nodes{Partition: m[1], Default: m[2] != "", GRES: ParseGRES(m[7])}
+		n := Nodes{Partition: m[1], Default: m[2] != "", GRES: ParseGRES(m[7]), State: m[8], Names: m[9]}
 		n.MaxTime, _ = ParseTime(m[3]) // or "infinite"
 		n.CPUs, _ = strconv.Atoi(m[4])
 		n.Mebibytes, _ = strconv.Atoi(m[5])
@@ -66,10 +76,4 @@ func ParseGRES(text string) map[string]int {
 		}
 	}
 	return counts
-}
-
-// Test asks whether Slurm would accept the batch script at a path. It submits nothing.
-func (c Client) Test(ctx context.Context, script string) error {
-	_, err := c.run(ctx, "sbatch", "--test-only", script)
-	return err
 }

@@ -49,7 +49,7 @@ type Access struct {
 
 // contextOf returns the client configuration on a host that has the directory. Unlike a copy of the CA, its CA file follows rotations.
 func contextOf(dir, token, file string) client.Config {
-	return client.Config{Endpoint: strings.Join(endpoint.Listed(filepath.Join(dir, endpoint.MembersFile)), ","), Token: token,
+	return client.Config{Endpoint: advertised(dir), Token: token,
 		CAFile: filepath.Join(dir, "coordinator", "tls", "identity.pem"), ClusterDir: dir, ContextFile: file}
 }
 

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -68,6 +69,25 @@ func ownAddresses() (hosts []string) {
 		}
 	}
 	return hosts
+}
+
+// withAlternatives adds the coordinator's URL at each of its host's addresses, for
+// compute nodes that cannot resolve the host's name or reach its network.
+func withAlternatives(advertise string, addresses []string) []string {
+	endpoints := []string{advertise}
+	if endpoint.OnLoopback(advertise) { // it listens nowhere else
+		return endpoints
+	}
+	_, port := splitAddress(advertise)
+	for _, address := range addresses {
+		endpoints = union(endpoints, "https://"+net.JoinHostPort(address, port))
+	}
+	return endpoints
+}
+
+// advertised returns the URL of the cluster in dir without its alternatives, or "" if it is down.
+func advertised(dir string) string {
+	return cmp.Or(endpoint.Listed(filepath.Join(dir, endpoint.MembersFile))...)
 }
 
 func listenAddress(host, port string) string {

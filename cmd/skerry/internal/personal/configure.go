@@ -88,6 +88,9 @@ func (c *Cluster) check(d *draft, verify func(file string) error) error {
 		}
 	}
 	if err := verify(file); err != nil {
+		if !strings.Contains(err.Error(), file) {
+			return err
+		}
 		return errors.New(strings.ReplaceAll(err.Error(), file, c.path(d.name)))
 	}
 	d.text = text
@@ -149,7 +152,11 @@ func (c *Cluster) configure(ctx context.Context, o Options) error {
 			return err
 		}
 	}
-	return errors.Join(c.writeJSON(stateFile, c.state), c.writeJSON(endpoint.MembersFile, []string{advertise}), c.linkProgram())
+	endpoints := []string{advertise}
+	if c.state.Slurm && o.Advertise == "" && c.state.Advertised[c.state.Host] == "" {
+		endpoints = withAlternatives(advertise, ownAddresses())
+	}
+	return errors.Join(c.writeJSON(stateFile, c.state), c.writeJSON(endpoint.MembersFile, endpoints), c.linkProgram())
 }
 
 func (c *Cluster) linkProgram() error {

@@ -9,12 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"skerry.internal/cmd/internal/yamlkeys"
 	"skerry.internal/config"
 	provisioner "skerry.internal/internal/adapter/slurm"
-	"skerry.internal/internal/base/endpoint"
 	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/internal/format/slurm"
 	"skerry.internal/internal/format/textfile"
@@ -69,6 +69,17 @@ func (c *Cluster) RunInJob(ctx context.Context, o Options, work func(environ []s
 	})
 }
 
+// jobWarning is for daemons that start in the background of a job. It is empty
+// elsewhere, as in the shell of salloc on a login node, whose processes outlive the job.
+func jobWarning() string {
+	job := os.Getenv("SLURM_JOB_ID")
+	if job == "" || os.Getenv("SLURMD_NODENAME") == "" {
+		return ""
+	}
+	return "this is inside Slurm job " + job + ", whose end can kill the cluster's daemons, and commands will run in further jobs; " +
+		"run skerry down, then either skerry up on a login node, or skerry up --slurm -- COMMAND to use this job's nodes"
+}
+
 func checkJob(o Options, job slurm.Shape) error {
 	for _, flag := range PoolFlags {
 		if _, given := o.PoolKeys[flag.Key]; given && flag.Key != "gres" {
@@ -106,7 +117,7 @@ func (c *Cluster) jobPool(o Options, job slurm.Shape) (cfg provisioner.Config, _
 		pool["devices"] = value // otherwise the job's GRES decides
 	}
 	d := &draft{name: jobFile, changes: merge(ofPool(name, merge(pool, o.PoolKeys)),
-		keys{"state_dir": c.path(poolsDir), "interval": "500ms", "coordinators": endpoint.Listed(c.path(endpoint.MembersFile))})}
+		keys{"state_dir": c.path(poolsDir), "interval": "500ms", "coordinators": strings.Fields(advertised(c.Dir))})}
 	if err := c.check(d, func(file string) (err error) { cfg, err = loadPool(file, name); return err }); err != nil {
 		return cfg, err
 	}

@@ -35,29 +35,45 @@ func (c *Cluster) poolsDraft(ctx context.Context, o Options, advertise string) (
 	}
 	d.changes["coordinators"] = []string{advertise}
 	if len(d.Pools) > 0 && len(o.PoolKeys) == 0 && o.Pool == "" {
-		return d, c.check(d, func(file string) error { _, err := provisioner.Load(file); return err })
+		return d, c.check(d, loads)
 	}
 	name, err := poolName(o, d.Pools)
 	if err != nil {
 		return nil, err
 	}
-	candidates := []keys{o.PoolKeys}
-	if _, exists := d.Pools[name]; !exists {
-		given := merge(siteDefaults(), keys{"runnerd_config": runnerFile}, o.PoolKeys)
-		nodes, err := scheduler().Partitions(ctx, text(given["partition"]))
-		if err != nil {
-			return nil, fmt.Errorf("--slurm: %w; run this on a host where sinfo works, or add --ssh HOST", err)
-		}
-		candidates = suggest(nodes, given)
-	}
-	common := d.changes
-	for _, pool := range candidates {
-		d.changes = merge(common, ofPool(name, pool))
-		if err = c.check(d, func(file string) error { return c.testJob(ctx, file, name) }); err == nil {
-			break
+	tester := func(submit bool) jobTest {
+		return func(pool keys) error {
+			trial := *d
+			trial.changes = merge(d.changes, ofPool(name, pool))
+			return c.check(&trial, func(file string) error { return c.testJob(ctx, file, name, submit) })
 		}
 	}
-	return d, err
+	search := jobSearch{ask: tester(false), try: tester(true), allocatable: scheduler().Allocatable}
+	var pool keys
+	if _, exists := d.Pools[name]; exists {
+		pool, err = search.confirmed(func(test jobTest) (keys, error) { return o.PoolKeys, test(o.PoolKeys) })
+	} else {
+		pool, err = newPool(ctx, search, o.PoolKeys)
+	}
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(d.changes, ofPool(name, pool))
+	return d, c.check(d, loads)
+}
+
+func newPool(ctx context.Context, search jobSearch, flags keys) (keys, error) {
+	given := merge(siteDefaults(), keys{"runnerd_config": runnerFile}, flags)
+	nodes, err := scheduler().Partitions(ctx, text(given["partition"]))
+	if err != nil {
+		return nil, fmt.Errorf("--slurm: %w; run this on a host where sinfo works, or add --ssh HOST", err)
+	}
+	return search.complete(ctx, nodes, given)
+}
+
+func loads(file string) error {
+	_, err := provisioner.Load(file)
+	return err
 }
 
 // siteDefaults has the variables that sbatch would use. The provisioner does not pass them on.
@@ -93,7 +109,7 @@ func loadPool(file, name string) (provisioner.Config, error) {
 }
 
 var remedies = map[string]string{
-	slurm.InvalidPartition: "add --partition with one that sinfo lists",
+	slurm.InvalidPartition: "add --partition with one that sinfo lists as up",
 	slurm.InvalidAccount:   "add --account with one that may use the partition; sshare -U lists yours",
 	slurm.InvalidQOS:       "add --qos with one that your account and the partition allow",
 	slurm.InvalidResources: `change --partition, --gres, --cpus, --mem or --time; sinfo -o "%P %G %c %m %l" lists what there is`,
@@ -103,8 +119,8 @@ var remedies = map[string]string{
 	slurm.SchedulerError:   "add what your site requires with --account, --qos, --partition, --gres or --pool-key 'sbatch_options=[--OPTION=VALUE]'",
 }
 
-// testJob asks Slurm whether it would run the jobs of a pool.
-func (c *Cluster) testJob(ctx context.Context, file, name string) error {
+// testJob asks Slurm whether it would run the jobs of a pool. With submit, it queues one that does nothing, and cancels it.
+func (c *Cluster) testJob(ctx context.Context, file, name string, submit bool) error {
 	cfg, err := loadPool(file, name)
 	if err != nil {
 		return err
@@ -120,10 +136,15 @@ func (c *Cluster) testJob(ctx context.Context, file, name string) error {
 	}
 	script := file + ".sh"
 	defer os.Remove(script)
-	if err := os.WriteFile(script, []byte(cfg.Script(name, name+"-pilot-test")), 0o600); err != nil {
+	if err := os.WriteFile(script, []byte(cfg.EmptyScript(name, name+"-pilot-test")), 0o600); err != nil {
 		return err
 	}
-	refusal, refused := errors.AsType[*slurm.Error](scheduler().Test(ctx, script))
+	if submit {
+		err = scheduler().Try(ctx, script)
+	} else {
+		err = scheduler().Test(ctx, script)
+	}
+	refusal, refused := errors.AsType[*slurm.Error](err)
 	if refused && refusal.Reason != slurm.QueueFull { // the provisioner waits for a place
 		return fmt.Errorf("Slurm refuses the job (%s): %w; %s", describe(pool), refusal, remedies[refusal.Reason])
 	}

@@ -44,15 +44,19 @@ func suggest(all []slurm.Nodes, given keys) []keys {
 	return slices.CompactFunc(out, func(a, b keys) bool { return reflect.DeepEqual(a, b) })
 }
 
-// chooseNodes prefers the default partition, and in a partition the smallest nodes that fit.
+// chooseNodes prefers partitions that are up, then the default one, and in a partition the smallest nodes that fit.
 func chooseNodes(all []slurm.Nodes, gres map[string]int, cpus int) (best slurm.Nodes, found bool) {
 	for _, n := range all {
-		fits := n.CPUs >= cpus
+		fits := n.CPUs >= cpus && !n.Closed()
 		for name, count := range gres {
 			fits = fits && n.GRES[name] >= count
 		}
 		smaller := n.Partition == best.Partition && cmp.Or(n.CPUs-best.CPUs, n.Mebibytes-best.Mebibytes) < 0
-		if fits && (!found || smaller || n.Default && !best.Default) {
+		better := smaller || n.Default && !best.Default
+		if n.Down() != best.Down() {
+			better = best.Down()
+		}
+		if fits && (!found || better) {
 			best, found = n, true
 		}
 	}

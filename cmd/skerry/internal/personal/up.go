@@ -42,6 +42,9 @@ func (c *Cluster) Up(ctx context.Context, o Options) (*Access, error) {
 		}
 		return nil, err
 	}
+	if warning := jobWarning(); warning != "" && c.state.Slurm {
+		c.notef("warning: %s", warning)
+	}
 	return c.access(ctx, api)
 }
 
@@ -155,11 +158,15 @@ func (c *Cluster) startProvisioner(ctx context.Context, api *client.Client) erro
 	if err != nil {
 		return err
 	}
-	if d := c.pilots(); c.state.Started[d.name] != c.digest(d.config, d.argv[0]) {
+	pools, err := listPools(ctx, api)
+	if err != nil {
+		return err
+	}
+	failing := slices.ContainsFunc(pools, func(p *skerryv1.Pool) bool { return p.Problem != nil })
+	if d := c.pilots(); failing || c.state.Started[d.name] != c.digest(d.config, d.argv[0]) {
 		delete(c.state.Started, c.provisioner().name) // a restart ends its pause after failures
 	}
 	var started time.Time
-	var pools []*skerryv1.Pool
 	err = c.ensure(ctx, c.provisioner(), func(context.Context) error { started = time.Now(); return nil }, func(ctx context.Context) (err error) {
 		pools, err = listPools(ctx, api)
 		pools = slices.DeleteFunc(pools, func(p *skerryv1.Pool) bool {
