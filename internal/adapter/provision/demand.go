@@ -14,6 +14,8 @@ const (
 	demandPoll = 500 * time.Millisecond
 	// firstLook is how soon the step after a change reports its outcome.
 	firstLook = 3 * time.Second
+	// startWatch is how long steps stay that frequent while a job runs without its pilot.
+	startWatch = 30 * time.Second
 )
 
 // awaitStep waits until next, or until new work needs a job. It returns false when ctx ends.

@@ -32,7 +32,7 @@ type manager struct {
 	pruned      time.Time
 	// reported is the problem of the last report.
 	reported *skerryv1.PoolProblem
-	// changed says that the last step submitted a job, or found one lost.
+	// changed says that the last step submitted a job, or found one lost or starting.
 	changed bool
 	// closing ends all pilots instead of scaling, and lost then lists those that still had workspaces.
 	closing bool
@@ -90,62 +90,6 @@ func (m *manager) step(ctx context.Context, all []Job, listErr error) error {
 	return errors.Join(append(errs, m.submit(ctx, plan.groups), m.submit(ctx, slices.Repeat([]uint32{1}, plan.submit)))...)
 }
 
-func (m *manager) report(ctx context.Context, jobs map[string]Job, listErr error) error {
-	req := &skerryv1.UpdatePoolRequest{Spec: m.cfg.Spec(), Provisioner: m.parent.cfg.ID, Jobs: map[string]*skerryv1.PilotJob{}}
-	if m.pool == nil { // learn the pilots first
-		res, err := m.parent.update(ctx, req)
-		if err != nil {
-			return err
-		}
-		m.pool, m.scaler.since = res.Msg.Pool, res.Msg.Pool.ProvisionerSeen.AsTime()
-		m.log.Info("managing pool", "pilots", len(m.pool.Pilots))
-	}
-	req.Problem = m.problem(jobs, listErr)
-	m.reported = req.Problem
-	for _, p := range slices.Concat(m.pool.Pilots, m.pool.Ended) {
-		if job, ok := jobs[jobName(p)]; ok {
-			req.Jobs[p.Name] = &skerryv1.PilotJob{Id: job.ID, State: job.State, Reason: job.Reason, Node: job.Node}
-		}
-	}
-	res, err := m.parent.update(ctx, req)
-	if err != nil {
-		return err
-	}
-	if reason := req.Problem.GetReason(); reason != m.pool.Problem.GetReason() && reason != "" {
-		m.log.Warn("pool has a problem", "reason", reason, "message", req.Problem.Message)
-	}
-	for _, p := range res.Msg.Pool.Ended {
-		if slices.ContainsFunc(m.pool.Pilots, func(q *skerryv1.Pilot) bool { return q.Name == p.Name }) {
-			m.log.Info("pilot ended", "pilot", p.Name, "reason", p.End.GetReason(), "message", p.End.GetMessage())
-		}
-	}
-	m.pool, m.now = res.Msg.Pool, res.Msg.Pool.ProvisionerSeen.AsTime()
-	return nil
-}
-
-// problem returns why the pool cannot grow, or nil.
-func (m *manager) problem(jobs map[string]Job, listErr error) *skerryv1.PoolProblem {
-	if listErr != nil {
-		return problemOf(listErr)
-	}
-	for pilot, cause := range m.unconfirmed {
-		if _, found := jobs[pilot]; !found && m.has(pilot) {
-			return cause
-		}
-		delete(m.unconfirmed, pilot)
-	}
-	for _, p := range m.pool.Pilots {
-		if obstacle := jobs[p.Name].Obstacle; obstacle != nil {
-			return problemOf(obstacle)
-		}
-	}
-	singles, groups, _ := split(m.pool)
-	if failed := slices.Concat(m.scaler.failures(singles, m.now), m.scaler.failures(groups, m.now)); len(failed) > 0 {
-		return failed[0].End
-	}
-	return nil
-}
-
 // has reports whether a pilot, or another of the job with its name, has not ended.
 func (m *manager) has(pilot string) bool {
 	return slices.ContainsFunc(m.pool.Pilots, func(p *skerryv1.Pilot) bool { return p.Name == pilot || p.Group == pilot })
@@ -184,6 +128,9 @@ func (m *manager) endLost(ctx context.Context, jobs map[string]Job) (ended bool,
 			now = before
 		}
 		seen[p.Name] = now
+		if p.State == skerryv1.PilotPending && (job.Phase == Running || job.Phase == Ending) && m.now.Sub(now.since) < startWatch {
+			m.changed = true
+		}
 		end := m.patience.fate(p, job, m.now.Sub(now.since))
 		if end == nil && p.Group != "" && job.Phase == Running && p.State != skerryv1.PilotUp && m.parent.site.Exited(m.cfg.Name, p.Name) {
 			end = exitOf(p, job)
@@ -245,12 +192,15 @@ func (m *manager) submit(ctx context.Context, sizes []uint32) error {
 		if err != nil {
 			return err
 		}
+		singles, groups := m.scaler.streaks(m.pool, m.now)
+		pilots[0].Avoid = slices.Concat(singles, groups).nodes()
 		// A stop waits for the scheduler, so that no pilot is left without its job.
 		id, err := m.parent.site.Submit(context.WithoutCancel(ctx), m.cfg.Name, pilots)
 		if failure, ok := errors.AsType[*batch.Error](err); ok && failure.Uncertain {
 			m.unconfirmed[pilots[0].Name] = problemOf(err)
 			return nil
 		} else if err != nil {
+			m.changed = true
 			return m.end(ctx, pilots[0].Name, true, problemOf(err))
 		}
 		m.changed = true

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"skerry.internal/internal/base/retry"
 	"skerry.internal/internal/format/batch"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -83,7 +82,7 @@ func (s scaler) allowance(pool *skerryv1.Pool, pending int, now time.Time) int {
 	switch failures := s.failures(pool, now); {
 	case len(failures) == 0:
 		return maxSubmissions
-	case pending > 0 || now.Before(failures[0].Ended.AsTime().Add(retry.Backoff{First: s.backoff, Max: maxBackoff}.Delay(len(failures)))):
+	case pending > 0 || now.Before(failures.retryAt(s.backoff)):
 		return 0
 	}
 	return 1
@@ -127,7 +126,7 @@ var ordinaryEnds = []string{reasonIdle, reasonNotNeeded, reasonOutdated, batch.T
 
 // failures returns the pilots that failed in a row, newest first. A later pilot that
 // came up, or a quiet period, clears them.
-func (s scaler) failures(pool *skerryv1.Pool, now time.Time) (failed []*skerryv1.Pilot) {
+func (s scaler) failures(pool *skerryv1.Pool, now time.Time) (failed streak) {
 	since := s.since
 	for _, p := range pool.Pilots {
 		if p.Expires != nil && p.Created.AsTime().After(since) {
@@ -140,8 +139,14 @@ func (s scaler) failures(pool *skerryv1.Pool, now time.Time) (failed []*skerryv1
 		}
 		failed = append(failed, p)
 	}
-	if len(failed) > 0 && now.Sub(failed[0].Ended.AsTime()) > 3*maxBackoff {
+	if len(failed) > 0 && now.Sub(failed[0].Ended.AsTime()) > failed.longPause()+3*maxBackoff {
 		return nil
 	}
 	return failed
+}
+
+// streaks returns the failures of a pool's single pilots, and those of its groups.
+func (s scaler) streaks(pool *skerryv1.Pool, now time.Time) (ofSingles, ofGroups streak) {
+	singles, groups, _ := split(pool)
+	return s.failures(singles, now), s.failures(groups, now)
 }

@@ -24,6 +24,7 @@ type world struct {
 	// A job waits up to 8 ticks. It then fails if broken is set, and otherwise lasts lifetime.
 	lifetime time.Duration
 	broken   bool
+	failure  string
 	starts   map[*skerryv1.Pilot]time.Time
 
 	now, surplusSince  time.Time
@@ -55,7 +56,7 @@ func (w *world) advance(load int) {
 	for _, p := range slices.Clone(w.pool.Pilots) {
 		switch due := p.State == skerryv1.PilotPending && !w.now.Before(w.starts[p]); {
 		case due && w.broken:
-			w.end(p, reasonStartFailed)
+			w.end(p, w.failure)
 		case due:
 			p.State, p.Expires = skerryv1.PilotUp, timestamppb.New(w.now.Add(w.lifetime))
 		case p.Expires != nil && !w.now.Before(p.Expires.AsTime()):
@@ -133,7 +134,7 @@ func TestScalerDoesNotOscillate(t *testing.T) {
 
 func TestScalerBacksOffAndRecovers(t *testing.T) {
 	forSeeds(t, func(t *testing.T, w *world) {
-		w.broken = true
+		w.broken, w.failure = true, batch.SchedulerDown
 		w.run(int(time.Hour/tick), 10)
 		if retries := w.submitted - w.size(10); retries < 5 || retries > int(time.Hour/maxBackoff)+4 {
 			t.Errorf("%d retries in an hour", retries)

@@ -36,7 +36,11 @@ type Site interface {
 }
 
 // Pilot is one that the coordinator has recorded.
-type Pilot struct{ Name, JoinToken string }
+type Pilot struct {
+	Name, JoinToken string
+	// Avoid has the Job.Node of recent failed starts, in a job's first pilot. A scheduler may prefer other nodes.
+	Avoid []string
+}
 
 // Phase is what a job's state means for its pilots.
 type Phase int

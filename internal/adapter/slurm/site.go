@@ -38,7 +38,7 @@ func (s *site) Submit(ctx context.Context, pool string, pilots []provision.Pilot
 		return "", err
 	}
 	dir := s.cfg.files(pool)
-	id, err := s.commands.Submit(ctx, dir.path(pilots[0].Name, scriptFile))
+	id, err := s.sbatch(ctx, pool, pilots[0])
 	failure, known := errors.AsType[*batch.Error](err)
 	if err != nil && !(known && failure.Uncertain) {
 		for _, pilot := range pilots {
@@ -46,6 +46,30 @@ func (s *site) Submit(ctx context.Context, pool string, pilots []provision.Pilot
 		}
 	}
 	return id, err
+}
+
+// avoider is implemented by Commands that can keep a job off some nodes.
+type avoider interface {
+	SubmitAvoiding(ctx context.Context, script, nodes string) (string, error)
+}
+
+var _ avoider = slurm.Client{}
+
+// sbatch avoids nodes on which pilots failed. Such a node is idle, so Slurm would choose it again.
+func (s *site) sbatch(ctx context.Context, pool string, first provision.Pilot) (string, error) {
+	script := s.cfg.files(pool).path(first.Name, scriptFile)
+	commands, ok := s.commands.(avoider)
+	if !ok || len(first.Avoid) == 0 {
+		return s.commands.Submit(ctx, script)
+	}
+	nodes := strings.Join(first.Avoid, ",")
+	for _, option := range s.cfg.Pools[pool].SbatchOptions {
+		name, own, _ := strings.Cut(option, "=")
+		if strings.HasPrefix(name, "--exclud") { // the command line overrides it
+			nodes += "," + own
+		}
+	}
+	return commands.SubmitAvoiding(ctx, script, nodes)
 }
 
 // write creates the files of a job's pilots, and returns its script.

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"skerry.internal/client"
@@ -15,23 +16,29 @@ import (
 const tellAfter = time.Second
 
 // tellQueued shows on a terminal what an execution waits for, whenever that changes.
+// Without a terminal, it shows only that pilots fail to start, because waiting rarely cures that.
 // The caller must call stop.
 func tellQueued(ctx context.Context, a *app, c *client.Client, e *skerryv1.Execution) (stop func()) {
-	if a.json || !isTerminal(a.stderr) || skerryv1.Terminal(e.State) {
+	terminal := isTerminal(a.stderr)
+	if a.json || skerryv1.Terminal(e.State) || !terminal && e.State != skerryv1.StateQueued {
 		return func() {}
+	}
+	interval, lineEnd := tellAfter, "\r\n"
+	if !terminal { // a script may have many commands waiting
+		interval, lineEnd = 5*tellAfter, "\n"
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for shown := ""; pause.For(ctx, tellAfter); {
+		for shown := ""; pause.For(ctx, interval); {
 			now, err := refresh(ctx, c, e, time.Now())
 			if err != nil || now.GetState() != skerryv1.StateQueued {
 				return // the caller reports failures
 			}
-			if reason := awaited(now); reason != shown {
+			if reason := awaited(now); reason != shown && (terminal || strings.Contains(reason, ": START_FAILED: ")) {
 				shown = reason
-				_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s waits for %s\r\n", e.Id, reason)
+				_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s waits for %s%s", e.Id, reason, lineEnd)
 			}
 		}
 	}()
