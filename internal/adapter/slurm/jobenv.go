@@ -24,7 +24,7 @@ func programDirs() (dirs []string) {
 }
 
 // dropDefaultPath removes the PATH that bash uses if it inherits none, which can have the current directory.
-const dropDefaultPath = "[[ $(declare -p PATH) == 'declare -x'* ]] || PATH=\n"
+const dropDefaultPath = "[[ $(declare -p PATH) == 'declare -x'* ]] || unset PATH\n"
 
 // loginVariables supplies what is missing if Slurm could not get the variables of a login.
 const loginVariables = `[ -n "$HOME" ] || { unset HOME; export HOME=~; }
