@@ -14,7 +14,7 @@ const (
 	tcshProfile = "module() { echo \"$1\" >>~/loaded.$SLURMD_NODENAME; }\nexec tcsh -l\n"
 	twoLines    = " --pool-key 'setup=|\n  module a!\n  module b'"
 	withGangs   = " --max-jobs 2 --pool-key max_nodes=2 --runner-key network.policies.fabric.host=true "
-	gang        = "skerry sh --nodes 2 --network fabric true"
+	gang        = "skerry sh --wait 1h --nodes 2 --network fabric true"
 )
 
 func TestUpWithAProfileThatStartsTcsh(t *testing.T) {
@@ -24,11 +24,11 @@ func TestUpWithAProfileThatStartsTcsh(t *testing.T) {
 	h.write(h.home+"/.bash_profile", tcshProfile)
 	for _, setup := range []string{"", twoLines} {
 		h.run(h.upLine() + withGangs + "--pool-key 'scratch=$HOME/$USER' --advertise " + c.address + setup)
-		h.want("skerry sh 'echo ran'", "ran")
+		h.want("skerry sh --wait 1h 'echo ran'", "ran")
 		h.run("skerry down; rm -f loaded.*; skerry up; " + gang + "; skerry down")
 	}
 	h.want("cat loaded.node[12]", "a!\nb\na!\nb")
-	h.want("salloc --quiet --time=20 skerry up --slurm -- skerry sh 'echo ran'", "ran")
+	h.want("salloc --quiet --time=20 skerry up --slurm -- skerry sh --wait 1h 'echo ran'", "ran")
 }
 
 // It is not parallel, because it rewrites the list of users.
@@ -41,7 +41,7 @@ func TestUpOverSSHToTcsh(t *testing.T) {
 	laptop.contains("ssh login 'echo $version'", "tcsh")
 	login.write(login.home+"/.bash_profile", "export SLURM_CONF="+login.dir+"/slurm.conf\n"+tcshProfile)
 	laptop.run(login.upLine() + "--ssh login" + twoLines)
-	laptop.want("skerry sh 'echo ran'; skerry down >&2", "ran")
+	laptop.want("skerry sh --wait 1h 'echo ran'; skerry down >&2", "ran")
 	login.want("cat loaded.node1", "a!\nb")
 }
 
@@ -60,7 +60,7 @@ func TestUpOnALoginNodeWhoseNameIsUnreachable(t *testing.T) {
 
 	// An address that the user chose has no alternatives.
 	onLogin("skerry up --advertise " + outer)
-	h.start("client", h.command("exec skerry sh 'echo ran' >out 2>&1"))
+	h.start("client", h.command("exec skerry sh --wait 1h 'echo ran' >out 2>&1"))
 	h.await("grep 'START_FAILED.*--advertise.*network is unreachable' out")
 	onLogin("skerry up --advertise " + c.address)
 	h.await("grep -x ran out")
@@ -75,7 +75,7 @@ func TestUpAcceptsWhatSbatchAccepts(t *testing.T) {
 	h := c.withUp()
 	up := h.upLine() + "--gres npu:2 "
 	h.contains(up, "--partition main --gres npu:2 --cpus 14 --mem 42GiB --time 4h")
-	h.want("skerry sh --npu 2 'echo ran'; skerry down >&2", "ran")
+	h.want("skerry sh --wait 1h --npu 2 'echo ran'; skerry down >&2", "ran")
 	h.contains(up+"--pool lean --partition lean | grep 'pool lean'", "--cpus 14 --mem 12GiB")
 
 	h.root("scontrol update partition=main state=inactive; scontrol update node=node1 state=drain reason=maintenance")
@@ -92,8 +92,8 @@ func TestAPilotAvoidsANoexecScratch(t *testing.T) {
 	h.root("mkdir hardened; mount -t tmpfs -o noexec none hardened")
 	t.Cleanup(func() { h.root("umount --lazy hardened") })
 	h.run("skerry up --slurm --pool-key 'setup=export TMPDIR=$HOME/scratch SLURM_TMPDIR=" + h.dir + "/hardened'")
-	h.want("skerry sh 'echo echo ran >script; chmod +x script; ./script'; skerry down >&2", "ran")
-	h.run("skerry up --pool-key scratch=" + h.dir + "/hardened; skerry sh true; skerry down")
+	h.want("skerry sh --wait 1h 'echo echo ran >script; chmod +x script; ./script'; skerry down >&2", "ran")
+	h.run("skerry up --pool-key scratch=" + h.dir + "/hardened; skerry sh --wait 1h true; skerry down")
 	h.contains("cat "+upDir+"/pools.state/*/*.log", "scratch is mounted noexec")
 }
 

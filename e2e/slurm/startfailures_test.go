@@ -8,7 +8,7 @@ func TestUpEndsThePauseAfterFailedStarts(t *testing.T) {
 	t.Parallel()
 	h := newCluster(t, "").withUp()
 	h.run(h.upLine() + "--pool-key 'setup=cat ~/driver'; echo 'interval: 300ms' >>" + upDir + "/pools.yaml; skerry up")
-	h.start("client", h.command("exec skerry sh 'echo ran' >out 2>&1"))
+	h.start("client", h.command("exec skerry sh --wait 1h 'echo ran' >out 2>&1"))
 	h.await("grep 'driver: No such file.*3 attempts.*run skerry up' out")
 	h.want("squeue --noheader --states=all | wc -l", "3")
 	h.run("touch driver; skerry up")
