@@ -3,6 +3,7 @@ package runnerd
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -19,6 +20,10 @@ func (c Config) warnings() []string {
 	warn := func(format string, args ...any) { out = append(out, fmt.Sprintf(format, args...)) }
 	if err := unix.Access(nearest(c.DataDir), unix.W_OK); err != nil {
 		warn("data_dir: this user cannot write to %s (%v), so the daemon would not start; choose another directory", nearest(c.DataDir), err)
+	}
+	if dir := noexecIn(c.DataDir); dir != "" && !c.StorageOnly {
+		warn("data_dir: %s is mounted noexec, so programs in workspaces, environments and images cannot run; "+
+			"mount it with exec, or choose another data_dir (for a pilot, another scratch directory)", dir)
 	}
 	if c.Sandbox.shows(c.DataDir) {
 		warn("sandbox.read_only: contains data_dir, so only file permissions hide other agents' data; list narrower directories")
@@ -61,4 +66,20 @@ func (c Config) warnings() []string {
 	}
 	slices.Sort(out)
 	return out
+}
+
+// noexecIn returns dataDir or one of its entries if that is on a noexec mount, or else "".
+func noexecIn(dataDir string) string {
+	paths := []string{nearest(dataDir)}
+	entries, _ := os.ReadDir(dataDir) // it need not exist
+	for _, entry := range entries {
+		paths = append(paths, filepath.Join(dataDir, entry.Name()))
+	}
+	for _, path := range paths {
+		var fs unix.Statfs_t
+		if unix.Statfs(path, &fs) == nil && fs.Flags&unix.ST_NOEXEC != 0 {
+			return path
+		}
+	}
+	return ""
 }

@@ -16,7 +16,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-const fixDevices = "drain the runner, or get a node from Slurm, and run runnerd doctor --npu there"
+const fixDevices = "drain the runner, or get a node from the pool's scheduler, and run runnerd doctor --npu there"
 
 // lease is how many devices one command gets.
 func (t *trial) lease() uint32 {

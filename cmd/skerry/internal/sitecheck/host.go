@@ -22,7 +22,7 @@ func (t *trial) command(ctx context.Context) (_ string, err error) {
 		peers := t.site.peers("")
 		i := slices.IndexFunc(peers, (*skerryv1.Runner).GetStorageOnly)
 		if i < 0 {
-			return "", Failed.because("start a runnerd with storage_only; see skerry runner list", "a pool needs a storage runner, and none is available")
+			return "", t.site.noStorage()
 		}
 		t.home = peers[i].Name
 	}
@@ -46,7 +46,39 @@ func (t *trial) command(ctx context.Context) (_ string, err error) {
 	if err == nil && string(data) != t.name {
 		err = Failed.because("check the disk of the runner's data_dir", "a committed file has %.100q instead of %q", data, t.name)
 	}
-	return "a command on " + e.Runner + " read a file and committed another", err
+	if err != nil {
+		return "", err
+	}
+	return "a command on " + e.Runner + " read a file and committed another", t.ownProgram(ctx)
+}
+
+// noStorage says why no storage runner accepts a new workspace.
+func (s site) noStorage() error {
+	for _, r := range s.runners {
+		if r.StorageOnly && r.LaunchProblem != "" {
+			return Failed.because("check the disk of its data_dir; see skerry status", "storage runner %s takes no work: %s", r.Name, r.LaunchProblem)
+		}
+	}
+	return Failed.because("start a runnerd with storage_only; see skerry runner list", "a pool needs a storage runner, and none is available")
+}
+
+// runOwnProgram prints the workspace's mount options if a script there cannot run.
+const runOwnProgram = `echo '#!/bin/bash' >program; chmod +x program; ./program && exit
+while read -r _ _ _ _ point options _; do [ "$point" != "$PWD" ] || echo ",$options,"; done </proc/self/mountinfo; exit 1`
+
+func (t *trial) ownProgram(ctx context.Context) error {
+	e, err := t.try(ctx, runOwnProgram, nil)
+	if err != nil {
+		return err
+	}
+	if !strings.Contains(stdout(e), ",noexec,") {
+		return succeeded(e)
+	}
+	dir := "the runner's data_dir"
+	if t.target.pool != nil {
+		dir = "the pool's scratch directory"
+	}
+	return Failed.because("choose a directory on another file system, or mount this one with exec", "%s is mounted noexec, so a script in the workspace cannot run on %s", dir, e.Runner)
 }
 
 func (t *trial) learnHost(ctx context.Context, name string) error {

@@ -95,7 +95,7 @@ func (s site) targets(named []string, all bool) (targets []target, _ error) {
 	}
 	for _, name := range named {
 		if !slices.ContainsFunc(targets, func(t target) bool { return t.name == name }) {
-			return nil, fmt.Errorf("%q is neither a pool nor a permanent runner that executes; see skerry runner list and skerry slurm status", name)
+			return nil, fmt.Errorf("%q is neither a pool nor a permanent runner that executes; see skerry runner list and skerry pool status", name)
 		}
 	}
 	if len(targets) == 0 {

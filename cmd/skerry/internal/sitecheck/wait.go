@@ -56,9 +56,9 @@ func broken(pool *skerryv1.Pool) error {
 	switch {
 	case slices.ContainsFunc(pool.Pilots, func(p *skerryv1.Pilot) bool { return p.State == skerryv1.PilotUp }):
 	case pool.Problem != nil && pool.Problem.Reason != slurm.QueueFull:
-		return Failed.because("correct the pool's configuration; see skerry slurm status", "the pool gets no pilot: %s: %s", pool.Problem.Reason, pool.Problem.Message)
+		return Failed.because("correct the pool's configuration; see skerry pool status", "the pool gets no pilot: %s: %s", pool.Problem.Reason, pool.Problem.Message)
 	case len(pool.Pilots) == 0 && time.Since(pool.ProvisionerSeen.AsTime()) > provisionerGone:
-		return Failed.because("start it with skerry up or skerry slurm run", "the pool's provisioner is not running")
+		return Failed.because("start it and read its log; for a personal cluster, run skerry up", "the pool's provisioner is not running")
 	}
 	return nil
 }
