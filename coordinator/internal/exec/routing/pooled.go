@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/fleet/fit"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -50,10 +51,20 @@ func (c *Router) createPooled(ctx context.Context, id auth.Identity, runner stri
 	}
 	if !view.Runner(runner).GetStorageOnly() {
 		if runner = c.Placer.ChooseStorage(id.Subject, id.Runners); runner == "" {
-			return nil, problem.New(connect.CodeUnavailable, problem.NoRunner, "start a runnerd with storage_only that the token allows", "pools need a storage runner, and none is up").Retry()
+			return nil, noStorage(c.Placer.RunnersFor(view, id.Subject), id.Runners)
 		}
 	}
 	return c.createWorkspace(ctx, id.Subject, runner)
+}
+
+// noStorage says why no storage runner in a token's scope takes a new workspace.
+func noStorage(runners []fit.Runner, scope []string) error {
+	runners = slices.DeleteFunc(runners, func(r fit.Runner) bool { return !r.Storage || !r.Up || !state.AllowsRunner(scope, r.Name) })
+	rejected := fit.Workspace.Without(fit.Occupied, fit.Storage).Place(runners, fit.Request{}).Rejected
+	if len(rejected) == 0 {
+		return problem.New(connect.CodeUnavailable, problem.NoRunner, "start a runnerd with storage_only that the token allows", "pools need a storage runner, and none is up").Retry()
+	}
+	return problem.New(connect.CodeUnavailable, problem.NoRunner, "repeat the call when that is fixed", "no storage runner takes a new workspace: %s", reject(rejected)).Retry()
 }
 
 // ChooseStorage returns the storage runner that placement prefers, or "".

@@ -157,7 +157,7 @@ func (o *observation) take(view state.Reader, provisioner string, req *skerryv1.
 	short := func(text string) string { return input.Clip(text, input.MaxLabelText) }
 	for _, p := range slices.Concat(view.PilotsOf(name), view.Pool(name).GetEnded()) {
 		if j := cmp.Or(req.GetJobs()[p.GetName()], o.jobs[p.GetName()]); j != nil {
-			jobs[p.GetName()] = &skerryv1.PilotJob{Id: short(j.GetId()), State: short(j.GetState()), Reason: short(j.GetReason()), Node: short(j.GetNode())}
+			jobs[p.GetName()] = &skerryv1.PilotJob{Id: short(j.GetId()), State: short(j.GetState()), Reason: input.Clip(j.GetReason(), input.MaxDetail), Node: short(j.GetNode())}
 		}
 	}
 	o.jobs, o.queued = jobs, map[string]bool{}
