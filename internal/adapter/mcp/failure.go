@@ -12,6 +12,7 @@ import (
 	"connectrpc.com/connect"
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"skerry.internal/internal/base/rendezvous"
 	"skerry.internal/proto/problem"
 )
 
@@ -87,6 +88,10 @@ func errorText(err error) string {
 func transport(err error) failed {
 	code := connect.CodeOf(err)
 	f := failed{Reason: strings.ToUpper(code.String()), Message: clipText(errorText(err), 500)}
+	if rendezvous.IsRefusal(err) {
+		f.Remedy = "ask the user to log in again, then repeat the call"
+		return f
+	}
 	switch code {
 	case connect.CodeUnavailable:
 		f.Retryable = true

@@ -4,6 +4,9 @@
 //
 // From another machine, each connection is an ssh session that runs DialCommand. That needs no
 // local port and no TCP forwarding, and works on any login node. TLS stays end to end.
+//
+// Sites ban an address after a few refused logins. A refusal is therefore recorded in a file,
+// which keeps all of the user's processes from logging in until the user has done so.
 package rendezvous
 
 import (
@@ -43,14 +46,19 @@ type Place struct {
 }
 
 // Error is a failure to connect. Its text has a remedy.
-type Error struct{ text string }
+type Error struct {
+	text    string
+	refused bool
+}
 
 // Error implements error.
 func (e *Error) Error() string { return e.text }
 
 func failure(format string, args ...any) error {
-	return &net.OpError{Op: "dial", Net: "tcp", Err: &Error{fmt.Sprintf(format, args...)}}
+	return dialError(&Error{text: fmt.Sprintf(format, args...)})
 }
+
+func dialError(err error) error { return &net.OpError{Op: "dial", Net: "tcp", Err: err} }
 
 // Dialer returns a function for http.Transport.DialContext. It ignores the address.
 func (p Place) Dialer() func(ctx context.Context, network, address string) (net.Conn, error) {

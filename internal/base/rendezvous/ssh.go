@@ -1,22 +1,14 @@
 package rendezvous
 
 import (
-	"bufio"
-	"bytes"
-	"cmp"
 	"context"
-	"io"
-	"net"
 	"os"
 	"os/exec"
-	"path"
 	"path/filepath"
 	"runtime"
 	"strings"
-	"sync"
 	"time"
 
-	"skerry.internal/internal/base/detach"
 	"skerry.internal/internal/base/shellword"
 )
 
@@ -26,110 +18,116 @@ const Marker = "--- skerry ---"
 // SSHFailed is the exit code of an ssh that could not connect.
 const SSHFailed = 255
 
-// SSH returns a command that runs argv on host through the system's ssh. In batch mode it asks for no password.
-func SSH(ctx context.Context, host string, batch bool, argv ...string) *exec.Cmd {
-	args := []string{"-T", "-x", "-o", "ClearAllForwardings=yes"}
-	if batch {
-		args = append(args, "-o", "BatchMode=yes")
-	}
+// SSH runs commands on a host through the system's ssh.
+type SSH struct {
+	host string
+	args []string
+	// socket is that of the shared login, or empty if logins are not shared.
+	socket string
+}
+
+// NewSSH reads the user's configuration for host. In batch mode, ssh asks for no password.
+func NewSSH(ctx context.Context, host string, batch bool) SSH {
 	settings, _ := exec.CommandContext(ctx, "ssh", "-G", "--", host).Output() // the real call reports errors
-	for _, option := range missingOptions(string(settings)) {
-		args = append(args, "-o", option)
+	s := SSH{host: host, args: []string{"-T", "-x", "-o", "ClearAllForwardings=yes"}, socket: setting(string(settings), "controlpath")}
+	options := missingOptions(string(settings))
+	if batch {
+		options = append(options, "BatchMode=yes")
 	}
-	cmd := exec.CommandContext(ctx, "ssh", append(args, "--", host, shellword.ForLogin(argv...))...)
+	if dir := socketDir(); s.socket == "" && dir != "" {
+		var more []string
+		more, s.socket = sharing(ctx, host, dir)
+		options = append(options, more...)
+	}
+	for _, option := range options {
+		s.args = append(s.args, "-o", option)
+	}
+	return s
+}
+
+// WithoutLogin returns an SSH that can use the shared login, but cannot connect to the host.
+func (s SSH) WithoutLogin() SSH {
+	s.args = append([]string{"-o", "ProxyCommand=false", "-o", "ControlMaster=no"}, s.args...)
+	if s.socket != "" { // its name can depend on the ProxyJump that ProxyCommand replaces
+		s.args = append(s.args, "-S", s.socket)
+	}
+	return s
+}
+
+// Command returns a command that runs argv on the host.
+func (s SSH) Command(ctx context.Context, argv ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, "ssh", s.args...)
+	cmd.Args = append(cmd.Args, "--", s.host, shellword.ForLogin(argv...))
 	cmd.WaitDelay = time.Second // a shared connection can inherit the pipes
 	return cmd
 }
 
-// missingOptions completes the user's configuration, as ssh -G prints it, without overriding a choice.
+// setting returns a value from the output of ssh -G, or "".
+func setting(settings, key string) string {
+	_, rest, _ := strings.Cut("\n"+settings, "\n"+key+" ")
+	value, _, _ := strings.Cut(rest, "\n")
+	return strings.TrimSpace(value)
+}
+
+// missingOptions completes the user's configuration, as ssh -G prints it.
 func missingOptions(settings string) (options []string) {
-	has := func(prefix string) bool { return strings.Contains("\n"+settings, "\n"+prefix) }
-	if has("remotecommand ") {
+	if setting(settings, "remotecommand") != "" {
 		options = append(options, "RemoteCommand=none")
 	}
-	if has("serveraliveinterval 0") {
+	if setting(settings, "serveraliveinterval") == "0" {
 		options = append(options, "ServerAliveInterval=10")
 	}
-	if has("connecttimeout none") {
+	if setting(settings, "connecttimeout") == "none" {
 		options = append(options, "ConnectTimeout=20")
 	}
-	// One login then serves all commands. A socket's path has 104 bytes, of which ssh adds 57.
-	home, _ := os.UserHomeDir()
-	dir := filepath.Join(home, ".ssh")
-	if _, err := os.Stat(dir); err == nil && !has("controlpath ") && runtime.GOOS != "windows" && len(dir) <= 40 && shellword.Quote(dir) == dir {
-		options = append(options, "ControlMaster=auto", "ControlPersist=1h", "ControlPath="+dir+"/sk-%C")
+	switch setting(settings, "loglevel") {
+	case "QUIET", "SILENT", "FATAL": // only the message distinguishes a refusal from a network failure
+		options = append(options, "LogLevel=ERROR")
 	}
 	return options
 }
 
-const (
-	// retryPause keeps a client that repeats its calls from flooding the host with logins.
-	retryPause = 2 * time.Second
-	loginLimit = time.Minute
-)
-
-// runOwn runs a cluster's program. After a purge of scratch space, another user may have its path.
-const runOwn = `p=$1; ` + IsOwnProgram + ` && exec "$@"; echo "skerry: $p is missing or belongs to another user; run: skerry up" >&2; exit 1`
-
-// tunnel starts one ssh at a time.
-type tunnel struct {
-	Place
-	mu     sync.Mutex
-	failed time.Time
-	err    error
+// socketDir returns the user's .ssh directory if it can hold a socket, whose path has 104 bytes, of which ssh adds 57.
+func socketDir() string {
+	home, _ := os.UserHomeDir() // Stat fails without it
+	dir := filepath.Join(home, ".ssh")
+	if _, err := os.Stat(dir); err != nil || runtime.GOOS == "windows" || len(dir) > 40 || shellword.Quote(dir) != dir {
+		return ""
+	}
+	return dir
 }
 
-func (t *tunnel) dial(ctx context.Context) (conn net.Conn, _ error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if time.Since(t.failed) < retryPause {
-		return nil, t.err
-	}
-	if conn, t.err = t.open(ctx); t.err != nil && ctx.Err() == nil {
-		t.failed = time.Now()
-	}
-	return conn, t.err
-}
-
-func (t *tunnel) open(ctx context.Context) (net.Conn, error) {
-	life, kill := context.WithCancel(context.WithoutCancel(ctx))
-	login, cancel := context.WithTimeout(ctx, loginLimit)
-	defer cancel()
-	defer context.AfterFunc(login, kill)()
-	cmd := SSH(life, t.Host, true, "sh", "-c", runOwn, "sh", path.Join(t.Dir, Program), DialCommand, t.Dir)
-	var stderr bytes.Buffer
-	pipe, output := io.Pipe()
-	// After Ctrl-C, the client still needs its connection to clean up.
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = output, &stderr, detach.Session()
-	in, err := cmd.StdinPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		kill()
-		return nil, failure("%v; install OpenSSH's client", err)
-	}
-	go func() { _ = cmd.Wait(); kill(); _ = output.Close() }()
-	out := bufio.NewReader(pipe)
-	for line := ""; !strings.HasSuffix(line, Marker+"\n"); {
-		if line, err = out.ReadString('\n'); err != nil {
-			return nil, t.refusal(stderr.String())
+// sharing returns the options that let one login serve all commands, unless the user has turned that off.
+// ssh -G prints "ControlPath none" like an unset value. So ssh gets a file in which the
+// defaults follow the user's configuration, and reports which of them apply.
+func sharing(ctx context.Context, host, dir string) (options []string, socket string) {
+	options = []string{"ControlMaster=auto", "ControlPath=" + dir + "/sk-%C", "ControlPersist=1h"}
+	for _, condition := range []string{"final all", "all"} { // "final" needs OpenSSH 8.0
+		settings, err := evaluate(ctx, host, "Include "+dir+"/config /etc/ssh/ssh_config\nMatch "+condition+"\n"+strings.Join(options, "\n")+"\n")
+		if err != nil {
+			continue
 		}
+		socket = setting(settings, "controlpath")
+		persist := setting(settings, "controlpersist")
+		if socket == "" || persist == "no" || setting(settings, "controlmaster") == "false" {
+			return nil, ""
+		}
+		return append(options[:2], "ControlPersist="+persist), socket
 	}
-	near, far := net.Pipe() // unlike the process's pipes, it has deadlines everywhere
-	go func() { _, _ = io.Copy(in, far); _ = in.Close(); kill() }()
-	go func() { _, _ = io.Copy(far, out); _, _ = far.Close(), pipe.Close() }()
-	return near, nil
+	return nil, "" // the user's choice is unknown
 }
 
-func (t *tunnel) refusal(stderr string) error {
-	stderr = strings.TrimSpace(stderr)
-	last := stderr[strings.LastIndexByte(stderr, '\n')+1:]
-	if text, ours := strings.CutPrefix(last, "skerry: "); ours {
-		return failure("on %s, %s", t.Host, text)
+// evaluate returns the settings that a configuration gives to host.
+func evaluate(ctx context.Context, host, config string) (string, error) {
+	file, err := os.CreateTemp("", "skerry-ssh-") // ssh reads it twice, so it cannot be a pipe
+	if err != nil {
+		return "", err
 	}
-	if strings.Contains(stderr, "Session open refused") {
-		return failure("your login on %s has reached the server's MaxSessions; end other skerry commands or ssh sessions", t.Host)
+	defer os.Remove(file.Name())
+	defer file.Close()
+	if _, err := file.WriteString(config); err != nil {
+		return "", err
 	}
-	return failure("ssh to %s failed (%s); log in again with: skerry up", t.Host, cmp.Or(last, "no response"))
+	settings, err := exec.CommandContext(ctx, "ssh", "-G", "-F", file.Name(), "--", host).Output()
+	return string(settings), err
 }

@@ -17,8 +17,10 @@ import (
 	"github.com/spf13/pflag"
 
 	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/adapter/docker/buildx"
 	"skerry.internal/internal/api/origin"
+	"skerry.internal/internal/base/rendezvous"
 	"skerry.internal/internal/format/cliflag"
 	"skerry.internal/internal/telemetry/traceparent"
 )
@@ -73,6 +75,7 @@ func (p Program) Run(ctx context.Context, args []string, stdin *os.File, stdout,
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	ctx = traceparent.With(origin.With(ctx, origin.Origin{Via: origin.CLI}), os.Getenv("TRACEPARENT"))
+	ctx = rendezvous.WithNotice(ctx, func(err error) { fmt.Fprintf(stderr, "skerry: %s\n", display.OneLine(err.Error())) })
 	cmd, err := cliflag.Adapt(root).ExecuteContextC(ctx)
 	if err == nil {
 		return 0

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"golang.org/x/term"
 
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/cmd/skerry/internal/personal"
@@ -96,7 +97,7 @@ func atSite[T any](cmd *cobra.Command, a *app, f *placeFlags, dir string, work f
 }
 
 func (a *app) overSSH(cmd *cobra.Command, f *placeFlags, p rendezvous.Place, result any) error {
-	host := remote.Host{Name: p.Host, Stderr: a.stderr}
+	host := remote.Host{Name: p.Host, Stderr: a.stderr, Unattended: cmd.Name() == "status" && !term.IsTerminal(int(a.stdin.Fd()))}
 	site, err := host.Inspect(cmd.Context(), p.Dir)
 	if err != nil {
 		return err

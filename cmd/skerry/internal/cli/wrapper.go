@@ -60,6 +60,8 @@ func (w *wrapper) wrap(ctx context.Context, a *app, args []string) error {
 	}
 	defer api.Close()
 	ctx = instanceio.WithPatience(ctx, cleanUpPatience)
+	reachable, stopWatching := untilAbandoned(ctx, api)
+	defer stopWatching()
 	child := w.command(a, args)
 	var result error
 	if child.Err == nil { // a misspelt command needs no pilot
@@ -71,12 +73,18 @@ func (w *wrapper) wrap(ctx context.Context, a *app, args []string) error {
 		signal.Notify(signals, syscall.SIGHUP)
 	}
 	defer signal.Stop(signals)
+	// The cleanup closes the listener, so that a terminated command does not wait for the cluster either.
+	cleaned := make(chan error, 1)
+	keepServing := context.AfterFunc(reachable, func() { cleaned <- w.cleanUp(reachable) })
 	if result == nil {
 		result = a.superviseChild(child, signals)
 	}
-	ctx, stop := signal.NotifyContext(context.WithoutCancel(ctx), os.Interrupt)
+	ctx, stop := signal.NotifyContext(reachable, os.Interrupt)
 	defer stop()
-	result = w.finish(ctx, a, result)
+	if keepServing() {
+		cleaned <- w.cleanUp(ctx)
+	}
+	result = w.finish(a, result, <-cleaned)
 	if child.Process != nil && !w.summarize(ctx, a, api) && w.failOnFault && result == nil {
 		return &exitError{code: exitClusterFault}
 	}
@@ -119,9 +127,8 @@ func (w *wrapper) awaitPilot(ctx context.Context, a *app, api *client.Client) er
 	return cmp.Or(ctx.Err(), err)
 }
 
-// finish cleans up after the command, and returns the wrapper's result.
-func (w *wrapper) finish(ctx context.Context, a *app, result error) error {
-	err := w.cleanUp(ctx)
+// finish reports the cleanup's error, and returns the wrapper's result.
+func (w *wrapper) finish(a *app, result, err error) error {
 	w.unreported = errors.Is(err, instanceio.ErrUnreported)
 	switch {
 	case errors.Is(err, docker.ErrKept) && result == nil:
@@ -129,7 +136,7 @@ func (w *wrapper) finish(ctx context.Context, a *app, result error) error {
 	case errors.Is(err, docker.ErrKept), w.unreported:
 		fmt.Fprintf(a.stderr, "skerry: %s\n", err)
 	case err != nil:
-		fmt.Fprintf(a.stderr, "skerry: some %s stay until their lease ends: %s\n", w.noun, display.OneLine(display.Message(err)))
+		fmt.Fprintf(a.stderr, "skerry: some %s stay until their lease ends: %s\n", w.noun, cleanUpFailure(err))
 	}
 	return result
 }

@@ -41,7 +41,7 @@ func (w *wrapper) summarize(ctx context.Context, a *app, api *client.Client) (cl
 		fmt.Fprintf(a.stderr, "skerry: the coordinator is too old to list the %s that the cluster has hit\n", w.noun)
 		return false
 	case err != nil:
-		fmt.Fprintf(a.stderr, "skerry: cannot list the %s that the cluster has hit: %s\nskerry: to try again: %s\n", w.noun, display.OneLine(display.Message(err)), later)
+		fmt.Fprintf(a.stderr, "skerry: cannot list the %s that the cluster has hit: %s\nskerry: to try again: %s\n", w.noun, cleanUpFailure(err), later)
 		return false
 	case res.Total > 0:
 		fmt.Fprintf(a.stderr, "skerry: %s\n", faultCount(res, w.singular, w.noun))

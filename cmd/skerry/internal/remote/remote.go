@@ -28,20 +28,41 @@ var ErrReported = errors.New("the remote command failed")
 type Host struct {
 	Name string
 	// Batch forbids questions for a password.
-	Batch  bool
-	Stderr io.Writer
+	Batch bool
+	// Unattended forbids a new login after a refused one, because a script may repeat the command.
+	Unattended bool
+	Stderr     io.Writer
 }
 
 // run returns the output after rendezvous.Marker.
 func (h Host) run(ctx context.Context, stdin io.Reader, argv ...string) (string, error) {
-	cmd := rendezvous.SSH(ctx, h.Name, h.Batch, argv...)
-	cmd.Stdin, cmd.Stderr = stdin, h.Stderr
+	ssh := rendezvous.NewSSH(ctx, h.Name, h.Batch)
+	refusal := ssh.Refusal()
+	barred := h.Unattended && refusal != nil
+	if barred {
+		ssh = ssh.WithoutLogin()
+	}
+	var stderr strings.Builder
+	cmd := ssh.Command(ctx, argv...)
+	cmd.Stdin, cmd.Stderr = stdin, io.MultiWriter(&stderr, h.Stderr)
+	if barred { // ssh would report a connection that it has not made
+		cmd.Stderr = &stderr
+	}
 	out, err := cmd.Output()
+	if barred && cmd.ProcessState.ExitCode() != rendezvous.SSHFailed {
+		_, _ = io.WriteString(h.Stderr, stderr.String())
+	}
 	_, own, found := strings.Cut(string(out), rendezvous.Marker+"\n")
+	if found && !barred {
+		ssh.NoteLogin()
+	}
 	switch code := cmd.ProcessState.ExitCode(); {
 	case cmd.ProcessState == nil:
 		return "", fmt.Errorf("%w: %w; install OpenSSH's client", ErrLogin, err)
+	case code == rendezvous.SSHFailed && barred:
+		return "", refusal
 	case code == rendezvous.SSHFailed:
+		_ = ssh.NoteFailure(stderr.String()) // ssh has printed it
 		return "", fmt.Errorf("%w; check that this works: ssh %s", ErrLogin, shellword.Quote(h.Name))
 	case code == skerryFailed:
 		return "", ErrReported
