@@ -118,7 +118,7 @@ func (p *logPrinter) follow(ctx context.Context) (*skerryv1.Execution, error) {
 	final, err := p.api.FollowLogs(ctx, &skerryv1.FollowExecutionLogsRequest{ExecutionId: p.id, Cursor: p.cursor, Stream: p.stream},
 		func(page *skerryv1.FollowExecutionLogsResponse) error {
 			if page.GetProblem() != "" && !p.app.json {
-				_, _ = fmt.Fprintf(p.app.stderr, "skerry: execution %s: %s\n", p.id, display.OneLine(page.GetProblem()))
+				_, _ = fmt.Fprintf(p.app.stderr, "skerry: execution %s: %s\n", p.id, display.OneLine(page.GetProblem()+p.app.upRemedy(nil, page.GetProblem())))
 			}
 			return p.print(page)
 		})

@@ -6,14 +6,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
+	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/cmd/skerry/internal/personal"
 	"skerry.internal/cmd/skerry/internal/remote"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/wire"
 )
@@ -29,8 +31,15 @@ type statusReport struct {
 	Pools []json.RawMessage `json:"pools,omitempty"`
 	// Work is nil if the coordinator was not asked.
 	Work *workStatus `json:"work,omitempty"`
+	// Problems are sentences about runners, disk space, provisioners and jobs.
+	Problems []string `json:"problems,omitempty"`
 
-	pools []*skerryv1.Pool
+	pools   []*skerryv1.Pool
+	runners []*skerryv1.Runner
+	// now is the coordinator's time when it listed the pools.
+	now time.Time
+	// unreachable is set if the coordinator was asked, and did not respond.
+	unreachable bool
 }
 
 func statusCommand(a *app) *cobra.Command {
@@ -52,7 +61,7 @@ func (a *app) status(cmd *cobra.Command, f *placeFlags) (err error) {
 			if f.given() || cfg.Endpoint == "" {
 				a.config.ContextFile = c.AdminContext()
 			}
-			return c.Processes()
+			return personal.Inspect(cmd.Context(), c)
 		})
 		if err != nil {
 			return err
@@ -61,33 +70,60 @@ func (a *app) status(cmd *cobra.Command, f *placeFlags) (err error) {
 	if f.hops > 0 {
 		return remote.Respond(a.stdout, s.Processes)
 	}
-	stopped := slices.IndexFunc(s.Processes, func(p personal.Process) bool { return p.PID == 0 })
+	stopped := slices.IndexFunc(s.Processes, isHalted)
 	if f.ssh != "" && a.place(f) != a.savedPlace() {
 		fmt.Fprintln(a.stderr, "skerry: to see this cluster's work too, select it with skerry up and the same flags")
 	} else if stopped != 0 {
-		if err = a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error { return s.fetch(cmd.Context(), c) })(cmd, nil); err != nil && s.Processes == nil {
+		if err = a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error { return s.fetch(cmd.Context(), c) })(cmd, nil); err != nil && s.Processes == nil && s.pools == nil {
 			return err
 		}
 	}
 	if stopped >= 0 {
-		err = &exitError{code: exitNotRunning, err: fmt.Errorf("the %s process is not running; resume the cluster with: skerry up", s.Processes[stopped].Name)}
+		err = notRunning(s.Processes[stopped])
 	}
+	s.Problems = s.problems()
 	return cmp.Or(a.print(s, func() error { return a.printStatus(&s) }), err)
 }
 
-func (s *statusReport) fetch(ctx context.Context, c *client.Client) (err error) {
-	if s.Work, err = fetchWork(ctx, c); err != nil {
-		return err
+func notRunning(p personal.Process) error {
+	state := "not running"
+	if p.Suspended {
+		state = "suspended"
 	}
+	return &exitError{code: exitNotRunning, err: fmt.Errorf("the %s process is %s; resume the cluster with: skerry up", p.Name, state)}
+}
+
+// fetch asks for the work last, because that also depends on the runners.
+func (s *statusReport) fetch(ctx context.Context, c *client.Client) error {
 	own, err := c.Tokens.GetOwnToken(ctx, connect.NewRequest(&skerryv1.GetOwnTokenRequest{}))
-	if err != nil || own.Msg.GetToken().GetRole() != skerryv1.RoleAdmin {
+	if err != nil {
+		s.unreachable = problem.Of(err) == nil
 		return err
 	}
+	admin := own.Msg.GetToken().GetRole() == skerryv1.RoleAdmin
+	if admin {
+		if err := s.fetchPools(ctx, c); err != nil {
+			return err
+		}
+	}
+	runners, err := c.Runners.ListRunners(ctx, connect.NewRequest(&skerryv1.ListRunnersRequest{}))
+	if err != nil {
+		return err
+	}
+	s.runners = runners.Msg.Runners
+	s.Work, err = fetchWork(ctx, c, admin)
+	return err
+}
+
+func (s *statusReport) fetchPools(ctx context.Context, c *client.Client) error {
 	res, err := pools(c).ListPools(ctx, connect.NewRequest(&skerryv1.ListPoolsRequest{}))
 	if err != nil {
 		return err
 	}
-	s.pools = res.Msg.Pools
+	s.pools, s.now = res.Msg.Pools, time.Now()
+	if date, err := time.Parse(time.RFC1123, res.Header().Get("Date")); err == nil {
+		s.now = date
+	}
 	for _, pool := range s.pools {
 		text, err := wire.MarshalJSON(pool)
 		if err != nil {
@@ -99,15 +135,7 @@ func (s *statusReport) fetch(ctx context.Context, c *client.Client) (err error) 
 }
 
 func (a *app) printStatus(s *statusReport) error {
-	processes := [][]string{{"PROCESS", "STATE", "HOST", "PID", "LOG"}}
-	for _, p := range s.Processes {
-		row := []string{p.Name, "running", p.Host, fmt.Sprint(p.PID), p.Log}
-		if p.PID == 0 {
-			row = []string{p.Name, "stopped", "-", "-", p.Log}
-		}
-		processes = append(processes, row)
-	}
-	tables := [][][]string{processes, poolRows(s.pools), pilotRows(s.pools)}
+	tables := [][][]string{s.processRows(), poolRows(s.pools), pilotRows(s.datedPools()), s.queueRows()}
 	for i, rows := range slices.DeleteFunc(tables, func(rows [][]string) bool { return len(rows) == 1 }) {
 		if i > 0 {
 			_ = a.println()
@@ -116,13 +144,15 @@ func (a *app) printStatus(s *statusReport) error {
 			return err
 		}
 	}
-	for _, pool := range s.pools {
-		if s.Processes != nil && strings.Contains(pool.Problem.GetMessage(), "network.without_namespaces") {
-			_ = a.printf("\nThe nodes of pool %s forbid network namespaces. Run skerry up --without-net-namespaces with deny-sockets or host.\n", pool.Spec.GetName())
+	for i, line := range s.notes() {
+		if i == 0 {
+			_ = a.println()
 		}
+		_ = a.println(display.OneLine(line))
 	}
 	if s.Work == nil {
 		return nil
 	}
+	s.dateWaits()
 	return a.printWork(s.Work)
 }

@@ -44,18 +44,14 @@ type workItem struct {
 }
 
 // fetchWork returns a value for printWork, or for --json.
-func fetchWork(ctx context.Context, c *client.Client) (*workStatus, error) {
-	own, err := c.Tokens.GetOwnToken(ctx, connect.NewRequest(&skerryv1.GetOwnTokenRequest{}))
-	if err != nil {
-		return nil, err
-	}
+func fetchWork(ctx context.Context, c *client.Client, admin bool) (*workStatus, error) {
 	w := &workStatus{Running: []workItem{}, Waiting: []workItem{}}
 	for _, add := range []func(context.Context, *client.Client, bool) error{w.addCommands, w.addStarts, w.addInstances} {
-		if err := add(ctx, c, own.Msg.GetToken().GetRole() == skerryv1.RoleAdmin); err != nil {
+		if err := add(ctx, c, admin); err != nil {
 			return nil, err
 		}
 	}
-	if own.Msg.GetToken().GetRole() == skerryv1.RoleAdmin {
+	if admin {
 		w.describeOwn(ctx, c)
 	}
 	running := map[string]bool{}
@@ -168,6 +164,9 @@ func (a *app) printWork(w *workStatus) error {
 	a.warnUnreachable(w.UnreachableRunners)
 	if w.StartsUnknown {
 		_, _ = fmt.Fprintln(a.stderr, "skerry: the coordinator is too old to list instances that wait for a runner")
+	}
+	if len(w.Running)+len(w.Waiting) == 0 && len(w.UnreachableRunners) > 0 {
+		return a.println("\nThe runners that responded have no work. That of the others is unknown.")
 	}
 	if len(w.Running)+len(w.Waiting) == 0 {
 		return a.println("\nNo work is running or waiting.")

@@ -18,14 +18,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/cmd/skerry/internal/personal"
 	"skerry.internal/cmd/skerry/internal/remote"
 	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/internal/base/shellword"
-	"skerry.internal/proto/problem"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 type upFlags struct {
@@ -240,15 +237,4 @@ func downCommand(a *app) *cobra.Command {
 		return a.report(map[string]string{"dir": dir}, "The cluster is down. Its data is in %s, and skerry up resumes it.\n", display.OneLine(dir))
 	}
 	return c
-}
-
-// upRemedy names the flags of skerry up that would lift a refusal, if the cluster is a personal one.
-func (a *app) upRemedy(p *skerryv1.Problem, text string) string {
-	if cfg, _, _ := client.Resolve(a.config); cfg.ClusterDir == "" || !strings.Contains(text, "pool") {
-		return ""
-	}
-	return map[string]string{
-		problem.NoRunner:      "; to request larger jobs, run skerry up with --gres, --cpus or --mem",
-		problem.LimitExceeded: "; to request longer jobs, run skerry up with --time",
-	}[p.GetReason()]
 }

@@ -35,7 +35,7 @@ type Summary struct {
 	Hosts      []string          `json:"allowedHosts"`
 	// WithoutNamespaces is the runners' network.without_namespaces.
 	WithoutNamespaces string `json:"withoutNamespaces,omitempty"`
-	// Problem is why the cluster's only runner cannot start commands.
+	// Problem is why the runner with the cluster's data cannot take work.
 	Problem string `json:"problem,omitempty"`
 }
 
@@ -171,6 +171,9 @@ func (c *Cluster) access(ctx context.Context, api *client.Client) (*Access, erro
 		Summary: Summary{Dir: c.Dir, Host: c.state.Host, Endpoint: contextOf(c.Dir, "", "").Endpoint, Slurm: c.state.Slurm, Pools: map[string]string{},
 			Registries: pulling.Images.Allow, Hosts: executing.Network.Policies[executing.Network.Default].Allow,
 			WithoutNamespaces: executing.Network.WithoutNamespaces, Problem: runner.GetLaunchProblem()}}
+	if space := SpaceOf(c); space != nil {
+		a.Problem = cmp.Or(space.Problem, a.Problem)
+	}
 	if cfg, err := provisioner.Load(c.path(poolsFile)); err == nil { // a cluster need not have pools
 		for name, pool := range cfg.Pools {
 			a.Pools[name] = describe(pool)

@@ -61,6 +61,11 @@ type Process struct {
 	Host string `json:"host,omitempty"`
 	PID  int    `json:"pid,omitempty"`
 	Log  string `json:"log"`
+	// Suspended is set if a signal has stopped it. That is visible only on its own host.
+	Suspended bool `json:"suspended,omitempty"`
+	// Space and Queue are set by Inspect.
+	Space *Space `json:"space,omitempty"`
+	Queue *Queue `json:"queue,omitempty"`
 
 	owner *dirlock.Owner
 }
@@ -82,6 +87,7 @@ func (c *Cluster) Processes() (all []Process, _ error) {
 		p := Process{Name: d.name, Log: c.logOf(d), owner: owner}
 		if owner != nil {
 			p.Host, p.PID = owner.Host, owner.PID
+			p.Suspended = owner.Local && suspended(owner.PID)
 		}
 		all = append(all, p)
 	}
@@ -123,6 +129,17 @@ func (c *Cluster) checkHost() error {
 		return &ElsewhereError{Process{Name: c.runner().name, Host: c.state.Host}, c.Dir}
 	}
 	return err
+}
+
+// wake continues the suspended daemons, which would neither respond nor end.
+func wake(c *Cluster) {
+	all, _ := c.Processes() // the cluster need not exist
+	for _, p := range all {
+		if p.Suspended {
+			c.notef("continuing the suspended %s process", p.Name)
+			resume(p.PID)
+		}
+	}
 }
 
 func (c *Cluster) runs(d daemon) bool {

@@ -36,6 +36,7 @@ func (c *Cluster) Down(ctx context.Context, force bool) error {
 		return err
 	}
 	defer unlock()
+	wake(c)
 	err = c.checkHost()
 	if other, ok := errors.AsType[*ElsewhereError](err); ok && other.owner == nil && force {
 		c.notef("commands on %s were not stopped; make sure that none runs there before you run skerry up on another host", other.Host)
@@ -117,6 +118,9 @@ func (c *Cluster) shutDown(ctx context.Context, p *provisioner.Provisioner) (los
 	next, advice := time.Now().Add(3*time.Second), ""
 	return p.Shutdown(ctx, func(names []string) {
 		if time.Now().After(next) {
+			if space := SpaceOf(c); space != nil && space.Problem != "" {
+				advice = "; " + strings.TrimSuffix(space.Problem, ", or "+moveRemedy)
+			}
 			c.notef("waiting for the handover and the end of %s%s", display.Clip(strings.Join(names, ", "), 200), advice)
 			advice = "; a full disk delays that, and the coordinator's log in " + c.path(logsDir) + " has the cause"
 			next = time.Now().Add(time.Minute)

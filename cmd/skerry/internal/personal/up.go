@@ -24,9 +24,10 @@ const agentName = "agent"
 func (c *Cluster) Up(ctx context.Context, o Options) (*Access, error) {
 	unlock, err := c.lock()
 	if err != nil {
-		return nil, err
+		return nil, withSpace(c, err)
 	}
 	defer unlock()
+	wake(c)
 	if err := c.checkHost(); err != nil {
 		return c.attach(ctx, o, err)
 	}
@@ -40,7 +41,7 @@ func (c *Cluster) Up(ctx context.Context, o Options) (*Access, error) {
 		if wasDown { // a failed start leaves nothing running
 			err = errors.Join(err, c.stopAll(context.WithoutCancel(ctx)))
 		}
-		return nil, err
+		return nil, withSpace(c, err)
 	}
 	if warning := jobWarning(); warning != "" && c.state.Slurm {
 		c.notef("warning: %s", warning)
