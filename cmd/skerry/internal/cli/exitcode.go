@@ -20,7 +20,7 @@ func ended(a *app, e *skerryv1.Execution) error {
 		note = fmt.Sprintf("failed%s, which exited with %d", rank, code)
 	}
 	if note != "" && !a.json {
-		_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s %s\n", e.Id, note)
+		_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s %s\n", e.Id, note+display.OneLine(a.upRemedy(nil, note)))
 	}
 	if hint := e.GetVerdict().GetHint(); hint != "" && !a.json {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", display.OneLine(inCLITerms(hint)))

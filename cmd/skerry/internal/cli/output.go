@@ -37,8 +37,6 @@ func (a *app) fail(err error) {
 	}
 	if p != nil {
 		text += a.upRemedy(p, text) + " (" + p.Reason + ")"
-	} else if strings.Contains(text, "the runner's disk") { // as in a verdict
-		text += a.upRemedy(nil, text)
 	}
 	var output string
 	if errors.As(err, new(*client.InstanceError)) {
