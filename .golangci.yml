@@ -1,7 +1,7 @@
 version: "2"
 run:
   timeout: 30m # with empty caches, it first compiles every package
-  build-tags: [grpcnotrace, long, bench, vm, model, harness, docker, services, campaign]
+  build-tags: [grpcnotrace, long, bench, vm, model, harness, docker, services, campaign, kubernetes, ascendhost]
 linters:
   default: none
   enable: [govet, staticcheck, errcheck, ineffassign, unused, errorlint, depguard, forbidigo, revive, misspell, unconvert, bodyclose, nilerr, gocritic]

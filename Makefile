@@ -48,7 +48,10 @@ packages: $(if $(wildcard bin/runnerd-shim),,build) bin/tools/nfpm ## Build .deb
 IMAGE_TAG = $(subst ~,-,$(subst +,_,$(VERSION)))
 IMAGE_ARCHIVE = $(DIST)/skerry-$(IMAGE_TAG).oci.tar
 PROGRAMS :=
-.PHONY: image
+.PHONY: image build-kube
+# Only the image has this program.
+build-kube:
+	@$(GO_BUILD) $(GOFLAGS_BUILD) -ldflags '$(LDFLAGS)' -o '$(BIN)'/ ./cmd/skerry-kube
 image: $(if $(PROGRAMS)$(wildcard bin/runnerd-shim),,build) ## Build the OCI image into dist/ (as root; ARCHES=amd64 for one, and PROGRAMS=bin to skip compiling)
 	@deploy/scripts/setup.sh image
 	@deploy/package/image.sh '$(VERSION)' '$(IMAGE_TAG)' '$(IMAGE_ARCHIVE)' '$(ARCHES)' '$(PROGRAMS)'
@@ -107,7 +110,7 @@ RUN_TESTS = $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_OWN_
 	bin/testrun -label $@ $(ISOLATE) -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout $(TEST_TIMEOUT)
 # make test-all runs these last. They need Slurm, Chromium, Node, other
 # projects' SDKs or R, or they spend their time in pip, uv and conda.
-CLIENT_TESTS := DockerClients\w*|E2BSDKs|NginxWith\w+|Clients|PythonClient|ConsoleInABrowser|MCPRunCode|E2BInterpreter|ScaleFromZero|ScriptByHand|UpOnSlurm|UpOverSSH|OfficialMCPServerAsSource|OfficialServersRestart|FindDownloadAndExtractAPaper|EvolveRaisesAHeldOutScore|GangsWithPyTorch
+CLIENT_TESTS := Chart\w+|DockerClients\w*|E2BSDKs|NginxWith\w+|Clients|PythonClient|ConsoleInABrowser|MCPRunCode|E2BInterpreter|ScaleFromZero|ScriptByHand|UpOnSlurm|UpOverSSH|OfficialMCPServerAsSource|OfficialServersRestart|FindDownloadAndExtractAPaper|EvolveRaisesAHeldOutScore|GangsWithPyTorch
 INSTALLER_TESTS := (Pip|OldestPip|Conda[A-Z]|RealConda|F40Conda|Rattler|UV|REnvironment|Renv|InstallScripts)\w*|LockWithSomeDigests|SameLockIsBuiltOnce|BuildTreeIsReused|ReadOnlyPrefixCanBeChanged|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision|AptInAnInstance
 TOOL_TESTS := Test($(CLIENT_TESTS)|$(INSTALLER_TESTS))
 # Of those, these run PyTorch or Chromium, or build a real conda environment. Each runs alone, without the race detector.
@@ -238,10 +241,10 @@ test-slurm-vm: #: Run a pilot under Slurm's cgroup v2 plugins in a Debian 13 VM 
 	@VMTEST_GUEST=slurm deploy/vmtest/vmtest run
 
 NODE_DIR := /var/tmp/skerry-kubernetes
-test-kubernetes: build #: Install the chart on a one-node Kubernetes with simulated chips (as root; installs it; ARGS='-run NAME')
+test-kubernetes: build build-kube #: Install the chart on a one-node Kubernetes with simulated chips (as root; installs it; ARGS='-run NAME')
 	@deploy/scripts/setup.sh kubernetes
-	@$(MAKE) --no-print-directory image VERSION='$(VERSION)' ARCHES=amd64 PROGRAMS=bin IMAGE_ARCHIVE=bin/skerry.oci.tar
-	@NODE_ARCHIVE='$(CURDIR)/bin/skerry.oci.tar' SKERRY_IMAGE='skerry:$(IMAGE_TAG)' SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) -tags grpcnotrace,kubernetes \
+	@$(MAKE) --no-print-directory image VERSION='$(VERSION)' ARCHES=amd64 PROGRAMS=bin IMAGE_TAG=dev IMAGE_ARCHIVE=bin/skerry.oci.tar
+	@NODE_ARCHIVE='$(CURDIR)/bin/skerry.oci.tar' SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) -tags grpcnotrace,kubernetes \
 		-exec "'$(CURDIR)/e2e/kubernetes/node.sh' run '$(abspath $(NODE_DIR))'" -count=1 -timeout 60m -v ./e2e/kubernetes $(ARGS)
 
 test-stack: setup build #: Build the scientific stack and the starter bases beside the bare tools (downloads packages)

@@ -6,6 +6,7 @@ import (
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
@@ -231,6 +232,39 @@ func TestVersionSkewIsListed(t *testing.T) {
 		listed := must[skerryv1.ListRunnersResponse](t)(k.as(k.token("agent", "ann")).runners.ListRunners(t.Context(), connect.NewRequest(&skerryv1.ListRunnersRequest{})))
 		if r := listed.GetRunners()[0]; !strings.Contains(r.GetVersionSkew(), "behind") {
 			t.Errorf("runner %v", r)
+		}
+	})
+}
+
+func TestARunnersOwnDrainEndsWithItsDaemon(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		k, r := start(t), newNamed("a")
+		stop := k.run(r)
+		admin, ann, bob := k.as(k.token("admin", "root")), k.as(k.token("agent", "ann")), k.as(k.token("agent", "bob"))
+		listed := func() *skerryv1.Runner {
+			return must[skerryv1.ListRunnersResponse](t)(admin.runners.ListRunners(t.Context(), connect.NewRequest(&skerryv1.ListRunnersRequest{}))).GetRunners()[0]
+		}
+		must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), shell("true")))
+		r.Report(&skerryv1.WatchWorkspacesResponse{Inventory: true, Running: 2, OwnDrain: &skerryv1.RunnerDrain{Deadline: timestamppb.Now()}})
+		waittest.Until(t, "the runner is draining", func() bool { return listed().GetSchedule() == "draining" })
+		if got := listed(); got.GetScheduleReason() != "its pod is ending" || got.GetDrain().GetDeadline() == nil || got.GetDrain().GetRemaining() != 2 {
+			t.Errorf("runner %v", got)
+		}
+		if _, err := ann.executions.RunShell(t.Context(), shell("true")); problem.Of(err).GetReason() != problem.RunnerDraining {
+			t.Errorf("a new execution: %v", err)
+		}
+		if _, err := bob.executions.RunShell(t.Context(), shell("true")); problem.Of(err).GetReason() != problem.NoRunner {
+			t.Errorf("a new agent: %v", err)
+		}
+		must[skerryv1.ListFilesResponse](t)(ann.files.ListFiles(t.Context(), connect.NewRequest(&skerryv1.ListFilesRequest{})))
+
+		must[skerryv1.CordonRunnerResponse](t)(admin.runners.CordonRunner(t.Context(), connect.NewRequest(&skerryv1.CordonRunnerRequest{Runner: "a", Reason: "fan"})))
+		stop()
+		waittest.Until(t, "the runner is down", func() bool { return k.links.Get("a") == nil })
+		k.run(newNamed("a"))
+		must[skerryv1.RunShellResponse](t)(ann.executions.RunShell(t.Context(), shell("true")))
+		if got := listed(); got.GetSchedule() != "cordoned" || got.GetScheduleReason() != "fan" {
+			t.Errorf("the admin's cordon is lost: %v", got)
 		}
 	})
 }

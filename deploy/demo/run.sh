@@ -1,25 +1,35 @@
 #!/usr/bin/env bash
 # Starts "skerry dev" on a free port, does real work through it and stops it.
 # Usage: deploy/demo/run.sh [DATA_DIR]; without DATA_DIR everything is removed at the end.
+# With --cluster instead, it works in your workspace on the cluster at SKERRY_ENDPOINT.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 skerry=$here/../../bin/skerry
 [ -x "$skerry" ] || skerry=$here/../../../bin/skerry # installed in PREFIX/share/skerry/demo
 work=$(mktemp -d)
 canary=$(mktemp) && chmod 644 "$canary" # a host file that every user can read
-data=${1:-$work/data}
-unset SKERRY_ENDPOINT SKERRY_TOKEN
-export SKERRY_CONTEXT=$work/context.json
+dev=
+trap '"$skerry" instance delete --label demo=1 &>/dev/null || true; [ -z "$dev" ] || { kill "$dev" && wait "$dev"; } 2>/dev/null || true; rm -rf "$work" "$canary"' EXIT
 
-"$skerry" dev --data "$data" --listen 127.0.0.1:0 --ready-file "$work/ready.json" 2>"$work/dev.log" &
-dev=$!
-trap '"$skerry" instance delete --label demo=1 &>/dev/null || true; kill $dev 2>/dev/null || true; wait $dev 2>/dev/null || true; rm -rf "$work" "$canary"' EXIT
-for _ in $(seq 600); do
-	[ -s "$work/ready.json" ] && break
-	kill -0 $dev 2>/dev/null || { echo "skerry dev ended early:" >&2; cat "$work/dev.log" >&2; exit 1; }
-	sleep 0.1
-done
-[ -s "$work/ready.json" ] || { echo "skerry dev did not become ready in 60 s:" >&2; cat "$work/dev.log" >&2; exit 1; }
+start_dev() {
+	unset SKERRY_ENDPOINT SKERRY_TOKEN
+	export SKERRY_CONTEXT=$work/context.json
+	"$skerry" dev --data "$1" --listen 127.0.0.1:0 --ready-file "$work/ready.json" 2>"$work/dev.log" &
+	dev=$!
+	for _ in $(seq 600); do
+		[ -s "$work/ready.json" ] && break
+		kill -0 $dev 2>/dev/null || { echo "skerry dev ended early:" >&2; cat "$work/dev.log" >&2; exit 1; }
+		sleep 0.1
+	done
+	[ -s "$work/ready.json" ] || { echo "skerry dev did not become ready in 60 s:" >&2; cat "$work/dev.log" >&2; exit 1; }
+	address=127.0.0.1:$(sed -n 's/.*"endpoint": *"[^"]*:\([0-9]*\)".*/\1/p' "$work/ready.json")
+}
+if [ "${1:-}" = --cluster ]; then
+	[[ ${SKERRY_ENDPOINT:-} =~ ^https?://([A-Za-z0-9.-]+:[0-9]+) ]] || { echo "--cluster: set SKERRY_ENDPOINT to https://HOST:PORT" >&2; exit 2; }
+	address=${BASH_REMATCH[1]}
+else
+	start_dev "${1:-$work/data}"
+fi
 
 bold='' plain=''
 [ -t 1 ] && bold=$'\033[1m' plain=$'\033[0m'
@@ -52,9 +62,8 @@ echo "read back:      $outside"
 cat "$work/proteins.csv"
 
 say "7. Probe a host file and Skerry's own port, first from the host and then from the sandbox"
-port=$(sed -n 's/.*"endpoint": *"[^"]*:\([0-9]*\)".*/\1/p' "$work/ready.json")
 probe="test -r $(printf %q "$canary") && echo -n 'file visible, ' || echo -n 'file hidden, '
-(: <>/dev/tcp/127.0.0.1/$port) 2>/dev/null && echo 'port reachable' || echo 'port unreachable'"
+(: <>/dev/tcp/${address/://}) 2>/dev/null && echo 'port reachable' || echo 'port unreachable'"
 expect() { # label, actual, expected
 	printf '%-16s%s\n' "$1:" "$2"
 	[ "$2" = "$3" ] || { echo "expected: $3" >&2; exit 1; }

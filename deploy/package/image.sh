@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the OCI archive of skerry:TAG for make image. PROGRAMS is a directory of programs that are already built.
+# Builds the OCI archive of localhost/skerry:TAG for make image. PROGRAMS is a directory of programs that are already built.
 # Usage, from the top of the source tree: image.sh VERSION TAG ARCHIVE ARCHES [PROGRAMS]
 set -euo pipefail
 shopt -s inherit_errexit
@@ -20,7 +20,7 @@ check_arguments() {
 	for arch in $arches; do
 		[ -n "${elf_machine[$arch]:-}" ] || die "ARCHES has $arch; use amd64, arm64 or both"
 		[ -n "$programs" ] || continue
-		[ -x "$programs/runnerd" ] || die "PROGRAMS: $programs has no runnerd; run make build BIN=$programs"
+		[[ -x $programs/runnerd && -x $programs/skerry-kube ]] || die "PROGRAMS: $programs lacks runnerd or skerry-kube; run make build build-kube BIN=$programs"
 		[ "$(od -An -tx1 -j18 -N1 "$programs/runnerd")" = " ${elf_machine[$arch]}" ] || die "PROGRAMS: $programs is not built for $arch; set ARCHES to its architecture"
 	done
 }
@@ -46,9 +46,10 @@ base_layer() (
 # skerry_layer ARCH prints the descriptor of the layer with /usr/local.
 skerry_layer() {
 	local bin=${programs:-$work/$1/bin} host_bin=bin
-	[ -n "$programs" ] || GOOS=linux GOARCH=$1 make -s build VERSION="$version" BIN="$bin" >&2
+	[ -n "$programs" ] || GOOS=linux GOARCH=$1 make -s build build-kube VERSION="$version" BIN="$bin" >&2
 	[ "$1" != "$(dpkg --print-architecture)" ] || host_bin=$bin
 	HOST_BIN=$host_bin deploy/package/install.sh "$bin" /usr/local "$work/$1/root"
+	install -m 755 "$bin/skerry-kube" "$work/$1/root/usr/local/bin/"
 	oci_layer "$layout" "$work/$1/root"
 }
 
@@ -70,4 +71,4 @@ for arch in $arches; do
 done
 oci_archive "$layout" skerry "$tag" "${manifests[@]}" >"$archive.new"
 mv "$archive.new" "$archive"
-echo "image: $archive has skerry:$tag for $arches"
+echo "image: $archive has localhost/skerry:$tag for $arches"

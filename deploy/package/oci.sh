@@ -33,10 +33,10 @@ oci_manifest() {
 
 oci_index() { jq -cs --arg mediaType $oci_type.index.v1+json '{schemaVersion: 2, $mediaType, manifests: .}'; }
 
-# oci_archive LAYOUT NAME TAG MANIFEST... prints the archive. The kubelet looks for the expanded form of a short name.
+# oci_archive LAYOUT NAME TAG MANIFEST... prints the archive. Its image is localhost/NAME:TAG, because a short name would stand for a public registry.
 oci_archive() {
 	oci_index <<<"${*:4}" | oci_blob "$1" index.v1+json |
-		jq --arg name "docker.io/library/$2:$3" --arg tag "$3" '.annotations = {"io.containerd.image.name": $name, "org.opencontainers.image.ref.name": $tag}' |
+		jq --arg name "localhost/$2:$3" --arg tag "$3" '.annotations = {"io.containerd.image.name": $name, "org.opencontainers.image.ref.name": $tag}' |
 		oci_index >"$1/index.json"
 	echo '{"imageLayoutVersion":"1.0.0"}' >"$1/oci-layout"
 	tar -C "$1" --sort=name --numeric-owner --owner=0 --group=0 --mtime="@${SOURCE_DATE_EPOCH:-0}" -c oci-layout index.json blobs

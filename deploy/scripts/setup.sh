@@ -211,10 +211,10 @@ unpack() {
 	"${sudo[@]}" env DEBIAN_MIRROR="${DEBIAN_MIRROR:-}" deploy/package/debian.sh unpack "${3:-bookworm}" "$2" "$tools/$1"
 }
 
-helm() { SKERRY_REQUIRE_PROBES=1 conda_tool helm bin/helm kubernetes-helm=4.2.0; }
+helm() { conda_tool helm bin/helm kubernetes-helm=4.2.0; }
 
 kubernetes() {
-	helm
+	SKERRY_REQUIRE_PROBES=1 helm
 	SKERRY_REQUIRE_PROBES=1 conda_tool kubernetes bin/coredns kubernetes-{server,node,client}=1.34.3 etcd=3.4.16 runc=1.4.1 coredns=1.8.4
 	unpack cni containernetworking-plugins
 	# Pods with a user namespace need containerd 2, which no Debian release has.
@@ -242,6 +242,7 @@ tool() { # directory, what it has when it is there, package
 tool uv bin/uv uv==0.13.9
 tool rattler rattler/__init__.py py-rattler==0.28.0
 
+helm
 conda_tool python3.6 bin/pip python=3.6 pip=21.3
 conda_tool micromamba bin/micromamba 'micromamba>=2'
 # renv is the reference for R's locks. It has no compiled code, so the host's R can load it.

@@ -87,7 +87,7 @@ func (j Job) slurmError(source string, selected, host int) error {
 func (j Job) podError(source string, selected, host int) error {
 	switch {
 	case host == 0:
-		return fmt.Errorf("the pod requested %d device(s), but finds none; set the chart's runtimeClassName or extraVolumes, so that it has the driver and npu-smi", j.Count)
+		return fmt.Errorf("the pod requested %d device(s), but finds none; set the chart's runtimeClassName or devices.hostPaths, so that it has the driver and npu-smi", j.Count)
 	case source != "":
 		return fmt.Errorf("the pod requested %d device(s), but %s=%s selects %d of the %d that it sees; request whole chips, and do not set that variable yourself",
 			j.Count, source, j.Getenv(source), selected, host)
