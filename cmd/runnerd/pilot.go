@@ -68,7 +68,7 @@ func (o *pilotOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if err != nil {
 		return err
 	}
-	scratch, err := pilot.NewScratch(o.scratch)
+	scratch, err := job.NewScratch(o.scratch)
 	if err != nil {
 		return fmt.Errorf("scratch: %w", err)
 	}
@@ -76,7 +76,7 @@ func (o *pilotOptions) run(cmd *cobra.Command, args []string) (err error) {
 	if cfg, err = o.Confine(ctx, cfg, job, scratch.DataDir()); err != nil {
 		return err
 	}
-	if err := o.join(ctx, &cfg); err != nil {
+	if err := o.join(ctx, job, &cfg); err != nil {
 		return err
 	}
 	file, err := scratch.WriteConfig(cfg)

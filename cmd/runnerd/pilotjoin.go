@@ -22,7 +22,7 @@ import (
 const pilotJoinTimeout = 2 * time.Minute
 
 // join gets the pilot's certificate, and makes the endpoint that responded the first in cfg.
-func (o *pilotOptions) join(ctx context.Context, cfg *runnerd.Config) error {
+func (o *pilotOptions) join(ctx context.Context, job pilot.Job, cfg *runnerd.Config) error {
 	token, err := textfile.Token(o.tokenFile)
 	if err != nil {
 		return fmt.Errorf("join token: %w; a script starts one pilot, and compute nodes must see the pool's state_dir", err)
@@ -38,7 +38,7 @@ func (o *pilotOptions) join(ctx context.Context, cfg *runnerd.Config) error {
 	if err != nil {
 		return err
 	}
-	reached, err := pilot.Reach(ctx, transport, endpoints)
+	reached, err := job.Reach(ctx, transport, endpoints)
 	if err != nil {
 		return err
 	}

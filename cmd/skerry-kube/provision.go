@@ -46,7 +46,7 @@ func (p *provisioner) run(cmd *cobra.Command, _ []string) error {
 	if err := config.Load(&cfg, config.Source{Path: p.config}); err != nil {
 		return fmt.Errorf("the chart's pools: %w", err)
 	}
-	stop, err := kubeapi.ServeProbe(p.readyAddress, func() error {
+	stop, err := kubeapi.ServeProbe(p.log, p.readyAddress, func() error {
 		for name := range cfg.Pools {
 			if _, ok := p.accepted.Load(name); !ok {
 				return fmt.Errorf("the coordinator does not have the pool %s yet", name)

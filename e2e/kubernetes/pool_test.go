@@ -71,6 +71,8 @@ pools:
 		r.await("SKERRY_TOKEN="+a.token+" skerry status", why)
 		r.await("skerry pool status", why)
 	}
+	r.await("skerry pool status", "After 3 attempts")
+	r.sh(`test "$(kubectl get jobs -l skerry/pool=typo -o name | wc -l)" = 3`)
 	r.sh(`kubectl patch "$(kubectl get jobs -l skerry/pool=queued -o name)" -p '{"spec": {"suspend": false}}'`)
 	r.upgrade("--set pools.large.devices.count=1")
 	for _, pool := range []string{"queued", "large"} {

@@ -60,15 +60,17 @@ func newRelease(t testing.TB) *release {
 			out, _ := r.try("kubectl get pods,jobs; kubectl logs --prefix --tail 30 -l app.kubernetes.io/name=skerry; skerry pool status")
 			t.Log(out)
 		}
-		r.sh("helm uninstall skerry; kubectl delete pods --all --grace-period 1; kubectl delete --wait=false namespace " + r.namespace)
+		// The kubelet does not shorten a grace period that has begun.
+		r.sh("helm uninstall skerry --cascade orphan --wait; kubectl delete pods --all --grace-period 1; kubectl delete --wait=false namespace " + r.namespace)
 	})
 	return r
 }
 
 // connect follows the chart's notes.
 func (r *release) connect() {
-	r.access = strings.Fields(r.sh(`eval "$(helm get notes skerry | sed -n '/^To connect/,/^Pods use/s/^  //p')"; env | grep '^SKERRY_[CTE]'`))
-	r.await("skerry cluster status") // kube-proxy follows the pods' readiness
+	const follow = `eval "$(helm get notes skerry | sed -n '/^To connect/,/^Pods use/s/^  //p')"; `
+	r.await(follow + "skerry cluster status") // the Service and the Secret can lag
+	r.access = strings.Fields(r.sh(follow + "env | grep '^SKERRY_[CTE]'"))
 }
 
 // try runs a script as the admin of Kubernetes and of the release. It returns the standard output.

@@ -155,11 +155,12 @@ func (m *manager) endLost(ctx context.Context, jobs map[string]Job) (ended bool,
 	return ended, err
 }
 
-// endOutdated cancels the queued jobs of an earlier configuration, and reports whether it found one.
+// endOutdated cancels the queued and blocked jobs of an earlier configuration, and reports whether it found one.
 func (m *manager) endOutdated(ctx context.Context, jobs map[string]Job) (ended bool, err error) {
 	for _, p := range m.pool.Pilots {
 		job := jobs[p.Name]
-		if p.State == skerryv1.PilotPending && job.Phase == Queued && m.parent.site.Outdated(m.cfg.Name, pilotsOfJob(m.pool, p)) && m.cancel(ctx, job) {
+		waits := job.Phase == Queued || job.Obstacle != nil
+		if p.State == skerryv1.PilotPending && waits && m.parent.site.Outdated(m.cfg.Name, pilotsOfJob(m.pool, p)) && m.cancel(ctx, job) {
 			why := &skerryv1.PoolProblem{Reason: reasonOutdated, Message: "the pool's configuration changed while its job was queued"}
 			ended, err = true, errors.Join(err, m.end(ctx, p.Name, true, why))
 		}

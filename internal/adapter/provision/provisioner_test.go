@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/format/batch"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -39,5 +40,25 @@ func TestOlderCoordinatorGetsNoRestrictedPool(t *testing.T) {
 	api.enforces = true
 	if err := m.report(t.Context(), nil, nil); err != nil || !slices.Equal(api.stored.GetProjects(), []string{"bio"}) {
 		t.Errorf("a current coordinator got %v: %v", api.stored, err)
+	}
+}
+
+// changedSite has a new configuration for every job.
+type changedSite struct{ Site }
+
+func (changedSite) Outdated(string, []string) bool       { return true }
+func (changedSite) Cancel(context.Context, string) error { return nil }
+
+func (e *echoingPools) EndPilot(context.Context, *connect.Request[skerryv1.EndPilotRequest]) (*connect.Response[skerryv1.EndPilotResponse], error) {
+	return connect.NewResponse(&skerryv1.EndPilotResponse{}), nil
+}
+
+func TestANewConfigurationReplacesOnlyJobsThatWait(t *testing.T) {
+	log := slog.New(slog.DiscardHandler)
+	m := &manager{parent: New(Config{}, &echoingPools{}, changedSite{}, log), log: log, pool: &skerryv1.Pool{Pilots: []*skerryv1.Pilot{{Name: "p", State: skerryv1.PilotPending}}}}
+	for job, want := range map[Job]bool{{Phase: Queued}: true, {Phase: Running}: false, {Phase: Running, Obstacle: &batch.Error{Message: "no such image"}}: true} {
+		if got, err := m.endOutdated(t.Context(), map[string]Job{"p": job}); got != want || err != nil {
+			t.Errorf("%+v is replaced: %t, %v", job, got, err)
+		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/internal/base/detach"
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/batch"
 	"skerry.internal/internal/format/slurm"
 )
 
@@ -58,7 +59,7 @@ func (s *Step) Name() string { return s.job.Name }
 
 // Submit implements Commands.
 func (s *Step) Submit(context.Context, string) (string, error) {
-	return "", &slurm.Error{Reason: slurm.PolicyLimit, Message: "this cluster has only the nodes of job " + s.job.ID}
+	return "", &batch.Error{Reason: batch.PolicyLimit, Message: "this cluster has only the nodes of job " + s.job.ID}
 }
 
 // Jobs implements Commands.

@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"skerry.internal/internal/format/batch"
 )
 
 // ErrNoJob means that the process is not part of a job on a compute node.
@@ -53,6 +51,3 @@ func (c Client) getenv(name string) string {
 	}
 	return ""
 }
-
-// SandboxMemory is batch.SandboxMemory.
-func SandboxMemory(job int64) int64 { return batch.SandboxMemory(job) }

@@ -15,9 +15,10 @@ import (
 	"time"
 
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/batch"
 )
 
-// Client runs the sbatch, squeue and scancel in PATH. Its errors are *Error.
+// Client runs the sbatch, squeue and scancel in PATH. Its errors are *batch.Error.
 type Client struct {
 	// Environ is the caller's environment. The commands get only the variables in passed.
 	Environ []string
@@ -49,7 +50,7 @@ var submitted = lazyre.New(`(?m)^(\d+)(?:;\S+)?\s*$`)
 func parseJobID(out string) (string, error) {
 	all := submitted().FindAllStringSubmatch(out, -1)
 	if len(all) == 0 {
-		return "", &Error{Reason: SchedulerError, Message: "sbatch printed no job id: " + summary(out), Uncertain: true}
+		return "", &batch.Error{Reason: batch.SchedulerError, Message: "sbatch printed no job id: " + summary(out), Uncertain: true}
 	}
 	return all[len(all)-1][1], nil
 }
@@ -87,11 +88,11 @@ func (c Client) run(ctx context.Context, program string, args ...string) (string
 	case err == nil:
 		return string(out), nil
 	case cmd.Process == nil:
-		return "", &Error{Reason: SchedulerError, Message: err.Error()}
+		return "", &batch.Error{Reason: batch.SchedulerError, Message: err.Error()}
 	case errors.Is(ctx.Err(), context.DeadlineExceeded):
-		return "", &Error{Reason: SchedulerTimeout, Message: program + " did not finish within " + c.Timeout.String(), Uncertain: true}
+		return "", &batch.Error{Reason: batch.SchedulerTimeout, Message: program + " did not finish within " + c.Timeout.String(), Uncertain: true}
 	case stderr.text.Len() == 0:
-		return "", &Error{Reason: SchedulerError, Message: program + ": " + err.Error(), Uncertain: true}
+		return "", &batch.Error{Reason: batch.SchedulerError, Message: program + ": " + err.Error(), Uncertain: true}
 	}
 	return "", classify(stderr.text.String())
 }

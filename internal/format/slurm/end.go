@@ -1,21 +1,15 @@
 package slurm
 
-import "bytes"
+import (
+	"bytes"
 
-// Reasons for the end of a job.
-const (
-	Cancelled   = "CANCELLED"
-	NodeFailure = "NODE_FAILURE"
-	OutOfMemory = "OUT_OF_MEMORY"
-	Preempted   = "PREEMPTED"
-	Requeued    = "REQUEUED"
-	TimeLimit   = "TIME_LIMIT"
+	"skerry.internal/internal/format/batch"
 )
 
 // EndReason returns why Slurm ended the job, or "" if its script exited.
 func (j Job) EndReason() string {
-	return map[string]string{"BOOT_FAIL": NodeFailure, "CANCELLED": Cancelled, "DEADLINE": TimeLimit, "NODE_FAIL": NodeFailure,
-		"OUT_OF_MEMORY": OutOfMemory, "PREEMPTED": Preempted, "TIMEOUT": TimeLimit}[j.State]
+	return map[string]string{"BOOT_FAIL": batch.NodeFailure, "CANCELLED": batch.Cancelled, "DEADLINE": batch.TimeLimit, "NODE_FAIL": batch.NodeFailure,
+		"OUT_OF_MEMORY": batch.OutOfMemory, "PREEMPTED": batch.Preempted, "TIMEOUT": batch.TimeLimit}[j.State]
 }
 
 // JobLogVariable gives the pilots of a job with several nodes the path of its standard error.
@@ -24,10 +18,10 @@ const JobLogVariable = "SKERRY_JOB_LOG"
 // KillReason returns why a job got SIGTERM, given the end of its standard error.
 // slurmstepd writes the cause there first, while squeue shows only COMPLETING.
 func KillReason(stderr []byte) string {
-	for cause, reason := range map[string]string{"PREEMPTION": Preempted, "TIME LIMIT": TimeLimit, "NODE FAILURE": NodeFailure, "JOB REQUEUE": Requeued} {
+	for cause, reason := range map[string]string{"PREEMPTION": batch.Preempted, "TIME LIMIT": batch.TimeLimit, "NODE FAILURE": batch.NodeFailure, "JOB REQUEUE": batch.Requeued} {
 		if bytes.Contains(stderr, []byte(" DUE TO "+cause)) {
 			return reason
 		}
 	}
-	return Cancelled
+	return batch.Cancelled
 }

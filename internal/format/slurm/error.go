@@ -6,21 +6,13 @@ import (
 	"skerry.internal/internal/format/batch"
 )
 
-// Reasons for a failed command.
+// Reasons for a failed command, besides those of package batch.
 const (
 	InvalidPartition = "INVALID_PARTITION"
 	InvalidAccount   = "INVALID_ACCOUNT"
 	InvalidQOS       = "INVALID_QOS"
-	InvalidResources = "INVALID_RESOURCES"
 	QueueFull        = "QUEUE_FULL"
-	PolicyLimit      = "POLICY_LIMIT"
-	SchedulerDown    = "SCHEDULER_DOWN"
-	SchedulerTimeout = "SCHEDULER_TIMEOUT"
-	SchedulerError   = "SCHEDULER_ERROR"
 )
-
-// Error is the failure of a Slurm command.
-type Error = batch.Error
 
 const sleeping = "sleeping and retrying"
 
@@ -32,35 +24,35 @@ var causes = []struct {
 	{sleeping, QueueFull, false},
 	{"maxjobcount", QueueFull, false},
 	{"maxsubmitjob", QueueFull, false}, // as in QOSMaxSubmitJobPerUserLimit
-	{"(connect failure)", SchedulerDown, false},
-	{"standby mode", SchedulerDown, false},
-	{"unable to contact slurm controller", SchedulerDown, true},
-	{"socket timed out", SchedulerTimeout, true},
-	{"zero bytes were transmitted", SchedulerTimeout, true},
+	{"(connect failure)", batch.SchedulerDown, false},
+	{"standby mode", batch.SchedulerDown, false},
+	{"unable to contact slurm controller", batch.SchedulerDown, true},
+	{"socket timed out", batch.SchedulerTimeout, true},
+	{"zero bytes were transmitted", batch.SchedulerTimeout, true},
 	{"invalid account", InvalidAccount, false},
 	{"invalid qos", InvalidQOS, false},
 	{"invalid partition", InvalidPartition, false},
 	{"no partition specified", InvalidPartition, false},
 	{"partition not available", InvalidPartition, false},
 	{"not permitted to use this partition", InvalidPartition, false},
-	{"accounting/qos policy", PolicyLimit, false},
-	{"generic resource", InvalidResources, false},
-	{"configuration is not available", InvalidResources, false},
-	{"configuration not available", InvalidResources, false},
-	{"time limit is invalid", InvalidResources, false},
-	{"invalid feature", InvalidResources, false},
-	{"more processors requested", InvalidResources, false},
-	{"memory required", InvalidResources, false},
+	{"accounting/qos policy", batch.PolicyLimit, false},
+	{"generic resource", batch.InvalidResources, false},
+	{"configuration is not available", batch.InvalidResources, false},
+	{"configuration not available", batch.InvalidResources, false},
+	{"time limit is invalid", batch.InvalidResources, false},
+	{"invalid feature", batch.InvalidResources, false},
+	{"more processors requested", batch.InvalidResources, false},
+	{"memory required", batch.InvalidResources, false},
 }
 
-func classify(stderr string) *Error {
+func classify(stderr string) *batch.Error {
 	lower := strings.ToLower(stderr)
 	for _, c := range causes {
 		if strings.Contains(lower, c.text) {
-			return &Error{Reason: c.reason, Message: summary(stderr), Uncertain: c.uncertain}
+			return &batch.Error{Reason: c.reason, Message: summary(stderr), Uncertain: c.uncertain}
 		}
 	}
-	return &Error{Reason: SchedulerError, Message: summary(stderr)}
+	return &batch.Error{Reason: batch.SchedulerError, Message: summary(stderr)}
 }
 
 // summary returns the end of a text as one short line of UTF-8.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/batch"
 )
 
 // Job is a row of squeue.
@@ -48,7 +49,7 @@ func parseJobs(out string) ([]Job, error) {
 		jobs = append(jobs, job)
 	}
 	if !understood {
-		return nil, &Error{Reason: SchedulerError, Message: "squeue printed an unknown format: " + summary(out)}
+		return nil, &batch.Error{Reason: batch.SchedulerError, Message: "squeue printed an unknown format: " + summary(out)}
 	}
 	return jobs, nil
 }

@@ -10,12 +10,14 @@ import (
 	"testing"
 	"time"
 	"unicode/utf8"
+
+	"skerry.internal/internal/format/batch"
 )
 
 func TestParseJobID(t *testing.T) {
 	for out, want := range map[string]string{"12\n": "12", "67108870;east\n": "67108870", "2 hours left on account\n13\r\n": "13", "": "", "Submitted\n": ""} {
 		got, err := parseJobID(out)
-		if e, _ := errors.AsType[*Error](err); got != want || (want == "") != (e != nil && e.Uncertain) {
+		if e, _ := errors.AsType[*batch.Error](err); got != want || (want == "") != (e != nil && e.Uncertain) {
 			t.Errorf("%q: got %q, %v", out, got, err)
 		}
 	}
@@ -121,7 +123,7 @@ func TestObstacle(t *testing.T) {
 	for want, reasons := range map[string]string{
 		"": "Resources|Priority|BeginTime|Dependency|Reservation|ReqNodeNotAvail, Reserved for maintenance|QOSMaxJobsPerUserLimit|QOSMaxGRESPerUser|AssocGrpGRES|" +
 			"AssocGrpCPURunMinutesLimit|MaxCpuPerAccount|Nodes required for job are DOWN, DRAINED or reserved for jobs in higher priority partitions",
-		JobBlocked: "PartitionTimeLimit|PartitionNodeLimit|PartitionConfig|BadConstraints|MaxMemPerLimit|InvalidAccount|QOSNotAllowed|QOSMinGRES|QOSMaxWallDurationPerJobLimit|" +
+		batch.JobBlocked: "PartitionTimeLimit|PartitionNodeLimit|PartitionConfig|BadConstraints|MaxMemPerLimit|InvalidAccount|QOSNotAllowed|QOSMinGRES|QOSMaxWallDurationPerJobLimit|" +
 			"AssocMaxCpuPerJobLimit|QOSMaxMemoryPerNode|AssocGrpBillingMinutes|QOSGrpCPUMinutesLimit|DependencyNeverSatisfied|Reservation night was deleted|" +
 			"Job's account not permitted to use this partition (main allows a not b)|uid_7_not_in_group_permitted_to_use_this_partition",
 		PartitionDown: "PartitionDown|PartitionInactive",

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/format/batch"
 )
 
 // Term is how long a job may still run, in Slurm's current view.
@@ -44,7 +45,7 @@ func parseTerm(out string, now time.Time) (Term, error) {
 	const day = 24 * time.Hour
 	m := termRow.FindStringSubmatch(out)
 	if m == nil || (Job{State: m[1]}).Queued() {
-		return Term{}, &Error{Reason: SchedulerError, Message: "squeue printed no end of the job: " + summary(out)}
+		return Term{}, &batch.Error{Reason: batch.SchedulerError, Message: "squeue printed no end of the job: " + summary(out)}
 	}
 	state, end := m[1], m[3]
 	t := Term{Preempted: state == "PREEMPTED" || m[4] != "", Ending: state == "COMPLETING" || Job{State: state}.Ended()}

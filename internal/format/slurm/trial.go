@@ -3,6 +3,8 @@ package slurm
 import (
 	"context"
 	"fmt"
+
+	"skerry.internal/internal/format/batch"
 )
 
 // Test asks whether Slurm could schedule the batch script at a path. It submits nothing.
@@ -17,7 +19,7 @@ func (c Client) Test(ctx context.Context, script string, options ...string) erro
 // The job is not held, because Slurm does not compare a held job with the nodes.
 func (c Client) Try(ctx context.Context, script string) error {
 	if err := ctx.Err(); err != nil {
-		return &Error{Reason: SchedulerError, Message: err.Error()}
+		return &batch.Error{Reason: batch.SchedulerError, Message: err.Error()}
 	}
 	ctx = context.WithoutCancel(ctx) // an interrupt must not leave the job in the queue
 	id, err := c.submit(ctx, script, "--output=/dev/null", "--chdir=/")
@@ -26,11 +28,11 @@ func (c Client) Try(ctx context.Context, script string) error {
 	}
 	jobs, _ := c.Jobs(ctx) // without the list, sbatch's verdict stands
 	if err := c.Cancel(ctx, id); err != nil {
-		return &Error{Reason: SchedulerDown, Message: fmt.Sprintf("test job %s was not cancelled: %v", id, err)}
+		return &batch.Error{Reason: batch.SchedulerDown, Message: fmt.Sprintf("test job %s was not cancelled: %v", id, err)}
 	}
 	for _, job := range jobs {
-		if obstacle := job.Obstacle(); job.ID == id && obstacle != nil && obstacle.Reason == JobBlocked {
-			return &Error{Reason: InvalidResources, Message: "it would never start (" + job.Reason + ")"}
+		if obstacle := job.Obstacle(); job.ID == id && obstacle != nil && obstacle.Reason == batch.JobBlocked {
+			return &batch.Error{Reason: batch.InvalidResources, Message: "it would never start (" + job.Reason + ")"}
 		}
 	}
 	return nil

@@ -38,6 +38,10 @@ type Job struct {
 	End time.Time
 	// OwnsCgroup means that the pilot may create cgroups below the job's.
 	OwnsCgroup bool
+	// Scratch is the directory that the scheduler provides, or empty.
+	Scratch string
+	// NetworkRemedy says what to do if no coordinator can be reached.
+	NetworkRemedy string
 }
 
 // Options are a pool's settings for its pilots.

@@ -26,7 +26,7 @@ const (
 // Reach returns an endpoint that responds, and prefers earlier ones. The transport must accept only this cluster's coordinators.
 // It gives up after reachLimit, unless another host refuses the connection. Its coordinator may
 // be restarting, which should not cost the job its allocation, so Reach then continues until ctx ends.
-func Reach(ctx context.Context, transport http.RoundTripper, endpoints func() []string) (string, error) {
+func (j Job) Reach(ctx context.Context, transport http.RoundTripper, endpoints func() []string) (string, error) {
 	began := time.Now()
 	for {
 		all := endpoints()
@@ -37,8 +37,7 @@ func Reach(ctx context.Context, transport http.RoundTripper, endpoints func() []
 		hopeless := time.Since(began) >= reachLimit && !slices.ContainsFunc(errs, refusedByOtherHost)
 		if hopeless || !pause.For(ctx, time.Second) {
 			// The remedy is first, because the provisioner quotes only the start.
-			return "", fmt.Errorf("this node reaches no coordinator; give an address and port that it can reach "+
-				"with skerry up --advertise HOST[:PORT], or as coordinators in a shared cluster's pools.yaml. It tried %w", errors.Join(errs...))
+			return "", fmt.Errorf("this node reaches no coordinator; %s. It tried %w", j.NetworkRemedy, errors.Join(errs...))
 		}
 	}
 }

@@ -46,7 +46,7 @@ func TestAPilotFindsAnAddressOrNamesTheRemedy(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 			defer cancel()
 			began := time.Now()
-			got, err := Reach(ctx, namedFaults{began}, func() []string { return strings.Fields(tt.endpoints) })
+			got, err := Job{NetworkRemedy: "use --advertise"}.Reach(ctx, namedFaults{began}, func() []string { return strings.Fields(tt.endpoints) })
 			if got != tt.want || time.Since(began) != tt.after || got == "" && !strings.Contains(err.Error(), "--advertise") {
 				t.Errorf("%s: got %q after %v: %v", tt.endpoints, got, time.Since(began), err)
 			}

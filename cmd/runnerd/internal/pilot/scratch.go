@@ -33,8 +33,8 @@ type Scratch struct {
 
 // NewScratch creates a directory in parent, and starts to remove what earlier
 // pilots of this user left there, except workspaces that were not handed over.
-func NewScratch(parent string) (*Scratch, error) {
-	parent, err := scratchParent(parent)
+func (j Job) NewScratch(parent string) (*Scratch, error) {
+	parent, err := j.scratchParent(parent)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (s *Scratch) WriteConfig(cfg any) (string, error) {
 func (s *Scratch) Close(handedOver bool) error {
 	defer s.sweep.Wait()
 	if handedOver {
-		_ = os.WriteFile(filepath.Join(s.dir.Name(), savedFile), nil, 0o600) // in case Slurm interrupts the removal
+		_ = os.WriteFile(filepath.Join(s.dir.Name(), savedFile), nil, 0o600) // in case the scheduler interrupts the removal
 	} else if workspaces := unsaved(s.dir.Name()); workspaces != "" {
 		slog.Warn("workspaces that were not handed over stay on this node", "directory", workspaces)
 		return s.dir.Close()

@@ -12,7 +12,7 @@ func TestScratchSweepsOnlyAbandonedDirectories(t *testing.T) {
 	parent := t.TempDir()
 	t.Setenv("LOCAL", parent)
 	create := func() *Scratch {
-		s, err := NewScratch("$LOCAL")
+		s, err := (Job{}).NewScratch("$LOCAL")
 		if err == nil {
 			s.sweep.Wait()
 			_, err = s.WriteConfig("text")
@@ -33,7 +33,7 @@ func TestScratchSweepsOnlyAbandonedDirectories(t *testing.T) {
 	if err := running.Close(false); err != nil || os.Remove(parent) != nil {
 		t.Errorf("the last directory remains: %v", err)
 	}
-	if _, err := NewScratch(parent + "/$SKERRY_UNSET"); err == nil || !strings.Contains(err.Error(), "$SKERRY_UNSET is not set") {
+	if _, err := (Job{}).NewScratch(parent + "/$SKERRY_UNSET"); err == nil || !strings.Contains(err.Error(), "$SKERRY_UNSET is not set") {
 		t.Errorf("with an unset variable: %v", err)
 	}
 }
@@ -47,7 +47,7 @@ func TestScratchKeepsWorkspacesThatWereNotHandedOver(t *testing.T) {
 		}
 	}
 	pilot := func(handedOver bool) string {
-		s, err := NewScratch(parent)
+		s, err := (Job{}).NewScratch(parent)
 		check(err)
 		_, err = s.WriteConfig("text")
 		check(err)

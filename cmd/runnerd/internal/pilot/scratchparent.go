@@ -16,9 +16,9 @@ var sharedFileSystems = map[uint32]string{unix.NFS_SUPER_MAGIC: "NFS", unix.CEPH
 	0x0bd00bd0: "Lustre", 0x47504653: "GPFS", 0x19830326: "BeeGFS"}
 
 // scratchParent returns the directory that the pool's scratch names, or else the best of the usual ones.
-func scratchParent(setting string) (_ string, err error) {
+func (j Job) scratchParent(setting string) (_ string, err error) {
 	if setting == "" {
-		usual := []string{cmp.Or(os.Getenv("SLURM_TMPDIR"), os.TempDir()), os.TempDir(), "/tmp", "/var/tmp"}
+		usual := []string{cmp.Or(j.Scratch, os.TempDir()), os.TempDir(), "/tmp", "/var/tmp"}
 		return chooseParent(slices.Compact(usual), inspectParent, slog.Default())
 	}
 	parent := os.Expand(setting, func(name string) string {

@@ -25,7 +25,7 @@ func (j Job) Enter(context.Context) (pilot.Job, error) {
 		return pilot.Job{}, err
 	}
 	Prepare(slog.Default())
-	return pilot.Job{CPUs: j.CPUs, Memory: j.Memory, OwnsCgroup: true}, nil
+	return pilot.Job{CPUs: j.CPUs, Memory: j.Memory, OwnsCgroup: true, NetworkRemedy: "check the cluster's DNS and the namespace's network policies"}, nil
 }
 
 // Require fails outside a pod, where Prepare would change a cgroup that others use.

@@ -14,6 +14,8 @@ import (
 	"skerry.internal/internal/format/slurm"
 )
 
+const networkRemedy = "give an address and port that it can reach with skerry up --advertise HOST[:PORT], or as coordinators in a shared cluster's pools.yaml"
+
 // Scheduler implements pilot.Scheduler.
 type Scheduler struct{}
 
@@ -32,7 +34,7 @@ func (Scheduler) Enter(ctx context.Context) (pilot.Job, error) {
 	if err := bind(job); err != nil {
 		return pilot.Job{}, fmt.Errorf("confine the daemon: %w", err)
 	}
-	return pilot.Job{CPUs: job.CPUs, Memory: job.Memory, End: job.End}, nil
+	return pilot.Job{CPUs: job.CPUs, Memory: job.Memory, End: job.End, Scratch: os.Getenv("SLURM_TMPDIR"), NetworkRemedy: networkRemedy}, nil
 }
 
 // bind restricts the thread to as many CPUs as the job has, if Slurm did not.

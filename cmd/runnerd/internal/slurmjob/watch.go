@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"skerry.internal/cmd/runnerd/internal/pilot"
+	"skerry.internal/internal/format/batch"
 	"skerry.internal/internal/format/slurm"
 	"skerry.internal/runnerd"
 )
@@ -119,7 +120,7 @@ func (w *watcher) refresh(ctx context.Context, d *runnerd.Daemon, warning bool) 
 	case err != nil && warning:
 		d.SetAllocation(w.warned(time.Now()))
 	case err == nil && term.Preempted:
-		d.SetAllocation(runnerd.Allocation{Expires: term.End, Reason: slurm.Preempted, Message: "Slurm preempted the job"})
+		d.SetAllocation(runnerd.Allocation{Expires: term.End, Reason: batch.Preempted, Message: "Slurm preempted the job"})
 		w.end = term.End
 	case err == nil && !term.Ending:
 		d.SetAllocation(runnerd.Allocation{Expires: term.End})
@@ -139,7 +140,7 @@ func (w *watcher) killReason(ctx context.Context) string {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		if term, err := client().Term(ctx, w.job); err == nil && term.Preempted {
-			return slurm.Preempted
+			return batch.Preempted
 		}
 	}
 	return slurm.KillReason(logTail(cmp.Or(os.Getenv(slurm.JobLogVariable), "/proc/self/fd/2")))
@@ -173,7 +174,7 @@ func (w *watcher) isTerminated() bool {
 
 // warned keeps the known end, unless the warning shows that the job was shortened.
 func (w *watcher) warned(now time.Time) runnerd.Allocation {
-	a := runnerd.Allocation{Reason: slurm.TimeLimit, Message: "the job is near its time limit"}
+	a := runnerd.Allocation{Reason: batch.TimeLimit, Message: "the job is near its time limit"}
 	if end := now.Add(w.handover); w.end.IsZero() || w.end.After(end.Add(earlyWarning)) {
 		a.Expires = end
 	}

@@ -1,6 +1,7 @@
 package jobs
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
@@ -69,6 +70,22 @@ func (p *Pool) flags(pilot string) []string {
 		flags = append(flags, "--label="+key+"="+p.Labels[key])
 	}
 	return flags
+}
+
+// avoid makes a pod prefer other nodes than those on which pilots failed.
+func avoid(pod *corev1.PodSpec, nodes []string) {
+	if len(nodes) == 0 {
+		return
+	}
+	others := corev1.PreferredSchedulingTerm{Weight: 100}
+	for _, node := range nodes { // a field's requirement takes one value
+		others.Preference.MatchFields = append(others.Preference.MatchFields,
+			corev1.NodeSelectorRequirement{Key: metav1.ObjectNameField, Operator: corev1.NodeSelectorOpNotIn, Values: []string{node}})
+	}
+	pod.Affinity = cmp.Or(pod.Affinity, &corev1.Affinity{})
+	pod.Affinity.NodeAffinity = cmp.Or(pod.Affinity.NodeAffinity, &corev1.NodeAffinity{})
+	preferred := &pod.Affinity.NodeAffinity.PreferredDuringSchedulingIgnoredDuringExecution
+	*preferred = append(*preferred, others)
 }
 
 func seconds(d time.Duration) *int64 { return new(int64(d / time.Second)) }

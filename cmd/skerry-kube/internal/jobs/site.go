@@ -50,6 +50,7 @@ func (s *Site) Submit(ctx context.Context, pool string, pilots []provision.Pilot
 		return "", classify(err)
 	}
 	job := s.manifest(pool, pilots[0].Name)
+	avoid(&job.Spec.Template.Spec, pilots[0].Avoid)
 	job.OwnerReferences = []metav1.OwnerReference{{APIVersion: "v1", Kind: "ConfigMap", Name: owner.Name, UID: owner.UID}}
 	if err := s.api.Create(ctx, "jobs", job); err != nil {
 		return "", classify(err)
@@ -59,7 +60,10 @@ func (s *Site) Submit(ctx context.Context, pool string, pilots []provision.Pilot
 
 // Jobs implements provision.Scheduler. It includes a deleted Job whose pod still exists.
 func (s *Site) Jobs(ctx context.Context) (jobs []provision.Job, err error) {
-	if s.listed, err = s.list(ctx); err != nil {
+	s.listed, err = s.list(ctx)
+	if apierrors.IsForbidden(err) { // that is no limit on Jobs
+		return nil, err
+	} else if err != nil {
 		return nil, classify(err)
 	}
 	warnings := sync.OnceValue(func() []corev1.Event {

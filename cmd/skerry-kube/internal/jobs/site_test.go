@@ -42,7 +42,7 @@ func TestSubmitKeepsTheTokenOutOfTheJob(t *testing.T) {
 	if err := errors.Join(err, cfg.Validate()); err != nil {
 		t.Fatal(err)
 	}
-	site, pilots := NewSite(cfg, api), []provision.Pilot{{Name: "a-pilot-1", JoinToken: "hidden"}}
+	site, pilots := NewSite(cfg, api), []provision.Pilot{{Name: "a-pilot-1", JoinToken: "hidden", Avoid: []string{"n7"}}}
 	if _, err := site.Submit(t.Context(), "a", pilots); err != nil {
 		t.Fatal(err)
 	}
@@ -52,6 +52,9 @@ func TestSubmitKeepsTheTokenOutOfTheJob(t *testing.T) {
 	}
 	if pod := job.Spec.Template.Spec; *job.Spec.BackoffLimit != 0 || *pod.TerminationGracePeriodSeconds != 305 || !slices.Contains(pod.Containers[0].Args, "--label=note=$$(HOME)") {
 		t.Errorf("created %s", body("jobs"))
+	}
+	if !strings.Contains(body("jobs"), `"operator":"NotIn","values":["n7"]`) {
+		t.Errorf("the pod does not avoid a failed node: %s", body("jobs"))
 	}
 
 	site.listed = map[string]sighting{job.Name: {job: job}}

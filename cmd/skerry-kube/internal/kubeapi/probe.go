@@ -1,22 +1,26 @@
 package kubeapi
 
 import (
+	"log/slog"
 	"net"
 	"net/http"
 	"sync"
+
+	"skerry.internal/internal/telemetry/panics"
 )
 
 // ServeProbe responds to the kubelet's probes until stop. A probe fails if check does.
-func ServeProbe(address string, check func() error) (stop func(), _ error) {
+func ServeProbe(log *slog.Logger, address string, check func() error) (stop func(), _ error) {
 	ln, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	server := &http.Server{ReadHeaderTimeout: Timeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	probe := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if err := check(); err != nil {
 			http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		}
-	})}
+	})
+	server := &http.Server{ReadHeaderTimeout: Timeout, Handler: panics.Handler(log, probe)}
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(ln) })
 	return func() {

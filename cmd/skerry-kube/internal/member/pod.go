@@ -54,7 +54,7 @@ func (p *Pod) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	stopProbe, err := kubeapi.ServeProbe(readyAddress, p.ready)
+	stopProbe, err := kubeapi.ServeProbe(p.Log, readyAddress, p.ready)
 	if err != nil {
 		return err
 	}

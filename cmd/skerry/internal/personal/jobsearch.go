@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sort"
 
+	"skerry.internal/internal/format/batch"
 	"skerry.internal/internal/format/slurm"
 )
 
@@ -58,8 +59,8 @@ func (s jobSearch) confirmed(search func(jobTest) (keys, error)) (keys, error) {
 
 // isRefusal reports whether Slurm has responded, and might accept another job.
 func isRefusal(err error) bool {
-	e, ok := errors.AsType[*slurm.Error](err)
-	return ok && !e.Uncertain && e.Reason != slurm.SchedulerDown && e.Reason != slurm.SchedulerTimeout
+	e, ok := errors.AsType[*batch.Error](err)
+	return ok && !e.Uncertain && e.Reason != batch.SchedulerDown && e.Reason != batch.SchedulerTimeout
 }
 
 // largest returns the best suggestion that passes a test. If the site limits CPUs, it finds that limit.

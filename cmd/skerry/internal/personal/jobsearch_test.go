@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 
+	"skerry.internal/internal/format/batch"
 	"skerry.internal/internal/format/slurm"
 )
 
@@ -15,12 +16,12 @@ func TestANewPoolGetsTheLargestJobThatSlurmAccepts(t *testing.T) {
 	accepts := func(partition string, most int) jobTest {
 		return func(pool keys) error {
 			if cpus, _ := pool["cpus"].(int); cpus > most || partition != "any" && pool["partition"] != partition {
-				return &slurm.Error{Reason: slurm.InvalidResources, Message: "refused in " + text(pool["partition"])}
+				return &batch.Error{Reason: batch.InvalidResources, Message: "refused in " + text(pool["partition"])}
 			}
 			return nil
 		}
 	}
-	outage := func(keys) error { return &slurm.Error{Reason: slurm.SchedulerDown, Message: "outage"} }
+	outage := func(keys) error { return &batch.Error{Reason: batch.SchedulerDown, Message: "outage"} }
 	a, b := nodes("a", "up", false), nodes("b", "up", false)
 	all, none := accepts("any", 16), accepts("", 0)
 	for _, tt := range []struct {

@@ -13,6 +13,7 @@ import (
 
 	"skerry.internal/config"
 	provisioner "skerry.internal/internal/adapter/slurm"
+	"skerry.internal/internal/format/batch"
 	"skerry.internal/internal/format/slurm"
 )
 
@@ -112,11 +113,11 @@ var remedies = map[string]string{
 	slurm.InvalidPartition: "add --partition with one that sinfo lists as up",
 	slurm.InvalidAccount:   "add --account with one that may use the partition; sshare -U lists yours",
 	slurm.InvalidQOS:       "add --qos with one that your account and the partition allow",
-	slurm.InvalidResources: `change --partition, --gres, --cpus, --mem or --time; sinfo -o "%P %G %c %m %l" lists what there is`,
-	slurm.PolicyLimit:      "change --time, --cpus, --mem or --gres, or add another --account or --qos",
-	slurm.SchedulerDown:    "try again when Slurm responds",
-	slurm.SchedulerTimeout: "try again when Slurm responds",
-	slurm.SchedulerError:   "add what your site requires with --account, --qos, --partition, --gres or --pool-key 'sbatch_options=[--OPTION=VALUE]'",
+	batch.InvalidResources: `change --partition, --gres, --cpus, --mem or --time; sinfo -o "%P %G %c %m %l" lists what there is`,
+	batch.PolicyLimit:      "change --time, --cpus, --mem or --gres, or add another --account or --qos",
+	batch.SchedulerDown:    "try again when Slurm responds",
+	batch.SchedulerTimeout: "try again when Slurm responds",
+	batch.SchedulerError:   "add what your site requires with --account, --qos, --partition, --gres or --pool-key 'sbatch_options=[--OPTION=VALUE]'",
 }
 
 // testJob asks Slurm whether it would run the jobs of a pool. With submit, it queues one that does nothing, and cancels it.
@@ -144,7 +145,7 @@ func (c *Cluster) testJob(ctx context.Context, file, name string, submit bool) e
 	} else {
 		err = scheduler().Test(ctx, script)
 	}
-	refusal, refused := errors.AsType[*slurm.Error](err)
+	refusal, refused := errors.AsType[*batch.Error](err)
 	if refused && refusal.Reason != slurm.QueueFull { // the provisioner waits for a place
 		return fmt.Errorf("Slurm refuses the job (%s): %w; %s", describe(pool), refusal, remedies[refusal.Reason])
 	}

@@ -114,7 +114,7 @@ func (t *trial) gangNetwork() (string, error) {
 	partner := func(r *skerryv1.Runner) bool { return !r.StorageOnly && deviceCount(r) >= t.lease() }
 	switch pool := t.target.pool; {
 	case pool != nil && pool.MaxNodes < 2:
-		return "", Skipped.because("raise the pool's max_nodes", "the pool's jobs have one node")
+		return "", Skipped.because("on Slurm, raise the pool's max_nodes", "the pool's jobs have one node")
 	case pool == nil && !slices.ContainsFunc(t.site.peers(t.home), partner):
 		return "", Skipped.because("add a runner of this kind", "no second runner can take a rank")
 	case t.options.Network != "":
