@@ -173,6 +173,7 @@ func TestChartRefusesBadValues(t *testing.T) {
 		"runners: {device: {count: 8}}":     "'device' not allowed",
 		"runners: {drainSeconds: 10m}":      "/runners/drainSeconds",
 		"runners: {config: {data_dir: /a}}": "/runners/config/data_dir",
+		"runners: {drainSeconds: }":         "drainSeconds",
 		"pools: {NPU_a: {}}":                "NPU_a",
 		"pools: {a: {timeLimit: 4}}":        "/pools/a/timeLimit",
 		"pools: {a: {min: 2}}":              "pools.a.min: is more than max",

@@ -145,4 +145,8 @@ func TestVolumesAndMembersChange(t *testing.T) {
 	r.await("kubectl logs skerry-runner-0", "already exists")
 	r.sh("skerry runner remove --force skerry-runner-0")
 	r.await("skerry sh true")
+
+	r.sh("SKERRY_TOKEN=$(skerry token create --admin --agent root) skerry agent archive admin")
+	r.replace("skerry-coordinator-0")
+	r.connect()
 }

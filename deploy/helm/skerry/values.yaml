@@ -20,6 +20,7 @@ coordinators:
   resources:
     requests: {cpu: 100m, memory: 256Mi}
   # Further keys of coordinator.yaml, such as {replication: {policy: on_commit}}.
+  # The chart sets the name, data_dir, addresses and certificate, and refuses those keys with "false schema".
   config: {}
 
 # The API, on port 7420.
@@ -53,7 +54,7 @@ runners:
   # Without limits, a runner offers all CPUs and memory of its node.
   resources:
     requests: {cpu: 100m, memory: 512Mi}
-  # Further keys of runnerd.yaml.
+  # Further keys of runnerd.yaml, likewise.
   config: {}
 
 # Runners that start as Jobs when work waits, by name. Each pool takes the keys of poolDefaults. For example:

@@ -79,14 +79,26 @@ func (p *Pod) check(ctx context.Context) error {
 
 // newContext writes the context that skerry uses under kubectl exec.
 func (p *Pod) newContext(ctx context.Context) (client.Config, error) {
+	token, err := p.adminToken(ctx, "admin")
+	// An archived agent can get no token, and the pod would never be ready without one.
+	for n := 2; err != nil && strings.Contains(err.Error(), "was archived"); n++ {
+		token, err = p.adminToken(ctx, fmt.Sprint("admin-", n))
+	}
+	if err != nil {
+		return client.Config{}, err
+	}
+	cfg := client.Config{Endpoint: apiEndpoint, Token: token, CAFile: p.certificateFile()}
+	_, err = cfg.Save()
+	return cfg, err
+}
+
+func (p *Pod) adminToken(ctx context.Context, agent string) (string, error) {
 	var stderr strings.Builder
-	issue := exec.CommandContext(ctx, "coordinator", "admin-token", "--data-dir", p.DataDir)
+	issue := exec.CommandContext(ctx, "coordinator", "admin-token", "--data-dir", p.DataDir, "--agent", agent)
 	issue.Stderr = &stderr
 	token, err := issue.Output()
 	if err != nil {
-		return client.Config{}, fmt.Errorf("%w: %s", err, strings.TrimSpace(stderr.String()))
+		return "", fmt.Errorf("%w: %s", err, strings.TrimSpace(stderr.String()))
 	}
-	cfg := client.Config{Endpoint: apiEndpoint, Token: strings.TrimSpace(string(token)), CAFile: p.certificateFile()}
-	_, err = cfg.Save()
-	return cfg, err
+	return strings.TrimSpace(string(token)), nil
 }

@@ -76,12 +76,16 @@ func (k Keeper) Refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	own, err := k.Tokens.GetOwnToken(ctx, connect.NewRequest(&skerryv1.GetOwnTokenRequest{}))
+	if err != nil {
+		return err
+	}
 	authority := ca.Msg.GetAuthority()
 	var errs []error
 	for _, token := range []kind{
 		k.join(identity.RoleCoordinator, k.Release+"-coordinator-*", joins.Msg.Tokens, authority),
 		k.join(identity.RoleRunner, k.Release+"-runner-*,"+k.Release+"-storage-*", joins.Msg.Tokens, authority),
-		k.bearer(skerryv1.RoleAdmin, "admin", tokens.Msg.Tokens),
+		k.bearer(skerryv1.RoleAdmin, own.Msg.Token.GetSubject(), tokens.Msg.Tokens),
 		k.bearer(tokenrole.Metrics, "prometheus", tokens.Msg.Tokens),
 	} {
 		if err := k.fill(ctx, token, authority.GetAuthorities()); err != nil {
