@@ -28,6 +28,7 @@ import (
 type provisioner struct {
 	config, secret, readyAddress string
 	log                          *slog.Logger
+	checkOnly                    bool
 	// accepted has the names of the pools that the coordinator has stored.
 	accepted sync.Map
 }
@@ -38,6 +39,7 @@ func provisionCommand(log *slog.Logger) *cobra.Command {
 	c.Flags().StringVar(&p.config, "config", "", "YAML file that describes the pools")
 	c.Flags().StringVar(&p.secret, "secret", "", "directory with an admin's token and ca.crt")
 	c.Flags().StringVar(&p.readyAddress, "ready", "", "host:port for the readiness probe, which passes once all pools exist")
+	c.Flags().BoolVar(&p.checkOnly, "check", false, "check the file and exit")
 	return c
 }
 
@@ -45,6 +47,9 @@ func (p *provisioner) run(cmd *cobra.Command, _ []string) error {
 	var cfg jobs.Config
 	if err := config.Load(&cfg, config.Source{Path: p.config}); err != nil {
 		return fmt.Errorf("the chart's pools: %w", err)
+	}
+	if p.checkOnly {
+		return nil
 	}
 	stop, err := kubeapi.ServeProbe(p.log, p.readyAddress, func() error {
 		for name := range cfg.Pools {

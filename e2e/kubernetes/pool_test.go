@@ -28,6 +28,24 @@ func TestPoolFromZero(t *testing.T) {
 	devtest.WantTexts(t, r.sh("skerry sh --instance "+instance+" 'cat ~/file'"), "kept")
 }
 
+// These are the steps of docs/operate/kubernetes-pools.md.
+func TestPoolReplacesPermanentRunners(t *testing.T) {
+	r := install(t, "")
+	r.sh(`skerry sh 'echo kept >file'; skerry artifact declare file
+		id=$(skerry instance start); skerry sh --instance $id 'echo saved >~/file'`)
+	r.sh("kubectl create quota q --hard requests.cpu=2,requests.memory=8Gi")
+	r.upgrade("--set pools.cpu.max=1")
+	r.sh(`skerry runner cordon skerry-runner-0
+		skerry workspace reassign $(skerry workspace list --all | grep -o 'ws_[a-z0-9]*') --to skerry-storage-0
+		id=$(skerry instance list | grep -o 'in_[a-z0-9]*'); skerry instance snapshot $id --name saved; skerry instance delete $id
+		skerry runner drain skerry-runner-0 --migrate --deadline 20s
+		skerry runner remove skerry-runner-0`)
+	r.upgrade("--set runners.replicas=0,pools.cpu.max=0")
+	r.await("skerry sh --wait 1s true 2>&1 || true", "cpu: its max is 0")
+	r.upgrade("--set pools.cpu.max=1")
+	devtest.WantTexts(t, r.sh(`skerry sh 'cat file'; skerry sh --instance $(skerry instance start --image saved) 'cat ~/file'`), "kept", "saved")
+}
+
 func TestEachEndOfAPilotHasItsHandoverAndMark(t *testing.T) {
 	r := install(t, "runners: {replicas: 0}\npools: {cpu: {}, short: {timeLimit: 2m, handover: 50s}}")
 	bob := r.agent("bob", "pool=short")
@@ -74,7 +92,10 @@ pools:
 	r.await("skerry pool status", "After 3 attempts")
 	r.sh(`test "$(kubectl get jobs -l skerry/pool=typo -o name | wc -l)" = 3`)
 	r.sh(`kubectl patch "$(kubectl get jobs -l skerry/pool=queued -o name)" -p '{"spec": {"suspend": false}}'`)
-	r.upgrade("--set pools.large.devices.count=1")
+	if _, err := r.try(`helm upgrade skerry "$CHART" --reuse-values --set pools.large.devices.count=1`); err == nil || !strings.Contains(err.Error(), "unknown key slotz") {
+		t.Errorf("an upgrade with a wrong key: %v", err)
+	}
+	r.upgrade("--set pools.large.devices.count=1 --no-hooks")
 	for _, pool := range []string{"queued", "large"} {
 		devtest.WantState(t, agents[pool].Wait(t, waiting[pool]), "completed", "exited")
 	}

@@ -103,6 +103,7 @@ func TestUpgradeAndDeleteEachPodUnderLoad(t *testing.T) {
 	}
 	r.await("skerry instance show --json "+instance, `"endCause":"drain"`)
 	ann.wantCutOff(long.Id, "long", "drain", "")
+	r.await(`skerry exec list --everybody --state cancelled --json | jq -r '.executions[] | select(.verdict.cause == "drain") | .id'`, long.Id)
 
 	for pod := range strings.FieldsSeq(r.sh("kubectl get pods -o 'jsonpath={.items[*].metadata.name}'")) {
 		r.replace(pod)

@@ -113,3 +113,7 @@ monitor:
 test:
   # Arguments of "skerry check", such as [--devices, "0"].
   args: []
+  # For the pod of "helm test", and the one that checks an upgrade's image and configuration.
+  resources:
+    requests: {cpu: 10m, memory: 64Mi}
+    limits: {cpu: 1, memory: 512Mi}

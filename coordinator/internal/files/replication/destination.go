@@ -27,7 +27,7 @@ func (m *Migrator) destination(from *raftlogv1.Runner, ws *raftlogv1.Workspace, 
 		}
 	}
 	return "", problem.New(connect.CodeUnavailable, problem.NoRunner,
-		"start or uncordon a runner that the agent's tokens allow, that has free space, supports its environments and where it has no other workspace", "no runner can take it").Retry()
+		"start or uncordon a permanent runner that the agent's tokens allow, that has free space, supports its environments and where it has no other workspace", "no runner can take it").Retry()
 }
 
 // workspaceDestination chooses a runner where the agent can continue to work.

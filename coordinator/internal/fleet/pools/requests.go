@@ -165,7 +165,9 @@ func unservable(view state.Reader, n need) error {
 			closed = spec.GetName()
 		}
 		switch why := fresh.lacks(n); {
-		case spec.GetMaxPilots() == 0 || why == fit.OutOfScope:
+		case why == fit.OutOfScope:
+		case spec.GetMaxPilots() == 0:
+			reasons = append(reasons, spec.GetName()+": its max is 0")
 		case why == "":
 			return nil
 		case why == fit.Time:
@@ -176,6 +178,9 @@ func unservable(view state.Reader, n need) error {
 		default:
 			reasons = append(reasons, spec.GetName()+": "+fresh.explain(n))
 		}
+	}
+	if len(view.Pools()) == 0 {
+		reasons = []string{"the cluster has none"}
 	}
 	if longest > 0 {
 		return problem.Limit("options.timeoutS", fmt.Sprintf("%d seconds, the most that a pool allows", longest),

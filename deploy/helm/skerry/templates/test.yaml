@@ -13,6 +13,7 @@ spec:
     - name: check
       {{- include "skerry.image" $part | nindent 6 }}
       command: {{ concat (list "skerry" "check") (toStrings .Values.test.args) | toJson }}
+      resources: {{ toJson .Values.test.resources }}
       {{ include "skerry.restricted" $part }}
       env:
         - {name: SKERRY_ENDPOINT, value: {{ include "skerry.endpoint" . | quote }}}
