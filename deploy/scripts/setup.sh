@@ -114,6 +114,7 @@ for_kubernetes() {
 	for_image
 	command -v busybox >/dev/null || need+=(busybox-static)
 	command -v openssl >/dev/null || need+=(openssl)
+	command -v curl >/dev/null || need+=(curl)
 	command -v gcc >/dev/null || need+=(gcc libc6-dev)
 	PATH=$PATH:/usr/sbin:/sbin command -v ip >/dev/null || need+=(iproute2)
 	PATH=$PATH:/usr/sbin:/sbin command -v iptables >/dev/null || need+=(iptables)
