@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -109,7 +110,7 @@ func TestSlurmFaultCgroups(t *testing.T) {
 		return len(p.Pilots) == 1 && p.Pilots[0].Expires.AsTime().Sub(pilot.Expires.AsTime()).Hours() > 8
 	})
 	s.root("scontrol suspend " + pilot.Job.Id)
-	s.await(fmt.Sprintf("grep -E 'State:.[TD]' /proc/%d/status || grep -rqx 'frozen 1' --include=cgroup.events /sys/fs/cgroup", daemon))
+	waittest.Until(t, "the job is frozen", func() bool { return frozen(daemon) })
 	s.root("scontrol resume " + pilot.Job.Id)
 	s.want("ann sh --concurrent --wait 4m 'cat second'", "partial")
 	if s.execution(execution, skerryv1.StateRunning); s.daemon() != daemon {
@@ -121,6 +122,21 @@ func TestSlurmFaultCgroups(t *testing.T) {
 	s.empty()
 	s.wantVerdict(execution, "ALLOCATION_ENDED", "CANCELLED")
 	s.want("ann file cat second", "partial")
+}
+
+// frozen asks the cgroup, because a process that waits for its disk has the same state.
+func frozen(pid int) bool {
+	groups, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", pid))
+	for line := range strings.FieldsSeq(string(groups)) {
+		fields := strings.SplitN(line, ":", 3)
+		dir := filepath.Join("/sys/fs/cgroup", fields[1], fields[2])
+		v1, _ := os.ReadFile(dir + "/freezer.state")
+		v2, _ := os.ReadFile(dir + "/cgroup.events")
+		if string(v1) == "FROZEN\n" || strings.Contains(string(v2), "frozen 1") {
+			return true
+		}
+	}
+	return false
 }
 
 // checkContainment expects the scratch directory in the job's private /tmp, and each process in the job's cgroup.
