@@ -91,7 +91,7 @@ var toolTerms = [][2]string{
 	{askAdmin + "check the runner's store", `(check the source with .)?runnerd cas [^;)]*`},
 	{"the list of daemons", `skerry daemon list`},
 	{"the list of agents", `skerry agent list`},
-	{"the list of pools", `skerry (slurm|pool) status`},
+	{"the list of pools", `skerry slurm status`},
 	{"the list of tokens", `skerry token list`},
 	{"the list of workspaces", `skerry workspace list --all`},
 	{"the list of branches", `skerry workspace branches WORKSPACE`},

@@ -50,7 +50,7 @@ func (s Service) pullTarget(ctx context.Context, m *skerryv1.PullImageRequest, a
 		return routing.Target{}, problem.Invalid("pool", "set only one of them", "cannot be combined with runner")
 	case view.Pool(m.GetPool()) == nil:
 		e := problem.Missing("pool", "no pool %.64q", m.GetPool())
-		e.Remedy = "use a name from skerry pool status"
+		e.Remedy = "use a name from skerry slurm status"
 		return routing.Target{}, e
 	}
 	stores := func(name string) bool { return view.Runner(name).GetStorageOnly() }
