@@ -61,7 +61,7 @@ func TestI10HistoryStopsOnlyItsAgent(t *testing.T) {
 
 func TestI10FullDiskCanBeSeenAndLeft(t *testing.T) {
 	t.Parallel()
-	d := devtest.NewDevOnTmpfs(t, "200m", "SKERRY_RUNNERD_STORE_MIN_FREE=16MiB")
+	d := devtest.NewDevOnTmpfs(t, "512m", "SKERRY_RUNNERD_STORE_MIN_FREE=16MiB") // on a smaller disk, the result's own rate could fill it
 	b, bob := d.Agent("bob")
 	// The result is larger than the reserve, which a garbage collection releases for a moment.
 	e := b.Start(t, "head -c 24M /dev/urandom > result; echo written; until [ -e go ]; do sleep 0.05; done", devtest.Background())

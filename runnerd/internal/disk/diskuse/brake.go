@@ -89,11 +89,11 @@ func (b Brake) look(ctx context.Context, last sample) sample {
 		if now.writers == nil {
 			now.writers = growthSince(last.writers, b.Writers(ctx))
 		}
-		// The next look can take as long as the last one.
-		if !belowHalfAfter(brakeReaction + elapsed + time.Since(now.at)) {
+		// The next look can take as long as the last one, and measures the writers twice.
+		if !belowHalfAfter(brakeReaction + elapsed + 2*time.Since(now.at)) {
 			continue
 		}
-		if fastest := culprits(now.writers, l, fall); len(fastest) > 0 && b.stillFalling(ctx, i) {
+		if fastest := culprits(now.writers, l, fall); len(fastest) > 0 && b.stillFilling(ctx, i, now.writers) {
 			for _, w := range fastest {
 				b.Log.WarnContext(ctx, "writer stopped: it was filling the disk", "agent", w.Agent, "writer", w.ID, "limit", l.Text)
 				w.Kill(causeOf(w, fastest, now.writers, l))
@@ -164,15 +164,31 @@ func causeOf(w Writer, stopped []Writer, writers map[string]growth, l upkeep.Lim
 	return ending.HostDisk
 }
 
-// stillFalling spares writers that have finished, because stopping them frees nothing. A trickle,
-// such as the journal's, does not count.
-func (b Brake) stillFalling(ctx context.Context, limit int) bool {
+// stillFilling spares writers that have finished, because stopping them frees nothing. A trickle,
+// such as the journal's, does not count. Nor does a fall that the writers no longer explain.
+func (b Brake) stillFilling(ctx context.Context, limit int, writers map[string]growth) bool {
 	before, err := b.Space.Limits(ctx)
 	if err != nil || !pause.For(ctx, brakeEvery) {
 		return false
 	}
 	after, err := b.Space.Limits(ctx)
-	return err == nil && fillsSoon(after[limit], float64(before[limit].Left-after[limit].Left)/brakeEvery.Seconds())
+	if err != nil {
+		return false
+	}
+	l, fallen := after[limit], before[limit].Left-after[limit].Left
+	if !fillsSoon(l, float64(fallen)/brakeEvery.Seconds()) {
+		return false
+	}
+	var grown int64
+	for _, w := range b.Writers(ctx) {
+		last, known := writers[w.ID]
+		if known && w.Measured.After(last.Measured) {
+			grown += max(w.size(l)-last.size(l), 0)
+		} else {
+			grown += int64(last.rate(l) * brakeEvery.Seconds())
+		}
+	}
+	return 2*grown >= fallen
 }
 
 // fillsSoon reports whether a fall per second would use all free space within brakeHorizon.

@@ -22,6 +22,7 @@ type flow struct {
 	id, agent string
 	rate      float64
 	total     float64
+	after     time.Duration
 	killed    time.Time
 	cause     exitcause.Cause
 }
@@ -38,7 +39,7 @@ func (d *simulatedDisk) written(f flow) int64 {
 	if end.IsZero() {
 		end = time.Now()
 	}
-	return int64(mib * min(f.rate*end.Sub(d.began).Seconds(), cmp.Or(f.total, math.Inf(1))))
+	return int64(mib * min(f.rate*max(end.Sub(d.began)-f.after, 0).Seconds(), cmp.Or(f.total, math.Inf(1))))
 }
 
 func (d *simulatedDisk) free() int64 {
@@ -74,12 +75,13 @@ func TestI10BrakeStopsOnlyTheWritersThatFillTheDisk(t *testing.T) {
 		flows   []flow
 		stopped string
 	}{
-		"one":                 {each("a", 100), "1"},
-		"very fast":           {each("a", 800), "1"},
-		"six of one agent":    {each("aaaaaa", 16), "123456"},
-		"finished in time":    {[]flow{{id: "1", agent: "a", rate: 1000, total: 750}}, ""},
-		"six agents":          {each("abcdef", 16), "123456"},
-		"not Skerry's writer": {append(each("a", 10), flow{rate: 60}), ""},
+		"one":                         {each("a", 100), "1"},
+		"very fast":                   {each("a", 800), "1"},
+		"six of one agent":            {each("aaaaaa", 16), "123456"},
+		"finished in time":            {[]flow{{id: "1", agent: "a", rate: 1000, total: 750}}, ""},
+		"finished before an outsider": {[]flow{{id: "1", agent: "a", rate: 1000, total: 750}, {rate: 1000, total: 750, after: 750 * time.Millisecond}}, ""},
+		"six agents":                  {each("abcdef", 16), "123456"},
+		"not Skerry's writer":         {append(each("a", 10), flow{rate: 60}), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
