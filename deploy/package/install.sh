@@ -45,7 +45,7 @@ for part in docs/ docs/*/; do
 	put 644 "share/doc/skerry/${part%/}" "$part"*.*
 done
 # The manual links to these, and runs some of them by these paths.
-find deploy/{examples,nginx,systemd} deploy/python/{README.md,pyproject.toml,src,examples} -name __pycache__ -prune -o -type f -print | while read -r file; do
+find deploy/{examples,helm,nginx,systemd} deploy/python/{README.md,pyproject.toml,src,examples} -name __pycache__ -prune -o -type f -print | while read -r file; do
 	mode=644
 	[ ! -x "$file" ] || mode=755
 	put $mode "share/doc/skerry/${file%/*}" "$file"
