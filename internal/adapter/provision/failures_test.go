@@ -57,7 +57,7 @@ func TestTheFirstReportAfterAFailedStartHasItsCause(t *testing.T) {
 		report()
 		for i, want := range []string{"cause 0", "cause 1", "cause 2. After 3 attempts, the next is at 03:15 UTC"} {
 			p := &skerryv1.Pilot{Group: fmt.Sprint("job", i), Created: timestamppb.Now(), End: &skerryv1.PoolProblem{Reason: reasonStartFailed, Message: fmt.Sprint("cause ", i)}}
-			time.Sleep(time.Hour)
+			time.Sleep(time.Hour) // virtual time
 			p.Ended = timestamppb.Now()
 			pool.Ended = slices.Repeat([]*skerryv1.Pilot{p}, 20) // one job fills the list
 			if got := report(); !strings.HasPrefix(got, want) {
