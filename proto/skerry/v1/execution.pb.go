@@ -3185,7 +3185,9 @@ type Usage struct {
 	// Bytes that storage had to read for it: not those that the host had in memory.
 	ReadBytes uint64 `protobuf:"varint,5,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"`
 	// Bytes that it gave storage to write (page cache that it made dirty).
-	WrittenBytes  uint64 `protobuf:"varint,6,opt,name=written_bytes,json=writtenBytes,proto3" json:"written_bytes,omitempty"`
+	WrittenBytes uint64 `protobuf:"varint,6,opt,name=written_bytes,json=writtenBytes,proto3" json:"written_bytes,omitempty"`
+	// How long its sandbox waited for files of an image that was loaded on demand.
+	ImageWaitMs   uint64 `protobuf:"varint,7,opt,name=image_wait_ms,json=imageWaitMs,proto3" json:"image_wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3258,6 +3260,13 @@ func (x *Usage) GetReadBytes() uint64 {
 func (x *Usage) GetWrittenBytes() uint64 {
 	if x != nil {
 		return x.WrittenBytes
+	}
+	return 0
+}
+
+func (x *Usage) GetImageWaitMs() uint64 {
+	if x != nil {
+		return x.ImageWaitMs
 	}
 	return 0
 }
@@ -3644,7 +3653,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\romitted_bytes\x18\x03 \x01(\x04R\fomittedBytes\x12#\n" +
 	"\romitted_lines\x18\x04 \x01(\rR\fomittedLines\x12\x16\n" +
 	"\x06binary\x18\x05 \x01(\bR\x06binary\x12'\n" +
-	"\x0fcollapsed_bytes\x18\x06 \x01(\x04R\x0ecollapsedBytes\"\xdf\x01\n" +
+	"\x0fcollapsed_bytes\x18\x06 \x01(\x04R\x0ecollapsedBytes\"\x83\x02\n" +
 	"\x05Usage\x12\x1e\n" +
 	"\vuser_cpu_us\x18\x01 \x01(\x04R\tuserCpuUs\x12\"\n" +
 	"\rsystem_cpu_us\x18\x02 \x01(\x04R\vsystemCpuUs\x12\"\n" +
@@ -3652,7 +3661,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x11peak_memory_bytes\x18\x04 \x01(\x04R\x0fpeakMemoryBytes\x12\x1d\n" +
 	"\n" +
 	"read_bytes\x18\x05 \x01(\x04R\treadBytes\x12#\n" +
-	"\rwritten_bytes\x18\x06 \x01(\x04R\fwrittenBytes\"\xe1\x01\n" +
+	"\rwritten_bytes\x18\x06 \x01(\x04R\fwrittenBytes\x12\"\n" +
+	"\rimage_wait_ms\x18\a \x01(\x04R\vimageWaitMs\"\xe1\x01\n" +
 	"\x05Times\x126\n" +
 	"\baccepted\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\baccepted\x124\n" +
 	"\astarted\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x120\n" +

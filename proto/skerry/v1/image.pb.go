@@ -43,7 +43,9 @@ type Image struct {
 	Created  *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=created,proto3" json:"created,omitempty"`
 	LastUsed *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=last_used,json=lastUsed,proto3" json:"last_used,omitempty"`
 	// It is a snapshot of an instance without an image, and has only HOME and /tmp.
-	HostSystem    bool `protobuf:"varint,12,opt,name=host_system,json=hostSystem,proto3" json:"host_system,omitempty"`
+	HostSystem bool `protobuf:"varint,12,opt,name=host_system,json=hostSystem,proto3" json:"host_system,omitempty"`
+	// Those of runners that load it on demand, and do not have all of its files yet.
+	IncompleteOn  []string `protobuf:"bytes,13,rep,name=incomplete_on,json=incompleteOn,proto3" json:"incomplete_on,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -160,6 +162,13 @@ func (x *Image) GetHostSystem() bool {
 		return x.HostSystem
 	}
 	return false
+}
+
+func (x *Image) GetIncompleteOn() []string {
+	if x != nil {
+		return x.IncompleteOn
+	}
+	return nil
 }
 
 // ImageConfig holds the defaults of an image's commands.
@@ -1009,7 +1018,7 @@ var File_skerry_v1_image_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_image_proto_rawDesc = "" +
 	"\n" +
-	"\x15skerry/v1/image.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\x95\x03\n" +
+	"\x15skerry/v1/image.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\"\xba\x03\n" +
 	"\x05Image\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\tR\x05names\x12\x14\n" +
@@ -1025,7 +1034,8 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x127\n" +
 	"\tlast_used\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\blastUsed\x12\x1f\n" +
 	"\vhost_system\x18\f \x01(\bR\n" +
-	"hostSystem\"\xe6\x03\n" +
+	"hostSystem\x12#\n" +
+	"\rincomplete_on\x18\r \x03(\tR\fincompleteOn\"\xe6\x03\n" +
 	"\vImageConfig\x12\x10\n" +
 	"\x03env\x18\x01 \x03(\tR\x03env\x12\x12\n" +
 	"\x04user\x18\x02 \x01(\tR\x04user\x12\x18\n" +

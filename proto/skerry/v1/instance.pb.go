@@ -884,7 +884,9 @@ type Instance struct {
 	NetworkFallback string `protobuf:"bytes,41,opt,name=network_fallback,json=networkFallback,proto3" json:"network_fallback,omitempty"`
 	// The restrictions of its spec that the runner could not fully enforce in its latest run. It maps a
 	// field's JSON name to what applies instead.
-	Unenforced    map[string]string `protobuf:"bytes,50,rep,name=unenforced,proto3" json:"unenforced,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Unenforced map[string]string `protobuf:"bytes,50,rep,name=unenforced,proto3" json:"unenforced,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// How long its latest run has waited for files of an image that was loaded on demand.
+	ImageWaitMs   uint64 `protobuf:"varint,51,opt,name=image_wait_ms,json=imageWaitMs,proto3" json:"image_wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1155,6 +1157,13 @@ func (x *Instance) GetUnenforced() map[string]string {
 		return x.Unenforced
 	}
 	return nil
+}
+
+func (x *Instance) GetImageWaitMs() uint64 {
+	if x != nil {
+		return x.ImageWaitMs
+	}
+	return 0
 }
 
 // InstanceFault says that an instance's results may not be its task's.
@@ -4047,7 +4056,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\bfailures\x18\x02 \x01(\rR\bfailures\x12\x1b\n" +
 	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12\x16\n" +
 	"\x06output\x18\x04 \x01(\tR\x06output\x124\n" +
-	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xb4\n" +
+	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xd8\n" +
 	"\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
@@ -4091,7 +4100,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x10network_fallback\x18) \x01(\tR\x0fnetworkFallback\x12C\n" +
 	"\n" +
 	"unenforced\x182 \x03(\v2#.skerry.v1.Instance.UnenforcedEntryR\n" +
-	"unenforced\x1a=\n" +
+	"unenforced\x12\"\n" +
+	"\rimage_wait_ms\x183 \x01(\x04R\vimageWaitMs\x1a=\n" +
 	"\x0fUnenforcedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +

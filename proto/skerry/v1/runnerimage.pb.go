@@ -26,7 +26,7 @@ const (
 type StoredImage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Image *Image                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
-	// Digest of its tree in the runner's store.
+	// Digest of its tree in the runner's store. Empty if the image is incomplete there.
 	Tree string `protobuf:"bytes,2,opt,name=tree,proto3" json:"tree,omitempty"`
 	// When each of the image's names was given, in their order.
 	Named []*timestamppb.Timestamp `protobuf:"bytes,3,rep,name=named,proto3" json:"named,omitempty"`

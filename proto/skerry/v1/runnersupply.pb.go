@@ -100,11 +100,13 @@ type IndexedImage struct {
 	Id    string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
 	// Empty for an image from a registry.
 	Agent string `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
-	// The runner no longer has it. The following fields are unset.
-	Removed       bool           `protobuf:"varint,3,opt,name=removed,proto3" json:"removed,omitempty"`
-	Architecture  string         `protobuf:"bytes,4,opt,name=architecture,proto3" json:"architecture,omitempty"`
-	Names         []*IndexedName `protobuf:"bytes,5,rep,name=names,proto3" json:"names,omitempty"`
-	Layers        []*ImageLayer  `protobuf:"bytes,6,rep,name=layers,proto3" json:"layers,omitempty"`
+	// The runner no longer has it. The following fields are unset, except loan.
+	Removed      bool           `protobuf:"varint,3,opt,name=removed,proto3" json:"removed,omitempty"`
+	Architecture string         `protobuf:"bytes,4,opt,name=architecture,proto3" json:"architecture,omitempty"`
+	Names        []*IndexedName `protobuf:"bytes,5,rep,name=names,proto3" json:"names,omitempty"`
+	Layers       []*ImageLayer  `protobuf:"bytes,6,rep,name=layers,proto3" json:"layers,omitempty"`
+	// Set if the runner's copy is incomplete. It is also set with removed, while sandboxes use a deleted image.
+	Loan          *ImageLoan `protobuf:"bytes,7,opt,name=loan,proto3" json:"loan,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -177,6 +179,13 @@ func (x *IndexedImage) GetNames() []*IndexedName {
 func (x *IndexedImage) GetLayers() []*ImageLayer {
 	if x != nil {
 		return x.Layers
+	}
+	return nil
+}
+
+func (x *IndexedImage) GetLoan() *ImageLoan {
+	if x != nil {
+		return x.Loan
 	}
 	return nil
 }
@@ -316,11 +325,15 @@ func (x *ImageDemand) GetReference() string {
 type ImageAccess struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Regular expressions (RE2) for the normalized references that it may pull.
-	Allowed       []string     `protobuf:"bytes,1,rep,name=allowed,proto3" json:"allowed,omitempty"`
-	Architecture  string       `protobuf:"bytes,2,opt,name=architecture,proto3" json:"architecture,omitempty"`
-	Peer          *PeerAddress `protobuf:"bytes,3,opt,name=peer,proto3" json:"peer,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Allowed      []string     `protobuf:"bytes,1,rep,name=allowed,proto3" json:"allowed,omitempty"`
+	Architecture string       `protobuf:"bytes,2,opt,name=architecture,proto3" json:"architecture,omitempty"`
+	Peer         *PeerAddress `protobuf:"bytes,3,opt,name=peer,proto3" json:"peer,omitempty"`
+	// It serves ImageLoanService.
+	Lends bool `protobuf:"varint,4,opt,name=lends,proto3" json:"lends,omitempty"`
+	// It borrows an image of which it lacks at least this many bytes of archives. 0: it borrows none.
+	BorrowsFromBytes int64 `protobuf:"varint,5,opt,name=borrows_from_bytes,json=borrowsFromBytes,proto3" json:"borrows_from_bytes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ImageAccess) Reset() {
@@ -374,8 +387,24 @@ func (x *ImageAccess) GetPeer() *PeerAddress {
 	return nil
 }
 
+func (x *ImageAccess) GetLends() bool {
+	if x != nil {
+		return x.Lends
+	}
+	return false
+}
+
+func (x *ImageAccess) GetBorrowsFromBytes() int64 {
+	if x != nil {
+		return x.BorrowsFromBytes
+	}
+	return 0
+}
+
 type WatchImagesRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Include incomplete images.
+	Loans         bool `protobuf:"varint,1,opt,name=loans,proto3" json:"loans,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -408,6 +437,13 @@ func (x *WatchImagesRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use WatchImagesRequest.ProtoReflect.Descriptor instead.
 func (*WatchImagesRequest) Descriptor() ([]byte, []int) {
 	return file_skerry_v1_runnersupply_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *WatchImagesRequest) GetLoans() bool {
+	if x != nil {
+		return x.Loans
+	}
+	return false
 }
 
 type WatchImagesResponse struct {
@@ -1059,20 +1095,21 @@ var File_skerry_v1_runnersupply_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnersupply_proto_rawDesc = "" +
 	"\n" +
-	"\x1cskerry/v1/runnersupply.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15skerry/v1/image.proto\x1a\x1eskerry/v1/runnertransfer.proto\"e\n" +
+	"\x1cskerry/v1/runnersupply.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15skerry/v1/image.proto\x1a\x1askerry/v1/runnerloan.proto\x1a\x1eskerry/v1/runnertransfer.proto\"e\n" +
 	"\n" +
 	"ImageLayer\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x17\n" +
 	"\adiff_id\x18\x03 \x01(\tR\x06diffId\x12\x12\n" +
-	"\x04tree\x18\x04 \x01(\tR\x04tree\"\xcf\x01\n" +
+	"\x04tree\x18\x04 \x01(\tR\x04tree\"\xf9\x01\n" +
 	"\fIndexedImage\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x18\n" +
 	"\aremoved\x18\x03 \x01(\bR\aremoved\x12\"\n" +
 	"\farchitecture\x18\x04 \x01(\tR\farchitecture\x12,\n" +
 	"\x05names\x18\x05 \x03(\v2\x16.skerry.v1.IndexedNameR\x05names\x12-\n" +
-	"\x06layers\x18\x06 \x03(\v2\x15.skerry.v1.ImageLayerR\x06layers\"\x89\x01\n" +
+	"\x06layers\x18\x06 \x03(\v2\x15.skerry.v1.ImageLayerR\x06layers\x12(\n" +
+	"\x04loan\x18\a \x01(\v2\x14.skerry.v1.ImageLoanR\x04loan\"\x89\x01\n" +
 	"\vIndexedName\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x1e\n" +
 	"\n" +
@@ -1083,12 +1120,15 @@ const file_skerry_v1_runnersupply_proto_rawDesc = "" +
 	"\vImageDemand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
-	"\treference\x18\x03 \x01(\tR\treference\"w\n" +
+	"\treference\x18\x03 \x01(\tR\treference\"\xbb\x01\n" +
 	"\vImageAccess\x12\x18\n" +
 	"\aallowed\x18\x01 \x03(\tR\aallowed\x12\"\n" +
 	"\farchitecture\x18\x02 \x01(\tR\farchitecture\x12*\n" +
-	"\x04peer\x18\x03 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\"\x14\n" +
-	"\x12WatchImagesRequest\"\xc4\x01\n" +
+	"\x04peer\x18\x03 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\x12\x14\n" +
+	"\x05lends\x18\x04 \x01(\bR\x05lends\x12,\n" +
+	"\x12borrows_from_bytes\x18\x05 \x01(\x03R\x10borrowsFromBytes\"*\n" +
+	"\x12WatchImagesRequest\x12\x14\n" +
+	"\x05loans\x18\x01 \x01(\bR\x05loans\"\xc4\x01\n" +
 	"\x13WatchImagesResponse\x12/\n" +
 	"\x06images\x18\x01 \x03(\v2\x17.skerry.v1.IndexedImageR\x06images\x120\n" +
 	"\ademands\x18\x02 \x03(\v2\x16.skerry.v1.ImageDemandR\ademands\x12.\n" +
@@ -1166,43 +1206,45 @@ var file_skerry_v1_runnersupply_proto_goTypes = []any{
 	(*CompletePullResponse)(nil),     // 16: skerry.v1.CompletePullResponse
 	(*EndImageDemandRequest)(nil),    // 17: skerry.v1.EndImageDemandRequest
 	(*EndImageDemandResponse)(nil),   // 18: skerry.v1.EndImageDemandResponse
-	(*timestamppb.Timestamp)(nil),    // 19: google.protobuf.Timestamp
-	(*PeerAddress)(nil),              // 20: skerry.v1.PeerAddress
-	(*PullSource)(nil),               // 21: skerry.v1.PullSource
-	(*Image)(nil),                    // 22: skerry.v1.Image
+	(*ImageLoan)(nil),                // 19: skerry.v1.ImageLoan
+	(*timestamppb.Timestamp)(nil),    // 20: google.protobuf.Timestamp
+	(*PeerAddress)(nil),              // 21: skerry.v1.PeerAddress
+	(*PullSource)(nil),               // 22: skerry.v1.PullSource
+	(*Image)(nil),                    // 23: skerry.v1.Image
 }
 var file_skerry_v1_runnersupply_proto_depIdxs = []int32{
 	2,  // 0: skerry.v1.IndexedImage.names:type_name -> skerry.v1.IndexedName
 	0,  // 1: skerry.v1.IndexedImage.layers:type_name -> skerry.v1.ImageLayer
-	19, // 2: skerry.v1.IndexedName.given:type_name -> google.protobuf.Timestamp
-	20, // 3: skerry.v1.ImageAccess.peer:type_name -> skerry.v1.PeerAddress
-	1,  // 4: skerry.v1.WatchImagesResponse.images:type_name -> skerry.v1.IndexedImage
-	3,  // 5: skerry.v1.WatchImagesResponse.demands:type_name -> skerry.v1.ImageDemand
-	4,  // 6: skerry.v1.WatchImagesResponse.access:type_name -> skerry.v1.ImageAccess
-	0,  // 7: skerry.v1.ResolveImageResponse.layers:type_name -> skerry.v1.ImageLayer
-	0,  // 8: skerry.v1.FetchLayerRequest.layer:type_name -> skerry.v1.ImageLayer
-	0,  // 9: skerry.v1.CopyLayerRequest.layer:type_name -> skerry.v1.ImageLayer
-	21, // 10: skerry.v1.CopyLayerRequest.source:type_name -> skerry.v1.PullSource
-	22, // 11: skerry.v1.CompletePullResponse.image:type_name -> skerry.v1.Image
-	5,  // 12: skerry.v1.ImageSupplyService.WatchImages:input_type -> skerry.v1.WatchImagesRequest
-	7,  // 13: skerry.v1.ImageSupplyService.GetImageRevision:input_type -> skerry.v1.GetImageRevisionRequest
-	9,  // 14: skerry.v1.ImageSupplyService.ResolveImage:input_type -> skerry.v1.ResolveImageRequest
-	11, // 15: skerry.v1.ImageSupplyService.FetchLayer:input_type -> skerry.v1.FetchLayerRequest
-	13, // 16: skerry.v1.ImageSupplyService.CopyLayer:input_type -> skerry.v1.CopyLayerRequest
-	15, // 17: skerry.v1.ImageSupplyService.CompletePull:input_type -> skerry.v1.CompletePullRequest
-	17, // 18: skerry.v1.ImageSupplyService.EndImageDemand:input_type -> skerry.v1.EndImageDemandRequest
-	6,  // 19: skerry.v1.ImageSupplyService.WatchImages:output_type -> skerry.v1.WatchImagesResponse
-	8,  // 20: skerry.v1.ImageSupplyService.GetImageRevision:output_type -> skerry.v1.GetImageRevisionResponse
-	10, // 21: skerry.v1.ImageSupplyService.ResolveImage:output_type -> skerry.v1.ResolveImageResponse
-	12, // 22: skerry.v1.ImageSupplyService.FetchLayer:output_type -> skerry.v1.FetchLayerResponse
-	14, // 23: skerry.v1.ImageSupplyService.CopyLayer:output_type -> skerry.v1.CopyLayerResponse
-	16, // 24: skerry.v1.ImageSupplyService.CompletePull:output_type -> skerry.v1.CompletePullResponse
-	18, // 25: skerry.v1.ImageSupplyService.EndImageDemand:output_type -> skerry.v1.EndImageDemandResponse
-	19, // [19:26] is the sub-list for method output_type
-	12, // [12:19] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	19, // 2: skerry.v1.IndexedImage.loan:type_name -> skerry.v1.ImageLoan
+	20, // 3: skerry.v1.IndexedName.given:type_name -> google.protobuf.Timestamp
+	21, // 4: skerry.v1.ImageAccess.peer:type_name -> skerry.v1.PeerAddress
+	1,  // 5: skerry.v1.WatchImagesResponse.images:type_name -> skerry.v1.IndexedImage
+	3,  // 6: skerry.v1.WatchImagesResponse.demands:type_name -> skerry.v1.ImageDemand
+	4,  // 7: skerry.v1.WatchImagesResponse.access:type_name -> skerry.v1.ImageAccess
+	0,  // 8: skerry.v1.ResolveImageResponse.layers:type_name -> skerry.v1.ImageLayer
+	0,  // 9: skerry.v1.FetchLayerRequest.layer:type_name -> skerry.v1.ImageLayer
+	0,  // 10: skerry.v1.CopyLayerRequest.layer:type_name -> skerry.v1.ImageLayer
+	22, // 11: skerry.v1.CopyLayerRequest.source:type_name -> skerry.v1.PullSource
+	23, // 12: skerry.v1.CompletePullResponse.image:type_name -> skerry.v1.Image
+	5,  // 13: skerry.v1.ImageSupplyService.WatchImages:input_type -> skerry.v1.WatchImagesRequest
+	7,  // 14: skerry.v1.ImageSupplyService.GetImageRevision:input_type -> skerry.v1.GetImageRevisionRequest
+	9,  // 15: skerry.v1.ImageSupplyService.ResolveImage:input_type -> skerry.v1.ResolveImageRequest
+	11, // 16: skerry.v1.ImageSupplyService.FetchLayer:input_type -> skerry.v1.FetchLayerRequest
+	13, // 17: skerry.v1.ImageSupplyService.CopyLayer:input_type -> skerry.v1.CopyLayerRequest
+	15, // 18: skerry.v1.ImageSupplyService.CompletePull:input_type -> skerry.v1.CompletePullRequest
+	17, // 19: skerry.v1.ImageSupplyService.EndImageDemand:input_type -> skerry.v1.EndImageDemandRequest
+	6,  // 20: skerry.v1.ImageSupplyService.WatchImages:output_type -> skerry.v1.WatchImagesResponse
+	8,  // 21: skerry.v1.ImageSupplyService.GetImageRevision:output_type -> skerry.v1.GetImageRevisionResponse
+	10, // 22: skerry.v1.ImageSupplyService.ResolveImage:output_type -> skerry.v1.ResolveImageResponse
+	12, // 23: skerry.v1.ImageSupplyService.FetchLayer:output_type -> skerry.v1.FetchLayerResponse
+	14, // 24: skerry.v1.ImageSupplyService.CopyLayer:output_type -> skerry.v1.CopyLayerResponse
+	16, // 25: skerry.v1.ImageSupplyService.CompletePull:output_type -> skerry.v1.CompletePullResponse
+	18, // 26: skerry.v1.ImageSupplyService.EndImageDemand:output_type -> skerry.v1.EndImageDemandResponse
+	20, // [20:27] is the sub-list for method output_type
+	13, // [13:20] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnersupply_proto_init() }
@@ -1211,6 +1253,7 @@ func file_skerry_v1_runnersupply_proto_init() {
 		return
 	}
 	file_skerry_v1_image_proto_init()
+	file_skerry_v1_runnerloan_proto_init()
 	file_skerry_v1_runnertransfer_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -1017,6 +1017,9 @@ class Usage(Message):
     written_bytes: int = 0
     """Bytes that it gave storage to write (page cache that it made dirty)."""
 
+    image_wait_ms: int = 0
+    """How long its sandbox waited for files of an image that was loaded on demand."""
+
 
 class Times(Message):
     """Times."""
@@ -2182,6 +2185,9 @@ class Image(Message):
     host_system: bool = False
     """It is a snapshot of an instance without an image, and has only HOME and /tmp."""
 
+    incomplete_on: Sequence[str] = ()
+    """Those of runners that load it on demand, and do not have all of its files yet."""
+
 
 class PullImageResponse(Message):
     """PullImageResponse."""
@@ -2868,6 +2874,9 @@ class Instance(Message):
     unenforced: Mapping[str, str] = MappingProxyType({})
     """The restrictions of its spec that the runner could not fully enforce in its latest run. It maps a
     field's JSON name to what applies instead."""
+
+    image_wait_ms: int = 0
+    """How long its latest run has waited for files of an image that was loaded on demand."""
 
 
 class StartInstanceResponse(Message):
