@@ -75,6 +75,7 @@ type Link struct {
 	VolumeMoves   rpc.VolumeMoveServiceClient
 	InstanceMoves rpc.InstanceControlServiceClient
 	ImageSupply   rpc.ImageSupplyServiceClient
+	ImageLoans    rpc.ImageLoanServiceClient
 	History       rpc.RunnerHistoryServiceClient
 	Census        *Census
 
@@ -180,6 +181,7 @@ func New(name string, number uint32, tokenID string, conn *link.ClientConn) *Lin
 		ImageCopies:   rpc.NewImageControlServiceClient(conn, link.BaseURL, opts...),
 		VolumeMoves:   rpc.NewVolumeMoveServiceClient(conn, link.BaseURL, opts...),
 		InstanceMoves: rpc.NewInstanceControlServiceClient(conn, link.BaseURL, opts...),
+		ImageLoans:    rpc.NewImageLoanServiceClient(conn, link.BaseURL, opts...),
 		ImageSupply:   rpc.NewImageSupplyServiceClient(conn, link.BaseURL, opts...),
 		History:       rpc.NewRunnerHistoryServiceClient(conn, link.BaseURL, opts...),
 		Census:        &Census{},

@@ -182,7 +182,7 @@ func (c *Copier) copy(ctx context.Context, source string, to routing.Target, age
 	if err != nil {
 		return "", err
 	}
-	if len(listed.GetImages()) == 0 {
+	if len(listed.GetImages()) == 0 || listed.GetImages()[0].GetTree() == "" {
 		return "", noImage(ref)
 	}
 	stored := listed.GetImages()[0]

@@ -19,4 +19,8 @@
 // A start does not wait for that. The runner accepts the work and reports a demand when it needs
 // the image, so refused work pulls nothing. It repeats the demand to a new leader, and pulls alone
 // without one. Only a pilot, or a runner that cannot pull the image, gets it before the work.
+//
+// For a start, a runner borrows a large image: it copies the metadata, and reads files on demand from
+// lenders. Its incomplete copy gives a name its meaning there, but is never a source or a replica.
+// Loans follow from the borrowers' reports alone, so a new leader continues them.
 package images

@@ -109,7 +109,7 @@ func (x *Index) apply(inv *inventory, change *skerryv1.WatchImagesResponse) {
 		}
 	}
 	if access := change.GetAccess(); access != nil {
-		inv.peer = access.GetPeer()
+		inv.peer, inv.lends, inv.borrowsFrom = access.GetPeer(), access.GetLends(), access.GetBorrowsFromBytes()
 		x.groups.join(inv, access)
 	}
 	close(inv.advanced)

@@ -33,6 +33,9 @@ type inventory struct {
 	layers map[layer]heldLayer
 	peer   *skerryv1.PeerAddress
 	group  *pullGroup
+	// lends and borrowsFrom are as in ImageAccess.
+	lends       bool
+	borrowsFrom int64
 
 	revision uint64
 	// advanced is closed and replaced with each revision. It is also closed when the link ends.
@@ -44,7 +47,11 @@ type indexedImage struct {
 	id, agent, architecture string
 	names                   []indexedName // the first is its ID
 	layers                  []layer
-	trees                   bool
+	// trees and archives say in which forms it has layers.
+	trees, archives bool
+	// incomplete is set for a borrowed copy, whose layers do not count as held. reference is as in ImageLoan.
+	incomplete bool
+	reference  string
 }
 
 type indexedName struct {
@@ -64,6 +71,8 @@ type meaning struct {
 	// given is the latest time in copies.
 	given  time.Time
 	copies map[*inventory]namedCopy
+	// whole has those of the copies that are complete.
+	whole map[*inventory]*indexedImage
 }
 
 type namedCopy struct {
@@ -96,6 +105,7 @@ func drop[K, L comparable, V any](m map[K]map[L]V, outer K, inner L) {
 
 func (c catalog) add(inv *inventory, m *skerryv1.IndexedImage) {
 	img := &indexedImage{id: m.GetId(), agent: m.GetAgent(), architecture: m.GetArchitecture(), names: []indexedName{{name: m.GetId()}}}
+	img.incomplete, img.reference = m.GetLoan() != nil, m.GetLoan().GetReference()
 	for _, n := range m.GetNames() {
 		img.names = append(img.names, indexedName{n.GetNormalized(), n.GetGiven().AsTime()})
 	}
@@ -103,17 +113,23 @@ func (c catalog) add(inv *inventory, m *skerryv1.IndexedImage) {
 		l := layerOf(stored)
 		img.layers = append(img.layers, l)
 		img.trees = img.trees || stored.GetTree() != ""
-		c.count(inv, l, 1, img.agent == "", stored.GetTree())
+		img.archives = img.archives || stored.GetTree() == ""
+		if !img.incomplete {
+			c.count(inv, l, 1, img.agent == "", stored.GetTree())
+		}
 	}
 	inv.images[ownedName{img.agent, img.id}] = img
 	for _, n := range img.names {
 		key := ownedName{img.agent, n.name}
 		is := c.meanings[key][img.id]
 		if is == nil {
-			is = &meaning{copies: map[*inventory]namedCopy{}}
+			is = &meaning{copies: map[*inventory]namedCopy{}, whole: map[*inventory]*indexedImage{}}
 			put(c.meanings, key, img.id, is)
 		}
 		is.copies[inv] = namedCopy{img, n.given}
+		if !img.incomplete {
+			is.whole[inv] = img
+		}
 		is.given = later(is.given, n.given)
 	}
 }
@@ -121,7 +137,9 @@ func (c catalog) add(inv *inventory, m *skerryv1.IndexedImage) {
 func (c catalog) remove(inv *inventory, img *indexedImage) {
 	delete(inv.images, ownedName{img.agent, img.id})
 	for _, l := range img.layers {
-		c.count(inv, l, -1, img.agent == "", "")
+		if !img.incomplete {
+			c.count(inv, l, -1, img.agent == "", "")
+		}
 	}
 	for _, n := range img.names {
 		key := ownedName{img.agent, n.name}
@@ -134,6 +152,7 @@ func (c catalog) remove(inv *inventory, img *indexedImage) {
 // remove reports whether a copy is left.
 func (m *meaning) remove(inv *inventory) bool {
 	delete(m.copies, inv)
+	delete(m.whole, inv)
 	var latest time.Time
 	for _, other := range m.copies {
 		latest = later(latest, other.given)
@@ -183,4 +202,12 @@ func (c catalog) meaningsOf(agent, name string) (all []*meaning) {
 		return all
 	}
 	return append(all, c.meaningsOf("", name)...)
+}
+
+// wholeCopies returns the complete copies of an image that have a name.
+func (c catalog) wholeCopies(name ownedName, id string) map[*inventory]*indexedImage {
+	if m := c.meanings[name][id]; m != nil {
+		return m.whole
+	}
+	return nil
 }

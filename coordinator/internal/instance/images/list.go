@@ -101,11 +101,15 @@ func merge(listings []listing, moved func(*skerryv1.Image, indexedName) bool) (i
 			found := cmp.Or(stored.GetImage(), &skerryv1.Image{})
 			key, names := imageKey{found.GetAgent(), found.GetId()}, found.GetNames()
 			if merged[key] == nil {
-				found.Names, found.Runners = nil, nil
+				found.Names, found.Runners, found.IncompleteOn = nil, nil, nil
 				merged[key], images = found, append(images, found)
 			}
 			image := merged[key]
-			if image.Runners = append(image.Runners, l.runner); found.GetLastUsed().AsTime().After(image.GetLastUsed().AsTime()) {
+			image.Runners = append(image.Runners, l.runner)
+			if stored.GetTree() == "" {
+				image.IncompleteOn = append(image.IncompleteOn, l.runner)
+			}
+			if found.GetLastUsed().AsTime().After(image.GetLastUsed().AsTime()) {
 				image.LastUsed = found.GetLastUsed()
 			}
 			for i, text := range names[:min(len(names), len(stored.GetNamed()))] {

@@ -15,12 +15,14 @@ type Location struct {
 	Image *skerryv1.Image
 	// Holders maps runners that have it to the architecture of their copy. See Index.Locate.
 	Holders map[string]string
+	// Incomplete has the holders that load it on demand.
+	Incomplete map[string]bool
 	// Pullable says that the name is a registry's, which may have other architectures.
 	Pullable bool
 
 	// name is normalized.
 	name string
-	// current has the name's image for each architecture.
+	// current has the name's image for each architecture. It is incomplete only if all copies are.
 	current map[string]*indexedImage
 	// outdated are runners on which the name means an older image.
 	outdated []string
@@ -37,7 +39,7 @@ type sighting struct {
 // newest prefers the agent's own image to a registry's, and then the one that was named
 // last. A registry's tag has one image for each architecture.
 func newest(name string, seen []sighting) Location {
-	at := Location{name: name, Holders: make(map[string]string, len(seen)), current: map[string]*indexedImage{}}
+	at := Location{name: name, Holders: make(map[string]string, len(seen)), Incomplete: map[string]bool{}, current: map[string]*indexedImage{}}
 	slices.SortStableFunc(seen, func(a, b sighting) int {
 		return cmp.Or(strings.Compare(b.image.agent, a.image.agent), b.given.Compare(a.given))
 	})
@@ -51,13 +53,24 @@ func newest(name string, seen []sighting) Location {
 		if at.current[architecture] == nil && (at.Pullable || s.image.id == at.Image.GetId()) {
 			at.current[architecture] = s.image
 		}
-		if img := at.current[architecture]; img != nil && img.id == s.image.id {
-			at.Holders[s.runner] = architecture
-		} else {
+		img := at.current[architecture]
+		if img == nil || img.id != s.image.id {
 			at.outdated = append(at.outdated, s.runner)
+			continue
+		}
+		at.Holders[s.runner] = architecture
+		if s.image.incomplete {
+			at.Incomplete[s.runner] = true
+		} else if img.incomplete {
+			at.current[architecture] = s.image
 		}
 	}
 	return at
+}
+
+// hasWhole reports whether a runner has all of the image.
+func (at Location) hasWhole(runner string) bool {
+	return in(at.Holders)(runner) && !at.Incomplete[runner]
 }
 
 // imageFor returns the image that a runner of an architecture needs, or nil.

@@ -53,6 +53,11 @@ func (x *Index) Locate(agent, ref string, older Responses, runners ...string) Lo
 		for inv := range sample(m.copies, sampleSize) {
 			see(inv)
 		}
+		if len(m.whole) < len(m.copies) { // many borrowers must not hide their lenders
+			for inv := range sample(m.whole, sampleSize) {
+				see(inv)
+			}
+		}
 	}
 	for _, runner := range runners {
 		see(x.runners[runner])
@@ -96,7 +101,7 @@ func (x *Index) CheckReachable(agent, name string) error {
 		return nil
 	}
 	for _, m := range x.catalog.meanings[key] {
-		if !m.given.Before(n.GetGiven().AsTime()) {
+		if len(m.whole) > 0 && !m.given.Before(n.GetGiven().AsTime()) {
 			return nil
 		}
 	}
@@ -131,7 +136,7 @@ func largestFirst(a, b layer) int { return cmp.Compare(b.Value().size, a.Value()
 // Lacks returns the size of the image's layers that a runner does not have. It is 0 if they are not known.
 func (x *Index) Lacks(at Location, runner, architecture string) (bytes int64) {
 	img := at.current[architecture]
-	if img == nil || in(at.Holders)(runner) {
+	if img == nil || at.hasWhole(runner) {
 		return 0
 	}
 	x.mu.RLock()
@@ -143,6 +148,46 @@ func (x *Index) Lacks(at Location, runner, architecture string) (bytes int64) {
 		}
 	}
 	return bytes
+}
+
+// Borrows reports whether a runner that lacks some bytes of the image would load it on demand.
+func (x *Index) Borrows(at Location, runner, architecture string, lacks int64) bool {
+	img := at.imageFor(architecture)
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	inv := x.runners[runner]
+	if img == nil || inv == nil || inv.borrowsFrom <= 0 || lacks < inv.borrowsFrom {
+		return false
+	}
+	for holder, held := range sample(x.catalog.wholeCopies(ownedName{img.agent, at.name}, img.id), maxOffers) {
+		if holder.lends && !held.archives {
+			return true
+		}
+	}
+	return false
+}
+
+// lenders returns some runners that can lend an image, and on which it has a name of one of the owners.
+// It adds the connected ones of former, which may have a deleted copy.
+func (x *Index) lenders(owners []string, name, id string, former ...string) (offers []offer) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	add := func(inv *inventory) {
+		if inv != nil && inv.lends && !slices.ContainsFunc(offers, func(o offer) bool { return o.link == inv.link }) {
+			offers = append(offers, offer{link: inv.link, peer: inv.peer})
+		}
+	}
+	for _, runner := range former {
+		add(x.runners[runner])
+	}
+	for _, owner := range owners {
+		for inv, held := range sample(x.catalog.wholeCopies(ownedName{owner, name}, id), maxOffers) {
+			if !held.archives {
+				add(inv)
+			}
+		}
+	}
+	return offers
 }
 
 // hasPublic reports whether a runner has a layer from a registry.
@@ -168,10 +213,8 @@ func (x *Index) layerOffers(l layer) (offers []offer) {
 func (x *Index) imageOffers(at Location, img *indexedImage) (offers []offer) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	if m := x.catalog.meanings[ownedName{img.agent, at.name}][img.id]; m != nil {
-		for inv := range sample(m.copies, maxOffers) {
-			offers = append(offers, offer{link: inv.link, peer: inv.peer})
-		}
+	for inv := range sample(x.catalog.wholeCopies(ownedName{img.agent, at.name}, img.id), maxOffers) {
+		offers = append(offers, offer{link: inv.link, peer: inv.peer})
 	}
 	for _, s := range at.older.seen {
 		if l := x.unindexed[s.runner]; l != nil && s.image.id == img.id {

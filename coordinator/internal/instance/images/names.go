@@ -15,9 +15,10 @@ import (
 // Named is the image that got a name last, and the runners on which the name means that image.
 type Named struct {
 	*skerryv1.ImageName
+	// Holders have all of it.
 	Holders []string
 	key     ownedName
-	// outdated are the runners on which it means an older image.
+	// outdated are the runners on which it means an older image, or an incomplete one.
 	outdated []string
 }
 
@@ -45,6 +46,8 @@ type runnerNames struct {
 	names  map[ownedName]*skerryv1.ImageName
 	// byImage has the keys of names, by owner and image ID.
 	byImage map[ownedName][]ownedName
+	// incomplete has the keys of byImage whose image is borrowed.
+	incomplete map[ownedName]bool
 	// expired: the leader's term has ended, so the list ends with its link.
 	connected, expired bool
 }
@@ -58,6 +61,7 @@ func (r *runnerNames) update(images []*skerryv1.IndexedImage) (changed bool) {
 			changed = true
 		}
 		delete(r.byImage, image)
+		delete(r.incomplete, image)
 	}
 	for _, m := range images {
 		for _, n := range m.GetNames() {
@@ -67,10 +71,17 @@ func (r *runnerNames) update(images []*skerryv1.IndexedImage) (changed bool) {
 			image, key := ownedName{m.GetAgent(), m.GetId()}, ownedName{m.GetAgent(), n.GetNormalized()}
 			r.names[key] = &skerryv1.ImageName{Agent: m.GetAgent(), Name: n.GetText(), ImageId: m.GetId(), Architecture: m.GetArchitecture(), Given: n.GetGiven()}
 			r.byImage[image] = append(r.byImage[image], key)
+			if m.GetLoan() != nil {
+				r.incomplete[image] = true
+			}
 			changed = true
 		}
 	}
 	return changed
+}
+
+func (r *runnerNames) borrows(n *skerryv1.ImageName) bool {
+	return r.incomplete[ownedName{n.GetAgent(), n.GetImageId()}]
 }
 
 // Names has the names that keep agents' images from eviction. It keeps the last list of a runner
@@ -92,7 +103,8 @@ func newNames(store statestore.Store, damage *links.Damage) *Names {
 }
 
 func (x *Names) connect(l *links.Link, images []*skerryv1.IndexedImage) {
-	list := &runnerNames{number: l.Number, connected: true, names: map[ownedName]*skerryv1.ImageName{}, byImage: map[ownedName][]ownedName{}}
+	list := &runnerNames{number: l.Number, connected: true, names: map[ownedName]*skerryv1.ImageName{}, byImage: map[ownedName][]ownedName{},
+		incomplete: map[ownedName]bool{}}
 	list.update(images)
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -118,7 +130,9 @@ func (x *Names) disconnect(runner string) {
 	}
 	list.connected = false
 	for key, n := range list.names {
-		put(x.absent, key, runner, n)
+		if !list.borrows(n) {
+			put(x.absent, key, runner, n)
+		}
 	}
 }
 
@@ -216,7 +230,11 @@ func mergeNames(byRunner map[string]*runnerNames) []Named {
 	latest := map[ownedName]Named{}
 	for _, runner := range slices.Sorted(maps.Keys(byRunner)) {
 		for key, n := range byRunner[runner].names {
-			latest[key] = latest[key].with(runner, key, n)
+			named := latest[key].with(runner, key, n)
+			if last := len(named.Holders) - 1; last >= 0 && named.Holders[last] == runner && byRunner[runner].borrows(n) {
+				named.Holders, named.outdated = named.Holders[:last], append(named.outdated, runner)
+			}
+			latest[key] = named
 		}
 	}
 	return slices.SortedFunc(maps.Values(latest), byKey)

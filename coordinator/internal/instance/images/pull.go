@@ -26,7 +26,7 @@ func (s Service) PullImage(ctx context.Context, req *connect.Request[skerryv1.Pu
 	out := &skerryv1.PullImageResponse{}
 	if m.GetIfMissing() && m.GetReference() != "" {
 		out.Image, err = s.withoutResolving(ctx, to, m.GetReference(), at)
-		out.AlreadyStored = out.Image != nil && in(at.Holders)(to.Link.Name)
+		out.AlreadyStored = out.Image != nil && at.hasWhole(to.Link.Name)
 	}
 	if out.Image == nil && err == nil {
 		out.Image, err = s.Supplier.Pull(ctx, to, m.GetReference())
@@ -41,8 +41,8 @@ func (s Service) pullTarget(ctx context.Context, m *skerryv1.PullImageRequest, a
 	view := s.Store.Read()
 	pulls := func(name string) bool { return s.Finder.Index.mayPull(at, name) }
 	permanent := func(name string) bool { return view.Pilot(name) == nil }
-	done := func(name string) bool { return m.GetIfMissing() && permanent(name) && in(at.Holders)(name) }
-	tests := []func(string) bool{done, pulls, s.healthy, permanent, in(at.Holders), s.usable}
+	done := func(name string) bool { return m.GetIfMissing() && permanent(name) && at.hasWhole(name) }
+	tests := []func(string) bool{done, pulls, s.healthy, permanent, at.hasWhole, in(at.Holders), s.usable}
 	switch {
 	case m.GetPool() == "":
 		return s.choose(ctx, m.GetRunner(), tests...)
@@ -63,20 +63,23 @@ func (s Service) pullTarget(ctx context.Context, m *skerryv1.PullImageRequest, a
 	return s.choose(ctx, "", slices.Insert(tests, 0, stores)...)
 }
 
-// withoutResolving gets a registry's image to a runner as a start would. It returns nil if the runner must pull it alone.
+// withoutResolving gets all of a registry's image to a runner, if possible from others. It returns nil if the runner must pull it alone.
 func (s Service) withoutResolving(ctx context.Context, to routing.Target, ref string, at Location) (_ *skerryv1.Image, err error) {
 	runner := to.Link.Name
 	switch pulls := s.Finder.Index.mayPull(at, runner); {
-	case in(at.Holders)(runner):
+	case at.hasWhole(runner):
 	case !pulls:
-		_, err = s.Supplier.provide(ctx, to, "", ref, at)
+		_, err = s.Supplier.provide(ctx, to, "", ref, at, inFull)
 	case s.Supplier.directs(to.Link):
-		err = s.Supplier.obtain(ctx, to, ref)
+		err = s.Supplier.obtain(ctx, to, ref, inFull)
 	default:
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
+	}
+	if s.Finder.Index.Locate("", ref, Responses{}, runner).Incomplete[runner] {
+		return nil, nil
 	}
 	return s.Finder.Describe(ctx, "", ref, runner), nil
 }

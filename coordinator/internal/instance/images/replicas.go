@@ -85,7 +85,7 @@ func (r *Replicas) unreplicated(view state.Reader) (single []Named) {
 		if _, known := wanted[n.GetAgent()]; !known {
 			wanted[n.GetAgent()] = r.replicates(view, n.GetAgent())
 		}
-		if wanted[n.GetAgent()] && len(slices.DeleteFunc(slices.Clone(n.Holders), isPilot)) < 2 && !deleted(n.ImageName) {
+		if wanted[n.GetAgent()] && len(n.Holders) > 0 && len(slices.DeleteFunc(slices.Clone(n.Holders), isPilot)) < 2 && !deleted(n.ImageName) {
 			single = append(single, n)
 		}
 	}

@@ -106,7 +106,8 @@ func (s Service) UploadImage(ctx context.Context, stream *connect.ClientStream[s
 
 // TagImage implements ImageServiceHandler.
 func (s Service) TagImage(ctx context.Context, req *connect.Request[skerryv1.TagImageRequest]) (*connect.Response[skerryv1.TagImageResponse], error) {
-	to, err := s.choose(ctx, "", in(s.locate(ctx, auth.Caller(ctx).Subject, req.Msg.GetImage()).Holders), s.healthy)
+	at := s.locate(ctx, auth.Caller(ctx).Subject, req.Msg.GetImage())
+	to, err := s.choose(ctx, "", in(at.Holders), s.healthy, at.hasWhole)
 	if err != nil {
 		return nil, err
 	}

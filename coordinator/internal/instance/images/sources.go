@@ -40,7 +40,7 @@ var errNoSource = errors.New("no runner has a copy")
 type offer struct {
 	link *links.Link
 	peer *skerryv1.PeerAddress
-	// tree is that of a layer.
+	// tree is that of a layer, or of an image that the runner has lent.
 	tree string
 }
 
@@ -144,7 +144,7 @@ func (s *sources) beginCopy(c *claim, offers []offer) (from offer, release func(
 	now, large := time.Now(), c.bytes >= largeCopy
 	for _, o := range offers {
 		path := []outlet{{o.link.Name, large}}
-		if o.peer.GetAddress() == "" || now.Before(s.relayed[o.link.Name]) {
+		if s.needsRelay(o, now) {
 			path = append(path, outlet{large: large})
 		}
 		if slices.ContainsFunc(path, func(at outlet) bool { return s.copies[at] >= at.limit() }) {
@@ -205,4 +205,16 @@ func (s *sources) noteRoute(from offer, route string) {
 		maps.DeleteFunc(s.relayed, func(_ string, until time.Time) bool { return until.Before(now) })
 		s.relayed[from.link.Name] = now.Add(relayMemory)
 	}
+}
+
+// needsRelay needs mu.
+func (s *sources) needsRelay(o offer, now time.Time) bool {
+	return o.peer.GetAddress() == "" || now.Before(s.relayed[o.link.Name])
+}
+
+// direct reports whether other runners can reach a source, as far as is known.
+func (s *sources) direct(o offer) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.needsRelay(o, time.Now())
 }

@@ -22,8 +22,19 @@ import (
 // supplyTimeout limits a pull, or the copies of one image with their waits.
 const supplyTimeout = 24 * time.Hour
 
+// extent says how much of an image a runner needs.
+type extent string
+
+const (
+	inFull extent = "full"
+	// toStart allows a loan.
+	toStart extent = "start"
+)
+
 // Supplier brings images to the runners that need them, from other runners or from a registry.
 type Supplier struct {
+	Loans *Loans
+
 	store  statestore.Store
 	finder Finder
 	index  *Index
@@ -35,7 +46,9 @@ type Supplier struct {
 
 // NewSupplier returns a Supplier that copies with c.
 func NewSupplier(c *Copier) *Supplier {
-	return &Supplier{store: c.store, finder: c.finder, index: c.index, copier: c, manifests: manifests{byKey: map[manifestKey]*manifest{}}}
+	s := &Supplier{store: c.store, finder: c.finder, index: c.index, copier: c, manifests: manifests{byKey: map[manifestKey]*manifest{}}}
+	s.Loans = newLoans(c, s.pullForBorrower)
+	return s
 }
 
 // once joins or starts the work with a key. The work continues if ctx ends, but not without its runner's link.
@@ -59,6 +72,14 @@ func once[T any](ctx context.Context, flights *singleflight.Group, to routing.Ta
 // not wait. The runner also refuses an image that nobody can get.
 func (s *Supplier) Ensure(ctx context.Context, to routing.Target, ref string, at Location) (changed bool, err error) {
 	runner := to.Link.Name
+	if img := at.imageFor(architectureOf(to)); img != nil && img.incomplete {
+		if at.Incomplete[runner] {
+			return false, s.ensureLender(ctx, to, ref, img)
+		}
+		if img.agent != "" {
+			return false, noWholeImage(ref)
+		}
+	}
 	if in(at.Holders)(runner) || !to.Link.KnowsInstances() {
 		return false, nil
 	}
@@ -67,7 +88,7 @@ func (s *Supplier) Ensure(ctx context.Context, to routing.Target, ref string, at
 	if pulls && !outdated && (alone || !s.store.Read().PoolRunner(runner)) {
 		return false, nil
 	}
-	changed, err = s.provide(ctx, to, to.Workspace.GetAgent(), ref, at)
+	changed, err = s.provide(ctx, to, to.Workspace.GetAgent(), ref, at, toStart)
 	switch {
 	case err != nil && !at.Pullable && ctx.Err() == nil && s.pullByID(ctx, to, ref, at):
 		return true, nil
@@ -97,20 +118,20 @@ func (s *Supplier) pullByID(ctx context.Context, to routing.Target, id string, a
 }
 
 // provide copies an agent's image, or a registry's. Another runner pulls it first if none has it.
-func (s *Supplier) provide(ctx context.Context, to routing.Target, agent, ref string, at Location) (tried bool, err error) {
+func (s *Supplier) provide(ctx context.Context, to routing.Target, agent, ref string, at Location, need extent) (tried bool, err error) {
 	var pullers []string
-	if at.imageFor(architectureOf(to)) == nil {
+	if img := at.imageFor(architectureOf(to)); img == nil || img.incomplete && at.Pullable {
 		pullers = slices.DeleteFunc(s.pullersFor(ctx, to, at), func(name string) bool { return name == to.Link.Name })
 		if len(pullers) == 0 {
 			return false, nil
 		}
 	}
-	_, err = once(ctx, &s.flights, to, []string{"copy", agent, at.name, at.Image.GetId()}, func(ctx context.Context) (_ struct{}, first error) {
+	_, err = once(ctx, &s.flights, to, []string{"copy", string(need), agent, at.name, at.Image.GetId()}, func(ctx context.Context) (_ struct{}, first error) {
 		if len(pullers) == 0 {
-			return struct{}{}, s.copier.spread(ctx, to, agent, ref, at)
+			return struct{}{}, s.bring(ctx, to, agent, ref, at, need)
 		}
 		for _, puller := range pullers[:min(len(pullers), maxSources)] {
-			err := s.pullThrough(ctx, puller, to, ref)
+			err := s.pullThrough(ctx, puller, to, ref, need)
 			if err == nil {
 				return struct{}{}, nil
 			}
@@ -134,7 +155,7 @@ func (s *Supplier) pullersFor(ctx context.Context, to routing.Target, at Locatio
 	}))
 }
 
-func (s *Supplier) pullThrough(ctx context.Context, puller string, to routing.Target, ref string) error {
+func (s *Supplier) pullThrough(ctx context.Context, puller string, to routing.Target, ref string, need extent) error {
 	from, err := s.finder.Router.Reach(to.Workspace.GetAgent(), puller, "")
 	if err != nil {
 		return err
@@ -149,16 +170,16 @@ func (s *Supplier) pullThrough(ctx context.Context, puller string, to routing.Ta
 	if !to.Link.ReadsLayerTrees() {
 		return tooOldForTrees(to.Link)
 	}
-	if err := s.obtain(ctx, from, ref); err != nil {
+	if err := s.obtain(ctx, from, ref, inFull); err != nil {
 		return err
 	}
-	return s.copier.spread(ctx, to, "", ref, s.index.Locate("", ref, Responses{}))
+	return s.bring(ctx, to, "", ref, s.index.Locate("", ref, Responses{}), need)
 }
 
 // meet supplies the image for which a runner's work waits. The runner reports any failure to that work.
 func (s *Supplier) meet(ctx context.Context, l *links.Link, d *skerryv1.ImageDemand) {
 	if to, err := s.finder.Router.Reach(d.GetAgent(), l.Name, ""); err == nil && s.directs(l) {
-		_ = s.obtain(ctx, to, d.GetReference())
+		_ = s.obtain(ctx, to, d.GetReference(), toStart)
 	}
 	_, err := l.ImageSupply.EndImageDemand(ctx, connect.NewRequest(&skerryv1.EndImageDemandRequest{Id: d.GetId()}))
 	if err != nil && ctx.Err() == nil {
@@ -172,13 +193,16 @@ func (s *Supplier) directs(l *links.Link) bool {
 }
 
 // obtain gets a registry's image to a runner that may pull it. It asks the registry only if no runner sends the image.
-func (s *Supplier) obtain(ctx context.Context, to routing.Target, ref string) error {
+func (s *Supplier) obtain(ctx context.Context, to routing.Target, ref string, need extent) error {
 	name := normalized(ref)
-	_, err := once(ctx, &s.flights, to, []string{"obtain", name}, func(ctx context.Context) (*skerryv1.Image, error) {
+	_, err := once(ctx, &s.flights, to, []string{"obtain", string(need), name}, func(ctx context.Context) (*skerryv1.Image, error) {
 		m, release := s.manifests.use(to, name, false) // first, because a pull that ends now forgets it
 		defer release()
 		at := s.index.Locate("", ref, Responses{}, to.Link.Name)
-		if in(at.Holders)(to.Link.Name) || s.copier.spread(ctx, to, "", ref, at) == nil {
+		if at.hasWhole(to.Link.Name) || need == toStart && at.Incomplete[to.Link.Name] {
+			return nil, nil
+		}
+		if s.bring(ctx, to, "", ref, at, need) == nil {
 			return nil, nil
 		}
 		return s.pull(ctx, to, m)

@@ -38,10 +38,13 @@ func (w Watcher) Watch(ctx context.Context, l *links.Link) (start, stop func(), 
 		cancel()
 		return nil, nil, fmt.Errorf("watch images: %w", err)
 	}
+	loans := w.Supplier.Loans
+	loans.connect(l, first.GetImages())
 	w.Index.connect(l, first)
 	var work sync.WaitGroup
 	demands := first.GetDemands()
 	start = func() {
+		loans.wakeAll()
 		if stream != nil {
 			work.Go(func() { w.follow(ctx, l, stream, demands, &work) })
 		}
@@ -49,7 +52,9 @@ func (w Watcher) Watch(ctx context.Context, l *links.Link) (start, stop func(), 
 	return start, sync.OnceFunc(func() {
 		cancel()
 		w.Index.disconnect(l)
+		loans.wakeAll()
 		work.Wait()
+		loans.disconnect(l)
 		if stream != nil {
 			_ = stream.Close()
 		}
@@ -61,7 +66,7 @@ func openWatch(ctx context.Context, l *links.Link) (*imageStream, *skerryv1.Watc
 	if !l.ReadsLayerTrees() {
 		return nil, nil, nil
 	}
-	stream, err := l.ImageSupply.WatchImages(ctx, connect.NewRequest(&skerryv1.WatchImagesRequest{}))
+	stream, err := l.ImageSupply.WatchImages(ctx, connect.NewRequest(&skerryv1.WatchImagesRequest{Loans: true}))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -98,7 +103,9 @@ func (w Watcher) follow(ctx context.Context, l *links.Link, stream *imageStream,
 		if err != nil {
 			break
 		}
+		w.Supplier.Loans.update(l, change.GetImages()) // first, because a start waits only for the index
 		w.Index.update(l, change)
+		w.Supplier.Loans.wakeBorrowers(change.GetImages())
 		demands = change.GetDemands()
 	}
 	if ctx.Err() == nil {

@@ -84,8 +84,11 @@ func (l *Locator) Ensure(ctx context.Context, to routing.Target, image string) e
 		return nil
 	}
 	agent := to.Workspace.GetAgent()
-	if err := l.Index.CheckReachable(agent, image); err != nil || l.Finder.Links.Count() < 2 {
+	if err := l.Index.CheckReachable(agent, image); err != nil {
 		return err
+	}
+	if l.Finder.Links.Count() < 2 && !l.Index.Locate(agent, image, images.Responses{}).Incomplete[to.Link.Name] {
+		return nil
 	}
 	at, err := l.locate(ctx, agent, image, to.Link.Name)
 	if err != nil {
