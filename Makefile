@@ -352,14 +352,23 @@ bench-network: build ## Measure the network of instances beside rootless Podman'
 # The programs keep their symbols, for profiles.
 .PHONY: bench-images
 FAMILY ?= /var/tmp/skerry-family
+COLD ?= /var/tmp/skerry-cold
+TABLES ?= family cold
 ARGS :=
 bench-images: LDFLAGS = -w -X main.version=dev
-bench-images: build ## Measure cold starts and disk use of 100 images beside Podman (as root; downloads packages; needs 22 GB)
+bench-images: build ## Measure 100 images beside Podman, and cold starts beside Apptainer (as root; downloads packages; needs 25 GB)
 	@deploy/scripts/setup.sh images
 	@deploy/scripts/fetch-modules.sh
+ifneq ($(filter family,$(TABLES)),)
 	@go run $(GOFLAGS_BUILD) ./e2e/internal/imagefamily/generate '$(FAMILY)'
 	@SKERRY_REQUIRE_PROBES=1 SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 2h -v \
 		./e2e/instances -run '^TestMeasureImages$$' -family '$(abspath $(FAMILY))' $(ARGS)
+endif
+ifneq ($(filter cold,$(TABLES)),)
+	@go run $(GOFLAGS_BUILD) ./e2e/internal/imagefamily/generate -cold '$(COLD)'
+	@SKERRY_REQUIRE_PROBES=1 SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 4h -v \
+		./e2e/instances -run '^TestMeasureColdStarts$$' -fs-size 8G -cold '$(abspath $(COLD))' $(ARGS)
+endif
 
 .PHONY: sim
 SIM ?=

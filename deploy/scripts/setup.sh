@@ -317,7 +317,7 @@ if ! debian; then
 fi
 [ "$goal" != long ] || conda_tool conda bin/conda 'conda>=24'
 [ "$goal" != long ] || conda_tool ray bin/ray python=3.12 ray-core=2.54.0
-[ "$goal" != bench ] || conda_tool apptainer bin/apptainer apptainer
+[[ $goal != bench && $goal != images ]] || conda_tool apptainer bin/apptainer apptainer
 [ "$goal" != images ] || conda_tool python3.12 bin/pip python=3.12 pip
 
 # A Debian root file system with servers, and with clients that ignore the proxy variables.

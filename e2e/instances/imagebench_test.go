@@ -25,11 +25,11 @@ const (
 var (
 	familyDir      = flag.String("family", "", "directory of the generated images")
 	imageRows      = flag.String("rows", allImageRows, "rows to measure")
-	imageUsers     = flag.String("users", allImageUsers, "who runs the daemons and Podman; the user has a range of ids")
+	imageUsers     = flag.String("users", allImageUsers, "who runs the daemons and the peer; the user has a range of ids, but one id with -cold")
 	environments   = flag.Int("environments", imagefamily.Environments, "number of environments")
 	tasksEach      = flag.Int("tasks", imagefamily.TasksEach, "number of tasks in each environment")
 	taskCallers    = flag.Int("callers", 6, "number of concurrent tasks")
-	pullRounds     = flag.Int("rounds", 3, "Skerry's pulls of the unrelated image, of which the median counts; other cold starts run once")
+	pullRounds     = flag.Int("rounds", 3, "rounds of the row unrelated and of the rows of -cold, of which the median counts")
 	imageSharing   = flag.String("sharing", "", "the runners' images.sharing")
 	imageWorkDir   = flag.String("work-dir", "/var/tmp", "directory for the stores, which every user can reach")
 	imageFS        = flag.String("fs", "ext4", "new file system for each store, on a loop device: ext4 or xfs; or none, for that of -work-dir")
@@ -82,15 +82,19 @@ func TestMeasureImages(t *testing.T) {
 }
 
 func checkImageFlags(t *testing.T) {
-	for _, f := range []struct{ name, given, known string }{{"rows", *imageRows, allImageRows}, {"users", *imageUsers, allImageUsers}, {"fs", *imageFS, "ext4,xfs,none"}} {
-		for word := range strings.SplitSeq(f.given, ",") {
-			if !slices.Contains(strings.Split(f.known, ","), word) {
-				t.Fatalf("-%s: %q is not one of %s", f.name, word, f.known)
-			}
-		}
-	}
+	checkWords(t, "rows", *imageRows, allImageRows)
+	checkWords(t, "users", *imageUsers, allImageUsers)
+	checkWords(t, "fs", *imageFS, "ext4,xfs,none")
 	if *environments < 1 || *tasksEach < 2 || *taskCallers < 1 {
 		t.Fatal("-environments and -callers must be at least 1, and -tasks at least 2")
+	}
+}
+
+func checkWords(t *testing.T, name, given, known string) {
+	for word := range strings.SplitSeq(given, ",") {
+		if !slices.Contains(strings.Split(known, ","), word) {
+			t.Fatalf("-%s: %q is not one of %s", name, word, known)
+		}
 	}
 }
 

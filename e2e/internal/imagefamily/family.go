@@ -10,6 +10,8 @@
 //   - [PairA] and [PairB] have about 630 MiB. Their last layers differ in one small package and
 //     in all times. Their byte code is checked by hash, so it is equal.
 //   - [Large] is PairA with PyTorch and CUDA libraries, about 3 GiB in all.
+//
+// The images of [Torch] are for the benchmark of cold starts. They have their own [Dir], and no TagFile.
 package imagefamily
 
 import (

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"io"
 	"net/http"
+	"strconv"
 	"sync/atomic"
 
 	"github.com/opencontainers/go-digest"
@@ -23,6 +24,12 @@ func (f *Family) Registry(sent *atomic.Int64) http.Handler {
 			}
 			w.Header().Set("Content-Type", mediaType)
 			w.Header().Set("Docker-Content-Digest", blob.String())
+			if filler, err := readJSON[Filler](f.dir.Filler(blob)); err == nil {
+				w.Header().Set("Content-Length", strconv.Itoa(FillerBytes))
+				sent.Add(FillerBytes)
+				_ = filler.Archive(w) // the client detects a short body
+				return
+			}
 			http.ServeFile(countedResponse{w, sent}, r, f.dir.Blob(blob))
 		}
 	}
