@@ -27,7 +27,7 @@ type Images struct {
 	CredentialsFile string `yaml:"credentials_file"`
 	// Settings of registries and mirrors, by HOST or HOST:PORT.
 	Registries map[string]Registry `yaml:"registries"`
-	// How long a pull retries while its registry refuses connections, fails or limits the rate. 0 gives up after a few seconds.
+	// How long a pull retries while its registry refuses connections, fails or limits the rate, and how long a read waits for a file of an incomplete image. 0 gives up after a few seconds.
 	RetryFor config.Duration `yaml:"retry_for"`
 	// Maximum size of an image, compressed or unpacked, and of a snapshot's changes. 0 means the default.
 	MaxBytes config.Bytes `yaml:"max_bytes"`
@@ -37,6 +37,12 @@ type Images struct {
 	CacheBytes config.Bytes `yaml:"cache_bytes"`
 	// Evict what was unused for this long. Images that agents have named stay. 0 never evicts by age.
 	EvictAfter config.Duration `yaml:"evict_after"`
+	// Start sandboxes before a large image has arrived from another runner, and fetch its files when they are read. It needs /dev/fuse.
+	OnDemand bool `yaml:"on_demand"`
+	// Copy an image whole if the layers that the runner lacks are smaller than this, as archives. 0 loads every image on demand.
+	OnDemandMinBytes config.Bytes `yaml:"on_demand_min_bytes"`
+	// Copy and unpack the rest of such an image in the background. Without it, sandboxes depend on another runner for as long as they run.
+	BackgroundCopy bool `yaml:"background_copy"`
 	// How an instance's root is made writable: overlay, fuse-overlayfs or copy. With auto, the first that works.
 	Layer string `yaml:"layer"`
 	// How unpacked layers share equal files: metacopy, reflink or none. With auto, the first that works.
@@ -75,7 +81,8 @@ var registryPattern = regexp.MustCompile(`^([a-zA-Z0-9][a-zA-Z0-9.-]*|\[[0-9a-fA
 
 func defaultImages() Images {
 	return Images{Allow: []string{}, Registries: map[string]Registry{}, MaxBytes: 128 << 30, MaxEntries: 5_000_000, CacheBytes: 200 << 30,
-		RetryFor: config.Duration(5 * time.Minute), EvictAfter: config.Duration(7 * 24 * time.Hour), Layer: imagesAuto, Sharing: imagesAuto, IDs: imagesAuto}
+		RetryFor: config.Duration(5 * time.Minute), EvictAfter: config.Duration(7 * 24 * time.Hour), Layer: imagesAuto, Sharing: imagesAuto, IDs: imagesAuto,
+		OnDemand: true, OnDemandMinBytes: 32 << 20, BackgroundCopy: true}
 }
 
 func (c Config) validateImages() error {
@@ -154,7 +161,10 @@ func (c Config) imageSettings() (imagestore.Settings, error) {
 	i, defaults := c.Images, defaultImages()
 	s := imagestore.Settings{CredentialsFile: i.CredentialsFile, Registries: map[string]imagestore.Registry{}, EvictAfter: i.EvictAfter.D(),
 		MaxBytes: int64(min(cmp.Or(i.MaxBytes, defaults.MaxBytes), math.MaxInt64)), MaxEntries: int64(cmp.Or(i.MaxEntries, defaults.MaxEntries)),
-		RetryFor: i.RetryFor.D(), CacheBytes: int64(min(i.CacheBytes, math.MaxInt64))}
+		RetryFor: i.RetryFor.D(), CacheBytes: int64(min(i.CacheBytes, math.MaxInt64)), BackgroundCopy: i.BackgroundCopy}
+	if i.OnDemand {
+		s.BorrowFrom = int64(min(max(i.OnDemandMinBytes, 1), math.MaxInt64))
+	}
 	for host, r := range i.Registries {
 		s.Registries[host] = imagestore.Registry(r)
 	}
@@ -171,6 +181,9 @@ func (c Config) imageSettings() (imagestore.Settings, error) {
 	}
 	return s, nil
 }
+
+// fileServer returns the program that serves incomplete images. It may not be installed.
+func fileServer(shim string) string { return filepath.Join(filepath.Dir(shim), "runnerd-tools") }
 
 // layerOptions are the options for probing in dir.
 func (c Config) layerOptions(shim, dir string) layer.Options {

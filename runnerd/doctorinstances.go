@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/runnerd/internal/host/hostlimits"
 	"skerry.internal/runnerd/internal/instance/instances"
 	"skerry.internal/sandbox"
@@ -26,6 +28,9 @@ type InstanceDiagnosis struct {
 	// Fit is how many instances the runner takes if memory suffices. LimitedBy names the setting that decides.
 	Fit       int    `json:"fit,omitempty"`
 	LimitedBy string `json:"limitedBy,omitempty"`
+	// OnDemand says that large images start before they are copied. Otherwise WhyNotOnDemand has the reason.
+	OnDemand       bool   `json:"onDemand,omitempty"`
+	WhyNotOnDemand string `json:"whyNotOnDemand,omitempty"`
 }
 
 // diagnoseInstances probes the file system of data_dir, where writable layers will be.
@@ -54,6 +59,8 @@ func diagnoseInstances(ctx context.Context, cfg Config, shim, backend string) *I
 	d := &InstanceDiagnosis{RootMode: instances.RootMode(host), Layer: string(host.Method), Sharing: string(host.Sharing)}
 	fit, by := cfg.Instances.within(hostlimits.Read())
 	d.Fit, d.LimitedBy = fit.Max, by
+	d.WhyNotOnDemand = whyNotOnDemand(ctx, cfg, host, dir)
+	d.OnDemand = d.WhyNotOnDemand == ""
 	switch {
 	case !host.IDs.Ranged() && cfg.Images.IDs != imagesSingle:
 		d.Remedy = "for real users and owners, give this user 65536 ids in /etc/subuid and /etc/subgid, and install newuidmap"
@@ -63,6 +70,20 @@ func diagnoseInstances(ctx context.Context, cfg Config, shim, backend string) *I
 		d.Remedy = "to let unpacked images share equal files, put data_dir on XFS or Btrfs"
 	}
 	return d
+}
+
+func whyNotOnDemand(ctx context.Context, cfg Config, host layer.Host, dir string) string {
+	if !cfg.Images.OnDemand {
+		return "images.on_demand is false"
+	}
+	err := host.ProbeOnDemand(ctx, fileServer(host.Shim), dir)
+	switch {
+	case err == nil:
+		return ""
+	case strings.Contains(err.Error(), ondemand.Device):
+		return err.Error() + "; load the fuse module, and let this user read and write " + ondemand.Device
+	}
+	return strings.ReplaceAll(err.Error(), "\n", "; ")
 }
 
 func (d *InstanceDiagnosis) String() string {
@@ -78,6 +99,11 @@ func (d *InstanceDiagnosis) String() string {
 	}
 	if d.LimitedBy != "" {
 		text += fmt.Sprintf("        up to %d fit, if memory suffices; the limit is %s\n", d.Fit, d.LimitedBy)
+	}
+	if d.OnDemand {
+		text += "        large images from other runners load on demand\n"
+	} else if d.WhyNotOnDemand != "" {
+		text += "        images are copied whole before a start: " + d.WhyNotOnDemand + "\n"
 	}
 	return text
 }

@@ -74,6 +74,7 @@ func (d *Daemon) openImages(ctx context.Context) error {
 		Probe:      d.cfg.layerOptions(d.host.Shim, d.runner.Path("images")),
 		Settings:   func() imagestore.Settings { return d.settings.Load().images },
 		KeepInodes: int64(d.cfg.Store.MinFreeInodes),
+		FileServer: fileServer(d.host.Shim),
 	}
 	return d.image.Open(ctx, d.runner, &d.disk, &d.files, c, d.cfg.Sandbox.allowedImages(d.host.Sandboxes))
 }

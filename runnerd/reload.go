@@ -23,6 +23,7 @@ var reloadable = []string{
 	"limits.shm_bytes", "limits.log_head", "limits.log_tail", "limits.upload_bytes", "limits.workspace_bytes", "limits.workspace_entries",
 	"resources.max_cpus", "resources.max_memory", "resources.max_shm", "instances.max", "instances.reserve_percent", "instances.memory_percent", "instances.disk", "instances.keep_stopped",
 	"images.allow", "images.credentials_file", "images.registries", "images.max_bytes", "images.max_entries", "images.cache_bytes", "images.evict_after", "images.retry_for",
+	"images.on_demand", "images.on_demand_min_bytes", "images.background_copy",
 }
 
 // settings are the configuration in effect. A reload replaces them as a whole.

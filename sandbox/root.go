@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/internal/linux/userns"
 	"skerry.internal/sandbox/bubblewrap"
 	"skerry.internal/sandbox/seccomp"
@@ -30,6 +31,8 @@ type Root struct {
 	ReadOnly bool
 	// Dir is the image otherwise. It is read-only, so it needs the MountPoints already.
 	Dir string
+	// OnDemand, if set, serves the image at Dir.
+	OnDemand *ondemand.Spec
 	// Env has the image's variables, as NAME=VALUE.
 	Env []string
 }
@@ -189,7 +192,12 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 		image.Entry.Dirs, image.Entry.Files, image.Entry.SudoUser = []string{p.Cwd}, p.rootFiles(), &p.SudoUser
 		p.addNames(&image.Entry)
 	}
-	return b.ImageCommand(doc, os.Getuid(), image)
+	spec, err := b.ImageCommand(doc, os.Getuid(), image)
+	spec.OnDemand = p.Root.OnDemand
+	if p.writableRoot() {
+		spec.OnDemand = p.Root.Layer.OnDemand
+	}
+	return spec, err
 }
 
 // rootIDs adds the agent's host user and groups, so that root can use its files.

@@ -116,6 +116,8 @@ type puller struct {
 	seen    *keySet // directories and chunk lists that were met; by the walk alone
 	meter   meter
 	big     sync.Mutex // held while a big object is opened
+	// opensBlobs gives the arrivals of blobs their content too.
+	opensBlobs bool
 
 	mu       sync.Mutex
 	bytes    int64

@@ -16,19 +16,19 @@ type arrival struct {
 	ref     cas.Ref
 	header  cas.RecordHeader
 	record  []byte    // header and payload
-	content []byte    // nil for a blob
+	content []byte    // nil for a blob, without puller.opensBlobs
 	names   []cas.Ref // what a directory or chunk list names
 }
 
 func (a *arrival) payload() []byte { return a.record[cas.RecordHeaderSize:] }
 
-// verify checks the record, and decodes it unless it is a blob.
-func (a *arrival) verify() (err error) {
-	if a.ref.Kind == cas.KindBlob {
+// verify checks the record, and decodes it unless it is a blob whose content nobody needs.
+func (a *arrival) verify(openBlob bool) (err error) {
+	if a.ref.Kind == cas.KindBlob && !openBlob {
 		return a.header.Verify(a.payload())
 	}
 	a.content, err = a.header.Open(a.payload())
-	if err != nil {
+	if err != nil || a.ref.Kind == cas.KindBlob {
 		return err
 	}
 	a.names, err = cas.References(a.ref.Kind, a.content)
@@ -246,7 +246,7 @@ func (r *receiver) open(a arrival) error {
 		r.p.big.Lock()
 		defer r.p.big.Unlock()
 	}
-	if err := a.verify(); err != nil {
+	if err := a.verify(r.p.opensBlobs); err != nil {
 		r.bad = append(r.bad, a.ref)
 		return r.p.spoiled(a.ref, err)
 	}

@@ -1,5 +1,5 @@
 // Command runnerd-tools implements the tools that parse untrusted content, reach the
-// network or call a model. runnerd runs it in sandboxes.
+// network or call a model. runnerd runs it in sandboxes. It also serves the files of images that are loaded on demand.
 package main
 
 import (
@@ -9,11 +9,13 @@ import (
 
 	"skerry.internal/cmd/runnerd-tools/internal/agents"
 	"skerry.internal/cmd/runnerd-tools/internal/evolve"
+	"skerry.internal/cmd/runnerd-tools/internal/imagefiles"
 	"skerry.internal/cmd/runnerd-tools/internal/memory"
 	"skerry.internal/cmd/runnerd-tools/internal/paper"
 	"skerry.internal/cmd/runnerd-tools/internal/sources"
 	"skerry.internal/cmd/runnerd-tools/internal/toolkit"
 	"skerry.internal/cmd/runnerd-tools/internal/web"
+	"skerry.internal/internal/linux/ondemand"
 )
 
 // workers are started as "serve KIND" or "serve KIND-NAME".
@@ -34,6 +36,8 @@ var workers = map[string]func(*toolkit.Worker) error{
 var commands = map[string]func(args []string) error{
 	"serve": serve,
 	"paper": paper.Main,
+	// A supervisor starts this one, beside its sandbox.
+	ondemand.Command: imagefiles.Main,
 }
 
 func serve(args []string) error {

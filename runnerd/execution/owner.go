@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/linux/ondemand"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/sandbox/supervisor"
@@ -12,7 +13,7 @@ import (
 // causes is what the daemon's Instances add to that released interface.
 type causes interface {
 	StopWhere(match func(agent, workspace string) bool, cause, reason string) int
-	Attribute(ctx context.Context, instance string, exit supervisor.Exit, v *skerryv1.Verdict)
+	Attribute(ctx context.Context, instance string, exit supervisor.Exit, reads ondemand.Report, v *skerryv1.Verdict)
 }
 
 func (w *InstanceWork) stopWhere(match func(agent, workspace string) bool, cause, reason string) int {
@@ -23,9 +24,9 @@ func (w *InstanceWork) stopWhere(match func(agent, workspace string) bool, cause
 }
 
 // attribute gives a result its owner. One that the cluster owns is never a success (I12).
-func (w *InstanceWork) attribute(ctx context.Context, x *live.Execution, exit supervisor.Exit, result *skerryv1.Execution) {
+func (w *InstanceWork) attribute(ctx context.Context, x *live.Execution, end finished, result *skerryv1.Execution) {
 	if all, ok := w.Instances.(causes); ok && x.Plan.RunsIn != "" {
-		all.Attribute(ctx, x.Plan.RunsIn, exit, result.Verdict)
+		all.Attribute(ctx, x.Plan.RunsIn, end.Exit, end.reads, result.Verdict)
 	}
 	if ending.Complete(result.Verdict).Owner == ending.Cluster && result.State == skerryv1.StateCompleted {
 		result.State = skerryv1.StateFailed

@@ -49,8 +49,11 @@ func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspac
 		result.State = skerryv1.StateCancelled
 	}
 	end.fault.Mark(result.Verdict)
+	if x.Plan.RunsIn == "" { // an instance judges its own commands
+		live.MarkReads(end.reads, result.Verdict)
+	}
 	x.Plan.Group.Conclude(result)
-	e.Instances.attribute(e.ctx, x, end.Exit, result)
+	e.Instances.attribute(e.ctx, x, end, result)
 	result.Verdict.Hint = x.Plan.Hint(e.ctx, live.Ending{Verdict: result.Verdict, Cause: end.Cause, Stdout: stdout.GetText(), Stderr: stderr.GetText()})
 	r := x.Record()
 	r.State, r.Verdict, r.Ranks = result.State, result.Verdict, result.Ranks
@@ -58,6 +61,7 @@ func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspac
 	r.Stdout, r.Stderr = stdout, stderr
 	r.Snapshot, r.Changes = committed.Snapshot, committed.Changes
 	r.Usage = live.Usage(end.Exit)
+	r.Usage.ImageWaitMs = uint64(end.reads.Waited.Milliseconds())
 	r.InputAccepted, r.Pid = end.InputBytes, cmp.Or(r.Pid, end.PID)
 	r.Problem = ""
 	if x.Launch.Image != "" {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/runnerd/workspace"
 	"skerry.internal/sandbox/supervisor"
@@ -41,6 +42,7 @@ type finished struct {
 	supervisor.Exit
 	// fault is zero unless the host has spoiled the result.
 	fault live.Fault
+	reads ondemand.Report
 	// launching is when its launch began.
 	launching time.Time
 }
@@ -77,7 +79,9 @@ func (e *Engine) supervise(x *live.Execution) (end finished, ok bool) {
 		end.Exit = x.Plan.Starter.StartFailed(end.Exit)
 	}
 	if ok {
-		end.fault = e.Runtime.FaultOf(x, end.Exit, err, cmp.Or(end.launching, end.Started, x.Accepted()))
+		since := cmp.Or(end.launching, end.Started, x.Accepted())
+		end.fault = e.Runtime.FaultOf(x, end.Exit, err, since)
+		end.reads = live.ReadsOf(e.Runtime.Mounts, x, end.Exit, since)
 	}
 	if ok && err == nil {
 		end.Exit, ok = e.Runtime.ExamineChips(x, end.Exit)

@@ -30,6 +30,14 @@ func (s imageCalls) here(image *skerryv1.Image) *skerryv1.Image {
 	return image
 }
 
+// listed is here for an image that may be incomplete.
+func (s imageCalls) listed(stored *skerryv1.StoredImage) *skerryv1.Image {
+	if stored.GetTree() == "" {
+		stored.Image.IncompleteOn = []string{s.runner}
+	}
+	return s.here(stored.GetImage())
+}
+
 // PullImage implements ImageService.
 func (s imageCalls) PullImage(ctx context.Context, req *connect.Request[skerryv1.PullImageRequest]) (*connect.Response[skerryv1.PullImageResponse], error) {
 	image, err := s.images.Pull(ctx, req.Header().Get(skerryv1.HeaderAgent), req.Msg.GetReference())
@@ -74,7 +82,7 @@ func (s imageCalls) ListImages(_ context.Context, req *connect.Request[skerryv1.
 		NamePrefix: req.Msg.GetNamePrefix(), IdPrefix: req.Msg.GetIdPrefix()})
 	out := &skerryv1.ListImagesResponse{Truncated: truncated}
 	for _, image := range stored {
-		out.Images = append(out.Images, s.here(image.GetImage()))
+		out.Images = append(out.Images, s.listed(image))
 	}
 	return answer(out, err)
 }
@@ -101,7 +109,7 @@ func (s imageCalls) DeleteImage(ctx context.Context, req *connect.Request[skerry
 func (s imageCalls) ListStoredImages(_ context.Context, req *connect.Request[skerryv1.ListStoredImagesRequest]) (*connect.Response[skerryv1.ListStoredImagesResponse], error) {
 	stored, truncated, err := s.images.List(req.Msg)
 	for _, image := range stored {
-		s.here(image.GetImage())
+		s.listed(image)
 	}
 	return answer(&skerryv1.ListStoredImagesResponse{Images: stored, Truncated: truncated, Allowed: s.images.Allows(req.Msg.GetImage()),
 		Architecture: runtime.GOARCH, Peer: s.transfers.Address(), PullWaitingFor: s.images.WaitingFor(req.Msg.GetImage())}, err)

@@ -19,8 +19,8 @@ type imageSupply struct {
 }
 
 // WatchImages implements ImageSupplyService.
-func (s imageSupply) WatchImages(ctx context.Context, _ *connect.Request[skerryv1.WatchImagesRequest], stream *connect.ServerStream[skerryv1.WatchImagesResponse]) error {
-	return s.inventory.Watch(ctx, s.transfers.Address(), stream.Send)
+func (s imageSupply) WatchImages(ctx context.Context, req *connect.Request[skerryv1.WatchImagesRequest], stream *connect.ServerStream[skerryv1.WatchImagesResponse]) error {
+	return s.inventory.Watch(ctx, s.transfers.Address(), req.Msg.GetLoans(), stream.Send)
 }
 
 // GetImageRevision implements ImageSupplyService.

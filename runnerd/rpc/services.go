@@ -222,6 +222,7 @@ func (s *Services) handleImages(mux *http.ServeMux, instances instanceCalls, opt
 	mux.Handle(forAgents(skerryv1connect.NewBuildServiceHandler(buildCalls{c.Name, c.Images.Builds, s.engine.NewID}, options...)))
 	mux.Handle(skerryv1connect.NewImageControlServiceHandler(calls, options...))
 	mux.Handle(skerryv1connect.NewImageSupplyServiceHandler(imageSupply{calls, imagestore.Inventory{Store: c.Images}}, options...))
+	mux.Handle(skerryv1connect.NewImageLoanServiceHandler(imageLoans{c.Images}, options...))
 	if c.Instances != nil {
 		control := instanceControl{instances, calls, c.StorageOnly}
 		mux.Handle(skerryv1connect.NewInstanceControlServiceHandler(control, options...))

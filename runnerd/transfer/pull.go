@@ -37,11 +37,19 @@ func (m *Manager) pull(ctx context.Context, root cas.Digest, source func() *sker
 type puller func(peer.Source, peer.PullOptions) (peer.Result, error)
 
 func (m *Manager) pullWith(ctx context.Context, source func() *skerryv1.PullSource, o peer.PullOptions, pull puller) (route string, n int64, err error) {
+	transport := m.direct(ctx, source())
+	if transport != nil {
+		defer transport.CloseIdleConnections()
+	}
+	return m.pullOver(ctx, transport, source, o, pull)
+}
+
+// pullOver uses the relay if transport is nil, or breaks.
+func (m *Manager) pullOver(ctx context.Context, transport *http.Transport, source func() *skerryv1.PullSource, o peer.PullOptions, pull puller) (route string, n int64, err error) {
 	from := source()
 	o.Peer, o.Bandwidth, o.Logger = from.GetRunner(), m.in, m.log
 	grant := func() string { return source().GetGrant() }
-	if transport := m.direct(ctx, from); transport != nil {
-		defer transport.CloseIdleConnections()
+	if transport != nil {
 		client := peerrpc.NewRenewingClient(peerrpc.HTTPClient(transport), "https://"+from.GetPeer().GetAddress(), grant)
 		if n, err = m.pullBy(skerryv1.RouteDirect, client, o, pull); err == nil || !broken(err) || ctx.Err() != nil {
 			return skerryv1.RouteDirect, n, err

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/internal/linux/userns"
 )
 
@@ -17,13 +18,7 @@ const (
 )
 
 // owners converts between an image's ids and those that the helper sees.
-type owners struct {
-	// UID and GID are the ids of the image's root.
-	UID, GID int
-	Ranged   bool
-	// Count is Host.IDCount.
-	Count int
-}
+type owners ondemand.Owners
 
 func (o owners) onDisk(uid, gid int) (int, int) { return o.UID + o.clamp(uid), o.GID + o.clamp(gid) }
 

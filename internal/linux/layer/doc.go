@@ -13,4 +13,7 @@
 // Layers share content through a Pool, as reflinks or as stubs that the overlay redirects. Each
 // file is its own inode, with its own owner and time. Hard links are not used: equal files seldom
 // have equal times, and cron and gzip refuse a file with several links.
+//
+// An Outline predicts the result of unpacking, for an image that is loaded on demand. It refuses each
+// entry whose result would depend on the kernel's path lookup or on the file system.
 package layer

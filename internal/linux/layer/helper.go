@@ -64,10 +64,7 @@ func (e *Error) Is(target error) bool { return errors.Is(e.Errno, target) }
 
 func (j job) run(ctx context.Context, stdin io.Reader, stdout io.Writer) (Size, error) {
 	ids, privileged := j.Root.IDs, os.Geteuid() == 0
-	j.Owners = owners{Ranged: ids.Ranged(), Count: j.Root.IDCount}
-	if privileged {
-		j.Owners.UID, j.Owners.GID = ids.Root()
-	}
+	j.Owners = owners(j.Root.Owners())
 	request, err := json.Marshal(j)
 	if err != nil {
 		return Size{}, err

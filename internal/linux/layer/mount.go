@@ -25,6 +25,10 @@ func (r Root) mount(extraOptions string) error {
 		return nil
 	}
 	lower, err := r.lowerWithPool()
+	if err == nil && r.OnDemand != nil && r.Method == Overlay {
+		lower, err = r.withEmptyLayer(lower)
+		extraOptions += ",xino=on"
+	}
 	if err != nil {
 		return err
 	}

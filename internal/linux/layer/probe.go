@@ -67,7 +67,7 @@ func (o Options) probe(ctx context.Context) (Host, error) {
 				h.FUSEProgram, err = exec.LookPath("fuse-overlayfs")
 			}
 			if err == nil {
-				err = h.try(ctx, o.Dir)
+				err = Root{Host: h}.try(ctx, o.Dir)
 			}
 			if err == nil {
 				return h.withSharing(ctx, o)
@@ -150,12 +150,12 @@ func firstSubordinate(table string, names []string) int {
 	return 0
 }
 
-func (h Host) try(ctx context.Context, parent string) error {
+func (r Root) try(ctx context.Context, parent string) error {
 	dir, err := os.MkdirTemp(parent, "probe-")
 	if err != nil {
 		return err
 	}
-	r := Root{Host: h, Dir: dir}
+	r.Dir = dir
 	if _, err = r.Create(ctx); err == nil {
 		_, err = job{Op: opProbe, Root: r}.run(ctx, nil, nil)
 	}
@@ -171,6 +171,9 @@ func (j job) probe() error {
 	if err := errors.Join(unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""), unix.Chdir(r.Dir)); err != nil {
 		return fmt.Errorf("make a mount namespace: %w", err)
 	}
+	if r.OnDemand != nil {
+		return r.probeOnDemand()
+	}
 	for _, dir := range []string{"base/deleted", "base/opaque/old", "base/replaced/old", "top/opaque"} {
 		if err := errors.Join(os.MkdirAll(dir, 0o755), os.Chown(dir, uid, gid)); err != nil {
 			return err
@@ -182,11 +185,8 @@ func (j job) probe() error {
 	if err := errors.Join(r.whiteout("top/.wh.deleted"), r.whiteout("top/opaque/"+opaqueMarker)); err != nil {
 		return fmt.Errorf("write a whiteout: %w", err)
 	}
-	// Unmounting would otherwise sync the whole file system. Linux has "volatile" since 5.10.
-	if r.Method != Overlay || r.mount(",volatile") != nil {
-		if err := r.Mount(); err != nil {
-			return err
-		}
+	if err := r.mountForProbe(); err != nil {
+		return err
 	}
 	if err := errors.Join(os.RemoveAll("root/replaced"), os.Mkdir("root/replaced", 0o755), os.Chown("root/replaced", uid, gid)); err != nil {
 		return err
@@ -197,4 +197,12 @@ func (j job) probe() error {
 		}
 	}
 	return r.checkProbeFile()
+}
+
+// mountForProbe keeps the unmount from syncing the whole file system. Linux has "volatile" since 5.10.
+func (r Root) mountForProbe() error {
+	if r.Method == Overlay && r.mount(",volatile") == nil {
+		return nil
+	}
+	return r.Mount()
 }

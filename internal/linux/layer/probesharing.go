@@ -42,7 +42,7 @@ func (h Host) trySharing(ctx context.Context, dir string) error {
 	case h.Sharing == Metacopy && !h.Privileged:
 		return errors.New("it needs root")
 	}
-	return h.try(ctx, dir)
+	return Root{Host: h}.try(ctx, dir)
 }
 
 // shareProbeFile gives the top layer a file from a new pool.

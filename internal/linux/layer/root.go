@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/internal/linux/userns"
 )
 
@@ -58,6 +59,8 @@ type Root struct {
 	Dir string `json:"dir"`
 	// Lower has the image's unpacked layers, the top one first.
 	Lower []string `json:"lower"`
+	// OnDemand is set if Lower is only the mount point of a served image, which the caller of Mount has mounted.
+	OnDemand *ondemand.Spec `json:"onDemand,omitempty"`
 	// Canary says that Create plants one in Dir.
 	Canary bool `json:"canary,omitempty"`
 }
@@ -108,6 +111,9 @@ func (r Root) Diff(ctx context.Context, w io.Writer) error { return r.Squash(ctx
 
 // Squash is Diff for a layer that also replaces the top n directories of Lower.
 func (r Root) Squash(ctx context.Context, w io.Writer, n int) error {
+	if r.OnDemand != nil {
+		return ErrNeedsUnpacking
+	}
 	_, err := job{Op: opDiff, Root: r, Squash: n}.run(ctx, nil, w)
 	return err
 }

@@ -65,12 +65,7 @@ func (h Host) UnpackStream(ctx context.Context, dir string, pool Pool, limit Siz
 	written := make(chan error, 1)
 	go func() {
 		defer in.Close()
-		s := Stream{bufio.NewWriterSize(in, 64<<10)}
-		err := write(s)
-		if err == nil {
-			err = s.out.Flush()
-		}
-		written <- err
+		written <- sendStream(in, write)
 	}()
 	size, err := job{Op: opUnpack, Root: Root{Host: h, Dir: dir}, Pool: pool, Limit: limit}.run(ctx, out, appender(dir+impliedSuffix))
 	_ = out.Close()
@@ -78,6 +73,14 @@ func (h Host) UnpackStream(ctx context.Context, dir string, pool Pool, limit Siz
 		return Size{}, writeErr
 	}
 	return size, err
+}
+
+func sendStream(to io.Writer, write func(Stream) error) error {
+	s := Stream{bufio.NewWriterSize(to, 64<<10)}
+	if err := write(s); err != nil {
+		return err
+	}
+	return s.out.Flush()
 }
 
 var errMisplacedFile = errors.New("a stored file does not match its header")

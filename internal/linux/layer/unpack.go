@@ -27,14 +27,11 @@ const (
 // unpacker extracts a layer into the helper's root directory.
 type unpacker struct {
 	job
-	size      Size
-	buf       []byte
-	dirTimes  map[string]unix.Timespec
-	whiteouts []string
-	implied   impliedDirs
-	// devices are left out, and so are the hard links to them. The value is true for a whiteout.
-	devices  map[string]bool
-	deferred int
+	selector
+	size     Size
+	buf      []byte
+	dirTimes map[string]unix.Timespec
+	implied  impliedDirs
 	last     lastDir
 	pool     *os.File
 	// pooled is the number of the current entry's content in the pool, or 0.
@@ -50,7 +47,7 @@ func (j job) unpack() (Size, error) {
 		return Size{}, err
 	}
 	_, _ = unix.FcntlInt(0, unix.F_SETPIPE_SZ, 1<<20) // only for speed
-	u := unpacker{job: j, pool: pool, buf: make([]byte, bufferSize), dirTimes: map[string]unix.Timespec{}, devices: map[string]bool{}, implied: impliedDirs{}}
+	u := unpacker{job: j, pool: pool, buf: make([]byte, bufferSize), dirTimes: map[string]unix.Timespec{}, selector: newSelector(), implied: impliedDirs{}}
 	stream := &frames{in: bufio.NewReaderSize(os.Stdin, bufferSize)}
 	archive := tar.NewReader(stream)
 	for {
@@ -102,17 +99,9 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	if err := u.count(h.Size); err != nil {
 		return err
 	}
-	switch {
-	case name == "/", h.Typeflag == tar.TypeXGlobalHeader, strings.Contains(path.Dir(name), "/"+whiteoutPrefix):
-		return nil
-	case strings.HasPrefix(path.Base(name), whiteoutPrefix):
-		u.whiteouts, u.deferred = append(u.whiteouts, name), u.deferred+len(name)
-		return nil
-	case h.Typeflag == tar.TypeChar, h.Typeflag == tar.TypeBlock, h.Typeflag == tar.TypeLink && u.isDevice(h.Linkname):
-		u.skipDevice(name, h)
+	if !u.take(name, h) {
 		return nil
 	}
-	delete(u.devices, name)
 	switch err = u.create(name, h, content); {
 	case errors.Is(err, unix.ENOENT):
 		err = u.parents(name)
@@ -126,25 +115,6 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		return err
 	}
 	return u.create(name, h, content)
-}
-
-func (u *unpacker) isDevice(name string) bool {
-	_, ok := u.devices[path.Clean("/"+name)]
-	return ok
-}
-
-// skipDevice treats the character device 0:0 as a whiteout, as an overlay does.
-func (u *unpacker) skipDevice(name string, h *tar.Header) {
-	hides := h.Typeflag == tar.TypeChar && h.Devmajor == 0 && h.Devminor == 0
-	if h.Typeflag == tar.TypeLink {
-		hides = u.devices[path.Clean("/"+h.Linkname)]
-	}
-	u.devices[name] = hides
-	u.deferred += len(name)
-	if hides {
-		u.whiteouts = append(u.whiteouts, path.Join(path.Dir(name), whiteoutPrefix+path.Base(name)))
-		u.deferred += len(name)
-	}
 }
 
 // parents creates the directories above name that the archive does not list.

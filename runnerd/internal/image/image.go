@@ -7,12 +7,15 @@ import (
 
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/userns"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/disk"
 	"skerry.internal/runnerd/internal/disk/cleaners"
 	"skerry.internal/runnerd/internal/files"
 	"skerry.internal/runnerd/internal/host"
 	"skerry.internal/runnerd/internal/image/images"
 	"skerry.internal/runnerd/internal/image/imagestore"
+	"skerry.internal/runnerd/internal/image/loan"
+	"skerry.internal/runnerd/transfer"
 )
 
 // Group has a runner's images.
@@ -33,6 +36,7 @@ func (g *Group) Open(ctx context.Context, r host.Runner, d *disk.Group, f *files
 		defer d.Guard.Forget()
 		return d.Keeper.Reclaim(ctx, "", 0, f.Transfers.ForgetServed)
 	}
+	c.Dial = func(source func() *skerryv1.PullSource) loan.Remote { return transfer.NewRemote(f.Transfers, source) }
 	if g.Store, err = imagestore.Open(ctx, d.Store, c, r.Log, r.Metrics); err != nil {
 		return err
 	}

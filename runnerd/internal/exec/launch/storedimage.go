@@ -27,7 +27,7 @@ func storedImageHook(store *imagestore.Store) hook {
 			}
 			pulling.Store(record.Id, l.Image)
 			defer pulling.Delete(record.Id)
-			_, _, err := store.Flat(ctx, record.Agent, l.Image, record.Id, nil, nil)
+			_, err := store.Flat(ctx, record.Agent, l.Image, record.Id, nil, nil)
 			return refuseImage(err)
 		},
 		waitingFor: func(id string) string {
@@ -47,12 +47,13 @@ func storedImageHook(store *imagestore.Store) hook {
 				return nil
 			}
 			dirs, files := p.MountPoints()
-			dir, image, err := store.Flat(ctx, r.workspace.Agent, r.Image, r.id, dirs, files)
+			flat, err := store.Flat(ctx, r.workspace.Agent, r.Image, r.id, dirs, files)
 			if err != nil {
 				return refuseImage(err)
 			}
-			p.Root.Dir, p.Root.Env = dir, image.GetConfig().GetEnv()
-			return errors.Join(os.MkdirAll(r.dir, 0o700), os.WriteFile(filepath.Join(r.dir, live.ImageFile), []byte(image.Id), 0o600))
+			p.Root.Dir, p.Root.Env = flat.Lower[0], flat.Image.GetConfig().GetEnv()
+			p.Root.OnDemand = flat.OnDemand.For(r.workspace.Agent)
+			return errors.Join(os.MkdirAll(r.dir, 0o700), os.WriteFile(filepath.Join(r.dir, live.ImageFile), []byte(flat.Image.Id), 0o600))
 		},
 		resume: func(r *request) error {
 			if r.Image == "" {

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/linux/exitcause"
+	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/internal/linux/outage"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -62,6 +63,7 @@ func causeOfProblem(p *problem.Error) string {
 // The details of ending.ImageDamaged.
 const (
 	ImageLost       = "files of its image were deleted on the runner, probably by a scratch cleaner"
+	ImageWrong      = "its image was loaded on demand, and failed its verification when it was complete"
 	EnvironmentLost = "files of its environment were deleted on the runner, probably by a scratch cleaner"
 )
 
@@ -73,6 +75,8 @@ type Mounts interface {
 	Lost(ctx context.Context, x *Execution, since time.Time) string
 	// Unmarked reports whether x runs in a live instance that no fault has hit.
 	Unmarked(x *Execution) bool
+	// Reads says what an image that was loaded on demand has cost x's sandbox in a period.
+	Reads(x *Execution, from, to time.Time) ondemand.Report
 }
 
 // Fault is one of the host's. The zero value is none.

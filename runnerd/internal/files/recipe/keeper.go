@@ -102,7 +102,7 @@ func (k Keeper) collect(ctx context.Context, w *workspace.Workspace, req *skerry
 		return Contents{}, err
 	}
 	c.Recipe.InputSnapshot = c.Input.String()
-	if c.Image, err = k.image(w.Agent, e.GetImageId()); err != nil {
+	if c.Image, err = k.image(ctx, w.Agent, e.GetImageId()); err != nil {
 		return Contents{}, err
 	}
 	if c.Image.IsZero() {
@@ -112,9 +112,12 @@ func (k Keeper) collect(ctx context.Context, w *workspace.Workspace, req *skerry
 }
 
 // image returns the tree of a stored image, or zero.
-func (k Keeper) image(agent, id string) (cas.Digest, error) {
+func (k Keeper) image(ctx context.Context, agent, id string) (cas.Digest, error) {
 	if k.Images == nil || id == "" {
 		return cas.Digest{}, nil
+	}
+	if err := k.Images.Borrower.Complete(ctx, id); err != nil {
+		return cas.Digest{}, err
 	}
 	found, _, err := k.Images.List(&skerryv1.ListStoredImagesRequest{Agent: agent, Image: id})
 	if err != nil || len(found) == 0 {

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/internal/api/imagefeed"
 	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 const maxNames = 1000
@@ -35,13 +36,15 @@ type catalog struct {
 	images map[string]map[string]*image // by ID and owner
 	names  map[nameKey]*image
 	ledger ledger
+	// loans has the state of the incomplete images, by ID.
+	loans map[string]*skerryv1.ImageLoan
 	// feed reports each change of images and names to the coordinator.
 	feed imagefeed.Feed
 }
 
 func loadCatalog(ctx context.Context, store *cas.Store, holds *holds, log *slog.Logger) (*catalog, error) {
 	c := &catalog{store: store, holds: holds, images: map[string]map[string]*image{}, names: map[nameKey]*image{}, ledger: newLedger(),
-		unreadable: map[string]cas.Digest{}}
+		unreadable: map[string]cas.Digest{}, loans: map[string]*skerryv1.ImageLoan{}}
 	pins, err := store.Pinned(ctx)
 	for _, p := range pins {
 		if p.Lease || !strings.HasPrefix(p.Name, pinPrefix) {
@@ -170,7 +173,7 @@ func (c *catalog) layer(owner string, l Layer) blob {
 	}
 	for _, owners := range c.images {
 		for _, img := range [...]*image{owners[""], owners[owner]} {
-			if img != nil && img.blobs[l.Digest].serves(l) {
+			if img != nil && img.Loan == nil && img.blobs[l.Digest].serves(l) {
 				return img.blobs[l.Digest]
 			}
 		}
@@ -201,7 +204,7 @@ func (c *catalog) touch(ids []string) (deleted bool) {
 }
 
 // add stores an image, or adds its names to the owner's copy. A name belongs to the image
-// that got it last.
+// that got it last. A complete copy also completes those of other owners.
 func (c *catalog) add(ctx context.Context, img *image) (*image, error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
@@ -210,7 +213,10 @@ func (c *catalog) add(ctx context.Context, img *image) (*image, error) {
 	if old := c.owned(img.Agent, ref{id: img.id}); old != nil {
 		next.record, next.used = old.edited().record, old.used
 	}
-	next.Deleted = false
+	next.Deleted, next.Loan = false, img.Loan
+	if whole := c.copyOf(img.id, true); whole != nil && img.Loan != nil {
+		next.blobs, next.Loan = whole.blobs, nil
+	}
 	next.touch()
 	next.used.ended.Store(false)
 	c.mu.Lock()
@@ -223,7 +229,10 @@ func (c *catalog) add(ctx context.Context, img *image) (*image, error) {
 	if len(next.Names) > maxNames {
 		return nil, problem.Limit("name", fmt.Sprint(maxNames, " names of one image"), "delete a name first")
 	}
-	return next, c.write(ctx, next)
+	if err := c.write(ctx, next); err != nil {
+		return nil, err
+	}
+	return next, c.shareLayers(ctx, c.copyOf(img.id, true))
 }
 
 func (c *catalog) write(ctx context.Context, img *image) error {

@@ -34,6 +34,9 @@ func (s *Store) Commit(ctx context.Context, agent, parentID string, root layer.R
 	if err = errors.Join(err, checkNewConfig(config)); err != nil {
 		return nil, explain("", err)
 	}
+	if err := s.Finish(ctx, parentID); err != nil {
+		return nil, err
+	}
 	img, err := s.storing(ctx, agent, "instance", func(j *job) (*image, error) {
 		d := draft{hostSystem: true, blobs: map[digest.Digest]blob{}}
 		d.config.Platform = ocispec.Platform{OS: "linux", Architecture: runtime.GOARCH}
@@ -42,12 +45,12 @@ func (s *Store) Commit(ctx context.Context, agent, parentID string, root layer.R
 		} else if d, err = s.draftOf(ctx, s.catalog.byID(parentID, j.holder), parentID); err != nil {
 			return nil, err
 		}
-		if s.Guard.Lost(root.Lower, time.Now()) { // the comparison needs all of the image's files
+		if root.OnDemand != nil || s.Guard.Lost(root.Lower, time.Now()) { // the comparison needs all of the image's files
 			parent, err := s.hold(ctx, agent, parentID, j.holder)
 			if err != nil {
 				return nil, err
 			}
-			root.Lower = parent.Lower
+			root.Lower, root.OnDemand = parent.Lower, parent.OnDemand
 		}
 		changes, err := j.diff(ctx, root, topDirs(root, d.squash()))
 		if err != nil {
@@ -62,6 +65,9 @@ func (s *Store) Commit(ctx context.Context, agent, parentID string, root layer.R
 	}
 	return img.message(), nil
 }
+
+// Finish is Borrower.Finish. A caller of Commit can use it to keep a long copy out of an instance's pause.
+func (s *Store) Finish(ctx context.Context, id string) error { return s.Borrower.Finish(ctx, id) }
 
 func checkNewConfig(c *skerryv1.ImageConfig) error {
 	if err := checkConfig(c); err != nil {

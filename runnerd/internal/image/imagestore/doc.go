@@ -12,9 +12,13 @@
 // A layer's digest is verified when its archive arrives. A tree is verified against the diff id
 // whenever it is unpacked, so a peer cannot change what an image id means.
 //
-// That check needs every byte, so an instance does not start before all files have arrived.
-// Loading them on demand would run unverified files, and a command would depend on the peer,
-// which may be a pilot at the end of its allocation.
+// That check needs every byte. An image that is loaded on demand trusts its lender until it is
+// complete and unpacked, and a mismatch then marks the sandboxes that still run. Until then it
+// shares nothing with other images but chunks, which match their own digests.
+//
+// Such an incomplete image has an index (package ondemand) in the place of its layers, so its pin
+// is whole (I5). It has names, holds and an owner like any other. Whatever derives from it or
+// passes it on completes it first. Sandboxes mount it from a tree that has only the index.
 //
 // A name carries the time when it was given, and the latest wins, on a runner and between
 // runners. Moving one therefore needs no transaction.

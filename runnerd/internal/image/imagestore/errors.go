@@ -22,6 +22,8 @@ const (
 // invalid is a fault of an image's content. Its text is safe to show.
 type invalid string
 
+const errOtherImage = invalid("the other runner sent another image")
+
 func (e invalid) Error() string { return string(e) }
 
 func invalidf(format string, args ...any) error { return invalid(fmt.Sprintf(format, args...)) }

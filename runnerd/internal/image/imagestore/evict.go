@@ -168,7 +168,7 @@ func (v *evictor) evictTrees(c *census, subject digest.Digest) error {
 // removeOrphans removes the trees that belong to no image, and those that are no longer used.
 func (v *evictor) removeOrphans(ctx context.Context) (err error) {
 	for dir, t := range v.trees.all() {
-		if (t.linksIntoLayers() || t.retired()) && !v.catalog.holdsUnknownLayers() {
+		if (t.linksIntoLayers() || t.retired() || isSpentIndex(dir)) && !v.catalog.holdsUnknownLayers() {
 			_, evictErr := v.trees.evict(dir)
 			err = errors.Join(err, evictErr)
 		}

@@ -11,8 +11,8 @@ import (
 
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/proto/problem"
-	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 const (
@@ -27,38 +27,54 @@ func (t tree) linksIntoLayers() bool {
 	return strings.Contains(t.name, "-") && !strings.Contains(t.name, flatSuffix)
 }
 
-// Flat is Use for a read-only root: one directory with the whole image, and with mount
+// Flat is Use for a read-only root: Lower is one directory with the whole image, and with mount
 // points for dirs and files. Only the daemon's user can reach the directory by its path.
-// The first call for an image copies its files, and other mount points then cost only links.
-func (s *Store) Flat(ctx context.Context, agent, ref, holder string, dirs, files []string) (dir string, image *skerryv1.Image, err error) {
+// The first call for a complete image copies its files, and other mount points then cost only links.
+func (s *Store) Flat(ctx context.Context, agent, ref, holder string, dirs, files []string) (Unpacked, error) {
 	u, err := s.Use(ctx, agent, ref, holder)
-	if err != nil {
-		return "", nil, err
-	}
-	if u.Image.GetHostSystem() {
-		return "", nil, problem.Invalid(fieldImage, "start an instance from it", "%.200q has only the HOME and /tmp of an instance", ref)
-	}
-	defer func() {
-		if err == nil {
-			s.Guard.flats.Store(holder, flatUse{dir, time.Now()})
+	switch {
+	case err != nil:
+		return u, err
+	case u.Image.GetHostSystem():
+		return u, problem.Invalid(fieldImage, "start an instance from it", "%.200q has only the HOME and /tmp of an instance", ref)
+	case u.OnDemand != nil:
+		u.OnDemand.Flat = &ondemand.MountPoints{Dirs: dirs, Files: files}
+		if l := s.Borrower.find(u.Image.GetId()); l != nil {
+			l.flat.Store(true)
 		}
-	}()
-	began := time.Now()
-	name := strings.TrimPrefix(u.Image.GetId(), "sha256:") + flatSuffix
-	merged, err := s.trees.ensure(ctx, name, func(to *target) (string, layer.Size, error) {
-		size, err := s.merge(ctx, agent, to.host, to.dir, u.Lower)
-		return name, size, s.Guard.copiedWhole(u.Lower, began, err)
-	})
-	if err != nil || len(dirs)+len(files) == 0 {
-		return merged, u.Image, explain(fieldImage, err)
+	default:
+		dir, err := s.flatten(ctx, agent, u, dirs, files)
+		if err != nil {
+			return u, explain(fieldImage, err)
+		}
+		u.Lower = []string{dir}
 	}
-	began = time.Now()
-	name += fmt.Sprintf("-%.8x", sha256.Sum256(fmt.Appendf(nil, "%q %q", dirs, files)))
-	dir, err = s.trees.ensure(ctx, name, func(to *target) (string, layer.Size, error) {
+	s.Guard.flats.Store(holder, flatUse{u.Lower[0], time.Now()})
+	return u, nil
+}
+
+func flatName(id string) string { return strings.TrimPrefix(id, "sha256:") + flatSuffix }
+
+func (s *Store) flatten(ctx context.Context, agent string, u Unpacked, dirs, files []string) (string, error) {
+	merged, err := s.merged(ctx, agent, u.Image.GetId(), u.Lower)
+	if err != nil || len(dirs)+len(files) == 0 {
+		return merged, err
+	}
+	began := time.Now()
+	name := flatName(u.Image.GetId()) + fmt.Sprintf("-%.8x", sha256.Sum256(fmt.Appendf(nil, "%q %q", dirs, files)))
+	return s.trees.ensure(ctx, name, func(to *target) (string, layer.Size, error) {
 		err := to.host.Flatten(ctx, to.dir, []string{merged}, dirs, files)
 		return name, layer.Size{}, s.Guard.copiedWhole([]string{merged}, began, err)
 	})
-	return dir, u.Image, explain(fieldImage, err)
+}
+
+// merged returns the flat tree without mount points.
+func (s *Store) merged(ctx context.Context, agent, id string, lower []string) (string, error) {
+	began := time.Now()
+	return s.trees.ensure(ctx, flatName(id), func(to *target) (string, layer.Size, error) {
+		size, err := s.merge(ctx, agent, to.host, to.dir, lower)
+		return flatName(id), size, s.Guard.copiedWhole(lower, began, err)
+	})
 }
 
 // merge stops when the disk is nearly full.

@@ -12,7 +12,7 @@ func TestAnEarlierVersionsFlatTreeIsRemovedWhenUnused(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
 	name := strings.TrimPrefix(f.upload("ann", "app", small(t, "x")).Id, "sha256:") + "-0123456789abcdef"
-	current, _, err := f.Flat(t.Context(), "ann", "app", "command", []string{"/workspace"}, nil)
+	current, err := f.flatDir(t.Context(), "ann", "app", "command", []string{"/workspace"}, nil)
 	must(t, err)
 	old, err := f.trees.ensure(t.Context(), name, func(to *target) (string, layer.Size, error) {
 		return name, layer.Size{}, os.Mkdir(to.dir, 0o755)

@@ -3,8 +3,11 @@ package imagestore
 import (
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
+
+	"skerry.internal/internal/linux/ondemand"
 )
 
 // Guard keeps the images of accepted work, and reports when their files are lost.
@@ -35,6 +38,21 @@ func (g *Guard) Lost(roots []string, since time.Time) bool {
 func (g *Guard) FlatLost(holder string) bool {
 	use, ok := g.flats.Load(holder)
 	return ok && g.Lost([]string{use.(flatUse).dir}, use.(flatUse).since)
+}
+
+// Wrong reports whether an image that was loaded on demand has since failed its verification.
+func (g *Guard) Wrong(roots []string) bool {
+	if len(roots) != 1 || !strings.HasSuffix(filepath.Dir(roots[0]), indexSuffix) {
+		return false
+	}
+	outcome, _ := ondemand.ReadOutcome(roots[0])
+	return outcome.Wrong
+}
+
+// FlatWrong is Wrong for the last result of Flat for a holder.
+func (g *Guard) FlatWrong(holder string) bool {
+	use, ok := g.flats.Load(holder)
+	return ok && g.Wrong([]string{use.(flatUse).dir})
 }
 
 type flatUse struct {

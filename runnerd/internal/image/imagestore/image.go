@@ -40,6 +40,8 @@ type record struct {
 	Names map[string]name `json:"names,omitempty"`
 	// Deleted hides an image that an instance still uses.
 	Deleted bool `json:"deleted,omitempty"`
+	// Loan is nil unless the image is incomplete.
+	Loan *loanRecord `json:"loan,omitempty"`
 }
 
 type name struct {
@@ -104,17 +106,24 @@ func newImage(c contents, blobs map[digest.Digest]blob, r record) (*image, error
 // session open until the image is in the catalog.
 func putImage(ctx context.Context, store *cas.Store, c contents, blobs map[digest.Digest]blob, r record) (*image, error) {
 	blobs = maps.Clone(blobs)
-	for _, raw := range [][]byte{c.rawManifest, c.rawConfig} {
-		file, err := store.PutFile(ctx, bytes.NewReader(raw))
-		if err != nil {
-			return nil, err
-		}
-		b := fileBlob(file)
-		blobs[b.digest] = b
+	if err := putDocuments(ctx, store, blobs, c.rawManifest, c.rawConfig); err != nil {
+		return nil, err
 	}
 	r.Created = time.Now()
 	r.Used = r.Created
 	return newImage(c, blobs, r)
+}
+
+func putDocuments(ctx context.Context, store *cas.Store, blobs map[digest.Digest]blob, documents ...[]byte) error {
+	for _, raw := range documents {
+		file, err := store.PutFile(ctx, bytes.NewReader(raw))
+		if err != nil {
+			return err
+		}
+		b := fileBlob(file)
+		blobs[b.digest] = b
+	}
+	return nil
 }
 
 func (img *image) pin() string { return pinPrefix + img.Manifest.Encoded() + ":" + img.Agent }
@@ -144,7 +153,14 @@ func (img *image) putTree(ctx context.Context, store *cas.Store) error {
 	}
 	dir := &cas.Directory{Root: true}
 	for _, d := range slices.Sorted(maps.Keys(img.blobs)) {
-		dir.Entries = append(dir.Entries, img.blobs[d].inImage())
+		if b := img.blobs[d]; img.Loan == nil || !b.absent() {
+			dir.Entries = append(dir.Entries, b.inImage())
+		}
+	}
+	if img.Loan != nil {
+		index := img.Loan.index
+		index.Name, index.Mode = indexName, 0o444
+		dir.Entries = append(dir.Entries, index)
 	}
 	last.Name, last.Mode = recordName, 0o444
 	dir.Entries = append(dir.Entries, last)
@@ -177,15 +193,28 @@ func readImage(ctx context.Context, store *cas.Store, tree cas.Digest) (*image, 
 			return nil, err
 		}
 	}
-	c, err := readContents(ctx, store, blobs, r.Manifest)
-	if err != nil {
-		return nil, err
+	if i := slices.IndexFunc(dir.Entries, func(e cas.Entry) bool { return e.Name == indexName }); i >= 0 && r.Loan != nil {
+		r.Loan.index = dir.Entries[i]
 	}
-	img, err := newImage(c, blobs, r)
+	img, err := assemble(ctx, store, blobs, r)
 	if err == nil {
 		img.tree = tree
 	}
 	return img, err
+}
+
+// assemble makes an image of its record and its stored blobs.
+func assemble(ctx context.Context, store *cas.Store, blobs map[digest.Digest]blob, r record) (*image, error) {
+	if r.Loan != nil {
+		if err := r.Loan.addLayers(blobs); err != nil {
+			return nil, err
+		}
+	}
+	c, err := readContents(ctx, store, blobs, r.Manifest)
+	if err != nil {
+		return nil, err
+	}
+	return newImage(c, blobs, r)
 }
 
 func readContents(ctx context.Context, store *cas.Store, blobs map[digest.Digest]blob, manifest digest.Digest) (contents, error) {
@@ -229,9 +258,9 @@ func (img *image) edited() *image {
 	return &next
 }
 
-// evictable is false for an image that an agent has named.
+// evictable is false for a complete image that an agent has named.
 func (img *image) evictable() bool {
-	return img.Agent == "" || !slices.ContainsFunc(slices.Collect(maps.Values(img.Names)), func(n name) bool { return !n.Cache })
+	return img.Agent == "" || img.Loan != nil || !slices.ContainsFunc(slices.Collect(maps.Values(img.Names)), func(n name) bool { return !n.Cache })
 }
 
 func (img *image) stored() *skerryv1.StoredImage {
@@ -239,6 +268,9 @@ func (img *image) stored() *skerryv1.StoredImage {
 	m.Agent, m.Parent, m.OwnBytes = img.Agent, img.Parent, uint64(img.OwnBytes)
 	m.Created, m.LastUsed = timestamppb.New(img.Created), timestamppb.New(img.lastUsed())
 	out := &skerryv1.StoredImage{Image: m, Tree: img.tree.String(), LayerTrees: img.hasTrees()}
+	if img.Loan != nil {
+		out.Tree = ""
+	}
 	for _, n := range slices.SortedFunc(maps.Values(img.Names), func(a, b name) int { return strings.Compare(a.Text, b.Text) }) {
 		m.Names, out.Named = append(m.Names, n.Text), append(out.Named, timestamppb.New(n.Given))
 	}

@@ -23,7 +23,7 @@ func TestAnUnlistedDirectoryKeepsItsMode(t *testing.T) {
 	}
 	for _, mode := range []fs.FileMode{0o775, 0o777} { // the images share their top layer
 		f.upload("ann", "app", imagetest.Image{}.With(t, imagetest.Dir("tmp", int64(mode), 0)).With(t, imagetest.Text("tmp/x", 0o644, "x")))
-		flat, _, err := f.Flat(t.Context(), "ann", "app", "test", nil, nil)
+		flat, err := f.flatDir(t.Context(), "ann", "app", "test", nil, nil)
 		must(t, err)
 		wantMode(flat, mode)
 	}

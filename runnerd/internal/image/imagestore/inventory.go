@@ -20,10 +20,10 @@ type Inventory struct{ Store *Store }
 // Feed has the changes and the demands.
 func (v Inventory) Feed() *imagefeed.Feed { return &v.Store.catalog.feed }
 
-// Watch implements WatchImages for a runner whose store is read at peer.
-func (v Inventory) Watch(ctx context.Context, peer *skerryv1.PeerAddress, send func(*skerryv1.WatchImagesResponse) error) error {
+// Watch implements WatchImages for a runner whose store is read at peer. Without loans, it leaves out incomplete images.
+func (v Inventory) Watch(ctx context.Context, peer *skerryv1.PeerAddress, loans bool, send func(*skerryv1.WatchImagesResponse) error) error {
 	c := v.Store.catalog
-	return c.feed.Watch(ctx, watchedCatalog{&c.mu, c, v.Store.cfg.Settings, peer}, send)
+	return c.feed.Watch(ctx, watchedCatalog{&c.mu, c, v.Store.cfg.Settings, peer, loans, v.Store.Borrower.mounts}, send)
 }
 
 // Await lets the coordinator supply an image that the agent lacks and the store may pull. If the
@@ -76,6 +76,8 @@ type watchedCatalog struct {
 	catalog  *catalog
 	settings func() Settings
 	peer     *skerryv1.PeerAddress
+	loans    bool
+	mounts   *mounts
 }
 
 // Keys implements imagefeed.Catalog.
@@ -91,10 +93,13 @@ func (w watchedCatalog) Keys() (keys []imagefeed.Key) {
 // Describe implements imagefeed.Catalog.
 func (w watchedCatalog) Describe(key imagefeed.Key) *skerryv1.IndexedImage {
 	img := w.catalog.images[key.ID][key.Agent]
-	if img == nil || img.Deleted {
+	switch {
+	case img == nil, img.Loan == nil && img.Deleted, img.Loan != nil && !w.loans:
 		return nil
+	case img.Deleted:
+		return &skerryv1.IndexedImage{Id: img.id, Agent: img.Agent, Removed: true, Loan: w.catalog.loanOf(img)}
 	}
-	m := &skerryv1.IndexedImage{Id: img.id, Agent: img.Agent, Architecture: img.fixed.GetArchitecture()}
+	m := &skerryv1.IndexedImage{Id: img.id, Agent: img.Agent, Architecture: img.fixed.GetArchitecture(), Loan: w.catalog.loanOf(img)}
 	for text, n := range img.Names {
 		if w.catalog.names[nameKey{img.Agent, text}] == img { // a record loses a moved name later
 			m.Names = append(m.Names, &skerryv1.IndexedName{Text: n.Text, Normalized: text, Given: timestamppb.New(n.Given), Cache: n.Cache})
@@ -108,7 +113,7 @@ func (w watchedCatalog) Describe(key imagefeed.Key) *skerryv1.IndexedImage {
 
 // Access implements imagefeed.Catalog.
 func (w watchedCatalog) Access() *skerryv1.ImageAccess {
-	access := &skerryv1.ImageAccess{Architecture: runtime.GOARCH, Peer: w.peer}
+	access := &skerryv1.ImageAccess{Architecture: runtime.GOARCH, Peer: w.peer, Lends: true, BorrowsFromBytes: w.mounts.borrowsFrom()}
 	for _, p := range w.settings().Allow.patterns {
 		access.Allowed = append(access.Allowed, p.String())
 	}

@@ -23,6 +23,8 @@ type job struct {
 	limits Settings
 	// bytes counts toward limits.MaxBytes.
 	bytes atomic.Int64
+	// pace, if set, takes the place of the check of the free space.
+	pace func(context.Context) error
 }
 
 func (s *Store) newJob(agent, holder string) *job {
@@ -73,12 +75,19 @@ func (j *job) meter(ctx context.Context) io.Writer {
 		}
 		if sum/admitEvery != (sum-int64(len(p)))/admitEvery {
 			j.store.evictor.grew(ctx, admitEvery)
-			if err := cmp.Or(ctx.Err(), j.store.evictor.admit(ctx, j.agent)); err != nil {
+			if err := cmp.Or(ctx.Err(), j.admit(ctx)); err != nil {
 				return 0, err
 			}
 		}
 		return len(p), nil
 	})
+}
+
+func (j *job) admit(ctx context.Context) error {
+	if j.pace != nil {
+		return j.pace(ctx)
+	}
+	return j.store.evictor.admit(ctx, j.agent)
 }
 
 func (j *job) metered(ctx context.Context, r io.Reader) io.Reader {

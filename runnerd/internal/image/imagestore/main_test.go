@@ -132,7 +132,7 @@ func (f *fixture) root(agent, ref string) (layer.Root, string) {
 func (f *fixture) read(agent, ref, name string) string {
 	f.t.Helper()
 	defer f.Release("reader")
-	dir, _, err := f.Flat(f.t.Context(), agent, ref, "reader", nil, nil)
+	dir, err := f.flatDir(f.t.Context(), agent, ref, "reader", nil, nil)
 	must(f.t, err)
 	content, _ := os.ReadFile(filepath.Join(dir, name))
 	return string(content)
@@ -165,3 +165,11 @@ func (f *fixture) wantProblem(err error, reason, text string) {
 }
 
 func (f *fixture) evict(ctx context.Context, now time.Time) error { return f.evictor.evict(ctx, now) }
+
+func (f *fixture) flatDir(ctx context.Context, agent, ref, holder string, dirs, files []string) (string, error) {
+	u, err := f.Flat(ctx, agent, ref, holder, dirs, files)
+	if err != nil {
+		return "", err
+	}
+	return u.Lower[0], nil
+}

@@ -1,6 +1,7 @@
 package imagestore
 
 import (
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -11,6 +12,8 @@ type metrics struct {
 	seconds   prometheus.Histogram
 	bytes     prometheus.Counter
 	evictions *prometheus.CounterVec
+
+	borrowedBytes, failedReads prometheus.Counter
 }
 
 func newMetrics(reg prometheus.Registerer, s *Store) *metrics {
@@ -21,6 +24,9 @@ func newMetrics(reg prometheus.Registerer, s *Store) *metrics {
 			Buckets: prometheus.ExponentialBuckets(0.1, 3, 10)}),
 		bytes:     prometheus.NewCounter(prometheus.CounterOpts{Name: prefix + "pulled_bytes_total", Help: "Bytes of layers downloaded from registries."}),
 		evictions: prometheus.NewCounterVec(prometheus.CounterOpts{Name: prefix + "evictions_total", Help: "Evictions, by kind: image, or tree for an unpacked layer."}, []string{"kind"}),
+
+		borrowedBytes: prometheus.NewCounter(prometheus.CounterOpts{Name: prefix + "on_demand_bytes_total", Help: "Bytes fetched from other runners for reads of incomplete images, without background copies."}),
+		failedReads:   prometheus.NewCounter(prometheus.CounterOpts{Name: prefix + "failed_reads_total", Help: "Reads of images loaded on demand that no runner or registry could serve."}),
 	}
 	m.pulls.WithLabelValues("ok")
 	m.pulls.WithLabelValues("error")
@@ -30,10 +36,13 @@ func newMetrics(reg prometheus.Registerer, s *Store) *metrics {
 		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: prefix + name, Help: help}, func() float64 { return float64(value()) })
 	}
 	if reg != nil {
-		reg.MustRegister(m.pulls, m.seconds, m.bytes, m.evictions,
+		reg.MustRegister(m.pulls, m.seconds, m.bytes, m.evictions, m.borrowedBytes, m.failedReads,
 			prometheus.NewCounterFunc(prometheus.CounterOpts{Name: prefix + "damaged_trees_total", Help: "Unpacked layers that have lost files, usually to a scratch cleaner."},
 				func() float64 { return float64(s.trees.damaged.Load()) }),
 			gauge("records", "Stored images, including snapshots.", func() int64 { return int64(len(s.catalog.all())) }),
+			gauge("incomplete", "Images that sandboxes load on demand, because they are not copied and unpacked yet.", func() int64 {
+				return int64(len(slices.DeleteFunc(s.catalog.all(), func(img *image) bool { return !s.Borrower.Unfinished(img.id) })))
+			}),
 			gauge("archive_layers", "Layers of stored images that are archives, and so share no files with others.", func() (n int64) {
 				for _, img := range s.catalog.all() {
 					for _, d := range img.layers {

@@ -75,6 +75,12 @@ func (s *Store) Tag(ctx context.Context, agent string, req *skerryv1.TagImageReq
 	}
 	img, err := s.storing(ctx, agent, fieldImage, func(j *job) (*image, error) {
 		img := s.catalog.find(agent, source, j.holder)
+		if img != nil && img.Loan != nil { // a name must keep all of its image
+			if err := s.Borrower.Complete(ctx, img.id); err != nil {
+				return nil, err
+			}
+			img = s.catalog.find(agent, ref{id: img.id}, j.holder)
+		}
 		if img != nil && req.GetConfig() == nil {
 			img = img.edited()
 			img.Agent, img.Names = agent, named.names(req.GetCache())
@@ -139,8 +145,8 @@ func (s *Store) Adopt(ctx context.Context, agent, id string, tree cas.Digest) (*
 		switch {
 		case err != nil:
 			return nil, err
-		case img.id != id || img.Agent != agent:
-			return nil, invalid("the other runner sent another image")
+		case img.id != id || img.Agent != agent || img.Loan != nil:
+			return nil, errOtherImage
 		case img.fixed.GetArchitecture() != runtime.GOARCH && !s.cfg.StoreOnly:
 			return nil, wrongPlatform("linux/" + img.fixed.GetArchitecture())
 		}

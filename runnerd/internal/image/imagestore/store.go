@@ -17,9 +17,11 @@ import (
 	"skerry.internal/cas"
 	"skerry.internal/internal/api/rootmode"
 	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/image/builds"
+	"skerry.internal/runnerd/internal/image/loan"
 )
 
 // buildDir has the records of builds.
@@ -38,6 +40,10 @@ type Settings struct {
 	EvictAfter time.Duration
 	// RetryFor is how long a pull waits for a registry that sends no data.
 	RetryFor time.Duration
+	// BorrowFrom is the missing size from which an image is loaded on demand. 0: none is.
+	BorrowFrom int64
+	// BackgroundCopy completes such an image without a need.
+	BackgroundCopy bool
 	// firstPause replaces defaultFirstPause in tests.
 	firstPause time.Duration
 }
@@ -56,13 +62,18 @@ type Config struct {
 	Reclaim func(context.Context) error
 	// KeepInodes is the number of free inodes below which Admit refuses.
 	KeepInodes int64
+	// FileServer is the path of runnerd-tools, and Dial connects to a lender. Only incomplete images need them.
+	FileServer string
+	Dial       loan.Dialer
 }
 
 // Store is safe for concurrent use.
 type Store struct {
 	// Builds are swept and erased with the images.
-	Builds *builds.Store
-	Guard  *Guard
+	Builds   *builds.Store
+	Guard    *Guard
+	Lender   *Lender
+	Borrower *Borrower
 
 	cfg     Config
 	cas     *cas.Store
@@ -88,7 +99,9 @@ type Unpacked struct {
 	Image *skerryv1.Image
 	// Lower has the layers' directories, the top one first.
 	Lower []string
-	trees []tree
+	// OnDemand is as in layer.Root, without an agent.
+	OnDemand *ondemand.Spec
+	trees    []tree
 }
 
 // Open loads the images of a store. The caller calls Hold for those in use, Start, and finally Close.
@@ -111,6 +124,7 @@ func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, r
 	s.evictor.footprints.Store(&footprints{})
 	s.metrics = newMetrics(reg, s)
 	s.evictor.metrics = s.metrics
+	s.Lender, s.Borrower = &Lender{store: s, until: map[lent]time.Time{}}, newBorrower(s)
 	return s, nil
 }
 
@@ -120,6 +134,7 @@ func (s *Store) Close() {
 	s.stop()
 	s.mu.Unlock()
 	s.tasks.Wait()
+	s.Borrower.mounts.socket.Wait()
 	s.trees.watcher.Close()
 }
 
@@ -132,6 +147,16 @@ func (s *Store) begin() error {
 	}
 	s.tasks.Add(1)
 	return nil
+}
+
+// background runs a task, unless the store is closed.
+func (s *Store) background(task func()) {
+	if s.begin() == nil {
+		go func() {
+			defer s.tasks.Done()
+			task()
+		}()
+	}
 }
 
 // Host returns how this host makes writable roots. The first call probes it.
@@ -178,6 +203,9 @@ func (s *Store) Use(ctx context.Context, agent, ref, holder string) (Unpacked, e
 		return Unpacked{}, err
 	}
 	if img := s.catalog.find(agent, r, holder); img != nil {
+		if err := s.Borrower.MakeMountable(ctx, img.id); err != nil {
+			return Unpacked{}, err
+		}
 		u, err := s.unpacked(ctx, agent, img, holder)
 		if !errors.Is(err, cas.ErrCorrupt) && !errors.Is(err, cas.ErrNotFound) || img.Agent != "" {
 			return u, err
@@ -190,10 +218,14 @@ func (s *Store) Use(ctx context.Context, agent, ref, holder string) (Unpacked, e
 	if err != nil {
 		return Unpacked{}, err
 	}
+	if err := s.Borrower.MakeMountable(ctx, img.id); err != nil { // it may be incomplete under another name
+		return Unpacked{}, err
+	}
 	return s.hold(ctx, agent, img.id, holder)
 }
 
 // Hold is Use for the image of a running or stopped instance, even if its owner has deleted it.
+// It waits for no other runner, so Borrower.MakeMountable must precede a new mount.
 func (s *Store) Hold(id, holder string) (Unpacked, error) { return s.hold(s.life, "", id, holder) }
 
 func (s *Store) hold(ctx context.Context, agent, id, holder string) (Unpacked, error) {
@@ -236,6 +268,7 @@ func (s *Store) EraseAgent(ctx context.Context, agent string) error {
 	if agent == "" {
 		return os.ErrInvalid
 	}
+	s.Lender.end(func(l lent, _ time.Time) bool { return l.agent == agent })
 	if err := s.Builds.Erase(agent); err != nil {
 		return err
 	}

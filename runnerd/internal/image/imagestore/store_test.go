@@ -85,7 +85,7 @@ func TestSnapshotWithoutAnImage(t *testing.T) {
 	if note, _ := os.ReadFile(fork.Path() + "/note"); string(note) != "mine" || !image.HostSystem || !second.HostSystem {
 		t.Errorf("the fork has %q; the images are %v and %v", note, image, second)
 	}
-	_, _, err = f.Flat(t.Context(), "ann", "home", "command", nil, nil)
+	_, err = f.Flat(t.Context(), "ann", "home", "command", nil, nil)
 	f.wantProblem(err, problem.InvalidArgument, "only the HOME")
 }
 

@@ -181,7 +181,18 @@ func (j *job) unpack(ctx context.Context, img *image) ([]string, error) {
 	return lower, group.Wait()
 }
 
+// unpacked needs no other runner. The caller holds the image.
 func (s *Store) unpacked(ctx context.Context, agent string, img *image, holder string) (Unpacked, error) {
+	if s.Borrower.Unfinished(img.id) {
+		spec, err := s.Borrower.mounts.spec(ctx, img)
+		if err != nil {
+			return Unpacked{}, explain(fieldImage, err)
+		}
+		return Unpacked{Image: img.message(), Lower: []string{spec.Dir}, OnDemand: spec}, nil
+	}
+	if img.Loan != nil { // it was completed since the caller found it
+		return s.hold(ctx, agent, img.id, holder)
+	}
 	lower, err := s.newJob(agent, holder).unpack(ctx, img)
 	if err == nil {
 		lower, err = s.trees.withInherited(ctx, img.id, lower)

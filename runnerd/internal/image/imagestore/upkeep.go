@@ -11,6 +11,7 @@ const maintainEvery = 30 * time.Second
 // Start begins eviction and conversion. All images in use must be held by then.
 func (s *Store) Start() {
 	s.evictor.started.Store(true)
+	s.evictor.report("incomplete images not served", s.Borrower.resume())
 	for _, t := range s.trees.all() {
 		if t.linksIntoLayers() { // before an instance holds its image
 			s.Maintain()
@@ -32,6 +33,8 @@ func (s *Store) Start() {
 			s.evictor.report("images not measured", s.evictor.measure(s.life))
 			s.Maintain()
 			s.trees.restUnused()
+			s.Lender.expire()
+			s.evictor.report("incomplete images not served", s.Borrower.resume())
 			s.evictor.report("unpacked layers not synced", s.trees.sync())
 			s.evictor.report("old builds not removed", s.Builds.Sweep())
 		}

@@ -28,11 +28,14 @@ func (s Roots) Reopen(ctx context.Context, r *instancestate.Record) (layer.Root,
 	}
 	layer.ReplantCanary(root.Dir)
 	if id := r.ImageID(); id != "" {
+		if err := s.Images.Borrower.MakeMountable(ctx, id); err != nil {
+			return root, err
+		}
 		image, err := s.Images.Hold(id, r.Status.Id)
 		if err != nil {
 			return root, err
 		}
-		root.Lower = image.Lower
+		root.Lower, root.OnDemand = image.Lower, image.OnDemand.For(r.Status.Agent)
 	}
 	if r.Launch.Instance.HostSystem {
 		return root, nil
@@ -103,6 +106,8 @@ func (s Roots) Lost(ctx context.Context, r *instancestate.Record, since time.Tim
 	switch revision := r.Launch.Environment; {
 	case root.Method != layer.Copy && s.Images.Guard.Lost(root.Lower, since):
 		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: live.ImageLost}
+	case s.Images.Guard.Wrong(root.Lower):
+		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: live.ImageWrong}
 	case revision != "" && s.Prefixes.Lost(ctx, revision, since):
 		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: live.EnvironmentLost}
 	case cleaned:

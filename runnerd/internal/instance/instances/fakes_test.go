@@ -261,8 +261,10 @@ func (d disk) Activity() func(int) time.Duration {
 
 type images struct{ instances.Images }
 
-func (images) Release(string)                 {}
-func (images) StoredBytes() map[string]uint64 { return nil }
+func (images) Release(string)                       {}
+func (images) StoredBytes() map[string]uint64       { return nil }
+func (images) Finish(context.Context, string) error { return nil }
+
 func (images) Commit(context.Context, string, string, layer.Root, string, *skerryv1.ImageConfig) (*skerryv1.Image, error) {
 	return &skerryv1.Image{}, nil
 }

@@ -9,6 +9,7 @@ import (
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/exec/live"
@@ -27,7 +28,7 @@ func (x *Instance) publish(before, r *instancestate.Record) {
 
 // Attribute gives a command that its instance's end has cut off the cause of that end. It marks the
 // instance if the cluster owns the verdict.
-func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit, v *skerryv1.Verdict) {
+func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit, reads ondemand.Report, v *skerryv1.Verdict) {
 	x := m.get(id)
 	if x == nil {
 		return
@@ -42,6 +43,8 @@ func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit
 			live.Fault{Cause: ending.DaemonDown, Detail: detail}.Mark(v)
 		}
 	}
+	live.MarkReads(reads, v)
+	noteReads(x)
 	if owner, cause := ending.OfVerdict(v); owner == ending.Cluster {
 		x.Note(instancestate.Fault{Cause: cause, Detail: v.Detail})
 	}

@@ -48,6 +48,7 @@ func watchFiles(ctx context.Context, m *Manager) {
 				MarkLostFiles(ctx, m, x.id)
 				markOutage(x)
 			}
+			noteReads(x)
 			if x.stale.Swap(false) {
 				_ = x.save(ctx) // a failure sets stale again
 			}
@@ -110,6 +111,7 @@ func (r *Run) examine(exit supervisor.Exit) supervisor.Exit {
 	m := r.Instance.m
 	MarkLostFiles(m.tasks.ctx, m, r.Instance.id)
 	markOutage(r.Instance)
+	noteReads(r.Instance)
 	r.examineChips(m.tasks.ctx, exit)
 	hostFails := m.cfg.HostFails
 	switch {

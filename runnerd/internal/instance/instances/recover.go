@@ -90,6 +90,7 @@ func (r *Run) recover(ctx context.Context, hasFiles bool) func() {
 		}
 	}
 	markOutage(x)
+	noteReads(x)
 	found := instancestate.Recovered{Tier: m.cfg.Tier, ProxyOnly: m.proxyOnly(record)}
 	if record.MayHaveSupervisor() {
 		found.Supervisor, found.Exited.Exit = r.sandbox.Attach(ctx)

@@ -75,6 +75,16 @@ func (e Reopened) apply(t *transition) error {
 	return nil
 }
 
+// ImageWaited has the time for which the run has waited for the files of its image so far.
+type ImageWaited struct{ Total time.Duration }
+
+func (e ImageWaited) apply(t *transition) error {
+	if t.Live() {
+		t.Status.ImageWaitMs = uint64(e.Total.Milliseconds())
+	}
+	return nil
+}
+
 // Imported shows an instance that was hidden while its files arrived from another runner.
 type Imported struct{ ImageID string }
 

@@ -66,6 +66,7 @@ func (t *transition) begin(proxyOnly, tier string) {
 	s.Started, s.Stopped, s.Expires = nil, nil, nil
 	s.MainExecution, s.ExitCode, s.OomKilled, s.Health = "", nil, false, nil
 	s.EndOwner, s.EndCause, t.StoppedBy = "", "", ""
+	s.ImageWaitMs = 0
 	t.Preparing = true
 	t.Run.watch = stopwatch{since: t.now}
 	t.do(Boot)

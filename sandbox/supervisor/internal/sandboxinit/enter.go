@@ -14,6 +14,7 @@ import (
 
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/lease"
+	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/internal/linux/passwd"
 	"skerry.internal/internal/linux/sudo"
 	"skerry.internal/sandbox/supervisor/internal/wire"
@@ -43,6 +44,15 @@ func Enter(args []string) error {
 	}
 	// The filter denies them too. A sandbox from a wire.Layout has its limit already, and keeps it.
 	_ = os.WriteFile("/proc/sys/user/max_user_namespaces", []byte("0"), 0)
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil { // bubblewrap's may belong to an outer user namespace
+		return os.NewSyscallError("unshare", err)
+	}
+	if i := slices.Index(args[:slices.Index(args, "--")], wire.ImageServerFlag); i > 0 {
+		if err := mountServed(args[i+1], args[i+2], e.Image); err != nil {
+			return fmt.Errorf("%w: %w", wire.ErrRootNotMounted, err)
+		}
+		args = slices.Delete(args, i, i+3)
+	}
 	if err := changeRoot(&e, path.Dir(os.Args[0])); err != nil {
 		return err
 	}
@@ -80,6 +90,20 @@ func Enter(args []string) error {
 	return unix.Exec("./"+path.Base(args[0]), args, os.Environ()) // its absolute path may lead elsewhere by now
 }
 
+// mountServed closes the descriptors that follow wire.ImageServerFlag, so the sandbox gets neither.
+func mountServed(socket, device, dir string) error {
+	var files []*os.File
+	for _, number := range []string{socket, device} {
+		fd, err := strconv.Atoi(number)
+		if err != nil {
+			return err
+		}
+		files = append(files, os.NewFile(uintptr(fd), number))
+	}
+	defer files[1].Close()
+	return ondemand.Mount(files[0], "/proc/self/fd/"+device, dir)
+}
+
 // confine leaves the calling thread with the privileges and the filter of init.
 func confine(e *wire.Entry) error {
 	if err := keepCapabilities(e.Capabilities, e.Nest != nil); err != nil {
@@ -97,9 +121,6 @@ func confine(e *wire.Entry) error {
 // mounts while absolute ones resolve in the image. own is the directory of this program, and
 // the working directory afterwards.
 func changeRoot(e *wire.Entry, own string) error {
-	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil { // bubblewrap's may belong to an outer user namespace
-		return os.NewSyscallError("unshare", err)
-	}
 	if err := errors.Join(unix.Chdir("/"), unix.Mount(e.Image, e.Image, "", unix.MS_BIND, ""), unix.Chroot(e.Image)); err != nil {
 		return fmt.Errorf("enter the image: %w", err)
 	}

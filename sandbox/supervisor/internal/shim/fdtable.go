@@ -17,6 +17,8 @@ type fdTable struct {
 	files  []*os.File
 	names  []string          // of the files that have one
 	values map[string]string // by placeholder
+	// imageServer is the socket of a server whose image the host command must mount, or nil.
+	imageServer *os.File
 }
 
 func (t *fdTable) add(name string, f *os.File) {

@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/sandbox/supervisor/internal/proc"
+	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
 // hostSandbox is the mode in which a child of the shim builds the sandbox.
@@ -24,7 +25,10 @@ func (h *hostSandbox) start() (err error) {
 	if err := p.network.openGroup(p.spec.Link); err != nil {
 		return err
 	}
-	if p.child, err = launch(h.dir, &p.spec); err != nil {
+	if h.reaper.imageServer, err = startImageServer(h.dir, &p.spec); err != nil {
+		return err
+	}
+	if p.child, err = launchServed(h.dir, &p.spec, h.reaper.imageServer); err != nil {
 		return err
 	}
 	if p.spec.Root != nil {
@@ -77,7 +81,7 @@ func (h *hostSandbox) explainSetup() {
 	h.p.out.broken = fmt.Sprintf("the sandbox could not be set up: %s (%s)", said, describe(h.reaper.hostStatus()))
 	if strings.Contains(said, "Can't chdir to") { // bubblewrap reports only text
 		h.p.out.brokenCause = exitcause.ChdirFailed
-	} else if strings.Contains(said, errRootNotMounted.Error()) {
+	} else if strings.Contains(said, wire.ErrRootNotMounted.Error()) {
 		h.p.out.brokenCause = exitcause.RootNotMounted
 	}
 }

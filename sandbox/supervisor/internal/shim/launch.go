@@ -27,8 +27,8 @@ type launched struct {
 // launch starts the host command of the execution in dir, an absolute path. It must be called on a locked thread that
 // lives as long as the shim: when that thread dies, the kernel kills the
 // command (PR_SET_PDEATHSIG), which takes the sandbox with it (I1).
-func launch(dir string, spec *wire.Spec) (l launched, err error) {
-	table := &fdTable{values: map[string]string{}}
+func launch(dir string, spec *wire.Spec, imageServer *os.File) (l launched, err error) {
+	table := &fdTable{values: map[string]string{}, imageServer: imageServer}
 	defer table.close()
 	if err := addStdio(table, dir, spec, &l); err != nil {
 		return l, err
@@ -59,6 +59,9 @@ func launch(dir string, spec *wire.Spec) (l launched, err error) {
 		return l, err
 	}
 	argv, err := joinNetwork(table, spec)
+	if err == nil {
+		argv, err = mountInEntry(table, argv)
+	}
 	if err != nil {
 		return l, err
 	}

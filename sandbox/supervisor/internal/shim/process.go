@@ -77,7 +77,7 @@ func (p *process) supervise(choose func() mode) error {
 	p.mode = choose()
 	if err := p.mode.start(); err != nil {
 		p.out.broken = err.Error()
-		if errors.Is(err, errRootNotMounted) {
+		if errors.Is(err, wire.ErrRootNotMounted) {
 			p.out.brokenCause = exitcause.RootNotMounted
 		}
 	} else {

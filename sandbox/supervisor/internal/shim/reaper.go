@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"sync"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
@@ -24,6 +26,8 @@ type reaper struct {
 	initFD int // pidfd of init, -1 while unknown
 	status syscall.WaitStatus
 	sum    wire.Usage
+	// imageServer is another child, or nil.
+	imageServer *ondemand.Server
 }
 
 func newReaper() (*reaper, error) {
@@ -67,9 +71,11 @@ func (r *reaper) waitOne() bool {
 		return err == syscall.EINTR || err == nil
 	}
 	wire.AddUsage(&r.sum, &usage)
+	r.imageServer.Check()
 	if pid == r.host {
 		r.host, r.status = 0, status
 		// bwrap is gone: init must not live on, whatever ended bwrap.
+		r.imageServer.Dismiss()
 		killChildren()
 	}
 	return true
@@ -88,6 +94,19 @@ func (r *reaper) kill() {
 	defer r.mu.Unlock()
 	if !r.killInit() && r.host != 0 {
 		_ = unix.Kill(r.host, unix.SIGKILL)
+	}
+	if r.imageServer != nil {
+		time.AfterFunc(time.Second, r.killRest)
+	}
+}
+
+// killRest releases the processes that cannot die while they wait for a stuck image server.
+func (r *reaper) killRest() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.host != 0 {
+		r.imageServer.Dismiss()
+		killChildren()
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/linux/layer"
+	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/internal/linux/userns"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/wire"
@@ -60,13 +61,21 @@ func prepareRoot(t *fdTable, spec *wire.Spec) (rootLaunch, error) {
 	return l.withMount(t, spec)
 }
 
+// rootOrder is the input of Mount.
+type rootOrder struct {
+	layer.Root
+
+	// ImageServer is the descriptor for ondemand.Mount, or 0.
+	ImageServer int `json:"imageServer,omitempty"`
+}
+
 // withMount adds the program that mounts an ordinary user's root.
 func (l rootLaunch) withMount(t *fdTable, spec *wire.Spec) (rootLaunch, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return l, err
 	}
-	root, err := wire.JSONFile("root", spec.Root.Layer)
+	root, err := wire.JSONFile("root", rootOrder{spec.Root.Layer, t.passImageServer()})
 	if err != nil {
 		return l, err
 	}
@@ -90,14 +99,13 @@ func mountAsRoot(spec *wire.Spec) error {
 	if _, err := enterStage(""); err != nil {
 		return err
 	}
-	return mountLayer(spec.Root.Layer)
+	return notMounted(spec.Root.Layer.Mount())
 }
 
-var errRootNotMounted = errors.New("the root was not mounted")
-
-func mountLayer(root layer.Root) error {
-	if err := root.Mount(); err != nil {
-		return fmt.Errorf("%w: %w", errRootNotMounted, err)
+// notMounted returns nil for nil.
+func notMounted(err error) error {
+	if err != nil {
+		return fmt.Errorf("%w: %w", wire.ErrRootNotMounted, err)
 	}
 	return nil
 }
@@ -159,15 +167,21 @@ func Mount(args []string) error {
 	if err != nil {
 		return err
 	}
-	var root layer.Root
+	var root rootOrder
 	if err := wire.ReadJSON(fd, &root); err != nil {
 		return err
 	}
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return os.NewSyscallError("unshare", nameLimits(err))
 	}
-	if err := mountLayer(root); err != nil {
-		return err
+	if root.ImageServer != 0 {
+		socket := os.NewFile(uintptr(root.ImageServer), "file server")
+		if err := ondemand.Mount(socket, ondemand.Device, root.OnDemand.Dir); err != nil {
+			return notMounted(err)
+		}
+	}
+	if err := root.Mount(); err != nil {
+		return notMounted(err)
 	}
 	return unix.Exec(args[1], args[1:], os.Environ())
 }

@@ -120,6 +120,10 @@ type Root struct {
 	MountIDs *userns.IDs `json:"mountIDs,omitempty"`
 }
 
+// ImageServerFlag among init's options has "runnerd-shim enter" mount a served image. Two descriptors
+// follow it: the server's socket, and the path of /dev/fuse.
+const ImageServerFlag = "--image-server"
+
 // Entry tells "runnerd-shim enter" how to make an image the sandbox's root.
 type Entry struct {
 	// Image is where the image is mounted, and Mounts are made in it, in order.
@@ -203,3 +207,6 @@ func StartSession(session int, c *Command, input *Input, stdin, stdout, stderr i
 	defer f.Close()
 	return Send(session, InitConfig{Input: input, Files: []string{"command"}}.Encode(), stdin, stdout, stderr, int(f.Fd()))
 }
+
+// ErrRootNotMounted is also recognized in the output of a host command.
+var ErrRootNotMounted = errors.New("the root was not mounted")

@@ -1,0 +1,15 @@
+// Package ondemand has what the daemon, a supervisor and a file server share to run a sandbox from an
+// image whose files are still on another runner. docs/develop/image-internals.md has the formats.
+//
+// # Design
+//
+// The daemon writes an Index of the image's merged files. Each sandbox's supervisor starts a Server,
+// which shows that index through FUSE and sends the daemon a Request for each read.
+//
+// A server and its mount belong to one sandbox. They therefore outlive the daemon (I2), end with the
+// sandbox (I1), and show one image to one agent (I7). The server's Log says whose result a wait or a
+// failure has affected (I12). The price is a page cache for each sandbox.
+//
+// The kernel wants /dev/fuse opened in the user namespace of the mount. The process that builds the
+// sandbox therefore mounts, and sends the descriptor to the server, which stays outside.
+package ondemand

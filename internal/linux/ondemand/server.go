@@ -1,0 +1,158 @@
+package ondemand
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Command is the subcommand of runnerd-tools that serves an image. Its argument is a Spec, as JSON.
+const Command = "image-files"
+
+// The descriptors that it inherits.
+const (
+	SocketFD = 3 + iota
+	LogFD
+	IndexFD
+)
+
+// Device is the kernel's end of FUSE.
+const Device = "/dev/fuse"
+
+// Server is a supervisor's handle on its child, which runs until it is killed.
+type Server struct {
+	PID int
+	// Socket is for Mount. The caller closes it.
+	Socket *os.File
+
+	log *os.File
+}
+
+// Start starts a server whose log is in dir. It is killed when the calling thread ends.
+func Start(spec *Spec, dir string, env ...string) (*Server, error) {
+	own, theirs, err := createLog(dir)
+	if err != nil {
+		return nil, fmt.Errorf("create the log of the image's reads: %w", err)
+	}
+	defer theirs.Close()
+	s := &Server{log: own}
+	if err := s.spawn(spec, theirs, env); err != nil {
+		_ = own.Close()
+		return nil, fmt.Errorf("start the image's file server: %w", err)
+	}
+	return s, nil
+}
+
+func (s *Server) spawn(spec *Spec, log *os.File, env []string) error {
+	argument, err := json.Marshal(spec)
+	if err != nil {
+		return err
+	}
+	index, err := os.Open(filepath.Join(spec.Dir, IndexFile))
+	if err != nil {
+		return err
+	}
+	defer index.Close()
+	null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer null.Close()
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(pair[1])
+	s.PID, err = syscall.ForkExec(spec.Program, []string{spec.Program, Command, string(argument)}, &syscall.ProcAttr{
+		Dir: "/", Env: append([]string{"GOMAXPROCS=4"}, env...),
+		Files: []uintptr{null.Fd(), null.Fd(), null.Fd(), SocketFD: uintptr(pair[1]), LogFD: log.Fd(), IndexFD: index.Fd()},
+		Sys:   &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true},
+	})
+	if err != nil {
+		_ = unix.Close(pair[0])
+		return err
+	}
+	s.Socket = os.NewFile(uintptr(pair[0]), "file server")
+	return nil
+}
+
+// Check records it in the log if the server has ended. It does nothing for nil, or after Dismiss.
+func (s *Server) Check() {
+	if s != nil && s.log != nil && !isLocked(s.log, serverLock) {
+		recordEnd(s.log)
+		s.closeLog()
+	}
+}
+
+// Dismiss must precede the kill of the server, which otherwise counts as a fault. It does nothing for nil.
+func (s *Server) Dismiss() {
+	s.Check()
+	if s != nil && s.log != nil {
+		s.closeLog()
+	}
+}
+
+// Kill ends and reaps a server that nobody else waits for. It does nothing for nil.
+func (s *Server) Kill() {
+	if s != nil {
+		s.Dismiss()
+		_ = unix.Kill(s.PID, unix.SIGKILL)
+		_, _ = unix.Wait4(s.PID, nil, 0, nil)
+	}
+}
+
+func (s *Server) closeLog() {
+	_ = s.log.Close()
+	s.log = nil
+}
+
+// Mount mounts a server's image on dir, and closes socket. device is a path of the Device. The calling
+// thread must be in a private mount namespace.
+func Mount(socket *os.File, device, dir string) error {
+	defer socket.Close()
+	fd, err := unix.Open(device, unix.O_RDWR|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("open %s: %w", Device, err)
+	}
+	defer unix.Close(fd) // with the server as its only holder, the server's end releases all readers
+	uid, gid := os.Getuid(), os.Getgid()
+	options := fmt.Sprintf("fd=%d,rootmode=40000,user_id=%d,group_id=%d,allow_other,default_permissions,max_read=%d", fd, uid, gid, MaxRead)
+	if err := unix.Mount("skerry-image", dir, "fuse", unix.MS_RDONLY|unix.MS_NOSUID|unix.MS_NODEV, options); err != nil {
+		return fmt.Errorf("mount FUSE: %w", err)
+	}
+	if err := unix.Sendmsg(int(socket.Fd()), appendWords(nil, uint32(uid), uint32(gid)), unix.UnixRights(fd), nil, unix.MSG_NOSIGNAL); err != nil {
+		return fmt.Errorf("reach the image's file server: %w", err)
+	}
+	return nil
+}
+
+// Mounted is what a server gets from Mount.
+type Mounted struct {
+	Device int
+	// UID and GID are those of the process that has mounted, in its user namespace.
+	UID, GID uint32
+}
+
+// AwaitMount is the server's end of Mount.
+func AwaitMount() (Mounted, error) {
+	defer unix.Close(SocketFD)
+	ids, control := make([]byte, 2*wordSize), make([]byte, unix.CmsgSpace(wordSize))
+	_, n, _, _, err := unix.Recvmsg(SocketFD, ids, control, unix.MSG_CMSG_CLOEXEC)
+	if err != nil {
+		return Mounted{}, err
+	}
+	messages, err := unix.ParseSocketControlMessage(control[:n])
+	if err != nil || len(messages) == 0 {
+		return Mounted{}, errors.New("the image was not mounted")
+	}
+	fds, err := unix.ParseUnixRights(&messages[0])
+	if err != nil {
+		return Mounted{}, err
+	}
+	return Mounted{Device: fds[0], UID: word(ids, 0), GID: word(ids, 1)}, nil
+}

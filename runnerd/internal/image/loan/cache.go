@@ -1,0 +1,100 @@
+package loan
+
+import (
+	"math"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/golang-lru/simplelru"
+
+	"skerry.internal/cas"
+)
+
+const (
+	// cacheBytes limits the cache. The kernel reads a chunk in several parts, and sandboxes start together.
+	cacheBytes = 96 << 20
+	// cacheIdle is how long it outlasts its last use.
+	cacheIdle = 10 * time.Second
+)
+
+// object is a verified chunk, or a parsed chunk list.
+type object struct {
+	data   []byte
+	chunks []chunk
+}
+
+type chunk struct {
+	digest       cas.Digest
+	offset, size int64
+}
+
+func (c chunk) ref() cas.Ref { return cas.Ref{Kind: cas.KindBlob, Digest: c.digest, Size: c.size} }
+
+func openObject(kind cas.Kind, content []byte) (o object, _ error) {
+	if kind == cas.KindBlob {
+		return object{data: content}, nil
+	}
+	refs, err := cas.References(kind, content)
+	var offset int64
+	for _, r := range refs {
+		o.chunks = append(o.chunks, chunk{r.Digest, offset, r.Size})
+		offset += r.Size
+	}
+	return o, err
+}
+
+func (o object) bytes() int {
+	const overhead, chunkBytes = 200, 48
+	return overhead + cap(o.data) + cap(o.chunks)*chunkBytes
+}
+
+// key has the kind, because a file can have the bytes of a chunk list.
+type key struct {
+	kind   cas.Kind
+	digest cas.Digest
+}
+
+func keyOf(r cas.Ref) key { return key{r.Kind, r.Digest} }
+
+// Cache has the objects that were used last. The zero value is ready, and safe for concurrent use.
+type Cache struct {
+	mu      sync.Mutex
+	objects *simplelru.LRU
+	bytes   int
+	idle    *time.Timer
+}
+
+func (c *Cache) get(r cas.Ref) (object, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	found, _ := c.use().Get(keyOf(r))
+	o, ok := found.(object)
+	return o, ok
+}
+
+func (c *Cache) put(r cas.Ref, o object) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.use().Remove(keyOf(r))
+	c.objects.Add(keyOf(r), o)
+	c.bytes += o.bytes()
+	for c.bytes > cacheBytes {
+		c.objects.RemoveOldest()
+	}
+}
+
+// use needs mu.
+func (c *Cache) use() *simplelru.LRU {
+	if c.objects == nil {
+		c.objects, _ = simplelru.NewLRU(math.MaxInt, func(_, old any) { c.bytes -= old.(object).bytes() }) // the size is positive
+		c.idle = time.AfterFunc(cacheIdle, c.clear)
+	}
+	c.idle.Reset(cacheIdle)
+	return c.objects
+}
+
+func (c *Cache) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.objects.Purge()
+}

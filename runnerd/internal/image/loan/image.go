@@ -1,0 +1,80 @@
+package loan
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"skerry.internal/cas"
+	"skerry.internal/internal/linux/ondemand"
+)
+
+// Config is shared by a runner's images.
+type Config struct {
+	Local
+
+	Dial Dialer
+	// RetryFor returns images.retry_for.
+	RetryFor func() time.Duration
+	// HasSpace reports whether chunks may be stored.
+	HasSpace func(context.Context) bool
+	// Fetched counts the bytes that arrive.
+	Fetched func(bytes int)
+}
+
+// Image reads one incomplete image. It is safe for concurrent use.
+type Image struct {
+	Lenders  Lenders
+	Patience Patience
+	Pacer    Pacer
+	History  History
+
+	fetcher fetcher
+	stop    context.CancelFunc
+	files   atomic.Pointer[ondemand.Files]
+}
+
+// NewImage returns one without lenders. The caller closes it.
+func NewImage(ctx context.Context, cfg *Config) *Image {
+	m := &Image{Lenders: Lenders{dial: cfg.Dial}, Patience: Patience{limit: cfg.RetryFor}}
+	ctx, m.stop = context.WithCancel(ctx)
+	m.fetcher = fetcher{cfg: cfg, lenders: &m.Lenders, life: ctx, flying: map[key]*flight{},
+		wanted: make(chan struct{}, wantedRequests), ahead: make(chan struct{}, aheadRequests)}
+	m.SetFiles(nil)
+	return m
+}
+
+// SetFiles gives it the files of its index. Without them, it fetches no other file than the one that is read.
+func (m *Image) SetFiles(files ondemand.Files) { m.files.Store(&files) }
+
+// Close ends its requests. Reads continue with what the store has.
+func (m *Image) Close() {
+	m.fetcher.mu.Lock()
+	m.stop()
+	m.fetcher.mu.Unlock()
+	m.fetcher.tasks.Wait()
+	m.Lenders.Set(nil)
+}
+
+// Read serves a request. It fails only when its patience has ended.
+func (m *Image) Read(ctx context.Context, r ondemand.Request) (pieces [][]byte, _ error) {
+	getList := func(ref cas.Ref) (object, error) { return m.fetcher.get(ctx, ref, alone) }
+	getChunk := func(chunks []chunk, i int) (object, error) {
+		along := alone
+		run := m.History.note(r.Agent, partOf(r.File, i), maxRun)
+		if r.Size < cas.ChunkedFrom {
+			along = func() []cas.Ref { return m.neighbors(r.File) }
+		}
+		m.readAhead(chunks[i+1:], run)
+		return m.fetcher.get(ctx, chunks[i].ref(), along)
+	}
+	m.Pacer.NoteRead()
+	defer m.Pacer.NoteRead()
+	err := m.Patience.Persist(ctx, func() (err error) {
+		pieces, err = readRange(r.Range, getList, getChunk)
+		return err
+	})
+	return pieces, err
+}
+
+func alone() []cas.Ref { return nil }

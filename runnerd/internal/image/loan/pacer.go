@@ -1,0 +1,51 @@
+package loan
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"skerry.internal/internal/base/pause"
+)
+
+const (
+	// quietAfter is the pause in the reads after which background work runs.
+	quietAfter = time.Second
+	// maxYield is how long one image's background work waits in all, so that steady reads cannot keep it incomplete.
+	maxYield = time.Minute
+	// yieldStep is how often waiting work checks.
+	yieldStep = 50 * time.Millisecond
+)
+
+// Pacer keeps the background copy of an image behind its reads. The zero value is ready.
+type Pacer struct {
+	// Urgent ends the waits, because somebody needs the whole image.
+	Urgent atomic.Bool
+
+	// lastRead is in Unix nanoseconds.
+	lastRead atomic.Int64
+
+	// turn is held during a step, so that concurrent waits count once.
+	turn    sync.Mutex
+	yielded atomic.Int64
+}
+
+// NoteRead restarts the pause.
+func (p *Pacer) NoteRead() { p.lastRead.Store(time.Now().UnixNano()) }
+
+// Quiet reports whether background work would disturb no task.
+func (p *Pacer) Quiet() bool { return time.Since(time.Unix(0, p.lastRead.Load())) >= quietAfter }
+
+// Yield returns when background work may do its next step.
+func (p *Pacer) Yield(ctx context.Context) error {
+	for !p.Quiet() && !p.Urgent.Load() && time.Duration(p.yielded.Load()) < maxYield && ctx.Err() == nil {
+		counts := p.turn.TryLock()
+		pause.For(ctx, yieldStep)
+		if counts {
+			p.yielded.Add(int64(yieldStep))
+			p.turn.Unlock()
+		}
+	}
+	return ctx.Err()
+}
