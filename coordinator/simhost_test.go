@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/coordinator/coordinatortest"
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/testkit/imagesim"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -33,6 +34,8 @@ type host struct {
 	// start and kill are set by a site.
 	start, kill func()
 
+	// images, if set before run, serves the calls about images.
+	images *imagesim.Store
 	// latency delays the response to a start, so that a fault can come between. It is set before run.
 	latency time.Duration
 	// broken has the procedures that fail with an internal error.
@@ -108,7 +111,11 @@ func (h *host) run(ctx context.Context, cfg link.RunConfig) error {
 			}
 			return err
 		}))
-	return link.Run(ctx, cfg, h.withFaults(mux), slog.New(slog.DiscardHandler))
+	var handler http.Handler = mux
+	if h.images != nil {
+		handler = h.images.Handler(mux)
+	}
+	return link.Run(ctx, cfg, h.withFaults(handler), slog.New(slog.DiscardHandler))
 }
 
 func (h *host) withFaults(next http.Handler) http.Handler {

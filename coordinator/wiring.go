@@ -162,7 +162,7 @@ func (c *Coordinator) wireRunners() {
 	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies,
 		Instances: c.holdings.Mover, Names: c.holdings.Index, Images: c.imageReplicas, Holdings: c.holdings.Last}
 	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,
-		Handover: c.handover, Starts: c.turns,
+		Handover: c.handover, Starts: c.turns, Borrowers: c.locator.Supplier.Loans.Awaited,
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: collectLast(c), CheckQuota: c.guard.Check, Holdings: c.holdings})
 	c.executions = routing.ExecutionRouter{Router: c.router, Held: c.pools.Executions}
 	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
@@ -175,7 +175,7 @@ func (c *Coordinator) wireRunners() {
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Events: &c.events, Completions: c.completions, Grants: c.grants, Heads: c.heads,
 		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Holdings: c.holdings, Refuse: c.observer.Refuser(), Logger: c.logger,
 		Version: c.version, Grace: c.cfg.RunnerGrace.D(), Images: images.Watcher{Index: c.locator.Index, Supplier: c.locator.Supplier}, Connecting: c.turns.Connecting}
-	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger, Migrator: migrator}
+	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger, Migrator: migrator, Borrowers: c.locator.Supplier.Loans.Awaited}
 	wireInstances(c)
 }
 
@@ -254,7 +254,8 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewVolumeServiceHandler(&routing.VolumeService{Store: c.node, Links: c.links}, opts...))
 	calls.Handle(rpc.NewDefaultsServiceHandler(&defaults.Service{Store: c.node}, opts...))
 	calls.Handle(rpc.NewWorkspaceServiceHandler(workspaces, opts...))
-	calls.Handle(rpc.NewRunnerServiceHandler(&runners.Service{Store: c.node, Links: c.links, Events: &c.events, Damage: c.replicator.Damage, Placer: c.placer, Holdings: c.holdings, Version: c.version, Policy: c.cfg.Placement.Policy}, opts...))
+	calls.Handle(rpc.NewRunnerServiceHandler(&runners.Service{Store: c.node, Links: c.links, Events: &c.events, Damage: c.replicator.Damage, Placer: c.placer, Holdings: c.holdings,
+		Dependents: c.locator.Supplier.Loans.Dependents, Version: c.version, Policy: c.cfg.Placement.Policy}, opts...))
 	calls.Handle(rpc.NewTokenServiceHandler(&auth.TokenService{Store: c.node, CutLinks: c.links.CutToken, Issuer: c.issuer, Placer: c.placer}, opts...))
 	calls.Handle(rpc.NewAgentServiceHandler(&auth.AgentService{Store: c.node, Issuer: c.issuer, Archived: c.stopper.Archived}, opts...))
 	calls.Handle(rpc.NewWorkServiceHandler(c.stopper, opts...))

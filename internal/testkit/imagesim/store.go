@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/opencontainers/go-digest"
@@ -41,7 +42,10 @@ type World struct {
 	// OnTransfer can delay or fail a transfer. It may be nil.
 	OnTransfer func(context.Context, Transfer) error
 
-	images map[string]*skerryv1.IndexedImage // by name and by ID
+	// OnLoan can delay or fail LendImage, and BorrowImage, for which From is empty. It may be nil.
+	OnLoan func(context.Context, Transfer) error
+
+	images map[string]*skerryv1.IndexedImage // by name, reference and ID
 }
 
 // Add makes up an image with a normalized name. Without an agent, the registry has it.
@@ -51,11 +55,11 @@ func (w *World) Add(agent, name string, layers ...*skerryv1.ImageLayer) *skerryv
 	if w.images == nil {
 		w.images = map[string]*skerryv1.IndexedImage{}
 	}
-	w.images[name], w.images[image.Id] = image, image
+	w.images[name], w.images[image.Id], w.images[referenceOf(image)] = image, image, image
 	return image
 }
 
-// Store serves one runner's ImageSupplyService and ImageControlService.
+// Store serves one runner's ImageSupplyService, ImageControlService and ImageLoanService.
 type Store struct {
 	world   *World
 	runner  string
@@ -76,11 +80,13 @@ type catalog struct {
 	sync.Mutex
 	access *skerryv1.ImageAccess
 	images map[imagefeed.Key]*skerryv1.IndexedImage
+	// loans has the incomplete images, and kept the time until which each is kept for a borrower.
+	loans map[imagefeed.Key]*Loan
+	kept  map[lent]time.Time
 }
 
-func (c *catalog) Keys() []imagefeed.Key                             { return slices.Collect(maps.Keys(c.images)) }
-func (c *catalog) Describe(key imagefeed.Key) *skerryv1.IndexedImage { return c.images[key] }
-func (c *catalog) Access() *skerryv1.ImageAccess                     { return c.access }
+func (c *catalog) Keys() []imagefeed.Key         { return slices.Collect(maps.Keys(c.images)) }
+func (c *catalog) Access() *skerryv1.ImageAccess { return c.access }
 
 func keyOf(image *skerryv1.IndexedImage) imagefeed.Key {
 	return imagefeed.Key{Agent: image.GetAgent(), ID: image.GetId()}
@@ -92,6 +98,7 @@ func (s *Store) Put(ref string) *skerryv1.Image {
 	s.catalog.Lock()
 	defer s.catalog.Unlock()
 	s.catalog.images[keyOf(image)] = image
+	delete(s.catalog.loans, keyOf(image))
 	s.feed.Changed(keyOf(image))
 	return messageOf(image)
 }
@@ -118,6 +125,7 @@ func (s *Store) Handler(next http.Handler) http.Handler {
 	mux.Handle("/", next)
 	mux.Handle(rpc.NewImageSupplyServiceHandler(calls{s}))
 	mux.Handle(rpc.NewImageControlServiceHandler(calls{s}))
+	mux.Handle(rpc.NewImageLoanServiceHandler(calls{s}))
 	return mux
 }
 
@@ -167,6 +175,9 @@ func (s calls) ListStoredImages(_ context.Context, req *connect.Request[skerryv1
 	out := &skerryv1.ListStoredImagesResponse{Architecture: Architecture, Peer: s.catalog.access.Peer}
 	if image := s.world.images[req.Msg.Image]; s.Has(req.Msg.Image) && (image.Agent == "" || image.Agent == req.Msg.Agent) {
 		out.Images = []*skerryv1.StoredImage{{Image: messageOf(image), Tree: image.Id, LayerTrees: true}}
+		if !s.Whole(image.Id) {
+			out.Images[0].Tree = ""
+		}
 	}
 	return connect.NewResponse(out), nil
 }

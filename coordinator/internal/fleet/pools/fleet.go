@@ -38,6 +38,9 @@ type pilot struct {
 	idleSince time.Time
 	// counted: a plan has known its capacity.
 	counted bool
+	// borrowers names the runners for which its end waits, since awaitedSince.
+	borrowers    string
+	awaitedSince time.Time
 }
 
 // observation is what the leader knows of a pool besides the state.

@@ -39,6 +39,8 @@ type Config struct {
 	Holdings      holdings
 	Handover      handover
 	Starts        starts
+	// Borrowers names the runners that still read images from a lender, or returns "".
+	Borrowers func(lender string) string
 	// CheckQuota returns an error if the caller may not make a call.
 	CheckQuota func(ctx context.Context, procedure string, req any) *problem.Error
 }
@@ -69,8 +71,8 @@ func New(cfg Config) *Manager {
 	m.dispatcher = &dispatcher{store: m.store, queue: m.queue, router: cfg.Router, checkQuota: cfg.CheckQuota}
 	m.mover = &mover{store: m.store, links: m.links, workspaces: cfg.Mover, chooseStorage: cfg.ChooseStorage, queue: m.queue, fleet: m.fleet, jobs: m.jobs}
 	m.lifecycle = &lifecycle{store: m.store, links: m.links, logger: cfg.Logger, copyArtifact: cfg.CopyArtifact, collectUsage: cfg.CollectUsage, holdings: cfg.Holdings,
-		handover: cfg.Handover,
-		queue:    m.queue, fleet: m.fleet, jobs: m.jobs, mover: m.mover}
+		handover: cfg.Handover, borrowers: cfg.Borrowers,
+		queue: m.queue, fleet: m.fleet, jobs: m.jobs, mover: m.mover}
 	m.Submitter = &Submitter{store: m.store, queue: m.queue, fleet: m.fleet}
 	m.Executions = &Executions{store: m.store, links: m.links, queue: m.queue, fleet: m.fleet}
 	m.reset()

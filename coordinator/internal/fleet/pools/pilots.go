@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"connectrpc.com/connect"
@@ -25,6 +26,8 @@ const (
 	overdue = 2 * time.Minute
 	// sendTime is kept free of an allocation, for the move and the call.
 	sendTime = time.Second
+	// borrowerWait is how long a leaving pilot without a cutoff stays for the readers of its images.
+	borrowerWait = 10 * time.Minute
 )
 
 func pilotName(pool, suffix string) string { return pool + "-pilot-" + suffix }
@@ -43,6 +46,7 @@ type lifecycle struct {
 	collectUsage func(ctx context.Context, runner string) error
 	holdings     holdings
 	handover     handover
+	borrowers    func(lender string) string
 	queue        *queue
 	fleet        *fleet
 	jobs         *jobs
@@ -111,9 +115,21 @@ func (c *lifecycle) evacuate(ctx context.Context, view state.Reader, record *raf
 		return view.Branch(ws.GetHandover()).GetRunner() == name || ws.GetRestore().GetRunner() == name
 	})
 	needed = !force && c.awaitsInstances(ctx, name, cutoff != nil) || needed || c.queue.hasGang(view, record)
+	c.noteBorrowers(name, p, force || record.GetGone())
+	needed = needed || p.borrowers != ""
 	if len(workspaces) == 0 && !c.queue.hasWork(name, "") && (record.GetGone() || !needed && len(unsaved(view, name)) == 0) {
 		c.jobs.start(ctx, name, func() error { return c.remove(ctx, record, p) })
 	}
+}
+
+// noteBorrowers updates the runners for which a leaving pilot waits. It needs mu.
+func (c *lifecycle) noteBorrowers(name string, p *pilot, late bool) {
+	p.awaitedSince = cmp.Or(p.awaitedSince, time.Now())
+	if late || p.allocation.GetCutoff() == nil && time.Since(p.awaitedSince) > borrowerWait {
+		p.borrowers = ""
+		return
+	}
+	p.borrowers = c.borrowers(name)
 }
 
 func (c *lifecycle) saveArtifacts(ctx context.Context, pilot string) (err error) {
@@ -197,4 +213,13 @@ func endOf(p *raftlogv1.Pilot) *skerryv1.PoolProblem {
 		return nil
 	}
 	return &skerryv1.PoolProblem{Reason: p.GetReason(), Message: p.GetMessage()}
+}
+
+// end adds to endOf the runners for which the pilot waits.
+func (p *pilot) end(record *raftlogv1.Pilot) *skerryv1.PoolProblem {
+	end := endOf(record)
+	if end != nil && p.borrowers != "" {
+		end.Message = strings.TrimPrefix(end.GetMessage()+"; waiting for the readers of its images: "+p.borrowers, "; ")
+	}
+	return end
 }

@@ -256,7 +256,7 @@ func (s *Service) apiPool(view state.Reader, pool *raftlogv1.Pool) *skerryv1.Poo
 		name := p.GetName()
 		known := cmp.Or(s.fleet.pilots[name], &pilot{})
 		out.Pilots = append(out.Pilots, &skerryv1.Pilot{Name: name, State: s.fleet.stateOf(view, p), Job: o.job(view, name), Created: p.GetCreated(), Group: p.GetGroup(),
-			Expires: known.allocation.GetExpires(), IdleSince: stamp(known.idleSince), End: endOf(p), RootMode: s.fleet.rootMode(name), Workspaces: uint32(len(view.WorkspacesOfRunner(name)))})
+			Expires: known.allocation.GetExpires(), IdleSince: stamp(known.idleSince), End: known.end(p), RootMode: s.fleet.rootMode(name), Workspaces: uint32(len(view.WorkspacesOfRunner(name)))})
 	}
 	for _, p := range pool.GetEnded() {
 		job := o.jobs[p.GetName()]

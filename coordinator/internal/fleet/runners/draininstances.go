@@ -40,3 +40,23 @@ func (d *Drainer) awaitInstances(ctx context.Context, r *raftlogv1.Runner, drain
 	d.Logger.WarnContext(ctx, "drain instances", "runner", r.GetName(), "error", err)
 	return "instances may still be running; ", late > cancelledFor
 }
+
+const awaitingBorrowers = "waiting for the readers of its images: "
+
+// awaitBorrowers reports whether a drain can end. Until its deadline, it waits for the runners that load
+// images on demand from this one.
+func (d *Drainer) awaitBorrowers(ctx context.Context, r *raftlogv1.Runner, drain *raftlogv1.Drain, past bool) (done bool) {
+	borrowers := d.Borrowers(r.GetName())
+	if borrowers == "" {
+		return true
+	}
+	if past {
+		drain.Detail += "; its images are still read by " + borrowers
+		return true
+	}
+	drain.Detail = awaitingBorrowers + borrowers
+	if drain.GetDetail() != r.GetDrain().GetDetail() {
+		d.commitDrain(ctx, r, skerryv1.RunnerDraining, drain)
+	}
+	return false
+}

@@ -40,6 +40,11 @@ func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv
 	if err != nil {
 		return nil, err
 	}
+	dependents := s.Dependents(name)
+	if dependents != "" && !req.Msg.GetForce() {
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, "drain it while it is up (skerry runner drain), or use --force and let those reads fail",
+			"runner %q has the only complete copy of an image that is read on demand by %s", name, dependents)
+	}
 	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RemoveRunner{RemoveRunner: &raftlogv1.RemoveRunner{Name: name, Force: req.Msg.GetForce()}}})
 	if err != nil {
 		return nil, removalRefused(err)
@@ -54,6 +59,9 @@ func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv
 	out := &skerryv1.RemoveRunnerResponse{Runner: s.apiRunner(answer.GetRunner()), Losses: s.Holdings.Describe(lost)}
 	if lost == nil {
 		out.Losses = []string{"any instances and named images that it had; they are unknown, so no agent was notified"}
+	}
+	if dependents != "" {
+		out.Losses = append(out.Losses, "the only complete copy of an image that is read on demand by "+dependents)
 	}
 	for _, ws := range s.Store.Read().WorkspacesOfRunner(name) {
 		out.LostWorkspaces = append(out.LostWorkspaces, ws.GetId())

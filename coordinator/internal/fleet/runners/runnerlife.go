@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -122,7 +123,9 @@ type Drainer struct {
 	Store    statestore.Store
 	Links    links.Directory
 	Migrator migrator
-	Logger   *slog.Logger
+	// Borrowers names the runners that still read images from a lender, or returns "".
+	Borrowers func(lender string) string
+	Logger    *slog.Logger
 }
 
 // DrainRunners is a leader task: it brings every drain to its end. What it has
@@ -161,6 +164,9 @@ func (d *Drainer) advanceDrains(ctx context.Context) (busy bool) {
 // advanceDrain looks at one drain and takes its next step.
 func (d *Drainer) advanceDrain(ctx context.Context, r *raftlogv1.Runner, now time.Time) {
 	drain := proto.CloneOf(r.GetDrain())
+	if strings.HasPrefix(drain.GetDetail(), awaitingBorrowers) {
+		drain.Detail = ""
+	}
 	deadline := drain.GetDeadline().AsTime()
 	past := !now.Before(deadline)
 	if routing.Migrating(r) {
@@ -196,6 +202,9 @@ func (d *Drainer) advanceDrain(ctx context.Context, r *raftlogv1.Runner, now tim
 	case past && now.After(deadline.Add(cancelledFor)):
 		drain.Left, drain.Detail = left, fmt.Sprintf("the deadline cancelled %d executions; %d have not ended", drain.GetCancelled(), left)
 	default:
+		return
+	}
+	if !d.awaitBorrowers(ctx, r, drain, past) {
 		return
 	}
 	drain.Ended, drain.Detail = timestamppb.New(now), migrationDetail(drain.GetMigration())+instances+drain.GetDetail()

@@ -28,8 +28,10 @@ type Service struct {
 	Events   *links.Events
 	Placer   placer
 	Holdings holdings
-	Version  string
-	Policy   string
+	// Dependents names the runners that read an image which only a lender has, or returns "".
+	Dependents func(lender string) string
+	Version    string
+	Policy     string
 }
 
 // ListRunners implements RunnerServiceHandler: the replicated state with the

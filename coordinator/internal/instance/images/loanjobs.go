@@ -50,9 +50,7 @@ func (j *loanJobs) complete(ctx context.Context, now loanStatus) {
 
 // offers includes the runners that have completed the image while the copy waited.
 func (j *loanJobs) offers() []offer {
-	var lenders []string
-	j.loans.change(func() { lenders = j.loan.lenders })
-	offers := j.loans.index.lenders(j.loans.status(j.loan).owners, j.loan.id, j.loan.id, lenders...)
+	offers := j.loans.offersFor(j.loan)
 	view := j.loans.store.Read()
 	staying := slices.DeleteFunc(slices.Clone(offers), func(o offer) bool { return leaving(view, o.link) })
 	if len(staying) == 0 || j.stranded.Load() {

@@ -122,7 +122,8 @@ func (m *loanManager) supply(ctx context.Context, now loanStatus) {
 		return // the borrower may still reach those that it has
 	}
 	stranded := slices.ContainsFunc(lenders, leaves)
-	urgent := stranded || handsOver(view, now.link)
+	source := m.loans.index.links.Get(now.source)
+	urgent := stranded || source != nil && leaving(view, source) || handsOver(view, now.link)
 	if err := m.send(ctx, terms{now.link, lenders, urgent, time.Now()}); err != nil {
 		m.loans.copier.logger.DebugContext(ctx, "image loan not renewed", "image", m.loan.id, "borrower", m.loan.borrower, "error", err)
 		return

@@ -1,11 +1,8 @@
 package images
 
 import (
-	"cmp"
 	"context"
 	"iter"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -233,41 +230,4 @@ func (s *Loans) wakeBorrowers(images []*skerryv1.IndexedImage) {
 			signal(n.wake)
 		}
 	}
-}
-
-// loanStatus is a copy of a loan, with the owners' reports merged.
-type loanStatus struct {
-	link *links.Link
-	// owners are those whose copies may be lent (I7): the borrowed copies' owners, and then the registry.
-	owners []string
-	// known has the current lenders, and then the other runners that were asked.
-	known, users                          []string
-	active, wantsCopy, starved, borrowing bool
-	reference                             string
-	bytes                                 int64
-	borrowed                              int
-}
-
-// status first drops the reports of a borrower that will not return in time.
-func (s *Loans) status(n *loan) loanStatus {
-	view := s.store.Read()
-	ended := view.Runner(n.borrower) == nil || view.Pilot(n.borrower).GetGone()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if n.link == nil && (ended || time.Since(n.disconnected) > loanLife) {
-		clear(n.reports)
-	}
-	now := loanStatus{link: n.link, active: len(n.reports) > 0, borrowing: n.borrowing > 0, borrowed: n.borrowed, users: slices.Sorted(maps.Keys(n.users)),
-		known: slices.AppendSeq(slices.Clone(n.lenders), maps.Keys(n.asked)), bytes: cmp.Or(n.bytes, largeCopy)}
-	for _, owner := range slices.Sorted(maps.Keys(n.reports)) {
-		report := n.reports[owner]
-		now.wantsCopy = now.wantsCopy || report.GetWantsCopy()
-		now.starved = now.starved || report.GetStarved()
-		now.reference = cmp.Or(now.reference, report.GetReference())
-		if owner != "" {
-			now.owners = append(now.owners, owner)
-		}
-	}
-	now.owners = append(now.owners, "")
-	return now
 }

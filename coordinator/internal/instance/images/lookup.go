@@ -167,6 +167,14 @@ func (x *Index) Borrows(at Location, runner, architecture string, lacks int64) b
 	return false
 }
 
+// lends reports whether a connected runner serves ImageLoanService.
+func (x *Index) lends(runner string) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	inv := x.runners[runner]
+	return inv != nil && inv.lends
+}
+
 // lenders returns some runners that can lend an image, and on which it has a name of one of the owners.
 // It adds the connected ones of former, which may have a deleted copy.
 func (x *Index) lenders(owners []string, name, id string, former ...string) (offers []offer) {

@@ -110,6 +110,7 @@ func (s *Scheduler) hosts(ctx context.Context, q *search, names []string) []host
 			h.live += uint32(l.Census.AwaitingImage.Load()) // or all starts during a copy would choose its runner
 			h.refuses = s.Turns.Refuses(h.Name)
 			h.lacks = s.Images.Index.Lacks(q.need.image, h.Name, h.Architecture())
+			h.borrows = s.Images.Index.Borrows(q.need.image, h.Name, h.Architecture(), h.lacks)
 			h.tooOld = !l.ReadsLayerTrees() && q.need.image.NeedsLayerTrees(h.Name, h.Architecture())
 		}
 	}

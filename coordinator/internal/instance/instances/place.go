@@ -11,8 +11,11 @@ import (
 )
 
 // A runner is crowded if it has a quarter more instances than the emptiest one, and this many besides. A part of
-// the image, such as a base layer, is worth less than all of it.
-const slackWithLayers, slackWithImage = 4, 32
+// the image, such as a base layer, is worth less than all of it. So is an image that an emptier runner can load on demand.
+const slackWithLayers, slackWithLoan, slackWithImage = 4, 8, 32
+
+// readShare says that a task reads about a tenth of its image.
+const readShare = 10
 
 // groupHeadroom is the number of further members for which the runner of a new group should have capacity.
 const groupHeadroom = 8
@@ -28,12 +31,14 @@ type host struct {
 	memoryFree uint64
 	// lacks is the size of the image's layers that it does not have.
 	lacks int64
+	// borrows says that it would load them on demand.
+	borrows bool
 	// tooOld says that its version cannot get the image.
 	tooOld bool
 	// refuses says that it has recently had no capacity for a start.
 	refuses bool
 	// These are set by place. older and ending compare a pilot's time with that of the freshest.
-	holds, crowded, older, ending bool
+	holds, whole, crowded, older, ending bool
 }
 
 // need is what an instance asks of a runner.
@@ -79,6 +84,7 @@ func place(hosts []host, n need) (d decision) {
 	}
 	for i := range hosts {
 		_, hosts[i].holds = n.image.Holders[hosts[i].Name]
+		hosts[i].whole = hosts[i].holds && !n.image.Incomplete[hosts[i].Name]
 		d.add(&hosts[i], &n.Work)
 	}
 	// A registry's tag may have other architectures too, but only the known ones are certain.
@@ -121,12 +127,23 @@ func (h host) fullAfter(starts uint32) bool {
 	return h.live+starts+h.Instances.GetSummary().GetReserve() >= h.Instances.GetSummary().GetMax()
 }
 
+// cost is about how many bytes a start and its task wait for.
+func (h host) cost() int64 {
+	if h.borrows || h.holds {
+		return h.lacks / readShare
+	}
+	return h.lacks
+}
+
 // markCrowded leaves out pilots, which are filled.
 func markCrowded(hosts []host) {
-	least := uint64(math.MaxUint32)
+	least, leastBorrower := uint64(math.MaxUint32), uint64(math.MaxUint32)
 	for i := range hosts {
 		if h := &hosts[i]; !h.Pooled && !h.tooOld && !h.full() {
 			least = min(least, uint64(h.live))
+			if h.borrows {
+				leastBorrower = min(leastBorrower, uint64(h.live))
+			}
 		}
 	}
 	for i := range hosts {
@@ -134,7 +151,7 @@ func markCrowded(hosts []host) {
 		if h.holds {
 			slack = slackWithImage
 		}
-		h.crowded = !h.Pooled && uint64(h.live) >= least+least/4+slack
+		h.crowded = !h.Pooled && uint64(h.live) >= min(least+least/4+slack, leastBorrower+leastBorrower/4+slackWithLoan)
 	}
 }
 
@@ -175,7 +192,7 @@ func (n need) prefer(a, b host) int {
 	return cmp.Or(trueFirst(!a.tooOld, !b.tooOld), trueFirst(!a.full(), !b.full()), n.preferChips(a, b),
 		trueFirst(!a.ending, !b.ending), trueFirst(n.canGrow(a), n.canGrow(b)),
 		cmp.Compare(a.perCPU(), b.perCPU()), trueFirst(!a.older, !b.older), trueFirst(n.avoidsCopy(a), n.avoidsCopy(b)),
-		trueFirst(!a.Pooled, !b.Pooled), trueFirst(!a.crowded, !b.crowded), trueFirst(a.holds, b.holds), cmp.Compare(a.lacks, b.lacks),
+		trueFirst(!a.Pooled, !b.Pooled), trueFirst(!a.crowded, !b.crowded), trueFirst(a.whole, b.whole), trueFirst(a.holds, b.holds), cmp.Compare(a.cost(), b.cost()),
 		spread(a, b), cmp.Compare(b.memoryFree, a.memoryFree), cmp.Compare(a.Name, b.Name))
 }
 

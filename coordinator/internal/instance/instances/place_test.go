@@ -31,6 +31,18 @@ func TestPlace(t *testing.T) {
 		"copied image":                  {func(_, _ *host, n *need) { n.image = on("b", "amd64", false) }, "b a", "", ""},
 		"busy with an agent's image":    {func(_, b *host, n *need) { b.live, b.Instances.Summary.Max, n.image = 31, 99, on("b", "amd64", false) }, "b a", "", ""},
 		"crowded with an agent's image": {func(_, b *host, n *need) { b.live, b.Instances.Summary.Max, n.image = 32, 99, on("b", "amd64", false) }, "a b", "", ""},
+		"whole before incomplete": {func(_, b *host, n *need) {
+			b.live, n.image = 3, on("b", "amd64", true)
+			n.image.Holders["a"], n.image.Incomplete = "amd64", map[string]bool{"a": true}
+		}, "b a", "", ""},
+		"incomplete before none": {func(a, b *host, n *need) {
+			a.lacks, b.lacks, n.image = 1, 900, on("b", "amd64", true)
+			n.image.Incomplete = map[string]bool{"b": true}
+		}, "b a", "", ""},
+		"a loan costs less":         {func(a, b *host, _ *need) { a.lacks, b.lacks, b.borrows = 100, 900, true }, "b a", "", ""},
+		"a small copy costs less":   {func(a, b *host, _ *need) { a.lacks, a.borrows, b.lacks = 900, true, 80 }, "b a", "", ""},
+		"busy beside a borrower":    {func(a, b *host, n *need) { a.borrows, b.live, n.image = true, 7, on("b", "amd64", false) }, "b a", "", ""},
+		"crowded beside a borrower": {func(a, b *host, n *need) { a.borrows, b.live, n.image = true, 8, on("b", "amd64", false) }, "a b", "", ""},
 		"architecture": {func(a, _ *host, n *need) {
 			a.Instances.Summary.Architecture, n.image = "arm64", on("c", "amd64", false)
 		}, "b", "", "it is arm64, and the image is for amd64"},
