@@ -137,10 +137,9 @@ func TestLoansTolerateAHungLenderAndADecline(t *testing.T) {
 	})
 }
 
-func TestLoansAreRenewedAndAreNoCopies(t *testing.T) {
+func TestLoansAreNoCopies(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := withLoans(startSite(t, 1))
-		s.holdCopies()
 		a, b := s.holder("a", annsImage), s.borrower("b", annsImage)
 		if only := s.leader().locator.Index.OnlyOn("a", func(string) bool { return true }); len(only) != 1 {
 			t.Errorf("only a has %v", only)
@@ -150,11 +149,25 @@ func TestLoansAreRenewedAndAreNoCopies(t *testing.T) {
 		a.start()
 		s.awaitRunner("a")
 		a.images.Delete(annsImage)
+		s.settle()
+		for _, h := range []*host{a, b} {
+			_, err := s.ann.try(startOfImage(h, annsImage))
+			if p := problem.Of(err); p.GetReason() != problem.NotFound || p.GetField() != "spec.image" {
+				t.Errorf("on %s: %v", h.name, err)
+			}
+		}
+	})
+}
+
+func TestLoansLastUntilTheBorrowerIsRemoved(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := withLoans(startSite(t, 1))
+		a, b := s.holder("a", annsImage), s.borrower("b", annsImage)
+		a.images.Delete(annsImage)
 		time.Sleep(loanExpiry) // virtual
 		if !a.images.Keeps(annsImage, "b") || time.Since(b.images.Loan(annsImage).Granted) > 30*time.Minute {
 			t.Errorf("the loan was not renewed: %+v", b.images.Loan(annsImage))
 		}
-		s.ann.refused(startOfImage(b, annsImage), problem.NotFound, "no connected runner has all of its files")
 		s.lose(b)
 		if !a.images.Keeps(annsImage, "b") {
 			t.Error("a disconnection has ended the loan")

@@ -112,7 +112,7 @@ func digestIn(reference string) string {
 }
 
 func noWholeImage(ref string) error {
-	e := problem.Missing("image", "there is no image %.200q: no connected runner has all of its files", ref)
+	e := problem.Missing("options.image", "there is no image %.200q: no connected runner has all of its files", ref)
 	e.Remedy = "start the runner that has it, or pull, import or build it again"
 	return e
 }

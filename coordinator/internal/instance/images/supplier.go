@@ -76,7 +76,10 @@ func (s *Supplier) Ensure(ctx context.Context, to routing.Target, ref string, at
 		if at.Incomplete[runner] {
 			return false, s.ensureLender(ctx, to, ref, img)
 		}
-		if img.agent != "" {
+		if !at.Pullable {
+			if s.pullByID(ctx, to, ref, at) {
+				return true, nil
+			}
 			return false, noWholeImage(ref)
 		}
 	}

@@ -3,6 +3,7 @@ package instances
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -246,6 +247,9 @@ func (s *Starter) ensureImage(ctx context.Context, to routing.Target, q *search)
 	began := time.Now()
 	err := s.Scheduler.Images.Ensure(ctx, to, q.image)
 	q.turn.NotePull(time.Since(began))
+	if e, ok := errors.AsType[*problem.Error](err); ok && e.Field == "options.image" {
+		e.Field = "spec.image"
+	}
 	return time.Since(began) > slowPull, err
 }
 
