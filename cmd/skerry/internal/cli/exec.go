@@ -121,6 +121,9 @@ func printExecution(a *app, e *skerryv1.Execution) error {
 	if variables := outcome.Variables(e.GetCommand()); variables != "" {
 		rows = append(rows, []string{"variables", variables})
 	}
+	if wait := imageWaitText(e.GetUsage().GetImageWaitMs()); wait != "" {
+		rows = append(rows, []string{"image wait", wait})
+	}
 	if lost := notStored(e.GetSnapshot()); lost != "" {
 		rows = append(rows, []string{"not stored", lost})
 	}

@@ -3,7 +3,9 @@ package cli
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	"github.com/spf13/cobra"
@@ -45,6 +47,25 @@ func imageLoad(a *app) *cobra.Command {
 	return c
 }
 
+// imageRunners marks the runners that still load the image on demand.
+func imageRunners(m *skerryv1.Image) string {
+	names := slices.Clone(m.Runners)
+	for i, name := range names {
+		if slices.Contains(m.IncompleteOn, name) {
+			names[i] += "(incomplete)"
+		}
+	}
+	return strings.Join(names, ",")
+}
+
+// imageWaitText is empty for 0.
+func imageWaitText(ms uint64) string {
+	if ms == 0 {
+		return ""
+	}
+	return (time.Duration(ms) * time.Millisecond).String()
+}
+
 func imageList(a *app) *cobra.Command {
 	req, all := &skerryv1.ListImagesRequest{}, false
 	c := &cobra.Command{
@@ -59,7 +80,7 @@ func imageList(a *app) *cobra.Command {
 				rows := [][]string{{"ID", "NAMES", "AGENT", "ARCH", "SIZE", "CREATED", "RUNNERS"}}
 				for _, m := range res.Images {
 					rows = append(rows, []string{m.Id, display.OrDash(strings.Join(m.Names, ",")), display.OrDash(m.Agent), m.Architecture,
-						display.Size(m.SizeBytes), display.Stamp(m.Created), strings.Join(m.Runners, ",")})
+						display.Size(m.SizeBytes), display.Stamp(m.Created), imageRunners(m)})
 				}
 				if err := a.table(rows); err != nil || !res.Truncated {
 					return err

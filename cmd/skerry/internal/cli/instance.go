@@ -119,7 +119,7 @@ func instanceRows(in *skerryv1.Instance, command string) [][]string {
 		{"workspace", in.Workspace}, {"environment", s.GetEnvironmentId()}, {"volumes", strings.Join(s.GetVolumes(), ",")},
 		{"cpus", cpus}, {"memory", s.GetMemory()}, {"shm", s.GetShm()}, {"disk limit", s.GetDisk()}, {"disk used", display.Size(in.DiskBytes)},
 		{"not enforced", strings.Join(instancerecord.Unenforced(in), "; ")},
-		{"start took", instancerecord.StartText(in.StartTimes)},
+		{"start took", instancerecord.StartText(in.StartTimes)}, {"image wait", imageWaitText(in.ImageWaitMs)},
 		{"created", display.Stamp(in.Created)}, {"started", display.Stamp(in.Started)}, {"stopped", display.Stamp(in.Stopped)}, {instanceio.ExpiryLabel(in), display.Stamp(in.Expires)},
 	}, func(row []string) bool { return row[1] == "" || row[1] == "-" })
 }
