@@ -152,8 +152,8 @@ func (a *Apart) end() {
 	a.RemoveData(a.Dir)
 }
 
-// Node starts a runner.
-func (a *Apart) Node(name string) {
+// Node starts a runner, optionally through a wrapper.
+func (a *Apart) Node(name string, wrapper ...string) {
 	a.T.Helper()
 	var secret string
 	a.Eventually("the coordinator answers", func() bool {
@@ -163,7 +163,7 @@ func (a *Apart) Node(name string) {
 		}
 		return err == nil
 	})
-	a.Nodes[name] = &Process{T: a.T, Name: "runnerd", Args: []string{"--config", WriteFile(a.T, a.Dir+"/"+name+".yaml",
+	a.Nodes[name] = &Process{T: a.T, Name: "runnerd", Wrapper: wrapper, Args: []string{"--config", WriteFile(a.T, a.Dir+"/"+name+".yaml",
 		fmt.Sprintf("data_dir: %[1]s/%[2]s\nname: %[2]s\ncoordinators: [http://%[3]s]\ntoken_file: %[4]s\nmetrics_listen: \"\"\nlog: {level: debug}\n%[5]s", a.Dir, name, a.api,
 			WriteFile(a.T, a.Dir+"/"+name+".token", secret), a.More[name]))}}
 	a.Nodes[name].Start()

@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -58,12 +59,15 @@ type Process struct {
 	Args []string
 	Log  Output
 	Cmd  *exec.Cmd
+	// Wrapper is a command that executes the daemon.
+	Wrapper []string
 }
 
 func (p *Process) Start() {
 	p.T.Helper()
 	sandboxtest.RequireBwrap(p.T)
-	p.Cmd = exec.Command(filepath.Join(BinDir, p.Name), p.Args...)
+	argv := slices.Concat(p.Wrapper, []string{filepath.Join(BinDir, p.Name)}, p.Args)
+	p.Cmd = exec.Command(argv[0], argv[1:]...)
 	p.Cmd.Stderr = &p.Log
 	if err := p.Cmd.Start(); err != nil {
 		p.T.Fatal(err)
