@@ -1,6 +1,7 @@
 package layer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,16 +25,18 @@ func (h Host) Owners() ondemand.Owners {
 }
 
 // AsUnpacked changes an index's attributes to those that an overlay shows after Unpack, or for a flat image, to those after Merge.
-func AsUnpacked(a *ondemand.Attributes, spec *ondemand.Spec) {
+func AsUnpacked(a *ondemand.Attributes, spec *ondemand.Spec, mounted ondemand.Mounted) {
 	o := owners(spec.Owners)
 	uid, gid := o.onDisk(int(a.UID), int(a.GID))
 	a.UID, a.GID = uint32(uid), uint32(gid)
-	if value, ok := capability(a.Xattrs[capabilityAttr], o.UID); ok {
+	if value, ok := capability(a.Xattrs[capabilityAttr], cmp.Or(o.UID, int(mounted.UID))); ok {
 		a.Xattrs[capabilityAttr] = value
 	}
+	// Inherit then adds the directory to a further layer.
+	differs := a.Inherited && (uid != o.UID || gid != o.GID || a.Mode != unix.S_IFDIR|0o755 || len(a.Xattrs) > 0)
 	if spec.Flat != nil {
 		a.Mode |= (&copier{owners: o}).lacking(&unix.Stat_t{Mode: a.Mode, Uid: a.UID})
-	} else if a.Merged {
+	} else if a.Merged || differs {
 		a.Links = 1
 	}
 }

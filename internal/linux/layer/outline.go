@@ -20,7 +20,10 @@ import (
 var ErrNeedsUnpacking = errors.New("it must be unpacked first")
 
 // Within these limits, all usual file systems store an entry unchanged.
-const maxName, maxTarget, maxXattrBytes = 255, 1023, 2000
+const maxName, maxTarget, maxXattrBytes, maxLinks = 255, 1023, 2000, 32000
+
+// maxPath leaves space for the name of a marker. maxBytes keeps the sum of an image's layers from overflowing.
+const maxPath, maxBytes = unix.PathMax - len(opaqueMarker) - 2, 1 << 50
 
 // loaders32 run programs that can fail on the 64-bit inode numbers of an overlay of two file systems.
 var loaders32 = []string{"ld-linux.so.2", "ld-linux.so.3", "ld-linux-armhf.so.3", "ld-musl-i386.so.1", "ld-musl-armhf.so.1"}
@@ -85,7 +88,7 @@ func (o *Outline) read(stream *frames) error {
 func (o *Outline) count(text int) error {
 	const nodeBytes = 200
 	o.Size.Inodes++
-	if o.budget.Add(-int64(nodeBytes+text)) < 0 {
+	if o.budget.Add(-int64(nodeBytes+text)) < 0 || o.deferred > maxDeferred {
 		return errors.New("the image has too many files")
 	}
 	return nil
@@ -95,6 +98,12 @@ func (o *Outline) entry(h *tar.Header, file uint32) error {
 	name, err := entryPath(h.Name)
 	if err != nil {
 		return err
+	}
+	if len(name) > maxPath || h.Size > maxBytes-o.Size.Bytes {
+		return errors.New("its path is very long, or the layer is very large")
+	}
+	if h.Typeflag == tar.TypeDir {
+		o.deferred += len(name)
 	}
 	text := len(h.Name) + len(h.Linkname)
 	for key, value := range h.PAXRecords {
@@ -151,6 +160,7 @@ func (o *Outline) parent(name string) (dir *ondemand.Node, base string, _ error)
 			return dir, base, nil
 		case dir.Children[base] == nil:
 			dir.Children[base] = impliedDir()
+			o.deferred += len(name) - len(rest)
 			if err := o.count(0); err != nil {
 				return nil, "", err
 			}
@@ -189,10 +199,10 @@ func (o *Outline) linked(name string) (*ondemand.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	if n := dir.Children[base]; n != nil && !n.Is(unix.S_IFDIR) {
+	if n := dir.Children[base]; n != nil && !n.Is(unix.S_IFDIR) && n.Links < maxLinks {
 		return n, nil
 	}
-	return nil, errors.New("it is a hard link to no file of the same layer")
+	return nil, errors.New("it is a hard link to no file of the same layer, or to one with very many")
 }
 
 // describe is owners.apply and owners.special for a node.

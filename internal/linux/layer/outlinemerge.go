@@ -58,5 +58,7 @@ func (m merger) subdirectory(parents []*ondemand.Node, name string) *ondemand.No
 	if last := slices.IndexFunc(dirs, func(n *ondemand.Node) bool { return m.opaque[n] }); last >= 0 {
 		dirs = dirs[:last+1]
 	}
-	return m.merge(dirs, listed.Attributes)
+	out := m.merge(dirs, listed.Attributes)
+	out.Inherited = listed != dirs[0]
+	return out
 }

@@ -19,6 +19,8 @@ type Attributes struct {
 	Implied bool
 	// Merged is set for a directory that several layers have.
 	Merged bool
+	// Inherited is set for a directory that has the attributes of a lower layer than its highest.
+	Inherited bool
 	// File numbers the content in the index, from 1. It is 0 if there is none.
 	File uint32
 	// Layer counts from the top one, which is 0.
@@ -86,6 +88,9 @@ func (e *encoder) add(n *Node, parent ID) ID {
 	}
 	if n.Merged {
 		flags |= flagMerged
+	}
+	if n.Inherited {
+		flags |= flagInherited
 	}
 	e.queue = append(e.queue, n)
 	e.nodes = append(e.nodes, [nodeWords]uint32{wordMode: n.Mode, wordUID: n.UID, wordGID: n.GID, wordLinks: n.Links,

@@ -39,7 +39,7 @@ const (
 	entrySize  = 3 * wordSize
 	fileSize   = 40
 
-	flagImplied, flagMerged = 1, 2
+	flagImplied, flagMerged, flagInherited = 1, 2, 4
 )
 
 // ID numbers the nodes of an index. 0 is none.
@@ -148,7 +148,7 @@ func (x *Index) Attributes(id ID) Attributes {
 	n := x.node(id)
 	a := Attributes{Mode: word(n, wordMode), UID: word(n, wordUID), GID: word(n, wordGID), Links: word(n, wordLinks),
 		Seconds: int32(word(n, wordSeconds)), Nanoseconds: word(n, wordNanoseconds), File: word(n, wordFile), Layer: word(n, wordLayer),
-		Implied: word(n, wordFlags)&flagImplied != 0, Merged: word(n, wordFlags)&flagMerged != 0}
+		Implied: word(n, wordFlags)&flagImplied != 0, Merged: word(n, wordFlags)&flagMerged != 0, Inherited: word(n, wordFlags)&flagInherited != 0}
 	first, count := x.field(id, wordFirst), x.field(id, wordCount)
 	if a.Is(unix.S_IFLNK) && count > 0 {
 		a.Target = x.entryText(first)

@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // logFile is in a supervisor's directory. It has records of three 64-bit numbers, and times in Unix
@@ -29,9 +27,6 @@ const (
 	maxRecords = 2048
 	recordSize = 24
 )
-
-// The server locks one byte of the log while it lives. The supervisor locks another while it needs the server.
-const serverLock, supervisorLock = 0, 1
 
 type record struct{ First, Last, Waited int64 }
 
@@ -54,24 +49,6 @@ func createLog(dir string) (supervisor, server *os.File, err error) {
 	return supervisor, server, err
 }
 
-func openLocked(name string, lock int64) (*os.File, error) {
-	log, err := os.OpenFile(name, os.O_RDWR, 0)
-	if err != nil {
-		return nil, err
-	}
-	if err := unix.FcntlFlock(log.Fd(), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK, Start: lock, Len: 1}); err != nil {
-		_ = log.Close()
-		return nil, err
-	}
-	return log, nil
-}
-
-func isLocked(log *os.File, lock int64) bool {
-	found := unix.Flock_t{Type: unix.F_RDLCK, Start: lock, Len: 1}
-	err := unix.FcntlFlock(log.Fd(), unix.F_OFD_GETLK, &found)
-	return err != nil || found.Type != unix.F_UNLCK
-}
-
 func recordEnd(log *os.File) {
 	const unnoticed = time.Second // a command can fail of it first
 	record{First: time.Now().Add(-unnoticed).UnixNano(), Last: math.MaxInt64}.write(log, recordEnded)
@@ -92,7 +69,10 @@ type Log struct {
 }
 
 // NewLog writes to the file that a server has inherited.
-func NewLog(file *os.File) *Log { return &Log{file: file} }
+func NewLog(file *os.File) *Log {
+	adoptLock(file)
+	return &Log{file: file}
+}
 
 // Begin starts a wait. Concurrent ones count once.
 func (l *Log) Begin() {

@@ -31,7 +31,7 @@ func Examine(dir string, from, to time.Time) Report {
 	}
 	defer log.Close()
 	// In this order, an end that the supervisor has not recorded yet is not missed, and a dismissal is no end.
-	unrecorded := !isLocked(log, serverLock) && isLocked(log, supervisorLock)
+	unrecorded := serverHasEnded(log) && isLocked(log, supervisorLock)
 	data := make([]byte, maxRecords*recordSize)
 	_, _ = log.ReadAt(data, 0) // a power loss, which can cut it short, is a fault of its own
 	if to.IsZero() {

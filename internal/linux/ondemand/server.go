@@ -83,7 +83,7 @@ func (s *Server) spawn(spec *Spec, log *os.File, env []string) error {
 
 // Check records it in the log if the server has ended. It does nothing for nil, or after Dismiss.
 func (s *Server) Check() {
-	if s != nil && s.log != nil && !isLocked(s.log, serverLock) {
+	if s != nil && s.log != nil && serverHasEnded(s.log) {
 		recordEnd(s.log)
 		s.closeLog()
 	}
@@ -107,6 +107,7 @@ func (s *Server) Kill() {
 }
 
 func (s *Server) closeLog() {
+	unlock(s.log, supervisorLock) // a child that is being started has the descriptor too
 	_ = s.log.Close()
 	s.log = nil
 }

@@ -19,6 +19,7 @@ const checkEvery = 100 * time.Millisecond
 
 var (
 	errUnavailable = errors.New("the file cannot be loaded")
+	errNotUnpacked = errors.New("the unpacked layers lack the file")
 	errAbandoned   = errors.New("nobody waits for the read")
 )
 
@@ -45,18 +46,27 @@ func newContent(spec *ondemand.Spec, index *ondemand.Index, log *ondemand.Log) *
 func (c *content) read(to []byte, id ondemand.ID, offset int64, giveUp func() bool) error {
 	a := c.index.Attributes(id)
 	part := ondemand.Range{Content: c.index.Files.At(a.File), File: a.File, Offset: offset, Length: int64(len(to))}
-	err := errUnavailable
-	switch settled := c.settle(); {
-	case settled && c.outcome.Wrong:
-	case settled && c.unpacked.ReadAt(to, int(a.Layer), c.index.Path(id), part.Size, offset) == nil:
-		return nil
-	default: // an ordinary user cannot open all unpacked files, and a cleaner can delete them
-		err = c.ask(to, part, giveUp)
+	err := c.readUnpacked(to, id, part)
+	if errors.Is(err, errNotUnpacked) {
+		err = c.ask(to, id, part, giveUp)
 	}
 	if errors.Is(err, errUnavailable) {
 		c.log.Fail()
 	}
 	return err
+}
+
+func (c *content) readUnpacked(to []byte, id ondemand.ID, part ondemand.Range) error {
+	if !c.settle() {
+		return errNotUnpacked
+	}
+	if c.outcome.Wrong {
+		return errUnavailable
+	}
+	if err := c.unpacked.ReadAt(to, int(c.index.Attributes(id).Layer), c.index.Path(id), part.Size, part.Offset); err != nil {
+		return errNotUnpacked // an ordinary user cannot open all unpacked files, and a cleaner can delete them
+	}
+	return nil
 }
 
 // settle reports whether the daemon has unpacked the image.
@@ -70,7 +80,7 @@ func (c *content) settle() bool {
 	return c.settled
 }
 
-func (c *content) ask(to []byte, part ondemand.Range, giveUp func() bool) error {
+func (c *content) ask(to []byte, id ondemand.ID, part ondemand.Range, giveUp func() bool) error {
 	c.log.Begin()
 	defer c.log.End()
 	began := time.Now()
@@ -88,6 +98,9 @@ func (c *content) ask(to []byte, part ondemand.Range, giveUp func() bool) error 
 			return errAbandoned
 		}
 		time.Sleep(checkEvery)
+		if err := c.readUnpacked(to, id, part); !errors.Is(err, errNotUnpacked) {
+			return err
+		}
 	}
 }
 

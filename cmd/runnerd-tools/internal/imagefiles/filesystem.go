@@ -1,10 +1,8 @@
 package imagefiles
 
 import (
-	"fmt"
 	"maps"
 	"math"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -30,6 +28,8 @@ type fileSystem struct {
 	content *content
 	// kernel has its capabilities.
 	kernel uint64
+	// slow gets a value whenever a read continues to wait.
+	slow chan struct{}
 }
 
 // Init implements fuse.RawFileSystem.
@@ -165,8 +165,14 @@ func (f *fileSystem) Read(interrupted <-chan struct{}, in *fuse.ReadIn, to []byt
 		return fuse.ReadResultData(nil), fuse.OK
 	}
 	to = to[:min(uint64(in.Size), size-in.Offset)]
-	// A flat image can have been mounted in another PID namespace. Its supervisor kills the server instead.
-	giveUp := func() bool { return f.tree.spec.Flat == nil && abandoned(interrupted, in.Pid) }
+	giveUp := func() bool {
+		select {
+		case f.slow <- struct{}{}:
+		default:
+		}
+		// A flat image can have been mounted in another PID namespace. Its supervisor kills the server instead.
+		return f.tree.spec.Flat == nil && abandoned(interrupted, in.Pid)
+	}
 	if err := f.content.read(to, id, int64(in.Offset), giveUp); err != nil {
 		return nil, fuse.EIO
 	}
@@ -181,13 +187,5 @@ func abandoned(interrupted <-chan struct{}, thread uint32) bool {
 	default:
 		return false
 	}
-	return isBeingKilled(thread)
-}
-
-func isBeingKilled(thread uint32) bool {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))
-	_, rest, _ := strings.Cut(string(status), "\nSigPnd:")
-	var pending uint64
-	_, _ = fmt.Sscanf(rest, "%x", &pending) // without it, the read continues to wait
-	return pending&(1<<(unix.SIGKILL-1)) != 0
+	return ondemand.IsBeingKilled(int(thread))
 }

@@ -64,7 +64,7 @@ func serve(t *tree, log *ondemand.Log) error {
 	if err != nil {
 		return err
 	}
-	files := &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), tree: t, content: newContent(t.spec, t.index, log)}
+	files := &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), tree: t, content: newContent(t.spec, t.index, log), slow: make(chan struct{}, 1)}
 	server, err := fuse.NewServer(files, fmt.Sprint("/dev/fd/", t.mounted.Device), &fuse.MountOptions{
 		MaxBackground: 32, EnableSymlinkCaching: true, ExplicitDataCacheControl: true, DisableReadDirPlus: true, DisableSplice: true,
 		ExtraCapabilities: fuse.CAP_ABORT_ERROR,
@@ -75,7 +75,7 @@ func serve(t *tree, log *ondemand.Log) error {
 		},
 	})
 	if err == nil {
-		server.Serve()
+		serveWhileConnected(server, device, files.slow)
 	}
 	if err := unix.SetNonblock(device, true); err != nil {
 		return err
@@ -84,4 +84,24 @@ func serve(t *tree, log *ondemand.Log) error {
 		return errors.Join(errors.New("the mount was aborted"), err, readErr)
 	}
 	return nil
+}
+
+// serveWhileConnected does not wait for the reads in flight, as Serve does. It watches the device only
+// while one of them is slow, because each request wakes a thread that polls.
+func serveWhileConnected(server *fuse.Server, device int, slow <-chan struct{}) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		server.Serve()
+	}()
+	for {
+		select {
+		case <-done:
+			return
+		case <-slow:
+		}
+		if failed, _ := unix.Poll([]unix.PollFd{{Fd: int32(device)}}, int(2*checkEvery.Milliseconds())); failed > 0 {
+			return
+		}
+	}
 }

@@ -47,14 +47,25 @@ func newTree(spec *ondemand.Spec, index *ondemand.Index, made time.Time) *tree {
 	return t
 }
 
-func (t *tree) attributes(id ondemand.ID) ondemand.Attributes {
-	var a ondemand.Attributes
+// unpacked returns the attributes that the layer helper would see. The mount points are its own.
+func (t *tree) unpacked(id ondemand.ID) ondemand.Attributes {
 	if id <= t.index.Last() {
-		a = t.index.Attributes(id)
-	} else {
-		a = ondemand.Attributes{Mode: t.added[id-t.index.Last()-1].mode, Links: 1, Implied: true}
+		a := t.index.Attributes(id)
+		layer.AsUnpacked(&a, t.spec, t.mounted)
+		return a
 	}
-	layer.AsUnpacked(&a, t.spec)
+	a := ondemand.Attributes{Mode: t.added[id-t.index.Last()-1].mode, Links: 1, Implied: true}
+	if parent := t.unpacked(t.parent(id)); parent.Mode&unix.S_ISGID != 0 {
+		a.GID = parent.GID
+		if a.Is(unix.S_IFDIR) {
+			a.Mode |= unix.S_ISGID
+		}
+	}
+	return a
+}
+
+func (t *tree) attributes(id ondemand.ID) ondemand.Attributes {
+	a := t.unpacked(id)
 	if t.spec.Flat != nil && t.spec.Owners.UID == 0 { // the sandbox of an ordinary user has only that user's ids
 		a.UID, a.GID = ownOrNobody(a.UID, t.mounted.UID), ownOrNobody(a.GID, t.mounted.GID)
 	}
