@@ -111,7 +111,7 @@ func (r *Run) examine(exit supervisor.Exit) supervisor.Exit {
 	m := r.Instance.m
 	MarkLostFiles(m.tasks.ctx, m, r.Instance.id)
 	markOutage(r.Instance)
-	noteReads(r.Instance)
+	noteReadsUntil(r.Instance, exit)
 	r.examineChips(m.tasks.ctx, exit)
 	hostFails := m.cfg.HostFails
 	switch {

@@ -90,11 +90,11 @@ func (r *Run) recover(ctx context.Context, hasFiles bool) func() {
 		}
 	}
 	markOutage(x)
-	noteReads(x)
 	found := instancestate.Recovered{Tier: m.cfg.Tier, ProxyOnly: m.proxyOnly(record)}
 	if record.MayHaveSupervisor() {
 		found.Supervisor, found.Exited.Exit = r.sandbox.Attach(ctx)
 	}
+	noteReadsUntil(x, found.Exited.Exit)
 	if !hasFiles {
 		found.Exited = instancestate.Exited{Exit: supervisor.Exit{Kind: supervisor.KindLost}, FilesLost: true}
 	}
