@@ -221,7 +221,7 @@ test-services: build-tests #: Run real network clients, PostgreSQL and Redis in 
 
 test-docker: setup build-tests #: Compare builds, instances and many generated scripts with Docker's own daemon (as root)
 	@$(RUN_TESTS) -tags docker -run '^Test(SameResultsAsDocker|DoctorsAdviceWorksInDocker)$$' ./e2e/builds
-	@SKERRY_LONG=1 $(RUN_TESTS) ./e2e/dockerdiff
+	@SKERRY_LONG=1 $(RUN_TESTS) -tags docker ./e2e/dockerdiff
 
 # The former name of test-docker.
 test-podman: test-docker
@@ -230,7 +230,7 @@ test-docker-tools: build-tests #: Run cwltool, a devcontainer, testcontainers an
 	@deploy/scripts/setup.sh docker-tools
 	@$(RUN_TESTS) -tags harness -run '^TestToolsThatMountDirectories$$' ./e2e/docker
 
-test-campaign: setup build #: Run 2,000 episodes through faults of the cluster (as root; ARGS='-seed N')
+test-campaign: setup build #: Run 2,400 episodes through faults of the cluster (as root; ARGS='-seed N')
 	@SKERRY_BIN=$(CURDIR)/bin go test $(GOFLAGS_BUILD) -tags campaign -count=1 -timeout 90m -v -run '^TestCampaign$$' ./e2e/slurm $(ARGS)
 
 test-slurm: setup build-tests #: Run pilots through Slurm's faults (as root)

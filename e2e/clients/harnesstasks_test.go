@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"skerry.internal/e2e/internal/coldtest"
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/harnesstest"
 	"skerry.internal/internal/testkit/imagetest"
@@ -44,6 +45,20 @@ func TestHarnessKeepsTheImagesWorkdir(t *testing.T) {
 	writeTask(t, tasks+"/inherited", "[ $PWD = /app ] && ls notes made", "environment/Dockerfile", "FROM box:1\nCOPY notes .\nRUN touch made\n")
 	writeTask(t, tasks+"/own", "[ $PWD = /srv ] && ls /app/notes", "environment/Dockerfile", "FROM box:1\nCOPY notes .\nWORKDIR /srv\n")
 	harnesstest.Harbor(t, env, tasks, map[string]float64{"image": 1, "inherited": 1, "own": 1}, 1, args["e2b"]...)
+}
+
+func TestHarnessOnAColdRunner(t *testing.T) {
+	devtest.RequireOffline(t)
+	site := coldtest.Start(t, coldtest.OneID, "", "")
+	owner := site.Owner(site.Ready.Token)
+	owner.Upload(coldtest.Lender, "box:1", imagetest.Debian(t))
+	_, env := harborEnvironments(devtest.E2BAPI{Machines: site.Machines(t, site.Ready.Token)})
+	const check = "dpkg-query --show bash && grep -x solved /etc/debian_version"
+	tasks := t.TempDir()
+	writeTask(t, tasks+"/solved", check, "task.toml", boxTask, "solution/solve.sh", "#!/bin/bash\necho solved >>/etc/debian_version\n")
+	writeTask(t, tasks+"/unsolved", check, "task.toml", boxTask)
+	harnesstest.Harbor(t, env, tasks, map[string]float64{"solved": 1, "unsolved": 0}, 2, "--env", "skerry.harbor:SkerryEnvironment")
+	coldtest.WantIncomplete(owner, "box:1", coldtest.Borrower)
 }
 
 func TestHarnessClassNamesWhyATrialFailed(t *testing.T) {

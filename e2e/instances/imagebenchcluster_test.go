@@ -43,6 +43,7 @@ type imageCluster struct {
 func (b imageBench) newCluster(programs, sharing string, runners ...string) *imageCluster {
 	v, address := b.newVolume(), devtest.FreePort(b.t)
 	c := &imageCluster{imageBench: b, volume: v, admin: client.Config{Endpoint: "https://" + address, CAFile: v.path("head/tls/identity.pem")}}
+	// Without runnerd-tools, runners copy images whole, which these rows measure. Older releases have no key for that.
 	b.asRoot(`cd "$0"; install -D -t "$1" skerry coordinator runnerd runnerd-shim`, programs, v.path("bin"))
 	head := c.daemon("coordinator", "head", "tls: {cluster: true}\nlisten: "+address)
 	head.Eventually("the coordinator responds", func() bool {

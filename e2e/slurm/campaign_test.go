@@ -45,6 +45,8 @@ type campaign struct {
 	lanes    []*lane
 	results  chan episode
 	episodes map[string]episode
+	// lentTag names the latest image that is loaded on demand.
+	lentTag string
 }
 
 // lane is one harness under its wrapper.
@@ -71,7 +73,7 @@ type round struct {
 func TestCampaign(t *testing.T) {
 	c := newCampaign(t)
 	selected := regexp.MustCompile(*onlyFaults)
-	plan := slices.DeleteFunc(c.faults(), func(f fault) bool { return !selected.MatchString(f.name) })
+	plan := slices.DeleteFunc(append(c.faults(), c.loanFaults()...), func(f fault) bool { return !selected.MatchString(f.name) })
 	c.random.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
 	for n, f := range plan {
 		c.play(n, &round{fault: f})
@@ -81,8 +83,8 @@ func TestCampaign(t *testing.T) {
 		hits += c.checkSummary(l, len(plan)*perLane)
 	}
 	t.Logf("seed %d: %d episodes; %d were hit", *seed, len(c.episodes), hits)
-	if *onlyFaults == "" && (len(c.episodes) != 2000 || hits == 0) {
-		t.Error("want 2000 episodes, and some that were hit")
+	if *onlyFaults == "" && (len(c.episodes) != 2400 || hits == 0) {
+		t.Error("want 2400 episodes, and some that were hit")
 	}
 	c.checkLeaks()
 }
@@ -90,8 +92,9 @@ func TestCampaign(t *testing.T) {
 func newCampaign(t *testing.T) *campaign {
 	c := &campaign{site: newSite(t, "ProctrackType=proctrack/linuxproc"), random: rand.New(rand.NewPCG(*seed, 0)),
 		registry: imagetest.StartFaultyRegistry(t), image: imagetest.Bash(t), results: make(chan episode, 4*perLane), episodes: map[string]episode{}}
+	c.root("mkdir /run/fuse; mount -t tmpfs none /run/fuse; mknod -m 666 /run/fuse/node c 10 229; mount --bind /run/fuse/node /dev/fuse") // in the tests' own namespace
 	c.killStore()
-	c.write(c.home+"/images.yaml", c.registry.Config())
+	c.write(c.home+"/images.yaml", strings.Replace(c.registry.Config(), "{", "{on_demand_min_bytes: 32M, background_copy: true, ", 1))
 	c.run("cat images.yaml >>store.yaml")
 	c.startStore()
 	c.write(c.home+"/pilot.yaml", "{}")
@@ -139,7 +142,14 @@ func (c *campaign) addLane(name, noun, command string) {
 // play runs a round's episodes with a new image, and causes its fault after a random number of them.
 func (c *campaign) play(n int, r *round) {
 	began, spoiled := time.Now(), 0
-	image := c.registry.Push(c.t, fmt.Sprint("task:", n), c.image.With(c.t, imagetest.Text("data/answer", 0o644, fmt.Sprint("expected ", n))))
+	tag, content := fmt.Sprint("task:", n), c.image.With(c.t, imagetest.Text("data/answer", 0o644, fmt.Sprint("expected ", n)))
+	if r.lent {
+		content = content.With(c.t, partFiles(tag)...)
+	}
+	image := c.registry.Push(c.t, tag, content)
+	if r.lent {
+		defer c.lend(tag)()
+	}
 	before, delay := 5+c.random.IntN(25), time.Duration(c.random.IntN(1000))*time.Millisecond
 	if r.prepare != nil {
 		r.prepare()

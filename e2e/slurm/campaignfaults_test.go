@@ -24,12 +24,15 @@ type fault struct {
 	cause   func() (victim string)
 	// marks are the causes that it may give its victim's episodes. Without any, it must cost none.
 	marks []string
+	// lent says that the round's image is loaded on demand.
+	lent bool
 }
 
 // permanent is a runner with a disk and a memory limit of its own.
 type permanent struct {
 	name, cgroup string
 	disk         *devtest.FaultyDisk
+	process      *os.Process
 	kill         func()
 }
 
@@ -45,8 +48,10 @@ func (c *campaign) addRunner(name string) {
 }
 
 func (c *campaign) startRunner(r *permanent) {
-	r.kill = c.start(r.name, c.rootCommand(fmt.Sprintf("echo $$ >%s/cgroup.procs; export HOME=%s; cd; "+
-		"exec setpriv --reuid %d --regid %[3]d --clear-groups runnerd --config %s.yaml --metrics-listen 127.0.0.1:0", r.cgroup, c.home, c.uid, r.name)))
+	cmd := c.rootCommand(fmt.Sprintf("echo $$ >%s/cgroup.procs; export HOME=%s; cd; "+
+		"exec setpriv --reuid %d --regid %[3]d --clear-groups runnerd --config %s.yaml --metrics-listen 127.0.0.1:0", r.cgroup, c.home, c.uid, r.name))
+	r.kill = c.start(r.name, cmd)
+	r.process = cmd.Process
 	c.await("skerry runner list | grep '^" + r.name + " .* up'")
 }
 

@@ -15,7 +15,8 @@ from pathlib import Path
 PATIENCE = 900
 # Like a benchmark's script, this turns any failure of its test into a reward of 0.
 SCRIPT = """cd $DIR; echo ran >>out
-if dd if=/dev/zero bs=16M count=1 2>/dev/null | (sleep 1; wc -c) | grep -qx 16777216 && sleep 0.3 && grep -q expected /data/answer && cat in >>out
+if dd if=/dev/zero bs=16M count=1 2>/dev/null | (sleep 1; wc -c) | grep -qx 16777216 && sleep 0.3 && grep -q expected /data/answer &&
+  { [ ! -e /data/check ] || bash /data/check; } && cat in >>out
 then echo reward=1; else echo reward=0; fi; exit $CODE"""
 
 
