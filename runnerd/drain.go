@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"skerry.internal/runnerd/execution"
+	"skerry.internal/runnerd/internal/image/imagestore"
 	"skerry.internal/runnerd/internal/instance/instances"
 )
 
@@ -17,7 +18,7 @@ func (d *Daemon) Drain(ctx context.Context, wait, grace time.Duration) {
 		return
 	}
 	d.deps.Logger.InfoContext(ctx, "draining before the exit", "wait", wait)
-	stopped := d.drain.Run(ctx, drainable{d.exec.Engine, d.instance.Manager, grace}, wait)
+	stopped := d.drain.Run(ctx, drainable{d.exec.Engine, d.instance.Manager, d.image.Store.Lender, grace}, wait)
 	d.deps.Logger.InfoContext(ctx, "drained", "stopped", stopped)
 }
 
@@ -25,6 +26,7 @@ func (d *Daemon) Drain(ctx context.Context, wait, grace time.Duration) {
 type drainable struct {
 	engine    *execution.Engine
 	instances *instances.Manager
+	lender    *imagestore.Lender
 	grace     time.Duration
 }
 
@@ -32,6 +34,8 @@ func (w drainable) Remaining() int {
 	running, queued := w.engine.Load()
 	return running + queued + int(w.instances.Report().GetSummary().GetLive())
 }
+
+func (w drainable) Lends() bool { return w.lender.Lends() }
 
 func (w drainable) Refuse() { w.engine.Runtime.Executions.Close() }
 

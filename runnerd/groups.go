@@ -15,6 +15,7 @@ import (
 	"skerry.internal/runnerd/internal/exec"
 	"skerry.internal/runnerd/internal/exec/launch"
 	"skerry.internal/runnerd/internal/host"
+	"skerry.internal/runnerd/internal/host/hostmemory"
 	"skerry.internal/runnerd/internal/image/imagestore"
 	"skerry.internal/runnerd/transfer"
 	"skerry.internal/runnerd/workspace"
@@ -70,7 +71,9 @@ func (d *Daemon) openFiles(context.Context) error {
 }
 
 func (d *Daemon) openImages(ctx context.Context) error {
+	memory, _ := d.host.Sandboxes.Memory() // openExec reports this error
 	c := imagestore.Config{
+		Memory:     min(memory, cmp.Or(hostmemory.FindAllocation().Size, memory)),
 		Probe:      d.cfg.layerOptions(d.host.Shim, d.runner.Path("images")),
 		Settings:   func() imagestore.Settings { return d.settings.Load().images },
 		KeepInodes: int64(d.cfg.Store.MinFreeInodes),

@@ -61,7 +61,7 @@ func RunnerWarning(r *skerryv1.Runner) string {
 	var notes []string
 	switch d := r.GetDrain(); {
 	case d == nil:
-	case d.GetEnded() != nil:
+	case d.GetEnded() != nil, strings.HasPrefix(d.GetDetail(), "waiting for "):
 		notes = append(notes, d.GetDetail())
 	case d.GetMigration() != nil:
 		m := d.GetMigration()

@@ -246,8 +246,8 @@ func (m *loanManager) release(ctx context.Context, over bool) (left bool) {
 	return left
 }
 
-// mayNeed is true for a lender. While there are too few, it is also true for a former one, because its copy may be
-// a deleted one that only this loan keeps. l is nil if it is disconnected. It needs the lock of Loans.
+// mayNeed is true for a lender. While there are too few, it is also true for a former one that stays, because its copy
+// may be a deleted one that only this loan keeps. l is nil if it is disconnected. It needs the lock of Loans.
 func (m *loanManager) mayNeed(runner string, l *links.Link) bool {
-	return l == nil || slices.Contains(m.loan.lenders, runner) || len(m.loan.lenders) < maxSources
+	return l == nil || slices.Contains(m.loan.lenders, runner) || len(m.loan.lenders) < maxSources && !leaving(m.loans.store.Read(), l)
 }

@@ -29,6 +29,8 @@ type Work interface {
 	Refuse()
 	// Stop asks all to end as the cluster's fault, and counts those that it asked.
 	Stop() int
+	// Lends reports whether other runners read images from this one.
+	Lends() bool
 }
 
 // Drain is a runner's own drain. The zero value has not started.
@@ -53,6 +55,9 @@ func (d *Drain) Run(ctx context.Context, work Work, wait time.Duration) (stopped
 	stopped = work.Stop()
 	for work.Remaining() > 0 && pause.For(ctx, poll) {
 		work.Stop() // a start may have been in flight
+	}
+	for work.Lends() && waiting.Err() == nil {
+		pause.For(waiting, poll)
 	}
 	pause.For(ctx, notice)
 	return stopped

@@ -3,7 +3,6 @@ package imagestore
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -35,7 +34,10 @@ type borrowed struct {
 	// users counts the callers of Borrower.open.
 	users        atomic.Int32
 	failedCopies atomic.Int32
-	hasFiles     atomic.Bool
+	hasIndex     atomic.Bool
+	// awaited counts the callers that wait for the whole image, and leaving is RenewImageLoanRequest.urgent.
+	awaited atomic.Int32
+	leaving atomic.Bool
 	// flat is set if commands use the image, which then need its flat tree.
 	flat atomic.Bool
 	// working has an element during a copy or an unpacking.
@@ -53,13 +55,12 @@ func newBorrowed(b *Borrower, id string) *borrowed {
 }
 
 func (l *borrowed) setIndex(data []byte) {
-	var files ondemand.Files
-	if index, err := ondemand.ParseIndex(data); err == nil {
-		files = slices.Clone(index.Files)
-	}
-	l.SetFiles(files)
-	l.hasFiles.Store(true)
+	index, _ := ondemand.ParseIndex(data) // reads work without it
+	l.SetIndex(index)
+	l.hasIndex.Store(true)
 }
+
+func (l *borrowed) urgent() bool { return l.awaited.Load() > 0 || l.leaving.Load() }
 
 // tend reports an incomplete image to the coordinator, and unpacks a complete one.
 func (l *borrowed) tend(ctx context.Context) {
@@ -73,10 +74,10 @@ func (l *borrowed) tend(ctx context.Context) {
 	l.report(state)
 	switch {
 	case !state.Active:
-		l.SetFiles(nil)
-		l.hasFiles.Store(false)
-	case !l.hasFiles.Load() && l.users.Load() == 0:
-		index, _ := readIndex(ctx, s.cas, img) // reads work without it
+		l.SetIndex(nil)
+		l.hasIndex.Store(false)
+	case !l.hasIndex.Load() && l.users.Load() == 0:
+		index, _ := readIndex(ctx, s.cas, img) // see setIndex
 		l.setIndex(index)
 	}
 	if state.Starved {
@@ -132,10 +133,11 @@ func (l *borrowed) askRegistry(ctx context.Context, reference string) {
 
 func (l *borrowed) unpackIfDue(ctx context.Context) {
 	s := l.store
-	if time.Since(l.unpackedAt) < tryAgainAfter || !s.Borrower.Unfinished(l.id) || !s.cfg.Settings().BackgroundCopy {
+	if time.Since(l.unpackedAt) < tryAgainAfter || !s.Borrower.Unfinished(l.id) {
 		return
 	}
 	l.Lenders.Set(nil)
+	l.leaving.Store(false)
 	if err := l.unpack(ctx); err != nil && ctx.Err() == nil {
 		s.log.WarnContext(ctx, "a complete image is not unpacked yet", "image", l.id, "err", err)
 	}

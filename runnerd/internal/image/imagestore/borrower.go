@@ -25,7 +25,7 @@ type Borrower struct {
 
 func newBorrower(s *Store) *Borrower {
 	b := &Borrower{store: s, loans: map[string]*borrowed{}}
-	b.cfg = loan.Config{Local: loan.Local{Store: s.cas, Cache: new(loan.Cache)}, Dial: s.cfg.Dial,
+	b.cfg = loan.Config{Local: loan.Local{Store: s.cas, Cache: &loan.Cache{Memory: s.cfg.Memory}}, Dial: s.cfg.Dial,
 		RetryFor: func() time.Duration { return s.cfg.Settings().RetryFor },
 		HasSpace: func(ctx context.Context) bool { return !s.cfg.LowOnSpace(ctx) },
 		Fetched:  func(bytes int) { s.metrics.borrowedBytes.Add(float64(bytes)) }}
@@ -109,9 +109,7 @@ func (b *Borrower) resume() error {
 func (b *Borrower) Renew(req *skerryv1.RenewImageLoanRequest) {
 	if l := b.find(req.GetId()); l != nil {
 		l.Lenders.Set(req.GetLenders())
-		if req.GetUrgent() {
-			l.Pacer.Urgent.Store(true)
-		}
+		l.leaving.Store(req.GetUrgent())
 	}
 }
 
@@ -176,7 +174,8 @@ func (b *Borrower) hurry(id string, work func(*borrowed) error) error {
 	holder, drop := b.store.holds.temporary()
 	defer drop()
 	b.store.catalog.byID(id, holder)
-	l.Pacer.Urgent.Store(true)
+	l.awaited.Add(1)
+	defer l.awaited.Add(-1)
 	return explain(fieldImage, work(l))
 }
 

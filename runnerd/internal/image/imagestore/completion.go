@@ -28,10 +28,11 @@ func (l *borrowed) turn(ctx context.Context) (done func(), _ error) {
 // pace precedes each step of that work. Unless somebody waits for it, it leaves the last of the disk to the tasks.
 func (l *borrowed) pace(ctx context.Context) error {
 	v := l.store.evictor
-	if err := l.Pacer.Yield(ctx); err != nil {
+	hurry := func() bool { return l.urgent() || v.trees.waiting.Load() > 0 } // another image can need the same layer
+	if err := l.Pacer.Yield(ctx, hurry); err != nil {
 		return err
 	}
-	if !l.Pacer.Urgent.Load() && v.cfg.LowOnSpace(ctx) {
+	if !l.urgent() && v.cfg.LowOnSpace(ctx) {
 		v.request()
 		return unix.ENOSPC
 	}
@@ -42,7 +43,7 @@ func (l *borrowed) pace(ctx context.Context) error {
 func (l *borrowed) checkSpace(need int64) error {
 	s := l.store
 	var fs unix.Statfs_t
-	if l.Pacer.Urgent.Load() || unix.Statfs(s.cfg.Probe.Dir, &fs) != nil {
+	if l.urgent() || unix.Statfs(s.cfg.Probe.Dir, &fs) != nil {
 		return nil //nolint:nilerr // each step checks again
 	}
 	if int64(fs.Bavail)*fs.Bsize+s.evictor.census().cached() < need {
@@ -162,7 +163,7 @@ func (l *borrowed) unpackLayers(ctx context.Context, img *image, holder string) 
 		return nil, err
 	}
 	lower, err := s.trees.withInherited(ctx, img.id, slices.Clone(layers))
-	if err != nil || !l.flat.Load() || l.Pacer.Urgent.Load() {
+	if err != nil || !l.flat.Load() || l.urgent() {
 		return layers, err
 	}
 	if err := l.checkSpace(total); err != nil {

@@ -65,6 +65,8 @@ type Config struct {
 	// FileServer is the path of runnerd-tools, and Dial connects to a lender. Only incomplete images need them.
 	FileServer string
 	Dial       loan.Dialer
+	// Memory is that of the runner, in bytes.
+	Memory int64
 }
 
 // Store is safe for concurrent use.
@@ -124,7 +126,7 @@ func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, r
 	s.evictor.footprints.Store(&footprints{})
 	s.metrics = newMetrics(reg, s)
 	s.evictor.metrics = s.metrics
-	s.Lender, s.Borrower = &Lender{store: s, until: map[lent]time.Time{}}, newBorrower(s)
+	s.Lender, s.Borrower = &Lender{store: s, loans: map[lent]terms{}}, newBorrower(s)
 	return s, nil
 }
 
@@ -268,7 +270,7 @@ func (s *Store) EraseAgent(ctx context.Context, agent string) error {
 	if agent == "" {
 		return os.ErrInvalid
 	}
-	s.Lender.end(func(l lent, _ time.Time) bool { return l.agent == agent })
+	s.Lender.end(func(l lent, _ terms) bool { return l.agent == agent })
 	if err := s.Builds.Erase(agent); err != nil {
 		return err
 	}

@@ -76,6 +76,8 @@ type trees struct {
 	watcher cleaners.Watcher
 	// damaged counts the trees that have lost files.
 	damaged atomic.Int64
+	// waiting counts the callers that wait for a tree which another makes.
+	waiting atomic.Int32
 
 	probing sync.Mutex
 	current area
@@ -215,10 +217,8 @@ func (t *trees) ensure(ctx context.Context, name string, fill filler) (string, e
 		if !busy {
 			break
 		}
-		select {
-		case <-done:
-		case <-ctx.Done():
-			return "", ctx.Err()
+		if err := t.await(ctx, done); err != nil {
+			return "", err
 		}
 	}
 	defer func() {
@@ -231,6 +231,17 @@ func (t *trees) ensure(ctx context.Context, name string, fill filler) (string, e
 		return root, nil
 	}
 	return t.create(ctx, fill)
+}
+
+func (t *trees) await(ctx context.Context, done <-chan struct{}) error {
+	t.waiting.Add(1)
+	defer t.waiting.Add(-1)
+	select {
+	case <-done:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // create makes a tree under a temporary name, so that a failure leaves nothing in use.

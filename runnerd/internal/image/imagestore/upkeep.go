@@ -33,7 +33,7 @@ func (s *Store) Start() {
 			s.evictor.report("images not measured", s.evictor.measure(s.life))
 			s.Maintain()
 			s.trees.restUnused()
-			s.Lender.expire()
+			s.evictor.report("loans not maintained", s.Lender.maintain(s.life))
 			s.evictor.report("incomplete images not served", s.Borrower.resume())
 			s.evictor.report("unpacked layers not synced", s.trees.sync())
 			s.evictor.report("old builds not removed", s.Builds.Sweep())

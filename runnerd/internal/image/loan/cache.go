@@ -2,6 +2,7 @@ package loan
 
 import (
 	"math"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -11,8 +12,8 @@ import (
 )
 
 const (
-	// cacheBytes limits the cache. The kernel reads a chunk in several parts, and sandboxes start together.
-	cacheBytes = 96 << 20
+	// The cache takes the runner's memory divided by cacheShare, within these limits.
+	cacheShare, minCache, maxCache = 48, 16 << 20, 384 << 20
 	// cacheIdle is how long it outlasts its last use.
 	cacheIdle = 10 * time.Second
 )
@@ -56,8 +57,12 @@ type key struct {
 
 func keyOf(r cas.Ref) key { return key{r.Kind, r.Digest} }
 
-// Cache has the objects that were used last. The zero value is ready, and safe for concurrent use.
+// Cache has the objects that were used last, because the kernel reads a chunk in several parts, and
+// sandboxes start together. The zero value is ready, and safe for concurrent use.
 type Cache struct {
+	// Memory is that of the runner, in bytes.
+	Memory int64
+
 	mu      sync.Mutex
 	objects *simplelru.LRU
 	bytes   int
@@ -78,7 +83,7 @@ func (c *Cache) put(r cas.Ref, o object) {
 	c.use().Remove(keyOf(r))
 	c.objects.Add(keyOf(r), o)
 	c.bytes += o.bytes()
-	for c.bytes > cacheBytes {
+	for int64(c.bytes) > min(max(c.Memory/cacheShare, minCache), maxCache) {
 		c.objects.RemoveOldest()
 	}
 }
@@ -95,6 +100,10 @@ func (c *Cache) use() *simplelru.LRU {
 
 func (c *Cache) clear() {
 	c.mu.Lock()
-	defer c.mu.Unlock()
+	large := c.bytes > minCache
 	c.objects.Purge()
+	c.mu.Unlock()
+	if large {
+		debug.FreeOSMemory() // an idle daemon would keep it for minutes
+	}
 }

@@ -31,7 +31,7 @@ type History struct {
 	lists   []*skerryv1.ImageReads
 }
 
-// note returns how many of the preceding chunks were read, up to a limit. It returns -1 for a part that was read before.
+// note returns how many of the preceding chunks were read, up to a limit. It returns 0 for a part that was read before.
 func (h *History) note(agent string, p part, limit int) (run int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -45,7 +45,7 @@ func (h *History) note(agent string, p part, limit int) (run int) {
 	}
 	h.readers[p] = readers
 	if again {
-		return -1
+		return 0
 	}
 	for ; run < min(limit, p.chunk()); run++ {
 		if _, read := h.readers[p-part(run)-1]; !read {

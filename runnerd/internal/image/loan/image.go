@@ -31,7 +31,10 @@ type Image struct {
 
 	fetcher fetcher
 	stop    context.CancelFunc
-	files   atomic.Pointer[ondemand.Files]
+	layout  atomic.Pointer[layout]
+	// expected has the chunks of the last Prefetch.
+	expected atomic.Pointer[map[cas.Digest]cas.Ref]
+	guesses  guesses
 }
 
 // NewImage returns one without lenders. The caller closes it.
@@ -40,12 +43,9 @@ func NewImage(ctx context.Context, cfg *Config) *Image {
 	ctx, m.stop = context.WithCancel(ctx)
 	m.fetcher = fetcher{cfg: cfg, lenders: &m.Lenders, life: ctx, flying: map[key]*flight{},
 		wanted: make(chan struct{}, wantedRequests), ahead: make(chan struct{}, aheadRequests)}
-	m.SetFiles(nil)
+	m.SetIndex(nil)
 	return m
 }
-
-// SetFiles gives it the files of its index. Without them, it fetches no other file than the one that is read.
-func (m *Image) SetFiles(files ondemand.Files) { m.files.Store(&files) }
 
 // Close ends its requests. Reads continue with what the store has.
 func (m *Image) Close() {
@@ -60,12 +60,16 @@ func (m *Image) Close() {
 func (m *Image) Read(ctx context.Context, r ondemand.Request) (pieces [][]byte, _ error) {
 	getList := func(ref cas.Ref) (object, error) { return m.fetcher.get(ctx, ref, alone) }
 	getChunk := func(chunks []chunk, i int) (object, error) {
+		run := m.History.note(r.Agent, partOf(r.File, i), chunksPerGuess*maxAhead)
+		m.guesses.noteRead(chunks[i])
 		along := alone
-		run := m.History.note(r.Agent, partOf(r.File, i), maxRun)
-		if r.Size < cas.ChunkedFrom {
+		switch _, expected := (*m.expected.Load())[chunks[i].digest]; {
+		case expected: // the task follows an earlier one, which is better than a guess
+		case r.Size < cas.ChunkedFrom:
 			along = func() []cas.Ref { return m.neighbors(r.File) }
+		default:
+			m.readAhead(chunks[i+1:], run)
 		}
-		m.readAhead(chunks[i+1:], run)
 		return m.fetcher.get(ctx, chunks[i].ref(), along)
 	}
 	m.Pacer.NoteRead()

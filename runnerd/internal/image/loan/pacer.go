@@ -20,9 +20,6 @@ const (
 
 // Pacer keeps the background copy of an image behind its reads. The zero value is ready.
 type Pacer struct {
-	// Urgent ends the waits, because somebody needs the whole image.
-	Urgent atomic.Bool
-
 	// lastRead is in Unix nanoseconds.
 	lastRead atomic.Int64
 
@@ -37,9 +34,9 @@ func (p *Pacer) NoteRead() { p.lastRead.Store(time.Now().UnixNano()) }
 // Quiet reports whether background work would disturb no task.
 func (p *Pacer) Quiet() bool { return time.Since(time.Unix(0, p.lastRead.Load())) >= quietAfter }
 
-// Yield returns when background work may do its next step.
-func (p *Pacer) Yield(ctx context.Context) error {
-	for !p.Quiet() && !p.Urgent.Load() && time.Duration(p.yielded.Load()) < maxYield && ctx.Err() == nil {
+// Yield returns when background work may do its next step, or when that has become urgent.
+func (p *Pacer) Yield(ctx context.Context, urgent func() bool) error {
+	for !p.Quiet() && !urgent() && time.Duration(p.yielded.Load()) < maxYield && ctx.Err() == nil {
 		counts := p.turn.TryLock()
 		pause.For(ctx, yieldStep)
 		if counts {
