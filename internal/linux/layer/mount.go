@@ -25,7 +25,7 @@ func (r Root) mount(extraOptions string) error {
 		return nil
 	}
 	lower, err := r.lowerWithPool()
-	if err == nil && r.OnDemand != nil && r.Method == Overlay {
+	if err == nil && r.OnDemand != nil {
 		lower, err = r.withEmptyLayer(lower)
 		extraOptions += ",xino=on"
 	}

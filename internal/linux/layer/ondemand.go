@@ -91,8 +91,8 @@ func CheckOnDemand(program string) error {
 
 // ProbeOnDemand says why roots in parent cannot have an image that program serves, by trying that.
 func (h Host) ProbeOnDemand(ctx context.Context, program, parent string) error {
-	if h.Method == Copy {
-		return errors.New("each instance needs a copy of its image, because the host has no overlay")
+	if h.Method != Overlay { // a reader that waits behind fuse-overlayfs cannot be killed
+		return fmt.Errorf("the writable layer is %s, not the kernel's overlay, which needs root or Linux 5.11", h.Method)
 	}
 	if err := CheckOnDemand(program); err != nil {
 		return err

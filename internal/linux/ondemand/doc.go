@@ -1,5 +1,5 @@
 // Package ondemand has what the daemon, a supervisor and a file server share to run a sandbox from an
-// image whose files are still on another runner. docs/develop/image-internals.md has the formats.
+// image whose files are still on another runner. docs/develop/image-internals.md has the steps.
 //
 // # Design
 //

@@ -55,6 +55,13 @@ func serverHasEnded(log *os.File) bool {
 	return !isLocked(log, serverLock)
 }
 
+// serverIsStopped reports whether a signal or a debugger has suspended the server, which then cannot log the waits.
+func serverIsStopped(log *os.File) bool {
+	pid, _ := holder(log, serverLock)
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	return strings.Contains(strings.ToLower(string(status)), "\nstate:\tt")
+}
+
 // IsBeingKilled reports whether SIGKILL is known to be pending for a thread or its process.
 func IsBeingKilled(thread int) bool {
 	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", thread))

@@ -19,6 +19,8 @@ const (
 	recordFailed = iota
 	recordStalled
 	recordEnded
+	// recordStopped says that the server was suspended when it was dismissed.
+	recordStopped
 	// recordWaiting has only the start of the current wait, or 0.
 	recordWaiting
 	// recordWaits is the first of the periods with waits, which also have their sum.

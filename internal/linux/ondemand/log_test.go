@@ -125,3 +125,11 @@ func TestI12WhichResultsAreTheClustersFault(t *testing.T) {
 		})
 	}
 }
+
+func TestI12FirstReadsDoNotExplainAShortTimeout(t *testing.T) {
+	for waited, want := range map[time.Duration]bool{300 * time.Millisecond: false, time.Second: true} {
+		if fault := (Report{Waited: waited, period: 2 * time.Second}).Fault(TimedOut); (fault != "") != want {
+			t.Errorf("a wait of %v gives the fault %q", waited, fault)
+		}
+	}
+}

@@ -13,14 +13,16 @@ const (
 	stall = 10 * time.Second
 	// timeoutShare divides a run's time into the wait from which its timeout is the cluster's fault.
 	timeoutShare = 20
+	// minWait keeps the ordinary first reads from explaining a short timeout.
+	minWait = time.Second
 )
 
 // Report is what loading an image on demand has cost a sandbox in a period. The zero value is nothing.
 type Report struct {
 	Waited time.Duration
 
-	period                 time.Duration
-	failed, stalled, ended bool
+	period                          time.Duration
+	failed, stalled, ended, stopped bool
 }
 
 // Examine reads the log of the supervisor in dir, if it has one. A zero to means now.
@@ -32,6 +34,7 @@ func Examine(dir string, from, to time.Time) Report {
 	defer log.Close()
 	// In this order, an end that the supervisor has not recorded yet is not missed, and a dismissal is no end.
 	unrecorded := serverHasEnded(log) && isLocked(log, supervisorLock)
+	stopped := serverIsStopped(log)
 	data := make([]byte, maxRecords*recordSize)
 	_, _ = log.ReadAt(data, 0) // a power loss, which can cut it short, is a fault of its own
 	if to.IsZero() {
@@ -39,6 +42,7 @@ func Examine(dir string, from, to time.Time) Report {
 	}
 	r := report(data, from.UnixNano(), to.UnixNano())
 	r.ended = r.ended || unrecorded
+	r.stopped = r.stopped || stopped
 	return r
 }
 
@@ -59,7 +63,7 @@ func report(data []byte, from, to int64) Report {
 	}
 	period := time.Duration(to - from)
 	return Report{Waited: max(min(time.Duration(waited), period), 0), period: period,
-		failed: overlaps(at(recordFailed)), stalled: overlaps(at(recordStalled)), ended: overlaps(at(recordEnded))}
+		failed: overlaps(at(recordFailed)), stalled: overlaps(at(recordStalled)), ended: overlaps(at(recordEnded)), stopped: at(recordStopped).First != 0}
 }
 
 // End is how the period has ended for the task.
@@ -80,7 +84,9 @@ func (r Report) Fault(end End) string {
 		return "the process that served its image's files has ended on the runner"
 	case r.failed:
 		return "a file of its image could not be loaded from any runner or registry"
-	case r.stalled && end != Succeeded, end == TimedOut && r.Waited > 0 && r.Waited >= r.period/timeoutShare:
+	case r.stopped && end != Succeeded:
+		return "the process that serves its image's files was suspended on the runner"
+	case r.stalled && end != Succeeded, end == TimedOut && r.Waited >= max(minWait, r.period/timeoutShare):
 		return fmt.Sprintf("it waited %.1f s of its %.1f s for files of its image", r.Waited.Seconds(), r.period.Seconds())
 	}
 	return ""

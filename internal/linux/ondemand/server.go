@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -33,7 +34,7 @@ type Server struct {
 	log *os.File
 }
 
-// Start starts a server whose log is in dir. It is killed when the calling thread ends.
+// Start starts a server whose log is in dir. It is killed when the calling thread, which must be locked, ends.
 func Start(spec *Spec, dir string, env ...string) (*Server, error) {
 	own, theirs, err := createLog(dir)
 	if err != nil {
@@ -68,8 +69,11 @@ func (s *Server) spawn(spec *Spec, log *os.File, env []string) error {
 		return err
 	}
 	defer unix.Close(pair[1])
+	// The server inherits this. Its runtime's monitor would otherwise wake every 20 µs, and use a third of its CPU time.
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(time.Millisecond), 0, 0, 0)
+	defer unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0) //nolint:errcheck // 0 restores the default
 	s.PID, err = syscall.ForkExec(spec.Program, []string{spec.Program, Command, string(argument)}, &syscall.ProcAttr{
-		Dir: "/", Env: append([]string{"GOMAXPROCS=4"}, env...),
+		Dir: "/", Env: append([]string{"GOMAXPROCS=8"}, env...),
 		Files: []uintptr{null.Fd(), null.Fd(), null.Fd(), SocketFD: uintptr(pair[1]), LogFD: log.Fd(), IndexFD: index.Fd()},
 		Sys:   &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true},
 	})
@@ -92,9 +96,13 @@ func (s *Server) Check() {
 // Dismiss must precede the kill of the server, which otherwise counts as a fault. It does nothing for nil.
 func (s *Server) Dismiss() {
 	s.Check()
-	if s != nil && s.log != nil {
-		s.closeLog()
+	if s == nil || s.log == nil {
+		return
 	}
+	if serverIsStopped(s.log) {
+		record{First: time.Now().UnixNano()}.write(s.log, recordStopped)
+	}
+	s.closeLog()
 }
 
 // Kill ends and reaps a server that nobody else waits for. It does nothing for nil.

@@ -35,18 +35,6 @@ type member struct {
 // stack has the archives of an image, the top one first.
 type stack [][]member
 
-// breakLinks is for fuse-overlayfs 1.10. It follows a link that a higher unpacked layer has
-// replaced with a directory, and fails with ENOMEM if that link is a loop.
-func (s stack) breakLinks() {
-	for _, members := range s {
-		for i, m := range members {
-			if m.Typeflag == tar.TypeSymlink {
-				members[i].Linkname = fmt.Sprintf("absent/%.1000s", m.Linkname)
-			}
-		}
-	}
-}
-
 func writeArchive(to io.Writer, members []member, content func([]byte) error) error {
 	for _, m := range members {
 		m.Format, m.Size = tar.FormatPAX, int64(len(m.content))

@@ -185,9 +185,6 @@ func (s site) compareFlat(g generator, spec ondemand.Spec, lower []string) {
 func (s site) compareStack(seed int, extra []member) bool {
 	g := newGenerator(seed, 0)
 	layers := g.stack()
-	if s.Method == layer.FUSE {
-		layers.breakLinks()
-	}
 	layers[0] = append(layers[0], extra...)
 	l, err := layers.borrow()
 	if errors.Is(err, layer.ErrNeedsUnpacking) {
@@ -208,9 +205,7 @@ func (s site) compareStack(seed int, extra []member) bool {
 	must(s.t, err)
 	lower = slices.Insert(lower, 0, s.path("inherited"))
 	s.compareWritable(seed, spec, lower)
-	if s.Method == layer.Overlay {
-		s.compareFlat(g, *spec, lower)
-	}
+	s.compareFlat(g, *spec, lower)
 	return true
 }
 
@@ -221,7 +216,7 @@ func firstSeed() int {
 
 func TestAServedImageEqualsTheUnpackedOne(t *testing.T) {
 	t.Parallel()
-	choices := []layer.Options{{Method: layer.Overlay}, {Method: layer.Overlay, Single: true, Sharing: layer.Unshared}, {Method: layer.FUSE, Single: os.Getuid() != 0}}
+	choices := []layer.Options{{Method: layer.Overlay}, {Method: layer.Overlay, Single: true, Sharing: layer.Unshared}}
 	for i, o := range choices {
 		t.Run(fmt.Sprintf("%s,single=%t", o.Method, o.Single), func(t *testing.T) {
 			h, extra := probe(t, o), fixtures(t)

@@ -107,7 +107,7 @@ func visit(args []string) error {
 		s.Calls[argv[0]] = map[string]string{"output": string(out)}
 	}
 	if o.Changes != 0 {
-		change(newGenerator(o.Changes, 0), s, o.Root.Method)
+		change(newGenerator(o.Changes, 0), s)
 		s.After = list()
 	}
 	return gob.NewEncoder(os.Stdout).Encode(s)
@@ -185,15 +185,13 @@ func mapped(name string, size int) string {
 }
 
 // change records the result of each call. os.Root keeps the image's links from leading to the host.
-func change(g generator, s sight, method layer.Method) {
+func change(g generator, s sight) {
 	root, err := os.OpenRoot(".")
 	if err != nil {
 		panic(err)
 	}
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(s.Before)), func(name string) bool {
-		// fuse-overlayfs changes whichever name of a file it has met first, which depends on the order of directories.
-		ambiguous := method == layer.FUSE && s.Before[name]["readdir"] == "" && s.Before[name]["links"] != "1"
-		return ambiguous || name == "." || strings.HasPrefix(name, "large")
+		return name == "." || strings.HasPrefix(name, "large")
 	})
 	for i := range min(len(names), 25) {
 		name, fresh := pick(g, names...), path.Join(path.Dir(pick(g, names...)), fmt.Sprint("new", i))

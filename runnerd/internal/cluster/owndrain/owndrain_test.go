@@ -15,7 +15,12 @@ type task struct {
 	stopped       time.Time
 }
 
-type model struct{ tasks []*task }
+type model struct {
+	tasks      []*task
+	lendsUntil time.Time
+}
+
+func (m *model) Lends() bool { return time.Now().Before(m.lendsUntil) }
 
 func (x *task) runs() bool { return !time.Now().Before(x.arrives) && time.Now().Before(x.ends) }
 
@@ -65,6 +70,18 @@ func TestRandomWork(t *testing.T) {
 			}
 			if late := time.Since(last); stopped != 0 || late < 0 || late > notice+poll || !d.Status().Deadline.AsTime().Equal(deadline) {
 				t.Errorf("seed %d: it ended %v after its work, miscounted by %d, and reports %v", seed, late, stopped, d.Status())
+			}
+		})
+	}
+}
+
+func TestDrainWaitsForBorrowersUntilItsDeadline(t *testing.T) {
+	for _, lends := range []time.Duration{20 * time.Second, time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			new(Drain).Run(t.Context(), &model{lendsUntil: began.Add(lends)}, time.Minute)
+			if took := time.Since(began); took != min(lends, time.Minute)+notice {
+				t.Errorf("with a loan of %v, the drain took %v", lends, took)
 			}
 		})
 	}

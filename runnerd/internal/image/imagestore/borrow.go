@@ -69,7 +69,7 @@ func (j *job) borrow(ctx context.Context, l *borrowed, req *skerryv1.BorrowImage
 	}
 	j.store.Borrower.mounts.forgetOutcome(img.id)
 	l.setIndex(index)
-	j.store.background(func() { l.Prefetch(req.GetPrefetch()) })
+	l.background(func() { l.Prefetch(req.GetPrefetch()) })
 	_, err = j.store.Borrower.mounts.indexTree(ctx, img.id, func() ([]byte, error) { return index, nil })
 	return err
 }

@@ -124,7 +124,7 @@ func (l *borrowed) askRegistry(ctx context.Context, reference string) {
 	}
 	l.pulled = time.Now()
 	l.Patience.Pulling.Store(true)
-	s.background(func() {
+	l.background(func() {
 		defer l.Patience.Pulling.Store(false)
 		s.log.WarnContext(ctx, "no runner serves an incomplete image, so it is pulled", "image", reference)
 		_, _ = s.Pull(ctx, "", reference) // it logs a failure
@@ -142,4 +142,14 @@ func (l *borrowed) unpackIfDue(ctx context.Context) {
 		s.log.WarnContext(ctx, "a complete image is not unpacked yet", "image", l.id, "err", err)
 	}
 	l.unpackedAt = time.Now()
+}
+
+// background runs a task, unless the store is closed.
+func (l *borrowed) background(task func()) {
+	if l.store.begin() == nil {
+		go func() {
+			defer l.store.tasks.Done()
+			task()
+		}()
+	}
 }

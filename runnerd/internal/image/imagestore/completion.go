@@ -169,6 +169,6 @@ func (l *borrowed) unpackLayers(ctx context.Context, img *image, holder string) 
 	if err := l.checkSpace(total); err != nil {
 		return nil, err
 	}
-	_, err = s.merged(ctx, "", img.id, lower) // or the next command would wait for it
+	_, err = s.flats.merged(ctx, "", img.id, lower) // or the next command would wait for it
 	return layers, err
 }

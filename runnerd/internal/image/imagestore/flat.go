@@ -43,7 +43,7 @@ func (s *Store) Flat(ctx context.Context, agent, ref, holder string, dirs, files
 			l.flat.Store(true)
 		}
 	default:
-		dir, err := s.flatten(ctx, agent, u, dirs, files)
+		dir, err := s.flats.flatten(ctx, agent, u, dirs, files)
 		if err != nil {
 			return u, explain(fieldImage, err)
 		}
@@ -55,31 +55,38 @@ func (s *Store) Flat(ctx context.Context, agent, ref, holder string, dirs, files
 
 func flatName(id string) string { return strings.TrimPrefix(id, "sha256:") + flatSuffix }
 
-func (s *Store) flatten(ctx context.Context, agent string, u Unpacked, dirs, files []string) (string, error) {
-	merged, err := s.merged(ctx, agent, u.Image.GetId(), u.Lower)
+// flattener makes the flat trees of unpacked images.
+type flattener struct {
+	trees   *trees
+	evictor *evictor
+	guard   *Guard
+}
+
+func (f flattener) flatten(ctx context.Context, agent string, u Unpacked, dirs, files []string) (string, error) {
+	merged, err := f.merged(ctx, agent, u.Image.GetId(), u.Lower)
 	if err != nil || len(dirs)+len(files) == 0 {
 		return merged, err
 	}
 	began := time.Now()
 	name := flatName(u.Image.GetId()) + fmt.Sprintf("-%.8x", sha256.Sum256(fmt.Appendf(nil, "%q %q", dirs, files)))
-	return s.trees.ensure(ctx, name, func(to *target) (string, layer.Size, error) {
+	return f.trees.ensure(ctx, name, func(to *target) (string, layer.Size, error) {
 		err := to.host.Flatten(ctx, to.dir, []string{merged}, dirs, files)
-		return name, layer.Size{}, s.Guard.copiedWhole([]string{merged}, began, err)
+		return name, layer.Size{}, f.guard.copiedWhole([]string{merged}, began, err)
 	})
 }
 
 // merged returns the flat tree without mount points.
-func (s *Store) merged(ctx context.Context, agent, id string, lower []string) (string, error) {
+func (f flattener) merged(ctx context.Context, agent, id string, lower []string) (string, error) {
 	began := time.Now()
-	return s.trees.ensure(ctx, flatName(id), func(to *target) (string, layer.Size, error) {
-		size, err := s.merge(ctx, agent, to.host, to.dir, lower)
-		return flatName(id), size, s.Guard.copiedWhole(lower, began, err)
+	return f.trees.ensure(ctx, flatName(id), func(to *target) (string, layer.Size, error) {
+		size, err := f.merge(ctx, agent, to.host, to.dir, lower)
+		return flatName(id), size, f.guard.copiedWhole(lower, began, err)
 	})
 }
 
 // merge stops when the disk is nearly full.
-func (s *Store) merge(ctx context.Context, agent string, h layer.Host, dir string, lower []string) (layer.Size, error) {
-	if err := s.evictor.admit(ctx, agent); err != nil {
+func (f flattener) merge(ctx context.Context, agent string, h layer.Host, dir string, lower []string) (layer.Size, error) {
+	if err := f.evictor.admit(ctx, agent); err != nil {
 		return layer.Size{}, err
 	}
 	var watching sync.WaitGroup
@@ -88,7 +95,7 @@ func (s *Store) merge(ctx context.Context, agent string, h layer.Host, dir strin
 	defer cancel(nil)
 	watching.Go(func() {
 		for pause.For(ctx, admitPause) {
-			if err := s.evictor.admit(ctx, agent); err != nil {
+			if err := f.evictor.admit(ctx, agent); err != nil {
 				cancel(err)
 			}
 		}

@@ -18,6 +18,7 @@ import (
 	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/image/loan"
 )
 
 // TestMain lets the test binary stand in for the shim.
@@ -48,6 +49,7 @@ type fixture struct {
 	probe    layer.Options
 	low      bool
 	refusal  error
+	dial     loan.Dialer
 }
 
 func newFixture(t testing.TB) *fixture { return newFixtureIn(t, t.TempDir()) }
@@ -70,7 +72,7 @@ func (f *fixture) open() {
 		store, err = cas.Open(f.t.Context(), filepath.Join(f.dir, "cas"), cas.Config{})
 	}
 	must(f.t, err)
-	f.Store, err = Open(f.t.Context(), store, Config{Probe: f.probe, Settings: func() Settings { return f.settings },
+	f.Store, err = Open(f.t.Context(), store, Config{Probe: f.probe, Dial: f.dial, Settings: func() Settings { return f.settings },
 		Reclaim: func(ctx context.Context) error {
 			_, err := store.GC(ctx, cas.GCOptions{})
 			return err

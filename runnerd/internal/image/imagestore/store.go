@@ -87,6 +87,7 @@ type Store struct {
 	metrics *metrics
 	pulls   singleflight.Group
 	evictor *evictor
+	flats   flattener
 	outages outages
 
 	// life ends with Close. Pulls run under it, so that they outlast an impatient caller.
@@ -126,6 +127,7 @@ func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, r
 	s.evictor.footprints.Store(&footprints{})
 	s.metrics = newMetrics(reg, s)
 	s.evictor.metrics = s.metrics
+	s.flats = flattener{s.trees, s.evictor, s.Guard}
 	s.Lender, s.Borrower = &Lender{store: s, loans: map[lent]terms{}}, newBorrower(s)
 	return s, nil
 }
@@ -149,16 +151,6 @@ func (s *Store) begin() error {
 	}
 	s.tasks.Add(1)
 	return nil
-}
-
-// background runs a task, unless the store is closed.
-func (s *Store) background(task func()) {
-	if s.begin() == nil {
-		go func() {
-			defer s.tasks.Done()
-			task()
-		}()
-	}
 }
 
 // Host returns how this host makes writable roots. The first call probes it.

@@ -164,7 +164,10 @@ const maxLookups = 5
 // or it was evicted or has ended with a pilot since the container's creation.
 func (i instance) regainImage(ctx context.Context, refusal error) error {
 	r, cfg := i.b.get(), i.b.t.cfg
-	_, err := cfg.Images.Find(ctx, r.ImageID)
+	image, err := cfg.Images.Find(ctx, r.ImageID)
+	if n := len(image.GetIncompleteOn()); n > 0 && n == len(image.GetRunners()) {
+		err = refusal // no runner has all of it
+	}
 	switch {
 	case err == nil && pause.For(ctx, retryPause/4):
 		return nil
