@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"path/filepath"
 	"slices"
 	"sync"
 	"syscall"
@@ -15,7 +16,6 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -123,8 +123,10 @@ func (r coldReaders) lastWait(runner, token string) (uint64, error) {
 }
 
 func (r coldReaders) awaitComplete() {
-	waittest.Until(r.t, "the image is complete", func() bool {
-		images := devtest.Succeed(r.t, r.site.api.Images.ListImages, &skerryv1.ListImagesRequest{Runner: r.names[0], Everybody: true}).Images
-		return len(images) > 0 && len(images[0].IncompleteOn) == 0
-	})
+	for deadline := time.Now().Add(10 * time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+		if outcomes, _ := filepath.Glob(filepath.Join(r.daemons[0].Dir, "images", "*", "*.index", "outcome.json")); len(outcomes) > 0 {
+			return
+		}
+	}
+	r.t.Fatal("the image was not unpacked")
 }

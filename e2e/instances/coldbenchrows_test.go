@@ -104,7 +104,7 @@ func (c coldTable) complete(job coldJob) {
 		cold := r.together(job, token)[0]
 		r.awaitComplete()
 		cold.seconds = time.Since(cold.began).Seconds()
-		c.report("until the image is complete, once", cold, "", 0, 0)
+		c.report("until the image is copied and unpacked, once", cold, "", 0, 0)
 		warm, err := r.run(r.names[0], job, token)
 		r.check(err)
 		c.report("import torch in a new instance after that, once", warm, "", 0, 0)

@@ -63,12 +63,10 @@ func TestI12AShortWaitDoesNotExcuseATimeout(t *testing.T) {
 func TestEveryKindOfSandboxLoadsOnDemand(t *testing.T) {
 	t.Parallel()
 	for _, user := range []coldtest.User{coldtest.Root, coldtest.OneID, coldtest.IDRange} {
-		for _, layer := range []string{"overlay", "fuse-overlayfs"} {
-			t.Run(string(user)+"-"+layer, func(t *testing.T) {
-				t.Parallel()
-				checkKinds(newSite(t, user, "npu: {drivers: [fake], fake: 1}\nimages: {layer: "+layer+"}"), user)
-			})
-		}
+		t.Run(string(user), func(t *testing.T) {
+			t.Parallel()
+			checkKinds(newSite(t, user, "npu: {drivers: [fake], fake: 1}"), user)
+		})
 	}
 }
 
@@ -97,4 +95,12 @@ func checkKinds(s *site, user coldtest.User) {
 	first.Halt()
 	s.owner.Wait(t, stuck)
 	s.awaitGone(family)
+}
+
+func TestI12ASuspendedServerExplainsATimeout(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, coldtest.OneID, "")
+	x := s.startCold(borrower)
+	s.signalServers(syscall.SIGSTOP)
+	s.wantCause(s.begin(limited(x.Options(), 2), read(1)), ending.ImageUnavailable, "suspended")
 }

@@ -152,11 +152,12 @@ func TestImagesAreCopiedWhereTheyCannotLoadOnDemand(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, coldtest.OneID, "")
 	s.Join("off", coldtest.Root, coldtest.Config("images: {on_demand: false}"))
+	s.Join("stacked", coldtest.OneID, coldtest.Config("images: {layer: fuse-overlayfs}"))
 	devtest.WantTexts(t, doctor(s.Nodes[borrower]), "load on demand")
 	closed := s.Nodes[borrower]
 	closed.Wrapper = slices.Insert(closed.Wrapper, len(devtest.WithFUSE()), "sh", "-ec", `chmod 600 /dev/fuse; exec "$@"`, "close-fuse")
 	s.RestartAfter(borrower, "")
-	for runner, why := range map[string]string{"off": "images.on_demand is false", borrower: "read and write /dev/fuse"} {
+	for runner, why := range map[string]string{"off": "images.on_demand is false", "stacked": "not the kernel's overlay", borrower: "read and write /dev/fuse"} {
 		wantWhole(s.startOn(runner))
 		if coldtest.Incomplete(s.owner, s.image, runner) || len(s.servers()) > 0 {
 			t.Errorf("%s loads the image on demand", runner)

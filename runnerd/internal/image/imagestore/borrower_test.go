@@ -70,7 +70,7 @@ func TestI5IncompleteImagesFollowTheModel(t *testing.T) {
 func TestRememberedReadsAreOneAgentsAndSaveRequests(t *testing.T) {
 	t.Parallel()
 	l := newLending(t, "x")
-	id, files := l.lentImage([]string{"ann"}, slices.Repeat([]int{100_000}, 6)...)
+	id, files := l.lentImage([]string{"ann"}, slices.Repeat([]int{200_000}, 6)...)
 	must(t, l.borrow("ann", id, l.offers("ann", id)))
 	for _, name := range []string{"4", "0", "2", "4"} {
 		l.wantRead(l.requests("ann", id)[name], files[name])
@@ -82,7 +82,7 @@ func TestRememberedReadsAreOneAgentsAndSaveRequests(t *testing.T) {
 	}
 
 	next := newLending(t, "x")
-	next.lentImage([]string{"ann"}, slices.Repeat([]int{100_000}, 6)...)
+	next.lentImage([]string{"ann"}, slices.Repeat([]int{200_000}, 6)...)
 	must(t, next.borrow("ann", id, next.offers("ann", id)))
 	next.lenders["x"].requests.Store(0)
 	next.Borrower.find(id).Prefetch(append(lists[0].GetParts(), 0, 1<<24|7, math.MaxUint64))

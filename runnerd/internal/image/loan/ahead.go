@@ -1,6 +1,7 @@
 package loan
 
 import (
+	"context"
 	"slices"
 
 	"skerry.internal/cas"
@@ -8,16 +9,12 @@ import (
 )
 
 const (
-	// A read of a small file brings those within neighborhood places in the archive, up to these sizes for one and for all.
-	neighborhood, maxNeighbor, neighborBytes = 64, 48 << 10, 256 << 10
-	// scanBytes replaces both sizes while guesses pay.
-	scanBytes = 2 << 20
-	// For each chunksPerGuess chunks of a file that were read in a row, one is fetched ahead, up to maxAhead.
-	chunksPerGuess, maxAhead = 4, 12
-	// prefetchBatch is small, because a read may have to wait for all of it.
-	prefetchBatch = 2 << 20
-	// A prefetch takes at most minPrefetch, or the image's size divided by prefetchShare. An earlier task may have read everything.
-	minPrefetch, prefetchShare = 256 << 20, 4
+	// A read of a small file brings those of its directory within neighborhood places in the archive, up to these sizes for one and for all.
+	neighborhood, maxNeighbor, neighborBytes = 96, 64 << 10, 512 << 10
+	// A chunk brings the next, and another for each chunksPerGuess that were read in a row before it, up to maxAhead.
+	chunksPerGuess, maxAhead = 2, 8
+	// A scan keeps up to scanBytes and scanFiles ahead of the task.
+	scanBytes, scanFiles = 12 << 20, 1024
 )
 
 // layout is what guesses need of an index.
@@ -49,95 +46,81 @@ func (l *layout) dirOf(file uint32) ondemand.ID {
 	return l.dirs[file]
 }
 
-// neighbors returns missing small files of a file's directory. During a scan, it adds those of the next ones.
-func (m *Image) neighbors(file uint32) (refs []cas.Ref) {
-	l, scan := m.layout.Load(), m.guesses.pay()
-	largest, left := int64(maxNeighbor), int64(neighborBytes)
-	if scan {
-		largest, left = cas.ChunkedFrom-1, scanBytes
+// guess fetches what a task will probably read after chunk i of a file, while the task uses that. It does not wait.
+func (m *Image) guess(file uint32, chunks []chunk, i, run int, missed bool) {
+	switch scanning, due := m.guesses.noteRead(chunks[i]); {
+	case scanning && (due || missed):
+		m.guessNext(func() []cas.Ref { return append(m.neighbors(file), m.following(file, chunks[i+1:])...) })
+	case scanning:
+	case len(chunks) > 1:
+		m.guessNext(func() []cas.Ref {
+			return refsOf(chunks[i+1 : min(i+1+min(1+run/chunksPerGuess, maxAhead), len(chunks))])
+		})
+	case missed:
+		m.guessNext(func() []cas.Ref { return m.neighbors(file) })
 	}
+}
+
+// guessNext replaces a guess that has not begun, because the task has moved on.
+func (m *Image) guessNext(list func() []cas.Ref) {
+	m.nextGuess.Store(&list)
+	select {
+	case m.guessed <- struct{}{}:
+	default:
+	}
+}
+
+func (m *Image) runGuesses(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.guessed:
+		}
+		if list := m.nextGuess.Swap(nil); list != nil {
+			refs := m.fetcher.lacking((*list)())
+			m.guesses.add(refs)
+			m.fetchInOrder(refs)
+		}
+	}
+}
+
+func refsOf(chunks []chunk) (refs []cas.Ref) {
+	for _, c := range chunks {
+		refs = append(refs, c.ref())
+	}
+	return refs
+}
+
+// neighbors returns small files of a file's directory.
+func (m *Image) neighbors(file uint32) (refs []cas.Ref) {
+	l, left := m.layout.Load(), int64(neighborBytes)
 	for distance := uint32(1); distance <= neighborhood; distance++ {
 		for _, number := range [...]uint32{file + distance, file - distance} {
-			c, dir := l.files.At(number), l.dirOf(number)
-			if dir != 0 && (scan || dir == l.dirOf(file)) && c.Size <= min(largest, left) && !m.fetcher.cfg.has(refOf(c)) {
+			if c, dir := l.files.At(number), l.dirOf(number); dir != 0 && dir == l.dirOf(file) && c.Size <= min(maxNeighbor, left) {
 				refs = append(refs, refOf(c))
 				left -= c.Size
 			}
 		}
 	}
-	m.guesses.add(refs)
 	return refs
 }
 
-// readAhead requests the next chunks of a file when half of them are missing. It does not wait.
-func (m *Image) readAhead(next []chunk, run int) {
-	count := run / chunksPerGuess
-	if run > 0 && m.guesses.pay() {
-		count = 2 * run
-	}
-	var refs []cas.Ref
-	for _, c := range next[:min(count, maxAhead, len(next))] {
-		refs = append(refs, c.ref())
-	}
-	half := (len(refs) + 1) / 2
-	refs = m.fetcher.lacking(refs)
-	if len(refs) == 0 || len(refs) < half {
-		return
-	}
-	select {
-	case m.fetcher.ahead <- struct{}{}:
-		m.guesses.add(refs)
-		m.fetcher.start(refs, m.fetcher.ahead)
-	default:
-	}
-}
-
-// Prefetch requests the parts of a History in their order. It ignores those that the image lacks, and failures.
-func (m *Image) Prefetch(parts []uint64) {
-	files := m.layout.Load().files
-	var total int64
-	for number := range files.Count() {
-		total += files.At(number + 1).Size
-	}
-	parts = parts[:min(len(parts), maxRemembered)]
-	var batch []cas.Ref
-	var size int64
-	refs := m.resolve(files, parts, max(minPrefetch, total/prefetchShare))
-	m.expected.Store(new(byDigest(refs)))
-	for _, ref := range refs {
-		batch = append(batch, ref)
-		size += ref.Size
-		if size >= prefetchBatch {
-			m.fetchAhead(batch)
-			batch, size = nil, 0
+// following returns the rest of a file, and then the next files of the archive.
+func (m *Image) following(file uint32, rest []chunk) (refs []cas.Ref) {
+	l, left := m.layout.Load(), int64(scanBytes)
+	getList := func(ref cas.Ref) (object, error) { return m.fetcher.get(m.fetcher.life, ref, func(bool) {}) }
+	for last := file + scanFiles; left > 0 && file < last; {
+		if len(rest) > 0 {
+			refs = append(refs, rest[0].ref())
+			left -= rest[0].size
+			rest = rest[1:]
+			continue
 		}
-	}
-	m.fetchAhead(batch)
-}
-
-// resolve fetches the chunk lists of some parts together, and returns their chunks up to a total size.
-func (m *Image) resolve(files ondemand.Files, parts []uint64, left int64) (refs []cas.Ref) {
-	var lists []cas.Ref
-	for _, p := range parts {
-		if ref := refOf(files.At(part(p).file())); ref.Kind == cas.KindChunkList {
-			lists = append(lists, ref)
-		}
-	}
-	for _, f := range m.fetchAhead(lists) {
-		<-f.done
-	}
-	getList := func(ref cas.Ref) (object, error) { return m.fetcher.cfg.object(m.fetcher.life, ref) }
-	for _, p := range parts {
-		chunks, _ := chunksOf(files.At(part(p).file()), getList)
-		if i := part(p).chunk(); i < len(chunks) && chunks[i].size > 0 && left > 0 {
-			left -= chunks[i].size
-			refs = append(refs, chunks[i].ref())
+		file++
+		if l.dirOf(file) != 0 {
+			rest, _ = chunksOf(l.files.At(file), getList) // its read reports a failure
 		}
 	}
 	return refs
-}
-
-func (m *Image) fetchAhead(refs []cas.Ref) []*flight {
-	m.fetcher.ahead <- struct{}{}
-	return m.fetcher.start(m.fetcher.lacking(refs), m.fetcher.ahead)
 }

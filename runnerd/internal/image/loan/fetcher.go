@@ -10,7 +10,7 @@ import (
 )
 
 // The requests in flight for one image. With those of a background copy, they stay within a lender's limit for a grant.
-const wantedRequests, aheadRequests = 8, 3
+const wantedRequests, aheadRequests = 7, 4
 
 // flight is one object on its way. Its fields are set when done is closed.
 type flight struct {
@@ -33,15 +33,17 @@ type fetcher struct {
 	flying map[key]*flight
 }
 
-// get makes one attempt. along names other objects for the same request.
-func (f *fetcher) get(ctx context.Context, ref cas.Ref, along func() []cas.Ref) (object, error) {
+// get makes one attempt. Before it waits, it tells begun whether it needed a request of its own.
+func (f *fetcher) get(ctx context.Context, ref cas.Ref, begun func(missed bool)) (object, error) {
 	if o, err := f.cfg.object(ctx, ref); err == nil {
+		begun(false)
 		return o, nil
 	}
 	f.mu.Lock()
 	own := f.flying[keyOf(ref)]
 	f.mu.Unlock()
-	if own == nil {
+	missed := own == nil
+	if missed {
 		select {
 		case f.wanted <- struct{}{}:
 		case <-ctx.Done():
@@ -51,8 +53,9 @@ func (f *fetcher) get(ctx context.Context, ref cas.Ref, along func() []cas.Ref) 
 			<-f.wanted
 			return o, nil
 		}
-		own = f.start(append([]cas.Ref{ref}, f.lacking(along())...), f.wanted)[0]
+		own = f.start([]cas.Ref{ref}, f.wanted)[0]
 	}
+	begun(missed)
 	select {
 	case <-own.done:
 		return own.object, own.err

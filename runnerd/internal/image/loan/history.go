@@ -31,8 +31,8 @@ type History struct {
 	lists   []*skerryv1.ImageReads
 }
 
-// note returns how many of the preceding chunks were read, up to a limit. It returns 0 for a part that was read before.
-func (h *History) note(agent string, p part, limit int) (run int) {
+// note returns how many of the preceding chunks were read, up to a limit. first is false for a part that was read before.
+func (h *History) note(agent string, p part, limit int) (run int, first bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.readers == nil {
@@ -45,14 +45,14 @@ func (h *History) note(agent string, p part, limit int) (run int) {
 	}
 	h.readers[p] = readers
 	if again {
-		return 0
+		return 0, false
 	}
 	for ; run < min(limit, p.chunk()); run++ {
 		if _, read := h.readers[p-part(run)-1]; !read {
 			break
 		}
 	}
-	return run
+	return run, true
 }
 
 // listOf needs mu. It returns -1 if there are too many.

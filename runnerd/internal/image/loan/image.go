@@ -33,17 +33,20 @@ type Image struct {
 	stop    context.CancelFunc
 	layout  atomic.Pointer[layout]
 	// expected has the chunks of the last Prefetch.
-	expected atomic.Pointer[map[cas.Digest]cas.Ref]
-	guesses  guesses
+	expected  atomic.Pointer[map[cas.Digest]cas.Ref]
+	guesses   guesses
+	nextGuess atomic.Pointer[func() []cas.Ref]
+	guessed   chan struct{}
 }
 
 // NewImage returns one without lenders. The caller closes it.
 func NewImage(ctx context.Context, cfg *Config) *Image {
-	m := &Image{Lenders: Lenders{dial: cfg.Dial}, Patience: Patience{limit: cfg.RetryFor}}
+	m := &Image{Lenders: Lenders{dial: cfg.Dial}, Patience: Patience{limit: cfg.RetryFor}, guessed: make(chan struct{}, 1)}
 	ctx, m.stop = context.WithCancel(ctx)
 	m.fetcher = fetcher{cfg: cfg, lenders: &m.Lenders, life: ctx, flying: map[key]*flight{},
 		wanted: make(chan struct{}, wantedRequests), ahead: make(chan struct{}, aheadRequests)}
 	m.SetIndex(nil)
+	m.fetcher.tasks.Go(func() { m.runGuesses(ctx) })
 	return m
 }
 
@@ -58,19 +61,15 @@ func (m *Image) Close() {
 
 // Read serves a request. It fails only when its patience has ended.
 func (m *Image) Read(ctx context.Context, r ondemand.Request) (pieces [][]byte, _ error) {
-	getList := func(ref cas.Ref) (object, error) { return m.fetcher.get(ctx, ref, alone) }
+	getList := func(ref cas.Ref) (object, error) { return m.fetcher.get(ctx, ref, func(bool) {}) }
 	getChunk := func(chunks []chunk, i int) (object, error) {
-		run := m.History.note(r.Agent, partOf(r.File, i), chunksPerGuess*maxAhead)
-		m.guesses.noteRead(chunks[i])
-		along := alone
-		switch _, expected := (*m.expected.Load())[chunks[i].digest]; {
-		case expected: // the task follows an earlier one, which is better than a guess
-		case r.Size < cas.ChunkedFrom:
-			along = func() []cas.Ref { return m.neighbors(r.File) }
-		default:
-			m.readAhead(chunks[i+1:], run)
-		}
-		return m.fetcher.get(ctx, chunks[i].ref(), along)
+		run, first := m.History.note(r.Agent, partOf(r.File, i), chunksPerGuess*maxAhead)
+		return m.fetcher.get(ctx, chunks[i].ref(), func(missed bool) {
+			// An earlier task's reads are better than a guess.
+			if _, expected := (*m.expected.Load())[chunks[i].digest]; first && !expected {
+				m.guess(r.File, chunks, i, run, missed)
+			}
+		})
 	}
 	m.Pacer.NoteRead()
 	defer m.Pacer.NoteRead()
@@ -80,5 +79,3 @@ func (m *Image) Read(ctx context.Context, r ondemand.Request) (pieces [][]byte, 
 	})
 	return pieces, err
 }
-
-func alone() []cas.Ref { return nil }

@@ -2,6 +2,7 @@ package loan
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,7 +13,7 @@ import (
 const (
 	// quietAfter is the pause in the reads after which background work runs.
 	quietAfter = time.Second
-	// maxYield is how long one image's background work waits in all, so that steady reads cannot keep it incomplete.
+	// maxYield is how long one image's background work stops in all. It then only slows down, so that steady reads cannot keep it incomplete.
 	maxYield = time.Minute
 	// yieldStep is how often waiting work checks.
 	yieldStep = 50 * time.Millisecond
@@ -32,7 +33,9 @@ type Pacer struct {
 func (p *Pacer) NoteRead() { p.lastRead.Store(time.Now().UnixNano()) }
 
 // Quiet reports whether background work would disturb no task.
-func (p *Pacer) Quiet() bool { return time.Since(time.Unix(0, p.lastRead.Load())) >= quietAfter }
+func (p *Pacer) Quiet() bool { return p.idleFor() >= quietAfter }
+
+func (p *Pacer) idleFor() time.Duration { return time.Since(time.Unix(0, p.lastRead.Load())) }
 
 // Yield returns when background work may do its next step, or when that has become urgent.
 func (p *Pacer) Yield(ctx context.Context, urgent func() bool) error {
@@ -43,6 +46,12 @@ func (p *Pacer) Yield(ctx context.Context, urgent func() bool) error {
 			p.yielded.Add(int64(yieldStep))
 			p.turn.Unlock()
 		}
+	}
+	// Unpacking can occupy all threads of a small host, and each read would then wait for a time slice.
+	if p.idleFor() < yieldStep && !urgent() {
+		p.turn.Lock()
+		defer p.turn.Unlock()
+		pause.For(ctx, 2*yieldStep/time.Duration(runtime.GOMAXPROCS(0)))
 	}
 	return ctx.Err()
 }

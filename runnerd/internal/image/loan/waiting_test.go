@@ -2,6 +2,7 @@ package loan
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -49,7 +50,7 @@ func TestHowLongAReadWaits(t *testing.T) {
 func TestBackgroundWorkGivesWayForALimitedTime(t *testing.T) {
 	for name, c := range map[string]struct{ reads, urgentAfter, want time.Duration }{
 		"a start":      {4 * time.Second, time.Hour, 4*time.Second + quietAfter},
-		"steady reads": {time.Hour, time.Hour, maxYield},
+		"steady reads": {time.Hour, time.Hour, maxYield + 2*yieldStep/time.Duration(runtime.GOMAXPROCS(0))},
 		"a snapshot":   {time.Hour, 7 * time.Second, 7 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -72,7 +73,7 @@ func TestBackgroundWorkGivesWayForALimitedTime(t *testing.T) {
 func TestGuessesFollowWhatTheTaskDoesNow(t *testing.T) {
 	var g guesses
 	for phase, readsOneIn := range []int{2, 1, 3, 1} {
-		for i := range 100 {
+		for i := range 400 {
 			c := chunk{digest: cas.DigestOf(fmt.Append(nil, phase, i)), size: 1 << 20}
 			g.add([]cas.Ref{c.ref()})
 			if i%readsOneIn == 0 {
@@ -80,8 +81,8 @@ func TestGuessesFollowWhatTheTaskDoesNow(t *testing.T) {
 				g.noteRead(c)
 			}
 		}
-		if g.pay() != (readsOneIn == 1) {
-			t.Errorf("with one guess in %d read, they pay: %t", readsOneIn, g.pay())
+		if g.scanning != (readsOneIn == 1) {
+			t.Errorf("with one guess in %d read, it scans: %t", readsOneIn, g.scanning)
 		}
 	}
 }
