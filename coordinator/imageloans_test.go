@@ -40,7 +40,7 @@ func withLoans(at *site) *loanSite {
 }
 
 // settle lets the leader react, on virtual time.
-func (s *loanSite) settle() { time.Sleep(5 * time.Second) }
+func (s *loanSite) settle() { time.Sleep(5 * time.Second) } // virtual
 
 func (s *loanSite) holder(name, image string) *host {
 	h := s.add(newHost(name, 100))
@@ -269,6 +269,20 @@ func TestLoansHoldUpADrainAndARemoval(t *testing.T) {
 		}
 		release()
 		s.awaitDrain("last", skerryv1.RunnerDrained, "no executions remain")
+	})
+}
+
+func TestLoansDoNotBeginAtADrainedRunner(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := withLoans(startSite(t, 1))
+		s.holder("drained", sharedImage)
+		call(t, s.runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "drained"})
+		s.awaitDrain("drained", skerryv1.RunnerDrained, "no executions remain")
+		b := s.add(newHost("b", 100))
+		s.ann.start(startOfImage(b, sharedImage))
+		if l := b.images.Loan(sharedImage); l.Active {
+			t.Errorf("it has started from a loan: %+v", l)
+		}
 	})
 }
 

@@ -123,7 +123,7 @@ func (r coldReaders) lastWait(runner, token string) (uint64, error) {
 }
 
 func (r coldReaders) awaitComplete() {
-	for deadline := time.Now().Add(10 * time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+	for deadline := time.Now().Add(10 * time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) { // rarely, so that it does not slow the copy
 		if outcomes, _ := filepath.Glob(filepath.Join(r.daemons[0].Dir, "images", "*", "*.index", "outcome.json")); len(outcomes) > 0 {
 			return
 		}

@@ -68,7 +68,7 @@ func medianResult(all []coldResult) coldResult {
 func (c coldTable) once(name string, job coldJob, token string, linger time.Duration) (result coldResult) {
 	c.withReaders(job.name+"-"+name, 1, job.images, func(r coldReaders) {
 		result = r.together(job, token)[0]
-		time.Sleep(linger)
+		time.Sleep(linger) // the runner reports its reads once a second
 	})
 	return result
 }

@@ -102,7 +102,7 @@ func (s *coldSite) daemon(v benchVolume, wrapper []string, program, name, config
 		level = "debug"
 	}
 	file := v.write(name+".yaml", fmt.Sprintf("data_dir: %s\nlog: {level: %s}\n%s\n", v.path(name), level, config))
-	d := &devtest.Dev{T: v.t, Cmd: rootCommand(v.dir, slices.Concat(wrapper, []string{filepath.Join(s.programs, program), "--config", file}))}
+	d := &devtest.Dev{T: v.t, Dir: v.path(name), Cmd: rootCommand(v.dir, slices.Concat(wrapper, []string{filepath.Join(s.programs, program), "--config", file}))}
 	d.Cmd.Stderr = &d.Log
 	v.check(d.Cmd.Start())
 	v.t.Cleanup(func() {

@@ -41,7 +41,9 @@ func (s *Loans) borrow(ctx context.Context, to routing.Target, name string, img 
 	agent, owners := to.Workspace.GetAgent(), []string{img.agent}
 	n, done := s.begin(to.Link, img, agent)
 	defer done()
-	chosen := s.choose(n, s.candidates(n, s.index.lenders(owners, name, img.id)))
+	all := s.candidates(n, s.index.lenders(owners, name, img.id))
+	staying := slices.DeleteFunc(all, func(c candidate) bool { return c.leaving }) // a drained runner can be stopped at any time
+	chosen := s.choose(n, staying)
 	s.noteAsked(n, chosen...)
 	lent, err := n.lendAll(ctx, chosen, owners, startPatience)
 	if len(lent) == 0 {

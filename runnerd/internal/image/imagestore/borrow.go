@@ -68,6 +68,7 @@ func (j *job) borrow(ctx context.Context, l *borrowed, req *skerryv1.BorrowImage
 		return err
 	}
 	j.store.Borrower.mounts.forgetOutcome(img.id)
+	j.store.log.InfoContext(ctx, "image loads on demand", "image", img.id, "lenders", img.Loan.Lenders)
 	l.setIndex(index)
 	l.background(func() { l.Prefetch(req.GetPrefetch()) })
 	_, err = j.store.Borrower.mounts.indexTree(ctx, img.id, func() ([]byte, error) { return index, nil })

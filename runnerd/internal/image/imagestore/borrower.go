@@ -125,7 +125,8 @@ func (b *Borrower) read(ctx context.Context, r ondemand.Request) (pieces [][]byt
 	}
 	if err != nil && ctx.Err() == nil {
 		b.store.metrics.failedReads.Inc()
-		b.store.log.ErrorContext(ctx, "a sandbox cannot read a file of its image", "image", r.Image, "agent", r.Agent, "err", err)
+		b.store.log.ErrorContext(ctx, "no source has served a file that a sandbox reads; start a runner with the whole image",
+			"image", r.Image, "agent", r.Agent, "last_error", err)
 	}
 	return pieces, err
 }

@@ -104,7 +104,7 @@ func (l *borrowed) complete(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil || problem.Of(explain("", err)).GetReason() == problem.LimitExceeded {
 		return err
 	}
-	l.store.log.WarnContext(ctx, "an image cannot be completed", "image", l.id, "err", err)
+	l.store.log.WarnContext(ctx, "an image cannot be completed", "image", l.id, "lenders", l.Lenders.Names(), "err", err)
 	return problem.New(connect.CodeUnavailable, problem.UpstreamFailed, "repeat the call when a runner with the image is up",
 		"the image is incomplete on this runner, and no other runner or registry has sent the rest").Retry()
 }
@@ -131,6 +131,7 @@ func (l *borrowed) unpack(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
+	s.log.InfoContext(ctx, "image no longer loads on demand", "image", l.id)
 	return s.Borrower.mounts.conclude(l.id, outcome)
 }
 

@@ -42,11 +42,12 @@ type mounts struct {
 
 // borrowsFrom is ImageAccess.borrows_from_bytes. It does not probe.
 func (m *mounts) borrowsFrom() int64 {
-	cfg := &m.store.cfg
-	if probed := m.probed.Load(); cfg.StoreOnly || probed != nil && *probed != nil || layer.CheckOnDemand(cfg.FileServer) != nil {
+	cfg, probed := &m.store.cfg, m.probed.Load()
+	from := cfg.Settings().BorrowFrom
+	if from == 0 || cfg.StoreOnly || probed != nil && *probed != nil || layer.CheckOnDemand(cfg.FileServer) != nil {
 		return 0
 	}
-	return cfg.Settings().BorrowFrom
+	return from
 }
 
 // check says why this host cannot mount an image on demand. The first call tries it.

@@ -22,7 +22,7 @@ func launchInSession(t *testing.T) keyrings {
 		runtime.LockOSThread()
 		var k keyrings
 		k.before, k.unsupported = unix.KeyctlInt(unix.KEYCTL_JOIN_SESSION_KEYRING, 0, 0, 0, 0)
-		if l, err := launch(dir, &wire.Spec{Argv: []string{"/bin/true"}}); err != nil {
+		if l, err := launch(dir, &wire.Spec{Argv: []string{"/bin/true"}}, nil); err != nil {
 			t.Error(err)
 		} else {
 			_, _ = unix.Wait4(l.pid, nil, 0, nil)
