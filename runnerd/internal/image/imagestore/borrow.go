@@ -39,6 +39,9 @@ func (b *Borrower) Borrow(ctx context.Context, req *skerryv1.BorrowImageRequest)
 		s.log.InfoContext(ctx, "an image is copied whole, not loaded on demand", "image", req.GetId(), "why", err)
 		return "the runner's log has the reason", nil
 	}
+	if err != nil {
+		s.log.WarnContext(ctx, "an image's metadata was not copied", "image", req.GetId(), "err", err)
+	}
 	l.Pacer.NoteRead() // a start follows
 	return "", explain(fieldImage, err)
 }
@@ -46,7 +49,7 @@ func (b *Borrower) Borrow(ctx context.Context, req *skerryv1.BorrowImageRequest)
 func (j *job) borrow(ctx context.Context, l *borrowed, req *skerryv1.BorrowImageRequest, mountProblem func() error) error {
 	var img *image
 	var index []byte
-	err := l.Lenders.Any(ctx, func(from *loan.Lender) (err error) {
+	err := l.Lenders.AnySlow(ctx, func(from *loan.Lender) (err error) {
 		img, index, err = j.readLent(ctx, from, req)
 		return err
 	})

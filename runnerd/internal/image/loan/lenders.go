@@ -18,7 +18,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// firstStall is the silence after which a read tries the next lender. It doubles, up to 40 s, while a lender stays slow.
+// firstStall is the silence after which a read tries the next lender. It doubles, up to 40 s, each time that a lender reaches it.
 const firstStall, stallDoublings = 5 * time.Second, 3
 
 // ErrNoLender means that the coordinator has named none.
@@ -111,6 +111,19 @@ func (s *Lenders) Any(ctx context.Context, try func(*Lender) error) error {
 	return err
 }
 
+// AnySlow repeats Any while the lenders are only slow, until it has waited for the longest stall. The
+// alternative is a full copy, which would add to their load.
+func (s *Lenders) AnySlow(ctx context.Context, try func(*Lender) error) error {
+	err := s.Any(ctx, try)
+	for range stallDoublings {
+		if slow, ok := errors.AsType[*peer.Error](err); !ok || !slow.Retryable() {
+			break
+		}
+		err = s.Any(ctx, try)
+	}
+	return err
+}
+
 // isLocal reports whether this runner has caused a failure, so that no other lender or later attempt helps.
 func isLocal(err error) bool {
 	return errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT) || errors.Is(err, layer.ErrNeedsUnpacking) ||
@@ -130,17 +143,16 @@ func (l *Lender) read(ctx context.Context, lacking map[cas.Digest]cas.Ref, accep
 	if len(lacking) == 0 {
 		return nil
 	}
-	stall := firstStall << min(l.stalls.Load(), stallDoublings)
+	stalls := l.stalls.Load()
+	stall := firstStall << stalls
 	err := l.Read(ctx, slices.Collect(maps.Values(lacking)), stall, func(o peer.Object) {
 		if _, ok := lacking[o.Ref.Digest]; ok { // a second route sends it again
 			delete(lacking, o.Ref.Digest)
 			accept(o)
 		}
 	})
-	if err == nil {
-		l.stalls.Store(0)
-	} else if peer.ReasonOf(err) == peer.Stalled {
-		l.stalls.Add(1)
+	if peer.ReasonOf(err) == peer.Stalled {
+		l.stalls.CompareAndSwap(stalls, min(stalls+1, stallDoublings))
 	}
 	return err
 }

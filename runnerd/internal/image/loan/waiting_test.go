@@ -1,6 +1,7 @@
 package loan
 
 import (
+	"context"
 	"fmt"
 	"runtime"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/peer"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func TestHowLongAReadWaits(t *testing.T) {
@@ -83,6 +85,35 @@ func TestGuessesFollowWhatTheTaskDoesNow(t *testing.T) {
 		}
 		if g.scanning != (readsOneIn == 1) {
 			t.Errorf("with one guess in %d read, it scans: %t", readsOneIn, g.scanning)
+		}
+	}
+}
+
+// slowRemote responds to a small request immediately, and to any other after a silence.
+type slowRemote struct {
+	Remote
+
+	silence time.Duration
+}
+
+func (r slowRemote) Read(_ context.Context, refs []cas.Ref, stall time.Duration, _ func(peer.Object)) error {
+	if refs[0].Size > 1 && r.silence > stall {
+		return &peer.Error{Reason: peer.Stalled}
+	}
+	return nil
+}
+
+func TestMetadataWaitsForAnOverloadedLender(t *testing.T) {
+	for silence, arrives := range map[time.Duration]bool{30 * time.Second: true, time.Hour: false} {
+		lenders := Lenders{dial: func(func() *skerryv1.PullSource) Remote { return slowRemote{silence: silence} }}
+		lenders.Set([]*skerryv1.ImageLender{{}})
+		err := lenders.AnySlow(t.Context(), func(l *Lender) error {
+			_, _ = l.Objects(t.Context(), []cas.Ref{{Size: 1}})
+			_, err := l.Objects(t.Context(), []cas.Ref{{Size: 2}})
+			return err
+		})
+		if (err == nil) != arrives {
+			t.Errorf("after a silence of %v: %v", silence, err)
 		}
 	}
 }
