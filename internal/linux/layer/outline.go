@@ -47,8 +47,8 @@ func ReadOutline(layer int, budget *atomic.Int64, write func(Stream) error) (*Ou
 	out, in := io.Pipe()
 	written := make(chan error, 1)
 	go func() {
-		defer in.Close()
 		written <- sendStream(in, write)
+		_ = in.Close()
 	}()
 	o := &Outline{selector: newSelector(), root: impliedDir(), opaque: map[*ondemand.Node]bool{}, layer: uint32(layer), budget: budget}
 	err := o.read(&frames{in: bufio.NewReaderSize(out, bufferSize)})
@@ -149,7 +149,8 @@ func (o *Outline) replace(dir *ondemand.Node, base string, h *tar.Header, file u
 // parent returns the directory of an absolute name, and creates those that the archive does not list.
 func (o *Outline) parent(name string) (dir *ondemand.Node, base string, _ error) {
 	dir = o.root
-	for rest, more := name[1:], true; ; dir = dir.Children[base] {
+	for rest := name[1:]; ; dir = dir.Children[base] {
+		var more bool
 		base, rest, more = strings.Cut(rest, "/")
 		switch {
 		case !dir.Is(unix.S_IFDIR):

@@ -3,6 +3,7 @@ package imagefiles
 import (
 	"archive/tar"
 	"bytes"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -64,7 +65,7 @@ func listArchive(t *testing.T, from io.Reader) listing {
 	l := listing{}
 	for in := tar.NewReader(from); ; {
 		h, err := in.Next()
-		if err == io.EOF {
+		if errors.Is(err, io.EOF) {
 			return l
 		}
 		must(t, err)

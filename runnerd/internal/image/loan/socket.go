@@ -67,7 +67,7 @@ func (s *Socket) accept(ctx context.Context, listener net.Listener) {
 }
 
 func (s *Socket) serve(ctx context.Context, conn net.Conn) {
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	for in := bufio.NewReaderSize(conn, 512); ; {
 		request, err := ondemand.ReadRequest(in)
