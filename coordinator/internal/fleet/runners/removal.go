@@ -42,7 +42,7 @@ func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv
 	}
 	dependents := s.Dependents(name)
 	if dependents != "" && !req.Msg.GetForce() {
-		return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, "drain it while it is up (skerry runner drain), or use --force and let those reads fail",
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, "drain it while it is up, or force the removal and let those reads fail",
 			"runner %q has the only complete copy of an image that is read on demand by %s", name, dependents)
 	}
 	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RemoveRunner{RemoveRunner: &raftlogv1.RemoveRunner{Name: name, Force: req.Msg.GetForce()}}})

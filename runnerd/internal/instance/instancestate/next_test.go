@@ -61,6 +61,7 @@ var transitions = []struct {
 	{Planned{Instance: &live.Instance{Sandbox: &live.InstanceSandbox{}}}, ". . . . . . . . ."},
 	{LayerCreated{}, ". . . . . . . . ."},
 	{Reopened{}, ". . . . . . . . ."},
+	{ImageWaited{Total: time.Second}, ". . . . . . . . ."},
 	{Launching{Execution: "ex"}, ". . . . . . . . ."},
 	{Spawning{}, "save . . . . . . . ."},
 	{Accepting{}, "running,offer . . . . . . . ."},
