@@ -29,6 +29,7 @@ type Client struct {
 	Files         skerryv1connect.FileServiceClient
 	Forks         skerryv1connect.ForkServiceClient
 	Images        skerryv1connect.ImageServiceClient
+	Contents      skerryv1connect.ContentServiceClient
 	Inbox         skerryv1connect.InboxServiceClient
 	InstanceFiles skerryv1connect.InstanceFileServiceClient
 	Instances     skerryv1connect.InstanceServiceClient
@@ -78,6 +79,7 @@ func New(cfg Config) (*Client, error) {
 		Executions:    skerryv1connect.NewExecutionServiceClient(doer, endpoints[0], retry),
 		Files:         skerryv1connect.NewFileServiceClient(doer, endpoints[0], retry),
 		Forks:         skerryv1connect.NewForkServiceClient(doer, endpoints[0], retry),
+		Contents:      skerryv1connect.NewContentServiceClient(doer, endpoints[0], retry, connect.WithAcceptCompression("gzip", nil, nil)),
 		Inbox:         skerryv1connect.NewInboxServiceClient(doer, endpoints[0], retry),
 		Images:        skerryv1connect.NewImageServiceClient(doer, endpoints[0], retry),
 		InstanceFiles: skerryv1connect.NewInstanceFileServiceClient(doer, endpoints[0], retry, connect.WithAcceptCompression("gzip", nil, nil)),

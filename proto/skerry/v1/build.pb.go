@@ -151,7 +151,9 @@ type BuildResult struct {
 	// At most 4 KiB.
 	Error string `protobuf:"bytes,2,opt,name=error,proto3" json:"error,omitempty"`
 	// With error: the builder's name for the step that failed. It may be empty.
-	Step          string `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"`
+	Step string `protobuf:"bytes,3,opt,name=step,proto3" json:"step,omitempty"`
+	// The architectures that were emulated for its steps. Cached steps do not count.
+	Emulated      []string `protobuf:"bytes,60,rep,name=emulated,proto3" json:"emulated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -205,6 +207,13 @@ func (x *BuildResult) GetStep() string {
 		return x.Step
 	}
 	return ""
+}
+
+func (x *BuildResult) GetEmulated() []string {
+	if x != nil {
+		return x.Emulated
+	}
+	return nil
 }
 
 // BuildLine is one line of a build's log.
@@ -847,11 +856,12 @@ const file_skerry_v1_build_proto_rawDesc = "" +
 	" \x01(\rR\blogLines\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"R\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"t\n" +
 	"\vBuildResult\x12\x19\n" +
 	"\bimage_id\x18\x01 \x01(\tR\aimageId\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12\x12\n" +
-	"\x04step\x18\x03 \x01(\tR\x04step\"c\n" +
+	"\x04step\x18\x03 \x01(\tR\x04step\x12 \n" +
+	"\bemulated\x18< \x03(\tB\x04\xea\x84\x1c\x00R\bemulated\"c\n" +
 	"\tBuildLine\x12.\n" +
 	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +

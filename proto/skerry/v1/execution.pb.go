@@ -2012,7 +2012,9 @@ type Execution struct {
 	// Set for a rank other than 0. Only an admin's list of all executions shows these.
 	RankOf *RankOf `protobuf:"bytes,42,opt,name=rank_of,json=rankOf,proto3" json:"rank_of,omitempty"`
 	// Set at the end: the ID of the image, if it came from the runner's store.
-	ImageId       string `protobuf:"bytes,43,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
+	ImageId string `protobuf:"bytes,43,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
+	// Its image's architecture, such as "amd64", if the runner emulates that. Empty if it runs natively.
+	Emulated      string `protobuf:"bytes,60,opt,name=emulated,proto3" json:"emulated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2274,6 +2276,13 @@ func (x *Execution) GetRankOf() *RankOf {
 func (x *Execution) GetImageId() string {
 	if x != nil {
 		return x.ImageId
+	}
+	return ""
+}
+
+func (x *Execution) GetEmulated() string {
+	if x != nil {
+		return x.Emulated
 	}
 	return ""
 }
@@ -3512,7 +3521,7 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x06cursor\x18\x01 \x01(\x04R\x06cursor\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"\xa9\t\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"\xc5\t\n" +
 	"\tExecution\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -3551,7 +3560,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x03pid\x18( \x01(\rR\x03pid\x12%\n" +
 	"\x05ranks\x18) \x03(\v2\x0f.skerry.v1.RankR\x05ranks\x12*\n" +
 	"\arank_of\x18* \x01(\v2\x11.skerry.v1.RankOfR\x06rankOf\x12\x19\n" +
-	"\bimage_id\x18+ \x01(\tR\aimageId\"\xe0\x03\n" +
+	"\bimage_id\x18+ \x01(\tR\aimageId\x12\x1a\n" +
+	"\bemulated\x18< \x01(\tR\bemulated\"\xe0\x03\n" +
 	"\x04Rank\x12\x12\n" +
 	"\x04rank\x18\x01 \x01(\rR\x04rank\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x14\n" +

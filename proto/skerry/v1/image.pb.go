@@ -408,7 +408,9 @@ type PullImageRequest struct {
 	// Instead of runner: pull on a storage runner, from which this pool's pilots copy the image.
 	Pool string `protobuf:"bytes,3,opt,name=pool,proto3" json:"pool,omitempty"`
 	// Do not resolve a tag that a runner has. It is copied from that runner if necessary.
-	IfMissing     bool `protobuf:"varint,4,opt,name=if_missing,json=ifMissing,proto3" json:"if_missing,omitempty"`
+	IfMissing bool `protobuf:"varint,4,opt,name=if_missing,json=ifMissing,proto3" json:"if_missing,omitempty"`
+	// The variant to pull, as in InstanceSpec. It does not replace the tag's other variants.
+	Platform      string `protobuf:"bytes,60,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -471,6 +473,13 @@ func (x *PullImageRequest) GetIfMissing() bool {
 	return false
 }
 
+func (x *PullImageRequest) GetPlatform() string {
+	if x != nil {
+		return x.Platform
+	}
+	return ""
+}
+
 type PullImageResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Image *Image                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
@@ -531,7 +540,9 @@ type UploadImageRequest struct {
 	// Empty: one is chosen.
 	Runner string `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
 	// Part of a tar archive, which may be compressed with gzip or zstd. At most 1 MiB.
-	Data          []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
+	Data []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
+	// The variant to take from the archive, as in InstanceSpec.
+	Platform      string `protobuf:"bytes,60,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -585,6 +596,13 @@ func (x *UploadImageRequest) GetData() []byte {
 		return x.Data
 	}
 	return nil
+}
+
+func (x *UploadImageRequest) GetPlatform() string {
+	if x != nil {
+		return x.Platform
+	}
+	return ""
 }
 
 type UploadImageResponse struct {
@@ -644,7 +662,9 @@ type ListImagesRequest struct {
 	// Only images with a name that starts with this text, as the name was written.
 	NamePrefix string `protobuf:"bytes,5,opt,name=name_prefix,json=namePrefix,proto3" json:"name_prefix,omitempty"`
 	// Only images whose ID starts with this text. Use "sha256:0" to "sha256:f" to read a truncated list in parts.
-	IdPrefix      string `protobuf:"bytes,6,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
+	IdPrefix string `protobuf:"bytes,6,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
+	// Only images for this platform, as in InstanceSpec.
+	Platform      string `protobuf:"bytes,60,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -717,6 +737,13 @@ func (x *ListImagesRequest) GetNamePrefix() string {
 func (x *ListImagesRequest) GetIdPrefix() string {
 	if x != nil {
 		return x.IdPrefix
+	}
+	return ""
+}
+
+func (x *ListImagesRequest) GetPlatform() string {
+	if x != nil {
+		return x.Platform
 	}
 	return ""
 }
@@ -915,7 +942,13 @@ type DeleteImageRequest struct {
 	// The image came from a registry, and all agents share it. For admins.
 	Shared bool `protobuf:"varint,3,opt,name=shared,proto3" json:"shared,omitempty"`
 	// Instead of image: all unused images without a name, such as those of forks and cached build steps.
-	Unnamed       bool `protobuf:"varint,4,opt,name=unnamed,proto3" json:"unnamed,omitempty"`
+	Unnamed bool `protobuf:"varint,4,opt,name=unnamed,proto3" json:"unnamed,omitempty"`
+	// Accept an image from a registry too. A runner evicts it unless it is in use, or another agent
+	// has used it there. A runner before API level 7 refuses such an image.
+	Release bool `protobuf:"varint,70,opt,name=release,proto3" json:"release,omitempty"`
+	// Collect the garbage of deleted images before the call returns, as unnamed always does. Otherwise
+	// that follows in the background. With this field, image may be empty.
+	Reclaim       bool `protobuf:"varint,71,opt,name=reclaim,proto3" json:"reclaim,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -978,10 +1011,28 @@ func (x *DeleteImageRequest) GetUnnamed() bool {
 	return false
 }
 
+func (x *DeleteImageRequest) GetRelease() bool {
+	if x != nil {
+		return x.Release
+	}
+	return false
+}
+
+func (x *DeleteImageRequest) GetReclaim() bool {
+	if x != nil {
+		return x.Reclaim
+	}
+	return false
+}
+
 type DeleteImageResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Disk space that the call freed, on all runners together. Unset before API level 7.
+	FreedBytes *uint64 `protobuf:"varint,70,opt,name=freed_bytes,json=freedBytes,proto3,oneof" json:"freed_bytes,omitempty"`
+	// Runners that freed_bytes leaves out, because they did not report a figure.
+	UnmeasuredRunners []string `protobuf:"bytes,71,rep,name=unmeasured_runners,json=unmeasuredRunners,proto3" json:"unmeasured_runners,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *DeleteImageResponse) Reset() {
@@ -1012,6 +1063,20 @@ func (x *DeleteImageResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DeleteImageResponse.ProtoReflect.Descriptor instead.
 func (*DeleteImageResponse) Descriptor() ([]byte, []int) {
 	return file_skerry_v1_image_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *DeleteImageResponse) GetFreedBytes() uint64 {
+	if x != nil && x.FreedBytes != nil {
+		return *x.FreedBytes
+	}
+	return 0
+}
+
+func (x *DeleteImageResponse) GetUnmeasuredRunners() []string {
+	if x != nil {
+		return x.UnmeasuredRunners
+	}
+	return nil
 }
 
 var File_skerry_v1_image_proto protoreflect.FileDescriptor
@@ -1064,22 +1129,24 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	"timeout_ms\x18\x03 \x01(\rB\x04\xea\x84\x1c\x00R\ttimeoutMs\x12,\n" +
 	"\x0fstart_period_ms\x18\x04 \x01(\rB\x04\xea\x84\x1c\x00R\rstartPeriodMs\x120\n" +
 	"\x11start_interval_ms\x18\x05 \x01(\rB\x04\xea\x84\x1c\x00R\x0fstartIntervalMs\x12\x1e\n" +
-	"\aretries\x18\x06 \x01(\rB\x04\xea\x84\x1c\x00R\aretries\"\x87\x01\n" +
+	"\aretries\x18\x06 \x01(\rB\x04\xea\x84\x1c\x00R\aretries\"\xab\x01\n" +
 	"\x10PullImageRequest\x12\x1c\n" +
 	"\treference\x18\x01 \x01(\tR\treference\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x18\n" +
 	"\x04pool\x18\x03 \x01(\tB\x04\xea\x84\x1c\x00R\x04pool\x12#\n" +
 	"\n" +
-	"if_missing\x18\x04 \x01(\bB\x04\xea\x84\x1c\x00R\tifMissing\"b\n" +
+	"if_missing\x18\x04 \x01(\bB\x04\xea\x84\x1c\x00R\tifMissing\x12\"\n" +
+	"\bplatform\x18< \x01(\tB\x06\xea\x84\x1c\x02\b\aR\bplatform\"b\n" +
 	"\x11PullImageResponse\x12&\n" +
 	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\x12%\n" +
-	"\x0ealready_stored\x18\x02 \x01(\bR\ralreadyStored\"T\n" +
+	"\x0ealready_stored\x18\x02 \x01(\bR\ralreadyStored\"x\n" +
 	"\x12UploadImageRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x12\n" +
-	"\x04data\x18\x03 \x01(\fR\x04data\"=\n" +
+	"\x04data\x18\x03 \x01(\fR\x04data\x12\"\n" +
+	"\bplatform\x18< \x01(\tB\x06\xea\x84\x1c\x02\b\aR\bplatform\"=\n" +
 	"\x13UploadImageResponse\x12&\n" +
-	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\"\xb9\x01\n" +
+	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\"\xdb\x01\n" +
 	"\x11ListImagesRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x1c\n" +
@@ -1087,7 +1154,8 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1f\n" +
 	"\vname_prefix\x18\x05 \x01(\tR\n" +
 	"namePrefix\x12!\n" +
-	"\tid_prefix\x18\x06 \x01(\tB\x04\xea\x84\x1c\x00R\bidPrefix\"\xb7\x01\n" +
+	"\tid_prefix\x18\x06 \x01(\tB\x04\xea\x84\x1c\x00R\bidPrefix\x12 \n" +
+	"\bplatform\x18< \x01(\tB\x04\xea\x84\x1c\x00R\bplatform\"\xb7\x01\n" +
 	"\x12ListImagesResponse\x12(\n" +
 	"\x06images\x18\x01 \x03(\v2\x10.skerry.v1.ImageR\x06images\x12/\n" +
 	"\x13unreachable_runners\x18\x02 \x03(\tR\x12unreachableRunners\x12\x1c\n" +
@@ -1099,13 +1167,19 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	"\x06config\x18\x03 \x01(\v2\x16.skerry.v1.ImageConfigR\x06config\x12\x14\n" +
 	"\x05cache\x18\x04 \x01(\bR\x05cache\":\n" +
 	"\x10TagImageResponse\x12&\n" +
-	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\"\x88\x01\n" +
+	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\"\xc8\x01\n" +
 	"\x12DeleteImageRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x1a\n" +
 	"\x05agent\x18\x02 \x01(\tB\x04\xea\x84\x1c\x00R\x05agent\x12\x1e\n" +
 	"\x06shared\x18\x03 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\x06shared\x12 \n" +
-	"\aunnamed\x18\x04 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\aunnamed\"\x15\n" +
-	"\x13DeleteImageResponse2\xe0\x03\n" +
+	"\aunnamed\x18\x04 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\aunnamed\x12\x1e\n" +
+	"\arelease\x18F \x01(\bB\x04\xea\x84\x1c\x00R\arelease\x12\x1e\n" +
+	"\areclaim\x18G \x01(\bB\x04\xea\x84\x1c\x00R\areclaim\"z\n" +
+	"\x13DeleteImageResponse\x12$\n" +
+	"\vfreed_bytes\x18F \x01(\x04H\x00R\n" +
+	"freedBytes\x88\x01\x01\x12-\n" +
+	"\x12unmeasured_runners\x18G \x03(\tR\x11unmeasuredRunnersB\x0e\n" +
+	"\f_freed_bytes2\xe0\x03\n" +
 	"\fImageService\x12[\n" +
 	"\tPullImage\x12\x1b.skerry.v1.PullImageRequest\x1a\x1c.skerry.v1.PullImageResponse\"\x13\xe2\x84\x1c\x0f\b\x01\x12\x05shell\x18\x02 \x038\x01\x12c\n" +
 	"\vUploadImage\x12\x1d.skerry.v1.UploadImageRequest\x1a\x1e.skerry.v1.UploadImageResponse\"\x13\xe2\x84\x1c\x0f\b\x01\x12\x05shell\x18\x03 \x038\x01(\x01\x12U\n" +
@@ -1179,6 +1253,7 @@ func file_skerry_v1_image_proto_init() {
 		return
 	}
 	file_skerry_v1_rule_proto_init()
+	file_skerry_v1_image_proto_msgTypes[12].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -114,7 +114,12 @@ type InstanceSpec struct {
 	// Keep set-id programs, file capabilities and sudo from giving any command more rights. It needs an image.
 	NoNewPrivileges bool `protobuf:"varint,51,opt,name=no_new_privileges,json=noNewPrivileges,proto3" json:"no_new_privileges,omitempty"`
 	// Limit of its processes and threads together, lowered to the runner's. It needs an image. 0: the runner's.
-	MaxProcesses  uint32 `protobuf:"varint,52,opt,name=max_processes,json=maxProcesses,proto3" json:"max_processes,omitempty"`
+	MaxProcesses uint32 `protobuf:"varint,52,opt,name=max_processes,json=maxProcesses,proto3" json:"max_processes,omitempty"`
+	// Ports of host.docker.internal that are open from each start on. Connections wait for a client that
+	// claims them; see HostPortService. It needs the permission "host-ports".
+	HostPorts []uint32 `protobuf:"varint,75,rep,packed,name=host_ports,json=hostPorts,proto3" json:"host_ports,omitempty"`
+	// The image's platform, such as "linux/amd64". Empty: one that a runner has natively, or else one that it emulates.
+	Platform      string `protobuf:"bytes,60,opt,name=platform,proto3" json:"platform,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -443,6 +448,20 @@ func (x *InstanceSpec) GetMaxProcesses() uint32 {
 	return 0
 }
 
+func (x *InstanceSpec) GetHostPorts() []uint32 {
+	if x != nil {
+		return x.HostPorts
+	}
+	return nil
+}
+
+func (x *InstanceSpec) GetPlatform() string {
+	if x != nil {
+		return x.Platform
+	}
+	return ""
+}
+
 // Ulimit is a resource limit, in the units of setrlimit(2).
 type Ulimit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -506,7 +525,7 @@ func (x *Ulimit) GetHard() int64 {
 	return 0
 }
 
-// InstanceMount has exactly one of named_volume, volume, host_path, tmpfs and null_device.
+// InstanceMount has exactly one of named_volume, volume, host_path, image, tmpfs and null_device.
 type InstanceMount struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Where the instance sees it.
@@ -516,7 +535,7 @@ type InstanceMount struct {
 	NamedVolume string `protobuf:"bytes,3,opt,name=named_volume,json=namedVolume,proto3" json:"named_volume,omitempty"`
 	// A volume of the runner.
 	Volume string `protobuf:"bytes,4,opt,name=volume,proto3" json:"volume,omitempty"`
-	// A directory or file that exists in either kind of volume, as a relative path.
+	// A directory or file that exists in either kind of volume or in the image, as a relative path.
 	Subpath string `protobuf:"bytes,5,opt,name=subpath,proto3" json:"subpath,omitempty"`
 	// Do not give an empty named volume the image's files.
 	NoCopy bool `protobuf:"varint,6,opt,name=no_copy,json=noCopy,proto3" json:"no_copy,omitempty"`
@@ -530,7 +549,9 @@ type InstanceMount struct {
 	NullDevice bool `protobuf:"varint,10,opt,name=null_device,json=nullDevice,proto3" json:"null_device,omitempty"`
 	// named_volume is a copy of a client's files, as skerry docker makes them. Each runner has its own
 	// volume of that name, which is not listed, and is deleted with the last instance that mounts it.
-	Copy          bool `protobuf:"varint,11,opt,name=copy,proto3" json:"copy,omitempty"`
+	Copy bool `protobuf:"varint,11,opt,name=copy,proto3" json:"copy,omitempty"`
+	// An image, as in InstanceSpec. It is always read-only, and all instances share its files.
+	Image         string `protobuf:"bytes,70,opt,name=image,proto3" json:"image,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -640,6 +661,13 @@ func (x *InstanceMount) GetCopy() bool {
 		return x.Copy
 	}
 	return false
+}
+
+func (x *InstanceMount) GetImage() string {
+	if x != nil {
+		return x.Image
+	}
+	return ""
 }
 
 // MainProcess is what an instance runs. Without any field, it is the image's ENTRYPOINT and CMD.
@@ -836,6 +864,8 @@ type Instance struct {
 	Spec *InstanceSpec `protobuf:"bytes,6,opt,name=spec,proto3" json:"spec,omitempty"`
 	// ID of the image. Empty while it is being pulled, and without an image.
 	ImageId string `protobuf:"bytes,7,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
+	// The IDs of the images in spec.mounts, by the text that names them there. They are set with image_id.
+	MountedImageIds map[string]string `protobuf:"bytes,70,rep,name=mounted_image_ids,json=mountedImageIds,proto3" json:"mounted_image_ids,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// "range": users and owners are real. "single": there is one id, and changes of user or
 	// owner are faked. "none": an instance without an image has no root.
 	RootMode string `protobuf:"bytes,8,opt,name=root_mode,json=rootMode,proto3" json:"root_mode,omitempty"`
@@ -886,7 +916,13 @@ type Instance struct {
 	// field's JSON name to what applies instead.
 	Unenforced map[string]string `protobuf:"bytes,50,rep,name=unenforced,proto3" json:"unenforced,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// How long its latest run has waited for files of an image that was loaded on demand.
-	ImageWaitMs   uint64 `protobuf:"varint,51,opt,name=image_wait_ms,json=imageWaitMs,proto3" json:"image_wait_ms,omitempty"`
+	ImageWaitMs uint64 `protobuf:"varint,51,opt,name=image_wait_ms,json=imageWaitMs,proto3" json:"image_wait_ms,omitempty"`
+	// Its image's architecture, such as "amd64", if the runner emulates that. Empty if it runs natively.
+	Emulated string `protobuf:"bytes,60,opt,name=emulated,proto3" json:"emulated,omitempty"`
+	// With emulated: how many of its commands reached their timeout or exited with 124, as timeout(1) does.
+	EmulatedTimeouts uint32 `protobuf:"varint,61,opt,name=emulated_timeouts,json=emulatedTimeouts,proto3" json:"emulated_timeouts,omitempty"`
+	// With emulated: how many others were cancelled, terminated or killed, as by a client's own timeout.
+	EmulatedKills uint32 `protobuf:"varint,62,opt,name=emulated_kills,json=emulatedKills,proto3" json:"emulated_kills,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -968,6 +1004,13 @@ func (x *Instance) GetImageId() string {
 		return x.ImageId
 	}
 	return ""
+}
+
+func (x *Instance) GetMountedImageIds() map[string]string {
+	if x != nil {
+		return x.MountedImageIds
+	}
+	return nil
 }
 
 func (x *Instance) GetRootMode() string {
@@ -1162,6 +1205,27 @@ func (x *Instance) GetUnenforced() map[string]string {
 func (x *Instance) GetImageWaitMs() uint64 {
 	if x != nil {
 		return x.ImageWaitMs
+	}
+	return 0
+}
+
+func (x *Instance) GetEmulated() string {
+	if x != nil {
+		return x.Emulated
+	}
+	return ""
+}
+
+func (x *Instance) GetEmulatedTimeouts() uint32 {
+	if x != nil {
+		return x.EmulatedTimeouts
+	}
+	return 0
+}
+
+func (x *Instance) GetEmulatedKills() uint32 {
+	if x != nil {
+		return x.EmulatedKills
 	}
 	return 0
 }
@@ -1907,7 +1971,9 @@ type UpdateInstanceRequest struct {
 	CopiesSaved bool `protobuf:"varint,6,opt,name=copies_saved,json=copiesSaved,proto3" json:"copies_saved,omitempty"`
 	// Replaces the network policy, the group and the aliases, also while it runs. The instance loses
 	// the access that those gave, including its open connections. It needs an image.
-	Network       *InstanceNetwork `protobuf:"bytes,7,opt,name=network,proto3" json:"network,omitempty"`
+	Network *InstanceNetwork `protobuf:"bytes,7,opt,name=network,proto3" json:"network,omitempty"`
+	// Changes limits of the spec, for later starts too. A running or paused instance needs cgroups for that.
+	Limits        *InstanceLimits `protobuf:"bytes,65,opt,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1991,6 +2057,82 @@ func (x *UpdateInstanceRequest) GetNetwork() *InstanceNetwork {
 	return nil
 }
 
+func (x *UpdateInstanceRequest) GetLimits() *InstanceLimits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// InstanceLimits has fields of InstanceSpec. Those that are unset do not change.
+type InstanceLimits struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Cpus          *float64               `protobuf:"fixed64,1,opt,name=cpus,proto3,oneof" json:"cpus,omitempty"`
+	Memory        *string                `protobuf:"bytes,2,opt,name=memory,proto3,oneof" json:"memory,omitempty"`
+	CpuShares     *uint32                `protobuf:"varint,3,opt,name=cpu_shares,json=cpuShares,proto3,oneof" json:"cpu_shares,omitempty"`
+	MaxProcesses  *uint32                `protobuf:"varint,4,opt,name=max_processes,json=maxProcesses,proto3,oneof" json:"max_processes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InstanceLimits) Reset() {
+	*x = InstanceLimits{}
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InstanceLimits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InstanceLimits) ProtoMessage() {}
+
+func (x *InstanceLimits) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InstanceLimits.ProtoReflect.Descriptor instead.
+func (*InstanceLimits) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *InstanceLimits) GetCpus() float64 {
+	if x != nil && x.Cpus != nil {
+		return *x.Cpus
+	}
+	return 0
+}
+
+func (x *InstanceLimits) GetMemory() string {
+	if x != nil && x.Memory != nil {
+		return *x.Memory
+	}
+	return ""
+}
+
+func (x *InstanceLimits) GetCpuShares() uint32 {
+	if x != nil && x.CpuShares != nil {
+		return *x.CpuShares
+	}
+	return 0
+}
+
+func (x *InstanceLimits) GetMaxProcesses() uint32 {
+	if x != nil && x.MaxProcesses != nil {
+		return *x.MaxProcesses
+	}
+	return 0
+}
+
 // InstanceNetwork is what an instance is connected to.
 type InstanceNetwork struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2006,7 +2148,7 @@ type InstanceNetwork struct {
 
 func (x *InstanceNetwork) Reset() {
 	*x = InstanceNetwork{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2018,7 +2160,7 @@ func (x *InstanceNetwork) String() string {
 func (*InstanceNetwork) ProtoMessage() {}
 
 func (x *InstanceNetwork) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[16]
+	mi := &file_skerry_v1_instance_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2031,7 +2173,7 @@ func (x *InstanceNetwork) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceNetwork.ProtoReflect.Descriptor instead.
 func (*InstanceNetwork) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{16}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *InstanceNetwork) GetPolicy() string {
@@ -2064,7 +2206,7 @@ type UpdateInstanceResponse struct {
 
 func (x *UpdateInstanceResponse) Reset() {
 	*x = UpdateInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2218,7 @@ func (x *UpdateInstanceResponse) String() string {
 func (*UpdateInstanceResponse) ProtoMessage() {}
 
 func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[17]
+	mi := &file_skerry_v1_instance_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2231,7 @@ func (x *UpdateInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateInstanceResponse.ProtoReflect.Descriptor instead.
 func (*UpdateInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{17}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *UpdateInstanceResponse) GetInstance() *Instance {
@@ -2110,7 +2252,7 @@ type PauseInstanceRequest struct {
 
 func (x *PauseInstanceRequest) Reset() {
 	*x = PauseInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2122,7 +2264,7 @@ func (x *PauseInstanceRequest) String() string {
 func (*PauseInstanceRequest) ProtoMessage() {}
 
 func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[18]
+	mi := &file_skerry_v1_instance_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2135,7 +2277,7 @@ func (x *PauseInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceRequest.ProtoReflect.Descriptor instead.
 func (*PauseInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{18}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PauseInstanceRequest) GetInstanceId() string {
@@ -2161,7 +2303,7 @@ type PauseInstanceResponse struct {
 
 func (x *PauseInstanceResponse) Reset() {
 	*x = PauseInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2173,7 +2315,7 @@ func (x *PauseInstanceResponse) String() string {
 func (*PauseInstanceResponse) ProtoMessage() {}
 
 func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[19]
+	mi := &file_skerry_v1_instance_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2186,7 +2328,7 @@ func (x *PauseInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PauseInstanceResponse.ProtoReflect.Descriptor instead.
 func (*PauseInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{19}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PauseInstanceResponse) GetInstance() *Instance {
@@ -2218,7 +2360,7 @@ type ResumeInstanceRequest struct {
 
 func (x *ResumeInstanceRequest) Reset() {
 	*x = ResumeInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2230,7 +2372,7 @@ func (x *ResumeInstanceRequest) String() string {
 func (*ResumeInstanceRequest) ProtoMessage() {}
 
 func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[20]
+	mi := &file_skerry_v1_instance_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2243,7 +2385,7 @@ func (x *ResumeInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{20}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ResumeInstanceRequest) GetInstanceId() string {
@@ -2297,7 +2439,7 @@ type ResumeInstanceResponse struct {
 
 func (x *ResumeInstanceResponse) Reset() {
 	*x = ResumeInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2309,7 +2451,7 @@ func (x *ResumeInstanceResponse) String() string {
 func (*ResumeInstanceResponse) ProtoMessage() {}
 
 func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[21]
+	mi := &file_skerry_v1_instance_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2322,7 +2464,7 @@ func (x *ResumeInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ResumeInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{21}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ResumeInstanceResponse) GetInstance() *Instance {
@@ -2349,7 +2491,7 @@ type StopInstanceRequest struct {
 
 func (x *StopInstanceRequest) Reset() {
 	*x = StopInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2361,7 +2503,7 @@ func (x *StopInstanceRequest) String() string {
 func (*StopInstanceRequest) ProtoMessage() {}
 
 func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[22]
+	mi := &file_skerry_v1_instance_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2374,7 +2516,7 @@ func (x *StopInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceRequest.ProtoReflect.Descriptor instead.
 func (*StopInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{22}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *StopInstanceRequest) GetInstanceId() string {
@@ -2421,7 +2563,7 @@ type StopInstanceResponse struct {
 
 func (x *StopInstanceResponse) Reset() {
 	*x = StopInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2575,7 @@ func (x *StopInstanceResponse) String() string {
 func (*StopInstanceResponse) ProtoMessage() {}
 
 func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[23]
+	mi := &file_skerry_v1_instance_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2588,7 @@ func (x *StopInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopInstanceResponse.ProtoReflect.Descriptor instead.
 func (*StopInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{23}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *StopInstanceResponse) GetInstance() *Instance {
@@ -2465,7 +2607,7 @@ type DeleteInstanceRequest struct {
 
 func (x *DeleteInstanceRequest) Reset() {
 	*x = DeleteInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2477,7 +2619,7 @@ func (x *DeleteInstanceRequest) String() string {
 func (*DeleteInstanceRequest) ProtoMessage() {}
 
 func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[24]
+	mi := &file_skerry_v1_instance_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2490,7 +2632,7 @@ func (x *DeleteInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceRequest.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{24}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DeleteInstanceRequest) GetInstanceId() string {
@@ -2508,7 +2650,7 @@ type DeleteInstanceResponse struct {
 
 func (x *DeleteInstanceResponse) Reset() {
 	*x = DeleteInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2520,7 +2662,7 @@ func (x *DeleteInstanceResponse) String() string {
 func (*DeleteInstanceResponse) ProtoMessage() {}
 
 func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[25]
+	mi := &file_skerry_v1_instance_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2533,7 +2675,7 @@ func (x *DeleteInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteInstanceResponse.ProtoReflect.Descriptor instead.
 func (*DeleteInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{25}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
 }
 
 type SnapshotInstanceRequest struct {
@@ -2550,7 +2692,7 @@ type SnapshotInstanceRequest struct {
 
 func (x *SnapshotInstanceRequest) Reset() {
 	*x = SnapshotInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2704,7 @@ func (x *SnapshotInstanceRequest) String() string {
 func (*SnapshotInstanceRequest) ProtoMessage() {}
 
 func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[26]
+	mi := &file_skerry_v1_instance_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2717,7 @@ func (x *SnapshotInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceRequest.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{26}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SnapshotInstanceRequest) GetInstanceId() string {
@@ -2608,7 +2750,7 @@ type SnapshotInstanceResponse struct {
 
 func (x *SnapshotInstanceResponse) Reset() {
 	*x = SnapshotInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2620,7 +2762,7 @@ func (x *SnapshotInstanceResponse) String() string {
 func (*SnapshotInstanceResponse) ProtoMessage() {}
 
 func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[27]
+	mi := &file_skerry_v1_instance_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2633,7 +2775,7 @@ func (x *SnapshotInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInstanceResponse.ProtoReflect.Descriptor instead.
 func (*SnapshotInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{27}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SnapshotInstanceResponse) GetImage() *Image {
@@ -2665,7 +2807,7 @@ type ForkInstanceRequest struct {
 
 func (x *ForkInstanceRequest) Reset() {
 	*x = ForkInstanceRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2677,7 +2819,7 @@ func (x *ForkInstanceRequest) String() string {
 func (*ForkInstanceRequest) ProtoMessage() {}
 
 func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[28]
+	mi := &file_skerry_v1_instance_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2690,7 +2832,7 @@ func (x *ForkInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ForkInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{28}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ForkInstanceRequest) GetInstanceId() string {
@@ -2760,7 +2902,7 @@ type ForkInstanceResponse struct {
 
 func (x *ForkInstanceResponse) Reset() {
 	*x = ForkInstanceResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2772,7 +2914,7 @@ func (x *ForkInstanceResponse) String() string {
 func (*ForkInstanceResponse) ProtoMessage() {}
 
 func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[29]
+	mi := &file_skerry_v1_instance_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2785,7 +2927,7 @@ func (x *ForkInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForkInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ForkInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{29}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ForkInstanceResponse) GetInstances() []*Instance {
@@ -2829,7 +2971,7 @@ type InstanceFile struct {
 
 func (x *InstanceFile) Reset() {
 	*x = InstanceFile{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2841,7 +2983,7 @@ func (x *InstanceFile) String() string {
 func (*InstanceFile) ProtoMessage() {}
 
 func (x *InstanceFile) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[30]
+	mi := &file_skerry_v1_instance_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2854,7 +2996,7 @@ func (x *InstanceFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFile.ProtoReflect.Descriptor instead.
 func (*InstanceFile) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{30}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *InstanceFile) GetName() string {
@@ -2963,7 +3105,7 @@ type ListInstanceFilesRequest struct {
 
 func (x *ListInstanceFilesRequest) Reset() {
 	*x = ListInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2975,7 +3117,7 @@ func (x *ListInstanceFilesRequest) String() string {
 func (*ListInstanceFilesRequest) ProtoMessage() {}
 
 func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[31]
+	mi := &file_skerry_v1_instance_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2988,7 +3130,7 @@ func (x *ListInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{31}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListInstanceFilesRequest) GetInstanceId() string {
@@ -3061,7 +3203,7 @@ type ListInstanceFilesResponse struct {
 
 func (x *ListInstanceFilesResponse) Reset() {
 	*x = ListInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3073,7 +3215,7 @@ func (x *ListInstanceFilesResponse) String() string {
 func (*ListInstanceFilesResponse) ProtoMessage() {}
 
 func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[32]
+	mi := &file_skerry_v1_instance_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3086,7 +3228,7 @@ func (x *ListInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*ListInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{32}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListInstanceFilesResponse) GetFile() *InstanceFile {
@@ -3131,7 +3273,7 @@ type DownloadInstanceFileRequest struct {
 
 func (x *DownloadInstanceFileRequest) Reset() {
 	*x = DownloadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3143,7 +3285,7 @@ func (x *DownloadInstanceFileRequest) String() string {
 func (*DownloadInstanceFileRequest) ProtoMessage() {}
 
 func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[33]
+	mi := &file_skerry_v1_instance_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3156,7 +3298,7 @@ func (x *DownloadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{33}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DownloadInstanceFileRequest) GetInstanceId() string {
@@ -3230,7 +3372,7 @@ type CopyQuery struct {
 
 func (x *CopyQuery) Reset() {
 	*x = CopyQuery{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3242,7 +3384,7 @@ func (x *CopyQuery) String() string {
 func (*CopyQuery) ProtoMessage() {}
 
 func (x *CopyQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[34]
+	mi := &file_skerry_v1_instance_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3255,7 +3397,7 @@ func (x *CopyQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyQuery.ProtoReflect.Descriptor instead.
 func (*CopyQuery) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{34}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CopyQuery) GetVolume() string {
@@ -3288,7 +3430,7 @@ type DownloadInstanceFileResponse struct {
 
 func (x *DownloadInstanceFileResponse) Reset() {
 	*x = DownloadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3300,7 +3442,7 @@ func (x *DownloadInstanceFileResponse) String() string {
 func (*DownloadInstanceFileResponse) ProtoMessage() {}
 
 func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[35]
+	mi := &file_skerry_v1_instance_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3313,7 +3455,7 @@ func (x *DownloadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownloadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*DownloadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{35}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *DownloadInstanceFileResponse) GetData() []byte {
@@ -3347,7 +3489,7 @@ type WriteInstanceFileRequest struct {
 
 func (x *WriteInstanceFileRequest) Reset() {
 	*x = WriteInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3501,7 @@ func (x *WriteInstanceFileRequest) String() string {
 func (*WriteInstanceFileRequest) ProtoMessage() {}
 
 func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[36]
+	mi := &file_skerry_v1_instance_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3514,7 @@ func (x *WriteInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{36}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WriteInstanceFileRequest) GetInstanceId() string {
@@ -3450,7 +3592,7 @@ type WriteInstanceFileResponse struct {
 
 func (x *WriteInstanceFileResponse) Reset() {
 	*x = WriteInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[37]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3462,7 +3604,7 @@ func (x *WriteInstanceFileResponse) String() string {
 func (*WriteInstanceFileResponse) ProtoMessage() {}
 
 func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[37]
+	mi := &file_skerry_v1_instance_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3475,7 +3617,7 @@ func (x *WriteInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*WriteInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{37}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WriteInstanceFileResponse) GetSize() uint64 {
@@ -3504,7 +3646,7 @@ type UploadInstanceFileRequest struct {
 
 func (x *UploadInstanceFileRequest) Reset() {
 	*x = UploadInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[38]
+	mi := &file_skerry_v1_instance_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3516,7 +3658,7 @@ func (x *UploadInstanceFileRequest) String() string {
 func (*UploadInstanceFileRequest) ProtoMessage() {}
 
 func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[38]
+	mi := &file_skerry_v1_instance_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3529,7 +3671,7 @@ func (x *UploadInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{38}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *UploadInstanceFileRequest) GetHeader() *WriteInstanceFileRequest {
@@ -3558,7 +3700,7 @@ type UploadInstanceFileResponse struct {
 
 func (x *UploadInstanceFileResponse) Reset() {
 	*x = UploadInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[39]
+	mi := &file_skerry_v1_instance_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3570,7 +3712,7 @@ func (x *UploadInstanceFileResponse) String() string {
 func (*UploadInstanceFileResponse) ProtoMessage() {}
 
 func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[39]
+	mi := &file_skerry_v1_instance_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3583,7 +3725,7 @@ func (x *UploadInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*UploadInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{39}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *UploadInstanceFileResponse) GetSize() uint64 {
@@ -3617,7 +3759,7 @@ type ChangeInstanceFileRequest struct {
 
 func (x *ChangeInstanceFileRequest) Reset() {
 	*x = ChangeInstanceFileRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[40]
+	mi := &file_skerry_v1_instance_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3629,7 +3771,7 @@ func (x *ChangeInstanceFileRequest) String() string {
 func (*ChangeInstanceFileRequest) ProtoMessage() {}
 
 func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[40]
+	mi := &file_skerry_v1_instance_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3642,7 +3784,7 @@ func (x *ChangeInstanceFileRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileRequest.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{40}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ChangeInstanceFileRequest) GetInstanceId() string {
@@ -3697,7 +3839,7 @@ type ChangeInstanceFileResponse struct {
 
 func (x *ChangeInstanceFileResponse) Reset() {
 	*x = ChangeInstanceFileResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[41]
+	mi := &file_skerry_v1_instance_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3709,7 +3851,7 @@ func (x *ChangeInstanceFileResponse) String() string {
 func (*ChangeInstanceFileResponse) ProtoMessage() {}
 
 func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[41]
+	mi := &file_skerry_v1_instance_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3722,7 +3864,7 @@ func (x *ChangeInstanceFileResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeInstanceFileResponse.ProtoReflect.Descriptor instead.
 func (*ChangeInstanceFileResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{41}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ChangeInstanceFileResponse) GetFile() *InstanceFile {
@@ -3755,7 +3897,7 @@ type WatchInstanceFilesRequest struct {
 
 func (x *WatchInstanceFilesRequest) Reset() {
 	*x = WatchInstanceFilesRequest{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[42]
+	mi := &file_skerry_v1_instance_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3767,7 +3909,7 @@ func (x *WatchInstanceFilesRequest) String() string {
 func (*WatchInstanceFilesRequest) ProtoMessage() {}
 
 func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[42]
+	mi := &file_skerry_v1_instance_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3780,7 +3922,7 @@ func (x *WatchInstanceFilesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesRequest.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{42}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WatchInstanceFilesRequest) GetInstanceId() string {
@@ -3856,7 +3998,7 @@ type WatchInstanceFilesResponse struct {
 
 func (x *WatchInstanceFilesResponse) Reset() {
 	*x = WatchInstanceFilesResponse{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[43]
+	mi := &file_skerry_v1_instance_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +4010,7 @@ func (x *WatchInstanceFilesResponse) String() string {
 func (*WatchInstanceFilesResponse) ProtoMessage() {}
 
 func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[43]
+	mi := &file_skerry_v1_instance_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +4023,7 @@ func (x *WatchInstanceFilesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchInstanceFilesResponse.ProtoReflect.Descriptor instead.
 func (*WatchInstanceFilesResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{43}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *WatchInstanceFilesResponse) GetWatchId() string {
@@ -3913,7 +4055,7 @@ type InstanceFileEvent struct {
 
 func (x *InstanceFileEvent) Reset() {
 	*x = InstanceFileEvent{}
-	mi := &file_skerry_v1_instance_proto_msgTypes[44]
+	mi := &file_skerry_v1_instance_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3925,7 +4067,7 @@ func (x *InstanceFileEvent) String() string {
 func (*InstanceFileEvent) ProtoMessage() {}
 
 func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_instance_proto_msgTypes[44]
+	mi := &file_skerry_v1_instance_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3938,7 +4080,7 @@ func (x *InstanceFileEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstanceFileEvent.ProtoReflect.Descriptor instead.
 func (*InstanceFileEvent) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{44}
+	return file_skerry_v1_instance_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *InstanceFileEvent) GetName() string {
@@ -3966,7 +4108,7 @@ var File_skerry_v1_instance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
-	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xa9\r\n" +
+	"\x18skerry/v1/instance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x19skerry/v1/execution.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\"\xf4\r\n" +
 	"\fInstanceSpec\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12;\n" +
 	"\x06labels\x18\x02 \x03(\v2#.skerry.v1.InstanceSpec.LabelsEntryR\x06labels\x12\x1b\n" +
@@ -4013,7 +4155,10 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\tlarge_shm\x18' \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\blargeShm\x12\x1f\n" +
 	"\x04init\x182 \x01(\bB\x06\xea\x84\x1c\x02\b\aH\x00R\x04init\x88\x01\x01\x122\n" +
 	"\x11no_new_privileges\x183 \x01(\bB\x06\xea\x84\x1c\x02\b\aR\x0fnoNewPrivileges\x12+\n" +
-	"\rmax_processes\x184 \x01(\rB\x06\xea\x84\x1c\x02\b\aR\fmaxProcesses\x1a9\n" +
+	"\rmax_processes\x184 \x01(\rB\x06\xea\x84\x1c\x02\b\aR\fmaxProcesses\x12%\n" +
+	"\n" +
+	"host_ports\x18K \x03(\rB\x06\xea\x84\x1c\x02\b\aR\thostPorts\x12\"\n" +
+	"\bplatform\x18< \x01(\tB\x06\xea\x84\x1c\x02\b\aR\bplatform\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a6\n" +
@@ -4024,7 +4169,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x06Ulimit\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04soft\x18\x02 \x01(\x03R\x04soft\x12\x12\n" +
-	"\x04hard\x18\x03 \x01(\x03R\x04hard\"\x93\x03\n" +
+	"\x04hard\x18\x03 \x01(\x03R\x04hard\"\xb1\x03\n" +
 	"\rInstanceMount\x12\x1a\n" +
 	"\x04path\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\x05R\x04path\x12#\n" +
 	"\tread_only\x18\x02 \x01(\bB\x06\xea\x84\x1c\x02\b\x05R\breadOnly\x12)\n" +
@@ -4038,7 +4183,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\vnull_device\x18\n" +
 	" \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\n" +
 	"nullDevice\x12\x1a\n" +
-	"\x04copy\x18\v \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\x04copy\"\xca\x02\n" +
+	"\x04copy\x18\v \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\x04copy\x12\x1c\n" +
+	"\x05image\x18F \x01(\tB\x06\xea\x84\x1c\x02\b\aR\x05image\"\xca\x02\n" +
 	"\vMainProcess\x12&\n" +
 	"\n" +
 	"entrypoint\x18\x01 \x03(\tB\x06\xea\x84\x1c\x02\b\x05R\n" +
@@ -4056,8 +4202,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\bfailures\x18\x02 \x01(\rR\bfailures\x12\x1b\n" +
 	"\texit_code\x18\x03 \x01(\x05R\bexitCode\x12\x16\n" +
 	"\x06output\x18\x04 \x01(\tR\x06output\x124\n" +
-	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xd8\n" +
-	"\n" +
+	"\achecked\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\achecked\"\xe2\f\n" +
 	"\bInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -4065,7 +4210,8 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x16\n" +
 	"\x06detail\x18\x05 \x01(\tR\x06detail\x12+\n" +
 	"\x04spec\x18\x06 \x01(\v2\x17.skerry.v1.InstanceSpecR\x04spec\x12\x19\n" +
-	"\bimage_id\x18\a \x01(\tR\aimageId\x12\x1b\n" +
+	"\bimage_id\x18\a \x01(\tR\aimageId\x12T\n" +
+	"\x11mounted_image_ids\x18F \x03(\v2(.skerry.v1.Instance.MountedImageIdsEntryR\x0fmountedImageIds\x12\x1b\n" +
 	"\troot_mode\x18\b \x01(\tR\brootMode\x12\x14\n" +
 	"\x05layer\x18\t \x01(\tR\x05layer\x12\x12\n" +
 	"\x04user\x18\n" +
@@ -4101,7 +4247,13 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\n" +
 	"unenforced\x182 \x03(\v2#.skerry.v1.Instance.UnenforcedEntryR\n" +
 	"unenforced\x12\"\n" +
-	"\rimage_wait_ms\x183 \x01(\x04R\vimageWaitMs\x1a=\n" +
+	"\rimage_wait_ms\x183 \x01(\x04R\vimageWaitMs\x12\x1a\n" +
+	"\bemulated\x18< \x01(\tR\bemulated\x12+\n" +
+	"\x11emulated_timeouts\x18= \x01(\rR\x10emulatedTimeouts\x12%\n" +
+	"\x0eemulated_kills\x18> \x01(\rR\remulatedKills\x1aB\n" +
+	"\x14MountedImageIdsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a=\n" +
 	"\x0fUnenforcedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
@@ -4175,7 +4327,7 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\tcpu_limit\x18\x02 \x01(\x01R\bcpuLimit\x12!\n" +
 	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\x12,\n" +
 	"\x12memory_limit_bytes\x18\x04 \x01(\x04R\x10memoryLimitBytes\x12(\n" +
-	"\x10disk_limit_bytes\x18\x05 \x01(\x04R\x0ediskLimitBytes\"\xd2\x02\n" +
+	"\x10disk_limit_bytes\x18\x05 \x01(\x04R\x0ediskLimitBytes\"\x8d\x03\n" +
 	"\x15UpdateInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12\x1b\n" +
@@ -4185,7 +4337,18 @@ const file_skerry_v1_instance_proto_rawDesc = "" +
 	"\vonly_extend\x18\x05 \x01(\bR\n" +
 	"onlyExtend\x12)\n" +
 	"\fcopies_saved\x18\x06 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\vcopiesSaved\x12<\n" +
-	"\anetwork\x18\a \x01(\v2\x1a.skerry.v1.InstanceNetworkB\x06\xea\x84\x1c\x02\b\aR\anetwork\"q\n" +
+	"\anetwork\x18\a \x01(\v2\x1a.skerry.v1.InstanceNetworkB\x06\xea\x84\x1c\x02\b\aR\anetwork\x129\n" +
+	"\x06limits\x18A \x01(\v2\x19.skerry.v1.InstanceLimitsB\x06\xea\x84\x1c\x02\b\aR\x06limits\"\xe9\x01\n" +
+	"\x0eInstanceLimits\x12\x1f\n" +
+	"\x04cpus\x18\x01 \x01(\x01B\x06\xea\x84\x1c\x02\b\aH\x00R\x04cpus\x88\x01\x01\x12#\n" +
+	"\x06memory\x18\x02 \x01(\tB\x06\xea\x84\x1c\x02\b\aH\x01R\x06memory\x88\x01\x01\x12*\n" +
+	"\n" +
+	"cpu_shares\x18\x03 \x01(\rB\x06\xea\x84\x1c\x02\b\aH\x02R\tcpuShares\x88\x01\x01\x120\n" +
+	"\rmax_processes\x18\x04 \x01(\rB\x06\xea\x84\x1c\x02\b\aH\x03R\fmaxProcesses\x88\x01\x01B\a\n" +
+	"\x05_cpusB\t\n" +
+	"\a_memoryB\r\n" +
+	"\v_cpu_sharesB\x10\n" +
+	"\x0e_max_processes\"q\n" +
 	"\x0fInstanceNetwork\x12\x1e\n" +
 	"\x06policy\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\x06policy\x12\x1c\n" +
 	"\x05group\x18\x02 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\x05group\x12 \n" +
@@ -4385,7 +4548,7 @@ func file_skerry_v1_instance_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_instance_proto_rawDescData
 }
 
-var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_skerry_v1_instance_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_skerry_v1_instance_proto_goTypes = []any{
 	(*InstanceSpec)(nil),                 // 0: skerry.v1.InstanceSpec
 	(*Ulimit)(nil),                       // 1: skerry.v1.Ulimit
@@ -4403,136 +4566,140 @@ var file_skerry_v1_instance_proto_goTypes = []any{
 	(*GetInstanceResponse)(nil),          // 13: skerry.v1.GetInstanceResponse
 	(*InstanceUsage)(nil),                // 14: skerry.v1.InstanceUsage
 	(*UpdateInstanceRequest)(nil),        // 15: skerry.v1.UpdateInstanceRequest
-	(*InstanceNetwork)(nil),              // 16: skerry.v1.InstanceNetwork
-	(*UpdateInstanceResponse)(nil),       // 17: skerry.v1.UpdateInstanceResponse
-	(*PauseInstanceRequest)(nil),         // 18: skerry.v1.PauseInstanceRequest
-	(*PauseInstanceResponse)(nil),        // 19: skerry.v1.PauseInstanceResponse
-	(*ResumeInstanceRequest)(nil),        // 20: skerry.v1.ResumeInstanceRequest
-	(*ResumeInstanceResponse)(nil),       // 21: skerry.v1.ResumeInstanceResponse
-	(*StopInstanceRequest)(nil),          // 22: skerry.v1.StopInstanceRequest
-	(*StopInstanceResponse)(nil),         // 23: skerry.v1.StopInstanceResponse
-	(*DeleteInstanceRequest)(nil),        // 24: skerry.v1.DeleteInstanceRequest
-	(*DeleteInstanceResponse)(nil),       // 25: skerry.v1.DeleteInstanceResponse
-	(*SnapshotInstanceRequest)(nil),      // 26: skerry.v1.SnapshotInstanceRequest
-	(*SnapshotInstanceResponse)(nil),     // 27: skerry.v1.SnapshotInstanceResponse
-	(*ForkInstanceRequest)(nil),          // 28: skerry.v1.ForkInstanceRequest
-	(*ForkInstanceResponse)(nil),         // 29: skerry.v1.ForkInstanceResponse
-	(*InstanceFile)(nil),                 // 30: skerry.v1.InstanceFile
-	(*ListInstanceFilesRequest)(nil),     // 31: skerry.v1.ListInstanceFilesRequest
-	(*ListInstanceFilesResponse)(nil),    // 32: skerry.v1.ListInstanceFilesResponse
-	(*DownloadInstanceFileRequest)(nil),  // 33: skerry.v1.DownloadInstanceFileRequest
-	(*CopyQuery)(nil),                    // 34: skerry.v1.CopyQuery
-	(*DownloadInstanceFileResponse)(nil), // 35: skerry.v1.DownloadInstanceFileResponse
-	(*WriteInstanceFileRequest)(nil),     // 36: skerry.v1.WriteInstanceFileRequest
-	(*WriteInstanceFileResponse)(nil),    // 37: skerry.v1.WriteInstanceFileResponse
-	(*UploadInstanceFileRequest)(nil),    // 38: skerry.v1.UploadInstanceFileRequest
-	(*UploadInstanceFileResponse)(nil),   // 39: skerry.v1.UploadInstanceFileResponse
-	(*ChangeInstanceFileRequest)(nil),    // 40: skerry.v1.ChangeInstanceFileRequest
-	(*ChangeInstanceFileResponse)(nil),   // 41: skerry.v1.ChangeInstanceFileResponse
-	(*WatchInstanceFilesRequest)(nil),    // 42: skerry.v1.WatchInstanceFilesRequest
-	(*WatchInstanceFilesResponse)(nil),   // 43: skerry.v1.WatchInstanceFilesResponse
-	(*InstanceFileEvent)(nil),            // 44: skerry.v1.InstanceFileEvent
-	nil,                                  // 45: skerry.v1.InstanceSpec.LabelsEntry
-	nil,                                  // 46: skerry.v1.InstanceSpec.EnvEntry
-	nil,                                  // 47: skerry.v1.Instance.UnenforcedEntry
-	nil,                                  // 48: skerry.v1.ListInstancesRequest.LabelsEntry
-	nil,                                  // 49: skerry.v1.ForkInstanceRequest.LabelsEntry
-	nil,                                  // 50: skerry.v1.InstanceFile.AttributesEntry
-	nil,                                  // 51: skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	(*NetworkFilter)(nil),                // 52: skerry.v1.NetworkFilter
-	(*HealthCheck)(nil),                  // 53: skerry.v1.HealthCheck
-	(*Interactive)(nil),                  // 54: skerry.v1.Interactive
-	(*timestamppb.Timestamp)(nil),        // 55: google.protobuf.Timestamp
-	(*ImageConfig)(nil),                  // 56: skerry.v1.ImageConfig
-	(*Image)(nil),                        // 57: skerry.v1.Image
+	(*InstanceLimits)(nil),               // 16: skerry.v1.InstanceLimits
+	(*InstanceNetwork)(nil),              // 17: skerry.v1.InstanceNetwork
+	(*UpdateInstanceResponse)(nil),       // 18: skerry.v1.UpdateInstanceResponse
+	(*PauseInstanceRequest)(nil),         // 19: skerry.v1.PauseInstanceRequest
+	(*PauseInstanceResponse)(nil),        // 20: skerry.v1.PauseInstanceResponse
+	(*ResumeInstanceRequest)(nil),        // 21: skerry.v1.ResumeInstanceRequest
+	(*ResumeInstanceResponse)(nil),       // 22: skerry.v1.ResumeInstanceResponse
+	(*StopInstanceRequest)(nil),          // 23: skerry.v1.StopInstanceRequest
+	(*StopInstanceResponse)(nil),         // 24: skerry.v1.StopInstanceResponse
+	(*DeleteInstanceRequest)(nil),        // 25: skerry.v1.DeleteInstanceRequest
+	(*DeleteInstanceResponse)(nil),       // 26: skerry.v1.DeleteInstanceResponse
+	(*SnapshotInstanceRequest)(nil),      // 27: skerry.v1.SnapshotInstanceRequest
+	(*SnapshotInstanceResponse)(nil),     // 28: skerry.v1.SnapshotInstanceResponse
+	(*ForkInstanceRequest)(nil),          // 29: skerry.v1.ForkInstanceRequest
+	(*ForkInstanceResponse)(nil),         // 30: skerry.v1.ForkInstanceResponse
+	(*InstanceFile)(nil),                 // 31: skerry.v1.InstanceFile
+	(*ListInstanceFilesRequest)(nil),     // 32: skerry.v1.ListInstanceFilesRequest
+	(*ListInstanceFilesResponse)(nil),    // 33: skerry.v1.ListInstanceFilesResponse
+	(*DownloadInstanceFileRequest)(nil),  // 34: skerry.v1.DownloadInstanceFileRequest
+	(*CopyQuery)(nil),                    // 35: skerry.v1.CopyQuery
+	(*DownloadInstanceFileResponse)(nil), // 36: skerry.v1.DownloadInstanceFileResponse
+	(*WriteInstanceFileRequest)(nil),     // 37: skerry.v1.WriteInstanceFileRequest
+	(*WriteInstanceFileResponse)(nil),    // 38: skerry.v1.WriteInstanceFileResponse
+	(*UploadInstanceFileRequest)(nil),    // 39: skerry.v1.UploadInstanceFileRequest
+	(*UploadInstanceFileResponse)(nil),   // 40: skerry.v1.UploadInstanceFileResponse
+	(*ChangeInstanceFileRequest)(nil),    // 41: skerry.v1.ChangeInstanceFileRequest
+	(*ChangeInstanceFileResponse)(nil),   // 42: skerry.v1.ChangeInstanceFileResponse
+	(*WatchInstanceFilesRequest)(nil),    // 43: skerry.v1.WatchInstanceFilesRequest
+	(*WatchInstanceFilesResponse)(nil),   // 44: skerry.v1.WatchInstanceFilesResponse
+	(*InstanceFileEvent)(nil),            // 45: skerry.v1.InstanceFileEvent
+	nil,                                  // 46: skerry.v1.InstanceSpec.LabelsEntry
+	nil,                                  // 47: skerry.v1.InstanceSpec.EnvEntry
+	nil,                                  // 48: skerry.v1.Instance.MountedImageIdsEntry
+	nil,                                  // 49: skerry.v1.Instance.UnenforcedEntry
+	nil,                                  // 50: skerry.v1.ListInstancesRequest.LabelsEntry
+	nil,                                  // 51: skerry.v1.ForkInstanceRequest.LabelsEntry
+	nil,                                  // 52: skerry.v1.InstanceFile.AttributesEntry
+	nil,                                  // 53: skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	(*NetworkFilter)(nil),                // 54: skerry.v1.NetworkFilter
+	(*HealthCheck)(nil),                  // 55: skerry.v1.HealthCheck
+	(*Interactive)(nil),                  // 56: skerry.v1.Interactive
+	(*timestamppb.Timestamp)(nil),        // 57: google.protobuf.Timestamp
+	(*ImageConfig)(nil),                  // 58: skerry.v1.ImageConfig
+	(*Image)(nil),                        // 59: skerry.v1.Image
 }
 var file_skerry_v1_instance_proto_depIdxs = []int32{
-	45, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
-	52, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
-	46, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
+	46, // 0: skerry.v1.InstanceSpec.labels:type_name -> skerry.v1.InstanceSpec.LabelsEntry
+	54, // 1: skerry.v1.InstanceSpec.network_filter:type_name -> skerry.v1.NetworkFilter
+	47, // 2: skerry.v1.InstanceSpec.env:type_name -> skerry.v1.InstanceSpec.EnvEntry
 	3,  // 3: skerry.v1.InstanceSpec.main:type_name -> skerry.v1.MainProcess
-	53, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
+	55, // 4: skerry.v1.InstanceSpec.health_check:type_name -> skerry.v1.HealthCheck
 	2,  // 5: skerry.v1.InstanceSpec.mounts:type_name -> skerry.v1.InstanceMount
 	1,  // 6: skerry.v1.InstanceSpec.ulimits:type_name -> skerry.v1.Ulimit
-	54, // 7: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
-	55, // 8: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
+	56, // 7: skerry.v1.MainProcess.interactive:type_name -> skerry.v1.Interactive
+	57, // 8: skerry.v1.InstanceHealth.checked:type_name -> google.protobuf.Timestamp
 	0,  // 9: skerry.v1.Instance.spec:type_name -> skerry.v1.InstanceSpec
-	55, // 10: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
-	55, // 11: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
-	55, // 12: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
-	55, // 13: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
-	4,  // 14: skerry.v1.Instance.health:type_name -> skerry.v1.InstanceHealth
-	6,  // 15: skerry.v1.Instance.fault:type_name -> skerry.v1.InstanceFault
-	7,  // 16: skerry.v1.Instance.start_times:type_name -> skerry.v1.StartTimes
-	14, // 17: skerry.v1.Instance.usage:type_name -> skerry.v1.InstanceUsage
-	55, // 18: skerry.v1.Instance.pilot_ends:type_name -> google.protobuf.Timestamp
-	47, // 19: skerry.v1.Instance.unenforced:type_name -> skerry.v1.Instance.UnenforcedEntry
-	55, // 20: skerry.v1.InstanceFault.time:type_name -> google.protobuf.Timestamp
-	0,  // 21: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
-	5,  // 22: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
-	48, // 23: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
-	5,  // 24: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
-	5,  // 25: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
-	14, // 26: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
-	52, // 27: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
-	16, // 28: skerry.v1.UpdateInstanceRequest.network:type_name -> skerry.v1.InstanceNetwork
-	5,  // 29: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 30: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 31: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
-	5,  // 32: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
-	56, // 33: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
-	57, // 34: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
-	49, // 35: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
-	5,  // 36: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
-	57, // 37: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
-	55, // 38: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
-	50, // 39: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
-	30, // 40: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
-	30, // 41: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
-	30, // 42: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
-	34, // 43: skerry.v1.DownloadInstanceFileRequest.copy:type_name -> skerry.v1.CopyQuery
-	51, // 44: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
-	36, // 45: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
-	30, // 46: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
-	44, // 47: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
-	30, // 48: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
-	8,  // 49: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
-	10, // 50: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
-	12, // 51: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
-	15, // 52: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
-	18, // 53: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
-	20, // 54: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
-	22, // 55: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
-	24, // 56: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
-	26, // 57: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
-	28, // 58: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
-	31, // 59: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
-	33, // 60: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
-	36, // 61: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
-	38, // 62: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
-	40, // 63: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
-	42, // 64: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
-	9,  // 65: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
-	11, // 66: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
-	13, // 67: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
-	17, // 68: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
-	19, // 69: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
-	21, // 70: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
-	23, // 71: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
-	25, // 72: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
-	27, // 73: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
-	29, // 74: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
-	32, // 75: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
-	35, // 76: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
-	37, // 77: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
-	39, // 78: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
-	41, // 79: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
-	43, // 80: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
-	65, // [65:81] is the sub-list for method output_type
-	49, // [49:65] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	48, // 10: skerry.v1.Instance.mounted_image_ids:type_name -> skerry.v1.Instance.MountedImageIdsEntry
+	57, // 11: skerry.v1.Instance.created:type_name -> google.protobuf.Timestamp
+	57, // 12: skerry.v1.Instance.started:type_name -> google.protobuf.Timestamp
+	57, // 13: skerry.v1.Instance.expires:type_name -> google.protobuf.Timestamp
+	57, // 14: skerry.v1.Instance.stopped:type_name -> google.protobuf.Timestamp
+	4,  // 15: skerry.v1.Instance.health:type_name -> skerry.v1.InstanceHealth
+	6,  // 16: skerry.v1.Instance.fault:type_name -> skerry.v1.InstanceFault
+	7,  // 17: skerry.v1.Instance.start_times:type_name -> skerry.v1.StartTimes
+	14, // 18: skerry.v1.Instance.usage:type_name -> skerry.v1.InstanceUsage
+	57, // 19: skerry.v1.Instance.pilot_ends:type_name -> google.protobuf.Timestamp
+	49, // 20: skerry.v1.Instance.unenforced:type_name -> skerry.v1.Instance.UnenforcedEntry
+	57, // 21: skerry.v1.InstanceFault.time:type_name -> google.protobuf.Timestamp
+	0,  // 22: skerry.v1.StartInstanceRequest.spec:type_name -> skerry.v1.InstanceSpec
+	5,  // 23: skerry.v1.StartInstanceResponse.instance:type_name -> skerry.v1.Instance
+	50, // 24: skerry.v1.ListInstancesRequest.labels:type_name -> skerry.v1.ListInstancesRequest.LabelsEntry
+	5,  // 25: skerry.v1.ListInstancesResponse.instances:type_name -> skerry.v1.Instance
+	5,  // 26: skerry.v1.GetInstanceResponse.instance:type_name -> skerry.v1.Instance
+	14, // 27: skerry.v1.GetInstanceResponse.usage:type_name -> skerry.v1.InstanceUsage
+	54, // 28: skerry.v1.UpdateInstanceRequest.network_filter:type_name -> skerry.v1.NetworkFilter
+	17, // 29: skerry.v1.UpdateInstanceRequest.network:type_name -> skerry.v1.InstanceNetwork
+	16, // 30: skerry.v1.UpdateInstanceRequest.limits:type_name -> skerry.v1.InstanceLimits
+	5,  // 31: skerry.v1.UpdateInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 32: skerry.v1.PauseInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 33: skerry.v1.ResumeInstanceResponse.instance:type_name -> skerry.v1.Instance
+	5,  // 34: skerry.v1.StopInstanceResponse.instance:type_name -> skerry.v1.Instance
+	58, // 35: skerry.v1.SnapshotInstanceRequest.config:type_name -> skerry.v1.ImageConfig
+	59, // 36: skerry.v1.SnapshotInstanceResponse.image:type_name -> skerry.v1.Image
+	51, // 37: skerry.v1.ForkInstanceRequest.labels:type_name -> skerry.v1.ForkInstanceRequest.LabelsEntry
+	5,  // 38: skerry.v1.ForkInstanceResponse.instances:type_name -> skerry.v1.Instance
+	59, // 39: skerry.v1.ForkInstanceResponse.image:type_name -> skerry.v1.Image
+	57, // 40: skerry.v1.InstanceFile.modified:type_name -> google.protobuf.Timestamp
+	52, // 41: skerry.v1.InstanceFile.attributes:type_name -> skerry.v1.InstanceFile.AttributesEntry
+	31, // 42: skerry.v1.InstanceFile.resolved:type_name -> skerry.v1.InstanceFile
+	31, // 43: skerry.v1.ListInstanceFilesResponse.file:type_name -> skerry.v1.InstanceFile
+	31, // 44: skerry.v1.ListInstanceFilesResponse.entries:type_name -> skerry.v1.InstanceFile
+	35, // 45: skerry.v1.DownloadInstanceFileRequest.copy:type_name -> skerry.v1.CopyQuery
+	53, // 46: skerry.v1.WriteInstanceFileRequest.attributes:type_name -> skerry.v1.WriteInstanceFileRequest.AttributesEntry
+	37, // 47: skerry.v1.UploadInstanceFileRequest.header:type_name -> skerry.v1.WriteInstanceFileRequest
+	31, // 48: skerry.v1.ChangeInstanceFileResponse.file:type_name -> skerry.v1.InstanceFile
+	45, // 49: skerry.v1.WatchInstanceFilesResponse.events:type_name -> skerry.v1.InstanceFileEvent
+	31, // 50: skerry.v1.InstanceFileEvent.file:type_name -> skerry.v1.InstanceFile
+	8,  // 51: skerry.v1.InstanceService.StartInstance:input_type -> skerry.v1.StartInstanceRequest
+	10, // 52: skerry.v1.InstanceService.ListInstances:input_type -> skerry.v1.ListInstancesRequest
+	12, // 53: skerry.v1.InstanceService.GetInstance:input_type -> skerry.v1.GetInstanceRequest
+	15, // 54: skerry.v1.InstanceService.UpdateInstance:input_type -> skerry.v1.UpdateInstanceRequest
+	19, // 55: skerry.v1.InstanceService.PauseInstance:input_type -> skerry.v1.PauseInstanceRequest
+	21, // 56: skerry.v1.InstanceService.ResumeInstance:input_type -> skerry.v1.ResumeInstanceRequest
+	23, // 57: skerry.v1.InstanceService.StopInstance:input_type -> skerry.v1.StopInstanceRequest
+	25, // 58: skerry.v1.InstanceService.DeleteInstance:input_type -> skerry.v1.DeleteInstanceRequest
+	27, // 59: skerry.v1.InstanceService.SnapshotInstance:input_type -> skerry.v1.SnapshotInstanceRequest
+	29, // 60: skerry.v1.InstanceService.ForkInstance:input_type -> skerry.v1.ForkInstanceRequest
+	32, // 61: skerry.v1.InstanceFileService.ListInstanceFiles:input_type -> skerry.v1.ListInstanceFilesRequest
+	34, // 62: skerry.v1.InstanceFileService.DownloadInstanceFile:input_type -> skerry.v1.DownloadInstanceFileRequest
+	37, // 63: skerry.v1.InstanceFileService.WriteInstanceFile:input_type -> skerry.v1.WriteInstanceFileRequest
+	39, // 64: skerry.v1.InstanceFileService.UploadInstanceFile:input_type -> skerry.v1.UploadInstanceFileRequest
+	41, // 65: skerry.v1.InstanceFileService.ChangeInstanceFile:input_type -> skerry.v1.ChangeInstanceFileRequest
+	43, // 66: skerry.v1.InstanceFileService.WatchInstanceFiles:input_type -> skerry.v1.WatchInstanceFilesRequest
+	9,  // 67: skerry.v1.InstanceService.StartInstance:output_type -> skerry.v1.StartInstanceResponse
+	11, // 68: skerry.v1.InstanceService.ListInstances:output_type -> skerry.v1.ListInstancesResponse
+	13, // 69: skerry.v1.InstanceService.GetInstance:output_type -> skerry.v1.GetInstanceResponse
+	18, // 70: skerry.v1.InstanceService.UpdateInstance:output_type -> skerry.v1.UpdateInstanceResponse
+	20, // 71: skerry.v1.InstanceService.PauseInstance:output_type -> skerry.v1.PauseInstanceResponse
+	22, // 72: skerry.v1.InstanceService.ResumeInstance:output_type -> skerry.v1.ResumeInstanceResponse
+	24, // 73: skerry.v1.InstanceService.StopInstance:output_type -> skerry.v1.StopInstanceResponse
+	26, // 74: skerry.v1.InstanceService.DeleteInstance:output_type -> skerry.v1.DeleteInstanceResponse
+	28, // 75: skerry.v1.InstanceService.SnapshotInstance:output_type -> skerry.v1.SnapshotInstanceResponse
+	30, // 76: skerry.v1.InstanceService.ForkInstance:output_type -> skerry.v1.ForkInstanceResponse
+	33, // 77: skerry.v1.InstanceFileService.ListInstanceFiles:output_type -> skerry.v1.ListInstanceFilesResponse
+	36, // 78: skerry.v1.InstanceFileService.DownloadInstanceFile:output_type -> skerry.v1.DownloadInstanceFileResponse
+	38, // 79: skerry.v1.InstanceFileService.WriteInstanceFile:output_type -> skerry.v1.WriteInstanceFileResponse
+	40, // 80: skerry.v1.InstanceFileService.UploadInstanceFile:output_type -> skerry.v1.UploadInstanceFileResponse
+	42, // 81: skerry.v1.InstanceFileService.ChangeInstanceFile:output_type -> skerry.v1.ChangeInstanceFileResponse
+	44, // 82: skerry.v1.InstanceFileService.WatchInstanceFiles:output_type -> skerry.v1.WatchInstanceFilesResponse
+	67, // [67:83] is the sub-list for method output_type
+	51, // [51:67] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_instance_proto_init() }
@@ -4548,15 +4715,16 @@ func file_skerry_v1_instance_proto_init() {
 	file_skerry_v1_instance_proto_msgTypes[5].OneofWrappers = []any{}
 	file_skerry_v1_instance_proto_msgTypes[8].OneofWrappers = []any{}
 	file_skerry_v1_instance_proto_msgTypes[12].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[22].OneofWrappers = []any{}
-	file_skerry_v1_instance_proto_msgTypes[28].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[16].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[23].OneofWrappers = []any{}
+	file_skerry_v1_instance_proto_msgTypes[29].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_instance_proto_rawDesc), len(file_skerry_v1_instance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

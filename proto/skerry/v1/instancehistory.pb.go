@@ -51,9 +51,12 @@ type InstanceRecord struct {
 	// Another instance took the place of this failed start. Lists leave it out.
 	Replaced bool `protobuf:"varint,18,opt,name=replaced,proto3" json:"replaced,omitempty"`
 	// The end is assumed, because the runner is down. The runner's own record replaces it if the runner returns.
-	Assumed       bool `protobuf:"varint,19,opt,name=assumed,proto3" json:"assumed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Assumed          bool   `protobuf:"varint,19,opt,name=assumed,proto3" json:"assumed,omitempty"`
+	Emulated         string `protobuf:"bytes,60,opt,name=emulated,proto3" json:"emulated,omitempty"`
+	EmulatedTimeouts uint32 `protobuf:"varint,61,opt,name=emulated_timeouts,json=emulatedTimeouts,proto3" json:"emulated_timeouts,omitempty"`
+	EmulatedKills    uint32 `protobuf:"varint,62,opt,name=emulated_kills,json=emulatedKills,proto3" json:"emulated_kills,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *InstanceRecord) Reset() {
@@ -219,6 +222,27 @@ func (x *InstanceRecord) GetAssumed() bool {
 	return false
 }
 
+func (x *InstanceRecord) GetEmulated() string {
+	if x != nil {
+		return x.Emulated
+	}
+	return ""
+}
+
+func (x *InstanceRecord) GetEmulatedTimeouts() uint32 {
+	if x != nil {
+		return x.EmulatedTimeouts
+	}
+	return 0
+}
+
+func (x *InstanceRecord) GetEmulatedKills() uint32 {
+	if x != nil {
+		return x.EmulatedKills
+	}
+	return 0
+}
+
 type ListInstanceHistoryRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only records that have all of these labels.
@@ -235,7 +259,9 @@ type ListInstanceHistoryRequest struct {
 	Limit     uint32 `protobuf:"varint,6,opt,name=limit,proto3" json:"limit,omitempty"`
 	PageToken string `protobuf:"bytes,7,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Only this instance.
-	InstanceId    string `protobuf:"bytes,8,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	InstanceId string `protobuf:"bytes,8,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	// Only instances that were emulated.
+	OnlyEmulated  bool `protobuf:"varint,60,opt,name=only_emulated,json=onlyEmulated,proto3" json:"only_emulated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -326,6 +352,13 @@ func (x *ListInstanceHistoryRequest) GetInstanceId() string {
 	return ""
 }
 
+func (x *ListInstanceHistoryRequest) GetOnlyEmulated() bool {
+	if x != nil {
+		return x.OnlyEmulated
+	}
+	return false
+}
+
 type ListInstanceHistoryResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Records       []*InstanceRecord      `protobuf:"bytes,1,rep,name=records,proto3" json:"records,omitempty"`
@@ -336,9 +369,14 @@ type ListInstanceHistoryResponse struct {
 	// On the first page: runners that may have newer records.
 	UnreachableRunners []string `protobuf:"bytes,5,rep,name=unreachable_runners,json=unreachableRunners,proto3" json:"unreachable_runners,omitempty"`
 	// Older records have been deleted.
-	KeptSince     *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=kept_since,json=keptSince,proto3" json:"kept_since,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	KeptSince *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=kept_since,json=keptSince,proto3" json:"kept_since,omitempty"`
+	// On the first page: how many of total were emulated, how many of those reached their own timeout or have
+	// emulated_timeouts, and how many of the rest have emulated_kills.
+	Emulated         uint32 `protobuf:"varint,60,opt,name=emulated,proto3" json:"emulated,omitempty"`
+	EmulatedTimeouts uint32 `protobuf:"varint,61,opt,name=emulated_timeouts,json=emulatedTimeouts,proto3" json:"emulated_timeouts,omitempty"`
+	EmulatedKills    uint32 `protobuf:"varint,62,opt,name=emulated_kills,json=emulatedKills,proto3" json:"emulated_kills,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ListInstanceHistoryResponse) Reset() {
@@ -411,6 +449,27 @@ func (x *ListInstanceHistoryResponse) GetKeptSince() *timestamppb.Timestamp {
 		return x.KeptSince
 	}
 	return nil
+}
+
+func (x *ListInstanceHistoryResponse) GetEmulated() uint32 {
+	if x != nil {
+		return x.Emulated
+	}
+	return 0
+}
+
+func (x *ListInstanceHistoryResponse) GetEmulatedTimeouts() uint32 {
+	if x != nil {
+		return x.EmulatedTimeouts
+	}
+	return 0
+}
+
+func (x *ListInstanceHistoryResponse) GetEmulatedKills() uint32 {
+	if x != nil {
+		return x.EmulatedKills
+	}
+	return 0
 }
 
 type ReportInstanceFaultRequest struct {
@@ -832,7 +891,7 @@ var File_skerry_v1_instancehistory_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_instancehistory_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/v1/instancehistory.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/instance.proto\x1a\x14skerry/v1/rule.proto\"\xf1\x05\n" +
+	"\x1fskerry/v1/instancehistory.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/instance.proto\x1a\x14skerry/v1/rule.proto\"\xe1\x06\n" +
 	"\x0eInstanceRecord\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -854,12 +913,15 @@ const file_skerry_v1_instancehistory_proto_rawDesc = "" +
 	"startTimes\x124\n" +
 	"\achanged\x18\x11 \x01(\v2\x1a.google.protobuf.TimestampR\achanged\x12\x1a\n" +
 	"\breplaced\x18\x12 \x01(\bR\breplaced\x12\x18\n" +
-	"\aassumed\x18\x13 \x01(\bR\aassumed\x1a9\n" +
+	"\aassumed\x18\x13 \x01(\bR\aassumed\x12\x1a\n" +
+	"\bemulated\x18< \x01(\tR\bemulated\x12+\n" +
+	"\x11emulated_timeouts\x18= \x01(\rR\x10emulatedTimeouts\x12%\n" +
+	"\x0eemulated_kills\x18> \x01(\rR\remulatedKills\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
 	"\n" +
-	"_exit_code\"\x81\x03\n" +
+	"_exit_code\"\xac\x03\n" +
 	"\x1aListInstanceHistoryRequest\x12I\n" +
 	"\x06labels\x18\x01 \x03(\v21.skerry.v1.ListInstanceHistoryRequest.LabelsEntryR\x06labels\x12\x1f\n" +
 	"\vonly_faults\x18\x02 \x01(\bR\n" +
@@ -871,10 +933,11 @@ const file_skerry_v1_instancehistory_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\a \x01(\tR\tpageToken\x12\x1f\n" +
 	"\vinstance_id\x18\b \x01(\tR\n" +
-	"instanceId\x1a9\n" +
+	"instanceId\x12)\n" +
+	"\ronly_emulated\x18< \x01(\bB\x04\xea\x84\x1c\x00R\fonlyEmulated\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x94\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x84\x03\n" +
 	"\x1bListInstanceHistoryResponse\x123\n" +
 	"\arecords\x18\x01 \x03(\v2\x19.skerry.v1.InstanceRecordR\arecords\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
@@ -882,7 +945,10 @@ const file_skerry_v1_instancehistory_proto_rawDesc = "" +
 	"\x06faults\x18\x04 \x01(\rR\x06faults\x12/\n" +
 	"\x13unreachable_runners\x18\x05 \x03(\tR\x12unreachableRunners\x129\n" +
 	"\n" +
-	"kept_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tkeptSince\"\xb0\x02\n" +
+	"kept_since\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tkeptSince\x12\x1a\n" +
+	"\bemulated\x18< \x01(\rR\bemulated\x12+\n" +
+	"\x11emulated_timeouts\x18= \x01(\rR\x10emulatedTimeouts\x12%\n" +
+	"\x0eemulated_kills\x18> \x01(\rR\remulatedKills\"\xb0\x02\n" +
 	"\x1aReportInstanceFaultRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
 	"instanceId\x12'\n" +

@@ -47,7 +47,9 @@ type Recipe struct {
 	EnvironmentByName bool `protobuf:"varint,13,opt,name=environment_by_name,json=environmentByName,proto3" json:"environment_by_name,omitempty"`
 	// How the execution was identified: "history" if the workspace's history shows it, or
 	// "choice" if the caller chose it among candidates. Empty in a recipe from an older runner.
-	IdentifiedBy  string `protobuf:"bytes,14,opt,name=identified_by,json=identifiedBy,proto3" json:"identified_by,omitempty"`
+	IdentifiedBy string `protobuf:"bytes,14,opt,name=identified_by,json=identifiedBy,proto3" json:"identified_by,omitempty"`
+	// As in Execution.
+	Emulated      string `protobuf:"bytes,60,opt,name=emulated,proto3" json:"emulated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -176,6 +178,13 @@ func (x *Recipe) GetEnvironmentByName() bool {
 func (x *Recipe) GetIdentifiedBy() string {
 	if x != nil {
 		return x.IdentifiedBy
+	}
+	return ""
+}
+
+func (x *Recipe) GetEmulated() string {
+	if x != nil {
+		return x.Emulated
 	}
 	return ""
 }
@@ -1006,7 +1015,7 @@ var File_skerry_v1_recipe_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_recipe_proto_rawDesc = "" +
 	"\n" +
-	"\x16skerry/v1/recipe.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\"\xa5\x04\n" +
+	"\x16skerry/v1/recipe.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\"\xc1\x04\n" +
 	"\x06Recipe\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12,\n" +
 	"\acommand\x18\x02 \x01(\v2\x12.skerry.v1.CommandR\acommand\x12\x12\n" +
@@ -1022,7 +1031,8 @@ const file_skerry_v1_recipe_proto_rawDesc = "" +
 	"\voverlapping\x18\v \x03(\tR\voverlapping\x12\x14\n" +
 	"\x05bytes\x18\f \x01(\x04R\x05bytes\x12.\n" +
 	"\x13environment_by_name\x18\r \x01(\bR\x11environmentByName\x12#\n" +
-	"\ridentified_by\x18\x0e \x01(\tR\fidentifiedBy\"5\n" +
+	"\ridentified_by\x18\x0e \x01(\tR\fidentifiedBy\x12\x1a\n" +
+	"\bemulated\x18< \x01(\tR\bemulated\"5\n" +
 	"\aUnfixed\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06detail\x18\x02 \x01(\tR\x06detail\"\xf0\x02\n" +

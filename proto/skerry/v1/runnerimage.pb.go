@@ -105,7 +105,9 @@ type ListStoredImagesRequest struct {
 	// See ListImagesRequest.
 	NamePrefix string `protobuf:"bytes,5,opt,name=name_prefix,json=namePrefix,proto3" json:"name_prefix,omitempty"`
 	// Runners before API level 5 ignore it.
-	IdPrefix      string `protobuf:"bytes,6,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
+	IdPrefix string `protobuf:"bytes,6,opt,name=id_prefix,json=idPrefix,proto3" json:"id_prefix,omitempty"`
+	// Only images of this architecture. Runners before API level 7 ignore it.
+	Architecture  string `protobuf:"bytes,60,opt,name=architecture,proto3" json:"architecture,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -178,6 +180,13 @@ func (x *ListStoredImagesRequest) GetNamePrefix() string {
 func (x *ListStoredImagesRequest) GetIdPrefix() string {
 	if x != nil {
 		return x.IdPrefix
+	}
+	return ""
+}
+
+func (x *ListStoredImagesRequest) GetArchitecture() string {
+	if x != nil {
+		return x.Architecture
 	}
 	return ""
 }
@@ -400,7 +409,7 @@ const file_skerry_v1_runnerimage_proto_rawDesc = "" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\x120\n" +
 	"\x05named\x18\x03 \x03(\v2\x1a.google.protobuf.TimestampR\x05named\x12\x1f\n" +
 	"\vlayer_trees\x18\x04 \x01(\bR\n" +
-	"layerTrees\"\xbd\x01\n" +
+	"layerTrees\"\xe7\x01\n" +
 	"\x17ListStoredImagesRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\teverybody\x18\x02 \x01(\bR\teverybody\x12\x14\n" +
@@ -408,7 +417,8 @@ const file_skerry_v1_runnerimage_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x1f\n" +
 	"\vname_prefix\x18\x05 \x01(\tR\n" +
 	"namePrefix\x12!\n" +
-	"\tid_prefix\x18\x06 \x01(\tB\x04\xea\x84\x1c\x00R\bidPrefix\"\xfc\x01\n" +
+	"\tid_prefix\x18\x06 \x01(\tB\x04\xea\x84\x1c\x00R\bidPrefix\x12(\n" +
+	"\farchitecture\x18< \x01(\tB\x04\xea\x84\x1c\x00R\farchitecture\"\xfc\x01\n" +
 	"\x18ListStoredImagesResponse\x12.\n" +
 	"\x06images\x18\x01 \x03(\v2\x16.skerry.v1.StoredImageR\x06images\x12\x1c\n" +
 	"\ttruncated\x18\x02 \x01(\bR\ttruncated\x12\x18\n" +

@@ -340,10 +340,12 @@ func (x *ExportInstanceRequest) GetInstanceId() string {
 }
 
 type ExportInstanceResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Record        *PortableInstance      `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
-	Files         *StoredImage           `protobuf:"bytes,2,opt,name=files,proto3" json:"files,omitempty"`
-	Peer          *PeerAddress           `protobuf:"bytes,3,opt,name=peer,proto3" json:"peer,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Record *PortableInstance      `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
+	Files  *StoredImage           `protobuf:"bytes,2,opt,name=files,proto3" json:"files,omitempty"`
+	Peer   *PeerAddress           `protobuf:"bytes,3,opt,name=peer,proto3" json:"peer,omitempty"`
+	// The images that it mounts.
+	Mounted       []*StoredImage `protobuf:"bytes,70,rep,name=mounted,proto3" json:"mounted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -399,12 +401,21 @@ func (x *ExportInstanceResponse) GetPeer() *PeerAddress {
 	return nil
 }
 
+func (x *ExportInstanceResponse) GetMounted() []*StoredImage {
+	if x != nil {
+		return x.Mounted
+	}
+	return nil
+}
+
 type ImportInstanceRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Record *PortableInstance      `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
 	Files  *CopyImageRequest      `protobuf:"bytes,2,opt,name=files,proto3" json:"files,omitempty"`
 	// The instance moves between a pilot and a storage runner, so its group and named volumes move too.
-	Handover      bool `protobuf:"varint,3,opt,name=handover,proto3" json:"handover,omitempty"`
+	Handover bool `protobuf:"varint,3,opt,name=handover,proto3" json:"handover,omitempty"`
+	// The images that it mounts.
+	Mounted       []*CopyImageRequest `protobuf:"bytes,70,rep,name=mounted,proto3" json:"mounted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -458,6 +469,13 @@ func (x *ImportInstanceRequest) GetHandover() bool {
 		return x.Handover
 	}
 	return false
+}
+
+func (x *ImportInstanceRequest) GetMounted() []*CopyImageRequest {
+	if x != nil {
+		return x.Mounted
+	}
+	return nil
 }
 
 type ImportInstanceResponse struct {
@@ -678,15 +696,17 @@ const file_skerry_v1_runnerinstance_proto_rawDesc = "" +
 	"\rprevious_main\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\fpreviousMain\"8\n" +
 	"\x15ExportInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
-	"instanceId\"\xa7\x01\n" +
+	"instanceId\"\xd9\x01\n" +
 	"\x16ExportInstanceResponse\x123\n" +
 	"\x06record\x18\x01 \x01(\v2\x1b.skerry.v1.PortableInstanceR\x06record\x12,\n" +
 	"\x05files\x18\x02 \x01(\v2\x16.skerry.v1.StoredImageR\x05files\x12*\n" +
-	"\x04peer\x18\x03 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\"\xa3\x01\n" +
+	"\x04peer\x18\x03 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\x120\n" +
+	"\amounted\x18F \x03(\v2\x16.skerry.v1.StoredImageR\amounted\"\xe2\x01\n" +
 	"\x15ImportInstanceRequest\x123\n" +
 	"\x06record\x18\x01 \x01(\v2\x1b.skerry.v1.PortableInstanceR\x06record\x121\n" +
 	"\x05files\x18\x02 \x01(\v2\x1b.skerry.v1.CopyImageRequestR\x05files\x12\"\n" +
-	"\bhandover\x18\x03 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\bhandover\"\x18\n" +
+	"\bhandover\x18\x03 \x01(\bB\x06\xea\x84\x1c\x02\b\x06R\bhandover\x12=\n" +
+	"\amounted\x18F \x03(\v2\x1b.skerry.v1.CopyImageRequestB\x06\xea\x84\x1c\x02\b\aR\amounted\"\x18\n" +
 	"\x16ImportInstanceResponse\"\xa6\x01\n" +
 	"\tImageName\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
@@ -745,25 +765,27 @@ var file_skerry_v1_runnerinstance_proto_depIdxs = []int32{
 	4,  // 4: skerry.v1.ExportInstanceResponse.record:type_name -> skerry.v1.PortableInstance
 	12, // 5: skerry.v1.ExportInstanceResponse.files:type_name -> skerry.v1.StoredImage
 	13, // 6: skerry.v1.ExportInstanceResponse.peer:type_name -> skerry.v1.PeerAddress
-	4,  // 7: skerry.v1.ImportInstanceRequest.record:type_name -> skerry.v1.PortableInstance
-	14, // 8: skerry.v1.ImportInstanceRequest.files:type_name -> skerry.v1.CopyImageRequest
-	16, // 9: skerry.v1.ImageName.given:type_name -> google.protobuf.Timestamp
-	9,  // 10: skerry.v1.DropImageNameRequest.name:type_name -> skerry.v1.ImageName
-	5,  // 11: skerry.v1.InstanceControlService.ExportInstance:input_type -> skerry.v1.ExportInstanceRequest
-	7,  // 12: skerry.v1.InstanceControlService.ImportInstance:input_type -> skerry.v1.ImportInstanceRequest
-	10, // 13: skerry.v1.InstanceControlService.DropImageName:input_type -> skerry.v1.DropImageNameRequest
-	0,  // 14: skerry.v1.VolumeMoveService.ExportVolume:input_type -> skerry.v1.ExportVolumeRequest
-	2,  // 15: skerry.v1.VolumeMoveService.ImportVolume:input_type -> skerry.v1.ImportVolumeRequest
-	6,  // 16: skerry.v1.InstanceControlService.ExportInstance:output_type -> skerry.v1.ExportInstanceResponse
-	8,  // 17: skerry.v1.InstanceControlService.ImportInstance:output_type -> skerry.v1.ImportInstanceResponse
-	11, // 18: skerry.v1.InstanceControlService.DropImageName:output_type -> skerry.v1.DropImageNameResponse
-	1,  // 19: skerry.v1.VolumeMoveService.ExportVolume:output_type -> skerry.v1.ExportVolumeResponse
-	3,  // 20: skerry.v1.VolumeMoveService.ImportVolume:output_type -> skerry.v1.ImportVolumeResponse
-	16, // [16:21] is the sub-list for method output_type
-	11, // [11:16] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	12, // 7: skerry.v1.ExportInstanceResponse.mounted:type_name -> skerry.v1.StoredImage
+	4,  // 8: skerry.v1.ImportInstanceRequest.record:type_name -> skerry.v1.PortableInstance
+	14, // 9: skerry.v1.ImportInstanceRequest.files:type_name -> skerry.v1.CopyImageRequest
+	14, // 10: skerry.v1.ImportInstanceRequest.mounted:type_name -> skerry.v1.CopyImageRequest
+	16, // 11: skerry.v1.ImageName.given:type_name -> google.protobuf.Timestamp
+	9,  // 12: skerry.v1.DropImageNameRequest.name:type_name -> skerry.v1.ImageName
+	5,  // 13: skerry.v1.InstanceControlService.ExportInstance:input_type -> skerry.v1.ExportInstanceRequest
+	7,  // 14: skerry.v1.InstanceControlService.ImportInstance:input_type -> skerry.v1.ImportInstanceRequest
+	10, // 15: skerry.v1.InstanceControlService.DropImageName:input_type -> skerry.v1.DropImageNameRequest
+	0,  // 16: skerry.v1.VolumeMoveService.ExportVolume:input_type -> skerry.v1.ExportVolumeRequest
+	2,  // 17: skerry.v1.VolumeMoveService.ImportVolume:input_type -> skerry.v1.ImportVolumeRequest
+	6,  // 18: skerry.v1.InstanceControlService.ExportInstance:output_type -> skerry.v1.ExportInstanceResponse
+	8,  // 19: skerry.v1.InstanceControlService.ImportInstance:output_type -> skerry.v1.ImportInstanceResponse
+	11, // 20: skerry.v1.InstanceControlService.DropImageName:output_type -> skerry.v1.DropImageNameResponse
+	1,  // 21: skerry.v1.VolumeMoveService.ExportVolume:output_type -> skerry.v1.ExportVolumeResponse
+	3,  // 22: skerry.v1.VolumeMoveService.ImportVolume:output_type -> skerry.v1.ImportVolumeResponse
+	18, // [18:23] is the sub-list for method output_type
+	13, // [13:18] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerinstance_proto_init() }

@@ -197,7 +197,9 @@ type IndexedName struct {
 	Normalized string                 `protobuf:"bytes,2,opt,name=normalized,proto3" json:"normalized,omitempty"`
 	Given      *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=given,proto3" json:"given,omitempty"`
 	// As in TagImageRequest.
-	Cache         bool `protobuf:"varint,4,opt,name=cache,proto3" json:"cache,omitempty"`
+	Cache bool `protobuf:"varint,4,opt,name=cache,proto3" json:"cache,omitempty"`
+	// As in ResolveImageResponse, when the name was pulled. Empty if that is not known.
+	Variants      []string `protobuf:"bytes,60,rep,name=variants,proto3" json:"variants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -260,12 +262,21 @@ func (x *IndexedName) GetCache() bool {
 	return false
 }
 
+func (x *IndexedName) GetVariants() []string {
+	if x != nil {
+		return x.Variants
+	}
+	return nil
+}
+
 // ImageDemand says that work waits for an image that the runner lacks and may pull.
 type ImageDemand struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Agent         string                 `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
-	Reference     string                 `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Id        uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Agent     string                 `protobuf:"bytes,2,opt,name=agent,proto3" json:"agent,omitempty"`
+	Reference string                 `protobuf:"bytes,3,opt,name=reference,proto3" json:"reference,omitempty"`
+	// Set if the work asks for one.
+	Architecture  string `protobuf:"bytes,60,opt,name=architecture,proto3" json:"architecture,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -321,6 +332,13 @@ func (x *ImageDemand) GetReference() string {
 	return ""
 }
 
+func (x *ImageDemand) GetArchitecture() string {
+	if x != nil {
+		return x.Architecture
+	}
+	return ""
+}
+
 // ImageAccess says how a runner gets and serves images.
 type ImageAccess struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -332,8 +350,10 @@ type ImageAccess struct {
 	Lends bool `protobuf:"varint,4,opt,name=lends,proto3" json:"lends,omitempty"`
 	// It borrows an image of which it lacks at least this many bytes of archives. 0: it borrows none.
 	BorrowsFromBytes int64 `protobuf:"varint,5,opt,name=borrows_from_bytes,json=borrowsFromBytes,proto3" json:"borrows_from_bytes,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// It pulls and stores images of every architecture.
+	AnyArchitecture bool `protobuf:"varint,60,opt,name=any_architecture,json=anyArchitecture,proto3" json:"any_architecture,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *ImageAccess) Reset() {
@@ -399,6 +419,13 @@ func (x *ImageAccess) GetBorrowsFromBytes() int64 {
 		return x.BorrowsFromBytes
 	}
 	return 0
+}
+
+func (x *ImageAccess) GetAnyArchitecture() bool {
+	if x != nil {
+		return x.AnyArchitecture
+	}
+	return false
 }
 
 type WatchImagesRequest struct {
@@ -598,8 +625,11 @@ func (x *GetImageRevisionResponse) GetRevision() uint64 {
 }
 
 type ResolveImageRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Reference     string                 `protobuf:"bytes,1,opt,name=reference,proto3" json:"reference,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Reference string                 `protobuf:"bytes,1,opt,name=reference,proto3" json:"reference,omitempty"`
+	// The first of these that the image has is taken. Empty: the runner's own, and then those that it emulates.
+	// Runners before API level 7 always take their own.
+	Architectures []string `protobuf:"bytes,60,rep,name=architectures,proto3" json:"architectures,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -641,12 +671,22 @@ func (x *ResolveImageRequest) GetReference() string {
 	return ""
 }
 
+func (x *ResolveImageRequest) GetArchitectures() []string {
+	if x != nil {
+		return x.Architectures
+	}
+	return nil
+}
+
 type ResolveImageResponse struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Manifest []byte                 `protobuf:"bytes,1,opt,name=manifest,proto3" json:"manifest,omitempty"`
 	Config   []byte                 `protobuf:"bytes,2,opt,name=config,proto3" json:"config,omitempty"`
 	// Without their trees.
-	Layers        []*ImageLayer `protobuf:"bytes,3,rep,name=layers,proto3" json:"layers,omitempty"`
+	Layers []*ImageLayer `protobuf:"bytes,3,rep,name=layers,proto3" json:"layers,omitempty"`
+	// The manifest's architecture, and all for which the registry has the reference. Empty before API level 7.
+	Architecture  string   `protobuf:"bytes,60,opt,name=architecture,proto3" json:"architecture,omitempty"`
+	Variants      []string `protobuf:"bytes,61,rep,name=variants,proto3" json:"variants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -698,6 +738,20 @@ func (x *ResolveImageResponse) GetConfig() []byte {
 func (x *ResolveImageResponse) GetLayers() []*ImageLayer {
 	if x != nil {
 		return x.Layers
+	}
+	return nil
+}
+
+func (x *ResolveImageResponse) GetArchitecture() string {
+	if x != nil {
+		return x.Architecture
+	}
+	return ""
+}
+
+func (x *ResolveImageResponse) GetVariants() []string {
+	if x != nil {
+		return x.Variants
 	}
 	return nil
 }
@@ -910,8 +964,9 @@ type CompletePullRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Reference string                 `protobuf:"bytes,1,opt,name=reference,proto3" json:"reference,omitempty"`
 	// As in ResolveImageResponse.
-	Manifest      []byte `protobuf:"bytes,2,opt,name=manifest,proto3" json:"manifest,omitempty"`
-	Config        []byte `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`
+	Manifest      []byte   `protobuf:"bytes,2,opt,name=manifest,proto3" json:"manifest,omitempty"`
+	Config        []byte   `protobuf:"bytes,3,opt,name=config,proto3" json:"config,omitempty"`
+	Variants      []string `protobuf:"bytes,60,rep,name=variants,proto3" json:"variants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -963,6 +1018,13 @@ func (x *CompletePullRequest) GetManifest() []byte {
 func (x *CompletePullRequest) GetConfig() []byte {
 	if x != nil {
 		return x.Config
+	}
+	return nil
+}
+
+func (x *CompletePullRequest) GetVariants() []string {
+	if x != nil {
+		return x.Variants
 	}
 	return nil
 }
@@ -1095,7 +1157,7 @@ var File_skerry_v1_runnersupply_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnersupply_proto_rawDesc = "" +
 	"\n" +
-	"\x1cskerry/v1/runnersupply.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15skerry/v1/image.proto\x1a\x1askerry/v1/runnerloan.proto\x1a\x1eskerry/v1/runnertransfer.proto\"e\n" +
+	"\x1cskerry/v1/runnersupply.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15skerry/v1/image.proto\x1a\x14skerry/v1/rule.proto\x1a\x1askerry/v1/runnerloan.proto\x1a\x1eskerry/v1/runnertransfer.proto\"e\n" +
 	"\n" +
 	"ImageLayer\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
@@ -1109,24 +1171,27 @@ const file_skerry_v1_runnersupply_proto_rawDesc = "" +
 	"\farchitecture\x18\x04 \x01(\tR\farchitecture\x12,\n" +
 	"\x05names\x18\x05 \x03(\v2\x16.skerry.v1.IndexedNameR\x05names\x12-\n" +
 	"\x06layers\x18\x06 \x03(\v2\x15.skerry.v1.ImageLayerR\x06layers\x12(\n" +
-	"\x04loan\x18\a \x01(\v2\x14.skerry.v1.ImageLoanR\x04loan\"\x89\x01\n" +
+	"\x04loan\x18\a \x01(\v2\x14.skerry.v1.ImageLoanR\x04loan\"\xa5\x01\n" +
 	"\vIndexedName\x12\x12\n" +
 	"\x04text\x18\x01 \x01(\tR\x04text\x12\x1e\n" +
 	"\n" +
 	"normalized\x18\x02 \x01(\tR\n" +
 	"normalized\x120\n" +
 	"\x05given\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x05given\x12\x14\n" +
-	"\x05cache\x18\x04 \x01(\bR\x05cache\"Q\n" +
+	"\x05cache\x18\x04 \x01(\bR\x05cache\x12\x1a\n" +
+	"\bvariants\x18< \x03(\tR\bvariants\"u\n" +
 	"\vImageDemand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
-	"\treference\x18\x03 \x01(\tR\treference\"\xbb\x01\n" +
+	"\treference\x18\x03 \x01(\tR\treference\x12\"\n" +
+	"\farchitecture\x18< \x01(\tR\farchitecture\"\xe6\x01\n" +
 	"\vImageAccess\x12\x18\n" +
 	"\aallowed\x18\x01 \x03(\tR\aallowed\x12\"\n" +
 	"\farchitecture\x18\x02 \x01(\tR\farchitecture\x12*\n" +
 	"\x04peer\x18\x03 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\x12\x14\n" +
 	"\x05lends\x18\x04 \x01(\bR\x05lends\x12,\n" +
-	"\x12borrows_from_bytes\x18\x05 \x01(\x03R\x10borrowsFromBytes\"*\n" +
+	"\x12borrows_from_bytes\x18\x05 \x01(\x03R\x10borrowsFromBytes\x12)\n" +
+	"\x10any_architecture\x18< \x01(\bR\x0fanyArchitecture\"*\n" +
 	"\x12WatchImagesRequest\x12\x14\n" +
 	"\x05loans\x18\x01 \x01(\bR\x05loans\"\xc4\x01\n" +
 	"\x13WatchImagesResponse\x12/\n" +
@@ -1136,13 +1201,16 @@ const file_skerry_v1_runnersupply_proto_rawDesc = "" +
 	"\brevision\x18\x04 \x01(\x04R\brevision\"\x19\n" +
 	"\x17GetImageRevisionRequest\"6\n" +
 	"\x18GetImageRevisionResponse\x12\x1a\n" +
-	"\brevision\x18\x01 \x01(\x04R\brevision\"3\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\"_\n" +
 	"\x13ResolveImageRequest\x12\x1c\n" +
-	"\treference\x18\x01 \x01(\tR\treference\"y\n" +
+	"\treference\x18\x01 \x01(\tR\treference\x12*\n" +
+	"\rarchitectures\x18< \x03(\tB\x04\xea\x84\x1c\x00R\rarchitectures\"\xb9\x01\n" +
 	"\x14ResolveImageResponse\x12\x1a\n" +
 	"\bmanifest\x18\x01 \x01(\fR\bmanifest\x12\x16\n" +
 	"\x06config\x18\x02 \x01(\fR\x06config\x12-\n" +
-	"\x06layers\x18\x03 \x03(\v2\x15.skerry.v1.ImageLayerR\x06layers\"^\n" +
+	"\x06layers\x18\x03 \x03(\v2\x15.skerry.v1.ImageLayerR\x06layers\x12\"\n" +
+	"\farchitecture\x18< \x01(\tR\farchitecture\x12\x1a\n" +
+	"\bvariants\x18= \x03(\tR\bvariants\"^\n" +
 	"\x11FetchLayerRequest\x12\x1c\n" +
 	"\treference\x18\x01 \x01(\tR\treference\x12+\n" +
 	"\x05layer\x18\x02 \x01(\v2\x15.skerry.v1.ImageLayerR\x05layer\"(\n" +
@@ -1153,11 +1221,12 @@ const file_skerry_v1_runnersupply_proto_rawDesc = "" +
 	"\x06source\x18\x02 \x01(\v2\x15.skerry.v1.PullSourceR\x06source\"=\n" +
 	"\x11CopyLayerResponse\x12\x12\n" +
 	"\x04tree\x18\x01 \x01(\tR\x04tree\x12\x14\n" +
-	"\x05route\x18\x02 \x01(\tR\x05route\"g\n" +
+	"\x05route\x18\x02 \x01(\tR\x05route\"\x89\x01\n" +
 	"\x13CompletePullRequest\x12\x1c\n" +
 	"\treference\x18\x01 \x01(\tR\treference\x12\x1a\n" +
 	"\bmanifest\x18\x02 \x01(\fR\bmanifest\x12\x16\n" +
-	"\x06config\x18\x03 \x01(\fR\x06config\">\n" +
+	"\x06config\x18\x03 \x01(\fR\x06config\x12 \n" +
+	"\bvariants\x18< \x03(\tB\x04\xea\x84\x1c\x00R\bvariants\">\n" +
 	"\x14CompletePullResponse\x12&\n" +
 	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\"'\n" +
 	"\x15EndImageDemandRequest\x12\x0e\n" +
@@ -1253,6 +1322,7 @@ func file_skerry_v1_runnersupply_proto_init() {
 		return
 	}
 	file_skerry_v1_image_proto_init()
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_runnerloan_proto_init()
 	file_skerry_v1_runnertransfer_proto_init()
 	type x struct{}

@@ -38,7 +38,7 @@ type CreateTokenRequest struct {
 	NetworkPolicies []string `protobuf:"bytes,6,rep,name=network_policies,json=networkPolicies,proto3" json:"network_policies,omitempty"`
 	// What calls the token may make beside those on files, for role "agent":
 	// "shell", "environments", "npu", "transfer". Empty: all, or those of the token
-	// that makes it.
+	// that makes it. "host-ports" is not part of all. If it stands alone, it is added to those.
 	Permissions []string `protobuf:"bytes,20,rep,name=permissions,proto3" json:"permissions,omitempty"`
 	// Runners that it may use, by name or pattern (* is any text), at most 64, for
 	// role "agent". Empty: all, or those of the token that makes it.
@@ -501,7 +501,7 @@ type Token struct {
 	Expires         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=expires,proto3" json:"expires,omitempty"`
 	Revoked         *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=revoked,proto3" json:"revoked,omitempty"`
 	NetworkPolicies []string               `protobuf:"bytes,9,rep,name=network_policies,json=networkPolicies,proto3" json:"network_policies,omitempty"`
-	// Empty: all.
+	// Empty: all except "host-ports".
 	Permissions []string `protobuf:"bytes,20,rep,name=permissions,proto3" json:"permissions,omitempty"`
 	// Empty: all.
 	Runners []string `protobuf:"bytes,21,rep,name=runners,proto3" json:"runners,omitempty"`

@@ -38,7 +38,10 @@ const (
 	RunnerMetricsPath      = "/metrics/runner"
 )
 
-// Permissions are those that a token can name.
+// HostPorts is a permission that a token has only if it names it.
+const HostPorts = "host-ports"
+
+// Permissions are the others. A token that names none has all of them.
 var Permissions = []string{skerryv1.PermissionFiles, skerryv1.PermissionShell, skerryv1.PermissionEnvironments, skerryv1.PermissionNPU, skerryv1.PermissionTransfer}
 
 var roles = map[skerryv1.Role][]string{
@@ -137,7 +140,7 @@ func (r *Rule) resolve() error {
 	switch {
 	case r.Role == 0 || r.Effect == 0 || r.Route == 0:
 		return errors.New("role, effect and route are required")
-	case r.Permission != "" && !slices.Contains(Permissions, r.Permission):
+	case r.Permission != "" && r.Permission != HostPorts && !slices.Contains(Permissions, r.Permission):
 		return fmt.Errorf("unknown permission %q", r.Permission)
 	case !forwarded:
 		return nil

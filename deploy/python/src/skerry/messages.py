@@ -413,6 +413,9 @@ class BuildResult(Message):
     step: str = ""
     """With error: the builder's name for the step that failed. It may be empty."""
 
+    emulated: Sequence[str] = ()
+    """The architectures that were emulated for its steps. Cached steps do not count."""
+
 
 class Build(Message):
     """Build is the record of one image build."""
@@ -489,6 +492,79 @@ class ListBuildsResponse(Message):
 
 class DeleteBuildResponse(Message):
     """DeleteBuildResponse."""
+
+
+class DownloadImageResponse(Message):
+    """DownloadImageResponse."""
+
+    data: bytes = b""
+
+
+class DownloadInstanceRootResponse(Message):
+    """DownloadInstanceRootResponse."""
+
+    data: bytes = b""
+
+
+class InstanceChange(Message):
+    """InstanceChange is one difference between an instance's root and its image."""
+
+    path: str = ""
+    """Absolute. Bytes that are not UTF-8 become U+FFFD."""
+
+    kind: str = ""
+    """"added", "modified" or "deleted". The directories above a change count as modified."""
+
+
+class ListInstanceChangesResponse(Message):
+    """ListInstanceChangesResponse."""
+
+    changes: Sequence[InstanceChange] = ()
+    """A directory precedes its entries."""
+
+
+class InstanceProcess(Message):
+    """InstanceProcess describes a process with the numbers that the instance's commands see."""
+
+    pid: int = 0
+
+    parent_pid: int = 0
+    """0 if its parent is outside the instance."""
+
+    uid: int = 0
+    """Its effective user. With one id, that is the same for all processes."""
+
+    state: str = ""
+    """The kernel's letter, such as "R" or "S"."""
+
+    name: str = ""
+    """The kernel's short name."""
+
+    command: str = ""
+    """Its arguments, separated by spaces. Long ones are cut."""
+
+    terminal: str = ""
+    """Such as "pts/0". Empty if it has none."""
+
+    started: datetime.datetime | None = None
+
+    cpu_ms: int = 0
+
+    resident_bytes: int = 0
+
+    virtual_bytes: int = 0
+
+    threads: int = 0
+
+
+class ListInstanceProcessesResponse(Message):
+    """ListInstanceProcessesResponse."""
+
+    processes: Sequence[InstanceProcess] = ()
+    """Sorted by pid."""
+
+    memory_limit_bytes: int = 0
+    """The instance's memory limit, or else the host's memory."""
 
 
 class AgentDefaults(Message):
@@ -1302,6 +1378,9 @@ class Execution(Message):
     image_id: str = ""
     """Set at the end: the ID of the image, if it came from the runner's store."""
 
+    emulated: str = ""
+    """Its image's architecture, such as "amd64", if the runner emulates that. Empty if it runs natively."""
+
 
 class RunShellResponse(Message):
     """RunShellResponse."""
@@ -2071,7 +2150,7 @@ class Token(Message):
     network_policies: Sequence[str] = ()
 
     permissions: Sequence[str] = ()
-    """Empty: all."""
+    """Empty: all except "host-ports"."""
 
     runners: Sequence[str] = ()
     """Empty: all."""
@@ -2094,6 +2173,57 @@ class ForkAgentResponse(Message):
 
     secret: str = ""
     """The child's bearer secret. It is returned only once."""
+
+
+class ClaimHostPortsResponse(Message):
+    """ClaimHostPortsResponse."""
+
+    runner: str = ""
+
+    addresses: Sequence[str] = ()
+    """Where the instance reaches the ports, as HOST:PORT. Empty if it does not run yet."""
+
+
+class TunnelFrame(Message):
+    """TunnelFrame is one event of a connection or an instance. A frame for a connection that has ended is ignored."""
+
+    connection: int = 0
+    """The runner numbers the connections of a tunnel, from 1. It is 0 for a notice."""
+
+    instance_id: str = ""
+    """Set in a connection's first frame, and in a notice."""
+
+    port: int = 0
+
+    data: bytes = b""
+    """Each side may send 131072 bytes, plus the credit that it has received."""
+
+    credit: int = 0
+
+    end: bool = False
+    """The sender has no more data. The other direction continues."""
+
+    abort: bool = False
+    """The connection was broken off."""
+
+    notice: str = ""
+    """"closed_port" or "too_many" for a connection that was refused, or "gone" if the runner no longer has the instance."""
+
+
+class ReadHostTunnelResponse(Message):
+    """ReadHostTunnelResponse comes at least every 15 seconds, and may be empty."""
+
+    tunnel_id: str = ""
+    """Set in the first message."""
+
+    ready: bool = False
+    """Set in the second, when WriteHostTunnel has reached the runner."""
+
+    frames: Sequence[TunnelFrame] = ()
+
+
+class WriteHostTunnelResponse(Message):
+    """WriteHostTunnelResponse."""
 
 
 class HealthCheck(Message):
@@ -2226,6 +2356,12 @@ class TagImageResponse(Message):
 
 class DeleteImageResponse(Message):
     """DeleteImageResponse."""
+
+    freed_bytes: int | None = None
+    """Disk space that the call freed, on all runners together. Unset before API level 7."""
+
+    unmeasured_runners: Sequence[str] = ()
+    """Runners that freed_bytes leaves out, because they did not report a figure."""
 
 
 class InboxEntry(Message):
@@ -2459,6 +2595,12 @@ class InstanceRecord(Message):
     assumed: bool = False
     """The end is assumed, because the runner is down. The runner's own record replaces it if the runner returns."""
 
+    emulated: str = ""
+
+    emulated_timeouts: int = 0
+
+    emulated_kills: int = 0
+
 
 class ListInstanceHistoryResponse(Message):
     """ListInstanceHistoryResponse."""
@@ -2477,6 +2619,14 @@ class ListInstanceHistoryResponse(Message):
 
     kept_since: datetime.datetime | None = None
     """Older records have been deleted."""
+
+    emulated: int = 0
+    """On the first page: how many of total were emulated, how many of those reached their own timeout or have
+    emulated_timeouts, and how many of the rest have emulated_kills."""
+
+    emulated_timeouts: int = 0
+
+    emulated_kills: int = 0
 
 
 class ReportInstanceFaultResponse(Message):
@@ -2563,7 +2713,7 @@ class MainProcess(Message):
 
 
 class InstanceMount(Message):
-    """InstanceMount has exactly one of named_volume, volume, host_path, tmpfs and null_device."""
+    """InstanceMount has exactly one of named_volume, volume, host_path, image, tmpfs and null_device."""
 
     path: str = ""
     """Where the instance sees it."""
@@ -2577,7 +2727,7 @@ class InstanceMount(Message):
     """A volume of the runner."""
 
     subpath: str = ""
-    """A directory or file that exists in either kind of volume, as a relative path."""
+    """A directory or file that exists in either kind of volume or in the image, as a relative path."""
 
     no_copy: bool = False
     """Do not give an empty named volume the image's files."""
@@ -2597,6 +2747,9 @@ class InstanceMount(Message):
     copy: bool = False
     """named_volume is a copy of a client's files, as skerry docker makes them. Each runner has its own
     volume of that name, which is not listed, and is deleted with the last instance that mounts it."""
+
+    image: str = ""
+    """An image, as in InstanceSpec. It is always read-only, and all instances share its files."""
 
 
 class Ulimit(Message):
@@ -2746,6 +2899,13 @@ class InstanceSpec(Message):
     max_processes: int = 0
     """Limit of its processes and threads together, lowered to the runner's. It needs an image. 0: the runner's."""
 
+    host_ports: Sequence[int] = ()
+    """Ports of host.docker.internal that are open from each start on. Connections wait for a client that
+    claims them; see HostPortService. It needs the permission "host-ports"."""
+
+    platform: str = ""
+    """The image's platform, such as "linux/amd64". Empty: one that a runner has natively, or else one that it emulates."""
+
 
 class InstanceHealth(Message):
     """InstanceHealth is the result of an instance's health checks since its last start."""
@@ -2798,6 +2958,9 @@ class Instance(Message):
 
     image_id: str = ""
     """ID of the image. Empty while it is being pulled, and without an image."""
+
+    mounted_image_ids: Mapping[str, str] = MappingProxyType({})
+    """The IDs of the images in spec.mounts, by the text that names them there. They are set with image_id."""
 
     root_mode: str = ""
     """"range": users and owners are real. "single": there is one id, and changes of user or
@@ -2878,6 +3041,15 @@ class Instance(Message):
     image_wait_ms: int = 0
     """How long its latest run has waited for files of an image that was loaded on demand."""
 
+    emulated: str = ""
+    """Its image's architecture, such as "amd64", if the runner emulates that. Empty if it runs natively."""
+
+    emulated_timeouts: int = 0
+    """With emulated: how many of its commands reached their timeout or exited with 124, as timeout(1) does."""
+
+    emulated_kills: int = 0
+    """With emulated: how many others were cancelled, terminated or killed, as by a client's own timeout."""
+
 
 class StartInstanceResponse(Message):
     """StartInstanceResponse."""
@@ -2925,6 +3097,18 @@ class InstanceNetwork(Message):
     """Empty: none. Any members of the group must be on the instance's runner."""
 
     aliases: Sequence[str] = ()
+
+
+class InstanceLimits(Message):
+    """InstanceLimits has fields of InstanceSpec. Those that are unset do not change."""
+
+    cpus: float | None = None
+
+    memory: str | None = None
+
+    cpu_shares: int | None = None
+
+    max_processes: int | None = None
 
 
 class PauseInstanceResponse(Message):
@@ -3375,6 +3559,9 @@ class Recipe(Message):
     """How the execution was identified: "history" if the workspace's history shows it, or
     "choice" if the caller chose it among candidates. Empty in a recipe from an older runner."""
 
+    emulated: str = ""
+    """As in Execution."""
+
 
 class Unfixed(Message):
     """Unfixed is something that a rerun cannot hold fixed."""
@@ -3616,6 +3803,9 @@ class RunnerInstances(Message):
 
     stopped: int = 0
     """Instances that are stopped or failed."""
+
+    emulates: Sequence[str] = ()
+    """Other architectures whose images it runs by emulation, the preferred one first."""
 
 
 class Runner(Message):

@@ -93,7 +93,7 @@ type InstanceServiceClient interface {
 	ListInstances(context.Context, *connect.Request[v1.ListInstancesRequest]) (*connect.Response[v1.ListInstancesResponse], error)
 	// GetInstance reads one instance, waiting up to wait_ms while it is starting.
 	GetInstance(context.Context, *connect.Request[v1.GetInstanceRequest]) (*connect.Response[v1.GetInstanceResponse], error)
-	// UpdateInstance renews the timeout, or changes the network or its filter.
+	// UpdateInstance renews the timeout, or changes the limits, the network or its filter.
 	UpdateInstance(context.Context, *connect.Request[v1.UpdateInstanceRequest]) (*connect.Response[v1.UpdateInstanceResponse], error)
 	// PauseInstance suspends all processes. They keep their memory, and the timeout still runs.
 	PauseInstance(context.Context, *connect.Request[v1.PauseInstanceRequest]) (*connect.Response[v1.PauseInstanceResponse], error)
@@ -257,7 +257,7 @@ type InstanceServiceHandler interface {
 	ListInstances(context.Context, *connect.Request[v1.ListInstancesRequest]) (*connect.Response[v1.ListInstancesResponse], error)
 	// GetInstance reads one instance, waiting up to wait_ms while it is starting.
 	GetInstance(context.Context, *connect.Request[v1.GetInstanceRequest]) (*connect.Response[v1.GetInstanceResponse], error)
-	// UpdateInstance renews the timeout, or changes the network or its filter.
+	// UpdateInstance renews the timeout, or changes the limits, the network or its filter.
 	UpdateInstance(context.Context, *connect.Request[v1.UpdateInstanceRequest]) (*connect.Response[v1.UpdateInstanceResponse], error)
 	// PauseInstance suspends all processes. They keep their memory, and the timeout still runs.
 	PauseInstance(context.Context, *connect.Request[v1.PauseInstanceRequest]) (*connect.Response[v1.PauseInstanceResponse], error)

@@ -353,6 +353,74 @@ class BuildService:
         )
 
 
+class ContentService:
+    """ContentService reads whole images and instances. It runs nothing in an instance."""
+
+    def __init__(self, link: AsyncLink) -> None:
+        self._link = link
+
+    def download_image(
+        self,
+        *,
+        image: str = "",
+    ) -> AsyncIterator[m.DownloadImageResponse]:
+        """DownloadImage streams an image as a tar archive that UploadImage and docker load accept.
+        Its layers are uncompressed, and it has no names.
+
+        image: A name, reference or ID.
+        """
+        return self._link.stream(
+            "skerry.v1.ContentService/DownloadImage",
+            {
+                "image": image or None,
+            },
+            m.DownloadImageResponse,
+        )
+
+    def download_instance_root(
+        self,
+        *,
+        instance_id: str = "",
+    ) -> AsyncIterator[m.DownloadInstanceRootResponse]:
+        """DownloadInstanceRoot streams an instance's root file system as a tar archive, without its
+        mounts. The instance needs an image, and may be paused or stopped."""
+        return self._link.stream(
+            "skerry.v1.ContentService/DownloadInstanceRoot",
+            {
+                "instanceId": instance_id or None,
+            },
+            m.DownloadInstanceRootResponse,
+        )
+
+    def list_instance_changes(
+        self,
+        *,
+        instance_id: str = "",
+    ) -> AsyncIterator[m.ListInstanceChangesResponse]:
+        """ListInstanceChanges streams the paths in which an instance's root differs from its image."""
+        return self._link.stream(
+            "skerry.v1.ContentService/ListInstanceChanges",
+            {
+                "instanceId": instance_id or None,
+            },
+            m.ListInstanceChangesResponse,
+        )
+
+    async def list_instance_processes(
+        self,
+        *,
+        instance_id: str = "",
+    ) -> m.ListInstanceProcessesResponse:
+        """ListInstanceProcesses lists the processes of a running or paused instance."""
+        return await self._link.call(
+            "skerry.v1.ContentService/ListInstanceProcesses",
+            {
+                "instanceId": instance_id or None,
+            },
+            m.ListInstanceProcessesResponse,
+        )
+
+
 class DefaultsService:
     """DefaultsService manages the options that apply when an agent's call omits them."""
 
@@ -1407,6 +1475,55 @@ class ForkService:
         )
 
 
+class HostPortService:
+    """HostPortService lets an instance connect to ports of its client's host. The client claims the ports,
+    and keeps a tunnel to the instance's runner. A tunnel has one stream for each direction, so HTTP/1.1 is enough."""
+
+    def __init__(self, link: AsyncLink) -> None:
+        self._link = link
+
+    async def claim_host_ports(
+        self,
+        *,
+        instance_id: str = "",
+        client_id: str = "",
+        host_ports: Sequence[int] = (),
+        loopback: bool = False,
+    ) -> m.ClaimHostPortsResponse:
+        """ClaimHostPorts replaces the ports of an instance that lead to a client. Repeat it after a tunnel has broken.
+
+        client_id: Random text of at most 64 bytes that identifies the client.
+        host_ports: At most 64. Empty: close the client's ports, and those that no client has claimed.
+        loopback: Also listen on the instance's 127.0.0.1, where the port is free.
+        """
+        return await self._link.call(
+            "skerry.v1.HostPortService/ClaimHostPorts",
+            {
+                "instanceId": instance_id or None,
+                "clientId": client_id or None,
+                "hostPorts": host_ports or None,
+                "loopback": loopback or None,
+            },
+            m.ClaimHostPortsResponse,
+        )
+
+    def read_host_tunnel(
+        self,
+        *,
+        runner: str = "",
+        client_id: str = "",
+    ) -> AsyncIterator[m.ReadHostTunnelResponse]:
+        """ReadHostTunnel opens a client's tunnel to a runner, in place of any earlier one."""
+        return self._link.stream(
+            "skerry.v1.HostPortService/ReadHostTunnel",
+            {
+                "runner": runner or None,
+                "clientId": client_id or None,
+            },
+            m.ReadHostTunnelResponse,
+        )
+
+
 class ImageService:
     """ImageService manages the images of instances and commands. An agent sees its own images
     and those that came from a registry."""
@@ -1421,12 +1538,14 @@ class ImageService:
         runner: str = "",
         pool: str = "",
         if_missing: bool = False,
+        platform: str = "",
     ) -> m.PullImageResponse:
         """PullImage fetches an image from an allowed registry. A known tag is resolved again.
 
         runner: Empty: one is chosen.
         pool: Instead of runner: pull on a storage runner, from which this pool's pilots copy the image.
         if_missing: Do not resolve a tag that a runner has. It is copied from that runner if necessary.
+        platform: The variant to pull, as in InstanceSpec. It does not replace the tag's other variants.
         """
         return await self._link.call(
             "skerry.v1.ImageService/PullImage",
@@ -1435,6 +1554,7 @@ class ImageService:
                 "runner": runner or None,
                 "pool": pool or None,
                 "ifMissing": if_missing or None,
+                "platform": platform or None,
             },
             m.PullImageResponse,
         )
@@ -1448,6 +1568,7 @@ class ImageService:
         limit: int = 0,
         name_prefix: str = "",
         id_prefix: str = "",
+        platform: str = "",
     ) -> m.ListImagesResponse:
         """ListImages lists the images on all runners, newest first.
 
@@ -1457,6 +1578,7 @@ class ImageService:
         limit: 1..1000; 0: 200.
         name_prefix: Only images with a name that starts with this text, as the name was written.
         id_prefix: Only images whose ID starts with this text. Use "sha256:0" to "sha256:f" to read a truncated list in parts.
+        platform: Only images for this platform, as in InstanceSpec.
         """
         return await self._link.call(
             "skerry.v1.ImageService/ListImages",
@@ -1467,6 +1589,7 @@ class ImageService:
                 "limit": limit or None,
                 "namePrefix": name_prefix or None,
                 "idPrefix": id_prefix or None,
+                "platform": platform or None,
             },
             m.ListImagesResponse,
         )
@@ -1503,6 +1626,8 @@ class ImageService:
         agent: str = "",
         shared: bool = False,
         unnamed: bool = False,
+        release: bool = False,
+        reclaim: bool = False,
     ) -> m.DeleteImageResponse:
         """DeleteImage removes one of the agent's images or names. Instances that use it continue.
 
@@ -1510,6 +1635,10 @@ class ImageService:
         agent: The owner, who is notified. Empty: the caller. Only an admin can name another agent.
         shared: The image came from a registry, and all agents share it. For admins.
         unnamed: Instead of image: all unused images without a name, such as those of forks and cached build steps.
+        release: Accept an image from a registry too. A runner evicts it unless it is in use, or another agent
+            has used it there. A runner before API level 7 refuses such an image.
+        reclaim: Collect the garbage of deleted images before the call returns, as unnamed always does. Otherwise
+            that follows in the background. With this field, image may be empty.
         """
         return await self._link.call(
             "skerry.v1.ImageService/DeleteImage",
@@ -1518,6 +1647,8 @@ class ImageService:
                 "agent": agent or None,
                 "shared": shared or None,
                 "unnamed": unnamed or None,
+                "release": release or None,
+                "reclaim": reclaim or None,
             },
             m.DeleteImageResponse,
         )
@@ -1773,6 +1904,7 @@ class InstanceHistoryService:
         limit: int = 0,
         page_token: str = "",
         instance_id: str = "",
+        only_emulated: bool = False,
     ) -> m.ListInstanceHistoryResponse:
         """ListInstanceHistory lists the agent's records, newest first.
 
@@ -1783,6 +1915,7 @@ class InstanceHistoryService:
         everybody: Those of all agents. For admins.
         limit: 1..1000; 0: 100.
         instance_id: Only this instance.
+        only_emulated: Only instances that were emulated.
         """
         return await self._link.call(
             "skerry.v1.InstanceHistoryService/ListInstanceHistory",
@@ -1795,6 +1928,7 @@ class InstanceHistoryService:
                 "limit": limit or None,
                 "pageToken": page_token or None,
                 "instanceId": instance_id or None,
+                "onlyEmulated": only_emulated or None,
             },
             m.ListInstanceHistoryResponse,
         )
@@ -2078,8 +2212,9 @@ class InstanceService:
         only_extend: bool = False,
         copies_saved: bool = False,
         network: m.InstanceNetwork | None = None,
+        limits: m.InstanceLimits | None = None,
     ) -> m.UpdateInstanceResponse:
-        """UpdateInstance renews the timeout, or changes the network or its filter.
+        """UpdateInstance renews the timeout, or changes the limits, the network or its filter.
 
         timeout_s: Stop this many seconds from now. 0 leaves the timeout as it is.
         network_filter: Replaces the filter. Open connections that it does not allow are closed.
@@ -2088,6 +2223,7 @@ class InstanceService:
         copies_saved: The client has saved the changes in a stopped instance's copies, so a drain may move it without them.
         network: Replaces the network policy, the group and the aliases, also while it runs. The instance loses
             the access that those gave, including its open connections. It needs an image.
+        limits: Changes limits of the spec, for later starts too. A running or paused instance needs cgroups for that.
         """
         return await self._link.call(
             "skerry.v1.InstanceService/UpdateInstance",
@@ -2099,6 +2235,7 @@ class InstanceService:
                 "onlyExtend": only_extend or None,
                 "copiesSaved": copies_saved or None,
                 "network": network,
+                "limits": limits,
             },
             m.UpdateInstanceResponse,
         )
@@ -3183,7 +3320,7 @@ class TokenService:
             name all.
         permissions: What calls the token may make beside those on files, for role "agent":
             "shell", "environments", "npu", "transfer". Empty: all, or those of the token
-            that makes it.
+            that makes it. "host-ports" is not part of all. If it stands alone, it is added to those.
         runners: Runners that it may use, by name or pattern (* is any text), at most 64, for
             role "agent". Empty: all, or those of the token that makes it.
         parent: Parent of a new agent; admins only. What an agent makes is its own child.
@@ -3837,11 +3974,13 @@ class AsyncCalls:
         self.agents = AgentService(link)
         self.artifacts = ArtifactService(link)
         self.builds = BuildService(link)
+        self.contents = ContentService(link)
         self.defaults = DefaultsService(link)
         self.environments = EnvironmentService(link)
         self.executions = ExecutionService(link)
         self.files = FileService(link)
         self.forks = ForkService(link)
+        self.hostports = HostPortService(link)
         self.images = ImageService(link)
         self.inbox = InboxService(link)
         self.instance_files = InstanceFileService(link)
