@@ -277,7 +277,9 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewProgressServiceHandler(tools, opts...))
 	calls.Handle(rpc.NewArtifactServiceHandler(c.artifacts, opts...))
 	calls.Handle(rpc.NewSkillServiceHandler(c.skills, opts...))
-	calls.Handle(rpc.NewImageServiceHandler(images.Service{Store: c.node, Finder: c.locator.Finder, Copier: c.locator.Copier, Supplier: c.locator.Supplier, Replicas: c.imageReplicas}, opts...))
+	imageCalls := images.Service{Store: c.node, Finder: c.locator.Finder, Copier: c.locator.Copier, Supplier: c.locator.Supplier, Replicas: c.imageReplicas}
+	calls.Handle(rpc.NewImageServiceHandler(imageCalls, opts...))
+	calls.Handle(rpc.NewContentServiceHandler(images.Contents{Images: imageCalls}, opts...))
 	calls.Handle(rpc.NewBuildServiceHandler(images.Builds{Store: c.node, Links: c.locator.Finder.Links, Router: c.locator.Finder.Router}, opts...))
 	calls.Handle(rpc.NewInstanceServiceHandler(c.instances, opts...))
 	calls.Handle(rpc.NewInstancePlacementServiceHandler(instances.Placement{Starter: c.instances.Starter}, opts...))

@@ -115,6 +115,7 @@ func (r *Runner) Handler(ctx context.Context) http.Handler {
 	mux.Handle(rpc.NewInstanceServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewInstanceFileServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewInstanceSearchServiceHandler(instances{Runner: r}))
+	mux.Handle(rpc.NewContentServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewImageServiceHandler(instances{Runner: r}))
 	mux.Handle(rpc.NewNamedVolumeServiceHandler(namedVolumes{Runner: r}))
 	mux.Handle(rpc.NewInstanceControlServiceHandler(moves{Runner: r}))

@@ -12,6 +12,17 @@ import (
 // firstWithListener is the index of the first release with a Docker listener.
 const firstWithListener = 3
 
+// wantNewerCommandsRefused needs the image box and the running container one.
+func wantNewerCommandsRefused(t *testing.T, request func(route, body string) (int, string)) {
+	t.Helper()
+	for route, body := range map[string]string{"GET /images/box/get": "", "GET /containers/one/export": "", "GET /containers/one/changes": "",
+		"GET /containers/one/top": "", "POST /containers/one/update": `{"CpuShares": 7}`} {
+		if _, text := request(route, body); !strings.Contains(text, "too old") {
+			t.Errorf("%s: %s", route, text)
+		}
+	}
+}
+
 func TestAReleasedRunnerRunsTheCurrentListenersContainers(t *testing.T) {
 	t.Parallel()
 	current := currentBinaries(t)
@@ -28,6 +39,7 @@ func TestAReleasedRunnerRunsTheCurrentListenersContainers(t *testing.T) {
 		docker.call("POST /containers/create?name=one", `{"Image": "box", "Cmd": ["sleep", "1000"], "HostConfig": `+options+`}`)
 		docker.call("POST /containers/one/start", "")
 		docker.prints("one", "echo $LANG", "C.UTF-8\n")
+		wantNewerCommandsRefused(t, docker.request)
 		docker.call("DELETE /containers/one?force=1", "")
 	}
 	docker.call("POST /containers/create?name=bound", `{"Image": "box", "Cmd": ["true"], "HostConfig": {"Binds": ["`+t.TempDir()+`:/out"]}}`)
@@ -76,6 +88,7 @@ func TestAReleasedClusterIgnoresNoRestrictionSilently(t *testing.T) {
 		"HostConfig": {"ReadonlyRootfs": true, "PidsLimit": 50, "SecurityOpt": ["no-new-privileges"]}}`)
 	docker.call("POST /containers/one/start", "")
 	docker.prints("one", "touch /new 2>/dev/null || echo read-only", "read-only\n")
+	wantNewerCommandsRefused(t, docker.request)
 	docker.call("DELETE /containers/one?force=1", "")
 	docker.stop()
 	for _, option := range []string{"--pids-limit", "--security-opt no-new-privileges", "Docker's process 1"} {

@@ -146,6 +146,9 @@ func (s instanceCalls) UpdateInstance(ctx context.Context, req *connect.Request[
 				err = x.Filter(ctx, filter, q.NetworkFilter)
 			}
 		}
+		if err == nil && q.Limits != nil {
+			err = limitInstance(ctx, s.submitter, x, q.Limits)
+		}
 		if err == nil && q.CopiesSaved {
 			err = x.Apply(ctx, instancestate.CopiesSaved{})
 		}

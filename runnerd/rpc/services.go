@@ -220,6 +220,7 @@ func (s *Services) handleImages(mux *http.ServeMux, instances instanceCalls, opt
 	calls := imageCalls{c.Name, c.Images, c.Transfers}
 	mux.Handle(forAgents(skerryv1connect.NewImageServiceHandler(calls, options...)))
 	mux.Handle(forAgents(skerryv1connect.NewBuildServiceHandler(buildCalls{c.Name, c.Images.Builds, s.engine.NewID}, options...)))
+	mux.Handle(forAgents(skerryv1connect.NewContentServiceHandler(contentCalls{instances.submitter, c.Images}, options...)))
 	mux.Handle(skerryv1connect.NewImageControlServiceHandler(calls, options...))
 	mux.Handle(skerryv1connect.NewImageSupplyServiceHandler(imageSupply{calls, imagestore.Inventory{Store: c.Images}}, options...))
 	mux.Handle(skerryv1connect.NewImageLoanServiceHandler(imageLoans{c.Images}, options...))

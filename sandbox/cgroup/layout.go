@@ -176,6 +176,8 @@ func (l Layout) Dirs(id string, limits Limits) []supervisor.CgroupDir {
 	settings := map[string][2][]supervisor.CgroupSetting{} // v1, v2
 	if n := limits.MemoryBytes; n > 0 {
 		settings[Memory] = memorySettings(n, limits.SurviveOOM)
+	} else if l.pooled && limits.SurviveOOM {
+		settings[Memory] = noMemoryLimit
 	} else if l.pooled {
 		settings[Memory] = [2][]supervisor.CgroupSetting{}
 	}

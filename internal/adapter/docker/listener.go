@@ -120,6 +120,7 @@ func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 	if parts.Networks, err = networks.Open(cluster, filepath.Join(l.state.dir, "networks"), l.table.Members); err != nil {
 		return err
 	}
+	parts.Images.Networks = parts.Networks
 	if err := l.table.Open(ctx, parts); err != nil {
 		return err
 	}

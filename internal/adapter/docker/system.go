@@ -63,7 +63,13 @@ type engine struct {
 }
 
 func (e engine) routes() protocol.Routes {
-	return protocol.Routes{"GET /_ping": ping, "GET /version": e.describeVersion, "GET /info": e.info, "GET /events": e.cluster.Events.Serve}
+	return protocol.Routes{"GET /_ping": ping, "GET /version": e.describeVersion, "GET /info": e.info, "GET /events": e.cluster.Events.Serve,
+		"GET /swarm": noSwarm, "POST /swarm/leave": noSwarm}
+}
+
+// noSwarm has the status by which clients recognize a daemon outside a swarm.
+func noSwarm(http.ResponseWriter, *http.Request) error {
+	return protocol.Errorf(http.StatusServiceUnavailable, "This node is not part of a swarm, and Skerry does not support Swarm; use Compose")
 }
 
 func ping(w http.ResponseWriter, _ *http.Request) error {

@@ -44,10 +44,15 @@ type Builder struct {
 	API       API
 	// Output gets the commands' untrusted output.
 	Output io.Writer
+	// Stderr, if it is set, gets their standard error instead.
+	Stderr io.Writer
 	// Report gets a line about what a step waits for, or that it was cached.
 	Report func(string)
 	// Network is the policy of commands, and Runner their runner or pool. Empty uses the default.
 	Network, Runner string
+	// Group and Hosts are those of the commands' instances. Only Hosts counts for the cache.
+	Group string
+	Hosts []string
 	// TimeoutS limits each step. 0 uses the runner's default.
 	TimeoutS uint32
 	// NoCache runs every step, and replaces its cached result.

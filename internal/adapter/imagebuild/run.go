@@ -64,6 +64,9 @@ func (s *Stage) Run(ctx context.Context, c Command) error {
 	if s.builder.DockerDefaults {
 		t.inputs = []any{t.inputs, "plain variables"}
 	}
+	if len(s.builder.Hosts) > 0 {
+		t.inputs = []any{t.inputs, s.builder.Hosts}
+	}
 	if c.Offline {
 		t.network = skerryv1.NetworkNone
 	}
@@ -116,7 +119,11 @@ func (b *Builder) run(ctx context.Context, req *skerryv1.RunCommandRequest, said
 		}
 		for _, r := range page.Records {
 			said.add(r.Data)
-			if _, err := b.Output.Write(r.Data); err != nil {
+			out := b.Output
+			if r.Stream == "stderr" && b.Stderr != nil {
+				out = b.Stderr
+			}
+			if _, err := out.Write(r.Data); err != nil {
 				return err
 			}
 		}

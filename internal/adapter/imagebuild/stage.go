@@ -178,6 +178,12 @@ func (s *Stage) execute(ctx context.Context, t step) (_ *skerryv1.Image, err err
 		t.network = skerryv1.NetworkNone
 	}
 	spec := &skerryv1.InstanceSpec{Image: from.Id, Network: cmp.Or(t.network, b.Network), SudoUser: s.SudoUser, DockerDefaults: b.DockerDefaults && t.env != nil}
+	if t.env != nil {
+		spec.Hosts = b.Hosts
+	}
+	if t.network == "" {
+		spec.Group = b.Group
+	}
 	if len(t.mounts) > 0 {
 		return s.snapshotWithMounts(ctx, spec, t)
 	}

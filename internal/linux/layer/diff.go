@@ -28,27 +28,32 @@ type differ struct {
 	pending []*tar.Header
 }
 
-func (j job) diff() error {
+// openDiffer confines the helper, and also returns the merged root.
+func (j job) openDiffer() (d differ, current view, err error) {
 	r := j.Root
-	lower, err := openLower(r.Lower)
-	if err != nil {
-		return err
+	d.owners = j.Owners
+	if d.lower, err = openLower(r.Lower); err != nil {
+		return d, nil, err
 	}
-	current, err := r.openUpper()
+	if current, err = r.openUpper(); err != nil {
+		return d, nil, err
+	}
+	if r.Method == Copy {
+		d.origins = r.readOrigins()
+	} else {
+		current = append(current, d.lower...)
+	}
+	return d, current, confine(r.upper())
+}
+
+func (j job) diff() error {
+	d, current, err := j.openDiffer()
 	if err != nil {
 		return err
 	}
 	out := bufio.NewWriterSize(os.Stdout, 32<<10) // small, so that the reader can unpack meanwhile
-	d := differ{owners: j.Owners, out: tar.NewWriter(out), buf: make([]byte, bufferSize), lower: lower, links: links{}}
-	if r.Method == Copy {
-		d.origins = r.readOrigins()
-	} else {
-		current = append(current, lower...)
-	}
-	if err := confine(r.upper()); err != nil {
-		return err
-	}
-	if err := d.compare("", current, lower[j.Squash:]); err != nil {
+	d.out, d.buf, d.links = tar.NewWriter(out), make([]byte, bufferSize), links{}
+	if err := d.compare("", current, d.lower[j.Squash:]); err != nil {
 		return err
 	}
 	return errors.Join(d.out.Close(), out.Flush())

@@ -97,7 +97,7 @@ func shapesInstance(rule rules.Rule) bool {
 		return false
 	}
 	switch rule.Method.Parent().Name() {
-	case "InstanceService", "InstancePlacementService", "InstanceFileService", "InstanceSearchService", "ImageService", "BuildService":
+	case "InstanceService", "InstancePlacementService", "InstanceFileService", "InstanceSearchService", "ImageService", "ContentService", "BuildService":
 		return rule.GetPermission() == skerryv1.PermissionShell
 	}
 	return false

@@ -41,7 +41,7 @@ var expected = map[access]string{
 	{"agent admin", "shell", false}: `CancelWork CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput ShareRecipe RerunArtifact DeleteRerun
 		AwaitPilot RestoreInstance StartInstance UpdateInstance PauseInstance ResumeInstance StopInstance DeleteInstance SnapshotInstance ForkInstance
 		ChangeInstanceFile WriteInstanceFile UploadInstanceFile PullImage UploadImage TagImage DeleteImage CreateBuild UpdateBuild DeleteBuild DeleteNamedVolume ReportInstanceFault`,
-	{"agent admin", "shell", true}:     `AwaitTurns ListInstanceFiles GrepInstanceFiles DownloadInstanceFile WatchInstanceFiles`,
+	{"agent admin", "shell", true}:     `AwaitTurns ListInstanceFiles GrepInstanceFiles DownloadInstanceFile WatchInstanceFiles DownloadImage DownloadInstanceRoot ListInstanceChanges ListInstanceProcesses`,
 	{"agent admin", "transfer", false}: `CancelTransfer StartTransfer`,
 	{"agent admin", "transfer", true}:  `GetTransfer ListTransferWorkspaces ListTransfers`,
 	{"coordinator", "", true}:          `ReadMemberAudit ReadMemberHistory VerifyMemberAudit GetMemberStats ReadStartOrder`,

@@ -204,7 +204,7 @@ func limitsOf(procedure string, req any) []string {
 	run, _ := req.(runRequest)
 	update, _ := req.(*skerryv1.UpdateInstanceRequest)
 	switch {
-	case update.GetTimeoutS() > 0, procedure == rpc.InstanceServiceResumeInstanceProcedure: // only a running instance can delete its files
+	case update.GetTimeoutS() > 0, update.GetLimits() != nil, procedure == rpc.InstanceServiceResumeInstanceProcedure: // only a running instance can delete its files
 		return []string{cpuHours, memoryHours}
 	case starts && (rule.GetPermission() == skerryv1.PermissionNPU || run != nil && run.GetOptions().GetNpu() > 0):
 		return []string{cpuHours, memoryHours, deviceHours, storageBytes}

@@ -149,7 +149,7 @@ func (f forwarder) unary(ctx context.Context, req *connect.Request[message]) (*c
 	unknown := false
 	call := func(ctx context.Context, req *connect.Request[message]) (*connect.Response[message], error) {
 		res, err := f.client.CallUnary(ctx, req)
-		unknown = connect.CodeOf(err) == connect.CodeUnimplemented && !connect.IsWireError(err)
+		unknown = lacksMethod(err)
 		return res, err
 	}
 	res, err := Forward(context.WithValue(ctx, contextLink{}, to.Link.Conn), to, req.Msg, call, f.effect(req.Msg))
@@ -194,6 +194,9 @@ func (f forwarder) stream(ctx context.Context, req *connect.Request[message], ou
 			return err
 		}
 		f.noteCompletion(ctx, in.Msg())
+	}
+	if lacksMethod(in.Err()) {
+		return TooOld(to.Link, "", string(f.rule.Method.Name()))
 	}
 	if err := in.Err(); err != nil {
 		return to.Failure(ctx, err, f.effect(req.Msg))

@@ -19,7 +19,7 @@ import (
 
 // Options without support, as flags or as keys of a bake file. The ineffective ones only get a warning.
 var (
-	ineffective = []string{"add-host", "extra-hosts", "annotation", "attest", "cache-from", "cache-to", "cgroup-parent", "provenance", "sbom", "shm-size", "ulimit", "ulimits", "memory"}
+	ineffective = []string{"annotation", "attest", "cache-from", "cache-to", "cgroup-parent", "provenance", "sbom", "shm-size", "ulimit", "ulimits", "memory"}
 	refused     = map[string]string{
 		"call": "build the image", "check": "build the image", "entitlements": "remove them and privileged", "no-cache-filter": "use --no-cache",
 		"push": "use --load; the image's name then works on every runner", "ssh": "pass a key as a secret",

@@ -33,13 +33,18 @@ type target struct {
 	NoCache                              bool   `json:"no-cache"`
 	Inline                               string `json:"dockerfile-inline"`
 
+	// ExtraHosts is from a bake file, and hosts from flags.
+	ExtraHosts map[string]string `json:"extra-hosts"`
+	hosts      []string
+
 	quiet bool
 }
 
 func (t *target) addFlags(flags *pflag.FlagSet) {
 	flags.StringVarP(&t.Dockerfile, "file", "f", "", "the Dockerfile, or - for standard input")
 	flags.StringVar(&t.Target, "target", "", "stage to build")
-	flags.StringVar(&t.Network, "network", "", "default or none")
+	flags.StringVar(&t.Network, "network", "", "default, none or the name of a network")
+	flags.StringSliceVar(&t.hosts, "add-host", nil, "entry for /etc/hosts, as NAME:ADDRESS")
 	flags.StringArrayVarP(&t.Tags, "tag", "t", nil, "name of the image")
 	flags.StringArrayVar(&t.Secret, "secret", nil, "id=ID,src=FILE or id=ID,env=VARIABLE")
 	flags.Func("build-context", "further context, as NAME=DIRECTORY or NAME=docker-image://IMAGE", t.addContext)
@@ -78,7 +83,11 @@ func (t *target) query() (url.Values, error) {
 			t.Tags = strings.Split(fields["name"], ",")
 		}
 	}
-	return url.Values{"t": t.Tags, "dockerfile": {t.Dockerfile}, "target": {t.Target}, "networkmode": {t.Network}, "platform": t.Platforms,
+	hosts := slices.Clone(t.hosts)
+	for _, name := range slices.Sorted(maps.Keys(t.ExtraHosts)) {
+		hosts = append(hosts, name+"="+t.ExtraHosts[name])
+	}
+	return url.Values{"t": t.Tags, "extrahosts": hosts, "dockerfile": {t.Dockerfile}, "target": {t.Target}, "networkmode": {t.Network}, "platform": t.Platforms,
 		"buildargs": {encode(t.Args)}, "labels": {encode(t.Labels)}, "pull": {encode(t.Pull)}, "nocache": {encode(t.NoCache)}, "q": {encode(t.quiet)}}, nil
 }
 

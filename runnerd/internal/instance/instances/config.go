@@ -119,6 +119,7 @@ type Launcher interface {
 	WaitingFor(lease string) string
 	CheckBinds(context.Context, binds.Request) error
 	UpdateNetwork(id string, l live.Launch) error
+	SetLimits(in supervisor.Instance, to *skerryv1.InstanceLimits, memory int64) error
 	Relink(ctx context.Context, id string, l live.Launch, in supervisor.Instance) error
 }
 

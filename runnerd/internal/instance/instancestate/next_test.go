@@ -80,6 +80,7 @@ var transitions = []struct {
 	{Renewed{}, "save save save save save save . . ."},
 	{Filter{}, "no" + strings.Repeat(" network,save", 8)},
 	{Connect{To: &skerryv1.InstanceNetwork{}}, strings.Repeat("save,relink ", 6) + "save save no"},
+	{SetLimits{To: &skerryv1.InstanceLimits{}}, "no save save save save save save no no"},
 	{KeyUsed{Key: "k"}, strings.Repeat("save ", 9)},
 	{CopiesFilled{}, ". . . . . . . . ."},
 	{CopyAccessed{}, ". . . . . . . . ."},

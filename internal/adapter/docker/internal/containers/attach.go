@@ -34,20 +34,29 @@ func attach(b *box, w http.ResponseWriter, r *http.Request) error {
 	}
 	b.update(func(r *record) { r.attached++ })
 	defer b.update(func(r *record) { r.attached-- })
+	relay := func(conn *streams.Conn) {
+		var err error
+		b.event(events.ActionAttach)
+		out.To, conn.Keys = conn, keys
+		if replays {
+			err = replay(ctx, api, now, out)
+		}
+		if err == nil && follows {
+			err = followRun(b, now, conn, out, protocol.Bool(r, "stdin"))
+		}
+		out.Fail(cmp.Or(faults{b}.blame(err), out.Incomplete()))
+	}
+	if r.Method == http.MethodGet {
+		out.Raw = true
+		streams.ServeWebSocket(w, r, relay)
+		return nil
+	}
 	conn, err := streams.Hijack(w, r, now.Config.Tty)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	b.event(events.ActionAttach)
-	out.To, conn.Keys = conn, keys
-	if replays {
-		err = replay(ctx, api, now, out)
-	}
-	if err == nil && follows {
-		err = followRun(b, now, conn, out, protocol.Bool(r, "stdin"))
-	}
-	out.Fail(cmp.Or(faults{b}.blame(err), out.Incomplete()))
+	relay(conn)
 	return nil
 }
 

@@ -46,6 +46,9 @@ func (d *draft) connect(name string, endpoint *network.EndpointSettings) error {
 	if c := endpoint.IPAMConfig; c != nil && (c.IPv4Address.IsValid() || c.IPv6Address.IsValid()) {
 		return protocol.Unsupported("a fixed IP address", "reach the container by its name or an alias")
 	}
+	if c := endpoint.IPAMConfig; c != nil && len(c.LinkLocalIPs) > 0 {
+		d.warn("Skerry does not apply an endpoint's link-local addresses")
+	}
 	if len(endpoint.Links)+len(endpoint.DriverOpts)+len(endpoint.MacAddress) > 0 {
 		d.warn("Skerry does not apply an endpoint's links, driver options or MAC address")
 	}

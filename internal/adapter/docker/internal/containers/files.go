@@ -64,21 +64,26 @@ func archive(b *box, w http.ResponseWriter, r *http.Request) error {
 	return i.whileHeld(r, serve)
 }
 
-func commit(b *box, w http.ResponseWriter, r *http.Request) error {
-	b.busy.Lock()
-	defer b.busy.Unlock()
+// prepareRoot gives a container an instance on a runner that can read its files. It needs box.busy.
+func prepareRoot(b *box, r *http.Request) error {
 	switch now := b.get(); {
 	case now.removed:
 		return missing(b.id)
 	case now.Instance == "":
-		if err := (instance{b}).whileHeld(r, func() error { return nil }); err != nil {
-			return err
-		}
+		return instance{b}.whileHeld(r, func() error { return nil })
 	case !now.live() && !b.t.copies.InLayer(b.id):
-		if err := (instance{b}).restore(forClient(b.ctx, r), forFiles); err != nil {
-			return err
-		}
-	case b.t.copies.InLayer(b.id):
+		return instance{b}.restore(forClient(b.ctx, r), forFiles)
+	}
+	return nil
+}
+
+func commit(b *box, w http.ResponseWriter, r *http.Request) error {
+	b.busy.Lock()
+	defer b.busy.Unlock()
+	if err := prepareRoot(b, r); err != nil {
+		return err
+	}
+	if b.t.copies.InLayer(b.id) {
 		b.t.cfg.Warn("A commit includes the files of bind mounts, because an earlier release created the container")
 	}
 	now := b.get()

@@ -17,6 +17,7 @@ import (
 
 func inspect(b *box, w http.ResponseWriter, req *http.Request) error {
 	r := b.get()
+	r.HostConfig.LogConfig.Config = merged(r.HostConfig.LogConfig.Config, nil) // clients expect an object
 	argv, restarting := r.argv(), r.Status == container.StateRestarting
 	response := container.InspectResponse{ID: r.ID, Name: "/" + r.Name, Created: stamp(r.Created), Path: argv[0], Args: argv[1:],
 		Image: r.ImageID, RestartCount: r.Restarts, Driver: "skerry", Platform: "linux", Config: &r.Config, HostConfig: &r.HostConfig, Mounts: r.Mounts,

@@ -25,15 +25,12 @@ func (t *Table) spec(r *record) (*skerryv1.InstanceSpec, error) {
 	c, h := r.Config, r.HostConfig
 	s := &skerryv1.InstanceSpec{Image: r.ImageID, Labels: t.labels(r),
 		TimeoutS: uint32(t.cfg.Lease.Seconds()), OnTimeout: t.cfg.OnTimeout, Env: r.Env, User: c.User, Workdir: path.Join("/", c.WorkingDir),
-		Cpus: float64(h.NanoCPUs) / 1e9, Memory: size(h.Memory), Shm: size(h.ShmSize), Mounts: r.Mounted, HealthCheck: healthCheck(c.Healthcheck),
+		Cpus: cpusOf(&h), Memory: size(h.Memory), Shm: size(h.ShmSize), Mounts: r.Mounted, HealthCheck: healthCheck(c.Healthcheck),
 		Main: &skerryv1.MainProcess{Entrypoint: r.argv(), StopSignal: c.StopSignal, StopTimeoutS: stopTimeout(c.StopTimeout),
 			Interactive: interactive(c.Tty, c.OpenStdin, &h.ConsoleSize, r.Env), WaitForReader: r.attached > 0}}
 	addProfile(s, &h)
 	if r.firstHostPath() != "" {
 		s.BindGrant = hostmounts.GrantOf(r.ID).String()
-	}
-	if h.CPUQuota > 0 {
-		s.Cpus = float64(h.CPUQuota) / float64(cmp.Or(h.CPUPeriod, 100_000))
 	}
 	r.addChipsTo(s)
 	if h.IpcMode.IsHost() { // Docker ignores --shm-size then

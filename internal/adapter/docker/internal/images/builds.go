@@ -18,6 +18,7 @@ import (
 	"github.com/moby/moby/api/types/build"
 	"github.com/moby/moby/api/types/events"
 
+	"skerry.internal/internal/adapter/docker/internal/networks"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/imagebuild/dockerfile"
@@ -31,8 +32,9 @@ const stepLease = 3 * time.Minute
 
 // builds serves POST /build.
 type builds struct {
-	catalog *catalog
-	steps   *imagebuild.Steps
+	catalog  *catalog
+	steps    *imagebuild.Steps
+	networks *networks.Networks
 }
 
 // job is one build.
@@ -45,6 +47,8 @@ type job struct {
 	labels   map[string]string
 	warnings []string
 	quiet    bool
+	// classic is set unless the client is the buildx plugin with a directory.
+	classic bool
 }
 
 // firstSet returns the first of the query parameters that does not have its default.
@@ -64,6 +68,7 @@ func (s builds) classic(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	j.classic = true
 	dir, err := os.MkdirTemp("", "skerry-context-")
 	if err != nil {
 		return err
@@ -121,8 +126,6 @@ func checkBuild(r *http.Request) error {
 		return protocol.Unsupported("a URL as the context", "download it, and name the directory")
 	case firstSet(r, "outputs") != "":
 		return protocol.Unsupported("--output", "build an image, and copy its files with docker cp")
-	case !slices.Contains([]string{"", "default", "bridge", "none"}, query.Get("networkmode")):
-		return protocol.Unsupported(fmt.Sprintf("--network=%.64s in a build", query.Get("networkmode")), "omit it, and name a policy with skerry docker --network")
 	}
 	return nil
 }
@@ -137,8 +140,8 @@ func (s builds) newJob(r *http.Request) (*job, error) {
 	j.builder.AwaitBase = func(ctx context.Context, name string) {
 		_, _ = s.catalog.list(ctx, &skerryv1.ListImagesRequest{Image: name}) // the builder's own lookup reports an error
 	}
-	if query.Get("networkmode") == "none" {
-		j.builder.Network = skerryv1.NetworkNone
+	if err := j.useNetwork(s.networks, query); err != nil {
+		return nil, err
 	}
 	var args map[string]*string
 	for key, into := range map[string]any{"buildargs": &args, "labels": &j.labels} {
@@ -158,7 +161,7 @@ func (s builds) newJob(r *http.Request) (*job, error) {
 		}
 		j.names = append(j.names, name)
 	}
-	for _, name := range strings.Fields("cachefrom cgroupparent cpuperiod cpuquota cpusetcpus cpusetmems cpushares extrahosts isolation memory memswap securityopt shmsize squash ulimits") {
+	for _, name := range strings.Fields("cachefrom cgroupparent cpuperiod cpuquota cpusetcpus cpusetmems cpushares isolation memory memswap securityopt shmsize squash ulimits") {
 		if firstSet(r, name) != "" {
 			j.warnings = append(j.warnings, "the build option "+name+" has no effect")
 		}
@@ -186,6 +189,7 @@ func (j *job) serve(ctx context.Context, out *stream) error {
 	}
 	if exit, ok := errors.AsType[*imagebuild.ExitError](err); ok { // clients look for Docker's words
 		e := exit.Execution
+		out.exitCode = int(e.Verdict.GetExitCode())
 		err = fmt.Errorf("%w\nThe command '%.1000s' returned a non-zero code: %d", err, strings.Join(e.Command.GetArgv(), " "), e.Verdict.GetExitCode())
 	}
 	if err != nil {
@@ -213,6 +217,9 @@ func (j *job) serve(ctx context.Context, out *stream) error {
 func (j *job) reportTo(out *stream, log *imagebuild.Log) {
 	step := 0
 	j.builder.Output = io.MultiWriter(out, log)
+	if j.classic {
+		j.builder.Stderr = io.MultiWriter(inRed{out}, log)
+	}
 	j.options.Step = func(text string) {
 		step++
 		log.Info(text)

@@ -68,7 +68,7 @@ func warnOfCredentials(c *protocol.Cluster, r *http.Request) {
 func (s fetcher) create(w http.ResponseWriter, r *http.Request) error {
 	from, tag := r.URL.Query().Get("fromImage"), r.URL.Query().Get("tag")
 	if from == "" {
-		return protocol.Unsupported("docker import", "build a Dockerfile with FROM scratch and ADD")
+		return s.importFiles(w, r)
 	}
 	name, err := withTag(from, tag)
 	if err != nil {
@@ -190,20 +190,20 @@ func (s fetcher) load(w http.ResponseWriter, r *http.Request) error {
 	if err := cmp.Or(err, checkPlatform(r, architecture)); err != nil {
 		return err
 	}
-	res, err := instanceio.Send(r.Context(), s.catalog.cluster.API.Images.UploadImage, &skerryv1.UploadImageRequest{Runner: runner}, r.Body,
-		func(data []byte) *skerryv1.UploadImageRequest { return &skerryv1.UploadImageRequest{Data: data} })
+	loaded, err := uploader{s.catalog.cluster, runner}.load(r.Context(), r.Body)
 	out := &stream{w: w, lines: protocol.Lines(w)} // the SDK expects a bad archive's error there
+	for _, m := range loaded {
+		s.catalog.event(events.ActionLoad, m.Id, m.Id)
+		for _, name := range ownNames(m) {
+			name, _ = familiar(name) // the runner has parsed it
+			out.println("Loaded image: " + name)
+		}
+		if len(ownNames(m)) == 0 {
+			out.println("Loaded image ID: " + m.Id)
+		}
+	}
 	if err != nil {
 		return out.fail(err)
-	}
-	m := res.Image
-	s.catalog.event(events.ActionLoad, m.Id, m.Id)
-	for _, name := range ownNames(m) {
-		name, _ = familiar(name) // the runner has parsed it
-		out.println("Loaded image: " + name)
-	}
-	if len(ownNames(m)) == 0 {
-		out.println("Loaded image ID: " + m.Id)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
+	"skerry.internal/internal/adapter/docker/internal/networks"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/imagebuild/dockerfile"
@@ -19,23 +20,27 @@ import (
 )
 
 // Images are the images of one listener.
-type Images struct{ catalog *catalog }
+type Images struct {
+	// Networks are those that builds can use. Set it before Routes.
+	Networks *networks.Networks
+
+	catalog *catalog
+}
 
 // New takes a function that returns the containers of an image.
 func New(c *protocol.Cluster, users func(imageID string) (containerIDs []string)) *Images {
-	return &Images{&catalog{cluster: c, users: users}}
+	return &Images{catalog: &catalog{cluster: c, users: users}}
 }
 
 // Routes returns all routes but POST /commit.
 func (s *Images) Routes() protocol.Routes {
 	read, fetch, change := reader{s.catalog}, fetcher{s.catalog}, editor{s.catalog}
-	build := builds{s.catalog, &imagebuild.Steps{}}
-	save := refuse("docker save", "copy files out of a container with docker cp")
+	build := builds{s.catalog, &imagebuild.Steps{}, s.Networks}
 	return s.catalog.cluster.ReportOutages(protocol.Routes{
 		"GET /images/json":            read.list,
-		"GET /images/get":             save,
+		"GET /images/get":             read.save,
 		"GET /images/search":          refuse("docker search", "use the registry's own search"),
-		"GET /images/{name...}":       byAction(protocol.Routes{"json": read.inspect, "history": read.history, "get": save}),
+		"GET /images/{name...}":       byAction(protocol.Routes{"json": read.inspect, "history": read.history, "get": read.save}),
 		"GET /distribution/{name...}": byAction(protocol.Routes{"json": fetch.distribution}),
 		"POST /images/create":         fetch.create,
 		"POST /images/load":           fetch.load,

@@ -17,6 +17,8 @@ type stream struct {
 	// partial is the start of a character, and midLine is set while output lacks its last newline.
 	partial string
 	midLine bool
+	// exitCode is that of the command that has failed a build.
+	exitCode int
 }
 
 func (s *stream) send(value any) {
@@ -27,7 +29,14 @@ func (s *stream) send(value any) {
 }
 
 // Write sends a command's output.
-func (s *stream) Write(data []byte) (int, error) {
+func (s *stream) Write(data []byte) (int, error) { return s.between("", data, "") }
+
+// inRed sends a command's standard error. Clients of the classic builder tell it from other output only by its color.
+type inRed struct{ to *stream }
+
+func (r inRed) Write(data []byte) (int, error) { return r.to.between("\x1b[91m", data, "\x1b[0m") }
+
+func (s *stream) between(before string, data []byte, after string) (int, error) {
 	text := s.partial + string(data)
 	end := max(0, len(text)-utf8.UTFMax)
 	for end < len(text) && utf8.FullRuneInString(text[end:]) {
@@ -36,7 +45,7 @@ func (s *stream) Write(data []byte) (int, error) {
 	text, s.partial = text[:end], text[end:]
 	if text != "" {
 		s.midLine = !strings.HasSuffix(text, "\n")
-		s.send(jsonstream.Message{Stream: text})
+		s.send(jsonstream.Message{Stream: before + text + after})
 	}
 	return len(data), nil
 }
@@ -55,6 +64,6 @@ func (s *stream) fail(err error) error {
 		return err
 	}
 	message := protocol.Message(err)
-	s.send(map[string]any{"error": message, "errorDetail": jsonstream.Error{Message: message}})
+	s.send(map[string]any{"error": message, "errorDetail": jsonstream.Error{Code: s.exitCode, Message: message}})
 	return nil
 }
