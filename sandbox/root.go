@@ -57,7 +57,7 @@ func (p Policy) writableRoot() bool { return p.Root != nil && p.Root.Layer != ni
 
 // hasVolumes includes parts of the host's volumes, and the binds that need its groups as those do.
 func (p Policy) hasVolumes() bool {
-	return len(p.Volumes) > 0 || p.bindsNeedGroups() || p.Root != nil && slices.ContainsFunc(p.Root.Scratch, func(s supervisor.Scratch) bool { return s.Subpath != "" })
+	return len(p.Volumes) > 0 || p.bindsNeedGroups() || p.Root != nil && slices.ContainsFunc(p.Root.Scratch, func(s supervisor.Scratch) bool { return s.Subpath != "" && !s.Image })
 }
 
 // hasReadOnlyScratch reports whether a writable volume may be mounted inside a read-only one, which

@@ -57,6 +57,7 @@ func TestMountsAndDevicesWithEachKindOfDaemon(t *testing.T) {
 			t.Run("parts", func(t *testing.T) { checkVolumeParts(d.Machines(t, ann.Token), site) })
 			t.Run("named", func(t *testing.T) { checkNamedVolumes(d.Machines(t, ann.Token)) })
 			t.Run("others", func(t *testing.T) { checkOtherMounts(d.Machines(t, ann.Token)) })
+			t.Run("images", func(t *testing.T) { checkImageMounts(d.Machines(t, ann.Token)) })
 			t.Run("devices", func(t *testing.T) { checkMainWithDevices(d.Machines(t, ann.Token)) })
 		})
 	}

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"crypto/rand"
 	"net/http"
 
 	"connectrpc.com/connect"
@@ -23,7 +24,18 @@ type instanceControl struct {
 // ExportInstance implements InstanceControlService.
 func (s instanceControl) ExportInstance(ctx context.Context, req *connect.Request[skerryv1.ExportInstanceRequest]) (*connect.Response[skerryv1.ExportInstanceResponse], error) {
 	record, files, err := s.instances.submitter.instances.Export(ctx, req.Header().Get(skerryv1.HeaderAgent), req.Msg.GetInstanceId())
-	return answer(&skerryv1.ExportInstanceResponse{Record: record, Files: files, Peer: s.images.transfers.Address()}, err)
+	if err != nil {
+		return nil, err
+	}
+	out := &skerryv1.ExportInstanceResponse{Record: record, Files: files, Peer: s.images.transfers.Address()}
+	for _, id := range record.Instance.MountedImageIds {
+		image, err := s.images.images.Mounted.Export(ctx, record.Instance.Agent, id)
+		if err != nil {
+			return nil, err
+		}
+		out.Mounted = append(out.Mounted, image)
+	}
+	return connect.NewResponse(out), nil
 }
 
 // ImportInstance implements InstanceControlService. It checks the record before it copies the files.
@@ -32,10 +44,24 @@ func (s instanceControl) ImportInstance(ctx context.Context, req *connect.Reques
 	if err != nil {
 		return nil, renameField(err, "spec.")
 	}
+	store, importer := s.images.images, rand.Text()
+	defer store.Release(importer)
+	for _, image := range req.Msg.GetMounted() {
+		store.Mounted.Keep(image.GetId(), importer)
+		if _, err := s.images.CopyImage(ctx, connect.NewRequest(image)); err != nil {
+			return nil, err
+		}
+	}
 	if _, err := s.images.CopyImage(ctx, connect.NewRequest(req.Msg.GetFiles())); err != nil {
 		return nil, err
 	}
-	return answer(&skerryv1.ImportInstanceResponse{}, s.instances.submitter.instances.Import(ctx, r, req.Msg.GetFiles().GetId()))
+	if err := s.instances.submitter.instances.Import(ctx, r, req.Msg.GetFiles().GetId()); err != nil {
+		return nil, err
+	}
+	for _, image := range req.Msg.GetMounted() { // a storage runner has mounted nothing
+		store.Mounted.Keep(image.GetId(), r.Status.Id)
+	}
+	return connect.NewResponse(&skerryv1.ImportInstanceResponse{}), nil
 }
 
 // importRequest applies the checks of a start. Of the token's rights it assumes the network

@@ -75,6 +75,11 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 			return nil, err
 		}
 	}
+	for field, image := range instancerecord.MountedImages(spec) {
+		if err := sub.images.Mounted.Check(agent, image, field); err != nil {
+			return nil, err
+		}
+	}
 	r, err := s.request(ctx, h, &skerryv1.Instance{Agent: agent, Runner: sub.name, Spec: spec, IdempotencyKey: req.IdempotencyKey}, spec.Workspace)
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package instancerecord
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -42,6 +43,17 @@ func NamedVolumes(spec *skerryv1.InstanceSpec) []string {
 		}
 		return m.GetNamedVolume()
 	})
+}
+
+// MountedImages yields the field and the text of each image that a spec mounts.
+func MountedImages(spec *skerryv1.InstanceSpec) iter.Seq2[string, string] {
+	return func(yield func(field, image string) bool) {
+		for i, m := range spec.GetMounts() {
+			if m.GetImage() != "" && !yield(fmt.Sprintf("spec.mounts[%d].image", i), m.GetImage()) {
+				return
+			}
+		}
+	}
 }
 
 func withMounted(names []string, spec *skerryv1.InstanceSpec, nameOf func(*skerryv1.InstanceMount) string) []string {

@@ -20,6 +20,7 @@ const (
 	opCopy    = "copy"
 	opFlatten = "flatten"
 	opMerge   = "merge"
+	opClone   = "clone"
 	opInherit = "inherit"
 	opDiff    = "diff"
 	opUsage   = "usage"
@@ -143,7 +144,7 @@ func (j job) do() (Size, error) {
 		return j.copy()
 	case opFlatten:
 		return Size{}, j.flatten()
-	case opMerge:
+	case opMerge, opClone:
 		return j.merge()
 	case opInherit:
 		return j.inherit()

@@ -185,6 +185,14 @@ func (h Host) Merge(ctx context.Context, dir string, lower []string) (Size, erro
 	return job{Op: opMerge, Root: Root{Host: h, Dir: dir, Lower: lower}}.run(ctx, nil, nil)
 }
 
+// Clone is Merge with the image's own modes.
+func (h Host) Clone(ctx context.Context, dir string, lower []string) (Size, error) {
+	if err := h.mkdir(dir, 0o755); err != nil {
+		return Size{}, err
+	}
+	return job{Op: opClone, Root: Root{Host: h, Dir: dir, Lower: lower}}.run(ctx, nil, nil)
+}
+
 // Flatten merges lower into the new directory dir and adds mount points for dirs and files.
 // The result shares inodes with lower, so it must be mounted read-only.
 func (h Host) Flatten(ctx context.Context, dir string, lower, dirs, files []string) error {

@@ -79,7 +79,7 @@ func specFlags(c *cobra.Command, s *skerryv1.InstanceSpec) {
 	flags.BoolVar(&s.HostNetwork, "host-network", false, "use the runner's own network; the token needs a host policy, which --network can name")
 	flags.BoolVar(&s.Workspace, "workspace", false, "mount the agent's workspace at /workspace")
 	flags.StringSliceVar(&s.Volumes, "volume", nil, "volume to mount at /data/NAME (repeatable)")
-	flags.Var(mountFlag{s}, "mount", "named volume to mount, as NAME:PATH[:ro], or a part of a volume, as /data/VOLUME[/SUBPATH]:PATH[:ro]; needs --image (repeatable)")
+	flags.Var(mountFlag{s}, "mount", "named volume to mount, as NAME:PATH[:ro], a part of a volume, as /data/VOLUME[/SUBPATH]:PATH[:ro], or an image, as "+imageMountForm+"; needs --image (repeatable)")
 	flags.BoolVar(&s.Ephemeral, "ephemeral", false, "delete the instance when it stops")
 }
 

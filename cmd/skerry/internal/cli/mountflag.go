@@ -3,7 +3,9 @@ package cli
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"path"
+	"slices"
 	"strings"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -11,6 +13,9 @@ import (
 
 // volumePrefix starts the source of a mount that is in a runner's volume.
 const volumePrefix = "/data/"
+
+// imageMountForm is also Docker's.
+const imageMountForm = "type=image,source=IMAGE,target=PATH[,image-subpath=SUBPATH]"
 
 // mountFlag is a repeatable flag of an instance's mounts.
 type mountFlag struct{ spec *skerryv1.InstanceSpec }
@@ -37,6 +42,8 @@ func mountSource(m *skerryv1.InstanceMount) string {
 		return "(tmpfs)"
 	case m.NullDevice:
 		return "/dev/null"
+	case m.Image != "":
+		return path.Join("(image "+m.Image+")", m.Subpath)
 	case m.Copy:
 		return "(copy)/" + m.Subpath
 	}
@@ -45,6 +52,9 @@ func mountSource(m *skerryv1.InstanceMount) string {
 
 // Set implements pflag.Value.
 func (f mountFlag) Set(text string) error {
+	if slices.Contains(strings.Split(text, ","), "type=image") {
+		return f.addImage(text)
+	}
 	text, readOnly := strings.CutSuffix(text, ":ro")
 	source, target, _ := strings.Cut(strings.TrimSuffix(text, ":rw"), ":")
 	m := &skerryv1.InstanceMount{Path: target, ReadOnly: readOnly}
@@ -54,7 +64,29 @@ func (f mountFlag) Set(text string) error {
 		m.NamedVolume = source
 	}
 	if m.Volume+m.NamedVolume == "" || !path.IsAbs(target) || strings.Contains(target, ":") {
-		return errors.New("must be NAME:PATH[:ro] or /data/VOLUME[/SUBPATH]:PATH[:ro], with an absolute PATH; for local files, use skerry instance cp")
+		return errors.New("must be NAME:PATH[:ro] or /data/VOLUME[/SUBPATH]:PATH[:ro], with an absolute PATH, or " + imageMountForm + "; for local files, use skerry instance cp")
+	}
+	f.spec.Mounts = append(f.spec.Mounts, m)
+	return nil
+}
+
+func (f mountFlag) addImage(text string) error {
+	m := &skerryv1.InstanceMount{ReadOnly: true}
+	for option := range strings.SplitSeq(text, ",") {
+		switch key, value, _ := strings.Cut(option, "="); {
+		case option == "type=image", option == "ro", option == "readonly":
+		case key == "source", key == "src":
+			m.Image = value
+		case key == "target", key == "dst", key == "destination":
+			m.Path = value
+		case key == "image-subpath":
+			m.Subpath = value
+		default:
+			return fmt.Errorf("%q is not an option of an image mount; use %s", option, imageMountForm)
+		}
+	}
+	if m.Image == "" || !path.IsAbs(m.Path) {
+		return errors.New("must be " + imageMountForm + ", with an absolute PATH")
 	}
 	f.spec.Mounts = append(f.spec.Mounts, m)
 	return nil

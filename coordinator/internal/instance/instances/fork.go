@@ -76,6 +76,7 @@ func (s *Service) forkTemplate(ctx context.Context, req *skerryv1.ForkInstanceRe
 	if start.Spec.GetGroup() != "" { // a fork must not get the connections that are meant for its source
 		start.Spec.Aliases, start.Spec.Hostname = nil, ""
 	}
+	pinMountedImages(ctx, s.Images.Finder, start, source)
 	labels := map[string]string{}
 	maps.Copy(labels, start.Spec.GetLabels())
 	maps.Copy(labels, req.GetLabels())

@@ -91,6 +91,9 @@ func (m *Mover) copy(ctx context.Context, id string, from, to routing.Target, pr
 		return nil, err
 	}
 	req := &skerryv1.ImportInstanceRequest{Record: record, Files: source}
+	if req.Mounted, err = m.mountedSources(res.Msg, from, to); err != nil {
+		return nil, err
+	}
 	if err := prepare(req); err != nil {
 		return nil, err
 	}

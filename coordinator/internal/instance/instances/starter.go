@@ -198,7 +198,7 @@ func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.
 	}
 	awaitOlder, leave := s.pulls.enter(pullKey{auth.Caller(ctx).Subject, to.Link.Name, q.image}, q.turn.Since())
 	defer leave()
-	gathered, err := s.ensureImage(ctx, to, q)
+	gathered, err := s.ensureImage(ctx, to, req.GetSpec(), q)
 	if err != nil {
 		return nil, err
 	}
@@ -241,11 +241,14 @@ func (s *Starter) bringVolumes(ctx context.Context, to routing.Target, q *search
 }
 
 // ensureImage reports whether that took so long that other starts may have gathered.
-func (s *Starter) ensureImage(ctx context.Context, to routing.Target, q *search) (slow bool, _ error) {
+func (s *Starter) ensureImage(ctx context.Context, to routing.Target, spec *skerryv1.InstanceSpec, q *search) (slow bool, _ error) {
 	to.Link.Census.AwaitingImage.Add(1)
 	defer to.Link.Census.AwaitingImage.Add(-1)
 	began := time.Now()
 	err := s.Scheduler.Images.Ensure(ctx, to, q.image)
+	if err == nil {
+		err = s.Scheduler.Images.ensureMounted(ctx, to, spec)
+	}
 	q.turn.NotePull(time.Since(began))
 	if e, ok := errors.AsType[*problem.Error](err); ok && e.Field == "options.image" {
 		e.Field = "spec.image"

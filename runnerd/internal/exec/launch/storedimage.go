@@ -6,6 +6,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"skerry.internal/proto/ids"
@@ -71,6 +72,17 @@ func storedImageHook(store *imagestore.Store) hook {
 			}
 		},
 	}
+}
+
+// imageMountHook mounts further images in an instance, which holds them.
+func imageMountHook(store *imagestore.Store) hook {
+	return hook{complete: func(_ context.Context, r *request, p *sandbox.Policy) error {
+		for _, image := range r.Instance.Sandbox.Images {
+			image.Mount.Dir = store.Guard.Locate(image.Mount.Dir)
+			p.Root.Scratch = append(slices.Clip(p.Root.Scratch), image.Mount)
+		}
+		return nil
+	}}
 }
 
 func refuseImage(err error) error {

@@ -181,6 +181,7 @@ type InstanceSandbox struct {
 	Join    string               `json:"join,omitempty"`
 	Scratch []supervisor.Scratch `json:"scratch,omitempty"`
 	Parts   []VolumePart         `json:"parts,omitempty"`
+	Images  []ImageMount         `json:"images,omitempty"`
 	Binds   binds.Request        `json:"binds,omitzero"`
 	// Leases gives it skerry-lease.
 	Leases bool `json:"leases,omitempty"`
@@ -195,6 +196,14 @@ type InstanceSandbox struct {
 
 // HasDriverFiles reports whether the instance has the files of the chips' driver while it has no chips.
 func (s *InstanceSandbox) HasDriverFiles() bool { return s.Leases || s.DriverFiles }
+
+// ImageMount mounts an image, or a file or directory of it.
+type ImageMount struct {
+	// Image is the text in the spec.
+	Image string `json:"image"`
+	// Mount gets its Dir with the instance's root.
+	Mount supervisor.Scratch `json:"mount"`
+}
 
 // VolumePart mounts a file or directory of one of the runner's volumes.
 type VolumePart struct {

@@ -41,6 +41,9 @@
 // hard links into that copy for each set of mount points. Links into the layers would show in
 // instances, where cron and gzip refuse such files.
 //
+// An image that instances mount beside their root is another such copy, with the image's own modes.
+// All of them bind that one directory, so it needs no overlay and no process.
+//
 // Each layer has a file with extended attributes beside it, which shows whether a backup has
 // dropped them. An unpacked layer is then unpacked again, and a writable one is refused.
 //

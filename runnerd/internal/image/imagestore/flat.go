@@ -79,13 +79,13 @@ func (f flattener) flatten(ctx context.Context, agent string, u Unpacked, dirs, 
 func (f flattener) merged(ctx context.Context, agent, id string, lower []string) (string, error) {
 	began := time.Now()
 	return f.trees.ensure(ctx, flatName(id), func(to *target) (string, layer.Size, error) {
-		size, err := f.merge(ctx, agent, to.host, to.dir, lower)
+		size, err := f.whileAdmitted(ctx, agent, func(ctx context.Context) (layer.Size, error) { return to.host.Merge(ctx, to.dir, lower) })
 		return flatName(id), size, f.guard.copiedWhole(lower, began, err)
 	})
 }
 
-// merge stops when the disk is nearly full.
-func (f flattener) merge(ctx context.Context, agent string, h layer.Host, dir string, lower []string) (layer.Size, error) {
+// whileAdmitted stops a copy when the disk is nearly full.
+func (f flattener) whileAdmitted(ctx context.Context, agent string, write func(context.Context) (layer.Size, error)) (layer.Size, error) {
 	if err := f.evictor.admit(ctx, agent); err != nil {
 		return layer.Size{}, err
 	}
@@ -100,6 +100,6 @@ func (f flattener) merge(ctx context.Context, agent string, h layer.Host, dir st
 			}
 		}
 	})
-	size, err := h.Merge(ctx, dir, lower)
+	size, err := write(ctx)
 	return size, cmp.Or(context.Cause(ctx), err)
 }

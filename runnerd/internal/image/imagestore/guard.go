@@ -25,11 +25,16 @@ func (g *Guard) Keep(agent, ref, holder string) {
 	}
 }
 
+// Locate returns the current path of an image's directory. data_dir may have moved since it was recorded.
+func (g *Guard) Locate(root string) string {
+	area, name := filepath.Split(filepath.Dir(root))
+	return filepath.Join(g.trees.options.Dir, filepath.Base(area), name, rootDir)
+}
+
 // Lost reports whether any of these directories of held images has lost files since it was mounted at a time.
 func (g *Guard) Lost(roots []string, since time.Time) bool {
 	return slices.ContainsFunc(roots, func(root string) bool {
-		area, name := filepath.Split(filepath.Dir(root))
-		found, ok := g.trees.intact(filepath.Join(g.trees.options.Dir, filepath.Base(area), name)) // data_dir may have moved
+		found, ok := g.trees.intact(filepath.Dir(g.Locate(root)))
 		return !ok || found.made.After(since)
 	})
 }

@@ -76,6 +76,7 @@ type Store struct {
 	Guard    *Guard
 	Lender   *Lender
 	Borrower *Borrower
+	Mounted  Mounted
 
 	cfg     Config
 	cas     *cas.Store
@@ -128,6 +129,7 @@ func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, r
 	s.metrics = newMetrics(reg, s)
 	s.evictor.metrics = s.metrics
 	s.flats = flattener{s.trees, s.evictor, s.Guard}
+	s.Mounted = Mounted{s, s.flats}
 	s.Lender, s.Borrower = &Lender{store: s, loans: map[lent]terms{}}, newBorrower(s)
 	return s, nil
 }

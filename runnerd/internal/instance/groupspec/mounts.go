@@ -15,13 +15,14 @@ import (
 // Kind says whose a mounted volume is.
 type Kind int
 
-// A mount has a group's scratch volume, an agent's named volume, a part of a runner's volume, no source on a disk, or a path of the host.
+// A mount has a group's scratch volume, an agent's named volume, a part of a runner's volume, no source on a disk, a path of the host, or an image.
 const (
 	OfGroup Kind = iota
 	Named
 	Part
 	Virtual
 	OfHost
+	OfImage
 )
 
 // CopyPrefix starts the name of a volume with a copy of a client's files. No other name can have it.
@@ -53,11 +54,11 @@ func mountOf(field string, m *skerryv1.InstanceMount) (Scratch, error) {
 	case !path.IsAbs(m.Path) || !isPath(m.Path):
 		return s, problem.Invalid(field+".path", fmt.Sprintf("use an absolute path of at most %d bytes", maxPath), "%.200q is not a mount point", m.Path)
 	case countSources(m) != 1:
-		return s, problem.Invalid(field, "set exactly one of them", "has several or none of namedVolume, volume, hostPath, tmpfs and nullDevice")
-	case m.Subpath != "" && m.NamedVolume+m.Volume == "":
-		return s, problem.Invalid(field+".subpath", "leave it out", "applies only to a volume")
+		return s, problem.Invalid(field, "set exactly one of them", "has several or none of namedVolume, volume, hostPath, image, tmpfs and nullDevice")
+	case m.Subpath != "" && m.NamedVolume+m.Volume+m.Image == "":
+		return s, problem.Invalid(field+".subpath", "leave it out", "applies only to a volume or an image")
 	case !filepath.IsLocal(path.Clean(m.Subpath)) || !isPath(m.Subpath):
-		return s, problem.Invalid(field+".subpath", fmt.Sprintf("use a relative path of at most %d bytes, without ..", maxPath), "%.200q is not a path in the volume", m.Subpath)
+		return s, problem.Invalid(field+".subpath", fmt.Sprintf("use a relative path of at most %d bytes, without ..", maxPath), "%.200q is not a path in the volume or image", m.Subpath)
 	case m.Copy && m.NamedVolume == "":
 		return s, problem.Invalid(field+".copy", "leave it out", "applies only to a named volume")
 	case m.TmpfsOptions != "" && !m.Tmpfs:
@@ -68,7 +69,7 @@ func mountOf(field string, m *skerryv1.InstanceMount) (Scratch, error) {
 }
 
 func countSources(m *skerryv1.InstanceMount) (n int) {
-	for _, set := range []bool{m.NamedVolume != "", m.Volume != "", m.HostPath != "", m.Tmpfs, m.NullDevice} {
+	for _, set := range []bool{m.NamedVolume != "", m.Volume != "", m.HostPath != "", m.Image != "", m.Tmpfs, m.NullDevice} {
 		if set {
 			n++
 		}
@@ -98,6 +99,8 @@ func (s *Scratch) setSource(m *skerryv1.InstanceMount) error {
 			return problem.Invalid(s.Field+".hostPath", fmt.Sprintf("use an absolute path of at most %d bytes", maxPath), "%.200q is not a source", m.HostPath)
 		}
 		s.Kind, s.HostPath = OfHost, m.HostPath
+	case m.Image != "":
+		s.Kind, s.Image, s.Subpath, s.ReadOnly = OfImage, m.Image, path.Clean(m.Subpath), true
 	case m.NullDevice:
 		s.Kind = Virtual
 	default:

@@ -24,9 +24,10 @@ type Scratch struct {
 	Path     string
 	ReadOnly bool
 	Kind     Kind
-	// Field names an entry of spec.mounts. Subpath is always set for a Part.
+	// Field names an entry of spec.mounts. Subpath is always set for a Part and an image.
 	Field, Subpath string
 	HostPath       string
+	Image          string
 	NoCopy         bool
 	// Tmpfs is nil for the Virtual mount of /dev/null.
 	Tmpfs *tmpfs.Options

@@ -67,6 +67,9 @@ func (s Roots) Plan(ctx context.Context, r *instancestate.Record, w *workspace.W
 	if !in.HostSystem {
 		p.User, p.RootMode, p.Layer = cmp.Or(in.User, "root"), instances.RootMode(host), string(host.Method)
 	}
+	if own.Images, p.MountedImageIDs, err = s.mountImages(ctx, r); err != nil {
+		return p, err
+	}
 	p.Unpacking = image.UnpackingSince(r.PullBegan())
 	err = p.MergeImage(spec, config)
 	return p, err

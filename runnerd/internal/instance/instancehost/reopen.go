@@ -47,6 +47,9 @@ func (s Roots) Reopen(ctx context.Context, r *instancestate.Record) (layer.Root,
 	if err := checkLayer(root, host); err != nil {
 		return root, err
 	}
+	if _, _, err := s.mountImages(ctx, r); err != nil {
+		return root, err
+	}
 	if root.Sharing == layer.Metacopy { // its writable layer may have files that only such a mount can read
 		host.Sharing = layer.Metacopy
 	}
@@ -75,6 +78,9 @@ func checkLayer(root layer.Root, host layer.Host) error {
 
 // Recover implements instances.Roots.
 func (s Roots) Recover(ctx context.Context, r *instancestate.Record) bool {
+	for _, id := range r.Status.MountedImageIds {
+		s.Images.Mounted.Keep(id, r.Status.Id)
+	}
 	if r.Stored() {
 		if _, err := s.Images.Hide(ctx, r.Status.Agent, r.Base, r.Status.Id); err != nil {
 			s.Log.WarnContext(ctx, "an instance's files are not available", "instance", r.Status.Id, "err", err)
@@ -104,7 +110,7 @@ func (s Roots) Lost(ctx context.Context, r *instancestate.Record, since time.Tim
 		layer.CanaryReported(root.Dir)
 	}
 	switch revision := r.Launch.Environment; {
-	case root.Method != layer.Copy && s.Images.Guard.Lost(root.Lower, since):
+	case root.Method != layer.Copy && s.Images.Guard.Lost(root.Lower, since), s.Images.Guard.Lost(mountedDirs(r), since):
 		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: live.ImageLost}
 	case s.Images.Guard.Wrong(root.Lower):
 		return instancestate.Fault{Cause: ending.ImageDamaged, Detail: live.ImageWrong}

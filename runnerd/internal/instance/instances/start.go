@@ -167,6 +167,9 @@ func addMount(r *instancestate.Record, s groupspec.Scratch) {
 	case groupspec.Virtual:
 		mount.Tmpfs, mount.Null = s.Tmpfs, s.Tmpfs == nil
 		box.Virtual = append(box.Virtual, mount)
+	case groupspec.OfImage:
+		mount.Subpath, mount.Image = s.Subpath, true
+		box.Images = append(box.Images, live.ImageMount{Image: s.Image, Mount: mount})
 	case groupspec.Part:
 		mount.Subpath = s.Subpath
 		box.Parts = append(box.Parts, live.VolumePart{Volume: s.Volume, Mount: mount})

@@ -41,6 +41,7 @@ type Planned struct {
 	Unpacking time.Duration
 	// These are for the status.
 	ImageID, User, RootMode, Layer string
+	MountedImageIDs                map[string]string
 }
 
 func (e Planned) apply(t *transition) error {
@@ -52,6 +53,7 @@ func (e Planned) apply(t *transition) error {
 	s := t.Status
 	s.ImageId, s.Workdir, s.User = e.ImageID, e.Cwd, e.User
 	s.RootMode, s.Layer = e.RootMode, e.Layer
+	s.MountedImageIds = e.MountedImageIDs
 	return nil
 }
 

@@ -13,6 +13,8 @@ type Scratch struct {
 	// Subpath, if set, makes Dir an ordinary directory, of which this file or directory is mounted.
 	// It is untrusted, and "." for all of Dir. Nothing is copied there.
 	Subpath string `json:"subpath,omitempty"`
+	// Image says that such a Dir has the owners of the sandbox's root, and needs no user or group of the host.
+	Image bool `json:"image,omitempty"`
 	// Label, if set, names the mount in errors.
 	Label string `json:"label,omitempty"`
 	// NoCopy leaves an empty volume empty. Only, if set, is the file or directory of the volume

@@ -14,6 +14,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
+	"github.com/moby/moby/api/types/mount"
 	"github.com/moby/moby/api/types/network"
 
 	"skerry.internal/internal/adapter/docker/internal/files"
@@ -39,6 +40,8 @@ type record struct {
 	Mounts  []container.MountPoint
 	Binds   []files.Bind
 	Mounted []*skerryv1.InstanceMount
+	// MountedSources has the ImageSource of each image in Mounted, by its ID.
+	MountedSources map[string]string `json:",omitempty"`
 	// Writes has the inodes of the directories that it has bound writable.
 	Writes []uint64 `json:",omitempty"`
 	// Anonymous are the volumes that docker rm -v removes.
@@ -107,7 +110,9 @@ func (r *record) stopSignal() string { return cmp.Or(r.Config.StopSignal, "TERM"
 func (r *record) lastRun() string { return r.Runs[len(r.Runs)-1] }
 
 func (r *record) mounts(name string) bool {
-	return slices.ContainsFunc(r.Mounts, func(m container.MountPoint) bool { return m.Name == name || m.Destination == name })
+	return slices.ContainsFunc(r.Mounts, func(m container.MountPoint) bool {
+		return m.Name == name && m.Type != mount.TypeImage || m.Destination == name
+	})
 }
 
 func (r *record) onNetwork(nameOrID string) bool {

@@ -145,10 +145,11 @@ func (i instance) send(ctx context.Context, call bootCall) (in *skerryv1.Instanc
 			in, err = call(ctx, waited)
 			return err
 		})
-		if problem.Of(err).GetField() != "spec.image" || lookups == maxLookups {
+		id, source := refusedImage(i.b.get(), err)
+		if id == "" || lookups == maxLookups {
 			break
 		}
-		if err = i.regainImage(ctx, err); err != nil {
+		if err = i.regainImage(ctx, id, source, err); err != nil {
 			break
 		}
 	}
@@ -162,9 +163,9 @@ const maxLookups = 5
 
 // regainImage follows a start that was refused for its image. That may be on a runner that was reconnecting,
 // or it was evicted or has ended with a pilot since the container's creation.
-func (i instance) regainImage(ctx context.Context, refusal error) error {
-	r, cfg := i.b.get(), i.b.t.cfg
-	image, err := cfg.Images.Find(ctx, r.ImageID)
+func (i instance) regainImage(ctx context.Context, id, source string, refusal error) error {
+	cfg := i.b.t.cfg
+	image, err := cfg.Images.Find(ctx, id)
 	if n := len(image.GetIncompleteOn()); n > 0 && n == len(image.GetRunners()) {
 		err = refusal // no runner has all of it
 	}
@@ -173,14 +174,14 @@ func (i instance) regainImage(ctx context.Context, refusal error) error {
 		return nil
 	case ctx.Err() != nil:
 		return refusal
-	case r.ImageSource != "":
-		err = cfg.Images.Pull(ctx, r.ImageSource)
+	case source != "":
+		err = cfg.Images.Pull(ctx, source)
 	}
 	if err == nil {
 		return nil
 	}
 	fault := &instanceio.Fault{Cause: ending.ImageUnavailable, Detail: "the cluster no longer has the container's image: " + protocol.Message(err)}
-	if r.ImageSource == "" {
+	if source == "" {
 		fault.Detail = "the cluster no longer has the container's image, which is from no registry; build or load it again, with a name"
 	}
 	faults(i).report(fault)

@@ -54,8 +54,11 @@ func (d *draft) addMounts(ctx context.Context) error {
 		case m.Type == mount.TypeVolume:
 			point.Driver = "local"
 			point.Name, err = d.addVolume(m)
+		case m.Type == mount.TypeImage:
+			point.Name, point.RW, point.Propagation = m.Source, false, mount.PropagationRPrivate
+			err = addImageMount(ctx, d, m)
 		default:
-			err = protocol.Unsupported(fmt.Sprintf("mounts of the type %.64q", m.Type), "use bind, volume or tmpfs")
+			err = protocol.Unsupported(fmt.Sprintf("mounts of the type %.64q", m.Type), "use bind, volume, image or tmpfs")
 		}
 		if err != nil {
 			return err

@@ -183,7 +183,7 @@ func (t *Table) Count() map[container.ContainerState]int {
 
 // ImageUsers returns the ids of the containers with that image.
 func (t *Table) ImageUsers(image string) (ids []string) {
-	for _, b := range t.where(func(r *record) bool { return r.ImageID == image }) {
+	for _, b := range t.where(func(r *record) bool { return usesImage(r, image) }) {
 		ids = append(ids, b.id)
 	}
 	return ids

@@ -35,8 +35,11 @@ func (d *draft) impliedMounts() (all []mount.Mount, _ error) {
 			options := &mount.VolumeOptions{NoCopy: len(r.Runs) > 0}
 			if i := slices.IndexFunc(r.Mounted, func(own *skerryv1.InstanceMount) bool { return own.Path == m.Destination }); i >= 0 {
 				options.Subpath = r.Mounted[i].Subpath
+				m.Name = cmp.Or(r.Mounted[i].Image, m.Name)
 			}
-			if m.Type != mount.TypeTmpfs {
+			if m.Type == mount.TypeImage {
+				all = append(all, mount.Mount{Type: m.Type, Source: m.Name, Target: m.Destination, ImageOptions: &mount.ImageOptions{Subpath: options.Subpath}})
+			} else if m.Type != mount.TypeTmpfs {
 				all = append(all, mount.Mount{Type: m.Type, Source: cmp.Or(m.Name, m.Source), Target: m.Destination, ReadOnly: !m.RW || mode == "ro", VolumeOptions: options})
 			}
 		}
