@@ -58,5 +58,9 @@ func (d *Daemon) watchDisk(results *outputs.Store) *diskuse.Service {
 	meter := diskuse.Meter{Store: d.disk.Store, Workspaces: d.files.Workspaces, Outputs: results, Images: d.image.Store,
 		Engine: d.exec.Engine, Copies: d.exec.RankCopies.Workspaces.All, Environments: d.environment.Service, Revisions: d.environment.Revisions.All,
 		Layers: d.instance.Manager.Layers(), Workers: d.tools.Workers}
-	return d.disk.Watch(meter, d.exec.RankCopies, d.files.Transfers, d.image.ProtectFromCleaners, d.instance.EvictCaches)
+	return d.disk.Watch(meter, d.exec.RankCopies, d.files.Transfers, d.image.ProtectFromCleaners, d.instance.EvictCaches, d.freeImageSpace)
+}
+
+func (d *Daemon) freeImageSpace(ctx context.Context) {
+	d.image.Store.Space.Watch(ctx, func() bool { return d.disk.Keeper.Exceeded(ctx) != "" })
 }

@@ -44,7 +44,8 @@ func (d *Daemon) launchProblem() string {
 	if d.host.Health.Failing() {
 		return "cannot start sandboxes; the runner's log has the cause"
 	}
-	if limit := d.disk.Keeper.Exceeded(context.Background()); limit != "" {
+	// The coordinator would refuse work for which evicting images can still free space.
+	if limit := d.disk.Keeper.Exceeded(context.Background()); limit != "" && d.image.Store.Space.Exhausted() {
 		return "no free space for new work: " + limit
 	}
 	return ""

@@ -96,13 +96,11 @@ func (s imageCalls) TagImage(ctx context.Context, req *connect.Request[skerryv1.
 // DeleteImage implements ImageService.
 func (s imageCalls) DeleteImage(ctx context.Context, req *connect.Request[skerryv1.DeleteImageRequest]) (*connect.Response[skerryv1.DeleteImageResponse], error) {
 	owner := req.Header().Get(skerryv1.HeaderAgent)
-	if req.Msg.GetUnnamed() {
-		return answer(&skerryv1.DeleteImageResponse{}, s.images.Prune(ctx, owner))
-	}
-	if req.Msg.GetShared() {
+	if req.Msg.GetShared() && !req.Msg.GetUnnamed() {
 		owner = ""
 	}
-	return answer(&skerryv1.DeleteImageResponse{}, s.images.Delete(ctx, owner, req.Msg.GetImage()))
+	freed, err := s.images.Space.Delete(ctx, owner, req.Msg)
+	return answer(&skerryv1.DeleteImageResponse{FreedBytes: new(uint64(freed))}, err)
 }
 
 // ListStoredImages implements ImageControlService.

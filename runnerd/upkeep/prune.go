@@ -14,18 +14,24 @@ const reclaimPause = 4
 // head's commits. release is as in CollectSoon. Agents can cause this, so the calls
 // are spaced and do not count against leases.
 func (k *Keeper) Reclaim(ctx context.Context, head string, keep int, release func()) error {
+	_, err := k.Free(ctx, head, keep, release)
+	return err
+}
+
+// Free is Reclaim, and returns by how many bytes it has shrunk the store's packs.
+func (k *Keeper) Free(ctx context.Context, head string, keep int, release func()) (freed int64, _ error) {
 	select {
 	case next := <-k.reclaimAt:
 		defer func() { k.reclaimAt <- next }()
 		select {
 		case <-time.After(time.Until(next)):
 		case <-ctx.Done():
-			return ctx.Err()
+			return freed, ctx.Err()
 		}
 		began := time.Now()
 		defer func() { next = time.Now().Add(reclaimPause * time.Since(began)) }()
 	case <-ctx.Done():
-		return ctx.Err()
+		return freed, ctx.Err()
 	}
 	defer k.space.forget()
 	k.collecting.Add(1)
@@ -36,16 +42,22 @@ func (k *Keeper) Reclaim(ctx context.Context, head string, keep int, release fun
 		}
 		return 0
 	}}
+	var trashed int64
 	for range passesAfterErasure {
 		release()
 		rep, err := k.store.GC(ctx, options)
 		if ctx.Err() != nil {
-			return ctx.Err()
+			return freed, ctx.Err()
 		}
 		if k.metrics.collection(rep, err); err != nil {
-			return err
+			return freed, err
+		}
+		freed += trashed // each pass empties the trash of the one before
+		trashed = rep.BytesFreed - rep.BytesMoved
+		if rep.Emptied {
+			freed, trashed = freed+trashed, 0
 		}
 		options.Keep = nil // the first pass recorded the cut
 	}
-	return nil
+	return max(freed, 0), nil
 }

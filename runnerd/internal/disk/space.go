@@ -2,8 +2,11 @@ package disk
 
 import (
 	"context"
+	"math"
 	"path/filepath"
 	"slices"
+
+	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/base/ballast"
 	"skerry.internal/runnerd/internal/disk/diskuse"
@@ -26,6 +29,23 @@ func ReleaseForStart(dataDir string) (keep func()) {
 func (g *Group) LowOnSpace(ctx context.Context) bool {
 	limits, _ := g.Keeper.Limits(ctx) // Admit reports this error
 	return slices.ContainsFunc(limits, func(l upkeep.Limit) bool { return l.Left < l.Low })
+}
+
+// Spare returns how many bytes can be added before the nearest limit.
+func (g *Group) Spare(ctx context.Context) int64 {
+	g.Keeper.Refresh()
+	limits, _ := g.Keeper.Limits(ctx) // Admit reports this error
+	spare := int64(math.MaxInt64)
+	var fs unix.Statfs_t
+	if unix.Statfs(g.runner.DataDir, &fs) == nil { // store.min_free may be 0
+		spare = int64(fs.Bavail) * fs.Bsize
+	}
+	for _, l := range limits {
+		if !l.Counts {
+			spare = min(spare, l.Left)
+		}
+	}
+	return max(spare, 0)
 }
 
 // Watch starts the tasks that keep one agent from filling the disk for the others, and that recover when

@@ -32,14 +32,16 @@ type Group struct {
 func (g *Group) Open(ctx context.Context, r host.Runner, d *disk.Group, f *files.Group, c imagestore.Config, allowed *images.Allowlist) (err error) {
 	g.runner, g.shim, g.Allowed = r, c.Probe.Shim, allowed
 	c.StoreOnly, c.Admit, c.LowOnSpace = r.StorageOnly, d.Guard.Admit, d.LowOnSpace
-	c.Reclaim = func(ctx context.Context) error {
+	c.Spare = d.Spare
+	c.Reclaim = func(ctx context.Context) (int64, error) {
 		defer d.Guard.Forget()
-		return d.Keeper.Reclaim(ctx, "", 0, f.Transfers.ForgetServed)
+		return d.Keeper.Free(ctx, "", 0, f.Transfers.ForgetServed)
 	}
 	c.Dial = func(source func() *skerryv1.PullSource) loan.Remote { return transfer.NewRemote(f.Transfers, source) }
 	if g.Store, err = imagestore.Open(ctx, d.Store, c, r.Log, r.Metrics); err != nil {
 		return err
 	}
+	d.Guard.AddCache(g.Store.Space.Free)
 	d.Health.Recovering = g.Store.Guard.DropUnsynced
 	return nil
 }

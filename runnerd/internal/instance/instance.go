@@ -72,6 +72,7 @@ func (g *Group) Open(ctx context.Context, b exec.Base, x *exec.Group, prefixes *
 // Start begins to watch the instances, and logs what they lack on a host with one id.
 func (g *Group) Start() {
 	g.Manager.Watch()
+	g.base.Disk.Guard.AddCache(g.Manager.Volumes().FreeCaches)
 	if g.base.Image.Store.RootMode() == rootmode.Single && g.bubblewrap && g.cfg.Enabled {
 		g.base.Log.Info("instances: "+rootmode.Limit, "remedy", rootmode.Remedy)
 	}

@@ -135,6 +135,18 @@ func imageDelete(a *app) *cobra.Command {
 
 const imageOwnerUsage = "owner of the images, who is notified (admin only)"
 
+// freedLine is empty for an older coordinator.
+func freedLine(res *skerryv1.DeleteImageResponse) string {
+	if res.FreedBytes == nil {
+		return ""
+	}
+	line := "\nfreed " + display.Size(res.GetFreedBytes())
+	if n := len(res.UnmeasuredRunners); n > 0 {
+		line += fmt.Sprintf(", not counting the older runners (%d)", n)
+	}
+	return line
+}
+
 func imagePrune(a *app) *cobra.Command {
 	req := &skerryv1.DeleteImageRequest{Unnamed: true}
 	c := &cobra.Command{
@@ -142,8 +154,8 @@ func imagePrune(a *app) *cobra.Command {
 		Long:    "Remove the unused images that have no name: snapshots, those of forks, and cached build steps. This cannot be undone.",
 		Example: "  skerry image prune",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
-			return call(cmd, a, c.Images.DeleteImage, req, func(*skerryv1.DeleteImageResponse) error {
-				return a.println("deleted the unused images without a name")
+			return call(cmd, a, c.Images.DeleteImage, req, func(res *skerryv1.DeleteImageResponse) error {
+				return a.println("deleted the unused images without a name" + freedLine(res))
 			})
 		}),
 	}

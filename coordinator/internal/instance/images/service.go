@@ -137,17 +137,23 @@ func (s Service) DeleteImage(ctx context.Context, req *connect.Request[skerryv1.
 	if m.GetShared() {
 		own = ""
 	}
-	err := s.Replicas.Delete(ctx, owner, own, runners, func() error {
-		return s.deleteCopies(ctx, owner, runners, &skerryv1.DeleteImageRequest{Image: m.GetImage(), Shared: m.GetShared(), Unnamed: m.GetUnnamed()})
+	var out *skerryv1.DeleteImageResponse
+	err := s.Replicas.Delete(ctx, owner, own, runners, func() (err error) {
+		out, err = s.deleteCopies(ctx, owner, runners,
+			&skerryv1.DeleteImageRequest{Image: m.GetImage(), Shared: m.GetShared(), Unnamed: m.GetUnnamed(), Release: m.GetRelease(), Reclaim: m.GetReclaim()})
+		return err
 	})
 	if err != nil {
 		return nil, err
+	}
+	if onlyFrees(m) {
+		return connect.NewResponse(out), nil
 	}
 	what := "image " + m.GetImage()
 	if m.GetUnnamed() {
 		what = "your unused images without a name"
 	}
-	return connect.NewResponse(&skerryv1.DeleteImageResponse{}), routing.NotifyOwner(ctx, s.Store, owner, "image_deleted", m.GetImage(), "deleted "+what)
+	return connect.NewResponse(out), routing.NotifyOwner(ctx, s.Store, owner, "image_deleted", m.GetImage(), "deleted "+what)
 }
 
 func (s Service) checkDeletion(caller auth.Identity, owner string, m *skerryv1.DeleteImageRequest) error {
@@ -166,18 +172,41 @@ func (s Service) checkDeletion(caller auth.Identity, owner string, m *skerryv1.D
 	return nil
 }
 
+// onlyFrees reports whether a request names nothing to delete.
+func onlyFrees(m *skerryv1.DeleteImageRequest) bool {
+	return m.GetImage() == "" && !m.GetUnnamed() && (m.GetReclaim() || m.GetRelease())
+}
+
 // deleteCopies deletes an owner's copies on some runners.
-func (s Service) deleteCopies(ctx context.Context, owner string, runners []string, req *skerryv1.DeleteImageRequest) error {
-	errs := make([]error, len(runners))
-	task.Each(runners, links.MaxConcurrent, func(i int, runner string) {
-		var to routing.Target
-		if to, errs[i] = s.Finder.Router.Reach(owner, runner, ""); errs[i] == nil {
-			_, errs[i] = routing.Forward(ctx, to, req, to.Link.Images.DeleteImage, routing.Repeatable)
+func (s Service) deleteCopies(ctx context.Context, owner string, runners []string, req *skerryv1.DeleteImageRequest) (*skerryv1.DeleteImageResponse, error) {
+	freed, errs := make([]*uint64, len(runners)), make([]error, len(runners))
+	task.Each(runners, links.MaxConcurrent, func(i int, runner string) { freed[i], errs[i] = s.deleteCopy(ctx, owner, runner, req) })
+	out := &skerryv1.DeleteImageResponse{FreedBytes: new(uint64)}
+	for i, runner := range runners {
+		if freed[i] != nil {
+			*out.FreedBytes += *freed[i]
+		} else if errs[i] == nil {
+			out.UnmeasuredRunners = append(out.UnmeasuredRunners, runner)
 		}
-		if errs[i] == nil {
-			s.Finder.Index.Changed(ctx, to.Link)
-		}
-	})
+	}
+	return out, outcomeOfDeletion(errs)
+}
+
+// deleteCopy returns nil bytes for an older runner.
+func (s Service) deleteCopy(ctx context.Context, owner, runner string, req *skerryv1.DeleteImageRequest) (freed *uint64, _ error) {
+	to, err := s.Finder.Router.Reach(owner, runner, "")
+	if err != nil || onlyFrees(req) && !to.Link.ReclaimsImages() {
+		return nil, err
+	}
+	res, err := routing.Forward(ctx, to, req, to.Link.Images.DeleteImage, routing.Repeatable)
+	if err != nil {
+		return nil, err
+	}
+	s.Finder.Index.Changed(ctx, to.Link)
+	return res.Msg.FreedBytes, nil
+}
+
+func outcomeOfDeletion(errs []error) error {
 	// A failure counts most, then a deletion, then a registry's image of that name.
 	weight := func(err error) int {
 		if err == nil {

@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/docker/go-units"
 	"github.com/moby/moby/api/types/build"
 	"github.com/moby/moby/api/types/common"
 	"github.com/spf13/pflag"
@@ -121,6 +122,16 @@ func (p *plugin) prune(ctx context.Context, args []string) error {
 	flags.BoolP("all", "a", true, "all unused steps are removed")
 	force := flags.BoolP("force", "f", false, "confirm the removal")
 	pairs := flags.StringArray("filter", nil, "such as until=24h")
+	query := url.Values{}
+	for name, usage := range map[string]string{"reserved-space": "size of the cache to keep", "keep-storage": "former name of --reserved-space",
+		"max-used-space": "size to which the cache shrinks", "min-free-space": "not supported"} {
+		flags.Func(name, usage, func(text string) error {
+			bytes, err := units.RAMInBytes(text)
+			query.Set(name, fmt.Sprint(bytes))
+			return err
+		})
+	}
+	verbose := flags.Bool("verbose", false, "list the removed steps and cache mounts")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -132,10 +143,16 @@ func (p *plugin) prune(ctx context.Context, args []string) error {
 		key, value, _ := strings.Cut(pair, "=")
 		filters[key] = append(filters[key], value)
 	}
-	return p.post(ctx, "/build/prune", url.Values{"filters": {encode(filters)}}, nil, func(d *json.Decoder) error {
+	query.Set("filters", encode(filters))
+	return p.post(ctx, "/build/prune", query, nil, func(d *json.Decoder) error {
 		var report build.CachePruneReport
 		if err := d.Decode(&report); err != nil {
 			return err
+		}
+		if *verbose {
+			for _, id := range report.CachesDeleted {
+				fmt.Fprintf(p.stdout, "ID:\t%s\n", id)
+			}
 		}
 		_, err := fmt.Fprintf(p.stdout, "Total:\t%dB\n", report.SpaceReclaimed)
 		return err

@@ -2,11 +2,13 @@ package diskuse
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"maps"
 	"sync"
 	"time"
 
+	"skerry.internal/proto/problem"
 	"skerry.internal/runnerd/internal/host/health"
 	"skerry.internal/runnerd/upkeep"
 )
@@ -25,6 +27,9 @@ type Space interface {
 	Refused()
 }
 
+// Cache shrinks until enough returns true, and reports whether it has. It calls enough only after it has freed something.
+type Cache func(ctx context.Context, enough func() bool) bool
+
 // Guard admits agents' new work. It measures only when an agent may be near its margin.
 type Guard struct {
 	// Disk refuses everything while it fails. Set it before the first call.
@@ -35,6 +40,7 @@ type Guard struct {
 	requests chan struct{}
 
 	mu      sync.Mutex
+	caches  []Cache
 	last    measurement
 	running chan struct{} // closed when the requested measurement is done; nil if there is none
 	began   time.Time     // of that one
@@ -84,11 +90,50 @@ func leftOf(limits []upkeep.Limit) map[string]int64 {
 	return left
 }
 
-// Admit refuses an agent's new work if the runner has too little space for that agent.
+// AddCache adds a cache that Admit shrinks after those that were added earlier.
+func (g *Guard) AddCache(c Cache) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.caches = append(g.caches, c)
+}
+
+// Admit refuses an agent's new work if the runner has too little space for that agent, even without its caches.
 func (g *Guard) Admit(ctx context.Context, agent string) error {
 	if err := g.Disk.Refusal(); err != nil {
 		return err
 	}
+	if err := g.check(ctx, agent); !isRefusal(err) {
+		return err
+	}
+	g.shrinkCaches(ctx, func() bool {
+		g.Forget()
+		g.space.Refresh()
+		return !isRefusal(g.check(ctx, agent))
+	})
+	err := g.check(ctx, agent)
+	if isRefusal(err) {
+		g.space.Refused()
+	}
+	return err
+}
+
+func isRefusal(err error) bool {
+	_, refused := errors.AsType[*problem.Error](err)
+	return refused
+}
+
+func (g *Guard) shrinkCaches(ctx context.Context, enough func() bool) {
+	g.mu.Lock()
+	caches := g.caches
+	g.mu.Unlock()
+	for _, shrink := range caches {
+		if ctx.Err() != nil || shrink(ctx, enough) {
+			return
+		}
+	}
+}
+
+func (g *Guard) check(ctx context.Context, agent string) error {
 	limits, err := g.space.Limits(ctx)
 	if err != nil {
 		return err
@@ -116,7 +161,6 @@ func (g *Guard) Admit(ctx context.Context, agent string) error {
 		return err
 	}
 	if refused := refusal(limits, uses, agent); refused != nil {
-		g.space.Refused()
 		return refused
 	}
 	return nil

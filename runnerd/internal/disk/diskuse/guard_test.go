@@ -32,3 +32,19 @@ func TestAdmitSeesSpaceThatWasJustFreed(t *testing.T) {
 		}
 	}
 }
+
+func TestAdmitShrinksOnlyTheCachesThatItMust(t *testing.T) {
+	space := &cachedSpace{truly: -100}
+	space.left.Store(-100)
+	g := NewGuard(space, slog.New(slog.DiscardHandler))
+	go g.Run(t.Context(), func(context.Context, string) (map[string]*Use, error) { return map[string]*Use{}, nil })
+	for range 3 {
+		g.AddCache(func(_ context.Context, enough func() bool) bool {
+			space.truly += 60
+			return enough()
+		})
+	}
+	if err := g.Admit(t.Context(), "ann"); err != nil || space.truly != 20 {
+		t.Errorf("got %v with %d bytes left", err, space.truly)
+	}
+}

@@ -45,10 +45,10 @@ type counted struct {
 type Pool struct {
 	Dir layer.Pool
 
-	mu    sync.Mutex
-	files map[key]counted
-	bytes int64
-	next  uint64
+	mu             sync.Mutex
+	files          map[key]counted
+	bytes, removed int64
+	next           uint64
 	// unswept are the directories that an earlier process has written.
 	unswept []uint64
 }
@@ -83,6 +83,13 @@ func (p *Pool) Size() layer.Size {
 	return layer.Size{Bytes: p.bytes, Inodes: int64(len(p.files))}
 }
 
+// Removed returns the size of all files that have lost their last user since Open.
+func (p *Pool) Removed() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.removed
+}
+
 // use counts a user of some content, and returns its number. That is f's if the content is new. It needs mu.
 func (p *Pool) use(k key, f file) uint64 {
 	c, known := p.files[k]
@@ -108,6 +115,7 @@ func (p *Pool) release(files map[key]file) error {
 		}
 		delete(p.files, k)
 		p.bytes -= f.size
+		p.removed += f.size
 		unused = append(unused, c.number)
 	}
 	p.mu.Unlock()

@@ -160,7 +160,8 @@ func TestI7ALenderKeepsADeletedImageOnlyForItsLoan(t *testing.T) {
 	for range 4 {
 		must(t, x.evict(t.Context(), time.Now()))
 		must(t, x.Lender.maintain(t.Context()))
-		must(t, x.cfg.Reclaim(t.Context()))
+		_, err := x.cfg.Reclaim(t.Context())
+		must(t, err)
 	}
 	l.wantRead(l.requests("ann", id)["0"], files["0"])
 	_, err := x.Lender.Lend(&skerryv1.LendImageRequest{Agent: "ann", Id: id, Borrower: "b"})

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"skerry.internal/cas"
 	"skerry.internal/internal/api/imagefeed"
@@ -40,6 +41,10 @@ type catalog struct {
 	loans map[string]*skerryv1.ImageLoan
 	// feed reports each change of images and names to the coordinator.
 	feed imagefeed.Feed
+
+	garbage garbage
+	// releases counts the events after which an eviction may free more.
+	releases atomic.Int64
 }
 
 func loadCatalog(ctx context.Context, store *cas.Store, holds *holds, log *slog.Logger) (*catalog, error) {
@@ -148,6 +153,9 @@ func (c *catalog) find(agent string, r ref, holder string) *image {
 	defer c.mu.Unlock()
 	for _, owner := range [...]string{agent, ""} {
 		if img := c.lookup(owner, r); img != nil && !img.Deleted {
+			if holder != "" {
+				img.usedBy(userKey(agent))
+			}
 			return c.held(img, holder)
 		}
 	}
@@ -184,12 +192,12 @@ func (c *catalog) layer(owner string, l Layer) blob {
 func (c *catalog) held(img *image, holder string) *image {
 	if holder != "" {
 		c.holds.add(holder, img.id)
-		img.touch()
+		img.want()
 	}
 	return img
 }
 
-// touch marks the images with these IDs as used, and reports whether any is deleted.
+// touch marks the images with these IDs as used, and reports whether any is deleted or discarded.
 func (c *catalog) touch(ids []string) (deleted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -197,7 +205,8 @@ func (c *catalog) touch(ids []string) (deleted bool) {
 		for _, img := range c.images[id] {
 			img.touch()
 			img.used.ended.Store(true)
-			deleted = deleted || img.Deleted
+			deleted = deleted || img.Deleted || img.isDiscarded()
+			c.releases.Add(1)
 		}
 	}
 	return deleted
@@ -212,12 +221,13 @@ func (c *catalog) add(ctx context.Context, img *image) (*image, error) {
 	clear(next.Names)
 	if old := c.owned(img.Agent, ref{id: img.id}); old != nil {
 		next.record, next.used = old.edited().record, old.used
+		next.usedBy(img.SoleUser)
 	}
 	next.Deleted, next.Loan = false, img.Loan
 	if whole := c.copyOf(img.id, true); whole != nil && img.Loan != nil {
 		next.blobs, next.Loan = whole.blobs, nil
 	}
-	next.touch()
+	next.want()
 	next.used.ended.Store(false)
 	c.mu.Lock()
 	for text, n := range img.Names {
@@ -294,8 +304,10 @@ func (c *catalog) evict(ctx context.Context, img *image) (bool, error) {
 func (c *catalog) unpin(ctx context.Context, img *image) (bool, error) {
 	c.mu.Lock()
 	free := c.images[img.id][img.Agent] == img && (!c.holds.has(img.id) || len(c.images[img.id]) > 1)
+	var unused int64
 	if free {
 		c.unindex(img)
+		unused = c.ledger.unusedBytes(img)
 	}
 	c.mu.Unlock()
 	if !free {
@@ -305,6 +317,8 @@ func (c *catalog) unpin(ctx context.Context, img *image) (bool, error) {
 		c.index(img)
 		return false, err
 	}
+	c.garbage.add(unused)
+	c.releases.Add(1)
 	return true, nil
 }
 

@@ -36,7 +36,7 @@ func (l *borrowed) pace(ctx context.Context) error {
 		v.request()
 		return unix.ENOSPC
 	}
-	return v.admit(ctx, "")
+	return v.cfg.Admit(ctx, "")
 }
 
 // checkSpace refuses background work that would fill the disk in vain. It counts what can be evicted as free.

@@ -44,6 +44,10 @@
 // An image that instances mount beside their root is another such copy, with the image's own modes.
 // All of them bind that one directory, so it needs no overlay and no process.
 //
+// A deleted image's layers often stay in the cached steps that built it, or in a registry's image.
+// Those images are discarded: they lose their trees at once, and are the first to be evicted. A running
+// build holds nothing between its steps, so only a step's last use shows that no build needs it; see Space.
+//
 // Each layer has a file with extended attributes beside it, which shows whether a backup has
 // dropped them. An unpacked layer is then unpacked again, and a writable one is refused.
 //

@@ -3,7 +3,6 @@ package imagestore
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/opencontainers/go-digest"
@@ -32,31 +31,21 @@ func (v *evictor) evict(ctx context.Context, now time.Time) error {
 			img.touch()
 		case img.Deleted, after > 0 && idle > after:
 			errs = append(errs, e.drop(ctx, img))
+		case img.isDiscarded():
+			errs = append(errs, e.pack(ctx, img))
+			droppable = append(droppable, img)
 		case idle > grace && img.evictable():
 			droppable = append(droppable, img)
 			fallthrough
 		case idle > grace, img.Agent == "", img.used.ended.Load():
 			packable = append(packable, img)
 		}
-		if img.lastUsed().Sub(img.Used) > saveUseAfter {
+		if img.lastUsed().Sub(img.Used) > saveUseAfter || img.SoleUser != img.soleUser() {
 			errs = append(errs, v.catalog.saveUse(ctx, img))
 		}
 	}
 	errs = append(errs, e.shrink(ctx, now, packable, droppable), v.evictSpools(ctx, e.census, now, now))
 	return errors.Join(errs...)
-}
-
-// evictUsed is the last resort on a full disk. It drops the older half of the registries' images
-// whose use has ended, however recently.
-func (v *evictor) evictUsed(ctx context.Context) (err error) {
-	v.evicting.Lock()
-	defer v.evicting.Unlock()
-	e := v.newEviction()
-	used := slices.DeleteFunc(e.images, func(img *image) bool { return img.Agent != "" || !img.used.ended.Load() || v.holds.has(img.id) })
-	for _, img := range used[:(len(used)+1)/2] {
-		err = errors.Join(err, e.drop(ctx, img))
-	}
-	return err
 }
 
 // eviction keeps a census current while it removes images and trees.
@@ -99,7 +88,6 @@ func (e eviction) drop(ctx context.Context, img *image) error {
 		if dropped, err := v.catalog.evict(ctx, img); !dropped {
 			return err
 		}
-		v.unreclaimed.Store(true)
 		v.metrics.evictions.WithLabelValues("image").Inc()
 		for d, b := range img.blobs {
 			e.users[d]--

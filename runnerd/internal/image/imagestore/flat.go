@@ -86,7 +86,7 @@ func (f flattener) merged(ctx context.Context, agent, id string, lower []string)
 
 // whileAdmitted stops a copy when the disk is nearly full.
 func (f flattener) whileAdmitted(ctx context.Context, agent string, write func(context.Context) (layer.Size, error)) (layer.Size, error) {
-	if err := f.evictor.admit(ctx, agent); err != nil {
+	if err := f.evictor.cfg.Admit(ctx, agent); err != nil {
 		return layer.Size{}, err
 	}
 	var watching sync.WaitGroup
@@ -95,7 +95,7 @@ func (f flattener) whileAdmitted(ctx context.Context, agent string, write func(c
 	defer cancel(nil)
 	watching.Go(func() {
 		for pause.For(ctx, admitPause) {
-			if err := f.evictor.admit(ctx, agent); err != nil {
+			if err := f.evictor.cfg.Admit(ctx, agent); err != nil {
 				cancel(err)
 			}
 		}

@@ -40,6 +40,8 @@ type record struct {
 	Names map[string]name `json:"names,omitempty"`
 	// Deleted hides an image that an instance still uses.
 	Deleted bool `json:"deleted,omitempty"`
+	// SoleUser is the userKey of the agent that pulled the image, until another agent pulls or uses it.
+	SoleUser string `json:"soleUser,omitempty"`
 	// Loan is nil unless the image is incomplete.
 	Loan *loanRecord `json:"loan,omitempty"`
 }
@@ -70,6 +72,10 @@ type use struct {
 	atomic.Int64
 	// ended: a holder has released the image since it was stored.
 	ended atomic.Bool
+	// discarded is set if the image was released, or is a build step of a deleted one, and nobody has wanted it since.
+	discarded atomic.Bool
+	// shared is set if the record's SoleUser is out of date.
+	shared atomic.Bool
 }
 
 func newImage(c contents, blobs map[digest.Digest]blob, r record) (*image, error) {
@@ -142,7 +148,7 @@ func (img *image) save(ctx context.Context, store *cas.Store) error {
 }
 
 func (img *image) putTree(ctx context.Context, store *cas.Store) error {
-	img.Used = img.lastUsed()
+	img.Used, img.SoleUser = img.lastUsed(), img.soleUser()
 	data, err := json.Marshal(img.record)
 	if err != nil {
 		return err

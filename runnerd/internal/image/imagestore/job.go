@@ -33,17 +33,27 @@ func (s *Store) newJob(agent, holder string) *job {
 
 // working runs f as a job whose blobs and trees are kept until it returns.
 func (s *Store) working(ctx context.Context, agent string, f func(*job) error) error {
-	if err := s.evictor.admit(ctx, agent); err != nil {
+	if err := s.cfg.Admit(ctx, agent); err != nil {
 		return err
 	}
 	session, err := s.cas.NewSession(ctx)
 	if err != nil {
 		return err
 	}
-	defer session.End()
+	collections := s.catalog.garbage.collections.Load()
+	defer func() {
+		session.End()
+		if s.catalog.garbage.collections.Load() != collections { // the session has kept its packs from that collection
+			s.catalog.garbage.add(1)
+		}
+	}()
 	holder, release := s.holds.temporary()
 	defer release()
-	return f(s.newJob(agent, holder))
+	j := s.newJob(agent, holder)
+	if err = f(j); err != nil {
+		s.catalog.garbage.add(j.bytes.Load())
+	}
+	return err
 }
 
 // storing adds the image that a job makes.
@@ -87,7 +97,7 @@ func (j *job) admit(ctx context.Context) error {
 	if j.pace != nil {
 		return j.pace(ctx)
 	}
-	return j.store.evictor.admit(ctx, j.agent)
+	return j.store.cfg.Admit(ctx, j.agent)
 }
 
 func (j *job) metered(ctx context.Context, r io.Reader) io.Reader {

@@ -53,3 +53,13 @@ func (l ledger) charge(owners map[string]int, bytes int64) {
 		}
 	}
 }
+
+// unusedBytes sums the blobs of a removed image that no other image has.
+func (l ledger) unusedBytes(img *image) (sum int64) {
+	for d, b := range img.blobs {
+		if _, used := l.blobs[d]; !used {
+			sum += b.size
+		}
+	}
+	return sum
+}

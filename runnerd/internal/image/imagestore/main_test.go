@@ -73,9 +73,10 @@ func (f *fixture) open() {
 	}
 	must(f.t, err)
 	f.Store, err = Open(f.t.Context(), store, Config{Probe: f.probe, Dial: f.dial, Settings: func() Settings { return f.settings },
-		Reclaim: func(ctx context.Context) error {
+		Spare: func(context.Context) int64 { return 1 << 40 },
+		Reclaim: func(ctx context.Context) (int64, error) {
 			_, err := store.GC(ctx, cas.GCOptions{})
-			return err
+			return 0, err
 		},
 		Admit: func(context.Context, string) error { return f.refusal }, LowOnSpace: func(context.Context) bool { return f.low }}, slog.New(slog.DiscardHandler), nil)
 	must(f.t, err)
@@ -174,4 +175,9 @@ func (f *fixture) flatDir(ctx context.Context, agent, ref, holder string, dirs, 
 		return "", err
 	}
 	return u.Lower[0], nil
+}
+
+func (f *fixture) Delete(ctx context.Context, agent, image string) error {
+	_, err := f.Space.Delete(ctx, agent, &skerryv1.DeleteImageRequest{Image: image})
+	return err
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/cas"
@@ -27,6 +26,9 @@ func (s *Store) List(req *skerryv1.ListStoredImagesRequest) (images []*skerryv1.
 	var found []*image
 	if req.GetImage() != "" && !req.GetEverybody() {
 		found = []*image{s.catalog.find(req.GetAgent(), only, "")}
+		if img := found[0]; img != nil && only.named != nil && isStepName(only.text) { // a build continues from it
+			img.want()
+		}
 	} else {
 		found = s.catalog.all()
 	}
@@ -96,45 +98,6 @@ func (s *Store) Tag(ctx context.Context, agent string, req *skerryv1.TagImageReq
 		return nil, err
 	}
 	return img.message(), nil
-}
-
-// Delete removes one of an agent's images or names. Instances that use the image continue.
-func (s *Store) Delete(ctx context.Context, agent, text string) error {
-	r, err := parseRef(text, fieldImage)
-	if err != nil {
-		return err
-	}
-	dropped, err := s.catalog.dropUnreadable(ctx, func(id, owner string) bool { return id == r.id && owner == agent })
-	if dropped || err != nil {
-		return explain(fieldImage, err)
-	}
-	switch img := s.catalog.find(agent, r, ""); {
-	case img == nil:
-		return notStored(fieldImage, text)
-	case img.Agent != agent:
-		e := problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave it; it is evicted when it is unused, and an admin can delete it with shared (--shared)", "%.200q came from a registry, and all agents share it", text)
-		e.Field = fieldImage
-		return e
-	}
-	if err := s.catalog.delete(ctx, agent, r); err != nil {
-		return explain(fieldImage, err)
-	}
-	s.evictor.freeSpace(ctx)
-	return nil
-}
-
-// Prune removes an agent's unused images that have no name, or only that of a cached result.
-func (s *Store) Prune(ctx context.Context, agent string) error {
-	for _, img := range s.catalog.all() {
-		if img.Agent != agent || !img.evictable() || s.holds.has(img.id) {
-			continue
-		}
-		if _, err := s.catalog.evict(ctx, img); err != nil {
-			return explain("", err)
-		}
-	}
-	s.evictor.freeSpace(ctx)
-	return nil
 }
 
 // Adopt adds the image with that ID from a tree that another runner sent. The caller keeps the

@@ -84,7 +84,7 @@ func (j *job) pullFrom(ctx context.Context, repo *repository, r ref, resolved *c
 	if err := j.checkUnpackedSize(blobs); err != nil {
 		return nil, err
 	}
-	return putImage(ctx, j.store.cas, c, blobs, record{Names: r.names(false)})
+	return putImage(ctx, j.store.cas, c, blobs, record{SoleUser: userKey(j.agent), Names: r.names(false)})
 }
 
 // checkUnpackedSize also counts the layers that earlier pulls have unpacked.

@@ -214,7 +214,7 @@ func TestAFullDiskEvictsBeforeItRefuses(t *testing.T) {
 	f.evictor.started.Store(true)
 	f.cfg.LowOnSpace = func(context.Context) bool { return len(f.trees.all())+len(f.catalog.all()) > 4 }
 	f.cfg.Admit = func(ctx context.Context, _ string) error {
-		if f.cfg.LowOnSpace(ctx) {
+		if enough := func() bool { return !f.cfg.LowOnSpace(ctx) }; !enough() && !f.Space.Free(ctx, enough) {
 			return unix.ENOSPC
 		}
 		return nil

@@ -55,11 +55,13 @@ type Config struct {
 	Settings func() Settings
 	// StoreOnly keeps images without unpacking them, for a runner that executes nothing.
 	StoreOnly bool
-	// Admit refuses more data when the disk is nearly full. LowOnSpace is true somewhat earlier.
+	// Admit refuses more data when the disk is nearly full, after Space.Free. LowOnSpace is true somewhat earlier.
 	Admit      func(ctx context.Context, agent string) error
 	LowOnSpace func(context.Context) bool
-	// Reclaim collects the garbage in the CAS.
-	Reclaim func(context.Context) error
+	// Reclaim collects the garbage in the CAS, and returns the bytes that this has freed.
+	Reclaim func(context.Context) (int64, error)
+	// Spare returns how many bytes can be added before a limit refuses work.
+	Spare func(context.Context) int64
 	// KeepInodes is the number of free inodes below which Admit refuses.
 	KeepInodes int64
 	// FileServer is the path of runnerd-tools, and Dial connects to a lender. Only incomplete images need them.
@@ -77,6 +79,7 @@ type Store struct {
 	Lender   *Lender
 	Borrower *Borrower
 	Mounted  Mounted
+	Space    *Space
 
 	cfg     Config
 	cas     *cas.Store
@@ -129,6 +132,7 @@ func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, r
 	s.metrics = newMetrics(reg, s)
 	s.evictor.metrics = s.metrics
 	s.flats = flattener{s.trees, s.evictor, s.Guard}
+	s.Space = newSpace(s.evictor)
 	s.Mounted = Mounted{s, s.flats}
 	s.Lender, s.Borrower = &Lender{store: s, loans: map[lent]terms{}}, newBorrower(s)
 	return s, nil
@@ -176,8 +180,13 @@ func (s *Store) RootMode() string {
 // Check refuses a reference that is neither stored for the agent nor allowed.
 func (s *Store) Check(agent, ref, field string) error {
 	r, err := parseRef(ref, field)
-	if err != nil || s.catalog.find(agent, r, "") != nil {
+	if err != nil {
 		return err
+	}
+	if img := s.catalog.find(agent, r, ""); img != nil {
+		img.want()
+		img.used.ended.Store(false) // the admission of this work must not evict it
+		return nil
 	}
 	return s.cfg.Settings().Allow.check(r, field)
 }

@@ -76,6 +76,8 @@ type trees struct {
 	watcher cleaners.Watcher
 	// damaged counts the trees that have lost files.
 	damaged atomic.Int64
+	// freed counts the bytes that emptyTrash has removed.
+	freed atomic.Int64
 	// waiting counts the callers that wait for a tree which another makes.
 	waiting atomic.Int32
 
@@ -99,6 +101,8 @@ type trashed struct {
 	listed bool
 	// files is nil if it was never ready.
 	files *cleaners.Tree
+	// bytes is its size outside the pool.
+	bytes int64
 }
 
 func (t trashed) remove(ctx context.Context) (err error) {
@@ -325,7 +329,7 @@ func (t *trees) evict(dir string) (bool, error) {
 	if !ok || t.holds.has(old.subject()) {
 		return false, nil
 	}
-	if err := t.discard(trashed{old.area, dir, old.Pooled > 0, old.files}); err != nil {
+	if err := t.discard(trashed{old.area, dir, old.Pooled > 0, old.files, old.Size.Bytes - old.Pooled}); err != nil {
 		return false, err
 	}
 	delete(t.ready, dir)
@@ -348,7 +352,12 @@ func (t *trees) emptyTrash(ctx context.Context) (err error) {
 	t.trash = nil
 	t.mu.Unlock()
 	for _, old := range trash {
-		err = errors.Join(err, old.remove(ctx))
+		pooled := old.area.pool.Removed()
+		removeErr := old.remove(ctx)
+		if removeErr == nil {
+			t.freed.Add(old.bytes + old.area.pool.Removed() - pooled)
+		}
+		err = errors.Join(err, removeErr)
 	}
 	return err
 }

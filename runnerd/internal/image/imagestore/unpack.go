@@ -92,7 +92,7 @@ func (j *job) prepare(ctx context.Context, b blob) error {
 
 // unpackStored returns the directory of a layer in the store.
 func (j *job) unpackStored(ctx context.Context, b blob) (string, error) {
-	if err := j.store.evictor.admit(ctx, j.agent); err != nil {
+	if err := j.store.cfg.Admit(ctx, j.agent); err != nil {
 		return "", err
 	}
 	dir, err := j.store.trees.ensure(ctx, b.treeName(), j.fromStore(ctx, b, false))

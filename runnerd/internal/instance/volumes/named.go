@@ -136,6 +136,20 @@ func (s *Store) EvictCaches(ctx context.Context, due func(idle time.Duration) bo
 	}
 }
 
+// FreeCaches is a diskuse.Cache for the same volumes.
+func (s *Store) FreeCaches(ctx context.Context, enough func() bool) bool {
+	for ctx.Err() == nil {
+		v, _ := s.idlestCache()
+		if v == nil || s.Delete(v.agent, v.name) != nil { // EvictCaches reports a lasting failure
+			return false
+		}
+		if enough() {
+			return true
+		}
+	}
+	return false
+}
+
 func (s *Store) idlestCache() (found *volume, idle time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,16 +7,13 @@ import (
 	"strings"
 
 	"connectrpc.com/connect"
-	"github.com/moby/moby/api/types/build"
 	"github.com/moby/moby/api/types/events"
 	"github.com/moby/moby/api/types/image"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
-	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // editor adds and removes names.
@@ -73,22 +70,20 @@ func (s editor) remove(w http.ResponseWriter, r *http.Request) error {
 			return err
 		}
 	}
-	out, err := s.drop(ctx, m, names)
+	out, err := s.drop(ctx, m, names, new(uint64))
 	if err != nil {
 		return err
 	}
 	return protocol.JSON(w, http.StatusOK, out)
 }
 
-// drop removes names of an image, among which its ID stands for all.
-func (s editor) drop(ctx context.Context, m *skerryv1.Image, names []string) ([]image.DeleteResponse, error) {
+// drop removes names of an image, among which its ID stands for all. It adds to freed.
+func (s editor) drop(ctx context.Context, m *skerryv1.Image, names []string, freed *uint64) ([]image.DeleteResponse, error) {
 	out := []image.DeleteResponse{}
 	for _, name := range names {
-		_, err := protocol.Call(ctx, s.catalog.cluster.API.Images.DeleteImage, &skerryv1.DeleteImageRequest{Image: name})
-		shared := connect.CodeOf(err) == connect.CodePermissionDenied && problem.Of(err).GetField() == "image"
-		if shared {
-			s.catalog.cluster.Warn("all agents share an image from a registry, so removing it only hides it; runners evict unused images")
-		} else if err != nil && connect.CodeOf(err) != connect.CodeNotFound {
+		err := s.delete(ctx, &skerryv1.DeleteImageRequest{Image: name}, freed)
+		shared := isShared(err)
+		if err != nil && !shared {
 			return nil, err
 		}
 		if shared || name != m.Id && !isStep(name) { // the agent's name can cover a registry's
@@ -100,91 +95,40 @@ func (s editor) drop(ctx context.Context, m *skerryv1.Image, names []string) ([]
 		}
 	}
 	left, err := s.catalog.withID(ctx, strings.TrimPrefix(m.Id, idPrefix))
-	if left == nil && err == nil {
-		s.catalog.event(events.ActionDelete, m.Id, m.Id)
-		out = append(out, image.DeleteResponse{Deleted: m.Id})
+	if left != nil || err != nil {
+		return out, err
 	}
-	return out, err
+	s.catalog.event(events.ActionDelete, m.Id, m.Id)
+	return append(out, image.DeleteResponse{Deleted: m.Id}), s.release(ctx, m, freed)
 }
 
-func (s editor) prune(w http.ResponseWriter, r *http.Request) error {
-	filters, err := protocol.ParseFilters(r, "dangling", "label", "label!", "until")
-	if err != nil {
-		return err
+// release follows the removal of an image's last name. A registry's copy may still be hidden behind it.
+func (s editor) release(ctx context.Context, m *skerryv1.Image, freed *uint64) error {
+	if m.Parent != "" {
+		return nil
 	}
-	switch value := strings.ToLower(strings.Join(filters["dangling"], ",")); value {
-	case "false", "0":
-		delete(filters, "dangling")
-	case "true", "1", "":
-		filters["dangling"] = []string{"true"}
-	default:
-		return protocol.Errorf(http.StatusBadRequest, "invalid filter 'dangling=%.64s'; use true or false", value)
+	err := s.delete(ctx, &skerryv1.DeleteImageRequest{Image: m.Id, Release: true}, freed)
+	if isShared(err) {
+		s.catalog.cluster.Warn("on an older cluster, removing an image from a registry only hides it; runners evict unused images")
+		return nil
 	}
-	found, err := reader(s).matching(r.Context(), filters)
-	if err != nil {
-		return err
-	}
-	var report image.PruneReport
-	for _, m := range instanceio.WithoutCache(found) {
-		if s.catalog.inUse(m.Id) != "" {
-			continue
-		}
-		dropped, err := s.drop(r.Context(), m, append(m.Names, m.Id))
-		if err != nil {
-			return err
-		}
-		report.ImagesDeleted = append(report.ImagesDeleted, dropped...)
-		if m.Agent != "" {
-			report.SpaceReclaimed += m.OwnBytes
-		}
-	}
-	return protocol.JSON(w, http.StatusOK, report)
+	return err
 }
 
-// pruneSteps removes the cached steps of builds, and without filters their cache mounts.
-func (s editor) pruneSteps(w http.ResponseWriter, r *http.Request) error {
-	filters, err := protocol.ParseFilters(r, "until", "label", "label!")
-	if err != nil {
-		return err
-	}
-	if name := firstSet(r, "keep-storage", "reserved-space", "max-used-space", "min-free-space"); name != "" {
-		return protocol.Unsupported("--"+name, "omit it; runners evict cached steps when space is low")
-	}
-	found, err := s.catalog.all(r.Context())
-	if err != nil {
-		return err
-	}
-	var report build.CachePruneReport
-	for _, m := range found {
-		if len(m.Names) == 0 || len(ownNames(m)) > 0 || s.catalog.inUse(m.Id) != "" || !filters.Until(m.LastUsed.AsTime()) || !filters.Labels(m.Config.GetLabels()) {
-			continue
-		}
-		if _, err := s.drop(r.Context(), m, m.Names); err != nil {
-			return err
-		}
-		report.CachesDeleted = append(report.CachesDeleted, m.Id)
-		report.SpaceReclaimed += m.OwnBytes
-	}
-	if len(filters) == 0 {
-		if err := s.pruneMounts(r.Context(), &report); err != nil {
-			return err
-		}
-	}
-	return protocol.JSON(w, http.StatusOK, report)
+func isShared(err error) bool {
+	return connect.CodeOf(err) == connect.CodePermissionDenied && problem.Of(err).GetField() == "image"
 }
 
-func (s editor) pruneMounts(ctx context.Context, report *build.CachePruneReport) error {
-	api := skerryv1connect.NewNamedVolumeServiceClient(s.catalog.cluster.API.Connection())
-	res, err := protocol.Call(ctx, api.ListNamedVolumes, &skerryv1.ListNamedVolumesRequest{})
-	for _, v := range res.GetVolumes() {
-		if !instancerecord.IsCacheVolume(v.Name) || len(v.Instances) > 0 {
-			continue
-		}
-		if _, err := protocol.Call(ctx, api.DeleteNamedVolume, &skerryv1.DeleteNamedVolumeRequest{Name: v.Name}); err != nil {
-			return err
-		}
-		report.CachesDeleted = append(report.CachesDeleted, v.Name)
-		report.SpaceReclaimed += v.SizeBytes
+// delete accepts an image that is already gone.
+func (s editor) delete(ctx context.Context, req *skerryv1.DeleteImageRequest, freed *uint64) error {
+	res, err := protocol.Call(ctx, s.catalog.cluster.API.Images.DeleteImage, req)
+	if connect.CodeOf(err) == connect.CodeNotFound {
+		return nil
+	}
+	*freed += res.GetFreedBytes()
+	if req.Reclaim && (len(res.GetUnmeasuredRunners()) > 0 || problem.Of(err).GetField() == "image") {
+		s.catalog.cluster.Warn("the reclaimed space leaves out what older daemons free; upgrade the cluster")
+		return nil
 	}
 	return err
 }

@@ -1,0 +1,146 @@
+package imagestore
+
+import (
+	"context"
+	"errors"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// spareShare limits what deletions leave behind. Discarded images and garbage may each take
+// 1/spareShare of the spare space, so the next task has nearly all of it.
+const spareShare = 10
+
+// Delete implements DeleteImage for an owner, and returns the bytes that it has freed. Instances that use the image continue.
+func (s *Space) Delete(ctx context.Context, owner string, req *skerryv1.DeleteImageRequest) (freed int64, err error) {
+	cfg := s.evictor.cfg
+	low := cfg.LowOnSpace(ctx)
+	if freed, err = s.remove(ctx, owner, req); err != nil {
+		return 0, explain(fieldImage, err)
+	}
+	garbage, _ := s.catalog.garbage.size()
+	prunes, pressed := req.GetReclaim() || req.GetUnnamed(), low || garbage > cfg.Spare(ctx)/spareShare
+	unknown := s.catalog.garbage.collections.Load() == 0 // an earlier daemon may have left some
+	if !(garbage > 0 && (prunes || pressed) || prunes && unknown) {
+		return freed, nil
+	}
+	done, err := s.awaitTurn(ctx)
+	if err != nil {
+		return freed, err
+	}
+	defer done()
+	collected, err := s.catalog.garbage.collect(ctx, cfg.Reclaim)
+	s.warn(ctx, err)
+	return freed + collected, nil
+}
+
+func (s *Space) warn(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil {
+		s.evictor.log.WarnContext(ctx, "the space of a deleted image is not free yet", "err", err)
+	}
+}
+
+// remove returns the size of the trees that it has removed.
+func (s *Space) remove(ctx context.Context, owner string, req *skerryv1.DeleteImageRequest) (freed int64, err error) {
+	v := s.evictor
+	v.evicting.Lock()
+	defer v.evicting.Unlock()
+	before := v.trees.freed.Load()
+	switch {
+	case req.GetUnnamed():
+		err = s.dropUnused(func(img *image) bool { return img.Agent == owner && img.evictable() })
+	case req.GetImage() == "" && req.GetRelease():
+		err = s.dropSteps(owner)
+	case req.GetImage() != "" || !req.GetReclaim():
+		err = s.removeOne(ctx, owner, req)
+	}
+	if err != nil {
+		return 0, err
+	}
+	if req.GetReclaim() || req.GetUnnamed() {
+		user := userKey(owner)
+		s.warn(ctx, s.dropUnused(func(img *image) bool {
+			return img.Deleted || img.Agent == "" && img.isDiscarded() && img.soleUser() == user
+		}))
+	}
+	s.warn(ctx, s.shrinkDiscarded(ctx))
+	s.warn(ctx, v.removeOrphans(v.life))
+	return v.trees.freed.Load() - before, nil
+}
+
+func (s *Space) dropUnused(match func(*image) bool) error {
+	e := s.evictor.newEviction()
+	return e.dropAll(e.unused(match))
+}
+
+// dropSteps is for an agent at its quota. It drops the steps of deleted images, or else the idle ones.
+func (s *Space) dropSteps(agent string) error {
+	e := s.evictor.newEviction()
+	steps := e.worthDropping(func(img *image) bool { return img.Agent == agent && (img.Deleted || img.isDiscarded()) })
+	if len(steps) == 0 {
+		steps = e.worthDropping(func(img *image) bool { return img.Agent == agent && s.isIdleStep(img) })
+	}
+	return e.dropAll(steps)
+}
+
+func (s *Space) removeOne(ctx context.Context, agent string, req *skerryv1.DeleteImageRequest) error {
+	r, err := parseRef(req.GetImage(), fieldImage)
+	if err != nil {
+		return err
+	}
+	dropped, err := s.catalog.dropUnreadable(ctx, func(id, owner string) bool { return id == r.id && owner == agent })
+	if dropped || err != nil {
+		return err
+	}
+	img := s.catalog.find(agent, r, "")
+	if img == nil {
+		return notStored(fieldImage, req.GetImage())
+	}
+	defer s.catalog.releases.Add(1)
+	if img.Agent != agent {
+		return releasePulled(img, agent, req)
+	}
+	if err := s.catalog.delete(ctx, agent, r); err != nil {
+		return err
+	}
+	if left := s.catalog.owned(agent, ref{id: img.id}); !img.isStep() && (left == nil || left.Deleted || left.isStep()) {
+		s.catalog.discardSteps(img)
+		s.built.Store(agent, img.builtAt())
+	}
+	return nil
+}
+
+// releasePulled leaves a registry's image as it is if another agent may want it.
+func releasePulled(img *image, agent string, req *skerryv1.DeleteImageRequest) error {
+	if !req.GetRelease() {
+		e := problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave it; it is evicted when it is unused, and an admin can delete it with shared (--shared)",
+			"%.200q came from a registry, and all agents share it", req.GetImage())
+		e.Field = fieldImage
+		return e
+	}
+	if img.soleUser() == userKey(agent) {
+		img.used.discarded.Store(true)
+	}
+	return nil
+}
+
+// shrinkDiscarded removes the trees of discarded images, and the oldest such images beyond their share of the space.
+func (s *Space) shrinkDiscarded(ctx context.Context) (err error) {
+	v := s.evictor
+	e := v.newEviction()
+	for _, img := range e.unused((*image).isDiscarded) {
+		err = errors.Join(err, e.pack(v.life, img))
+	}
+	discarded, excess := e.worthDropping((*image).isDiscarded), -v.cfg.Spare(ctx)/spareShare
+	for _, img := range discarded {
+		excess += img.OwnBytes
+	}
+	// Dropping a step frees nothing while a later one has its layer, so the census decides.
+	for goal := e.stored - excess; e.stored > goal && len(discarded) > 0; discarded = discarded[1:] {
+		err = errors.Join(err, e.drop(v.life, discarded[0]))
+	}
+	return err
+}

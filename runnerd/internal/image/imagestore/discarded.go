@@ -1,0 +1,79 @@
+package imagestore
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// isStepName reports whether the builder gives such a name to a step. Other cached images cannot be made again.
+func isStepName(text string) bool {
+	digits, ok := strings.CutPrefix(text, "build-cache:")
+	return ok && len(digits) == 40
+}
+
+// isStep reports whether an image is only the cached result of build steps.
+func (img *image) isStep() bool {
+	for _, n := range img.Names {
+		if !n.Cache || !isStepName(n.Text) {
+			return false
+		}
+	}
+	return len(img.Names) > 0
+}
+
+func (img *image) isDiscarded() bool {
+	return img.used.discarded.Load() && (img.Agent == "" || img.isStep())
+}
+
+// want notes that work is about to use the image.
+func (img *image) want() {
+	img.touch()
+	img.used.discarded.Store(false)
+}
+
+// builtAt returns when the latest build of the image ended.
+func (img *image) builtAt() time.Time {
+	at := img.Created
+	for _, n := range img.Names {
+		if n.Given.After(at) {
+			at = n.Given
+		}
+	}
+	return at
+}
+
+// discardSteps marks the steps that built a deleted image, unless a later build has used them.
+func (c *catalog) discardSteps(deleted *image) {
+	if last := c.owned(deleted.Agent, ref{id: deleted.id}); last != nil { // the last step can have the image's ID
+		last.used.discarded.Store(true)
+	}
+	seen := map[string]bool{"": true}
+	for id := deleted.Parent; !seen[id]; {
+		seen[id] = true
+		step := c.owned(deleted.Agent, ref{id: id})
+		if step == nil || !step.isStep() || step.lastUsed().After(deleted.builtAt()) {
+			return
+		}
+		step.used.discarded.Store(true)
+		id = step.Parent
+	}
+}
+
+// userKey identifies an agent in a record that outlasts the agent's purge.
+func userKey(agent string) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(agent))) }
+
+func (img *image) usedBy(key string) {
+	if key != img.SoleUser {
+		img.used.shared.Store(true)
+	}
+}
+
+// soleUser is "" if an image has several users, or if they are unknown.
+func (img *image) soleUser() string {
+	if img.used.shared.Load() {
+		return ""
+	}
+	return img.SoleUser
+}
