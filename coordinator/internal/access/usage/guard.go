@@ -136,7 +136,7 @@ func (g *Guard) checkLimits(ctx context.Context, needs []string) *problem.Error 
 				continue
 			}
 			if field == storageBytes {
-				status = g.withLiveStorage(ctx, status.GetQuota(), agent.GetName())
+				status = g.withoutBuildCache(ctx, status.GetQuota(), agent.GetName())
 			}
 			if field != storageBytes || status.GetUsed().GetStorageBytes() >= status.GetQuota().GetStorageBytes() {
 				return exceeded(status, field)
