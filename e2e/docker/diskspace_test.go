@@ -11,8 +11,8 @@ import (
 )
 
 // taskScript builds images with 8 MiB of their own. staged leaves that much in another stage.
-const taskScript = `build() { printf 'FROM base\nRUN head -c 4M /dev/urandom >/a%s\nRUN head -c 4M /dev/urandom >/b\nCMD true' $1 | docker build -qt task$1 - >/dev/null; }
-staged() { printf 'FROM base AS a\nRUN head -c 8M /dev/urandom >/a; echo %s >/b\nFROM base\nCOPY --from=a /b /b' $1 | docker build -qt task$1 - >/dev/null; }
+const taskScript = `build() { printf 'FROM base\nRUN head -c 4194304 /dev/urandom >/a%s\nRUN head -c 4194304 /dev/urandom >/b\nCMD true' $1 | docker build -qt task$1 - >/dev/null; }
+staged() { printf 'FROM base AS a\nRUN head -c 8388608 /dev/urandom >/a; echo %s >/b\nFROM base\nCOPY --from=a /b /b' $1 | docker build -qt task$1 - >/dev/null; }
 pull() { docker pull -q $REGISTRY/task:$1; docker tag $REGISTRY/task:$1 task$1; docker rmi $REGISTRY/task:$1; }
 used() { df -B1 --output=used $DATA | tail -1; }
 `

@@ -12,8 +12,8 @@ func TestDockerClientsMountImages(t *testing.T) {
 	t.Parallel()
 	s := dockertest.New(t, "", nil)
 	s.Expect(`echo one >f; printf 'FROM scratch\nCOPY f /opt/f' >Dockerfile; docker build -qt agent .; m=type=image,src=agent,dst=/a
-		docker create --name c --mount $m,image-subpath=opt $IMAGE cat /a/f
-		docker inspect -f '{{range .Mounts}}{{.Type}} {{.Name}} {{.RW}}{{end}}' c
+		docker create --name job --mount $m,image-subpath=opt $IMAGE cat /a/f
+		docker inspect -f '{{range .Mounts}}{{.Type}} {{.Name}} {{.RW}}{{end}}' job
 		docker volume create agent; docker volume rm agent
 		fails docker run --rm --mount $m $IMAGE touch /a/new
 		fails docker create --mount $m,image-subpath=../x $IMAGE true
@@ -21,7 +21,7 @@ func TestDockerClientsMountImages(t *testing.T) {
 		echo '{services: {app: {image: $IMAGE, network_mode: none, volumes: [{type: image, source: agent, target: /a, image: {subpath: opt}}]}}}' >compose.yaml
 		docker compose -p p run --rm app sed s/^/compose-/ /a/f
 		fails docker rmi agent; docker rmi -f agent; docker builder prune -f
-		docker start -a c; docker run --rm --volumes-from c $IMAGE cat /a/f; docker cp -q c:/a/f g; cat g`,
+		docker start -a job; docker run --rm --volumes-from job $IMAGE cat /a/f; docker cp -q job:/a/f g; cat g`,
 		"image agent false\n", "Read-only", "must be a relative path", "No such image: absent", "compose-one\n", "being used by container", "\none\none\none\n")
 
 	tool := s.Registry.Push(t, "tool:1", imagetest.Image{}.With(t, imagetest.Text("f", 0o644, "pulled again")))

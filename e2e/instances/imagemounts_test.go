@@ -41,7 +41,7 @@ func checkImageMounts(m devtest.Machines) {
 	fork.Prints("cat /b/version", "one")
 	remove(fork)
 	x.Halt()
-	copies, _ := filepath.Glob(m.D.Dir + "/*/images/*/*.mounted/root/opt/version")
+	copies, _ := filepath.Glob(m.D.Dir + "/data/runner/images/*/*.mounted/root/opt/version")
 	if len(copies) != 1 || os.Remove(copies[0]) != nil { // as a scratch cleaner would
 		t.Fatalf("the copies are %q", copies)
 	}
@@ -71,16 +71,17 @@ func TestI11MountedImagesFollowTheirInstance(t *testing.T) {
 	owner.Upload("two", "agent", agentImage(t, "own "))
 	m := a.MachinesOf(t, "ann")
 	spec := mounting(&mount{Image: "agent", Path: "/a"}, &mount{Image: registry.Push(t, "tool:1", agentImage(t, "pulled")), Path: "/b"})
-	x := m.Adopt(owner.Running(devtest.Succeed(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: spec, Runner: "one"}).Instance))
-	a.Prints(m.Token, "^deleted", "image", "delete", "agent")
+	x := m.Adopt(devtest.Succeed(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: spec, Runner: "one"}).Instance.Id)
+	x.AwaitState(skerryv1.InstanceRunning, "")
+	devtest.Succeed(t, owner.Images.DeleteImage, &skerryv1.DeleteImageRequest{Image: "agent"})
 	a.Crash("one")
 	a.Nodes["one"].Start()
 	a.Up("one")
-	a.Prints(m.Token, "^deleted", "image", "prune")
+	devtest.Succeed(t, owner.Images.DeleteImage, &skerryv1.DeleteImageRequest{Unnamed: true})
 	x.Prints("cat /[ab]/opt/version", "own pulled")
 
 	devtest.OperateJSON[skerryv1.DrainRunnerResponse](a, "runner", "drain", "one", "--migrate", "--deadline", "0s")
-	a.Prints(m.Token, "^deleted", "image", "prune")
+	devtest.Succeed(t, owner.Images.DeleteImage, &skerryv1.DeleteImageRequest{Unnamed: true})
 	x.Resume()
 	x.Prints("cat /[ab]/opt/version", "own pulled")
 	if in := x.Get(); in.Runner != "two" {
