@@ -238,6 +238,7 @@ func (c *Coordinator) wireLeader() {
 func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls := http.NewServeMux()
 	calls.Handle(rpc.NewExecutionServiceHandler(c.commands, opts...))
+	calls.Handle(rpc.NewHostPortServiceHandler(routing.HostTunnels{Router: c.router}, opts...))
 	calls.Handle(rpc.NewFileServiceHandler(&routing.FileService{Store: c.node, Router: c.router, TraceArtifacts: artifact.TraceArtifacts}, opts...))
 	calls.Handle(rpc.NewEnvironmentServiceHandler(&routing.EnvironmentService{Store: c.node, Grants: c.grants, Router: c.router, Launcher: c.launcher}, opts...))
 	calls.Handle(rpc.NewNPUServiceHandler(&routing.NPUService{Store: c.node, Links: c.links, Router: c.router, Executions: c.executions, Launcher: c.launcher}, opts...))

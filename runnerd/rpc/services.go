@@ -182,6 +182,9 @@ func (s *Services) Handler() http.Handler {
 	if c.Images != nil {
 		s.handleImages(mux, instanceCalls{submitter: submit, workspaces: s.workspaces}, options)
 	}
+	if c.Instances != nil {
+		mux.Handle(forAgents(skerryv1connect.NewHostPortServiceHandler(hostPortCalls{submit, c.Instances.HostPorts}, options...)))
+	}
 	if c.Damage != nil {
 		mux.Handle(skerryv1connect.NewRepairControlServiceHandler(damage.Service{Monitor: c.Damage, Transfers: c.Transfers}, options...))
 	}

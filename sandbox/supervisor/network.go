@@ -18,11 +18,14 @@ import (
 var ErrFixedLink = errors.New("the supervisor cannot change the network")
 
 // Attend waits for the sandbox to start, and ends the supervisor's service in place of the daemon.
-// kind is outage.Proxy or outage.Lease. The result is nil if the sandbox has ended, or its supervisor is too old.
+// kind is outage.Proxy, Lease or HostPort. The result is nil if the sandbox has ended, or its supervisor is too old.
 func (h *Handle) Attend(ctx context.Context, kind outage.Kind) (p *outage.Presence, waiting []outage.Request, err error) {
 	request := wire.AskAttend
-	if kind == outage.Lease {
+	switch kind {
+	case outage.Lease:
 		request = wire.AskAttendLeases
+	case outage.HostPort:
+		request = wire.AskHostPorts + wire.HostAttend
 	}
 	err = Instance{h}.AwaitStart(ctx)
 	for err == nil {

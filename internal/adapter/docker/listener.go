@@ -23,6 +23,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/volumes"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/adapter/reverse"
 	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/linux/hostbind"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -35,6 +36,8 @@ type Config struct {
 	Runner, Network string
 	// LeaseNPU is how many devices a container may lease from inside.
 	LeaseNPU uint32
+	// HostPorts are those that containers reach as host.docker.internal.
+	HostPorts reverse.Ports
 	// Run is the value of the label ending.LabelRun, or "".
 	Run string
 	// Binds is auto, mount or copy. Empty means auto.
@@ -108,6 +111,9 @@ func Listen(ctx context.Context, cfg Config) (_ *Listener, err error) {
 func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 	cluster := &protocol.Cluster{API: l.api, Runner: cfg.Runner, Network: cfg.Network, Labels: l.state.labels(), Run: cfg.Run, LeaseNPU: cfg.LeaseNPU,
 		Faults: l.faults, Events: &protocol.Events{}, Log: cfg.Log}
+	if cluster.Host, err = reverse.Open(ctx, l.api, reverse.ForWrapper(cfg.HostPorts, cfg.Log)); err != nil {
+		return err
+	}
 	parts := containers.Config{Cluster: cluster, Dir: filepath.Join(l.state.dir, "containers"), Lease: cfg.Lease, Binds: &l.binds,
 		Images: images.New(cluster, l.table.ImageUsers), Volumes: volumes.New(cluster, l.state.volumeDir(), l.table.VolumeUsers)}
 	parts.IgnorePrivileged = cfg.IgnorePrivileged

@@ -16,6 +16,7 @@ import (
 
 	"skerry.internal/config"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
+	"skerry.internal/internal/adapter/reverse"
 	"skerry.internal/internal/base/trustdir"
 	"skerry.internal/internal/format/textfile"
 	"skerry.internal/internal/format/units"
@@ -31,6 +32,8 @@ type Config struct {
 	KeyFile         string `yaml:"key_file"`
 	SecretFile      string `yaml:"secret_file"`
 	protocol.Config `yaml:",inline"`
+	// HostPorts are served to the sandboxes of the listener's own token.
+	HostPorts reverse.Ports `yaml:"-"`
 }
 
 // Load reads a configuration, or with an empty name the variables alone. Paths are relative to the file.

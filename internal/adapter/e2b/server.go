@@ -20,6 +20,8 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/sandboxes"
 	"skerry.internal/internal/adapter/e2b/internal/templates"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/adapter/reverse"
+	"skerry.internal/internal/api/bearer"
 	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/linux/hostbind"
 	"skerry.internal/internal/telemetry/panics"
@@ -77,6 +79,11 @@ func Listen(cfg Config, cluster client.Config, log *slog.Logger) (*Listener, err
 	life, stop := context.WithCancel(origin.With(context.Background(), origin.Origin{Via: origin.E2B}))
 	l.faults, l.stopReports, l.token, l.run = instanceio.NewReporter(life, l.api.History, log), stop, own, cfg.Run
 	l.router = newRouter(cfg.Config, &protocol.Monitor{API: l.api, Faults: l.faults}, protocol.NewSealer(secret), own, log)
+	if l.router.sandboxes.Host, err = reverse.Open(bearer.With(life, own), l.api, reverse.ForWrapper(cfg.HostPorts, log)); err != nil {
+		stop()
+		_ = l.socket.Close()
+		return nil, err
+	}
 	l.URL, l.server.Handler = scheme+l.socket.Addr().String(), panics.Handler(log, l.router)
 	return l, nil
 }

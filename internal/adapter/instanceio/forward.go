@@ -3,6 +3,7 @@ package instanceio
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 
@@ -20,16 +21,29 @@ func Forward(ctx context.Context, api skerryv1connect.ExecutionServiceClient, id
 	if err := conn.SetLinger(0); err != nil {
 		return err
 	}
-	outer := ctx
-	ctx, cancel := context.WithCancel(outer)
-	stop := context.AfterFunc(outer, func() { _ = conn.Close() })
-	defer stop()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	err = carry(ctx, api, id, port, conn, conn, conn.CloseWrite)
+	if errors.Is(err, errNotTaken) { // the local client went away
+		err = nil
+	}
+	if err == nil {
+		_ = conn.SetLinger(-1)
+	}
+	_ = conn.Close()
+	return err
+}
+
+// Pipe is Forward for a pair of streams. It closes out after the server's last byte, and may leave a read of in waiting.
+func Pipe(ctx context.Context, api skerryv1connect.ExecutionServiceClient, id string, port uint32, in io.Reader, out io.WriteCloser) error {
+	return carry(ctx, api, id, port, in, out, out.Close)
+}
+
+var errNotTaken = errors.New("cannot write the server's data")
+
+func carry(ctx context.Context, api skerryv1connect.ExecutionServiceClient, id string, port uint32, in io.Reader, out io.Writer, closeOut func() error) error {
+	ctx, cancel := context.WithCancel(ctx)
 	stream := api.PortForward(ctx)
 	defer func() {
-		if err == nil {
-			_ = conn.SetLinger(-1)
-		}
-		_ = conn.Close()
 		cancel() // first: closing reads the stream to its end
 		_ = stream.CloseRequest()
 		_ = stream.CloseResponse()
@@ -37,29 +51,22 @@ func Forward(ctx context.Context, api skerryv1connect.ExecutionServiceClient, id
 	if err := stream.Send(&skerryv1.PortForwardRequest{ExecutionId: id, Port: port}); err != nil && !errors.Is(err, io.EOF) {
 		return err
 	}
+	// Without this, the transport waits for more to send.
+	defer context.AfterFunc(ctx, func() { _ = stream.CloseRequest() })()
 	if _, err := stream.Receive(); err != nil {
 		return err
 	}
-	sent := make(chan struct{})
-	go func() {
-		defer close(sent)
-		sendAll(stream, conn, func() { cancel(); _ = stream.CloseRequest() })
-	}()
-	err = receiveAll(stream, conn)
-	_ = conn.CloseRead()
-	cancel()
-	_ = stream.CloseRequest()
-	<-sent
-	return err
+	go sendAll(stream, in, cancel)
+	return receiveAll(stream, out, closeOut)
 }
 
 type forwardStream = connect.BidiStreamForClient[skerryv1.PortForwardRequest, skerryv1.PortForwardResponse]
 
 // sendAll passes on what the local client sends, and its end.
-func sendAll(stream *forwardStream, conn *net.TCPConn, broken func()) {
+func sendAll(stream *forwardStream, in io.Reader, broken func()) {
 	buf := make([]byte, 32<<10)
 	for {
-		n, err := conn.Read(buf)
+		n, err := in.Read(buf)
 		if n > 0 && stream.Send(&skerryv1.PortForwardRequest{Data: buf[:n]}) != nil {
 			_ = stream.CloseRequest() // else Receive might wait for ever
 			return                    // it has the reason
@@ -76,7 +83,7 @@ func sendAll(stream *forwardStream, conn *net.TCPConn, broken func()) {
 }
 
 // receiveAll passes on what the server says up to its end; only that is no error.
-func receiveAll(stream *forwardStream, conn *net.TCPConn) error {
+func receiveAll(stream *forwardStream, out io.Writer, closeOut func() error) error {
 	for ended := false; ; {
 		msg, err := stream.Receive()
 		if errors.Is(err, io.EOF) && ended {
@@ -85,12 +92,12 @@ func receiveAll(stream *forwardStream, conn *net.TCPConn) error {
 		if err != nil {
 			return err
 		}
-		if _, err := conn.Write(msg.Data); err != nil {
-			return nil //nolint:nilerr // the local client went away
+		if _, err := out.Write(msg.Data); err != nil {
+			return fmt.Errorf("%w: %w", errNotTaken, err)
 		}
 		if msg.End {
 			ended = true
-			_ = conn.CloseWrite()
+			_ = closeOut()
 		}
 	}
 }

@@ -54,7 +54,7 @@ func (c *connection) check() state {
 	events, waited := polled[0].Revents, time.Since(c.began)
 	closed := events&unix.POLLRDHUP != 0
 	switch {
-	case events != 0 && waited < promptly && c.kind != Lease && c.peek() == "":
+	case events != 0 && waited < promptly && c.kind != Lease && c.kind != HostPort && c.peek() == "":
 		return withdrawn
 	case events&(unix.POLLHUP|unix.POLLERR) != 0:
 		return failed
@@ -81,6 +81,8 @@ func (c *connection) describe(allowed hosts) string {
 		return "a call of skerry-lease"
 	case Direct:
 		return "a direct connection"
+	case HostPort:
+		return "a connection to a host port"
 	}
 	request := c.peek()
 	if host := proxyHost(request); request == "" || len(allowed) == 0 || host != "" && !allowed.include(host) {

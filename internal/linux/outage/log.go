@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	logFile = "outages.json"
+	// logFile is the supervisor's, and daemonFile the daemon's.
+	logFile, daemonFile = "outages.json", "cutoffs.json"
 	// maxFailures limits the log. Further failures extend the last.
 	maxFailures = 64
 )
@@ -21,6 +22,8 @@ type Failure struct {
 	To   time.Time `json:"to"`
 	// What names the request, such as "a lookup of example.org".
 	What string `json:"what"`
+	// Cause is set in the daemon's log, where What is a whole sentence.
+	Cause string `json:"cause,omitempty"`
 }
 
 // Log has a sandbox's failures. It is safe for concurrent use.
@@ -31,17 +34,38 @@ type Log struct {
 	mu       sync.Mutex
 	failures []Failure
 	unsaved  bool
+	// ofDaemon selects daemonFile.
+	ofDaemon bool
 }
 
-func (l *Log) add(from time.Time, what string) {
+// DaemonLog has the failures that the daemon itself sees. It is beside the supervisor's log.
+func DaemonLog(dir string) *Log { return &Log{Dir: dir, ofDaemon: true} }
+
+// Record saves a failure in a DaemonLog, after those of earlier daemons.
+func (l *Log) Record(cause, detail string, from time.Time) {
+	l.mu.Lock()
+	if l.failures == nil {
+		l.failures, _ = readLog(l.Dir, daemonFile) // a power loss ends the sandbox too
+	}
+	l.mu.Unlock()
+	l.append(Failure{From: from, What: detail, Cause: cause})
+	l.save()
+}
+
+func (l *Log) add(from time.Time, what string) { l.append(Failure{From: from, What: what}) }
+
+func (l *Log) append(f Failure) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.unsaved = true
-	if len(l.failures) == maxFailures {
-		l.failures[maxFailures-1].To = time.Now()
+	f.To = time.Now()
+	last := len(l.failures) - 1
+	// The many connections that one break ends take one place.
+	if last == maxFailures-1 || l.ofDaemon && last >= 0 && l.failures[last].Cause == f.Cause && f.From.Before(l.failures[last].To) {
+		l.failures[last].To = f.To
 		return
 	}
-	l.failures = append(l.failures, Failure{from, time.Now(), what})
+	l.failures = append(l.failures, f)
 }
 
 // save leaves a failure to its next call. The daemon marks a full disk by itself.
@@ -53,6 +77,9 @@ func (l *Log) save() {
 	}
 	data, _ := json.Marshal(l.failures) // it has only times and text
 	name := filepath.Join(l.Dir, logFile)
+	if l.ofDaemon {
+		name = filepath.Join(l.Dir, daemonFile)
+	}
 	if os.WriteFile(name+".new", data, 0o600) == nil {
 		l.unsaved = os.Rename(name+".new", name) != nil
 	}
@@ -61,24 +88,45 @@ func (l *Log) save() {
 // Find describes a failure in one of the supervisors' directories while a command ran, or returns "".
 // The zero time as to means that it still runs.
 func Find(from, to time.Time, dirs ...string) string {
-	for _, dir := range dirs {
-		if dir == "" {
-			continue
-		}
-		data, err := os.ReadFile(filepath.Join(dir, logFile))
-		if err != nil {
-			continue
-		}
-		var failures []Failure
-		if json.Unmarshal(data, &failures) != nil { // a power loss has cut it short
-			return describe("a request")
-		}
-		during := func(f Failure) bool { return !f.To.Before(from) && (to.IsZero() || !f.From.After(to)) }
-		if i := slices.IndexFunc(failures, during); i >= 0 {
-			return describe(failures[i].What)
-		}
+	f, torn := find(logFile, from, to, dirs)
+	switch {
+	case torn:
+		return describe("a request")
+	case f.What != "":
+		return describe(f.What)
 	}
 	return ""
+}
+
+// FindRecorded is Find for each DaemonLog. It returns the zero value if there is no such failure.
+func FindRecorded(from, to time.Time, dirs ...string) Failure {
+	f, _ := find(daemonFile, from, to, dirs) // the instance's record has the fault too
+	return f
+}
+
+func find(file string, from, to time.Time, dirs []string) (_ Failure, torn bool) {
+	during := func(f Failure) bool { return !f.To.Before(from) && (to.IsZero() || !f.From.After(to)) }
+	for _, dir := range dirs {
+		failures, torn := readLog(dir, file)
+		if torn {
+			return Failure{}, true
+		}
+		if i := slices.IndexFunc(failures, during); i >= 0 {
+			return failures[i], false
+		}
+	}
+	return Failure{}, false
+}
+
+// readLog reports whether a power loss has cut the file short.
+func readLog(dir, file string) (failures []Failure, torn bool) {
+	if dir == "" {
+		return nil, false
+	}
+	if data, err := os.ReadFile(filepath.Join(dir, file)); err == nil {
+		torn = json.Unmarshal(data, &failures) != nil
+	}
+	return failures, torn
 }
 
 func describe(what string) string { return what + " failed because the runner's daemon was down" }

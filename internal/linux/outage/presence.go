@@ -43,7 +43,7 @@ func Attend(conn *os.File) (_ *Presence, waiting []Request, err error) {
 		case m.kind == Lookup && len(m.data) > addressSize:
 			client := netip.AddrPortFrom(netip.AddrFrom4([4]byte(m.data)), binary.BigEndian.Uint16(m.data[4:]))
 			waiting = append(waiting, Request{Kind: Lookup, Client: client, Query: slices.Clone(m.data[addressSize:])})
-		case m.kind != Proxy && m.kind != Direct: // those have lost their descriptor at the daemon's limit
+		case m.kind != Proxy && m.kind != Direct && m.kind != HostPort: // those have lost their descriptor at the daemon's limit
 			err = ErrUnsupported
 		}
 	}

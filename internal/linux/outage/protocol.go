@@ -17,6 +17,8 @@ const (
 	Lease Kind = 'L'
 	// Direct is a connection to a listener of the router.
 	Direct Kind = 'D'
+	// HostPort is a connection to one of Sandbox.HostPorts.
+	HostPort Kind = 'C'
 	// Lookup is followed by the client's IPv4 address and port, and its DNS query.
 	Lookup Kind = 'Q'
 	// msgDone follows the supervisor's last request.

@@ -22,7 +22,7 @@ const (
 // standIn serves a sandbox during one outage. The Watch's lock guards it, except in wait.
 type standIn struct {
 	log *Log
-	// shared is the daemon's listener. The others are the router's.
+	// shared is the daemon's listener. The others are the supervisor's.
 	shared    listener
 	listeners []listener
 	hosts     hosts
@@ -56,6 +56,9 @@ func newStandIn(box Sandbox, b brief) *standIn {
 		for _, fd := range box.Router.Sockets[sandboxnet.FirstListener:] {
 			s.listeners = append(s.listeners, listener{Direct, fd})
 		}
+	}
+	for _, fd := range box.HostPorts {
+		s.listeners = append(s.listeners, listener{HostPort, fd})
 	}
 	for _, l := range s.listeners {
 		_ = unix.SetNonblock(l.fd, true) // the descriptor is valid

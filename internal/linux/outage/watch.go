@@ -15,6 +15,8 @@ import (
 type Sandbox struct {
 	Log    *Log
 	Router *sandboxnet.Router
+	// HostPorts are listeners for the ports of an instance's client.
+	HostPorts []int
 	// Init is the host's pid of a process in the sandbox's network namespace.
 	Init int
 	// Members returns the group. complete is false if the names of a running member are unknown.
@@ -89,7 +91,7 @@ func (w *Watch) begin(left *os.File, b brief) *standIn {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if b.busy && w.daemon != nil {
-		w.sandbox.Log.add(time.Now(), "an open connection")
+		w.sandbox.Log.add(time.Now().Add(-promptly), "an open connection") // its program may have noticed first
 		w.sandbox.Log.save()
 	}
 	if w.daemon != left {

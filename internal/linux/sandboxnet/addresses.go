@@ -15,6 +15,14 @@ var (
 	Resolver = Address(1)
 	// Mapped has the addresses that stand for names outside the sandbox. RFC 2544 reserves them.
 	Mapped = netip.PrefixFrom(netip.AddrFrom4([4]byte{198, 19}), 16)
+	// HostAddress has the ports that an instance's client serves.
+	HostAddress = netip.AddrFrom4([4]byte{172, 27, 84, 1})
+)
+
+// HostName is the name of HostAddress, and HostLine its line in /etc/hosts.
+const (
+	HostName = "host.docker.internal"
+	HostLine = "172.27.84.1\t" + HostName
 )
 
 // ResolvConf names the Resolver, and lets glibc wait 25 s for a daemon that restarts. Without a router, a query fails immediately.

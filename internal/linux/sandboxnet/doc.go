@@ -31,6 +31,9 @@
 // outage). The kernel removes the router after its last member. A running sandbox changes its group
 // by getting a new link, so nothing inside it can undo that.
 //
+// An instance with host ports has a second link, to a namespace that has only their listeners. So they
+// take no port from its servers, no other member reaches them, and a change of its network leaves them.
+//
 // An ordinary user has every capability in the user namespaces that it owns, also from outside.
 // Only the creation of a socket needs a process inside.
 package sandboxnet

@@ -1,7 +1,6 @@
 package sandboxnet
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -52,12 +51,9 @@ func OpenRouter(namespace *os.File, link Link) (*Router, error) {
 	for range link.Ports {
 		kinds = append(kinds, socketKind{unix.AF_INET, unix.SOCK_STREAM})
 	}
-	fds, err := openSockets(namespace, kinds)
-	if errors.Is(err, unix.ENOSPC) {
-		return nil, errors.New("the host has reached user.max_net_namespaces or user.max_user_namespaces")
-	}
+	fds, err := enterNamespace(namespace, kinds)
 	if err != nil {
-		return nil, fmt.Errorf("enter a network namespace: %w", err)
+		return nil, err
 	}
 	// A new index keeps the sockets apart from those of the member's previous run or link.
 	const maxPID, generations = 1 << 22, 500
@@ -110,7 +106,8 @@ func (r *Router) configure() (err error) {
 
 // Connect gives the sandbox its interface. Packets pass when it returns.
 func (r *Router) Connect(inside Netlink, deadline time.Time) error {
-	if err := r.addPair(inside); err != nil {
+	ours := pairEnd{r.netlink, r.index, r.name}
+	if err := addPair(ours, pairEnd{inside, insideIndex, "eth0"}, r.link.Address()); err != nil {
 		return fmt.Errorf("create a veth pair: %w", err)
 	}
 	if err := r.route(inside); err != nil {
@@ -119,32 +116,7 @@ func (r *Router) Connect(inside Netlink, deadline time.Time) error {
 	if err := r.listen(); err != nil {
 		return fmt.Errorf("listen on a veth pair: %w", err)
 	}
-	for { // the end that was raised first drops packets until the kernel has noticed the other
-		running, err := r.netlink.running(r.index)
-		if running || err != nil {
-			return err
-		}
-		if time.Now().After(deadline) {
-			return errors.New("the veth pair did not start")
-		}
-		time.Sleep(100 * time.Microsecond)
-	}
-}
-
-func (r *Router) addPair(inside Netlink) error {
-	namespace, err := inside.namespace()
-	if err != nil {
-		return err
-	}
-	defer unix.Close(namespace)
-	end := func(index int, name string) []byte {
-		return slices.Concat(linkHeader(index, unix.IFF_NOARP), attribute(unix.IFLA_IFNAME, text(name)), attribute(unix.IFLA_MTU, u32(mtu)),
-			attribute(unix.IFLA_ADDRESS, []byte{2, 0}, r.link.Address().AsSlice()),
-			attribute(unix.IFLA_NUM_TX_QUEUES, u32(1)), attribute(unix.IFLA_NUM_RX_QUEUES, u32(1))) // the default is one per CPU
-	}
-	peer := attribute(vethInfoPeer, end(insideIndex, "eth0"), attribute(unix.IFLA_NET_NS_FD, u32(namespace)))
-	return r.netlink.change(unix.RTM_NEWLINK, unix.NLM_F_CREATE|unix.NLM_F_EXCL, end(r.index, r.name),
-		attribute(unix.IFLA_LINKINFO, attribute(unix.IFLA_INFO_KIND, text("veth")), attribute(unix.IFLA_INFO_DATA, peer)))
+	return ours.awaitRunning(deadline)
 }
 
 func (r *Router) route(inside Netlink) error {

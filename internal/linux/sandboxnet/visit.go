@@ -1,6 +1,8 @@
 package sandboxnet
 
 import (
+	"errors"
+	"fmt"
 	"os"
 	"runtime"
 	"syscall"
@@ -20,6 +22,18 @@ type visit struct {
 	kinds   []socketKind
 	// results is shared memory. It gets an errno, and then the descriptors.
 	results []uintptr
+}
+
+// enterNamespace is openSockets with an error for people.
+func enterNamespace(namespace *os.File, kinds []socketKind) ([]int, error) {
+	fds, err := openSockets(namespace, kinds)
+	if errors.Is(err, unix.ENOSPC) {
+		return nil, errors.New("the host has reached user.max_net_namespaces or user.max_user_namespaces")
+	}
+	if err != nil {
+		return nil, fmt.Errorf("enter a network namespace: %w", err)
+	}
+	return fds, nil
 }
 
 // openSockets creates sockets in a network namespace, or in a new one if that is nil.

@@ -56,6 +56,7 @@ func dockerCommand(a *app) *cobra.Command {
 	flags := c.Flags()
 	flags.SetInterspersed(false)
 	w.summaryFlag(c)
+	hostPortFlag(c, &cfg.HostPorts, "containers")
 	flags.StringVar(&cfg.Runner, "runner", "", "runner or pool for the containers (default: each is placed on any runner)")
 	flags.StringVar(&cfg.Network, "network", "", "network policy of containers and builds (default: the runner's)")
 	flags.StringVar(&cfg.Name, "name", "", "name of the listener, by which a later one finds its containers (default: none with a command, otherwise \"default\")")

@@ -3,12 +3,14 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
 	"skerry.internal/internal/adapter/e2b"
+	"skerry.internal/internal/adapter/reverse"
 	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/base/clientfile"
 )
@@ -17,6 +19,7 @@ func e2bCommand(a *app) *cobra.Command {
 	var file, listen, runner, network string
 	w := newWrapper("sandbox", "sandboxes")
 	var leaseNPU uint32
+	var hostPorts reverse.Ports
 	c := &cobra.Command{
 		Use: "e2b [-- COMMAND...]", Short: "Serve the cluster to programs that use E2B's SDKs",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -38,7 +41,9 @@ func e2bCommand(a *app) *cobra.Command {
 				return err
 			}
 			if len(args) > 0 {
-				cfg.Listen, cfg.Run = "127.0.0.1:0", w.run
+				cfg.Listen, cfg.Run, cfg.HostPorts = "127.0.0.1:0", w.run, hostPorts
+			} else if len(hostPorts) > 0 {
+				return errors.New("--host-port needs a command, because a listener without one serves other users too; add -- COMMAND")
 			}
 			cfg.Listen, cfg.Runner, cfg.Network = cmp.Or(listen, cfg.Listen), cmp.Or(runner, cfg.Runner), cmp.Or(network, cfg.Network)
 			cfg.LeaseNPU = cmp.Or(leaseNPU, cfg.LeaseNPU)
@@ -59,6 +64,7 @@ func e2bCommand(a *app) *cobra.Command {
 		},
 	}
 	w.summaryFlag(c)
+	hostPortFlag(c, &hostPorts, "a command's sandboxes")
 	c.Flags().StringVar(&file, "config", "", "configuration file, in the format of e2b.yaml")
 	c.Flags().StringVar(&listen, "listen", "", "HOST:PORT to listen on (default: a free port with a command, otherwise that of the file, or 127.0.0.1:7430)")
 	c.Flags().StringVar(&runner, "runner", "", "runner or pool for the sandboxes (default: that of the file, or any)")

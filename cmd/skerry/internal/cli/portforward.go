@@ -25,22 +25,43 @@ import (
 
 func portForwardCommand(a *app) *cobra.Command {
 	var address string
+	var backward, stdio bool
 	c := &cobra.Command{
 		Use: "port-forward EXECUTION [LOCAL:]PORT", Short: "Forward a local port into an execution's sandbox or an instance",
 		Long: "Forward a local port to PORT on the sandbox's loopback interface. This also works for sandboxes without network access.\n" +
-			"LOCAL defaults to PORT; 0 picks a free port. EXECUTION may be the ID of an instance. Forwarding stops when it ends or you interrupt it.",
-		Example: "  skerry port-forward ex_01... 8888\n  skerry port-forward in_01... 6007:6006",
+			"LOCAL defaults to PORT; 0 picks a free port. EXECUTION may be the ID of an instance. Forwarding stops when it ends or you interrupt it.\n" +
+			"With --reverse, the instance connects to PORT and reaches LOCAL, which may be HOST:LOCAL. Separate several with commas.",
+		Example: "  skerry port-forward ex_01... 8888\n  skerry port-forward in_01... 6007:6006\n  skerry port-forward --reverse in_01... 8000\n  skerry port-forward --stdio in_01... 22",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if backward {
+				return forwardInReverse(cmd.Context(), a, args[0], args[1])
+			}
 			local, remote, err := parsePorts(args[1])
-			if err != nil {
+			switch {
+			case err != nil:
 				return err
+			case stdio && local != remote:
+				return fmt.Errorf("PORT: --stdio opens no local port; use %d", remote)
+			case stdio:
+				return forwardStdio(cmd.Context(), a, args[0], remote)
 			}
 			return portForward(cmd.Context(), a, args[0], net.JoinHostPort(address, strconv.Itoa(int(local))), remote)
 		},
 	}
 	c.Flags().StringVar(&address, "address", "127.0.0.1", "local address to listen on; connections to it are not authenticated")
+	c.Flags().BoolVar(&backward, "reverse", false, "let an instance reach a local port as host.docker.internal:PORT and 127.0.0.1:PORT; needs the permission host-ports")
+	c.Flags().BoolVar(&stdio, "stdio", false, "forward one connection on standard input and output, as for ssh's ProxyCommand")
+	c.MarkFlagsMutuallyExclusive("address", "reverse", "stdio")
 	return c
+}
+
+func forwardStdio(ctx context.Context, a *app, id string, port uint32) error {
+	c, err := a.connect()
+	if err != nil {
+		return err
+	}
+	return instanceio.Pipe(ctx, c.Executions, id, port, a.stdin, a.stdout)
 }
 
 func parsePorts(text string) (local, remote uint32, err error) {

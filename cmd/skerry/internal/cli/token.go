@@ -61,7 +61,7 @@ func tokenCreate(a *app) *cobra.Command {
 	c.Flags().StringVar(&req.Project, "project", "", "project of a new agent")
 	c.Flags().DurationVar(&expires, "expires", 0, "lifetime of the token, such as 720h (default: until revoked)")
 	c.Flags().StringSliceVar(&req.NetworkPolicies, "network", nil, "network policy that the token may use (repeatable)")
-	c.Flags().StringSliceVar(&req.Permissions, "permission", nil, "permission in addition to files: shell, environments, npu or transfer (repeatable; default: all)")
+	c.Flags().StringSliceVar(&req.Permissions, "permission", nil, "permission in addition to files: shell, environments, npu or transfer (repeatable; default: these four); or host-ports, which alone adds to the default")
 	c.Flags().StringSliceVar(&req.Runners, "runner-scope", nil, "runner that the agent's token may use, by name or pattern (repeatable; default: all)")
 	c.Flags().StringVar(&req.Parent, "parent", "", "parent of a new agent (admin only)")
 	c.Flags().StringVar(&req.Profile, "profile", "", "relavium: only its tools, no commands or HTTP requests without an allowlist, and approval for git_commit")

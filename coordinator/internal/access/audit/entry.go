@@ -73,7 +73,7 @@ func describe(details map[string]string, prefix string, m protoreflect.Message) 
 		key := prefix + f.JSONName()
 		switch kind := f.Kind(); {
 		case f.IsMap(), f.Name() == "first_use":
-		case kind == protoreflect.StringKind && naming(f.Name()), f.FullName() == "skerry.v1.PoolProblem.reason":
+		case kind == protoreflect.StringKind && naming(f.Name()), f.FullName() == "skerry.v1.PoolProblem.reason", f.Name() == "host_ports":
 			details[key] = textOf(f, v)
 		case f.IsList():
 		case kind == protoreflect.MessageKind && strings.Count(prefix, ".") < 2:

@@ -96,6 +96,9 @@ func shapesInstance(rule rules.Rule) bool {
 	case "PauseInstance", "StopInstance", "DeleteInstance":
 		return false
 	}
+	if rule.GetPermission() == rules.HostPorts {
+		return true
+	}
 	switch rule.Method.Parent().Name() {
 	case "InstanceService", "InstancePlacementService", "InstanceFileService", "InstanceSearchService", "ImageService", "ContentService", "BuildService":
 		return rule.GetPermission() == skerryv1.PermissionShell

@@ -6,6 +6,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/access/rules"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -13,10 +14,10 @@ import (
 )
 
 // May reports whether the caller's token has a permission. Admins have all, and
-// so have tokens that name none.
+// so have tokens that name none, except rules.HostPorts.
 func (id Identity) May(permission string) bool {
 	return id.Role != skerryv1.RoleAgent || permission == "" || permission == skerryv1.PermissionFiles ||
-		len(id.permissions) == 0 || slices.Contains(id.permissions, permission)
+		len(id.permissions) == 0 && permission != rules.HostPorts || slices.Contains(id.permissions, permission)
 }
 
 // Allows reports whether the caller's token may use a runner.

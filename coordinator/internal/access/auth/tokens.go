@@ -57,6 +57,9 @@ func (i *Issuer) CreateToken(ctx context.Context, req *skerryv1.CreateTokenReque
 	if err := i.setPolicy(ctx, record, req.GetPolicy(), req.GetProfile()); err != nil {
 		return "", nil, err
 	}
+	if err := grantHostPorts(Caller(ctx), record); err != nil {
+		return "", nil, err
+	}
 	if id := Caller(ctx); id.Role == skerryv1.RoleAgent {
 		if req.GetParent() != "" {
 			return "", nil, problem.Invalid("parent", "omit it; a new agent automatically becomes your child", "can be set only by an admin")
@@ -167,12 +170,12 @@ func checkScope(role string, req *skerryv1.CreateTokenRequest) error {
 		return problem.Limit("runners", "64 names or patterns", "use patterns such as gpu-*")
 	case req.GetParent() != "" && !input.NamePattern.MatchString(req.GetParent()):
 		return problem.Invalid("parent", input.NameRemedy, "is not a valid name")
-	case len(req.GetPermissions()) > len(rules.Permissions):
-		return problem.Limit("permissions", "5 permissions", "name each once")
+	case len(req.GetPermissions()) > len(rules.Permissions)+1:
+		return problem.Limit("permissions", "6 permissions", "name each once")
 	}
 	for i, permission := range req.GetPermissions() {
-		if !slices.Contains(rules.Permissions, permission) {
-			return problem.Invalid(fmt.Sprintf("permissions[%d]", i), "use "+strings.Join(rules.Permissions, ", "), "unknown permission %.64q", permission)
+		if !slices.Contains(rules.Permissions, permission) && permission != rules.HostPorts {
+			return problem.Invalid(fmt.Sprintf("permissions[%d]", i), "use "+strings.Join(rules.Permissions, ", ")+" or "+rules.HostPorts, "unknown permission %.64q", permission)
 		}
 	}
 	for i, pattern := range req.GetRunners() {

@@ -20,7 +20,10 @@ import (
 // hostNamePattern has a letter in its last label, so that no name is an address.
 var hostNamePattern = lazyre.New(`^([a-z0-9]([a-z0-9-]*[a-z0-9])?\.)*([a-z0-9][a-z0-9-]*)?[a-z]([a-z0-9-]*[a-z0-9])?$`)
 
-const rankPrefix = "rank-"
+const (
+	rankPrefix = "rank-"
+	namesDir   = "names"
+)
 
 // generatedFile is a file that the runner writes for one sandbox.
 type generatedFile struct {
@@ -61,7 +64,7 @@ func instanceFiles(r *request) (files []generatedFile) {
 	if r.HostNetwork { // as mounts, so that no snapshot has the host's names
 		files = append(files, hostResolver)
 	}
-	if r.HostNetwork || named && box.Member.Number == 0 {
+	if r.HostNetwork || r.Instance.HostSystem {
 		files = append(files, generatedFile{"/etc/hosts", instanceHostsFile})
 	}
 	return files
@@ -69,7 +72,7 @@ func instanceFiles(r *request) (files []generatedFile) {
 
 // generatedHook mounts the generated files. None of them is secret.
 func generatedHook(dataDir string, log *slog.Logger) hook {
-	store := devices.JobFiles{Dir: filepath.Join(dataDir, "names"), Log: log}
+	store := devices.JobFiles{Dir: filepath.Join(dataDir, namesDir), Log: log}
 	source := func(r *request, f generatedFile) string {
 		return filepath.Join(store.Dir, r.id, filepath.Base(f.target))
 	}
@@ -100,6 +103,20 @@ func generatedHook(dataDir string, log *slog.Logger) hook {
 	}
 }
 
+// AddHostsLine extends the /etc/hosts of a running instance without an image, unless that has the line.
+func (l *Launcher) AddHostsLine(id, line string) error {
+	name := filepath.Join(l.cfg.DataDir, namesDir, id, "hosts")
+	if text, err := os.ReadFile(name); err != nil || strings.Contains(string(text), line) {
+		return err
+	}
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND, 0) // in place, because it is mounted
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintln(f, line)
+	return errors.Join(err, f.Close())
+}
+
 // writeReadable ignores the umask, because the sandbox's user and runc must reach the file.
 func writeReadable(name string, content []byte) error {
 	dir := filepath.Dir(name)
@@ -124,10 +141,10 @@ func rankHostsFile(r *request) ([]byte, error) { return hostsFile(r, r.Rank.Host
 func instanceHostsFile(r *request) ([]byte, error) {
 	text, err := hostsFile(r, nil)
 	box := r.Instance.Sandbox
-	if r.HostNetwork { // the host's file may lack its last newline
+	if r.HostNetwork || len(box.Hosts) > 0 { // the host's file may lack its last newline
 		text = fmt.Append(text, "\n", strings.Join(box.Hosts, "\n"), "\n")
 	}
-	if box.Hostname != "" {
+	if box.Hostname != "" && box.Member.Number == 0 {
 		text = fmt.Appendln(text, "127.0.1.1", box.Hostname)
 	}
 	return text, err

@@ -15,9 +15,11 @@ import (
 	"time"
 
 	"skerry.internal/internal/linux/exitcause"
+	"skerry.internal/internal/linux/sandboxnet"
 	"skerry.internal/runnerd/internal/exec/launch"
 	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/runnerd/internal/exec/supervised"
+	"skerry.internal/runnerd/internal/instance/hostports"
 	"skerry.internal/runnerd/internal/instance/instances"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -33,7 +35,7 @@ type Sandboxes struct {
 func (s Sandboxes) New(x *instances.Instance) instances.Sandbox {
 	log := s.Log.With("instance", x.ID())
 	process := supervised.New(supervised.Config{Sandbox: hooks{s.Launcher, x}, Serves: true, Log: log})
-	return &box{process: process, shims: s.Shims, dir: x.Record().Launch.Instance.Dir, log: log}
+	return &box{process: process, hooks: hooks{s.Launcher, x}, shims: s.Shims, dir: x.Record().Launch.Instance.Dir, log: log}
 }
 
 // hooks is the supervised.Sandbox of an instance.
@@ -67,6 +69,7 @@ func (h hooks) Release() {
 // box implements instances.Sandbox.
 type box struct {
 	process *supervised.Process
+	hooks   hooks
 	shims   *supervisor.Launcher
 	dir     string
 	log     *slog.Logger
@@ -155,4 +158,23 @@ func (b *box) Init(ctx context.Context) int {
 		b.init.CompareAndSwap(0, int64(status.LeaderPID))
 	}
 	return int(b.init.Load())
+}
+
+func (b *box) HostPorts() hostports.Supervisor {
+	return hostPorts{supervisor.HostPorts{Instance: b.Handle()}, b.hooks}
+}
+
+// hostPorts also names the host in an instance without an image, whose /etc/hosts only the daemon can write.
+type hostPorts struct {
+	supervisor.HostPorts
+	of hooks
+}
+
+func (h hostPorts) AddName(ctx context.Context) error {
+	if x := h.of.x; x.Record().Launch.Instance.HostSystem {
+		if err := h.of.launcher.AddHostsLine(x.ID(), sandboxnet.HostLine); err != nil {
+			return err
+		}
+	}
+	return h.HostPorts.AddName(ctx)
 }

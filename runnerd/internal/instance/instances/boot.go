@@ -32,6 +32,7 @@ func (r *Run) boot() {
 		return
 	}
 	if r.sandbox.AwaitStart(x.m.tasks.ctx) == nil {
+		r.openHostPorts(false)
 		x.m.metrics.starts.Observe(time.Since(began).Seconds())
 		x.Note(instancestate.Accepting{})
 	}

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/runnerd/internal/host/binds"
 	"skerry.internal/runnerd/internal/host/health"
 	"skerry.internal/runnerd/internal/host/hostmemory"
+	"skerry.internal/runnerd/internal/instance/hostports"
 	"skerry.internal/runnerd/internal/instance/instancecmd"
 	"skerry.internal/runnerd/internal/instance/instancestate"
 	"skerry.internal/runnerd/internal/instance/layeruse"
@@ -167,6 +168,8 @@ type Sandbox interface {
 	Control
 	// Handle is valid once the sandbox accepts commands.
 	Handle() supervisor.Instance
+	// HostPorts is valid at the same time.
+	HostPorts() hostports.Supervisor
 	// Init returns the host's pid of its init, or 0.
 	Init(context.Context) int
 }

@@ -72,6 +72,7 @@ func (x *Instance) forget(ctx context.Context) error {
 	}
 	x.mounts.Detach()
 	m.layers.Remove(x.id)
+	m.HostPorts.Forget(x.id)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	delete(m.byID, x.id)

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"skerry.internal/runnerd/internal/disk/diskuse"
 	"skerry.internal/runnerd/internal/exec/supervised"
 	"skerry.internal/runnerd/internal/instance/healthcheck"
+	"skerry.internal/runnerd/internal/instance/hostports"
 	"skerry.internal/runnerd/internal/instance/instances"
 	"skerry.internal/runnerd/internal/instance/instancestate"
 	"skerry.internal/runnerd/internal/instance/volumes"
@@ -272,3 +274,9 @@ func (images) Commit(context.Context, string, string, layer.Root, string, *skerr
 type launcher struct{ instances.Launcher }
 
 func (launcher) ProxyOnly() string { return "" }
+
+func (*box) HostPorts() hostports.Supervisor { return noHostPorts{} }
+
+type noHostPorts struct{ hostports.Supervisor }
+
+func (noHostPorts) List(context.Context) ([]netip.AddrPort, error) { return nil, nil }

@@ -39,8 +39,8 @@ func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit
 		}
 	}
 	if !exit.Started.IsZero() {
-		if detail := findOutage(x.Record(), exit.Started, exit.Ended); detail != "" {
-			live.Fault{Cause: ending.DaemonDown, Detail: detail}.Mark(v)
+		if fault := findOutage(x, exit.Started, exit.Ended); fault.Cause != "" {
+			live.Fault{Cause: fault.Cause, Detail: fault.Detail}.Mark(v)
 		}
 	}
 	live.MarkReads(reads, v)

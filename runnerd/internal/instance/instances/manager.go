@@ -12,6 +12,7 @@ import (
 	"skerry.internal/internal/linux/exitcause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/instance/groups"
+	"skerry.internal/runnerd/internal/instance/hostports"
 	"skerry.internal/runnerd/internal/instance/instancestate"
 	"skerry.internal/runnerd/internal/instance/layeruse"
 	"skerry.internal/runnerd/internal/instance/occupancy"
@@ -26,6 +27,8 @@ const tickEvery = time.Second
 type Manager struct {
 	// History has the records for the coordinators.
 	History *outbox.Outbox
+	// HostPorts has the connections to the instances' clients.
+	HostPorts *hostports.Hub
 
 	cfg      Config
 	metrics  metrics
@@ -55,6 +58,7 @@ func New(cfg Config) *Manager {
 	m.live.members = map[*Instance]struct{}{}
 	m.capacity.gate, m.capacity.changes = occupancy.NewGate(), make(chan struct{}, 1)
 	m.History = outbox.Open(cfg.Dir + ".outbox")
+	m.HostPorts = hostports.New(cfg.Open, cfg.Log)
 	m.volumes = volumes.New(m.tasks.ctx, cfg.VolumeDir, cfg.Volumes, cfg.Log)
 	m.layers = layeruse.New(layeruse.Config{Disk: cfg.Disk, Volumes: m.volumes, Executions: cfg.Executions, Log: cfg.Log,
 		Limit: func() instancestate.Size {

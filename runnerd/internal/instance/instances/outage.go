@@ -1,6 +1,7 @@
 package instances
 
 import (
+	"cmp"
 	"time"
 
 	"skerry.internal/internal/api/ending"
@@ -8,10 +9,17 @@ import (
 	"skerry.internal/runnerd/internal/instance/instancestate"
 )
 
-// findOutage describes a request on the instance's network that failed in a period because the daemon was down, or returns "".
-func findOutage(r *instancestate.Record, from, to time.Time) string {
+// findOutage describes a request on the instance's network that failed in a period, because the daemon was down or
+// its client was cut off. It returns the zero value if there is none.
+func findOutage(x *Instance, from, to time.Time) instancestate.Fault {
+	r := x.Record()
 	in := r.Launch.Instance
-	return outage.Find(from, to, in.Dir, in.Sandbox.Join)
+	x.m.HostPorts.Settle(cmp.Or(r.Status.Spec.Join, x.id))
+	if detail := outage.Find(from, to, in.Dir, in.Sandbox.Join); detail != "" {
+		return instancestate.Fault{Cause: ending.DaemonDown, Detail: detail}
+	}
+	f := outage.FindRecorded(from, to, in.Dir, in.Sandbox.Join)
+	return instancestate.Fault{Cause: f.Cause, Detail: f.What}
 }
 
 // markOutage marks a live instance if one of its run's requests has failed so.
@@ -20,7 +28,7 @@ func markOutage(x *Instance) {
 	if !r.Live() || r.Preparing || r.Status.Started == nil || r.Hit() {
 		return
 	}
-	if detail := findOutage(r, r.Status.Started.AsTime(), time.Time{}); detail != "" {
-		x.Note(instancestate.Fault{Cause: ending.DaemonDown, Detail: detail})
+	if fault := findOutage(x, r.Status.Started.AsTime(), time.Time{}); fault.Cause != "" {
+		x.Note(fault)
 	}
 }

@@ -118,6 +118,9 @@ func (r *Run) recover(ctx context.Context, hasFiles bool) func() {
 func (r *Run) adopt() {
 	x, ctx := r.Instance, r.Instance.m.tasks.ctx
 	err := r.sandbox.AwaitStart(ctx)
+	if err == nil {
+		r.openHostPorts(true)
+	}
 	// That daemon may have died in a snapshot, or before it saved a pause or a resume.
 	switch {
 	case err != nil:

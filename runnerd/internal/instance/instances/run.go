@@ -113,6 +113,7 @@ func (r *Run) finish(exited *instancestate.Record) {
 	if ctx.Err() != nil || instancecmd.End(ctx, m.cfg.Executions, x.id, end.Detail) != nil {
 		return
 	}
+	m.HostPorts.End(x.id)
 	r.sandbox.Release()
 	m.usage.countEnd(x.agent, r, end.Exit)
 	r.noteSize(exited)

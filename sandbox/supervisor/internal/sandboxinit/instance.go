@@ -28,6 +28,7 @@ type instance struct {
 	score   oomScore
 	aliases *aliases
 	proxy   *localProxy
+	names   names
 	nest    *nest
 	// stopped is closed when stopping is set.
 	stopped chan struct{}

@@ -23,7 +23,7 @@ func localAddresses(host string, inGroup bool) (addresses []netip.Addr, local bo
 	switch {
 	case len(addresses) > 0:
 		addresses = slices.DeleteFunc(addresses, func(a netip.Addr) bool {
-			return !a.IsLoopback() && !a.IsUnspecified() && !sandboxnet.Subnet.Contains(a)
+			return !a.IsLoopback() && !a.IsUnspecified() && !sandboxnet.Subnet.Contains(a) && a != sandboxnet.HostAddress
 		})
 		return addresses, len(addresses) > 0
 	case strings.HasSuffix(host, ".localhost"):

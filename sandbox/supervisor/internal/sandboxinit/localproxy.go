@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
+	"errors"
 	"io"
 	"net/netip"
 	"os"
@@ -110,13 +111,26 @@ func relayLocal(client *os.File, r *bufio.Reader, server *os.File, q proxyReques
 	if err != nil {
 		return
 	}
+	response := resetting{server, client}
 	if q.line == "" {
-		relay(client, r, server, io.MultiReader(strings.NewReader("HTTP/1.1 200 Connection established\r\n\r\n"), server))
+		relay(client, r, server, io.MultiReader(strings.NewReader("HTTP/1.1 200 Connection established\r\n\r\n"), response))
 		return
 	}
 	upgrade := slices.ContainsFunc(fields, func(field string) bool { return fieldName(field) == "upgrade" })
 	head := strings.NewReader(joinHead(q.line, fields, upgrade))
-	relay(client, io.MultiReader(head, r), server, &lastResponse{from: bufio.NewReader(server)})
+	relay(client, io.MultiReader(head, r), server, &lastResponse{from: bufio.NewReader(response)})
+}
+
+// resetting reads from a server. It passes a reset on, so that the client does not take a part of a response for the whole.
+type resetting struct{ server, client *os.File }
+
+func (r resetting) Read(b []byte) (int, error) {
+	n, err := r.server.Read(b)
+	if errors.Is(err, unix.ECONNRESET) {
+		reset(r.client)
+		r.client.Close()
+	}
+	return n, err
 }
 
 // lastResponse makes a response end its connection, on which the client could otherwise ask for another host.

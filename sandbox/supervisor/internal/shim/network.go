@@ -24,6 +24,7 @@ type network struct {
 
 	log             outage.Log
 	gateway, leases outage.Watch
+	hostPorts       hostPorts
 }
 
 func (n *network) openGroup(link *sandboxnet.Link) (err error) {
@@ -76,6 +77,8 @@ func (n *network) serve(p *process, conn int, request []byte) (handled bool) {
 		n.leases.Attend(conn, outage.Sandbox{Log: &n.log})
 	case string(request) == wire.AskLink && p.spec.Serve:
 		n.serveLink(p, conn)
+	case bytes.HasPrefix(request, []byte(wire.AskHostPorts)) && p.spec.Serve:
+		n.hostPorts.serve(n, conn, string(request[len(wire.AskHostPorts):]))
 	default:
 		return false
 	}
@@ -86,6 +89,7 @@ func (n *network) serve(p *process, conn int, request []byte) (handled bool) {
 func (n *network) close() {
 	n.gateway.Close()
 	n.leases.Close()
+	n.hostPorts.watch.Close()
 }
 
 // connect configures the sandbox through the socket that its init has sent.

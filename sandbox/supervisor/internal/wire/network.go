@@ -1,5 +1,7 @@
 package wire
 
+import "net/netip"
+
 const (
 	// AskAttend begins the connection of package outage for the gateway, and AskAttendLeases that for skerry-lease.
 	AskAttend       = "attend"
@@ -22,4 +24,24 @@ type LinkReply struct {
 	// NewSockets says that those of AskSocket were replaced.
 	NewSockets bool   `json:"newSockets,omitempty"`
 	Error      string `json:"error,omitempty"`
+}
+
+// AskHostPorts is followed by one of the verbs below. HostListen and HostClose take an address and port.
+// HostAttend begins a connection of package outage. The others get a HostPortsReply, with any socket.
+const (
+	AskHostPorts = "host ports "
+	HostListen   = "listen"
+	HostClose    = "close"
+	HostList     = "list"
+	HostKnocks   = "knocks"
+	HostAttend   = "attend"
+
+	// ActionNameHost makes init add sandboxnet.HostLine to /etc/hosts.
+	ActionNameHost = "name host"
+)
+
+// HostPortsReply is the response to AskHostPorts.
+type HostPortsReply struct {
+	Listeners []netip.AddrPort `json:"listeners,omitempty"`
+	Error     string           `json:"error,omitempty"`
 }

@@ -153,6 +153,7 @@ func explainWiring(r *record, err error) error {
 // follow updates the ports of a running container, and reports the change.
 func (w wiring) follow(before, now *record) {
 	b := w.b
+	followHostPorts(b)
 	if now.cutOff() != before.cutOff() {
 		b.ports.close()
 		b.endForwards()

@@ -72,6 +72,9 @@ func (d *draft) checkHostNetwork() error {
 	case len(d.HostConfig.PortBindings) > 0 || d.HostConfig.PublishAllPorts:
 		d.warn("Ports are not published with --network host; connect to the runner, or use skerry port-forward")
 	}
+	if d.onHost() && d.t.cfg.Host != nil {
+		d.warn("A container with --network host does not reach the ports of --host-port; leave --network out")
+	}
 	return nil
 }
 

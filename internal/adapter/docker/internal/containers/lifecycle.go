@@ -163,6 +163,7 @@ func (l lifecycle) began(in *skerryv1.Instance) {
 	l.b.networkEvents(events.ActionConnect)
 	l.b.event(events.ActionStart)
 	l.b.servePorts(in.Id)
+	followHostPorts(l.b)
 	go watcher(l).run(in)
 }
 
@@ -177,6 +178,7 @@ func (l lifecycle) recover() {
 		if err := l.reopenPorts(r); err != nil {
 			b.warn("ports are published again as soon as they are free", errors.Unwrap(err))
 		}
+		go recoverHostPorts(b)
 		go watcher(l).run(&skerryv1.Instance{Id: r.Instance})
 	case r.Requested:
 		b.busy.Lock()

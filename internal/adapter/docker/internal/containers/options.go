@@ -9,6 +9,7 @@ import (
 
 	"github.com/moby/moby/api/types/container"
 
+	"skerry.internal/internal/adapter/docker/internal/networks"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/docker/internal/vendors"
 )
@@ -124,8 +125,8 @@ func (d *draft) checkProxy() {
 func (d *draft) checkHosts() error {
 	for _, entry := range d.HostConfig.ExtraHosts {
 		switch name, address := splitHost(entry); {
-		case strings.HasSuffix(entry, "host-gateway"):
-			d.warn("A container cannot reach the client's host, so %.64s does not resolve", name)
+		case address == networks.Host && d.t.cfg.Host == nil:
+			d.warn("%.64s has no open port; start skerry docker with --host-port PORT", name)
 		case !address.IsValid():
 			return invalid("ExtraHosts: %.200q has no IP address; use NAME:ADDRESS", entry)
 		}
@@ -135,6 +136,9 @@ func (d *draft) checkHosts() error {
 
 func splitHost(entry string) (name string, address netip.Addr) {
 	name, text, _ := strings.Cut(strings.Replace(entry, "=", ":", 1), ":")
+	if text == hostGateway {
+		return name, networks.Host
+	}
 	address, _ = netip.ParseAddr(strings.Trim(text, "[]")) // the caller checks it
 	return name, address
 }

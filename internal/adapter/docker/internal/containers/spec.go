@@ -74,6 +74,9 @@ func (t *Table) addNetwork(s *skerryv1.InstanceSpec, r *record) (err error) {
 		s.HostNetwork, s.Network = true, t.cfg.Network // the runner refuses one that is not a host policy
 		return nil
 	}
+	if reachesHost(t, r) {
+		s.HostPorts = t.cfg.Host.Ports()
+	}
 	s.Group, s.Network, err = t.placeOf(r)
 	if s.Group != "" {
 		s.Aliases = r.aliases()

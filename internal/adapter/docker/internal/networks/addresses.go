@@ -28,3 +28,6 @@ func described(n network.Network) network.Network {
 	}
 	return n
 }
+
+// Host is where containers reach the client's host.
+var Host = netip.AddrFrom4([4]byte{172, 27, 84, 1})

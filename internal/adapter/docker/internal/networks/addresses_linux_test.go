@@ -7,7 +7,7 @@ import (
 )
 
 func TestAddressesAreTheSandboxes(t *testing.T) {
-	if Subnet != sandboxnet.Subnet || Gateway != sandboxnet.Resolver || Ungrouped != (sandboxnet.Link{}).Address() {
+	if Host != sandboxnet.HostAddress || Subnet != sandboxnet.Subnet || Gateway != sandboxnet.Resolver || Ungrouped != (sandboxnet.Link{}).Address() {
 		t.Error(Subnet, Gateway, Ungrouped)
 	}
 }

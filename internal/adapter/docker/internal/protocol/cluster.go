@@ -13,6 +13,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/adapter/reverse"
 	"skerry.internal/internal/api/ending"
 )
 
@@ -23,6 +24,8 @@ type Cluster struct {
 	Runner, Network string
 	// LeaseNPU is how many devices a container may lease from inside.
 	LeaseNPU uint32
+	// Host serves the host ports. It may be nil.
+	Host *reverse.Client
 	// Labels mark the listener's instances.
 	Labels map[string]string
 	// Run names the wrapped command, if there is one.

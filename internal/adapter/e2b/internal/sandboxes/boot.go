@@ -88,6 +88,7 @@ func (s *Service) boot(ctx context.Context, starting *skerryv1.Instance, t proto
 		err = protocol.Errorf(http.StatusBadRequest, "the sandbox of template %.200q did not start: %s", t.ID, failed.Instance.Detail)
 	}
 	if err == nil {
+		s.serveHostPorts(in)
 		err = s.writeIdentity(ctx, in, t)
 	}
 	var pending string
@@ -102,6 +103,13 @@ func (s *Service) boot(ctx context.Context, starting *skerryv1.Instance, t proto
 		return nil, err
 	}
 	return s.session(ctx, in, pending), nil
+}
+
+// serveHostPorts leaves out a sandbox that the command only connects to.
+func (s *Service) serveHostPorts(in *skerryv1.Instance) {
+	if in.GetSpec().GetLabels()[ending.LabelRun] == s.cfg.Run {
+		s.Host.Follow(in.Id, true)
+	}
 }
 
 // fields has E2B's names of the API's fields.

@@ -152,6 +152,7 @@ func (s *Service) startRequest(ctx context.Context, req createRequest, t protoco
 			return nil, protocol.Unsupported("a path of your choice in volumeMounts", fmt.Sprintf("mount the volume at /data/%.64s", m.Name))
 		}
 	}
+	spec.HostPorts = s.Host.Ports()
 	start := &skerryv1.StartInstanceRequest{Spec: spec, Runner: s.cfg.Runner}
 	return start, cmp.Or(req.applyLifecycle(spec), req.Network.apply(spec, req.Internet, s.cfg.PublicPreviews), applyMetadata(start, req.Metadata))
 }

@@ -139,6 +139,7 @@ func (s *Service) resume(ctx context.Context, in *skerryv1.Instance, timeout uin
 	if err != nil {
 		return "", err
 	}
+	s.serveHostPorts(started)
 	return s.runStart(ctx, started, t, deadline)
 }
 

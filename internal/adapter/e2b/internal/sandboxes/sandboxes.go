@@ -16,6 +16,7 @@ import (
 	"skerry.internal/internal/adapter/e2b/internal/access"
 	"skerry.internal/internal/adapter/e2b/internal/protocol"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/adapter/reverse"
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/format/units"
 	"skerry.internal/proto/ids"
@@ -32,6 +33,9 @@ const (
 
 // Service has the routes below /sandboxes.
 type Service struct {
+	// Host serves the host ports. It may be nil.
+	Host *reverse.Client
+
 	api     *client.Client
 	cfg     protocol.Config
 	tokens  *access.Tokens
