@@ -33,8 +33,8 @@ func Forward(ctx context.Context, api skerryv1connect.ExecutionServiceClient, id
 	return err
 }
 
-// Pipe is Forward for a pair of streams. It closes out after the server's last byte, and may leave a read of in waiting.
-func Pipe(ctx context.Context, api skerryv1connect.ExecutionServiceClient, id string, port uint32, in io.Reader, out io.WriteCloser) error {
+// ForwardStreams is Forward for a pair of streams. It closes out after the server's last byte, and may leave a read of in waiting.
+func ForwardStreams(ctx context.Context, api skerryv1connect.ExecutionServiceClient, id string, port uint32, in io.Reader, out io.WriteCloser) error {
 	return carry(ctx, api, id, port, in, out, out.Close)
 }
 

@@ -61,7 +61,7 @@ func forwardStdio(ctx context.Context, a *app, id string, port uint32) error {
 	if err != nil {
 		return err
 	}
-	return instanceio.Pipe(ctx, c.Executions, id, port, a.stdin, a.stdout)
+	return instanceio.ForwardStreams(ctx, c.Executions, id, port, a.stdin, a.stdout)
 }
 
 func parsePorts(text string) (local, remote uint32, err error) {

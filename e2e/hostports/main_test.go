@@ -1,0 +1,11 @@
+// Package hostports tests the connections from instances to their client's host, and ssh into instances.
+package hostports
+
+import (
+	"os"
+	"testing"
+
+	"skerry.internal/e2e/internal/devtest"
+)
+
+func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }
