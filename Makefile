@@ -339,6 +339,10 @@ bench-release: build ## Compare the rates of commands and episodes with those of
 bench-memory: build ## Offer four times the episodes that fit in memory, beside the best fixed concurrency (as root; RUN=cgroups or RUN=job for one half)
 	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/instances -run '^TestMeasureMemory$$/$(value RUN)' $(ARGS)
 
+.PHONY: bench-host-ports
+bench-host-ports: setup build ## Measure 500 sandboxes that stream from their client's host, beside direct connections (as root)
+	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/hostports -run '^TestMeasureHostPorts$$' $(ARGS)
+
 .PHONY: bench-sync
 bench-sync: build ## Measure skerry file sync beside rsync over ssh, with a 20 ms link (as root)
 	@deploy/scripts/setup.sh tools

@@ -108,7 +108,7 @@ func TestAuthMatrix(t *testing.T) {
 				if tt.name == "runner" && allows(tt.name) { // a grant says the rest
 					continue
 				}
-				if (tt.name == "agent" || tt.name == "admin") && !allows(tt.name) {
+				if (tt.name == "agent" || tt.name == "admin") && !allows(tt.name) || tt.name == "agent" && rules.For(procedure).GetPermission() == rules.HostPorts {
 					want = problem.PermissionDenied
 				}
 				// A malformed body shows that the token is checked first.

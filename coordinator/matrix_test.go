@@ -100,6 +100,9 @@ var matrix = map[string]cell{
 	"EnvironmentService/PinRevision":             {body: `{"revisionId":"$REV"}`, want: problem.NotFound},
 	"EnvironmentService/CancelChange":            {body: `{"revisionId":"$REV"}`, want: problem.NotFound},
 	"EnvironmentService/DeleteEnvironment":       {body: `{"environmentId":"$ENV"}`, want: problem.NotFound},
+	"HostPortService/ClaimHostPorts":             {body: byInstance, want: problem.PermissionDenied},
+	"HostPortService/ReadHostTunnel":             {body: `{}`, want: problem.PermissionDenied, named: `{"runner":"$RUNNER"}`},
+	"HostPortService/WriteHostTunnel":            {body: `{}`, want: problem.PermissionDenied, named: `{"runner":"$RUNNER"}`},
 	"ExecutionService/CancelExecution":           {body: byExecution, want: problem.NotFound},
 	"ExecutionService/FollowExecutionLogs":       {body: byExecution, want: problem.NotFound},
 	"ExecutionService/GetExecution":              {body: byExecution, want: problem.NotFound},
@@ -473,9 +476,10 @@ func TestMatrixOfOtherAgents(t *testing.T) {
 func TestMatrixOfPermissions(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		e := newEstate(t)
-		for _, permission := range rules.Permissions {
+		all := append(slices.Clone(rules.Permissions), rules.HostPorts)
+		for _, permission := range all {
 			var others []string
-			for _, p := range rules.Permissions {
+			for _, p := range all {
 				if p != permission {
 					others = append(others, p)
 				}
@@ -489,7 +493,7 @@ func TestMatrixOfPermissions(t *testing.T) {
 					continue
 				}
 				want := ""
-				if rule.GetPermission() == permission {
+				if rule.GetPermission() == permission || rule.GetPermission() == rules.HostPorts && permission == skerryv1.PermissionShell {
 					want = problem.PermissionDenied
 				}
 				status, body := e.post(procedure, secret, `{"malformed`)
@@ -503,7 +507,7 @@ func TestMatrixOfPermissions(t *testing.T) {
 func TestMatrixOfRunners(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		e := newEstate(t)
-		scoped, _, err := e.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "annabel", Runners: []string{"nea*"}})
+		scoped, _, err := e.CreateToken(t.Context(), &skerryv1.CreateTokenRequest{Subject: "annabel", Runners: []string{"nea*"}, Permissions: []string{rules.HostPorts}})
 		if err != nil {
 			t.Fatal(err)
 		}

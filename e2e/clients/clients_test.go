@@ -89,7 +89,8 @@ func TestClients(t *testing.T) {
 	t.Run("Python", func(t *testing.T) {
 		t.Parallel()
 		cert, key := devtest.Certificate(t, t.TempDir())
-		more := append(agent("python"), "SKERRY_TEST_WHEEL="+o.Wheel, "SKERRY_TEST_CERTIFICATE="+cert, "SKERRY_TEST_KEY="+key)
+		token := o.Command(nil, "token", "create", "--agent", "python", "--permission", "host-ports")
+		more := []string{"SKERRY_ENDPOINT=" + o.Ready.Endpoint, "SKERRY_TOKEN=" + token, "SKERRY_TEST_WHEEL=" + o.Wheel, "SKERRY_TEST_CERTIFICATE=" + cert, "SKERRY_TEST_KEY=" + key}
 		o.Run(t, "../../deploy/python/tests", more, o.Python, "-m", "unittest")
 	})
 	t.Run("MCPPython", func(t *testing.T) {

@@ -168,6 +168,11 @@ func TestNginxWithTheExample(t *testing.T) {
 	s.Run("skerry file get --runner n2 big copy; cmp big copy")
 	expect(s, `curl -sS --cacert tls.crt -o /dev/null -w '%{http_code}' -H 'Origin: https://`+web+`' --data-urlencode "token=$(cat c1/admin.token)" https://`+web+`/ui/login`, "^303$")
 	checkForwardedEcho(t, s)
+
+	id := s.Run("skerry instance start --runner n1")
+	background(s, "skerry port-forward --reverse "+id+" "+devtest.StartGateway(t).Port+":8000")
+	s.Await("skerry sh --instance " + id + " 'curl -s host.docker.internal:8000' | grep hello")
+	s.Run("skerry instance delete " + id)
 }
 
 func checkForwardedEcho(t *testing.T, s devtest.SetupShell) {

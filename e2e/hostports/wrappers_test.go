@@ -41,7 +41,7 @@ func TestE2BWrapperServesHostPorts(t *testing.T) {
 	shell := dockertest.WithoutListener(t, "SKERRY_ENDPOINT="+d.Ready.Endpoint, "SKERRY_TOKEN="+d.Ready.Token, "PORT="+g.Port)
 	shell.Expect(`cat >trainer <<'END'
 		curl -fsS -o /dev/null -H "X-API-Key: $E2B_API_KEY" -d '{"allow_internet_access": false}' $E2B_API_URL/sandboxes
-		skerry instance exec $(skerry instance list | grep -o 'in_[0-9A-Za-z]*') -- curl -s host.docker.internal:$PORT
+		skerry run --instance $(skerry instance list | grep -o 'in_[0-9A-Za-z]*') -- curl -s host.docker.internal:$PORT
 END
 		skerry e2b --host-port $PORT -- bash -e trainer
 		fails skerry e2b --host-port $PORT

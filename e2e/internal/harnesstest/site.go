@@ -59,7 +59,7 @@ func NewSite(t *testing.T) Site {
 	debian := imagetest.Debian(t).With(t, imagetest.Text("etc/apt/sources.list", 0o644, fmt.Sprintf("deb [trusted=yes] http://%s ./\n", socket.Addr())),
 		imagetest.Text("etc/dpkg/dpkg.cfg.d/fast", 0o644, "force-unsafe-io\n"))
 	return Site{registry: r, Registry: r.Config() + "\n", Policy: fmt.Sprintf("network: {policies: {%s: {allow: [%q]}}}\n", Network, socket.Addr()),
-		images: strings.NewReplacer("debian:12", r.Push(t, "debian:12", debian), "python:3.12-slim", r.Push(t, "python:3", python(t)))}
+		images: strings.NewReplacer("debian:12", r.Push(t, "debian:12", debian), "python:3.12-slim", r.Push(t, "python:3", Python(t)))}
 }
 
 func onlyLoopback() error {
@@ -72,8 +72,8 @@ func onlyLoopback() error {
 	return err
 }
 
-// python is an image with the host's Python and the core of its library.
-func python(t *testing.T) imagetest.Image {
+// Python is an image with the host's Python and the core of its library.
+func Python(t *testing.T) imagetest.Image {
 	library, err := exec.CommandContext(t.Context(), "/usr/bin/python3", "-c", "import os; print(os.path.dirname(os.__file__), end='')").Output()
 	must(t, err)
 	files := slices.Concat(imagetest.Program(t, "/usr/bin/python3"), imagetest.Program(t, "install"), []imagetest.File{imagetest.Symlink("bin/python3", "usr/bin/python3")})

@@ -72,6 +72,9 @@ func (i *Issuer) setPolicy(ctx context.Context, token *raftlogv1.Token, p *skerr
 
 // checkPolicy refuses the RPCs that would evade the token's policy.
 func (id Identity) checkPolicy(r *http.Request, rule rules.Rule) *problem.Error {
+	if rule.GetPermission() == rules.HostPorts && !id.May(skerryv1.PermissionShell) {
+		return NoPermission(skerryv1.PermissionShell)
+	}
 	if len(id.Policy) == 0 || rule.Method == nil || rule.Method.Parent().Name() == "TokenService" {
 		return nil
 	}
@@ -96,14 +99,11 @@ func shapesInstance(rule rules.Rule) bool {
 	case "PauseInstance", "StopInstance", "DeleteInstance":
 		return false
 	}
-	if rule.GetPermission() == rules.HostPorts {
-		return true
-	}
 	switch rule.Method.Parent().Name() {
 	case "InstanceService", "InstancePlacementService", "InstanceFileService", "InstanceSearchService", "ImageService", "ContentService", "BuildService":
 		return rule.GetPermission() == skerryv1.PermissionShell
 	}
-	return false
+	return rule.GetPermission() == rules.HostPorts
 }
 
 // RunsAnyCommand reports whether nothing limits the commands of the token.

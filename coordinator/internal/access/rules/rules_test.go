@@ -36,6 +36,7 @@ var expected = map[access]string{
 	{"agent admin", "environments", false}: `CancelChange CreateEnvironment DeleteEnvironment InstallPackages PinRevision
 		RebuildEnvironment RollbackEnvironment ShipEnvironment UninstallPackages`,
 	{"agent admin", "environments", true}: `DiffRevisions ExportEnvironment GetRevision ListEnvironments ListRevisions`,
+	{"agent admin", "host-ports", false}:  `ClaimHostPorts ReadHostTunnel WriteHostTunnel`,
 	{"agent admin", "npu", false}:         `CancelJob SubmitJob`,
 	{"agent admin", "npu", true}:          `GetDeviceUsage GetJob GetJobResult ListDevices ListJobs ListWorkloads`,
 	{"agent admin", "shell", false}: `CancelWork CancelExecution PortForward ResizeTerminal RunCommand RunShell WriteInput ShareRecipe RerunArtifact DeleteRerun

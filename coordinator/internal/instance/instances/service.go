@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/access/rules"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/internal/instance/turns"
@@ -30,6 +31,9 @@ type Service struct {
 
 // StartInstance implements InstanceServiceHandler.
 func (s *Service) StartInstance(ctx context.Context, req *connect.Request[skerryv1.StartInstanceRequest]) (*connect.Response[skerryv1.StartInstanceResponse], error) {
+	if len(req.Msg.GetSpec().GetHostPorts()) > 0 && !auth.Caller(ctx).May(rules.HostPorts) {
+		return nil, auth.NoPermission(rules.HostPorts)
+	}
 	instance, err := s.startAndAwaitHealth(ctx, req.Msg)
 	if err != nil {
 		return nil, err

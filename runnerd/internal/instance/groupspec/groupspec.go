@@ -5,9 +5,11 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/linux/sandboxnet"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -95,6 +97,10 @@ func parseHosts(spec *skerryv1.InstanceSpec) (lines []string, _ error) {
 			return nil, err
 		}
 		lines = append(lines, address.String()+"\t"+name)
+	}
+	namesHost := func(entry string) bool { return strings.HasPrefix(entry, sandboxnet.HostName+"=") }
+	if len(spec.HostPorts) > 0 && !slices.ContainsFunc(spec.Hosts, namesHost) {
+		lines = append(lines, sandboxnet.HostLine)
 	}
 	return lines, nil
 }

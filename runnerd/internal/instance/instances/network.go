@@ -29,10 +29,10 @@ func (m *Manager) proxyOnly(r *instancestate.Record) string {
 	return m.cfg.Launcher.ProxyOnly()
 }
 
-// checkGroups returns an error if the spec has a group, and the runner cannot connect its members.
+// checkGroups returns an error if the spec has a group, and the runner cannot connect its members. It also checks the host ports.
 func (m *Manager) checkGroups(spec *skerryv1.InstanceSpec) error {
-	if spec.Group == "" {
-		return nil
+	if err := checkHostPorts(m, spec, "spec.hostPorts", spec.HostPorts, false); err != nil || spec.Group == "" {
+		return err
 	}
 	why := m.cfg.Launcher.ProxyOnly()
 	if why == "" {

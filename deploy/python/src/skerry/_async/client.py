@@ -11,7 +11,9 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from types import TracebackType
 from typing import Any, TypeVar
 
+from .. import _archive
 from .. import messages as m
+from .._hostports import HostPorts, Ports, targets_of
 from .._services import service_fields
 from ..context import OMITTED, resolve
 from ..errors import SkerryError
@@ -38,7 +40,8 @@ class AsyncClient(AsyncCalls):
     """
 
     def __init__(self, endpoint: str = OMITTED, token: str = OMITTED, *, ca_file: str = "", context_file: str = OMITTED, timeout: float = 90) -> None:
-        self._link = AsyncLink(resolve(endpoint, token, ca_file, context_file), timeout)
+        context = resolve(endpoint, token, ca_file, context_file)
+        self._link, self._host = AsyncLink(context, timeout), HostPorts(context)
         super().__init__(self._link)
 
     async def __aenter__(self) -> AsyncClient:
@@ -48,7 +51,9 @@ class AsyncClient(AsyncCalls):
         await self.aclose()
 
     async def aclose(self) -> None:
-        """Closes the connections. What runs goes on."""
+        """Closes the connections and the host ports. What runs goes on."""
+        if self._host.used():
+            await _archive.off_loop(self._host.close)
         await self._link.aclose()
 
     async def run(self, command: str, *arguments: str, options: m.RunOptions | None = None) -> m.Execution:
@@ -79,6 +84,7 @@ class AsyncClient(AsyncCalls):
         main: bool | Sequence[str] | m.MainProcess = False,
         health_check: str | m.HealthCheck | None = None,
         wait_healthy: bool = False,
+        host_ports: Ports = (),
         **spec: Any,
     ) -> AsyncInstance:
         """Starts an instance and waits until it runs, also for a pool's pilot. One that fails is deleted.
@@ -89,9 +95,12 @@ class AsyncClient(AsyncCalls):
         main: True runs the image's ENTRYPOINT and CMD as the main process. A list replaces CMD.
         health_check: a string is a shell command, which runs every 2 seconds and may fail 30 times.
         wait_healthy: also wait until the health check passes.
+        host_ports: as for the instance's forward_host_ports, from its start on.
         spec: other fields of messages.InstanceSpec, such as user, workdir, memory, workspace, hostname, hosts, join, scratch and mounts.
         """
         spec |= service_fields(group, aliases, main, health_check)
+        if targets := targets_of(host_ports):
+            spec["host_ports"] = list(targets)
         fields = m.InstanceSpec(**{"image": image, "timeout_s": seconds(timeout), "network": network, "env": env or {}, "labels": labels or {}, **spec})
         while True:
             try:
@@ -110,7 +119,7 @@ class AsyncClient(AsyncCalls):
                     raise
                 await asyncio.sleep(_START_MS / 1000)
         instance = AsyncInstance(self, self._link, started.instance)
-        await all_ready([instance], healthy=wait_healthy)
+        await all_ready([instance], healthy=wait_healthy, host_ports=targets)
         return instance
 
     async def instance(self, instance_id: str) -> AsyncInstance:

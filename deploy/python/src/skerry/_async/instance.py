@@ -18,6 +18,7 @@ from typing import IO, TYPE_CHECKING, Any
 from .. import _archive
 from .. import messages as m
 from .._collector import Collector
+from .._hostports import Ports, targets_of
 from .._services import ENDED, failure, health_is_known
 from ..errors import SkerryError
 from ..patience import PAUSE_S, Patience
@@ -45,6 +46,7 @@ class AsyncInstance:
     def __init__(self, client: AsyncClient, link: AsyncLink, record: m.Instance) -> None:
         self._client, self._link = client, link
         self.id, self.record = record.id, record
+        self._host_ports: Ports | None = None
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.id} {self.record.state}>"
@@ -270,6 +272,16 @@ class AsyncInstance:
         narrowed = None if hosts is None else m.NetworkFilter(hosts=hosts, addresses=addresses)
         self.record = (await self._client.instances.update_instance(instance_id=self.id, network_filter=narrowed, clear_network_filter=hosts is None)).instance
 
+    async def forward_host_ports(self, ports: Ports) -> None:
+        """Lets the instance and its forks reach ports of this host as host.docker.internal, until the client is closed.
+
+        ports is a list, or maps each to a local port or to (host, port). It replaces the earlier ones.
+        The token needs the permission host-ports.
+        """
+        targets = targets_of(ports)
+        await _archive.off_loop(self._client._host.serve, self.id, targets)
+        self._host_ports = targets
+
     async def pause(self) -> None:
         """Suspends all processes. The timeout still runs."""
         self.record = (await self._client.instances.pause_instance(instance_id=self.id)).instance
@@ -277,6 +289,8 @@ class AsyncInstance:
     async def resume(self, timeout: float | None = None) -> None:
         """Continues a paused instance, or starts a stopped one with its files."""
         self.record = (await self._client.instances.resume_instance(instance_id=self.id, timeout_s=seconds(timeout))).instance
+        if self._host_ports is not None:  # it may have moved
+            await self.forward_host_ports(self._host_ports)
         await self.ready()
 
     async def snapshot(self, name: str = "") -> m.Image:
@@ -289,7 +303,7 @@ class AsyncInstance:
             raise ValueError("count must be at least 1")
         forked = await self._client.instances.fork_instance(instance_id=self.id, count=count, labels=labels, timeout_s=seconds(timeout), runner=runner)
         forks = [AsyncInstance(self._client, self._link, record) for record in forked.instances]
-        await all_ready(forks)
+        await all_ready(forks, host_ports=self._host_ports)
         return forks
 
     async def stop(self, reason: str = "", *, signal: str = "", timeout: float | None = None) -> None:
@@ -310,10 +324,12 @@ class AsyncInstance:
                 raise
 
 
-async def all_ready(instances: Sequence[AsyncInstance], *, healthy: bool = False) -> None:
+async def all_ready(instances: Sequence[AsyncInstance], *, healthy: bool = False, host_ports: Ports | None = None) -> None:
     """Waits for new instances. After a failure or an interruption it deletes them, because the caller never gets them."""
     try:
         for instance in instances:
+            if host_ports:
+                await instance.forward_host_ports(host_ports)
             await instance.ready()
             if healthy:
                 await instance.wait_healthy()

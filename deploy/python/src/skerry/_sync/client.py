@@ -12,7 +12,9 @@ from collections.abc import Iterator, Mapping, Sequence
 from types import TracebackType
 from typing import Any, TypeVar
 
+from .. import _archive
 from .. import messages as m
+from .._hostports import HostPorts, Ports, targets_of
 from .._services import service_fields
 from ..context import OMITTED, resolve
 from ..errors import SkerryError
@@ -39,7 +41,8 @@ class Client(Calls):
     """
 
     def __init__(self, endpoint: str = OMITTED, token: str = OMITTED, *, ca_file: str = "", context_file: str = OMITTED, timeout: float = 90) -> None:
-        self._link = Link(resolve(endpoint, token, ca_file, context_file), timeout)
+        context = resolve(endpoint, token, ca_file, context_file)
+        self._link, self._host = Link(context, timeout), HostPorts(context)
         super().__init__(self._link)
 
     def __enter__(self) -> Client:
@@ -49,7 +52,9 @@ class Client(Calls):
         self.close()
 
     def close(self) -> None:
-        """Closes the connections. What runs goes on."""
+        """Closes the connections and the host ports. What runs goes on."""
+        if self._host.used():
+            _archive.in_place(self._host.close)
         self._link.close()
 
     def run(self, command: str, *arguments: str, options: m.RunOptions | None = None) -> m.Execution:
@@ -80,6 +85,7 @@ class Client(Calls):
         main: bool | Sequence[str] | m.MainProcess = False,
         health_check: str | m.HealthCheck | None = None,
         wait_healthy: bool = False,
+        host_ports: Ports = (),
         **spec: Any,
     ) -> Instance:
         """Starts an instance and waits until it runs, also for a pool's pilot. One that fails is deleted.
@@ -90,9 +96,12 @@ class Client(Calls):
         main: True runs the image's ENTRYPOINT and CMD as the main process. A list replaces CMD.
         health_check: a string is a shell command, which runs every 2 seconds and may fail 30 times.
         wait_healthy: also wait until the health check passes.
+        host_ports: as for the instance's forward_host_ports, from its start on.
         spec: other fields of messages.InstanceSpec, such as user, workdir, memory, workspace, hostname, hosts, join, scratch and mounts.
         """
         spec |= service_fields(group, aliases, main, health_check)
+        if targets := targets_of(host_ports):
+            spec["host_ports"] = list(targets)
         fields = m.InstanceSpec(**{"image": image, "timeout_s": seconds(timeout), "network": network, "env": env or {}, "labels": labels or {}, **spec})
         while True:
             try:
@@ -111,7 +120,7 @@ class Client(Calls):
                     raise
                 time.sleep(_START_MS / 1000)
         instance = Instance(self, self._link, started.instance)
-        all_ready([instance], healthy=wait_healthy)
+        all_ready([instance], healthy=wait_healthy, host_ports=targets)
         return instance
 
     def instance(self, instance_id: str) -> Instance:
