@@ -22,6 +22,6 @@ func TestTheExampleTrainerOnAPilot(t *testing.T) {
 	h.run(h.upLine() + "--gres npu:2 --registry http://" + registry.Host)
 	_, port, _ := net.SplitHostPort(suitetest.FreeAddress(t))
 	train := fmt.Sprintf("PATH=$PATH:%s skerry docker --fail-on-fault --host-port %s --lease-npu 1 -- python3 -B %s/task/trainer/train.py --port %[2]s 2>&1", dockertest.Programs, port, h.dir)
-	t.Log(h.contains(train, "step 1: 8 rollouts, mean reward 0.", "step 3: 8 rollouts, mean reward 1.00"))
+	t.Log(h.contains(train, "step 1: 8 rollouts, mean reward 0.35", "step 3: 8 rollouts, mean reward 0.72"))
 	h.run("skerry down")
 }

@@ -77,8 +77,8 @@ func Python(t *testing.T) imagetest.Image {
 	library, err := exec.CommandContext(t.Context(), "/usr/bin/python3", "-c", "import os; print(os.path.dirname(os.__file__), end='')").Output()
 	must(t, err)
 	files := slices.Concat(imagetest.Program(t, "/usr/bin/python3"), imagetest.Program(t, "install"), []imagetest.File{imagetest.Symlink("bin/python3", "usr/bin/python3")})
-	for _, dir := range []string{"", "collections", "encodings", "importlib", "re"} {
-		names, _ := filepath.Glob(filepath.Join(string(library), dir, "*.py"))
+	for dir := range strings.FieldsSeq(". asyncio collections concurrent concurrent/futures email encodings http importlib json lib-dynload logging re unittest urllib") {
+		names, _ := filepath.Glob(filepath.Join(string(library), dir, "*.[ps][yo]")) // .py and .so
 		for _, name := range names {
 			text, err := os.ReadFile(name)
 			must(t, err)
