@@ -23,7 +23,7 @@ print(s.makefile().read().count(sys.argv[1].upper()))
 class Shout(socketserver.StreamRequestHandler):
     """Responds after the end of the request, and breaks off if that has a "!"."""
 
-    def handle(self):
+    def handle(self) -> None:
         request = self.rfile.read()
         self.wfile.write(request.upper())
         if b"!" in request:
@@ -32,18 +32,18 @@ class Shout(socketserver.StreamRequestHandler):
 
 
 class HostPorts(unittest.TestCase):
-    def setUp(self):
+    def setUp(self) -> None:
         server = socketserver.ThreadingTCPServer(("127.0.0.1", 0), Shout)
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.server_close)
         self.addCleanup(server.shutdown)
         self.ports = {8000: server.server_address[1]}
 
-    def ask(self, box, letter="a"):
+    def ask(self, box: skerry.Instance, letter: str = "a") -> str:
         done = box.exec(["python3", "-c", ASK, letter])
         return done.stdout + done.stderr
 
-    def test_ports_follow_forks_and_resumes(self):
+    def test_ports_follow_forks_and_resumes(self) -> None:
         with skerry.Client() as client, client.start_instance(host_ports=self.ports) as box:
             self.assertEqual(self.ask(box), "1000000\n")
             self.assertIn("ConnectionResetError", self.ask(box, "!"))
@@ -59,16 +59,16 @@ class HostPorts(unittest.TestCase):
                 self.assertEqual(self.ask(box), "1000000\n")
             self.assertIn("ConnectionRefusedError", self.ask(box))
 
-    def test_a_main_process_connects_immediately(self):
-        async def run():
+    def test_a_main_process_connects_immediately(self) -> None:
+        async def run() -> tuple[int, str]:
             async with skerry.AsyncClient() as client, await client.start_instance(host_ports=self.ports, main=["python3", "-c", ASK, "a"]) as box:
                 return await box.wait(), await box.logs()
 
         self.assertEqual(asyncio.run(run()), (0, "1000000\n"))
 
-    def test_bad_ports_start_nothing(self):
+    def test_bad_ports_start_nothing(self) -> None:
         with skerry.Client() as client:
             for ports in (8000, "8000", [0], {8000: "9000"}, {8000: ("", 1)}):
                 with self.assertRaisesRegex(ValueError, "host_ports"):
-                    client.start_instance(host_ports=ports, labels={"test": self.id()})
+                    client.start_instance(host_ports=ports, labels={"test": self.id()})  # type: ignore[arg-type]
             self.assertEqual(client.list_instances({"test": self.id()}), [])
