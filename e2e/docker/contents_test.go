@@ -34,6 +34,7 @@ func TestDockerClientsUpdateAndListProcessesWithOneID(t *testing.T) {
 		fails docker update -m 64m box; docker inspect -f 'has {{.HostConfig.Memory}}' box
 		docker stop box; docker update -m 64m box; docker start box; docker exec box sh -c 'ulimit -d'`,
 		"COMMAND 1 0 root pts/0 sleep 1000\n", "stop it first", "has 0\n", "\n65536\n")
+	s.Expect(`docker run $IMAGE dd if=/dev/urandom of=/f bs=1M count=3; docker container prune -f`, "reclaimed space: 3.", "MB")
 }
 
 func TestDockerClientsNoticeAnArchiveThatIsCutOff(t *testing.T) {
@@ -45,6 +46,17 @@ func TestDockerClientsNoticeAnArchiveThatIsCutOff(t *testing.T) {
 		echo text | fails docker import -
 		seq 9999 >f; tar cf f.tar f; head -c 2048 f.tar | fails docker import - cut; fails docker save -o out $IMAGE cut; test ! -e out`,
 		"failed\n", "tar archive", "No such image: cut")
+}
+
+func TestContentsNeedTheOwnersUnrestrictedToken(t *testing.T) {
+	t.Parallel()
+	s := dockertest.New(t, "network: {policies: {open: {allow: [a.example]}}}", nil)
+	s.Expect(`own=$(skerry token create --agent ann --network open)
+		id=$(skerry --token $own instance start --image $IMAGE --network open)
+		for flags in '--agent ann --network open' '--agent ann --network open --deny-tool run_shell' '--agent ann' '--agent bob --network open'; do
+			curl -s -o /dev/null -w '%{http_code} ' -H "Authorization: Bearer $(skerry token create $flags)" -H 'Content-Type: application/json' \
+				-d '{"instanceId": "'$id'"}' $SKERRY_ENDPOINT/skerry.v1.ContentService/ListInstanceProcesses
+		done; skerry --token $own instance stop $id`, "200 403 403 404")
 }
 
 func TestDockerClientsBuildWithHostsAndNetworks(t *testing.T) {

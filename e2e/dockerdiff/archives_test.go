@@ -12,10 +12,10 @@ func TestDockerClientsLoadSavedImagesIntoDocker(t *testing.T) {
 	site := dockertest.New(t, "", nil)
 	docker := dockertest.Reference(t)
 	docker.Dir = site.Dir
-	site.Shell(`docker run --name c $IMAGE sh -c 'cd /home; echo text >f; chown 5:6 f; chmod 4750 f; ln f hard; ln -s f soft; mkfifo pipe; rmdir app'
-		docker commit -c 'ENV A=b' -c 'WORKDIR /home' -c 'EXPOSE 80' -c 'HEALTHCHECK CMD true' -c 'LABEL k=v' c app:1
-		docker export c | gzip | docker import -c 'WORKDIR /home' - app:flat
-		docker tag app:1 app:2; docker tag $IMAGE base; docker rm c
+	site.Shell(`docker run --name one $IMAGE sh -c 'cd /home; echo text >f; chown 5:6 f; chmod 4750 f; ln f hard; ln -s f soft; mkfifo pipe; rmdir app'
+		docker commit -c 'ENV A=b' -c 'WORKDIR /home' -c 'EXPOSE 80' -c 'HEALTHCHECK CMD true' -c 'LABEL k=v' one app:1
+		docker export one | gzip | docker import -c 'WORKDIR /home' - app:flat
+		docker tag app:1 app:2; docker tag $IMAGE base; docker rm one
 		docker save -o all.tar app base`)
 	const describe = `for name in app:1 app:2 app:flat base; do
 			docker image inspect -f '{{range $k, $v := .Config}}{{if and $v (ne $k "Hostname")}}{{$k}}={{json $v}} {{end}}{{end}}' $name

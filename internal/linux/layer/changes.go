@@ -15,8 +15,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-const opChanges = "changes"
-
 // The kinds of Change.
 const (
 	Added    = "added"
@@ -27,14 +25,24 @@ const (
 // Change is a difference between a root and its image. Its path is absolute.
 type Change struct{ Kind, Path string }
 
-// Every start writes or mounts startFiles, and creates startDirs if the image lacks them.
+// A start writes or mounts startFiles, and can create startDirs for those and for links to Skerry's programs.
 var (
-	startFiles = []string{"/.dockerenv", "/dev", "/proc", "/sys", "/etc/hostname", "/etc/hosts", "/etc/mtab", "/etc/resolv.conf"}
-	startDirs  = []string{"/etc", "/tmp"}
+	startFiles = []string{"/.dockerenv", "/dev", "/proc", "/sys", "/etc/hostname", "/etc/hosts", "/etc/mtab", "/etc/resolv.conf",
+		"/etc/apt/apt.conf.d/00skerry", "/etc/profile.d/skerry.sh", "/etc/sudoers.d/skerry"}
+	startDirs = []string{"/tmp", "/etc", "/etc/apt", "/etc/apt/apt.conf.d", "/etc/profile.d", "/etc/sudoers.d", "/usr", "/usr/local", "/usr/local/bin", "/usr/local/sbin"}
 )
 
+// isStartLink reports whether an entry of a directory is such a link.
+func isStartLink(e entry) bool {
+	if e.kind != fs.ModeSymlink || !strings.HasPrefix(e.in.path, "/usr/local/") {
+		return false
+	}
+	n, err := e.open(owners{})
+	return err == nil && strings.HasPrefix(n.target, reserved+"/")
+}
+
 // Changes compares the root with Lower below its top n directories. As in Docker, it ignores the times
-// of directories, lists the directories above each change, and leaves out what every start changes.
+// of directories, lists the directories above each change, and leaves out what a start changes.
 func (r Root) Changes(ctx context.Context, n int, visit func(Change) error) error {
 	if r.OnDemand != nil {
 		return ErrNeedsUnpacking
@@ -111,13 +119,13 @@ func (l *changeLister) compare(dir string, current, base view) error {
 func (l *changeLister) entry(name string, e, old entry, current, base view) (err error) {
 	change, differs := Change{Modified, name}, true
 	switch {
-	case slices.Contains(startFiles, name):
+	case slices.Contains(startFiles, name), old.name == "" && isStartLink(e), e.name == "" && isStartLink(old):
 		return nil
 	case e.name == "":
 		change.Kind = Deleted
 	case old.name == "":
 		change.Kind = Added
-		differs = !slices.Contains(startDirs, name)
+		differs = !e.kind.IsDir() || !slices.Contains(startDirs, name)
 	case l.files.same(e, old) && (l.files.origins == nil || !e.kind.IsDir()):
 		return nil
 	default:

@@ -23,6 +23,7 @@ const (
 	opClone   = "clone"
 	opInherit = "inherit"
 	opDiff    = "diff"
+	opChanges = "changes"
 	opUsage   = "usage"
 	opEmpty   = "empty"
 	opProbe   = "probe"
@@ -150,6 +151,8 @@ func (j job) do() (Size, error) {
 		return j.inherit()
 	case opDiff:
 		return Size{}, j.diff()
+	case opChanges:
+		return Size{}, j.changes()
 	case opUsage:
 		return j.usage()
 	case opEmpty:

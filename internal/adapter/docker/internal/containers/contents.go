@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"time"
@@ -19,6 +20,16 @@ func rootOf(b *box, r *http.Request) (string, error) {
 	defer b.busy.Unlock()
 	err := prepareRoot(b, r)
 	return b.get().Instance, err
+}
+
+// layerSize returns the disk space of a container's changes, or 0 if its runner does not report that.
+func layerSize(ctx context.Context, b *box) uint64 {
+	id := b.get().Instance
+	if id == "" {
+		return 0
+	}
+	res, _ := protocol.Call(ctx, b.t.cfg.API.Instances.GetInstance, &skerryv1.GetInstanceRequest{InstanceId: id})
+	return res.GetInstance().GetDiskBytes()
 }
 
 func export(b *box, w http.ResponseWriter, r *http.Request) error {

@@ -78,7 +78,9 @@ func (t *Table) prune(w http.ResponseWriter, r *http.Request) error {
 	}
 	var report container.PruneReport
 	for _, b := range t.where(func(r *record) bool { return !r.live() && f.Labels(r.Config.Labels) && f.Until(r.Created) }) {
+		size := layerSize(r.Context(), b)
 		if (lifecycle{b}).remove(r.Context(), false) == nil {
+			report.SpaceReclaimed += size
 			report.ContainersDeleted = append(report.ContainersDeleted, b.id)
 		}
 	}

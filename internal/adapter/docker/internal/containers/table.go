@@ -103,6 +103,7 @@ func (t *Table) Routes() protocol.Routes {
 		"GET @/json": inspect, "GET @/logs": logs, "GET @/stats": stats, "GET @/archive": archive, "PUT @/archive": archive, "DELETE @": remove,
 		"POST @/start": start, "POST @/stop": stop, "POST @/restart": restart, "POST @/kill": kill, "POST @/wait": wait, "POST @/rename": rename,
 		"POST @/pause": setPaused, "POST @/unpause": setPaused, "POST @/attach": attach, "POST @/resize": resize, "POST @/exec": createExec, "POST /commit": commit,
+		"GET @/export": export, "GET @/changes": diff, "GET @/top": top, "POST @/update": update, "GET @/attach/ws": attach,
 	} {
 		routes[strings.Replace(pattern, "@", "/containers/{id}", 1)] = func(w http.ResponseWriter, r *http.Request) error {
 			b, err := t.find(cmp.Or(r.PathValue("id"), r.URL.Query().Get("container")))
