@@ -10,9 +10,9 @@ import (
 	"skerry.internal/sandbox/supervisor/internal/proc"
 )
 
-// Cgroups returns those of a running instance, with the settings of its start. It also returns the
+// CgroupsOf returns those of a running instance, with the settings of its start. It also returns the
 // value of pids.max that corresponds to a Profile.MaxProcesses.
-func (in Instance) Cgroups(maxProcesses uint64) (dirs []CgroupDir, pidsMax uint64, _ error) {
+func CgroupsOf(in Instance, maxProcesses uint64) (dirs []CgroupDir, pidsMax uint64, _ error) {
 	spec, err := execdir.ReadSpec(in.dir)
 	if err != nil {
 		return nil, 0, err

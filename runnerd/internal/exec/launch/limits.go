@@ -16,7 +16,7 @@ import (
 // SetLimits changes all of those limits of an instance's sandbox, or none. memory is to.Memory in bytes.
 // A sandbox that has just ended needs no change.
 func (l *Launcher) SetLimits(in supervisor.Instance, to *skerryv1.InstanceLimits, memory int64) error {
-	dirs, processes, err := in.Cgroups(uint64(to.GetMaxProcesses()))
+	dirs, processes, err := supervisor.CgroupsOf(in, uint64(to.GetMaxProcesses()))
 	if err != nil {
 		return explainLimits(err)
 	}
