@@ -1,6 +1,6 @@
 // Command runnerd-shim supervises one execution ("supervise DIR", started by
 // runnerd) and is pid 1 inside the sandbox ("init FD -- PROGRAM ARGS..."). Its other
-// subcommands mount an image, isolate and enter it, access its files, and keep their owner in bind mounts. Under other names, it is an instance's sudo, su and skerry-lease.
+// subcommands mount an image, register its emulator, isolate and enter it, access its files, and keep their owner in bind mounts. Under other names, it is an instance's sudo, su and skerry-lease.
 package main
 
 import (
@@ -11,6 +11,7 @@ import (
 	"path"
 
 	"skerry.internal/internal/linux/bindowner"
+	"skerry.internal/internal/linux/binfmt"
 	"skerry.internal/internal/linux/instancefs"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/lease"
@@ -54,6 +55,8 @@ func run(args []string) error {
 		return bindowner.Serve()
 	case len(args) == 1 && args[0] == bindowner.ReturnCommand:
 		return bindowner.Return(os.Stdout, os.Stderr)
+	case len(args) > 1 && args[0] == binfmt.Command:
+		return binfmt.Main(args[1:])
 	case len(args) > 1 && args[0] == "layer":
 		return layer.Main(args[1:])
 	}

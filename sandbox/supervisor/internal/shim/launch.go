@@ -46,7 +46,7 @@ func launch(dir string, spec *wire.Spec, imageServer *os.File) (l launched, err 
 	if err != nil {
 		return l, err
 	}
-	root, err := prepareRoot(table, spec)
+	root, err := prepareEmulated(table, spec)
 	if err != nil {
 		return l, err
 	}

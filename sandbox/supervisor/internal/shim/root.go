@@ -85,13 +85,8 @@ func (l rootLaunch) withMount(t *fdTable, spec *wire.Spec) (rootLaunch, error) {
 }
 
 func mountAsRoot(spec *wire.Spec) error {
-	// The host command keeps the thread's groups, since it cannot name unmapped ones.
-	groups := make([]int, len(spec.Credential.Groups))
-	for i, g := range spec.Credential.Groups {
-		groups[i] = int(g)
-	}
-	if err := unix.Setgroups(groups); err != nil {
-		return os.NewSyscallError("setgroups", err)
+	if err := setGroups(spec); err != nil {
+		return err
 	}
 	if sharesRoot(spec) {
 		return copyMounts(spec.Join)
@@ -100,6 +95,15 @@ func mountAsRoot(spec *wire.Spec) error {
 		return err
 	}
 	return notMounted(spec.Root.Layer.Mount())
+}
+
+// setGroups gives the thread the groups that the host command keeps, since that cannot name unmapped ones.
+func setGroups(spec *wire.Spec) error {
+	groups := make([]int, len(spec.Credential.Groups))
+	for i, g := range spec.Credential.Groups {
+		groups[i] = int(g)
+	}
+	return os.NewSyscallError("setgroups", unix.Setgroups(groups))
 }
 
 // notMounted returns nil for nil.

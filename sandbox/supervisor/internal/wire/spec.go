@@ -9,6 +9,7 @@ import (
 	"cmp"
 	"time"
 
+	"skerry.internal/internal/linux/binfmt"
 	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/internal/linux/sandboxnet"
 )
@@ -109,6 +110,8 @@ type Spec struct {
 	Root *Root `json:"root,omitempty"`
 	// OnDemand, if set, has the shim serve the image: the lower layer of Root, or else that of "runnerd-shim enter".
 	OnDemand *ondemand.Spec `json:"onDemand,omitempty"`
+	// Emulator, if set, is registered in the user namespace of the host command.
+	Emulator *binfmt.Handler `json:"emulator,omitempty"`
 	// Holder, if set, gets the sandbox's mount namespaces. An older shim sends none.
 	Holder *NamespaceHolder `json:"holder,omitempty"`
 	// Parts, if set, lets a Pool prepare the sandbox.
