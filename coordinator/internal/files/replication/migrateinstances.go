@@ -151,15 +151,23 @@ func (m *Migrator) moveInstance(ctx context.Context, from *raftlogv1.Runner, i *
 		return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "it moves after that", "it follows workspace %s, which has not moved", ws.GetId())
 	}
 	allowed, architecture := m.tokensAllow(from, i.GetAgent()), m.Mover.Links.Census(from.GetName()).Report().GetSummary().GetArchitecture()
+	architecture = cmp.Or(i.GetEmulated(), architecture)
+	emulating := false
 	fits := func(runner string) bool {
 		l := m.Mover.Links.Get(runner)
 		if l == nil || !l.MovesInstances() || view.Runner(runner).GetStorageOnly() || ws != nil && ws.GetRunner() != runner {
 			return false
 		}
 		summary := l.Census.Report().GetSummary()
-		return allowed(runner) && summary.GetProblem() == "" && summary.GetArchitecture() == architecture
+		runs := summary.GetArchitecture() == architecture || emulating && slices.Contains(summary.GetEmulates(), architecture)
+		return allowed(runner) && summary.GetProblem() == "" && runs
 	}
-	return m.offer(from, i.GetAgent(), fits, func(to string) error { return m.Instances.Move(ctx, i, to) })
+	move := func(to string) error { return m.Instances.Move(ctx, i, to) }
+	if err := m.offer(from, i.GetAgent(), fits, move); err == nil || i.GetEmulated() == "" {
+		return err
+	}
+	emulating = true // only for an instance that is emulated already
+	return m.offer(from, i.GetAgent(), fits, move)
 }
 
 // offer tries the runners that fit until one accepts, and otherwise returns the first refusal.

@@ -113,9 +113,11 @@ var (
 			return fmt.Sprintf("it has no host network policy %.64q for your token", w.Network)
 		}}
 	runsImage = Check{Architecture,
-		func(h *Host, w *Work) bool { return h.Instances != nil && w.Image != nil && !h.RunsAny(w.Copies) },
+		func(h *Host, w *Work) bool {
+			return h.Instances != nil && w.Architecture != "" && !h.Runs(w.Architecture)
+		},
 		func(h *Host, w *Work) string {
-			return fmt.Sprintf("it is %s, and the image is for %s", h.Architecture(), w.Image.GetArchitecture())
+			return fmt.Sprintf("it is %s, and the image is for %s, which it does not emulate (images.emulate)", h.Architecture(), w.Architecture)
 		}}
 	hasNodes = Check{Nodes,
 		func(h *Host, w *Work) bool { return w.Nodes > max(h.Nodes, 1) },

@@ -27,14 +27,9 @@ type Host struct {
 // Architecture is empty without a report of instances.
 func (h *Host) Architecture() string { return h.Instances.GetSummary().GetArchitecture() }
 
-// RunsAny reports whether one of an image's copies has h's architecture. See Work.Copies.
-func (h *Host) RunsAny(copies map[string]string) bool {
-	for _, architecture := range copies {
-		if architecture == "" || architecture == h.Architecture() {
-			return true
-		}
-	}
-	return false
+// Runs reports whether h has an architecture, or emulates it.
+func (h *Host) Runs(architecture string) bool {
+	return architecture == h.Architecture() || slices.Contains(h.Instances.GetSummary().GetEmulates(), architecture)
 }
 
 // reported is false while the runner's devices, volumes and networks are unknown.
@@ -54,11 +49,9 @@ type Work struct {
 	Grouped bool
 	// OnHost marks an instance on the host's network. Without Network, its runner chooses the policy.
 	OnHost bool
-	// Image is nil if the work has none, or a registry may have it for other architectures.
-	// Copies maps each runner that has it to the architecture of its copy.
-	Image  *skerryv1.Image
-	Copies map[string]string
-	Nodes  uint32
+	// Architecture is empty if the work has no image, or may take any variant of a registry's.
+	Architecture string
+	Nodes        uint32
 	// Timeout is its time limit.
 	Timeout time.Duration
 }

@@ -19,7 +19,7 @@ func fitting() (*Host, *Work) {
 		Gangs:     &skerryv1.GangReport{Networks: web}}
 	w := WorkOf(&skerryv1.Held{Selector: []string{"zone=b"}, Npus: 2, Cpus: 4, Memory: 1 << 30, Volumes: []string{"u", "v"}, Nodes: 2, TimeoutS: 60}, []string{"a"})
 	w.Tier, w.Environment, w.Network, w.Granted = "userns", "py", "web", true
-	w.Image, w.Copies = &skerryv1.Image{Architecture: "amd64"}, map[string]string{"b": "amd64"}
+	w.Architecture = "amd64"
 	return h, w
 }
 
@@ -66,7 +66,7 @@ func TestLists(t *testing.T) {
 		"public network": {func(h *Host, w *Work) {
 			w.Granted, h.Instances.PublicNetworks, h.Gangs.PublicNetworks = false, h.Instances.Networks, h.Gangs.Networks
 		}, "", nil},
-		"architecture": {func(h *Host, _ *Work) { h.Instances.Summary.Architecture = "arm64" }, Architecture, rejects{"Instance": "it is arm64, and the image is for amd64"}},
+		"architecture": {func(h *Host, _ *Work) { h.Instances.Summary.Architecture = "arm64" }, Architecture, rejects{"Instance": "it is arm64, and the image is for amd64, which it does not emulate (images.emulate)"}},
 		"nodes":        {func(_ *Host, w *Work) { w.Nodes++ }, Nodes, rejects{"Pool": "its jobs have too few nodes (at most 2)"}},
 		"time":         {func(_ *Host, w *Work) { w.Timeout++ }, Time, rejects{"Pool": "its allocations are shorter"}},
 	} {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/base/input"
+	"skerry.internal/internal/api/platform"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -103,6 +104,7 @@ type start struct {
 // Take stores a runner's report.
 func (c *Census) Take(report *skerryv1.InstanceReport) {
 	if s := report.GetSummary(); s != nil {
+		s.Emulates = slices.DeleteFunc(platform.Known(), func(architecture string) bool { return !slices.Contains(s.Emulates, architecture) })
 		for _, text := range []*string{&s.Problem, &s.Architecture, &s.RootMode, &s.Layer, &report.ProxyOnly} {
 			*text = input.Clip(*text, input.MaxDetail)
 		}

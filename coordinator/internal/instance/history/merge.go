@@ -25,6 +25,8 @@ func merge(current, update *record) *record {
 	out := proto.CloneOf(newer)
 	out.Replaced = out.Replaced || older.Replaced
 	out.StartTimes = cmp.Or(out.StartTimes, older.StartTimes)
+	out.Emulated = cmp.Or(out.Emulated, older.Emulated)
+	out.EmulatedTimeouts, out.EmulatedKills = max(out.EmulatedTimeouts, older.EmulatedTimeouts), max(out.EmulatedKills, older.EmulatedKills)
 	if f := older.Fault; f != nil && (out.Fault == nil || f.Time.AsTime().Before(out.Fault.Time.AsTime())) {
 		out.Fault = f
 	}

@@ -48,11 +48,15 @@ func filterOf(caller auth.Identity, req *skerryv1.ListInstanceHistoryRequest) fi
 
 func (t table) list(ctx context.Context, f filter, req *skerryv1.ListInstanceHistoryRequest, out *skerryv1.ListInstanceHistoryResponse) (err error) {
 	if req.PageToken == "" {
-		if err := t.each(ctx, []any{&out.Total, &out.Faults}, func() {}, "SELECT count(*), coalesce(sum(hit), 0) FROM records WHERE "+f.sql, f.args...); err != nil {
+		const withLine = ", count(*) FILTER (WHERE instr(labels, ?))"
+		query := "SELECT count(*), coalesce(sum(hit), 0)" + withLine + withLine + withLine + " FROM records WHERE " + f.sql
+		sums := []any{&out.Total, &out.Faults, &out.Emulated, &out.EmulatedTimeouts, &out.EmulatedKills}
+		if err := t.each(ctx, sums, func() {}, query, append([]any{emulatedLine, timeoutLine, killLine}, f.args...)...); err != nil {
 			return err
 		}
 	}
 	f.andIf(req.OnlyFaults, "hit")
+	f.andIf(req.OnlyEmulated, "instr(labels, ?)", emulatedLine)
 	f.andIf(req.PageToken != "", "id < ?", req.PageToken)
 	limit := int(cmp.Or(req.Limit, defaultPage))
 	out.Records, _, err = t.where(ctx, f.sql+" ORDER BY id DESC LIMIT ?", append(f.args, limit+1)...)

@@ -93,6 +93,7 @@ func (t table) put(ctx context.Context, r *record) error {
 	for key, value := range r.Labels {
 		labels.WriteString(labelLine(key, value))
 	}
+	labels.WriteString(emulationLine(r))
 	stopped := sql.NullInt64{Int64: r.Stopped.AsTime().UnixMilli(), Valid: r.Stopped != nil}
 	return t.exec(ctx, "INSERT OR REPLACE INTO records VALUES (NULL, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)", r.Id, r.Agent, r.Runner, r.Pool, r.IdempotencyKey,
 		r.Labels[ending.LabelRun], r.Created.AsTime().UnixMilli(), stopped, r.StartTimes != nil, faultOf(r) != nil, r.Replaced, labels.String(), body)
@@ -100,6 +101,25 @@ func (t table) put(ctx context.Context, r *record) error {
 
 // labelLine is a part of no other label's line.
 func labelLine(key, value string) string { return "\n" + strconv.Quote(key) + strconv.Quote(value) }
+
+// These lines are stored among the labels, so that every version can use the table. No label's line starts without a quote.
+const (
+	emulatedLine = "\nemulated"
+	timeoutLine  = emulatedLine + " timeout"
+	killLine     = emulatedLine + " kill"
+)
+
+func emulationLine(r *record) string {
+	switch {
+	case r.Emulated == "":
+		return ""
+	case r.EmulatedTimeouts > 0 || r.EndCause == ending.Timeout:
+		return timeoutLine
+	case r.EmulatedKills > 0:
+		return killLine
+	}
+	return emulatedLine
+}
 
 // cursor returns how far another coordinator's changes have been copied. That of "" names this file's sequence.
 func (t table) cursor(ctx context.Context, source string) (*skerryv1.HistoryCursor, error) {

@@ -23,7 +23,7 @@ const (
 
 // bring gets an image from the runners that have it.
 func (s *Supplier) bring(ctx context.Context, to routing.Target, agent, ref string, at Location, need extent) error {
-	runner, img := to.Link.Name, at.imageFor(architectureOf(to))
+	runner, img := to.Link.Name, at.image()
 	if need == toStart && img != nil && s.index.Borrows(at, runner, img.architecture, s.index.Lacks(at, runner, img.architecture)) {
 		err := s.Loans.borrow(ctx, to, at.name, img)
 		if err == nil {
@@ -87,7 +87,7 @@ func (s *Supplier) ensureLender(ctx context.Context, to routing.Target, ref stri
 func (s *Supplier) pullForBorrower(ctx context.Context, to routing.Target, reference string, allowed func(runner string) bool) (first error) {
 	view := s.store.Read()
 	stores := func(runner string) bool { return view.Runner(runner).GetStorageOnly() }
-	pullers := preferred(view, s.index.pullers(Location{name: normalized(reference)}, architectureOf(to), func(runner string) bool {
+	pullers := preferred(view, s.index.pullers(Location{name: normalized(reference), wanted: Wanted(to, "")}, func(runner string) bool {
 		return stores(runner) || allowed(runner)
 	}))
 	// A runner that has the image has already failed as a lender.
@@ -98,7 +98,7 @@ func (s *Supplier) pullForBorrower(ctx context.Context, to routing.Target, refer
 	for _, puller := range pullers[:min(len(pullers), maxSources)] {
 		from, err := s.finder.Router.Reach(to.Workspace.GetAgent(), puller, "")
 		if err == nil {
-			_, err = s.Pull(ctx, from, reference)
+			_, err = s.Pull(ctx, from, reference, Wanted(to, ""))
 		}
 		if err == nil {
 			return nil

@@ -48,7 +48,7 @@ func NewCopier(store statestore.Store, finder Finder, grants grants, logger *slo
 // spread copies an image that an agent sees from any runner that has it. Its large layers go first and one
 // by one, because runners with other images can send them too.
 func (c *Copier) spread(ctx context.Context, to routing.Target, agent, ref string, at Location) error {
-	img := at.imageFor(architectureOf(to))
+	img := at.image()
 	if img == nil {
 		return noImage(ref)
 	}
@@ -63,7 +63,7 @@ func (c *Copier) spread(ctx context.Context, to routing.Target, agent, ref strin
 	offers := func() []offer { return readableBy(to.Link, c.index.imageOffers(at, img)) }
 	want := &claim{offers: offers, bytes: c.index.Lacks(at, to.Link.Name, img.architecture), receiving: new(int)}
 	err := c.fromAny(ctx, to, want, func(ctx context.Context, from offer) (string, error) {
-		return c.copy(ctx, from.link.Name, to, agent, ref)
+		return c.copy(ctx, from.link.Name, to, agent, ref, img.architecture)
 	})
 	if errors.Is(err, errNoSource) {
 		return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "repeat the call", "no connected runner has the image %.200q any longer", ref).Retry()
@@ -141,7 +141,7 @@ func (c *Copier) Keep(ctx context.Context, from routing.Target, image *skerryv1.
 	for _, storage := range view.StorageRunners() {
 		var to routing.Target
 		if to, err = c.finder.Router.Reach(agent, storage.GetName(), ""); err == nil {
-			_, err = c.copy(ctx, from.Link.Name, to, agent, image.GetId())
+			_, err = c.copy(ctx, from.Link.Name, to, agent, image.GetId(), "")
 		}
 		if err == nil {
 			return nil
@@ -176,9 +176,9 @@ func preferred(view state.Reader, runners []string) []string {
 	return runners
 }
 
-// copy copies the image that ref means to an agent on the source, and updates the index.
-func (c *Copier) copy(ctx context.Context, source string, to routing.Target, agent, ref string) (route string, err error) {
-	listed, err := c.finder.list(ctx, source, &skerryv1.ListStoredImagesRequest{Agent: agent, Image: ref})
+// copy copies the image that ref means to an agent on the source, and updates the index. architecture may be empty.
+func (c *Copier) copy(ctx context.Context, source string, to routing.Target, agent, ref, architecture string) (route string, err error) {
+	listed, err := c.finder.list(ctx, source, &skerryv1.ListStoredImagesRequest{Agent: agent, Image: ref, Architecture: architecture})
 	if err != nil {
 		return "", err
 	}

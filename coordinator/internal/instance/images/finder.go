@@ -77,8 +77,7 @@ func responsesOf(ref string, listings []listing) Responses {
 		if l.GetAllowed() {
 			r.pullers[l.runner] = l.GetArchitecture()
 		}
-		if len(l.GetImages()) > 0 {
-			stored := l.GetImages()[0]
+		for _, stored := range l.GetImages() {
 			m := stored.GetImage()
 			r.seen = append(r.seen, sighting{l.runner, &indexedImage{id: m.GetId(), agent: m.GetAgent(), architecture: m.GetArchitecture()}, namedAt(stored, ref)})
 		}

@@ -28,11 +28,13 @@ type Index struct {
 	unindexed map[string]*links.Link
 	catalog   catalog
 	groups    pullGroups
+	// pools has the architecture of each pool's latest pilot.
+	pools map[string]string
 }
 
 // NewIndex returns an empty Index.
 func NewIndex(store statestore.Store, connected links.Directory, damage *links.Damage) *Index {
-	return &Index{Names: newNames(store, damage), links: connected, runners: map[string]*inventory{}, unindexed: map[string]*links.Link{}, groups: pullGroups{},
+	return &Index{Names: newNames(store, damage), links: connected, runners: map[string]*inventory{}, unindexed: map[string]*links.Link{}, groups: pullGroups{}, pools: map[string]string{},
 		catalog: catalog{meanings: map[ownedName]map[string]*meaning{}, offered: map[layer]map[*inventory]struct{}{}}}
 }
 
@@ -48,6 +50,9 @@ func (x *Index) connect(l *links.Link, first *skerryv1.WatchImagesResponse) {
 	}
 	inv := &inventory{link: l, images: map[ownedName]*indexedImage{}, layers: map[layer]heldLayer{}, advanced: make(chan struct{})}
 	x.runners[l.Name] = inv
+	if l.IsPilot {
+		x.pools[x.Names.store.Read().Pilot(l.Name).GetPool()] = first.GetAccess().GetArchitecture()
+	}
 	x.Names.connect(l, first.GetImages())
 	x.apply(inv, first)
 }

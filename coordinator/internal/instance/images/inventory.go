@@ -55,8 +55,9 @@ type indexedImage struct {
 }
 
 type indexedName struct {
-	name  string
-	given time.Time
+	name     string
+	given    time.Time
+	variants []string
 }
 
 // heldLayer counts the uses of a layer on a runner. Public ones are by a registry's images and by pulls.
@@ -107,7 +108,7 @@ func (c catalog) add(inv *inventory, m *skerryv1.IndexedImage) {
 	img := &indexedImage{id: m.GetId(), agent: m.GetAgent(), architecture: m.GetArchitecture(), names: []indexedName{{name: m.GetId()}}}
 	img.incomplete, img.reference = m.GetLoan() != nil, m.GetLoan().GetReference()
 	for _, n := range m.GetNames() {
-		img.names = append(img.names, indexedName{n.GetNormalized(), n.GetGiven().AsTime()})
+		img.names = append(img.names, indexedName{n.GetNormalized(), n.GetGiven().AsTime(), n.GetVariants()})
 	}
 	for _, stored := range m.GetLayers() {
 		l := layerOf(stored)

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/platform"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -30,8 +31,12 @@ func (s Service) ListImages(ctx context.Context, req *connect.Request[skerryv1.L
 	if err != nil {
 		return nil, err
 	}
+	architecture, err := platform.Parse("platform", m.GetPlatform())
+	if err != nil {
+		return nil, err
+	}
 	ask := &skerryv1.ListStoredImagesRequest{Agent: caller.Subject, Everybody: m.GetEverybody(), Image: m.GetImage(), Limit: cmp.Or(m.GetLimit(), defaultPage),
-		NamePrefix: m.GetNamePrefix(), IdPrefix: m.GetIdPrefix()}
+		NamePrefix: m.GetNamePrefix(), IdPrefix: m.GetIdPrefix(), Architecture: architecture}
 	listings, missing, err := routing.FanOut(ctx, asked, m.GetRunner() == "", func(ctx context.Context, at *raftlogv1.Workspace) (listing, error) {
 		return s.Finder.list(ctx, at.GetRunner(), ask)
 	})
@@ -43,13 +48,14 @@ func (s Service) ListImages(ctx context.Context, req *connect.Request[skerryv1.L
 		waiting = cmp.Or(waiting, l.GetPullWaitingFor())
 	}
 	if m.GetImage() != "" && !m.GetEverybody() {
-		holders := locationOf(m.GetImage(), listings).Holders
-		listings = slices.DeleteFunc(listings, func(l listing) bool { return !in(holders)(l.runner) })
+		dropOutdated(listings, locationOf(m.GetImage(), listings))
 	}
 	images := merge(listings, func(image *skerryv1.Image, name indexedName) bool {
 		return m.GetRunner() == "" && s.Finder.Index.hasMoved(image, name, caller.Allows)
 	})
-	images = slices.DeleteFunc(images, func(image *skerryv1.Image) bool { return !strings.HasPrefix(image.GetId(), m.GetIdPrefix()) })
+	images = slices.DeleteFunc(images, func(image *skerryv1.Image) bool {
+		return !strings.HasPrefix(image.GetId(), m.GetIdPrefix()) || architecture != "" && architecture != image.GetArchitecture()
+	})
 	out := &skerryv1.ListImagesResponse{Images: images[:min(len(images), int(ask.GetLimit()))], UnreachableRunners: missing, PullWaitingFor: waiting,
 		Truncated: len(images) > int(ask.GetLimit()) || slices.ContainsFunc(listings, listing.GetTruncated)}
 	for _, image := range out.Images {
@@ -58,6 +64,16 @@ func (s Service) ListImages(ctx context.Context, req *connect.Request[skerryv1.L
 		}
 	}
 	return connect.NewResponse(out), nil
+}
+
+// dropOutdated leaves only the images that a name means now.
+func dropOutdated(listings []listing, at Location) {
+	for _, l := range listings {
+		l.Images = slices.DeleteFunc(l.GetImages(), func(stored *skerryv1.StoredImage) bool {
+			current := at.current[stored.GetImage().GetArchitecture()]
+			return current == nil || current.id != stored.GetImage().GetId()
+		})
+	}
 }
 
 // listed checks a request and returns the runners to ask.
@@ -124,7 +140,7 @@ func merge(listings []listing, moved func(*skerryv1.Image, indexedName) bool) (i
 		}
 	}
 	for key, c := range claims {
-		if !moved(c.image, indexedName{key.name, c.given}) {
+		if !moved(c.image, indexedName{name: key.name, given: c.given}) {
 			c.image.Names = append(c.image.Names, c.text)
 		}
 	}

@@ -13,12 +13,14 @@ import (
 type Location struct {
 	// Image has the ID, owner and architecture of the one that got the name last. It is nil if no runner has one.
 	Image *skerryv1.Image
-	// Holders maps runners that have it to the architecture of their copy. See Index.Locate.
+	// Holders maps runners that have it to the architecture of one of their copies. See Index.Locate.
 	Holders map[string]string
 	// Incomplete has the holders that load it on demand.
 	Incomplete map[string]bool
 	// Pullable says that the name is a registry's, which may have other architectures.
 	Pullable bool
+	// Variants has all of those. It is empty if they are not known.
+	Variants []string
 
 	// name is normalized.
 	name string
@@ -27,6 +29,9 @@ type Location struct {
 	// outdated are runners on which the name means an older image.
 	outdated []string
 	older    Responses
+	seen     []sighting
+	// wanted is the argument of For.
+	wanted []string
 }
 
 // sighting is what a name means on one runner.
@@ -39,7 +44,7 @@ type sighting struct {
 // newest prefers the agent's own image to a registry's, and then the one that was named
 // last. A registry's tag has one image for each architecture.
 func newest(name string, seen []sighting) Location {
-	at := Location{name: name, Holders: make(map[string]string, len(seen)), Incomplete: map[string]bool{}, current: map[string]*indexedImage{}}
+	at := Location{name: name, seen: seen, Holders: make(map[string]string, len(seen)), Incomplete: map[string]bool{}, current: map[string]*indexedImage{}}
 	slices.SortStableFunc(seen, func(a, b sighting) int {
 		return cmp.Or(strings.Compare(b.image.agent, a.image.agent), b.given.Compare(a.given))
 	})
@@ -48,6 +53,9 @@ func newest(name string, seen []sighting) Location {
 		at.Image = &skerryv1.Image{Id: first.id, Agent: first.agent, Architecture: first.architecture}
 	}
 	at.Pullable = at.Image.GetAgent() == "" && !isID(name)
+	if at.Pullable {
+		at.Variants = variantsOf(name, seen)
+	}
 	for _, s := range seen {
 		architecture := s.image.architecture
 		if at.current[architecture] == nil && (at.Pullable || s.image.id == at.Image.GetId()) {
@@ -73,13 +81,16 @@ func (at Location) hasWhole(runner string) bool {
 	return in(at.Holders)(runner) && !at.Incomplete[runner]
 }
 
-// imageFor returns the image that a runner of an architecture needs, or nil.
+// imageFor returns the image of an architecture, or nil. Only a registry's name has several.
 func (at Location) imageFor(architecture string) *indexedImage {
 	if at.Pullable && architecture != "" {
 		return at.current[architecture]
 	}
-	return at.current[at.Image.GetArchitecture()]
+	return at.image()
 }
+
+// image returns the one that got the name last, or nil.
+func (at Location) image() *indexedImage { return at.current[at.Image.GetArchitecture()] }
 
 // NeedsLayerTrees reports whether a runner that cannot read layer trees has no way to get the image.
 func (at Location) NeedsLayerTrees(runner, architecture string) bool {

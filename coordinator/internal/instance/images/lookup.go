@@ -43,8 +43,12 @@ func (x *Index) Locate(agent, ref string, older Responses, runners ...string) Lo
 	var seen []sighting
 	see := func(inv *inventory) {
 		for _, m := range meanings {
-			if found, ok := m.copies[inv]; ok {
-				seen = append(seen, sighting{inv.link.Name, found.image, m.given})
+			found, ok := m.copies[inv]
+			if !ok {
+				continue
+			}
+			seen = append(seen, sighting{inv.link.Name, found.image, m.given})
+			if found.image.agent != "" { // it hides the registry's variants
 				return
 			}
 		}
@@ -136,7 +140,7 @@ func largestFirst(a, b layer) int { return cmp.Compare(b.Value().size, a.Value()
 // Lacks returns the size of the image's layers that a runner does not have. It is 0 if they are not known.
 func (x *Index) Lacks(at Location, runner, architecture string) (bytes int64) {
 	img := at.current[architecture]
-	if img == nil || at.hasWhole(runner) {
+	if img == nil || at.Holds(runner, architecture) && !at.Incomplete[runner] {
 		return 0
 	}
 	x.mu.RLock()
@@ -242,8 +246,9 @@ func (x *Index) mayPull(at Location, runner string) bool {
 	return in(at.older.pullers)(runner)
 }
 
-// pullers returns some runners of an architecture ("": any) that may pull the name and pass a test.
-func (x *Index) pullers(at Location, architecture string, test func(runner string) bool) (runners []string) {
+// pullers returns some runners that may pull the name for the best wanted architecture, and pass a test.
+func (x *Index) pullers(at Location, test func(runner string) bool) (runners []string) {
+	architecture := cmp.Or(at.wanted...)
 	for runner, has := range at.older.pullers {
 		if cmp.Or(architecture, has) == has && test(runner) {
 			runners = append(runners, runner)
@@ -252,7 +257,7 @@ func (x *Index) pullers(at Location, architecture string, test func(runner strin
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for _, g := range x.groups {
-		if cmp.Or(architecture, g.architecture) != g.architecture || !g.allows(at.name) {
+		if !g.anyArchitecture && cmp.Or(architecture, g.architecture) != g.architecture || !g.allows(at.name) {
 			continue
 		}
 		enough := len(runners) + maxOffers

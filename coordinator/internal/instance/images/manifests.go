@@ -2,6 +2,7 @@ package images
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -18,7 +19,8 @@ const (
 	manifestPatience = 20 * time.Second
 )
 
-type manifestKey struct{ architecture, name string }
+// manifestKey has the wanted architectures with spaces between them.
+type manifestKey struct{ wanted, name string }
 
 // manifest is one request to a registry, which placement and concurrent pulls share.
 type manifest struct {
@@ -43,8 +45,8 @@ type manifests struct {
 }
 
 // use returns the manifest of a name, which may not be fetched yet. With fresh, it is a new one.
-func (s *manifests) use(to routing.Target, name string, fresh bool) (_ *manifest, release func()) {
-	key := manifestKey{architectureOf(to), name}
+func (s *manifests) use(wanted []string, name string, fresh bool) (_ *manifest, release func()) {
+	key := manifestKey{strings.Join(wanted, " "), name}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := s.byKey[key]
@@ -91,7 +93,8 @@ func (s *manifests) request(ctx context.Context, m *manifest, by routing.Target)
 	defer close(m.done)
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
-	res, err := routing.Forward(ctx, by, &skerryv1.ResolveImageRequest{Reference: m.key.name}, by.Link.ImageSupply.ResolveImage, routing.Reads)
+	req := &skerryv1.ResolveImageRequest{Reference: m.key.name, Architectures: strings.Fields(m.key.wanted)}
+	res, err := routing.Forward(ctx, by, req, by.Link.ImageSupply.ResolveImage, routing.Reads)
 	if err != nil {
 		m.err = err
 		s.forget(m)
@@ -119,9 +122,9 @@ func (s *manifests) await(ctx context.Context, m *manifest, to routing.Target) (
 	return m, m.err
 }
 
-// preview returns an image's layers, and keeps its manifest for the pull that follows.
-func (s *manifests) preview(ctx context.Context, by routing.Target, name string) ([]layer, error) {
-	m, release := s.use(by, name, false)
+// preview returns an image's manifest, and keeps it for the pull that follows.
+func (s *manifests) preview(ctx context.Context, by routing.Target, wanted []string, name string) (*manifest, error) {
+	m, release := s.use(wanted, name, false)
 	done := s.resolve(ctx, m, by)
 	go func() {
 		<-m.done
@@ -130,7 +133,7 @@ func (s *manifests) preview(ctx context.Context, by routing.Target, name string)
 	if !done {
 		return nil, ctx.Err()
 	}
-	return m.layers, m.err
+	return m, m.err
 }
 
 // keep calls release after previewLife, or immediately if too much is kept.
@@ -149,8 +152,4 @@ func (s *manifests) keep(bytes int, release func()) {
 		count(-bytes)
 		release()
 	})
-}
-
-func architectureOf(to routing.Target) string {
-	return to.Link.Census.Report().GetSummary().GetArchitecture()
 }

@@ -1,13 +1,16 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strings"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/internal/api/action"
+	"skerry.internal/internal/api/platform"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -15,21 +18,26 @@ import (
 // PullImage implements ImageServiceHandler. The other runners get a moved tag when they next use it.
 func (s Service) PullImage(ctx context.Context, req *connect.Request[skerryv1.PullImageRequest]) (*connect.Response[skerryv1.PullImageResponse], error) {
 	m := req.Msg
+	asked, err := platform.Parse("platform", m.GetPlatform())
+	if err != nil {
+		return nil, err
+	}
 	var at Location
 	if m.GetRunner() == "" || m.GetIfMissing() {
 		at = s.locate(ctx, "", m.GetReference())
 	}
-	to, err := s.pullTarget(ctx, m, at)
+	to, err := s.pullTarget(ctx, m, at.For(strings.Fields(asked)), asked)
 	if err != nil {
 		return nil, err
 	}
+	at = at.For(s.wantedBy(ctx, to, asked, m.GetPool()))
 	out := &skerryv1.PullImageResponse{}
 	if m.GetIfMissing() && m.GetReference() != "" {
 		out.Image, err = s.withoutResolving(ctx, to, m.GetReference(), at)
 		out.AlreadyStored = out.Image != nil && at.hasWhole(to.Link.Name)
 	}
 	if out.Image == nil && err == nil {
-		out.Image, err = s.Supplier.Pull(ctx, to, m.GetReference())
+		out.Image, err = s.Supplier.Pull(ctx, to, m.GetReference(), at.wanted)
 	}
 	if err != nil {
 		return nil, err
@@ -37,12 +45,14 @@ func (s Service) PullImage(ctx context.Context, req *connect.Request[skerryv1.Pu
 	return connect.NewResponse(out), nil
 }
 
-func (s Service) pullTarget(ctx context.Context, m *skerryv1.PullImageRequest, at Location) (routing.Target, error) {
+func (s Service) pullTarget(ctx context.Context, m *skerryv1.PullImageRequest, at Location, asked string) (routing.Target, error) {
 	view := s.Store.Read()
 	pulls := func(name string) bool { return s.Finder.Index.mayPull(at, name) }
 	permanent := func(name string) bool { return view.Pilot(name) == nil }
 	done := func(name string) bool { return m.GetIfMissing() && permanent(name) && at.hasWhole(name) }
-	tests := []func(string) bool{done, pulls, s.healthy, permanent, at.hasWhole, in(at.Holders), s.usable}
+	tests := []func(string) bool{done, pulls, s.healthy, permanent}
+	tests = append(tests, s.suits(asked)...)
+	tests = append(tests, at.hasWhole, in(at.Holders), s.usable)
 	switch {
 	case m.GetPool() == "":
 		return s.choose(ctx, m.GetRunner(), tests...)
@@ -70,16 +80,23 @@ func (s Service) withoutResolving(ctx context.Context, to routing.Target, ref st
 	case at.hasWhole(runner):
 	case !pulls:
 		_, err = s.Supplier.provide(ctx, to, "", ref, at, inFull)
-	case s.Supplier.directs(to.Link):
-		err = s.Supplier.obtain(ctx, to, ref, inFull)
+	case s.Supplier.directs(to.Link) && (cmp.Or(at.wanted...) == architectureOf(to) || s.Finder.Index.pullsForOthers(to.Link)):
+		err = s.Supplier.obtain(ctx, to, ref, at.wanted, inFull)
 	default:
 		return nil, nil
 	}
 	if err != nil {
 		return nil, err
 	}
-	if s.Finder.Index.Locate("", ref, Responses{}, runner).Incomplete[runner] {
+	now := s.Finder.Index.Locate("", ref, Responses{}, runner).For(at.wanted)
+	if now.Incomplete[runner] {
 		return nil, nil
 	}
-	return s.Finder.Describe(ctx, "", ref, runner), nil
+	stored, _ := s.Finder.list(ctx, runner, &skerryv1.ListStoredImagesRequest{Image: ref}) // the pull reports a failure
+	for _, m := range stored.GetImages() {
+		if !now.Pullable || m.GetImage().GetArchitecture() == platform.Choose(at.wanted, now.Variants) {
+			return m.GetImage(), nil
+		}
+	}
+	return nil, nil
 }

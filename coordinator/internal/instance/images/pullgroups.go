@@ -11,6 +11,7 @@ import (
 // pullGroup has the runners with the same allowlist and architecture, so that a reference is matched once for all.
 type pullGroup struct {
 	key, architecture string
+	anyArchitecture   bool
 	allowed           []*regexp.Regexp
 	runners           map[string]struct{}
 }
@@ -24,10 +25,10 @@ type pullGroups map[string]*pullGroup
 // join keeps pilots apart, so that a sample of many does not hide their storage runner.
 func (all pullGroups) join(inv *inventory, access *skerryv1.ImageAccess) {
 	all.leave(inv)
-	key := fmt.Sprintf("%t %q %q", inv.link.IsPilot, access.GetArchitecture(), access.GetAllowed())
+	key := fmt.Sprintf("%t %t %q %q", inv.link.IsPilot, access.GetAnyArchitecture(), access.GetArchitecture(), access.GetAllowed())
 	g := all[key]
 	if g == nil {
-		g = &pullGroup{key: key, architecture: access.GetArchitecture(), runners: map[string]struct{}{}}
+		g = &pullGroup{key: key, architecture: access.GetArchitecture(), anyArchitecture: access.GetAnyArchitecture(), runners: map[string]struct{}{}}
 		for _, text := range access.GetAllowed() {
 			if p, err := regexp.Compile(text); err == nil { // the runner has compiled it
 				g.allowed = append(g.allowed, p)

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/platform"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -131,7 +132,7 @@ func (r *Replicas) Fits(n *skerryv1.ImageName, runner string) bool {
 	if l == nil || !l.MovesInstances() || view.Pilot(runner) != nil {
 		return false
 	}
-	return view.Runner(runner).GetStorageOnly() || l.Census.Report().GetSummary().GetArchitecture() == n.GetArchitecture()
+	return view.Runner(runner).GetStorageOnly() || slices.Contains(platform.RunBy(l.Census.Report().GetSummary()), n.GetArchitecture())
 }
 
 // CopyTo copies an image with all its names, and updates the index.
@@ -147,7 +148,7 @@ func (r *Replicas) CopyTo(ctx context.Context, n *skerryv1.ImageName, from, runn
 		return err
 	}
 	before := r.Index.Names.ofImage(from, n.GetAgent(), n.GetImageId())
-	if _, err := r.Copier.copy(ctx, from, to, n.GetAgent(), n.GetImageId()); err != nil {
+	if _, err := r.Copier.copy(ctx, from, to, n.GetAgent(), n.GetImageId(), ""); err != nil {
 		return err
 	}
 	r.Forget(n.GetAgent())

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/internal/api/action"
+	"skerry.internal/internal/api/platform"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -92,9 +93,16 @@ func (s Service) UploadImage(ctx context.Context, stream *connect.ClientStream[s
 	if !stream.Receive() && stream.Err() != nil {
 		return nil, stream.Err()
 	}
-	to, err := s.choose(ctx, stream.Msg().GetRunner(), s.healthy, s.usable)
+	asked, err := platform.Parse("platform", stream.Msg().GetPlatform())
 	if err != nil {
 		return nil, err
+	}
+	to, err := s.choose(ctx, stream.Msg().GetRunner(), slices.Insert(s.suits(asked), 0, s.healthy, s.usable)...)
+	if err != nil {
+		return nil, err
+	}
+	if asked == architectureOf(to) && !s.Finder.Index.pullsForOthers(to.Link) {
+		stream.Msg().Platform = "" // an older runner takes no other
 	}
 	res, err := routing.Upload(ctx, to, stream, to.Link.Images.UploadImage, routing.Repeatable)
 	if err != nil {

@@ -3,6 +3,7 @@ package images
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -69,10 +70,10 @@ func once[T any](ctx context.Context, flights *singleflight.Group, to routing.Ta
 
 // Ensure makes ref mean the located image on a runner, and reports whether it changed anything.
 // A permanent runner that may pull the image reports a demand when its work needs it, so the call does
-// not wait. The runner also refuses an image that nobody can get.
+// not wait. The runner also refuses an image that nobody can get. at is a result of For.
 func (s *Supplier) Ensure(ctx context.Context, to routing.Target, ref string, at Location) (changed bool, err error) {
 	runner := to.Link.Name
-	if img := at.imageFor(architectureOf(to)); img != nil && img.incomplete {
+	if img := at.image(); img != nil && img.incomplete {
 		if at.Incomplete[runner] {
 			return false, s.ensureLender(ctx, to, ref, img)
 		}
@@ -98,7 +99,7 @@ func (s *Supplier) Ensure(ctx context.Context, to routing.Target, ref string, at
 	case err == nil || !pulls || ctx.Err() != nil:
 		return changed, err
 	case alone:
-		_, err = s.Pull(ctx, to, ref)
+		_, err = s.Pull(ctx, to, ref, at.wanted)
 		return true, err
 	}
 	return true, nil // it may succeed by itself
@@ -112,7 +113,7 @@ func (s *Supplier) pullByID(ctx context.Context, to routing.Target, id string, a
 	for holder := range at.Holders {
 		for _, name := range s.finder.Describe(ctx, "", id, holder).GetNames() {
 			if named, err := reference.ParseDockerRef(name); err == nil {
-				_, err = s.Pull(ctx, to, named.Name()+"@"+id)
+				_, err = s.Pull(ctx, to, named.Name()+"@"+id, at.wanted)
 				return err == nil
 			}
 		}
@@ -123,18 +124,18 @@ func (s *Supplier) pullByID(ctx context.Context, to routing.Target, id string, a
 // provide copies an agent's image, or a registry's. Another runner pulls it first if none has it.
 func (s *Supplier) provide(ctx context.Context, to routing.Target, agent, ref string, at Location, need extent) (tried bool, err error) {
 	var pullers []string
-	if img := at.imageFor(architectureOf(to)); img == nil || img.incomplete && at.Pullable {
+	if img := at.image(); img == nil || img.incomplete && at.Pullable {
 		pullers = slices.DeleteFunc(s.pullersFor(ctx, to, at), func(name string) bool { return name == to.Link.Name })
 		if len(pullers) == 0 {
 			return false, nil
 		}
 	}
-	_, err = once(ctx, &s.flights, to, []string{"copy", string(need), agent, at.name, at.Image.GetId()}, func(ctx context.Context) (_ struct{}, first error) {
+	_, err = once(ctx, &s.flights, to, []string{"copy", string(need), agent, at.name, at.Image.GetId(), fmt.Sprint(at.wanted)}, func(ctx context.Context) (_ struct{}, first error) {
 		if len(pullers) == 0 {
 			return struct{}{}, s.bring(ctx, to, agent, ref, at, need)
 		}
 		for _, puller := range pullers[:min(len(pullers), maxSources)] {
-			err := s.pullThrough(ctx, puller, to, ref, need)
+			err := s.pullThrough(ctx, puller, to, ref, at.wanted, need)
 			if err == nil {
 				return struct{}{}, nil
 			}
@@ -152,37 +153,37 @@ func (s *Supplier) pullersFor(ctx context.Context, to routing.Target, at Locatio
 	}
 	view, caller := s.store.Read(), auth.Caller(ctx)
 	onlyOlder := !to.Link.ReadsLayerTrees() && len(at.older.pullers) > 0
-	return preferred(view, s.index.pullers(at, architectureOf(to), func(name string) bool {
+	return preferred(view, s.index.pullers(at, func(name string) bool {
 		// A pull uses the runner's credentials, so the token must be allowed there.
 		return (caller.Allows(name) || view.Runner(name).GetStorageOnly()) && (!onlyOlder || in(at.older.pullers)(name))
 	}))
 }
 
-func (s *Supplier) pullThrough(ctx context.Context, puller string, to routing.Target, ref string, need extent) error {
+func (s *Supplier) pullThrough(ctx context.Context, puller string, to routing.Target, ref string, wanted []string, need extent) error {
 	from, err := s.finder.Router.Reach(to.Workspace.GetAgent(), puller, "")
 	if err != nil {
 		return err
 	}
 	if !s.index.follows(from.Link) {
-		if _, err := s.Pull(ctx, from, ref); err != nil {
+		if _, err := s.Pull(ctx, from, ref, nil); err != nil {
 			return err
 		}
-		_, err := s.copier.copy(ctx, puller, to, "", ref)
+		_, err := s.copier.copy(ctx, puller, to, "", ref, "")
 		return err
 	}
 	if !to.Link.ReadsLayerTrees() {
 		return tooOldForTrees(to.Link)
 	}
-	if err := s.obtain(ctx, from, ref, inFull); err != nil {
+	if err := s.obtain(ctx, from, ref, wanted, inFull); err != nil {
 		return err
 	}
-	return s.bring(ctx, to, "", ref, s.index.Locate("", ref, Responses{}), need)
+	return s.bring(ctx, to, "", ref, s.index.Locate("", ref, Responses{}, puller).For(wanted), need)
 }
 
 // meet supplies the image for which a runner's work waits. The runner reports any failure to that work.
 func (s *Supplier) meet(ctx context.Context, l *links.Link, d *skerryv1.ImageDemand) {
 	if to, err := s.finder.Router.Reach(d.GetAgent(), l.Name, ""); err == nil && s.directs(l) {
-		_ = s.obtain(ctx, to, d.GetReference(), toStart)
+		_ = s.obtain(ctx, to, d.GetReference(), Wanted(to, d.GetArchitecture()), toStart)
 	}
 	_, err := l.ImageSupply.EndImageDemand(ctx, connect.NewRequest(&skerryv1.EndImageDemandRequest{Id: d.GetId()}))
 	if err != nil && ctx.Err() == nil {
@@ -196,12 +197,12 @@ func (s *Supplier) directs(l *links.Link) bool {
 }
 
 // obtain gets a registry's image to a runner that may pull it. It asks the registry only if no runner sends the image.
-func (s *Supplier) obtain(ctx context.Context, to routing.Target, ref string, need extent) error {
+func (s *Supplier) obtain(ctx context.Context, to routing.Target, ref string, wanted []string, need extent) error {
 	name := normalized(ref)
-	_, err := once(ctx, &s.flights, to, []string{"obtain", string(need), name}, func(ctx context.Context) (*skerryv1.Image, error) {
-		m, release := s.manifests.use(to, name, false) // first, because a pull that ends now forgets it
+	_, err := once(ctx, &s.flights, to, []string{"obtain", string(need), name, fmt.Sprint(wanted)}, func(ctx context.Context) (*skerryv1.Image, error) {
+		m, release := s.manifests.use(wanted, name, false) // first, because a pull that ends now forgets it
 		defer release()
-		at := s.index.Locate("", ref, Responses{}, to.Link.Name)
+		at := s.index.Locate("", ref, Responses{}, to.Link.Name).For(wanted)
 		if at.hasWhole(to.Link.Name) || need == toStart && at.Incomplete[to.Link.Name] {
 			return nil, nil
 		}
@@ -213,17 +214,21 @@ func (s *Supplier) obtain(ctx context.Context, to routing.Target, ref string, ne
 	return err
 }
 
-// Pull resolves a reference again, and brings its image to a runner.
-func (s *Supplier) Pull(ctx context.Context, to routing.Target, ref string) (*skerryv1.Image, error) {
+// Pull resolves a reference again, and brings the best of the wanted variants to a runner.
+func (s *Supplier) Pull(ctx context.Context, to routing.Target, ref string, wanted []string) (*skerryv1.Image, error) {
 	name := normalized(ref)
-	if s.directs(to.Link) && s.index.mayPull(Location{name: name}, to.Link.Name) {
-		return once(ctx, &s.flights, to, []string{"pull", name}, func(ctx context.Context) (*skerryv1.Image, error) {
-			m, release := s.manifests.use(to, name, true)
+	forOthers := len(wanted) > 0 && wanted[0] != architectureOf(to)
+	if forOthers && !s.index.pullsForOthers(to.Link) {
+		return nil, routing.TooOld(to.Link, "runner", "images of another architecture")
+	}
+	if (s.directs(to.Link) || forOthers) && s.index.mayPull(Location{name: name}, to.Link.Name) {
+		return once(ctx, &s.flights, to, []string{"pull", name, fmt.Sprint(wanted)}, func(ctx context.Context) (*skerryv1.Image, error) {
+			m, release := s.manifests.use(wanted, name, true)
 			defer release()
 			return s.pull(ctx, to, m)
 		})
 	}
-	res, err := routing.Forward(ctx, to, &skerryv1.PullImageRequest{Reference: ref}, to.Link.Images.PullImage, routing.Repeatable)
+	res, err := routing.Forward(ctx, to, &skerryv1.PullImageRequest{Reference: ref, Platform: platformFor(to, wanted)}, to.Link.Images.PullImage, routing.Repeatable)
 	if err != nil {
 		return nil, err
 	}
@@ -243,7 +248,7 @@ func (s *Supplier) pull(ctx context.Context, to routing.Target, m *manifest) (*s
 	if err != nil {
 		return nil, err
 	}
-	req := &skerryv1.CompletePullRequest{Reference: m.key.name, Manifest: m.response.GetManifest(), Config: m.response.GetConfig()}
+	req := &skerryv1.CompletePullRequest{Reference: m.key.name, Manifest: m.response.GetManifest(), Config: m.response.GetConfig(), Variants: m.response.GetVariants()}
 	res, err := routing.Forward(ctx, to, req, to.Link.ImageSupply.CompletePull, routing.Repeatable)
 	if err != nil {
 		return nil, err
@@ -252,8 +257,9 @@ func (s *Supplier) pull(ctx context.Context, to routing.Target, m *manifest) (*s
 	return res.Msg.GetImage(), nil
 }
 
-// Preview adds to the location of an image that no runner has the layers that it would have on a runner.
-func (s *Supplier) Preview(ctx context.Context, to routing.Target, at Location) (Location, error) {
+// Preview adds what the registry says to a location: the variants, and the layers of the best wanted one.
+func (s *Supplier) Preview(ctx context.Context, to routing.Target, at Location, wanted []string) (Location, error) {
+	at.wanted = wanted
 	by := to
 	if !s.index.follows(to.Link) || to.Link.IsPilot || !s.index.mayPull(at, to.Link.Name) {
 		pullers := slices.DeleteFunc(s.pullersFor(ctx, to, at), in(at.older.pullers))
@@ -265,9 +271,10 @@ func (s *Supplier) Preview(ctx context.Context, to routing.Target, at Location) 
 			return at, err
 		}
 	}
-	layers, err := s.manifests.preview(ctx, by, at.name)
+	m, err := s.manifests.preview(ctx, by, wanted, at.name)
 	if err == nil {
-		at.current = map[string]*indexedImage{architectureOf(to): {layers: layers, trees: true}}
+		at.Variants = m.response.GetVariants()
+		at.current = map[string]*indexedImage{cmp.Or(m.response.GetArchitecture(), architectureOf(to)): {layers: m.layers, trees: true}}
 	}
 	return at, err
 }
@@ -277,9 +284,9 @@ func (s *Supplier) Preview(ctx context.Context, to routing.Target, at Location) 
 func (s *Supplier) Refuses(ctx context.Context, to routing.Target, ref string) bool {
 	var err error
 	if s.index.follows(to.Link) {
-		_, err = s.manifests.preview(ctx, to, normalized(ref))
+		_, err = s.manifests.preview(ctx, to, []string{architectureOf(to)}, normalized(ref))
 	} else {
-		_, err = s.Pull(ctx, to, ref)
+		_, err = s.Pull(ctx, to, ref, nil)
 	}
 	return problem.Of(err).GetReason() == problem.Unsupported
 }

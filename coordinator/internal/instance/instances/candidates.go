@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/fleet/fit"
+	"skerry.internal/coordinator/internal/instance/images"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -36,7 +37,8 @@ func (s *Scheduler) runOnSample(ctx context.Context, q *search, try func(runner 
 		return false, err
 	}
 	good := slices.DeleteFunc(d.able, func(h host) bool {
-		return h.full() || h.Devices[skerryv1.DeviceNPU].Free < q.chips || h.tooOld || q.refused || q.need.image.Image != nil && !q.matches(h)
+		return h.full() || h.Devices[skerryv1.DeviceNPU].Free < q.chips || h.tooOld || q.refused ||
+			q.need.image.Image.GetArchitecture() != "" && !q.ready(h) || q.mayEmulate(h)
 	})
 	return tryEach(good[:min(len(good), sampleAttempts)], try)
 }
@@ -69,6 +71,9 @@ func (s *Scheduler) decide(ctx context.Context, q *search, names []string) (deci
 		return decision{}, err
 	}
 	d := place(s.hosts(ctx, q, names), q.need)
+	if s.survey(ctx, q, d.able) {
+		return place(s.hosts(ctx, q, names), q.need), nil
+	}
 	if q.image == "" || q.need.image.Image != nil {
 		return d, nil
 	}
@@ -95,7 +100,7 @@ func (s *Scheduler) preview(ctx context.Context, q *search, runner string) bool 
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(max(time.Until(q.until), minPreviewWait), probeWait))
 	defer cancel()
-	q.need.image, err = s.Images.Supplier.Preview(ctx, to, q.need.image)
+	q.need.image, err = s.Images.Supplier.Preview(ctx, to, q.need.image, images.Wanted(to, q.Architecture))
 	q.previewed, q.refused = true, problem.Of(err).GetReason() == problem.Unsupported
 	return err == nil
 }
@@ -109,8 +114,8 @@ func (s *Scheduler) hosts(ctx context.Context, q *search, names []string) []host
 			h.live, h.memoryFree = l.Census.Live(), l.Inventory().Room.GetMemoryFree()
 			h.live += uint32(l.Census.AwaitingImage.Load()) // or all starts during a copy would choose its runner
 			h.refuses = s.Turns.Refuses(h.Name)
-			h.lacks = s.Images.Index.Lacks(q.need.image, h.Name, h.Architecture())
-			h.borrows = s.Images.Index.Borrows(q.need.image, h.Name, h.Architecture(), h.lacks)
+			h.lacks = s.Images.Index.Lacks(q.need.image, h.Name, q.variant(*h))
+			h.borrows = s.Images.Index.Borrows(q.need.image, h.Name, q.variant(*h), h.lacks)
 			h.tooOld = !l.ReadsLayerTrees() && q.need.image.NeedsLayerTrees(h.Name, h.Architecture())
 		}
 	}

@@ -80,6 +80,11 @@ func (l *Locator) askOlder(ctx context.Context, key agentKey) (images.Responses,
 
 // Ensure brings an image of the target's agent to its runner, if that is needed and possible.
 func (l *Locator) Ensure(ctx context.Context, to routing.Target, image string) error {
+	return l.ensureVariant(ctx, to, image, "")
+}
+
+// ensureVariant is Ensure for work that may ask for an architecture.
+func (l *Locator) ensureVariant(ctx context.Context, to routing.Target, image, architecture string) error {
 	if image == "" || len(image) > maxImageName {
 		return nil
 	}
@@ -94,7 +99,7 @@ func (l *Locator) Ensure(ctx context.Context, to routing.Target, image string) e
 	if err != nil {
 		return err
 	}
-	changed, err := l.Supplier.Ensure(ctx, to, image, at)
+	changed, err := l.Supplier.Ensure(ctx, to, image, at.For(images.Wanted(to, architecture)))
 	if changed {
 		l.Forget(agent)
 	}

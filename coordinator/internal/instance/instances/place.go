@@ -61,7 +61,7 @@ type decision struct {
 	rejected []fit.Rejection
 	// permanent says that a permanent runner that executes was considered.
 	permanent bool
-	// barred has the architectures that the image excludes.
+	// barred has the kinds of runners that the image excludes.
 	barred []string
 }
 
@@ -71,7 +71,7 @@ func (d *decision) keep(suits func(host) bool) {
 		if suits(h) {
 			return false
 		}
-		d.barred = append(d.barred, h.Architecture())
+		d.barred = append(d.barred, h.kind())
 		return true
 	})
 }
@@ -79,17 +79,19 @@ func (d *decision) keep(suits func(host) bool) {
 // place is a pure function, and the order of hosts does not matter.
 func place(hosts []host, n need) (d decision) {
 	d.able = make([]host, 0, len(hosts))
-	if !n.image.Pullable {
-		n.Image, n.Copies = n.image.Image, n.image.Holders
-	}
+	n.Architecture = n.fixed()
 	for i := range hosts {
-		_, hosts[i].holds = n.image.Holders[hosts[i].Name]
+		hosts[i].holds = n.image.Holds(hosts[i].Name, n.variant(hosts[i]))
 		hosts[i].whole = hosts[i].holds && !n.image.Incomplete[hosts[i].Name]
 		d.add(&hosts[i], &n.Work)
 	}
 	// A registry's tag may have other architectures too, but only the known ones are certain.
-	if slices.ContainsFunc(d.able, n.matches) {
-		d.keep(n.matches)
+	// Native runners exclude the others even if they are full, or a result would depend on the load.
+	for _, suits := range []func(host) bool{n.ready, n.native, n.emulated} {
+		if slices.ContainsFunc(d.able, suits) {
+			d.keep(suits)
+			break
+		}
 	}
 	markCrowded(d.able)
 	markOld(d.able)
@@ -105,7 +107,7 @@ func (d *decision) add(h *host, w *fit.Work) {
 	d.permanent = d.permanent || !h.Storage && !h.Pilot
 	if why := fit.Instance.Reject(&h.Host, w); why.Reason != "" {
 		if why.Reason == fit.Architecture {
-			d.barred = append(d.barred, h.Architecture())
+			d.barred = append(d.barred, h.kind())
 		}
 		if why.Reason != fit.OutOfScope {
 			d.rejected = append(d.rejected, why)
@@ -177,9 +179,6 @@ func (h host) perCPU() int {
 	}
 	return int(float64(h.live) / h.Capacity.GetCpus())
 }
-
-// matches reports whether a known copy of the image has h's architecture.
-func (n need) matches(h host) bool { return h.RunsAny(n.image.Holders) }
 
 // canGrow is false for a runner that a group could soon fill.
 func (n need) canGrow(h host) bool { return !n.Grouped || !h.fullAfter(groupHeadroom) }

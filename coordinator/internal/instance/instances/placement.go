@@ -102,6 +102,7 @@ func (p Placement) restore(ctx context.Context, id string, resumes bool) error {
 	}
 	q.image, q.restored, q.noPlace = "", i, true // it brings its own image
 	s.Scheduler.shortenTime(ctx, q.pooled)       // its timeout may be a runner's default
+	q.Architecture = cmp.Or(i.GetEmulated(), q.Architecture)
 	return s.Scheduler.Turns.Do(ctx, named(ctx, "instance "+id), q.until, func(turn *turns.Call) error {
 		attempt := *q
 		attempt.turn = turn

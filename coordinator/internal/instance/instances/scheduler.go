@@ -19,6 +19,7 @@ import (
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/api/options"
+	"skerry.internal/internal/api/platform"
 	"skerry.internal/internal/api/resources"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -69,7 +70,7 @@ type search struct {
 	begun bool
 	// noPlace says that it only needs a runner to exist, so it passes the queue.
 	noPlace bool
-	// An attempt sets these. summons says that a further pilot could help, and barred has the architectures that its image excludes.
+	// An attempt sets these. summons says that a further pilot could help, and barred has the kinds of runners that its image excludes.
 	summons bool
 	barred  []string
 	// restored is the instance that comes from a storage runner, in place of a new one.
@@ -95,6 +96,9 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 			Needs: fit.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: volumes}},
 		Network: spec.GetNetwork(), Granted: caller.GrantsNetwork(spec.GetNetwork())}}}
 	q.group, q.begun = input.Clip(cmp.Or(spec.GetGroup(), spec.GetJoin()), maxAnchorName), req.GetFilesOnly()
+	if q.Architecture, err = platform.Parse("spec.platform", spec.GetPlatform()); err != nil {
+		return nil, err
+	}
 	q.Grouped = spec.GetGroup() != ""
 	q.OnHost, q.chips = spec.GetHostNetwork(), spec.GetNpu()
 	q.Needs.APILevel, _ = routing.SpecLevel(spec)
@@ -150,6 +154,9 @@ func (s *Scheduler) runOnOffer(ctx context.Context, q *search, try func(runner s
 		return true, nil
 	}
 	d, err := s.decide(ctx, q, []string{runner})
+	if err == nil && slices.ContainsFunc(d.able, q.mayEmulate) {
+		d, err = s.decide(ctx, q, s.everyRunner(q))
+	}
 	if err != nil {
 		return false, err
 	}

@@ -58,7 +58,7 @@ func (s *Scheduler) needOf(ctx context.Context, q *search) *turns.Need {
 			among = s.everyRunner(rest)
 		}
 		for _, h := range s.candidates(ctx, rest, among) {
-			if (rest.named == "" || h.Name == rest.named) && !slices.Contains(barred, h.Architecture()) &&
+			if (rest.named == "" || h.Name == rest.named) && !slices.Contains(barred, h.kind()) &&
 				fit.Instance.Fits(&h.Host, &rest.Work) && fit.InstanceStart.Fits(&h.Host, &rest.Work) {
 				able = append(able, h.Name)
 			}
