@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"skerry.internal/config"
+	"skerry.internal/internal/api/platform"
+	"skerry.internal/internal/linux/binfmt"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/userns"
 	"skerry.internal/runnerd/internal/image/images"
@@ -54,6 +56,11 @@ type Images struct {
 	FirstID uint32 `yaml:"first_id"`
 	// Number of those IDs, at least 65536. 0 means 16777216 if first_id is 0 and that many are free from 2100000000, and otherwise 65536.
 	IDCount uint32 `yaml:"id_count"`
+	// Other architectures whose images this runner runs with QEMU, many times slower: amd64 or arm64. Its own is ignored. See docs/operate/emulation.md.
+	Emulate []string `yaml:"emulate"`
+	// Path of a statically linked QEMU, by architecture, which each sandbox registers for itself. That needs Linux 6.7. Without
+	// an entry, the runner uses the host's binfmt_misc registration, or else a qemu-*-static in its PATH.
+	Emulators map[string]string `yaml:"emulators"`
 }
 
 // Registry is how a runner reaches one registry or mirror.
@@ -82,7 +89,7 @@ var registryPattern = regexp.MustCompile(`^([a-zA-Z0-9][a-zA-Z0-9.-]*|\[[0-9a-fA
 func defaultImages() Images {
 	return Images{Allow: []string{}, Registries: map[string]Registry{}, MaxBytes: 128 << 30, MaxEntries: 5_000_000, CacheBytes: 200 << 30,
 		RetryFor: config.Duration(5 * time.Minute), EvictAfter: config.Duration(7 * 24 * time.Hour), Layer: imagesAuto, Sharing: imagesAuto, IDs: imagesAuto,
-		OnDemand: true, OnDemandMinBytes: 32 << 20, BackgroundCopy: true}
+		OnDemand: true, OnDemandMinBytes: 32 << 20, BackgroundCopy: true, Emulate: []string{}, Emulators: map[string]string{}}
 }
 
 func (c Config) validateImages() error {
@@ -118,7 +125,25 @@ func (c Config) validateImages() error {
 		}
 	}
 	_, err := c.imageSettings()
-	return err
+	return cmp.Or(err, i.validateEmulation())
+}
+
+func (i Images) validateEmulation() error {
+	for n, architecture := range i.Emulate {
+		if !slices.Contains(platform.OfRunners(), architecture) {
+			return &config.FieldError{Field: fmt.Sprintf("images.emulate[%d]", n), Problem: "is not an architecture that can be emulated", Remedy: "use amd64 or arm64"}
+		}
+	}
+	for architecture, program := range i.Emulators {
+		field := "images.emulators." + architecture
+		if !slices.Contains(platform.OfRunners(), architecture) {
+			return &config.FieldError{Field: field, Problem: "is not an architecture that can be emulated", Remedy: "use amd64 or arm64"}
+		}
+		if !filepath.IsAbs(program) || strings.ContainsAny(program, ":\n") {
+			return &config.FieldError{Field: field, Problem: "is not an absolute path without a colon", Remedy: "give one, such as /opt/qemu/" + binfmt.QEMU(architecture)}
+		}
+	}
+	return nil
 }
 
 // idsAreFree reports whether instances may have count ids from first on.

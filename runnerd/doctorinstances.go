@@ -11,6 +11,7 @@ import (
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/runnerd/internal/host/hostlimits"
+	"skerry.internal/runnerd/internal/image/emulation"
 	"skerry.internal/runnerd/internal/instance/instances"
 	"skerry.internal/sandbox"
 )
@@ -31,6 +32,8 @@ type InstanceDiagnosis struct {
 	// OnDemand says that large images start before they are copied. Otherwise WhyNotOnDemand has the reason.
 	OnDemand       bool   `json:"onDemand,omitempty"`
 	WhyNotOnDemand string `json:"whyNotOnDemand,omitempty"`
+	// Emulation is nil unless images.emulate names another architecture.
+	Emulation *emulation.Set `json:"emulation,omitempty"`
 }
 
 // diagnoseInstances probes the file system of data_dir, where writable layers will be.
@@ -61,6 +64,9 @@ func diagnoseInstances(ctx context.Context, cfg Config, shim, backend string) *I
 	d.Fit, d.LimitedBy = fit.Max, by
 	d.WhyNotOnDemand = whyNotOnDemand(ctx, cfg, host, dir)
 	d.OnDemand = d.WhyNotOnDemand == ""
+	if found := emulation.Probe(ctx, shim, cfg.Images.Emulate, cfg.Images.Emulators); len(found) > 0 {
+		d.Emulation = &found
+	}
 	switch {
 	case !host.IDs.Ranged() && cfg.Images.IDs != imagesSingle:
 		d.Remedy = "for real users and owners, give this user 65536 ids in /etc/subuid and /etc/subgid, and install newuidmap"
@@ -104,6 +110,11 @@ func (d *InstanceDiagnosis) String() string {
 		text += "        large images from other runners load on demand\n"
 	} else if d.WhyNotOnDemand != "" {
 		text += "        images are copied whole before a start: " + d.WhyNotOnDemand + "\n"
+	}
+	if d.Emulation != nil {
+		for _, e := range *d.Emulation {
+			text += "        " + e.String() + "\n"
+		}
 	}
 	return text
 }

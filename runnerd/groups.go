@@ -16,6 +16,7 @@ import (
 	"skerry.internal/runnerd/internal/exec/launch"
 	"skerry.internal/runnerd/internal/host"
 	"skerry.internal/runnerd/internal/host/hostmemory"
+	"skerry.internal/runnerd/internal/image/emulation"
 	"skerry.internal/runnerd/internal/image/imagestore"
 	"skerry.internal/runnerd/transfer"
 	"skerry.internal/runnerd/workspace"
@@ -78,6 +79,9 @@ func (d *Daemon) openImages(ctx context.Context) error {
 		Settings:   func() imagestore.Settings { return d.settings.Load().images },
 		KeepInodes: int64(d.cfg.Store.MinFreeInodes),
 		FileServer: fileServer(d.host.Shim),
+	}
+	if !d.runner.StorageOnly {
+		c.Emulators = emulation.Probe(ctx, d.host.Shim, d.cfg.Images.Emulate, d.cfg.Images.Emulators)
 	}
 	return d.image.Open(ctx, d.runner, &d.disk, &d.files, c, d.cfg.Sandbox.allowedImages(d.host.Sandboxes))
 }

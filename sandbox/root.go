@@ -11,6 +11,7 @@ import (
 	"github.com/opencontainers/runtime-spec/specs-go"
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/binfmt"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/internal/linux/userns"
@@ -33,6 +34,8 @@ type Root struct {
 	Dir string
 	// OnDemand, if set, serves the image at Dir.
 	OnDemand *ondemand.Spec
+	// Emulator, if set, is registered for this sandbox alone.
+	Emulator *binfmt.Handler
 	// Env has the image's variables, as NAME=VALUE.
 	Env []string
 }
@@ -193,7 +196,7 @@ func (h *Host) rootCommand(doc *specs.Spec, p Policy) (supervisor.Spec, error) {
 		p.addNames(&image.Entry)
 	}
 	spec, err := b.ImageCommand(doc, os.Getuid(), image)
-	spec.OnDemand = p.Root.OnDemand
+	spec.OnDemand, spec.Emulator = p.Root.OnDemand, p.Root.Emulator
 	if p.writableRoot() {
 		spec.OnDemand = p.Root.Layer.OnDemand
 	}

@@ -176,6 +176,9 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if err := e.Runtime.AdmitWrites(ctx, w, record.Agent); err != nil && (!l.Cleanup || w != nil && w.Writable() != nil) {
 		return "", err
 	}
+	if l.Instance != nil {
+		record.Emulated = l.Instance.Emulated
+	}
 	l.Trace = traceparent.Of(ctx)
 	launch, err := json.Marshal(l)
 	if err != nil {

@@ -66,7 +66,8 @@ func (e *Engine) finalRecord(x *live.Execution, end finished, committed workspac
 	r.Problem = ""
 	if x.Launch.Image != "" {
 		id, _ := os.ReadFile(filepath.Join(e.Logs.dir(x.ID), live.ImageFile)) // only a stored image has the file
-		r.ImageId = string(id)
+		emulated, _ := os.ReadFile(filepath.Join(e.Logs.dir(x.ID), live.EmulatedFile))
+		r.ImageId, r.Emulated = string(id), string(emulated)
 	}
 	live.SetTimes(r.Times, end.Exit, e.cfg.Now())
 	return r
@@ -78,7 +79,7 @@ func publish(x *live.Execution, final *skerryv1.Execution) {
 		r.State, r.Verdict, r.Ranks = final.State, proto.CloneOf(final.Verdict), final.Ranks
 		r.Stdout, r.Stderr, r.Snapshot, r.Changes = final.Stdout, final.Stderr, final.Snapshot, final.Changes
 		r.Usage, r.InputAccepted, r.Pid, r.Problem, r.Times = final.Usage, final.InputAccepted, final.Pid, final.Problem, final.Times
-		r.ImageId = final.ImageId
+		r.ImageId, r.Emulated = final.ImageId, final.Emulated
 	})
 }
 

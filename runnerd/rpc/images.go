@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/api/platform"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/image/imagestore"
@@ -38,9 +39,33 @@ func (s imageCalls) listed(stored *skerryv1.StoredImage) *skerryv1.Image {
 	return s.here(stored.GetImage())
 }
 
+// variantOf parses a request's platform.
+func variantOf(images *imagestore.Store, field, text string) (imagestore.Variant, error) {
+	architecture, err := platform.Parse(field, text)
+	return imagestore.Variant{Store: images, Architecture: architecture}, err
+}
+
+// checkImage checks the image and the platform of a spec.
+func checkImage(images *imagestore.Store, agent string, spec *skerryv1.InstanceSpec) error {
+	variant, err := variantOf(images, "spec.platform", spec.Platform)
+	switch {
+	case err != nil:
+		return err
+	case spec.Image != "":
+		return variant.Check(agent, spec.Image, "spec.image")
+	case spec.Platform != "":
+		return problem.Invalid("spec.platform", "set an image, or leave it out", "needs an image")
+	}
+	return nil
+}
+
 // PullImage implements ImageService.
 func (s imageCalls) PullImage(ctx context.Context, req *connect.Request[skerryv1.PullImageRequest]) (*connect.Response[skerryv1.PullImageResponse], error) {
-	image, err := s.images.Pull(ctx, req.Header().Get(skerryv1.HeaderAgent), req.Msg.GetReference())
+	variant, err := variantOf(s.images, "platform", req.Msg.GetPlatform())
+	if err != nil {
+		return nil, err
+	}
+	image, err := variant.Pull(ctx, req.Header().Get(skerryv1.HeaderAgent), req.Msg.GetReference())
 	return answer(&skerryv1.PullImageResponse{Image: s.here(image)}, err)
 }
 
@@ -49,8 +74,12 @@ func (s imageCalls) UploadImage(ctx context.Context, stream *connect.ClientStrea
 	if !stream.Receive() && stream.Err() != nil {
 		return nil, stream.Err()
 	}
+	variant, err := variantOf(s.images, "platform", stream.Msg().GetPlatform())
+	if err != nil {
+		return nil, err
+	}
 	data := &imageUpload{stream: stream, rest: stream.Msg().GetData()}
-	image, err := s.images.Upload(ctx, stream.RequestHeader().Get(skerryv1.HeaderAgent), stream.Msg().GetName(), data)
+	image, err := variant.Upload(ctx, stream.RequestHeader().Get(skerryv1.HeaderAgent), stream.Msg().GetName(), data)
 	if stream.Err() != nil {
 		return nil, stream.Err()
 	}

@@ -30,11 +30,11 @@ func (s imageSupply) GetImageRevision(context.Context, *connect.Request[skerryv1
 
 // ResolveImage implements ImageSupplyService.
 func (s imageSupply) ResolveImage(ctx context.Context, req *connect.Request[skerryv1.ResolveImageRequest]) (*connect.Response[skerryv1.ResolveImageResponse], error) {
-	resolved, err := s.images.Resolve(ctx, req.Msg.GetReference())
+	resolved, err := s.images.Resolve(ctx, req.Msg.GetReference(), req.Msg.GetArchitectures()...)
 	if err != nil {
 		return nil, s.failed(ctx, req.Msg.GetReference(), err)
 	}
-	out := &skerryv1.ResolveImageResponse{Manifest: resolved.Manifest, Config: resolved.Config}
+	out := &skerryv1.ResolveImageResponse{Manifest: resolved.Manifest, Config: resolved.Config, Architecture: resolved.Architecture, Variants: resolved.Variants}
 	for _, l := range resolved.Layers {
 		out.Layers = append(out.Layers, l.Message())
 	}
@@ -85,7 +85,7 @@ func (s imageSupply) CopyLayer(ctx context.Context, req *connect.Request[skerryv
 // CompletePull implements ImageSupplyService.
 func (s imageSupply) CompletePull(ctx context.Context, req *connect.Request[skerryv1.CompletePullRequest]) (*connect.Response[skerryv1.CompletePullResponse], error) {
 	m := req.Msg
-	image, err := s.images.PullResolved(ctx, req.Header().Get(skerryv1.HeaderAgent), m.GetReference(), m.GetManifest(), m.GetConfig())
+	image, err := s.images.PullResolved(ctx, req.Header().Get(skerryv1.HeaderAgent), m.GetReference(), m.GetManifest(), m.GetConfig(), m.GetVariants()...)
 	if err != nil && ctx.Err() == nil {
 		s.inventory.Feed().Failed(m.GetReference(), err)
 	}

@@ -70,10 +70,8 @@ func (s instanceCalls) start(ctx context.Context, h http.Header, req *skerryv1.S
 	if req.WaitHealthy && spec.Main == nil && spec.HealthCheck == nil {
 		spec.HealthCheck = &skerryv1.HealthCheck{} // selects the image's
 	}
-	if spec.Image != "" {
-		if err := sub.images.Check(agent, spec.Image, "spec.image"); err != nil {
-			return nil, err
-		}
+	if err := checkImage(sub.images, agent, spec); err != nil {
+		return nil, err
 	}
 	for field, image := range instancerecord.MountedImages(spec) {
 		if err := sub.images.Mounted.Check(agent, image, field); err != nil {

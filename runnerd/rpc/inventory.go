@@ -72,6 +72,9 @@ func (s inventory) instances() *skerryv1.InstanceReport {
 	} else if report.Summary.RootMode == "" && s.submitter.images != nil {
 		report.Summary.RootMode = s.submitter.images.RootMode()
 	}
+	if s.submitter.images != nil {
+		report.Summary.Emulates = s.submitter.images.Emulators.Offered()
+	}
 	if n := s.current().Networks; n.Missing == nil {
 		report.Networks, report.PublicNetworks = n.withoutHost(n.All), n.withoutHost(n.Public)
 	} else if n.Fallback == netfallback.Host {

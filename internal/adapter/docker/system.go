@@ -79,12 +79,20 @@ func ping(w http.ResponseWriter, _ *http.Request) error {
 	return nil
 }
 
+// isLarger puts a storage runner last, because its architecture need not be that of the containers.
+func isLarger(r, than *skerryv1.Runner) bool {
+	if than != nil && r.StorageOnly != than.StorageOnly {
+		return than.StorageOnly
+	}
+	return r.GetCapacity().GetCpus() >= than.GetCapacity().GetCpus()
+}
+
 // largest returns the listener's runner with the most CPUs, or nil, for example while its pool has no pilot.
 func (e engine) largest(ctx context.Context) (best *skerryv1.Runner, architecture string, _ error) {
 	list, err := protocol.Call(ctx, e.cluster.API.Runners.ListRunners, &skerryv1.ListRunnersRequest{})
 	name := e.cluster.Runner
 	for _, r := range list.GetRunners() {
-		if (name == "" || r.Name == name || r.Pool == name) && r.Instances != nil && r.GetCapacity().GetCpus() >= best.GetCapacity().GetCpus() {
+		if (name == "" || r.Name == name || r.Pool == name) && r.Instances != nil && isLarger(r, best) {
 			best = r
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/platform"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -69,6 +69,7 @@ type Builder struct {
 	Shared *Steps
 
 	architecture string
+	emulated     []string
 	// cleared are the cache mounts that NoCache has emptied.
 	cleared []string
 }
@@ -79,14 +80,25 @@ func (b *Builder) images() skerryv1connect.ImageServiceClient {
 
 // From begins a stage with a stored image, one from a registry, or Scratch.
 func (b *Builder) From(ctx context.Context, name string) (*Stage, error) {
-	image, err := b.base(ctx, name)
+	return b.FromVariant(ctx, name, "")
+}
+
+// FromVariant is From for an architecture, which may be empty. An agent's own image can have another.
+func (b *Builder) FromVariant(ctx context.Context, name, architecture string) (*Stage, error) {
+	site, err := b.Site(ctx)
+	if err != nil {
+		return nil, err
+	}
+	image, err := b.base(ctx, site, name, architecture)
 	if err != nil {
 		return nil, err
 	}
 	if image.HostSystem {
 		return nil, fmt.Errorf("%s is a snapshot of an instance without an image; start from an image that has a system", name)
 	}
-	b.architecture = cmp.Or(b.architecture, image.Architecture)
+	if architecture == "" || !site.emulates(architecture) {
+		b.architecture = cmp.Or(b.architecture, image.Architecture)
+	}
 	s := &Stage{builder: b, image: image, Config: proto.CloneOf(cmp.Or(image.Config, &skerryv1.ImageConfig{}))}
 	if !slices.ContainsFunc(s.Config.Env, func(pair string) bool { return strings.HasPrefix(pair, "PATH=") }) {
 		s.Config.Env = append(s.Config.Env, defaultPath)
@@ -94,85 +106,66 @@ func (b *Builder) From(ctx context.Context, name string) (*Stage, error) {
 	return s, nil
 }
 
-func (b *Builder) base(ctx context.Context, name string) (*skerryv1.Image, error) {
+func (b *Builder) base(ctx context.Context, site Site, name, architecture string) (*skerryv1.Image, error) {
 	if name == Scratch {
-		return b.scratch(ctx)
+		return b.scratch(ctx, site.Runner, architecture)
 	}
 	if b.AwaitBase != nil {
 		b.AwaitBase(ctx, name)
 	}
-	image, err := b.Find(ctx, name)
-	if err != nil || image != nil && (!b.Pull || image.Agent != "" || name == image.Id) {
-		return image, err
-	}
-	_, runner, err := b.Target(ctx)
+	stored, err := b.list(ctx, name)
 	if err != nil {
 		return nil, err
+	}
+	switch first := cmp.Or(stored...); {
+	case first != nil && (first.Agent != "" || name == first.Id):
+		return first, nil
+	case first == nil || b.Pull:
+	case architecture == "":
+		if slices.Contains(site.Native, b.architecture) { // the stages of a build should agree
+			site.Native = append([]string{b.architecture}, site.Native...)
+		}
+		return outlast(ctx, b, func() (*skerryv1.Image, error) { return site.Choose(ctx, b.images(), name, stored) })
+	case VariantFor(stored, architecture) != nil:
+		return VariantFor(stored, architecture), nil
 	}
 	b.Report("pulling " + name)
 	defer instanceio.WatchPull(ctx, b.images(), name, b.Report)()
-	res, err := call(ctx, b, b.images().PullImage, &skerryv1.PullImageRequest{Reference: name, Runner: runner})
+	req := &skerryv1.PullImageRequest{Reference: name, Runner: site.Runner, Platform: platform.Name(architecture)}
+	res, err := call(ctx, b, b.images().PullImage, req)
 	if err != nil {
 		return nil, err
+	}
+	if architecture == "" && site.Pool != "" { // the runner that has pulled it need not be like the pilots
+		return site.Choose(ctx, b.images(), name, []*skerryv1.Image{res.Msg.Image})
 	}
 	return res.Msg.Image, nil
 }
 
-// Find returns a stored image, or nil.
+// Find returns the stored image with an ID or an agent's name, or nil.
 func (b *Builder) Find(ctx context.Context, name string) (*skerryv1.Image, error) {
+	stored, err := b.list(ctx, name)
+	return cmp.Or(stored...), err
+}
+
+// list returns the images with a name. A registry's name has one for each architecture.
+func (b *Builder) list(ctx context.Context, name string) ([]*skerryv1.Image, error) {
 	res, err := call(ctx, b, b.images().ListImages, &skerryv1.ListImagesRequest{Image: name})
-	if connect.CodeOf(err) == connect.CodeNotFound || err == nil && len(res.Msg.Images) == 0 {
-		return nil, nil //nolint:nilnil // a miss is no error
-	} else if err != nil {
+	if connect.CodeOf(err) == connect.CodeNotFound {
+		return nil, nil
+	}
+	if err != nil {
 		return nil, err
 	}
-	// A reference names one image per architecture.
-	near := slices.IndexFunc(res.Msg.Images, func(m *skerryv1.Image) bool {
-		return slices.Contains(m.Runners, b.Runner) || b.Runner == "" && m.Architecture == b.architecture
-	})
-	return res.Msg.Images[max(near, 0)], nil
-}
-
-// Architecture returns that of the build's first image, or else that of a runner.
-func (b *Builder) Architecture(ctx context.Context) (string, error) {
-	if b.architecture != "" {
-		return b.architecture, nil
-	}
-	architecture, _, err := b.Target(ctx)
-	if err == nil && architecture == "" {
-		err = errors.New("the architecture is unknown, because no runner is up")
-	}
-	b.architecture = architecture
-	return architecture, err
-}
-
-// Target returns Runner's architecture, and its name unless it is a pool, which stores no images
-// itself. A pool without pilots is taken to have the architecture of the runners that pull for it.
-func (b *Builder) Target(ctx context.Context) (architecture, runner string, _ error) {
-	res, err := call(ctx, b, skerryv1connect.NewRunnerServiceClient(b.API.Connection()).ListRunners, &skerryv1.ListRunnersRequest{})
-	if err != nil {
-		return "", "", err
-	}
-	var other string
-	for _, r := range res.Msg.Runners {
-		if r.Name == b.Runner {
-			runner = r.Name
-		}
-		if r.State != skerryv1.RunnerUp {
-			continue
-		}
-		if other = cmp.Or(other, r.GetInstances().GetArchitecture()); b.Runner == "" || b.Runner == r.Name || b.Runner == r.Pool {
-			architecture = cmp.Or(architecture, r.GetInstances().GetArchitecture())
-		}
-	}
-	return cmp.Or(architecture, other), runner, nil
+	return res.Msg.Images, nil
 }
 
 // scratch stores an image with one empty layer.
-func (b *Builder) scratch(ctx context.Context) (*skerryv1.Image, error) {
-	arch, err := b.Architecture(ctx)
-	if err != nil {
-		return nil, err
+func (b *Builder) scratch(ctx context.Context, runner, arch string) (_ *skerryv1.Image, err error) {
+	if arch == "" {
+		if arch, err = b.Architecture(ctx); err != nil {
+			return nil, err
+		}
 	}
 	name := instanceio.CachePrefix + "scratch-" + arch
 	if image, err := b.Find(ctx, name); image != nil || err != nil {
@@ -190,11 +183,7 @@ func (b *Builder) scratch(ctx context.Context) (*skerryv1.Image, error) {
 	if err := cmp.Or(err, w.Close()); err != nil {
 		return nil, err
 	}
-	_, runner, err := b.Target(ctx)
-	if err != nil {
-		return nil, err
-	}
-	res, err := instanceio.Send(ctx, b.images().UploadImage, &skerryv1.UploadImageRequest{Runner: runner}, &archive,
+	res, err := instanceio.Send(ctx, b.images().UploadImage, &skerryv1.UploadImageRequest{Runner: runner, Platform: platform.Name(arch)}, &archive,
 		func(data []byte) *skerryv1.UploadImageRequest { return &skerryv1.UploadImageRequest{Data: data} })
 	if err != nil {
 		return nil, err

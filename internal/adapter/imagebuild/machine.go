@@ -79,9 +79,11 @@ func (b *Builder) tryMachine(ctx context.Context, req *skerryv1.StartInstanceReq
 			b.Report(fmt.Sprintf("instance %s stays until its timeout: %v", in.Id, left))
 		}
 	}()
-	if _, err := instanceio.Await(ctx, b.instances(), in, report); err != nil {
+	running, err := instanceio.Await(ctx, b.instances(), in, report)
+	if err != nil {
 		return err
 	}
+	b.noteEmulation(running)
 	return use(machine{instanceio.Files{API: instanceio.FilesAPI(b.API.Connection()), Instance: in.Id}, cmp.Or(in.GetSpec().GetNetwork(), skerryv1.NetworkNone), b.Report, in.Runner})
 }
 

@@ -85,6 +85,7 @@ func (r *Record) Track(ctx context.Context, b *Builder, names []string, message 
 		if failure != nil {
 			result = &skerryv1.BuildResult{Error: message(failure)}
 		}
+		result.Emulated = b.Emulated()
 		limited := ctx
 		if ctx.Err() != nil || client.Temporary(failure) {
 			var cancel context.CancelFunc

@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/api/platform"
 	"skerry.internal/internal/format/units"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -229,7 +230,7 @@ func instanceText(in *skerryv1.Instance) string {
 	for _, part := range [][2]string{{"health", instanceio.Health(in)}, {"exit code", instanceio.ExitText(in)}, {"main execution", in.GetMainExecution()},
 		{"group", spec.Group}, {"aliases", strings.Join(spec.Aliases, " ")}, {"address", in.GetAddress()},
 		{"image", spec.Image}, {"user", in.GetUser()}, {"directory", in.GetWorkdir()}, {"network", spec.Network}, {"network fallback", in.GetNetworkFallback()},
-		{"runner", in.GetRunner()}, {instanceio.ExpiryLabel(in), stamp(in.GetExpires())}, {"labels", strings.Join(labels, " ")}} {
+		{"emulated", platform.Name(in.GetEmulated())}, {"runner", in.GetRunner()}, {instanceio.ExpiryLabel(in), stamp(in.GetExpires())}, {"labels", strings.Join(labels, " ")}} {
 		if part[1] != "" && part[1] != "-" {
 			text += ", " + part[0] + " " + pathText(clipText(part[1], 300))
 		}

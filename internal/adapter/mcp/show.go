@@ -48,6 +48,9 @@ func executionText(ctx context.Context, e *skerryv1.Execution) string {
 	if hint := e.GetVerdict().GetHint(); hint != "" {
 		fmt.Fprintf(&out, "hint: %s\n", hint)
 	}
+	if e.Emulated != "" {
+		fmt.Fprintf(&out, "emulated: linux/%.16s, many times slower than native\n", e.Emulated)
+	}
 	if e.Problem != "" {
 		fmt.Fprintf(&out, "problem: %s\n", clipText(e.Problem, 1000))
 	}

@@ -41,7 +41,7 @@ type Feed struct {
 	watches map[*watch]struct{}
 	// begun counts all watches so far.
 	begun   uint64
-	demands map[string]*demand // by reference
+	demands map[variant]*demand
 }
 
 // watch has what one stream has not sent.
@@ -50,6 +50,8 @@ type watch struct {
 	demands []*skerryv1.ImageDemand
 	wake    chan struct{}
 }
+
+type variant struct{ reference, architecture string }
 
 type demand struct {
 	message *skerryv1.ImageDemand
@@ -120,7 +122,7 @@ func (f *Feed) begin(c Catalog) *watch {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.watches == nil {
-		f.watches, f.demands = map[*watch]struct{}{}, map[string]*demand{}
+		f.watches, f.demands = map[*watch]struct{}{}, map[variant]*demand{}
 	}
 	for _, d := range f.demands {
 		w.demands = append(w.demands, d.message)
@@ -175,12 +177,13 @@ func sendInParts(change *skerryv1.WatchImagesResponse, send func(*skerryv1.Watch
 
 // Demand waits while a coordinator supplies the image of a normalized reference, and returns the last
 // failure of its pull. It does not wait if none watches. The image can be missing without an error.
-func (f *Feed) Demand(ctx context.Context, agent, reference string) error {
+func (f *Feed) Demand(ctx context.Context, agent, reference, architecture string) error {
 	f.mu.Lock()
-	d := f.demands[reference]
+	key := variant{reference, architecture}
+	d := f.demands[key]
 	if d == nil && len(f.watches) > 0 {
-		d = &demand{message: &skerryv1.ImageDemand{Id: f.changes, Agent: agent, Reference: reference}, ended: make(chan struct{})}
-		f.demands[reference] = d
+		d = &demand{message: &skerryv1.ImageDemand{Id: f.changes, Agent: agent, Reference: reference, Architecture: architecture}, ended: make(chan struct{})}
+		f.demands[key] = d
 		f.publish(func(w *watch) { w.demands = append(w.demands, d.message) })
 	}
 	f.mu.Unlock()
@@ -199,8 +202,10 @@ func (f *Feed) Demand(ctx context.Context, agent, reference string) error {
 func (f *Feed) Failed(reference string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if d := f.demands[reference]; d != nil {
-		d.failure = err
+	for key, d := range f.demands {
+		if key.reference == reference {
+			d.failure = err
+		}
 	}
 }
 
@@ -213,10 +218,10 @@ func (f *Feed) EndDemand(id uint64) {
 func (f *Feed) endDemands(match func(*demand) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for reference, d := range f.demands {
+	for key, d := range f.demands {
 		if match(d) {
 			close(d.ended)
-			delete(f.demands, reference)
+			delete(f.demands, key)
 		}
 	}
 }

@@ -63,7 +63,7 @@ func TestADemandPassesToTheNextLeaderOrEnds(t *testing.T) {
 		var f Feed
 		result := make(chan error, 1)
 		demand := func() {
-			go func() { result <- f.Demand(t.Context(), "ann", "image") }()
+			go func() { result <- f.Demand(t.Context(), "ann", "image", "") }()
 			synctest.Wait()
 		}
 		_, stop := watching(t, &f, 0)
@@ -80,7 +80,7 @@ func TestADemandPassesToTheNextLeaderOrEnds(t *testing.T) {
 		demand()
 		stop()
 		began := time.Now()
-		if err := errors.Join(<-result, f.Demand(t.Context(), "ann", "other")); err != nil || time.Since(began) != leaderWait {
+		if err := errors.Join(<-result, f.Demand(t.Context(), "ann", "other", "")); err != nil || time.Since(began) != leaderWait {
 			t.Errorf("without a leader: %v after %v", err, time.Since(began))
 		}
 	})

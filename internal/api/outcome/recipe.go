@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"skerry.internal/internal/api/platform"
 	"skerry.internal/internal/format/units"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -82,6 +83,7 @@ func RecipeFacts(r *skerryv1.Recipe) (facts []Fact) {
 	add(true, "output", r.GetPath())
 	add(r.GetInputSnapshot() != "", "input", "snapshot "+r.GetInputSnapshot())
 	add(use != nil, "environment", fmt.Sprintf("%s, revision %d", use.GetName(), use.GetRevision()))
+	add(r.GetEmulated() != "", "emulated", platform.Name(r.GetEmulated()))
 	add(c.GetImage() != "", "image", strings.TrimSpace(c.GetImage()+" "+strings.TrimPrefix(r.GetImageId(), c.GetImage())))
 	add(c.GetCpus() > 0, "cpus", strconv.FormatFloat(c.GetCpus(), 'g', -1, 64))
 	add(c.GetMemoryBytes() > 0, "memory", units.FormatSize(c.GetMemoryBytes()))

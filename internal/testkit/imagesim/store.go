@@ -19,7 +19,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-// Architecture is that of all stores and images.
+// Architecture is that of stores and images by default.
 const Architecture = "amd64"
 
 // Layer makes up a layer.
@@ -104,7 +104,7 @@ func (s *Store) Put(ref string) *skerryv1.Image {
 }
 
 func messageOf(image *skerryv1.IndexedImage) *skerryv1.Image {
-	return &skerryv1.Image{Id: image.Id, Agent: image.Agent, Architecture: Architecture, Names: []string{image.Names[0].Text}}
+	return &skerryv1.Image{Id: image.Id, Agent: image.Agent, Architecture: image.Architecture, Names: []string{image.Names[0].Text}}
 }
 
 // Has reports whether an image is stored.
@@ -116,7 +116,7 @@ func (s *Store) Has(ref string) bool {
 
 // Use asks the coordinator for an image that is missing, and reports whether it is stored then.
 func (s *Store) Use(ctx context.Context, agent, ref string) bool {
-	return s.Has(ref) || s.feed.Demand(ctx, agent, ref) == nil && s.Has(ref)
+	return s.Has(ref) || s.feed.Demand(ctx, agent, ref, "") == nil && s.Has(ref)
 }
 
 // Handler serves the store's calls, and passes the others to next.
@@ -147,11 +147,13 @@ func (s calls) GetImageRevision(context.Context, *connect.Request[skerryv1.GetIm
 }
 
 func (s calls) ResolveImage(ctx context.Context, req *connect.Request[skerryv1.ResolveImageRequest]) (*connect.Response[skerryv1.ResolveImageResponse], error) {
-	image := s.world.images[req.Msg.Reference]
+	key := s.world.variant(req.Msg.Reference, req.Msg.Architectures...)
+	image := s.world.images[key]
 	if image == nil || image.Agent != "" {
 		return nil, problem.Connect(problem.Missing("reference", "the registry has no such image"))
 	}
-	return connect.NewResponse(&skerryv1.ResolveImageResponse{Layers: image.Layers}), s.transfer(ctx, "", req.Msg.Reference)
+	out := &skerryv1.ResolveImageResponse{Manifest: []byte(key), Layers: image.Layers, Architecture: image.Architecture, Variants: image.Names[0].Variants}
+	return connect.NewResponse(out), s.transfer(ctx, "", req.Msg.Reference)
 }
 
 func (s calls) FetchLayer(ctx context.Context, req *connect.Request[skerryv1.FetchLayerRequest]) (*connect.Response[skerryv1.FetchLayerResponse], error) {
@@ -163,7 +165,7 @@ func (s calls) CopyLayer(ctx context.Context, req *connect.Request[skerryv1.Copy
 }
 
 func (s calls) CompletePull(_ context.Context, req *connect.Request[skerryv1.CompletePullRequest]) (*connect.Response[skerryv1.CompletePullResponse], error) {
-	return connect.NewResponse(&skerryv1.CompletePullResponse{Image: s.Put(req.Msg.Reference)}), nil
+	return connect.NewResponse(&skerryv1.CompletePullResponse{Image: s.Put(string(req.Msg.Manifest))}), nil
 }
 
 func (s calls) EndImageDemand(_ context.Context, req *connect.Request[skerryv1.EndImageDemandRequest]) (*connect.Response[skerryv1.EndImageDemandResponse], error) {
@@ -173,7 +175,8 @@ func (s calls) EndImageDemand(_ context.Context, req *connect.Request[skerryv1.E
 
 func (s calls) ListStoredImages(_ context.Context, req *connect.Request[skerryv1.ListStoredImagesRequest]) (*connect.Response[skerryv1.ListStoredImagesResponse], error) {
 	out := &skerryv1.ListStoredImagesResponse{Architecture: Architecture, Peer: s.catalog.access.Peer}
-	if image := s.world.images[req.Msg.Image]; s.Has(req.Msg.Image) && (image.Agent == "" || image.Agent == req.Msg.Agent) {
+	key := s.world.variant(req.Msg.Image, req.Msg.Architecture)
+	if image := s.world.images[key]; s.Has(key) && (image.Agent == "" || image.Agent == req.Msg.Agent) {
 		out.Images = []*skerryv1.StoredImage{{Image: messageOf(image), Tree: image.Id, LayerTrees: true}}
 		if !s.Whole(image.Id) {
 			out.Images[0].Tree = ""

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 	"oras.land/oras-go/v2/registry/remote"
 	"oras.land/oras-go/v2/registry/remote/auth"
@@ -81,10 +82,25 @@ func (r Registry) Config() string {
 // Push stores an image as REPOSITORY:TAG and returns its whole reference.
 func (r Registry) Push(t testing.TB, name string, image Image) string {
 	t.Helper()
+	manifest, blobs := image.Blobs(t)
+	return r.push(t, name, manifest, blobs)
+}
+
+// PushVariants is Push for a tag with an image for each of several architectures.
+func (r Registry) PushVariants(t testing.TB, name string, variants ...Image) string {
+	t.Helper()
+	for _, image := range variants {
+		r.Push(t, name, image)
+	}
+	index, blobs := Index(t, variants...)
+	return r.push(t, name, index, map[digest.Digest][]byte{index.Digest: blobs[index.Digest]})
+}
+
+func (r Registry) push(t testing.TB, name string, manifest ocispec.Descriptor, blobs map[digest.Digest][]byte) string {
+	t.Helper()
 	repo, err := remote.NewRepository(r.Host + "/" + name)
 	must(t, err)
 	repo.PlainHTTP, repo.Client = true, &auth.Client{Cache: auth.NewCache(), Credential: auth.StaticCredential(r.Host, auth.Credential{Username: User, Password: Password})}
-	manifest, blobs := image.Blobs(t)
 	for d, blob := range blobs {
 		if d != manifest.Digest {
 			must(t, repo.Blobs().Push(t.Context(), ocispec.Descriptor{Digest: d, Size: int64(len(blob))}, bytes.NewReader(blob)))

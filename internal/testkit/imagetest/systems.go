@@ -20,12 +20,17 @@ const debianRoot = "/opt/skerry-tools/debian/rootfs.tar.gz"
 // the group staff) and nobody, and sets PATH and IMAGE=busybox.
 func Busybox(t testing.TB) Image {
 	t.Helper()
+	return withBusybox(t, Program(t, "busybox"))
+}
+
+func withBusybox(t testing.TB, program []File) Image {
+	t.Helper()
 	files := append([]File{
 		Dir("bin", 0o755, 0), Dir("etc", 0o755, 0), Dir("root", 0o700, 0), Dir("tmp", 0o1777, 0), Dir("home", 0o755, 0), Dir("home/app", 0o755, 1000),
 		Text("etc/passwd", 0o644, "root:x:0:0::/root:/bin/sh\napp:x:1000:1000::/home/app:/bin/sh\nnobody:x:65534:65534::/:/bin/false\n"),
 		Text("etc/group", 0o644, "root:x:0:\nstaff:x:50:app\napp:x:1000:\nnogroup:x:65534:\n"),
 		Text("etc/os-release", 0o644, "ID=imagetest\n"),
-	}, Program(t, "busybox")...)
+	}, program...)
 	applets, err := exec.CommandContext(t.Context(), "busybox", "--list").Output()
 	must(t, err)
 	for applet := range strings.FieldsSeq(string(applets)) {

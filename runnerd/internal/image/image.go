@@ -37,6 +37,11 @@ func (g *Group) Open(ctx context.Context, r host.Runner, d *disk.Group, f *files
 		defer d.Guard.Forget()
 		return d.Keeper.Free(ctx, "", 0, f.Transfers.ForgetServed)
 	}
+	for _, e := range c.Emulators {
+		if e.Problem != "" {
+			r.Log.WarnContext(ctx, "an architecture of images.emulate is not offered", "architecture", e.Architecture, "why", e.Problem, "remedy", e.Remedy)
+		}
+	}
 	c.Dial = func(source func() *skerryv1.PullSource) loan.Remote { return transfer.NewRemote(f.Transfers, source) }
 	if g.Store, err = imagestore.Open(ctx, d.Store, c, r.Log, r.Metrics); err != nil {
 		return err

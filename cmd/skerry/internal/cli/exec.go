@@ -14,6 +14,7 @@ import (
 	"skerry.internal/cmd/skerry/internal/display"
 	"skerry.internal/internal/api/everybody"
 	"skerry.internal/internal/api/outcome"
+	"skerry.internal/internal/api/platform"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -120,6 +121,9 @@ func printExecution(a *app, e *skerryv1.Execution) error {
 	}
 	if variables := outcome.Variables(e.GetCommand()); variables != "" {
 		rows = append(rows, []string{"variables", variables})
+	}
+	if e.Emulated != "" {
+		rows = append(rows, []string{"emulated", platform.Name(e.Emulated)})
 	}
 	if wait := imageWaitText(e.GetUsage().GetImageWaitMs()); wait != "" {
 		rows = append(rows, []string{"image wait", wait})

@@ -19,6 +19,9 @@ func ended(a *app, e *skerryv1.Execution) error {
 	if rank := outcome.OnRank(e.Verdict); rank != "" && note == "" { // a note has the detail, which names the rank
 		note = fmt.Sprintf("failed%s, which exited with %d", rank, code)
 	}
+	if e.Emulated != "" && e.GetVerdict().GetKind() == skerryv1.VerdictTimedOut {
+		note += "; it ran under emulation, which is many times slower"
+	}
 	if note != "" && !a.json {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: execution %s %s\n", e.Id, note+display.OneLine(a.upRemedy(nil, note)))
 	}

@@ -39,10 +39,14 @@ func imageLoad(a *app) *cobra.Command {
 			if shown.clear(); err != nil {
 				return err
 			}
+			if err := checkVariant(req.Platform, res.Image); err != nil {
+				return err
+			}
 			return a.report(res, "%s\n", res.Image.GetId())
 		}),
 	}
 	c.Flags().StringVar(&req.Runner, "runner", "", "runner that stores it (default: one is chosen)")
+	c.Flags().StringVar(&req.Platform, "platform", "", platformUsage)
 	c.Flags().StringVar(&req.Name, "name", "", "name of the image, as NAME or NAME:TAG (default: the name in the archive)")
 	return c
 }
@@ -91,6 +95,7 @@ func imageList(a *app) *cobra.Command {
 		}),
 	}
 	c.Flags().StringVar(&req.Runner, "runner", "", "filter by runner")
+	c.Flags().StringVar(&req.Platform, "platform", "", "filter by platform, such as linux/amd64")
 	c.Flags().StringVar(&req.IdPrefix, "id-prefix", "", "filter by the start of the ID, such as sha256:0")
 	c.Flags().BoolVar(&req.Everybody, "everybody", false, "list the images of all agents (admin only)")
 	c.Flags().Uint32Var(&req.Limit, "limit", 1000, "maximum number of results, including cached build steps")

@@ -27,6 +27,7 @@ type imageBuilder struct {
 	builder      imagebuild.Builder
 	record       *imagebuild.Record
 	file, target string
+	platform     string
 	names, args  []string
 	secrets      []string
 	// midLine is set while a command's output lacks its last newline.
@@ -53,6 +54,7 @@ func imageBuild(a *app) *cobra.Command {
 	flags.StringArrayVarP(&b.names, "tag", "t", nil, "name of the image, as NAME or NAME:TAG (repeatable)")
 	flags.StringArrayVar(&b.args, "build-arg", nil, "value of an ARG, as NAME=VALUE, or NAME to take it from the environment (repeatable)")
 	flags.StringArrayVar(&b.secrets, "secret", nil, "secret for RUN --mount=type=secret, as id=ID,src=FILE or id=ID,env=VARIABLE (repeatable)")
+	flags.StringVar(&b.platform, "platform", "", platformUsage)
 	flags.StringVar(&b.target, "target", "", "stage to build (default: the last)")
 	flags.StringVar(&b.builder.Network, "network", "", "network policy of RUN instructions (default: the runner's network.default)")
 	flags.StringVar(&b.builder.Runner, "runner", "", "runner or pool to build on (default: one is chosen)")
@@ -116,7 +118,7 @@ func (b *imageBuilder) run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	o := dockerfile.Options{Target: b.target, Args: dockerfile.ReadArgs(b.args)}
+	o := dockerfile.Options{Target: b.target, Platform: b.platform, Args: dockerfile.ReadArgs(b.args)}
 	if o.Secrets, err = dockerfile.ReadSecrets(b.secrets); err != nil {
 		return err
 	}

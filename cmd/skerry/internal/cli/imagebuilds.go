@@ -30,12 +30,13 @@ func buildsList(a *app) *cobra.Command {
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, _ []string) error {
 			return call(cmd, a, imagebuild.Records(c).ListBuilds, req, func(res *skerryv1.ListBuildsResponse) error {
 				defer a.warnUnreachable(res.UnreachableRunners)
-				rows := [][]string{{"ID", "STATE", "NAMES", "CREATED", "RESULT"}}
+				rows := [][]string{{"ID", "STATE", "NAMES", "CREATED", "EMULATED", "RESULT"}}
 				for _, b := range res.Builds {
 					result := cmp.Or(b.Result.GetImageId(), b.Result.GetError())
-					rows = append(rows, []string{b.Id, b.State, display.OrDash(clip(strings.Join(b.Names, ","))), display.Stamp(b.Created), display.OrDash(clip(result))})
+					rows = append(rows, []string{b.Id, b.State, display.OrDash(clip(strings.Join(b.Names, ","))), display.Stamp(b.Created),
+						display.OrDash(clip(strings.Join(b.Result.GetEmulated(), ","))), display.OrDash(clip(result))})
 				}
-				return a.page(rows, res.NextPageToken)
+				return a.page(withoutEmpty(rows, "EMULATED"), res.NextPageToken)
 			})
 		}),
 	}

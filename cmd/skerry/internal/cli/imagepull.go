@@ -70,6 +70,7 @@ func imagePull(a *app) *cobra.Command {
 		}),
 	}
 	c.Flags().StringVar(&p.runner, "runner", "", "runner that stores the images (default: one is chosen for each)")
+	c.Flags().StringVar(&p.platform, "platform", "", platformUsage)
 	c.Flags().StringVar(&p.pool, "pool", "", "store the images on a storage runner, for this pool's pilots")
 	c.Flags().StringArrayVar(&files, "file", nil, "file with one reference per line and # comments, or - for standard input (repeatable)")
 	c.Flags().IntVar(&parallel, "parallel", 4, "number of concurrent pulls")
@@ -124,6 +125,7 @@ func parseImageList(data []byte) (references []string, err error) {
 type puller struct {
 	images       rpc.ImageServiceClient
 	runner, pool string
+	platform     string
 	ifMissing    bool
 	succeeded    atomic.Bool
 	waiting      func(why string)
@@ -133,7 +135,7 @@ type puller struct {
 // The runner has already retried the failures of the registry.
 func (p *puller) pull(ctx context.Context, reference string) (*skerryv1.PullImageResponse, error) {
 	const longCall = 5 * time.Second
-	req := &skerryv1.PullImageRequest{Reference: reference, Runner: p.runner, Pool: p.pool, IfMissing: p.ifMissing}
+	req := &skerryv1.PullImageRequest{Reference: reference, Runner: p.runner, Pool: p.pool, IfMissing: p.ifMissing, Platform: p.platform}
 	defer instanceio.WatchPull(ctx, p.images, reference, p.waiting)()
 	retry := patience{answered: p.succeeded.Load()}
 	for {
@@ -141,7 +143,7 @@ func (p *puller) pull(ctx context.Context, reference string) (*skerryv1.PullImag
 		res, err := p.images.PullImage(ctx, connect.NewRequest(req))
 		if err == nil {
 			p.succeeded.Store(true)
-			return res.Msg, nil
+			return res.Msg, checkVariant(p.platform, res.Msg.Image)
 		}
 		if problem.Of(err) == nil && time.Since(sent) >= longCall && p.responds(ctx, reference) {
 			retry.heard()

@@ -27,6 +27,7 @@ func instanceHistory(a *app) *cobra.Command {
 		Example: "  skerry instance history --faults --since 24h\n  skerry instance history --faults --run RUN --json"}
 	flags := c.Flags()
 	flags.BoolVar(&req.OnlyFaults, "faults", false, "only instances that a fault of the cluster has hit")
+	flags.BoolVar(&req.OnlyEmulated, "emulated", false, "only instances that ran under emulation")
 	flags.Var(nonEmpty{&run}, "run", "only the instances of one run of skerry docker or skerry e2b, whose summary has this id")
 	pairsFlag(c, &req.Labels, "label", "filter by label")
 	flags.StringVar(&since, "since", "", "earliest creation: an age such as 24h, a local date or time, or RFC 3339")
@@ -65,6 +66,9 @@ func instanceHistory(a *app) *cobra.Command {
 			}
 			if req.PageToken == "" {
 				_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", faultCount(res, "instance", "instances"))
+			}
+			if text := emulationCount(res); text != "" {
+				_, _ = fmt.Fprintf(a.stderr, "skerry: %s\n", text)
 			}
 			return a.page(historyRows(res.Records, req.Everybody), res.NextPageToken)
 		})
@@ -120,7 +124,7 @@ func (a *app) warnIncompleteHistory(res *skerryv1.ListInstanceHistoryResponse) {
 }
 
 func historyRows(records []*skerryv1.InstanceRecord, withAgent bool) [][]string {
-	rows := [][]string{{"ID", "NAME", "IMAGE", "AGENT", "RUNNER", "RUN", "CREATED", "END", "LABELS", "FAULT"}}
+	rows := [][]string{{"ID", "NAME", "IMAGE", "AGENT", "RUNNER", "RUN", "CREATED", "END", "LABELS", "EMULATED", "FAULT"}}
 	for _, r := range records {
 		agent, end := "-", display.OrDash(r.EndCause)
 		if withAgent {
@@ -130,9 +134,9 @@ func historyRows(records []*skerryv1.InstanceRecord, withAgent bool) [][]string 
 			end = fmt.Sprintf("%s(%d)", end, *r.ExitCode)
 		}
 		rows = append(rows, []string{r.Id, display.OrDash(clip(r.Name)), imageText(r.Image), agent, display.OrDash(r.Runner), display.OrDash(clip(r.Labels[ending.LabelRun])), display.Stamp(r.Created), end,
-			labelsText(r.Labels), display.OrDash(clip(instancerecord.FaultText(r.Fault)))})
+			labelsText(r.Labels), display.OrDash(instancerecord.EmulationText(r)), display.OrDash(clip(instancerecord.FaultText(r.Fault)))})
 	}
-	return withoutEmpty(rows, "NAME", "AGENT", "RUN", "LABELS")
+	return withoutEmpty(rows, "NAME", "AGENT", "RUN", "LABELS", "EMULATED")
 }
 
 func recordRows(r *skerryv1.InstanceRecord) [][]string {
@@ -141,6 +145,7 @@ func recordRows(r *skerryv1.InstanceRecord) [][]string {
 		{"labels", pairsText(instancerecord.UserLabels(r.Labels))}, {"created", display.Stamp(r.Created)}, {"start took", instancerecord.StartText(r.StartTimes)},
 		{"stopped", display.Stamp(r.Stopped)}, {"ended by", endText(r.EndOwner, r.EndCause)}, {"detail", r.Detail},
 		{"exit code", instanceio.ExitText(&skerryv1.Instance{ExitCode: r.ExitCode})}, {"fault", instancerecord.FaultText(r.Fault)},
+		{"emulated", instancerecord.EmulationText(r)},
 	}, func(row []string) bool { return row[1] == "" || row[1] == "-" })
 }
 

@@ -62,6 +62,7 @@ func instanceStart(a *app) *cobra.Command {
 
 func specFlags(c *cobra.Command, s *skerryv1.InstanceSpec) {
 	flags := c.Flags()
+	flags.StringVar(&s.Platform, "platform", "", platformUsage)
 	flags.StringVar(&s.Image, "image", "", "registry reference, or the name or ID of an image (default: the host's system)")
 	pairsFlag(c, &s.Labels, "label", "label to find the instance by")
 	secondsFlag(c, &s.TimeoutS, "stop after this time unless it is renewed (default: the runner's)")

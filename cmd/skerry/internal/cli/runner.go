@@ -66,6 +66,9 @@ func runnerNote(r *skerryv1.Runner) string {
 		notes = append(notes, fmt.Sprintf("instances: %d of %d, %d stopped (%s)", i.GetLive(), i.GetMax(), i.GetStopped(),
 			strings.Join(strings.Fields(i.GetArchitecture()+" "+i.GetRootMode()+" "+i.GetLayer()), ", ")))
 	}
+	if emulates := r.GetInstances().GetEmulates(); len(emulates) > 0 {
+		notes = append(notes, "emulates "+strings.Join(emulates, ", "))
+	}
 	if text := display.RunnerWarning(r); text != "" {
 		notes = append(notes, text)
 	}

@@ -116,6 +116,16 @@ func (s Service) UploadImage(ctx context.Context, stream *connect.ClientStream[s
 func (s Service) TagImage(ctx context.Context, req *connect.Request[skerryv1.TagImageRequest]) (*connect.Response[skerryv1.TagImageResponse], error) {
 	at := s.locate(ctx, auth.Caller(ctx).Subject, req.Msg.GetImage())
 	to, err := s.choose(ctx, "", in(at.Holders), s.healthy, at.hasWhole)
+	if err == nil && len(at.Variants) > 1 { // somebody's pull of a foreign variant must not decide what gets the name
+		at = at.For(s.wantedBy(ctx, to, "", ""))
+		if at.Image == nil {
+			e := problem.Missing("image", "only another architecture's variant of %.200q is stored", req.Msg.GetImage())
+			e.Remedy = "pull it first, or use that variant's ID"
+			return nil, e
+		}
+		req.Msg.Image = at.Image.GetId()
+		to, err = s.choose(ctx, "", in(at.Holders), s.healthy, at.hasWhole)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -1,12 +1,14 @@
 package instances
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/instance/images"
 	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/api/platform"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -14,7 +16,7 @@ import (
 // ensureMounted is Ensure for the images that a spec mounts. They do not affect placement, because each runner needs them only once.
 func (l *Locator) ensureMounted(ctx context.Context, to routing.Target, spec *skerryv1.InstanceSpec) error {
 	for field, image := range instancerecord.MountedImages(spec) {
-		err := l.Ensure(ctx, to, image)
+		err := l.ensureVariant(ctx, to, image, l.emulatedOn(to, spec))
 		if shared, ok := errors.AsType[*problem.Error](err); ok && (shared.Field == "options.image" || shared.Field == "image") {
 			own := *shared
 			own.Field = field
@@ -25,6 +27,20 @@ func (l *Locator) ensureMounted(ctx context.Context, to routing.Target, spec *sk
 		}
 	}
 	return nil
+}
+
+// emulatedOn returns the architecture of a spec's root image, if a runner is known to emulate that.
+func (l *Locator) emulatedOn(to routing.Target, spec *skerryv1.InstanceSpec) string {
+	runs := images.Wanted(to, "")
+	if len(runs) < 2 {
+		return ""
+	}
+	asked, _ := platform.Parse("", spec.GetPlatform()) // the search has checked it
+	root := l.Index.Locate(to.Workspace.GetAgent(), spec.GetImage(), images.Responses{}, to.Link.Name).For(runs)
+	if architecture := cmp.Or(asked, root.Image.GetArchitecture()); architecture != runs[0] {
+		return architecture
+	}
+	return ""
 }
 
 // pinMountedImages gives a fork the images of its source, whatever their names mean now.

@@ -245,7 +245,7 @@ func (s *Starter) ensureImage(ctx context.Context, to routing.Target, spec *sker
 	to.Link.Census.AwaitingImage.Add(1)
 	defer to.Link.Census.AwaitingImage.Add(-1)
 	began := time.Now()
-	err := s.Scheduler.Images.Ensure(ctx, to, q.image)
+	err := s.Scheduler.Images.ensureVariant(ctx, to, q.image, q.Architecture)
 	if err == nil {
 		err = s.Scheduler.Images.ensureMounted(ctx, to, spec)
 	}

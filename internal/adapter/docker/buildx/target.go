@@ -48,7 +48,7 @@ func (t *target) addFlags(flags *pflag.FlagSet) {
 	flags.StringArrayVarP(&t.Tags, "tag", "t", nil, "name of the image")
 	flags.StringArrayVar(&t.Secret, "secret", nil, "id=ID,src=FILE or id=ID,env=VARIABLE")
 	flags.Func("build-context", "further context, as NAME=DIRECTORY or NAME=docker-image://IMAGE", t.addContext)
-	flags.StringSliceVar(&t.Platforms, "platform", strings.Fields(os.Getenv("DOCKER_DEFAULT_PLATFORM")), "must be the runner's")
+	flags.StringSliceVar(&t.Platforms, "platform", strings.Fields(os.Getenv("DOCKER_DEFAULT_PLATFORM")), "platform of the image")
 	flags.StringArrayVarP(&t.Output, "output", "o", nil, "type=docker, optionally with name=NAME")
 	flags.BoolVar(&t.Pull, "pull", false, "ask the registry for newer base images")
 	flags.BoolVar(&t.NoCache, "no-cache", false, "run every step again")
@@ -72,7 +72,7 @@ func (t *target) metadata(id string) map[string]string {
 
 func (t *target) query() (url.Values, error) {
 	if len(t.Platforms) > 1 {
-		return nil, protocol.Unsupported("several platforms in one build", "name only the runner's")
+		return nil, protocol.Unsupported("several platforms in one build", "build each one separately")
 	}
 	for _, output := range t.Output {
 		fields, err := dockerfile.Fields(output, "type", "name", "push")

@@ -62,8 +62,13 @@ func (b *build) predefine(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	native, err := b.builder.NativeArchitecture(ctx)
+	if err != nil {
+		return err
+	}
 	pairs := []string{"TARGETSTAGE=" + cmp.Or(b.Target, b.stages[len(b.stages)-1].Name, "default")}
-	for _, side := range []string{"TARGET", "BUILD"} {
+	for _, each := range [][2]string{{"TARGET", cmp.Or(b.architecture, arch)}, {"BUILD", native}} {
+		side, arch := each[0], each[1]
 		pairs = append(pairs, side+"OS=linux", side+"OSVERSION=", side+"ARCH="+arch, side+"PLATFORM=linux/"+arch, side+"VARIANT=")
 	}
 	for i, pair := range pairs {

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/buildkit/frontend/dockerfile/instructions"
 
 	"skerry.internal/internal/adapter/imagebuild"
+	"skerry.internal/internal/api/platform"
 )
 
 // Options are the inputs of a build besides the Dockerfile.
@@ -37,6 +38,8 @@ type build struct {
 	builder *imagebuild.Builder
 	globals []string // NAME=VALUE
 	built   map[int]*stage
+	// architecture is that of Platform.
+	architecture string
 	// declared are the names of the stages' arguments.
 	declared []string
 }
@@ -52,6 +55,10 @@ func (f *File) Build(ctx context.Context, builder *imagebuild.Builder, o Options
 	}
 	for _, s := range f.stages {
 		b.declared = append(b.declared, argNames(s.Commands)...)
+	}
+	var err error
+	if b.architecture, err = platform.Parse("platform", o.Platform); err != nil {
+		return nil, err
 	}
 	if err := b.setGlobals(ctx); err != nil {
 		return nil, err
@@ -81,7 +88,7 @@ func (b *build) stage(ctx context.Context, index int) (*stage, error) {
 	}
 	def := &b.stages[index]
 	if _, replaced := b.Named[contextKey(def.Name)]; replaced && def.Name != "" {
-		from, err := b.from(ctx, def.Name)
+		from, err := b.from(ctx, def.Name, b.architecture)
 		if err != nil {
 			return nil, b.at(located(def.Location), err)
 		}
@@ -129,8 +136,9 @@ func (b *build) earlier(ctx context.Context, index int, name string) (*stage, er
 func (b *build) begin(ctx context.Context, index int) (*stage, error) {
 	def, expand := &b.stages[index], b.expander(b.globals, false)
 	name, err1 := expand(def.BaseName)
-	platform, err2 := expand(cmp.Or(def.Platform, b.Platform))
-	if err := cmp.Or(err1, err2); err != nil || name == "" {
+	flag, err2 := expand(def.Platform)
+	architecture, err3 := platform.Parse("--platform", flag)
+	if err := cmp.Or(err1, err2, err3); err != nil || name == "" {
 		return nil, cmp.Or(err, errors.New("the image's name is empty; declare its ARG before the first FROM"))
 	}
 	s := &stage{build: b, index: index}
@@ -142,22 +150,17 @@ func (b *build) begin(ctx context.Context, index int) (*stage, error) {
 		s.Stage, s.env = parent.Clone(), parent.env
 	}
 	if b.announce(located(def.Location), def.SourceCode); s.Stage == nil {
-		if s.Stage, err1 = b.from(ctx, name); err1 != nil {
+		architecture = cmp.Or(architecture, b.architecture)
+		if s.Stage, err1 = b.from(ctx, name, architecture); err1 != nil {
 			return nil, err1
 		}
 	}
-	if !IsPlatform(platform, s.Architecture()) {
-		return nil, fmt.Errorf("the image is for linux/%s, not %s; build on a runner of that architecture", s.Architecture(), platform)
+	if architecture != "" && architecture != s.Architecture() {
+		return nil, fmt.Errorf("the image is for linux/%s, not linux/%s; use an image for that platform", s.Architecture(), architecture)
 	}
 	if err := b.predefine(ctx); err != nil {
 		return nil, err
 	}
 	s.env = imagebuild.WithVariables(s.env, s.Config.Env)
 	return s, s.runTriggers(ctx, located(def.Location))
-}
-
-// IsPlatform reports whether a platform, such as linux/x86_64, is empty or has the architecture.
-func IsPlatform(platform, architecture string) bool {
-	platform = strings.NewReplacer("x86_64", "amd64", "x86-64", "amd64", "aarch64", "arm64").Replace(strings.ToLower(platform))
-	return platform == "" || platform == "linux" || strings.HasPrefix(strings.TrimPrefix(platform, "linux/")+"/", architecture+"/")
 }

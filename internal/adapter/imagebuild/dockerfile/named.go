@@ -73,19 +73,19 @@ func (b *build) directory(from string) *Context {
 }
 
 // from begins a stage with a named context, or else with an image.
-func (b *build) from(ctx context.Context, name string) (*imagebuild.Stage, error) {
+func (b *build) from(ctx context.Context, name, architecture string) (*imagebuild.Stage, error) {
 	named, ok := b.Named[contextKey(name)]
 	if !ok {
-		return b.builder.From(ctx, name)
+		return b.builder.FromVariant(ctx, name, architecture)
 	}
 	if named.dir == nil {
-		return b.builder.From(ctx, named.image)
+		return b.builder.FromVariant(ctx, named.image, architecture)
 	}
 	sources, err := named.dir.sources([]string{"."}, false)
 	if err != nil {
 		return nil, err
 	}
-	s, err := b.builder.From(ctx, imagebuild.Scratch)
+	s, err := b.builder.FromVariant(ctx, imagebuild.Scratch, architecture)
 	if err != nil {
 		return nil, err
 	}

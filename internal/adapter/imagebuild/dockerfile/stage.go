@@ -16,6 +16,7 @@ import (
 	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/linux/linuxsignal"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -203,7 +204,16 @@ func (s *stage) other(ctx context.Context, name string) (*imagebuild.Stage, erro
 		return nil, err
 	}
 	if from == nil {
-		return s.build.from(ctx, name)
+		return s.otherImage(ctx, name)
 	}
 	return from.Stage, nil
+}
+
+// otherImage prefers the variant of the stage's own architecture, because a program from it must run there.
+func (s *stage) otherImage(ctx context.Context, name string) (*imagebuild.Stage, error) {
+	from, err := s.build.from(ctx, name, s.Architecture())
+	if problem.Of(err).GetReason() == problem.Unsupported {
+		return s.build.from(ctx, name, "")
+	}
+	return from, err
 }

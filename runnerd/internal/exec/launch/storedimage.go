@@ -14,11 +14,12 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/image/emulation"
 	"skerry.internal/runnerd/internal/image/imagestore"
 	"skerry.internal/sandbox"
 )
 
-// storedImageHook gives a command a read-only image from the runner's store.
+// storedImageHook gives a command a read-only image from the runner's store, and any image its emulator.
 func storedImageHook(store *imagestore.Store) hook {
 	var pulling sync.Map // execution id to image
 	return hook{
@@ -45,7 +46,7 @@ func storedImageHook(store *imagestore.Store) hook {
 		},
 		complete: func(ctx context.Context, r *request, p *sandbox.Policy) error {
 			if r.Image == "" {
-				return nil
+				return emulateInstance(store, r, p)
 			}
 			dirs, files := p.MountPoints()
 			flat, err := store.Flat(ctx, r.workspace.Agent, r.Image, r.id, dirs, files)
@@ -54,7 +55,10 @@ func storedImageHook(store *imagestore.Store) hook {
 			}
 			p.Root.Dir, p.Root.Env = flat.Lower[0], flat.Image.GetConfig().GetEnv()
 			p.Root.OnDemand = flat.OnDemand.For(r.workspace.Agent)
-			return errors.Join(os.MkdirAll(r.dir, 0o700), os.WriteFile(filepath.Join(r.dir, live.ImageFile), []byte(flat.Image.Id), 0o600))
+			if p.Root.Emulator, err = store.Emulators.Handler(flat.Image.Architecture); err != nil {
+				return refuseImage(err)
+			}
+			return recordImage(r.dir, flat.Image)
 		},
 		resume: func(r *request) error {
 			if r.Image == "" {
@@ -83,6 +87,26 @@ func imageMountHook(store *imagestore.Store) hook {
 		}
 		return nil
 	}}
+}
+
+// emulateInstance does nothing for a sandbox that is not on the root of an emulated instance.
+func emulateInstance(store *imagestore.Store, r *request, p *sandbox.Policy) (err error) {
+	if r.Instance != nil && p.Root != nil {
+		p.Root.Emulator, err = store.Emulators.Handler(r.Instance.Emulated)
+	}
+	return refuseImage(err)
+}
+
+func recordImage(dir string, image *skerryv1.Image) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if emulated := emulation.Foreign(image.Architecture); emulated != "" {
+		if err := os.WriteFile(filepath.Join(dir, live.EmulatedFile), []byte(emulated), 0o600); err != nil {
+			return err
+		}
+	}
+	return os.WriteFile(filepath.Join(dir, live.ImageFile), []byte(image.Id), 0o600)
 }
 
 func refuseImage(err error) error {

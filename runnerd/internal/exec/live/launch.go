@@ -146,6 +146,8 @@ type Instance struct {
 	Shell bool `json:"shell,omitempty"`
 	// HostSystem means that it has no image. Its root then has only HOME and /tmp.
 	HostSystem bool `json:"host_system,omitempty"`
+	// Emulated is the architecture of its image, unless that is the host's.
+	Emulated string `json:"emulated,omitempty"`
 	// OneID is set for a command if the root mode is "single". Only hints use it.
 	OneID bool `json:"one_id,omitempty"`
 	// HasEnvironment is set for a command if the instance has one. Only hints use it.

@@ -43,6 +43,9 @@ type Launcher interface {
 // ImageFile is the file in an execution's directory with the ID of its stored image, because a name may move to another.
 const ImageFile = "image"
 
+// EmulatedFile has that image's architecture. It exists only if that is emulated.
+const EmulatedFile = "emulated"
+
 // RefusedError is a launch that can't be made as it was accepted, for a reason
 // that the agent should know.
 type RefusedError struct{ Detail string }

@@ -93,7 +93,7 @@ func (k Keeper) collect(ctx context.Context, w *workspace.Workspace, req *skerry
 	if output != req.GetPath() && !req.GetAnyPath() {
 		return Contents{}, noRecipe("it was moved or copied, which the coordinators are too old to follow; upgrade them and declare the file again")
 	}
-	c := Contents{Recipe: &skerryv1.Recipe{ExecutionId: e.GetId(), Command: e.GetCommand(), Path: output, Environment: e.GetEnvironment(), ImageId: e.GetImageId(),
+	c := Contents{Recipe: &skerryv1.Recipe{ExecutionId: e.GetId(), Command: e.GetCommand(), Path: output, Environment: e.GetEnvironment(), ImageId: e.GetImageId(), Emulated: e.GetEmulated(),
 		Runner: e.GetRunner(), Devices: e.GetDevices(), Verdict: e.GetVerdict(), Started: e.GetTimes().GetStarted(), Overlapping: e.GetOverlapping(), IdentifiedBy: identifiedBy}}
 	if c.Input, err = inputOf(ctx, k.Store, e.GetId(), made.first.Digest); err != nil {
 		return Contents{}, err

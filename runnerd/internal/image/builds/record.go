@@ -97,7 +97,7 @@ func (r *record) fail(result *skerryv1.BuildResult, at time.Time) {
 func (r *record) withResult(state string, result *skerryv1.BuildResult, at time.Time) *skerryv1.Build {
 	b := proto.CloneOf(r.build)
 	b.State, b.Finished = state, timestamppb.New(at)
-	b.Result = &skerryv1.BuildResult{ImageId: result.GetImageId(), Error: result.GetError(), Step: result.GetStep()}
+	b.Result = &skerryv1.BuildResult{ImageId: result.GetImageId(), Error: result.GetError(), Step: result.GetStep(), Emulated: result.GetEmulated()}
 	return b
 }
 

@@ -2,6 +2,7 @@ package builds
 
 import (
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -44,6 +45,8 @@ func checkUpdate(req *skerryv1.UpdateBuildRequest) error {
 		return problem.Invalid("result", "set exactly one of them", "needs imageId or error")
 	case len(result.GetError()) > buildrecord.MaxError:
 		return problem.Limit("result.error", "4 KiB", "shorten it")
+	case len(strings.Join(result.GetEmulated(), " ")) > maxName:
+		return problem.Limit("result.emulated", "256 bytes", "list each architecture once")
 	case len(result.GetImageId()) > maxName || len(result.GetStep()) > maxName:
 		return problem.Limit("result", "256 bytes for imageId or step", "shorten it")
 	}

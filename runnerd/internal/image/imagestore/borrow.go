@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"runtime"
 	"slices"
 	"sync"
 
@@ -86,7 +85,7 @@ func (j *job) readLent(ctx context.Context, from *loan.Lender, req *skerryv1.Bor
 		return nil, nil, err
 	case img.id != req.GetId() || img.Agent != req.GetAgent():
 		return nil, nil, errOtherImage
-	case img.fixed.GetArchitecture() != runtime.GOARCH, img.fixed.GetHostSystem():
+	case Variant{Store: j.store}.checkRuns(img) != nil, img.fixed.GetHostSystem():
 		return nil, nil, fmt.Errorf("%w: it is no root file system for this host", layer.ErrNeedsUnpacking)
 	}
 	var stack []cas.Digest

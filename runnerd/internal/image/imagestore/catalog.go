@@ -19,13 +19,12 @@ import (
 
 const maxNames = 1000
 
-// nameKey is a normalized name among one owner's images.
-type nameKey struct{ agent, name string }
-
 // catalog indexes the pinned images. A change is durable before it is visible.
 type catalog struct {
 	store *cas.Store
 	holds *holds
+	// runs has the native architecture, and then the emulated ones.
+	runs []string
 	// writing is held for a whole change, and mu only while the maps are used.
 	writing sync.Mutex
 	// unreadable has the trees of the damaged images that are not indexed, by pin. writing guards it.
@@ -86,7 +85,7 @@ func (c *catalog) index(img *image) (losers []*image) {
 	c.feed.Changed(img.key())
 	c.ledger.count(img, 1)
 	for text, n := range img.Names {
-		key := nameKey{img.Agent, text}
+		key := img.nameKey(text)
 		other := c.names[key]
 		if other != nil && other.Names[text].Given.After(n.Given) {
 			continue
@@ -108,7 +107,7 @@ func (c *catalog) unindex(img *image) {
 	c.feed.Changed(old.key())
 	c.ledger.count(old, -1)
 	for text := range old.Names {
-		if key := (nameKey{old.Agent, text}); c.names[key] == old {
+		if key := old.nameKey(text); c.names[key] == old {
 			delete(c.names, key)
 		}
 	}
@@ -143,7 +142,10 @@ func (c *catalog) lookup(agent string, r ref) *image {
 	if r.id != "" {
 		return c.images[r.id][agent]
 	}
-	return c.names[nameKey{agent, r.named.String()}]
+	if agent == "" {
+		return c.variant(r)
+	}
+	return c.names[nameKey{agent: agent, name: r.named.String()}]
 }
 
 // find returns the image that an agent means, or nil. The agent's own comes before a
@@ -231,7 +233,7 @@ func (c *catalog) add(ctx context.Context, img *image) (*image, error) {
 	next.used.ended.Store(false)
 	c.mu.Lock()
 	for text, n := range img.Names {
-		if other := c.names[nameKey{img.Agent, text}]; other == nil || !other.Names[text].Given.After(n.Given) {
+		if other := c.names[img.nameKey(text)]; other == nil || !other.Names[text].Given.After(n.Given) {
 			next.Names[text] = n
 		}
 	}
@@ -260,7 +262,7 @@ func (c *catalog) write(ctx context.Context, img *image) error {
 func (c *catalog) dropMovedNames(ctx context.Context, img *image) error {
 	next := img.edited()
 	c.mu.Lock()
-	maps.DeleteFunc(next.Names, func(text string, _ name) bool { return c.names[nameKey{img.Agent, text}] != img })
+	maps.DeleteFunc(next.Names, func(text string, _ name) bool { return c.names[img.nameKey(text)] != img })
 	c.mu.Unlock()
 	if len(next.Names) == len(img.Names) {
 		return nil

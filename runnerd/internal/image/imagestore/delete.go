@@ -95,11 +95,21 @@ func (s *Space) removeOne(ctx context.Context, agent string, req *skerryv1.Delet
 	if dropped || err != nil {
 		return err
 	}
-	img := s.catalog.find(agent, r, "")
-	if img == nil {
+	meanings := s.catalog.meanings(agent, r)
+	if len(meanings) == 0 {
 		return notStored(fieldImage, req.GetImage())
 	}
 	defer s.catalog.releases.Add(1)
+	for _, img := range meanings {
+		if err := s.removeVariant(ctx, agent, r, img, req); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Space) removeVariant(ctx context.Context, agent string, r ref, img *image, req *skerryv1.DeleteImageRequest) error {
+	r.architecture = img.fixed.GetArchitecture()
 	if img.Agent != agent {
 		return releasePulled(img, agent, req)
 	}

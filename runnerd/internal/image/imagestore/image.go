@@ -51,6 +51,8 @@ type name struct {
 	Given time.Time `json:"given"`
 	// Cache: the name does not keep the image from eviction.
 	Cache bool `json:"cache,omitempty"`
+	// Variants are the architectures for which the registry had the name. Earlier versions did not store them.
+	Variants []string `json:"variants,omitempty"`
 }
 
 // image is one owner's copy of an image. Only used changes after it is in the catalog.

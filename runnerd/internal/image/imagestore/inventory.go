@@ -26,19 +26,19 @@ func (v Inventory) Watch(ctx context.Context, peer *skerryv1.PeerAddress, loans 
 	return c.feed.Watch(ctx, watchedCatalog{&c.mu, c, v.Store.cfg.Settings, peer, loans, v.Store.Borrower.mounts}, send)
 }
 
-// Await lets the coordinator supply an image that the agent lacks and the store may pull. If the
+// await lets the coordinator supply an image that the agent lacks and the store may pull. If the
 // image is still missing without an error, the store must pull it alone.
-func (v Inventory) Await(ctx context.Context, agent, text string) error {
+func (v Inventory) await(ctx context.Context, agent string, r ref) error {
 	s := v.Store
-	r, err := parseRef(text, fieldImage)
-	if err != nil || s.catalog.find(agent, r, "") != nil || !s.Allows(text) {
-		return err
+	if s.catalog.find(agent, r, "") != nil || !s.Allows(r.text) {
+		return nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.life, cancel)()
-	err = v.Feed().Demand(ctx, agent, r.named.String())
-	if s.catalog.find(agent, r, "") != nil {
+	err := v.Feed().Demand(ctx, agent, r.named.String(), r.architecture)
+	// A refusal may be that of another variant, so the store asks the registry itself.
+	if s.catalog.find(agent, r, "") != nil || problem.Of(err).GetReason() == problem.Unsupported {
 		return nil
 	}
 	if shared, ok := errors.AsType[*problem.Error](err); ok {
@@ -101,8 +101,8 @@ func (w watchedCatalog) Describe(key imagefeed.Key) *skerryv1.IndexedImage {
 	}
 	m := &skerryv1.IndexedImage{Id: img.id, Agent: img.Agent, Architecture: img.fixed.GetArchitecture(), Loan: w.catalog.loanOf(img)}
 	for text, n := range img.Names {
-		if w.catalog.names[nameKey{img.Agent, text}] == img { // a record loses a moved name later
-			m.Names = append(m.Names, &skerryv1.IndexedName{Text: n.Text, Normalized: text, Given: timestamppb.New(n.Given), Cache: n.Cache})
+		if w.catalog.names[img.nameKey(text)] == img { // a record loses a moved name later
+			m.Names = append(m.Names, &skerryv1.IndexedName{Text: n.Text, Normalized: text, Given: timestamppb.New(n.Given), Cache: n.Cache, Variants: n.Variants})
 		}
 	}
 	for _, l := range img.layerList() {
@@ -113,7 +113,7 @@ func (w watchedCatalog) Describe(key imagefeed.Key) *skerryv1.IndexedImage {
 
 // Access implements imagefeed.Catalog.
 func (w watchedCatalog) Access() *skerryv1.ImageAccess {
-	access := &skerryv1.ImageAccess{Architecture: runtime.GOARCH, Peer: w.peer, Lends: true, BorrowsFromBytes: w.mounts.borrowsFrom()}
+	access := &skerryv1.ImageAccess{Architecture: runtime.GOARCH, AnyArchitecture: true, Peer: w.peer, Lends: true, BorrowsFromBytes: w.mounts.borrowsFrom()}
 	for _, p := range w.settings().Allow.patterns {
 		access.Allowed = append(access.Allowed, p.String())
 	}

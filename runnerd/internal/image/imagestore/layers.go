@@ -10,6 +10,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/api/platform"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -62,6 +63,9 @@ func (img *image) hasTrees() bool {
 type Resolved struct {
 	Manifest, Config []byte
 	Layers           []Layer
+	// Architecture is one of Variants.
+	Architecture string
+	Variants     []string
 }
 
 func (s Settings) allowedRef(text string) (ref, error) {
@@ -73,15 +77,19 @@ func (s Settings) allowedRef(text string) (ref, error) {
 }
 
 // Resolve is the first step of a pull whose layers the coordinator distributes. It stores nothing.
-func (s *Store) Resolve(ctx context.Context, reference string) (Resolved, error) {
+// It takes the first of the architectures that the image has. Without any, it takes what Pull would.
+func (s *Store) Resolve(ctx context.Context, reference string, architectures ...string) (Resolved, error) {
 	r, err := s.cfg.Settings().allowedRef(reference)
 	if err != nil {
 		return Resolved{}, err
 	}
+	if len(architectures) == 0 {
+		architectures = Variant{Store: s}.wanted()
+	}
 	j := s.newJob("", "")
 	var c contents
 	err = j.eachSource(ctx, r, func(repo *repository) (err error) {
-		if c, err = repo.contents(ctx, r.named); err != nil {
+		if c, err = repo.contents(ctx, r.named, architectures); err != nil {
 			return err
 		}
 		return c.admit(j.limits)
@@ -89,7 +97,7 @@ func (s *Store) Resolve(ctx context.Context, reference string) (Resolved, error)
 	if err != nil {
 		return Resolved{}, explain(fieldReference, err)
 	}
-	return Resolved{Manifest: c.rawManifest, Config: c.rawConfig, Layers: c.layerList()}, nil
+	return Resolved{Manifest: c.rawManifest, Config: c.rawConfig, Layers: c.layerList(), Architecture: c.config.Architecture, Variants: c.variants}, nil
 }
 
 // PublicLayer finds an intact layer that came from a registry.
@@ -131,15 +139,19 @@ func (s *Store) AdoptLayer(ctx context.Context, agent string, l Layer) error {
 }
 
 // PullResolved is Pull with the documents that Resolve has returned, here or on another runner.
-func (s *Store) PullResolved(ctx context.Context, agent, reference string, manifest, config []byte) (*skerryv1.Image, error) {
+func (s *Store) PullResolved(ctx context.Context, agent, reference string, manifest, config []byte, variants ...string) (*skerryv1.Image, error) {
 	r, err := s.cfg.Settings().allowedRef(reference)
 	if err != nil {
 		return nil, err
 	}
 	c, err := resolve(manifest, func(ocispec.Descriptor, string) ([]byte, error) { return config, nil })
+	if err == nil {
+		err = preference(platform.Known()).check(c)
+	}
 	if err != nil {
 		return nil, explain(fieldReference, err)
 	}
+	c.variants, r.architecture = variants, c.config.Architecture
 	img, err := s.pull(ctx, agent, r, fieldReference, &c)
 	if err != nil {
 		return nil, err

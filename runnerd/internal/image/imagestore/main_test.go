@@ -18,6 +18,7 @@ import (
 	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	"skerry.internal/runnerd/internal/image/emulation"
 	"skerry.internal/runnerd/internal/image/loan"
 )
 
@@ -43,13 +44,14 @@ func must(t testing.TB, err error) {
 // fixture is a store whose settings a test can change between calls.
 type fixture struct {
 	*Store
-	t        testing.TB
-	dir      string
-	settings Settings
-	probe    layer.Options
-	low      bool
-	refusal  error
-	dial     loan.Dialer
+	t         testing.TB
+	dir       string
+	settings  Settings
+	probe     layer.Options
+	low       bool
+	refusal   error
+	dial      loan.Dialer
+	emulators emulation.Set
 }
 
 func newFixture(t testing.TB) *fixture { return newFixtureIn(t, t.TempDir()) }
@@ -72,7 +74,7 @@ func (f *fixture) open() {
 		store, err = cas.Open(f.t.Context(), filepath.Join(f.dir, "cas"), cas.Config{})
 	}
 	must(f.t, err)
-	f.Store, err = Open(f.t.Context(), store, Config{Probe: f.probe, Dial: f.dial, Settings: func() Settings { return f.settings },
+	f.Store, err = Open(f.t.Context(), store, Config{Probe: f.probe, Dial: f.dial, Emulators: f.emulators, Settings: func() Settings { return f.settings },
 		Spare: func(context.Context) int64 { return 1 << 40 },
 		Reclaim: func(ctx context.Context) (int64, error) {
 			_, err := store.GC(ctx, cas.GCOptions{})

@@ -3,17 +3,14 @@ package imagestore
 import (
 	"encoding/json"
 	"io"
-	"runtime"
 	"slices"
 	"strings"
 
-	"connectrpc.com/connect"
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skerry.internal/cas"
 	"skerry.internal/internal/format/decodelimit"
-	"skerry.internal/proto/problem"
 )
 
 const (
@@ -48,6 +45,8 @@ type contents struct {
 	manifest               document
 	config                 configDocument
 	rawManifest, rawConfig []byte
+	// variants are the architectures of the image and of the indexes that led to it.
+	variants []string
 }
 
 // readDocument reads a manifest, an index or a configuration.
@@ -117,28 +116,6 @@ func resolve(raw []byte, fetch fetcher) (c contents, err error) {
 	return c, checkConfig(configOf(checked))
 }
 
-func choose(manifests []ocispec.Descriptor) (ocispec.Descriptor, error) {
-	var others []string
-	for _, m := range manifests {
-		if m.Platform == nil || runsHere(*m.Platform) {
-			return m, nil
-		}
-		if name := platformName(*m.Platform); m.Platform.OS != "unknown" && !slices.Contains(others, name) {
-			others = append(others, name)
-		}
-	}
-	return ocispec.Descriptor{}, wrongPlatform(strings.Join(others, ", "))
-}
-
-func runsHere(p ocispec.Platform) bool { return p.OS == "linux" && p.Architecture == runtime.GOARCH }
-
-func platformName(p ocispec.Platform) string { return p.OS + "/" + p.Architecture }
-
-func wrongPlatform(names string) error {
-	return problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "use an image for linux/"+runtime.GOARCH+", or another runner",
-		"the image is for %.200q, but this runner is linux/%s", names, runtime.GOARCH)
-}
-
 func (m document) check() error {
 	switch {
 	case m.SchemaVersion != 2:
@@ -159,9 +136,6 @@ func (m document) check() error {
 
 // admit checks an image that comes from a registry or an archive.
 func (c contents) admit(limits Settings) error {
-	if !runsHere(c.config.Platform) {
-		return wrongPlatform(platformName(c.config.Platform))
-	}
 	if c.manifest.Annotations[hostSystemKey] != "" {
 		return invalid("its manifest has the reserved annotation " + hostSystemKey)
 	}

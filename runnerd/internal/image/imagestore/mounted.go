@@ -26,6 +26,9 @@ func (m Mounted) ownID(agent, text string) bool {
 
 // Check is Store.Check for a mount.
 func (m Mounted) Check(agent, text, field string) error {
+	if r, err := parseRef(text, field); err == nil && len(m.store.catalog.meanings(agent, r)) > 0 {
+		return nil
+	}
 	if err := m.store.Check(agent, text, field); err != nil && !m.ownID(agent, text) {
 		return err
 	}
@@ -33,19 +36,21 @@ func (m Mounted) Check(agent, text, field string) error {
 }
 
 // Resolve returns the ID of the image that an agent means, and keeps it until Release(holder). It pulls one that is missing.
-func (m Mounted) Resolve(ctx context.Context, agent, text, holder string) (string, error) {
+// emulated is as in the instance's record, and selects a registry's variant.
+func (m Mounted) Resolve(ctx context.Context, agent, text, emulated, holder string) (string, error) {
 	if m.ownID(agent, text) {
 		m.Keep(text, holder)
 		return text, nil
 	}
-	r, err := parseRef(text, fieldImage)
+	variant := Variant{m.store, emulated}
+	r, err := variant.parse(text, fieldImage)
 	if err != nil {
 		return "", err
 	}
 	if img := m.store.catalog.find(agent, r, holder); img != nil {
 		return img.id, nil
 	}
-	u, err := m.store.Use(ctx, agent, text, holder)
+	u, err := variant.Use(ctx, agent, text, holder)
 	return u.Image.GetId(), err
 }
 

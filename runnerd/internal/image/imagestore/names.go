@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -25,16 +24,17 @@ func (s *Store) List(req *skerryv1.ListStoredImagesRequest) (images []*skerryv1.
 	}
 	var found []*image
 	if req.GetImage() != "" && !req.GetEverybody() {
-		found = []*image{s.catalog.find(req.GetAgent(), only, "")}
-		if img := found[0]; img != nil && only.named != nil && isStepName(only.text) { // a build continues from it
+		found = s.catalog.meanings(req.GetAgent(), only)
+		if img := cmp.Or(found...); img != nil && only.named != nil && isStepName(only.text) { // a build continues from it
 			img.want()
 		}
 	} else {
 		found = s.catalog.all()
 	}
 	found = slices.DeleteFunc(found, func(img *image) bool {
-		return img == nil || img.Deleted || !req.GetEverybody() && img.Agent != "" && img.Agent != req.GetAgent() || !img.matches(only) ||
-			!strings.HasPrefix(img.id, req.GetIdPrefix()) || !img.hasPrefix(req.GetNamePrefix())
+		return img.Deleted || !req.GetEverybody() && img.Agent != "" && img.Agent != req.GetAgent() || !img.matches(only) ||
+			!strings.HasPrefix(img.id, req.GetIdPrefix()) || !img.hasPrefix(req.GetNamePrefix()) ||
+			req.GetArchitecture() != "" && req.GetArchitecture() != img.fixed.GetArchitecture()
 	})
 	slices.SortFunc(found, func(a, b *image) int { return cmp.Or(b.Created.Compare(a.Created), cmp.Compare(a.id, b.id)) })
 	const maxConfigs = 8 << 20 // the response must fit in a message
@@ -76,6 +76,9 @@ func (s *Store) Tag(ctx context.Context, agent string, req *skerryv1.TagImageReq
 		return nil, problem.Invalid("name", "give a name, a configuration or both", "is empty")
 	}
 	img, err := s.storing(ctx, agent, fieldImage, func(j *job) (*image, error) {
+		if all := s.catalog.meanings(agent, source); len(all) > 0 {
+			source = ref{id: all[0].id}
+		}
 		img := s.catalog.find(agent, source, j.holder)
 		if img != nil && img.Loan != nil { // a name must keep all of its image
 			if err := s.Borrower.Complete(ctx, img.id); err != nil {
@@ -110,8 +113,8 @@ func (s *Store) Adopt(ctx context.Context, agent, id string, tree cas.Digest) (*
 			return nil, err
 		case img.id != id || img.Agent != agent || img.Loan != nil:
 			return nil, errOtherImage
-		case img.fixed.GetArchitecture() != runtime.GOARCH && !s.cfg.StoreOnly:
-			return nil, wrongPlatform("linux/" + img.fixed.GetArchitecture())
+		case agent != "": // any runner keeps a registry's image for others
+			return img, Variant{Store: s}.checkRuns(img)
 		}
 		return img, nil
 	})

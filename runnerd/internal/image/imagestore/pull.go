@@ -3,6 +3,7 @@ package imagestore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/opencontainers/go-digest"
@@ -10,13 +11,18 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// Pull fetches an image from an allowed registry, and resolves a known tag again.
+// Pull is Variant.Pull without an architecture.
 func (s *Store) Pull(ctx context.Context, agent, text string) (*skerryv1.Image, error) {
-	r, err := parseRef(text, fieldReference)
+	return Variant{Store: s}.Pull(ctx, agent, text)
+}
+
+// Pull fetches an image from an allowed registry, and resolves a known tag again.
+func (v Variant) Pull(ctx context.Context, agent, text string) (*skerryv1.Image, error) {
+	r, err := v.parse(text, fieldReference)
 	if err != nil {
 		return nil, err
 	}
-	img, err := s.pull(ctx, agent, r, fieldReference, nil)
+	img, err := v.Store.pull(ctx, agent, r, fieldReference, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +35,7 @@ func (s *Store) pull(ctx context.Context, agent string, r ref, field string, res
 		return nil, err
 	}
 	r.text = r.named.String()
-	done := s.pulls.DoChan(r.text, func() (any, error) { //nolint:contextcheck // the pull outlasts its callers
+	done := s.pulls.DoChan(fmt.Sprint(r.text, Variant{s, r.architecture}.wanted()), func() (any, error) { //nolint:contextcheck // the pull outlasts its callers
 		if err := s.begin(); err != nil {
 			return nil, err
 		}
@@ -68,7 +74,7 @@ func (j *job) pullFrom(ctx context.Context, repo *repository, r ref, resolved *c
 	var c contents
 	if resolved != nil {
 		c = *resolved
-	} else if c, err = repo.contents(ctx, r.named); err != nil {
+	} else if c, err = repo.contents(ctx, r.named, Variant{j.store, r.architecture}.wanted()); err != nil {
 		return nil, err
 	}
 	if err := c.admit(j.limits); err != nil {
@@ -84,7 +90,8 @@ func (j *job) pullFrom(ctx context.Context, repo *repository, r ref, resolved *c
 	if err := j.checkUnpackedSize(blobs); err != nil {
 		return nil, err
 	}
-	return putImage(ctx, j.store.cas, c, blobs, record{SoleUser: userKey(j.agent), Names: r.names(false)})
+	names := map[string]name{r.named.String(): {Text: r.text, Given: time.Now(), Variants: c.variants}}
+	return putImage(ctx, j.store.cas, c, blobs, record{SoleUser: userKey(j.agent), Names: names})
 }
 
 // checkUnpackedSize also counts the layers that earlier pulls have unpacked.

@@ -20,6 +20,8 @@ type ref struct {
 	// text is the name as it was written, and named is that with Docker's default registry and tag.
 	text  string
 	named reference.Named
+	// architecture selects a variant of a registry's name. It may be empty.
+	architecture string
 }
 
 func parseRef(text, field string) (ref, error) {

@@ -98,7 +98,7 @@ func (r *repository) get(ctx context.Context, name, accept string, offset int64)
 }
 
 // contents reads the manifest and the configuration of a tag or digest.
-func (r *repository) contents(ctx context.Context, named reference.Named) (contents, error) {
+func (r *repository) contents(ctx context.Context, named reference.Named, wanted preference) (contents, error) {
 	fetch := fetcher(func(d ocispec.Descriptor, what string) ([]byte, error) {
 		return r.document(ctx, string(d.Digest), what)
 	})
@@ -113,7 +113,7 @@ func (r *repository) contents(ctx context.Context, named reference.Named) (conte
 	if err != nil {
 		return contents{}, err
 	}
-	return selectImage(raw, fetch)
+	return wanted.selectImage(raw, fetch)
 }
 
 func (r *repository) document(ctx context.Context, version, what string) ([]byte, error) {

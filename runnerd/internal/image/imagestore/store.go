@@ -21,6 +21,7 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/image/builds"
+	"skerry.internal/runnerd/internal/image/emulation"
 	"skerry.internal/runnerd/internal/image/loan"
 )
 
@@ -69,17 +70,20 @@ type Config struct {
 	Dial       loan.Dialer
 	// Memory is that of the runner, in bytes.
 	Memory int64
+	// Emulators run the images of other architectures.
+	Emulators emulation.Set
 }
 
 // Store is safe for concurrent use.
 type Store struct {
 	// Builds are swept and erased with the images.
-	Builds   *builds.Store
-	Guard    *Guard
-	Lender   *Lender
-	Borrower *Borrower
-	Mounted  Mounted
-	Space    *Space
+	Builds    *builds.Store
+	Guard     *Guard
+	Lender    *Lender
+	Borrower  *Borrower
+	Emulators emulation.Set
+	Mounted   Mounted
+	Space     *Space
 
 	cfg     Config
 	cas     *cas.Store
@@ -113,12 +117,13 @@ type Unpacked struct {
 
 // Open loads the images of a store. The caller calls Hold for those in use, Start, and finally Close.
 func Open(ctx context.Context, store *cas.Store, cfg Config, log *slog.Logger, reg prometheus.Registerer) (*Store, error) {
-	s := &Store{cfg: cfg, cas: store, holds: newHolds(), log: log}
+	s := &Store{Emulators: cfg.Emulators, cfg: cfg, cas: store, holds: newHolds(), log: log}
 	s.Builds = builds.New(filepath.Join(cfg.Probe.Dir, buildDir))
 	var err error
 	if s.catalog, err = loadCatalog(ctx, store, s.holds, log); err != nil {
 		return nil, fmt.Errorf("load images: %w", err)
 	}
+	s.catalog.runs = cfg.Emulators.Runs()
 	if s.trees, err = loadTrees(cfg.Probe, s.holds, log); err != nil {
 		return nil, fmt.Errorf("load unpacked images: %w", err)
 	}
@@ -177,18 +182,9 @@ func (s *Store) RootMode() string {
 	return rootmode.Single
 }
 
-// Check refuses a reference that is neither stored for the agent nor allowed.
+// Check is Variant.Check without an architecture.
 func (s *Store) Check(agent, ref, field string) error {
-	r, err := parseRef(ref, field)
-	if err != nil {
-		return err
-	}
-	if img := s.catalog.find(agent, r, ""); img != nil {
-		img.want()
-		img.used.ended.Store(false) // the admission of this work must not evict it
-		return nil
-	}
-	return s.cfg.Settings().Allow.check(r, field)
+	return Variant{Store: s}.Check(agent, ref, field)
 }
 
 // Allows reports whether the store may pull ref.
@@ -197,17 +193,26 @@ func (s *Store) Allows(ref string) bool {
 	return err == nil && s.cfg.Settings().Allow.check(r, "") == nil
 }
 
+// Use is Variant.Use without an architecture.
+func (s *Store) Use(ctx context.Context, agent, ref, holder string) (Unpacked, error) {
+	return Variant{Store: s}.Use(ctx, agent, ref, holder)
+}
+
 // Use makes an image ready, and keeps it until Release(holder). It asks a registry only for
 // an image that is not stored.
-func (s *Store) Use(ctx context.Context, agent, ref, holder string) (Unpacked, error) {
-	r, err := parseRef(ref, fieldImage)
+func (v Variant) Use(ctx context.Context, agent, ref, holder string) (Unpacked, error) {
+	s := v.Store
+	r, err := v.parse(ref, fieldImage)
 	if err != nil {
 		return Unpacked{}, err
 	}
-	if err := (Inventory{s}).Await(ctx, agent, ref); err != nil {
+	if err := (Inventory{s}).await(ctx, agent, r); err != nil {
 		return Unpacked{}, err
 	}
 	if img := s.catalog.find(agent, r, holder); img != nil {
+		if err := v.checkRuns(img); err != nil {
+			return Unpacked{}, err
+		}
 		if err := s.Borrower.MakeMountable(ctx, img.id); err != nil {
 			return Unpacked{}, err
 		}

@@ -27,8 +27,14 @@ const (
 	containerdNameKey = "io.containerd.image.name"
 )
 
-// Upload stores an OCI or Docker archive as an image of the agent. Without a name it uses the archive's.
+// Upload is Variant.Upload without an architecture.
 func (s *Store) Upload(ctx context.Context, agent, name string, data io.Reader) (*skerryv1.Image, error) {
+	return Variant{Store: s}.Upload(ctx, agent, name, data)
+}
+
+// Upload stores an OCI or Docker archive as an image of the agent. Without a name it uses the archive's.
+func (v Variant) Upload(ctx context.Context, agent, name string, data io.Reader) (*skerryv1.Image, error) {
+	s := v.Store
 	named, err := parseName(name)
 	if err != nil {
 		return nil, err
@@ -43,9 +49,9 @@ func (s *Store) Upload(ctx context.Context, agent, name string, data io.Reader) 
 		if err != nil {
 			return nil, err
 		}
-		c, ownNames, err := a.contents()
+		c, ownNames, err := a.contents(v.wanted())
 		if err == nil {
-			err = c.admit(j.limits)
+			err = cmp.Or(v.wanted().check(c), c.admit(j.limits))
 		}
 		if err != nil {
 			return nil, err
@@ -178,11 +184,11 @@ func (a *archive) decode(name, what string, into any) (raw []byte, err error) {
 }
 
 // contents returns the archive's image and its names.
-func (a *archive) contents() (contents, []string, error) {
+func (a *archive) contents(wanted preference) (contents, []string, error) {
 	_, noIndex := a.file(ocispec.ImageIndexFile)
 	_, noManifest := a.file("manifest.json")
 	if noIndex == nil {
-		c, names, err := a.oci()
+		c, names, err := a.oci(wanted)
 		if !errors.Is(err, emptyIndex) || noManifest != nil {
 			return c, names, err
 		}
@@ -195,23 +201,23 @@ func (a *archive) contents() (contents, []string, error) {
 
 const severalImages = invalid("the archive has several images, and an upload takes one")
 
-func (a *archive) oci() (c contents, names []string, err error) {
+func (a *archive) oci(wanted preference) (c contents, names []string, err error) {
 	var index document
 	if _, err := a.decode(ocispec.ImageIndexFile, "index", &index); err != nil {
 		return c, nil, err
 	}
-	images := candidates(index.Manifests)
+	images := wanted.candidates(index.Manifests)
 	if len(images) == 0 {
 		return c, nil, emptyIndex
 	}
-	chosen, err := choose(images)
+	chosen, err := wanted.choose(images)
 	if err != nil {
 		return c, nil, err
 	}
 	for _, m := range images {
 		if m.Digest == chosen.Digest {
 			names = append(names, nameOf(m))
-		} else if m.Platform == nil || rank(m) == rank(chosen) {
+		} else if m.Platform == nil || wanted.rank(m) == wanted.rank(chosen) {
 			return c, nil, severalImages
 		}
 	}
@@ -223,7 +229,7 @@ func (a *archive) oci() (c contents, names []string, err error) {
 	if err != nil {
 		return c, nil, err
 	}
-	c, err = selectImage(raw, fetch)
+	c, err = wanted.selectImage(raw, fetch)
 	return c, names, err
 }
 

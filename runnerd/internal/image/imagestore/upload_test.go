@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -122,7 +123,7 @@ func FuzzManifest(f *testing.F) {
 	f.Add(blobs[top.Digest])
 	f.Add(imagetest.JSON(f, ocispec.Index{Manifests: []ocispec.Descriptor{top}}))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		c, err := selectImage(raw, func(d ocispec.Descriptor, _ string) ([]byte, error) { return blobs[d.Digest], nil })
+		c, err := preference{runtime.GOARCH}.selectImage(raw, func(d ocispec.Descriptor, _ string) ([]byte, error) { return blobs[d.Digest], nil })
 		for _, l := range c.manifest.Layers {
 			if err == nil && l.Digest.Validate() != nil {
 				t.Errorf("the layer %q is accepted", l.Digest)

@@ -10,6 +10,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/platform"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/userns"
 	"skerry.internal/proto/problem"
@@ -17,6 +18,7 @@ import (
 	"skerry.internal/runnerd/environments"
 	"skerry.internal/runnerd/internal/exec/launch"
 	"skerry.internal/runnerd/internal/exec/live"
+	"skerry.internal/runnerd/internal/image/emulation"
 	"skerry.internal/runnerd/internal/image/imagestore"
 	"skerry.internal/runnerd/internal/instance/groupspec"
 	"skerry.internal/runnerd/internal/instance/instances"
@@ -40,12 +42,15 @@ func (s Roots) Plan(ctx context.Context, r *instancestate.Record, w *workspace.W
 	spec := r.Status.Spec
 	var image imagestore.Unpacked
 	if ref := cmp.Or(r.Base, spec.Image); ref != "" {
-		if image, err = s.Images.Use(ctx, r.Status.Agent, ref, r.Status.Id); err != nil {
+		variant := imagestore.Variant{Store: s.Images}
+		variant.Architecture, _ = platform.Parse("", spec.Platform) // the start has checked it
+		if image, err = variant.Use(ctx, r.Status.Agent, ref, r.Status.Id); err != nil {
 			return p, err
 		}
 	}
 	in, own, config := *r.Launch.Instance, *r.Launch.Instance.Sandbox, image.Image.GetConfig()
 	in.Sandbox, in.HostSystem = &own, image.Image == nil || image.Image.HostSystem
+	in.Emulated = emulation.Foreign(image.Image.GetArchitecture())
 	var host layer.Host
 	if in.HostSystem {
 		host = s.hostWithoutImage(w, r.Launch)
@@ -67,7 +72,7 @@ func (s Roots) Plan(ctx context.Context, r *instancestate.Record, w *workspace.W
 	if !in.HostSystem {
 		p.User, p.RootMode, p.Layer = cmp.Or(in.User, "root"), instances.RootMode(host), string(host.Method)
 	}
-	if own.Images, p.MountedImageIDs, err = s.mountImages(ctx, r); err != nil {
+	if own.Images, p.MountedImageIDs, err = s.mountImages(ctx, r, in.Emulated); err != nil {
 		return p, err
 	}
 	p.Unpacking = image.UnpackingSince(r.PullBegan())

@@ -12,12 +12,12 @@ import (
 
 // mountImages returns an instance's image mounts with their directories, and the images' IDs.
 // It resolves only the names for which the record has no ID.
-func (s Roots) mountImages(ctx context.Context, r *instancestate.Record) ([]live.ImageMount, map[string]string, error) {
+func (s Roots) mountImages(ctx context.Context, r *instancestate.Record, emulated string) ([]live.ImageMount, map[string]string, error) {
 	mounts, ids := slices.Clone(r.Launch.Instance.Sandbox.Images), map[string]string{}
 	for i, m := range mounts {
 		var err error
 		if ids[m.Image] == "" {
-			ids[m.Image], err = s.keepImage(ctx, r, m.Image)
+			ids[m.Image], err = s.keepImage(ctx, r, m.Image, emulated)
 		}
 		if err == nil {
 			mounts[i].Mount.Dir, err = s.Images.Mounted.Dir(ctx, r.Status.Agent, ids[m.Image])
@@ -29,9 +29,9 @@ func (s Roots) mountImages(ctx context.Context, r *instancestate.Record) ([]live
 	return mounts, ids, nil
 }
 
-func (s Roots) keepImage(ctx context.Context, r *instancestate.Record, text string) (id string, _ error) {
+func (s Roots) keepImage(ctx context.Context, r *instancestate.Record, text, emulated string) (id string, _ error) {
 	if id = r.Status.MountedImageIds[text]; id == "" {
-		return s.Images.Mounted.Resolve(ctx, r.Status.Agent, text, r.Status.Id)
+		return s.Images.Mounted.Resolve(ctx, r.Status.Agent, text, emulated, r.Status.Id)
 	}
 	s.Images.Mounted.Keep(id, r.Status.Id)
 	return id, nil

@@ -47,7 +47,7 @@ func (s Roots) Reopen(ctx context.Context, r *instancestate.Record) (layer.Root,
 	if err := checkLayer(root, host); err != nil {
 		return root, err
 	}
-	if _, _, err := s.mountImages(ctx, r); err != nil {
+	if _, _, err := s.mountImages(ctx, r, r.Status.Emulated); err != nil {
 		return root, err
 	}
 	if root.Sharing == layer.Metacopy { // its writable layer may have files that only such a mount can read

@@ -20,7 +20,8 @@ import (
 
 // publish passes on what the history shows. A run for file calls does not replace the task's end.
 func (x *Instance) publish(before, r *instancestate.Record) {
-	same := before != nil && before.Status.State == r.Status.State && proto.Equal(before.Status.Fault, r.Status.Fault)
+	same := before != nil && before.Status.State == r.Status.State && proto.Equal(before.Status.Fault, r.Status.Fault) &&
+		before.Status.EmulatedTimeouts == r.Status.EmulatedTimeouts && before.Status.EmulatedKills == r.Status.EmulatedKills
 	if !same && !r.Stored() && !r.Main.FilesOnly {
 		x.m.History.Put(instancerecord.ForHistory(r.Status))
 	}
@@ -81,7 +82,7 @@ func (r *Run) awaitVerdicts(ctx context.Context, cause string) *skerryv1.Verdict
 	if id := x.Record().Status.MainExecution; id != "" {
 		main = instancecmd.Final(ctx, cfg.Executions, cfg.Journal, id).GetVerdict()
 	}
-	if cause != ending.Requested {
+	if cause != ending.Requested || x.Record().Status.Emulated != "" {
 		for _, command := range instancecmd.Of(cfg.Executions, x.id) {
 			instancecmd.Final(ctx, cfg.Executions, cfg.Journal, command.ID)
 		}

@@ -52,7 +52,7 @@ func (e Planned) apply(t *transition) error {
 	t.Main.Argv, t.Main.Stop = e.Argv, e.Stop
 	s := t.Status
 	s.ImageId, s.Workdir, s.User = e.ImageID, e.Cwd, e.User
-	s.RootMode, s.Layer = e.RootMode, e.Layer
+	s.RootMode, s.Layer, s.Emulated = e.RootMode, e.Layer, e.Instance.Emulated
 	s.MountedImageIds = e.MountedImageIDs
 	return nil
 }

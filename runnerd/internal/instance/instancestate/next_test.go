@@ -61,6 +61,8 @@ var transitions = []struct {
 	{Planned{Instance: &live.Instance{Sandbox: &live.InstanceSandbox{}}}, ". . . . . . . . ."},
 	{LayerCreated{}, ". . . . . . . . ."},
 	{Reopened{}, ". . . . . . . . ."},
+	{EmulatedCommandEnded{&skerryv1.Verdict{Kind: skerryv1.VerdictTimedOut}}, "save save save save save save save save ."},
+	{EmulatedCommandEnded{&skerryv1.Verdict{Kind: skerryv1.VerdictExited}}, ". . . . . . . . ."},
 	{ImageWaited{Total: time.Second}, ". . . . . . . . ."},
 	{Launching{Execution: "ex"}, ". . . . . . . . ."},
 	{Spawning{}, "save . . . . . . . ."},

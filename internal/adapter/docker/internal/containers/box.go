@@ -26,6 +26,8 @@ import (
 // record is what is stored of a container. Its maps and slices are replaced or appended to, never changed.
 type record struct {
 	ID, Name, ImageID string
+	// Architecture is the image's. It is empty in the records of earlier versions.
+	Architecture string `json:",omitempty"`
 	// ImageSource is the reference with which exactly that image can be pulled again, or "".
 	ImageSource string `json:",omitempty"`
 	Created     time.Time

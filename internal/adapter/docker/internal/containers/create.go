@@ -92,14 +92,19 @@ func (d *draft) complete(r *http.Request, endpoints map[string]*network.Endpoint
 	if err := d.checkOptions(); err != nil {
 		return err
 	}
-	image, err := d.t.cfg.Images.Find(r.Context(), d.Config.Image)
+	architecture, err := images.Requested(r)
 	if err != nil {
 		return err
 	}
-	platform := r.URL.Query().Get("platform")
-	if parts := strings.Split(strings.NewReplacer("x86_64", "amd64", "aarch64", "arm64").Replace(platform), "/"); platform != "" && platform != "linux" && !slices.Contains(parts, image.Architecture) {
-		return protocol.Errorf(http.StatusNotFound, "image %s is for linux/%s, which does not match the specified platform %.64s; use a runner of that architecture", d.Config.Image, image.Architecture, platform)
+	image, err := d.t.cfg.Images.FindVariant(r.Context(), d.Config.Image, architecture)
+	if err != nil {
+		return err
 	}
+	if architecture != "" && architecture != image.Architecture { // the SDK pulls after these words
+		return protocol.Errorf(http.StatusNotFound, "image with reference %s was found but does not match the specified platform: wanted linux/%s, actual: linux/%s",
+			d.Config.Image, architecture, image.Architecture)
+	}
+	d.Architecture = image.Architecture
 	d.ImageID, d.ImageSource = image.Id, images.Source(image)
 	if err := d.mergeImage(images.Config(image.Config)); err != nil {
 		return err

@@ -25,7 +25,7 @@ func addImageMount(ctx context.Context, d *draft, m mount.Mount) error {
 	case subpath != "" && !filepath.IsLocal(subpath):
 		return invalid(prefix+"subpath must be a relative path within the volume, not %.200q", subpath)
 	}
-	image, err := d.t.cfg.Images.Find(ctx, m.Source)
+	image, err := d.t.cfg.Images.FindVariant(ctx, m.Source, d.Architecture)
 	if err != nil {
 		return err
 	}

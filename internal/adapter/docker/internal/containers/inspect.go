@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/storage"
 
+	"skerry.internal/internal/adapter/docker/internal/images"
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 )
 
@@ -24,6 +25,9 @@ func inspect(b *box, w http.ResponseWriter, req *http.Request) error {
 		NetworkSettings: &container.NetworkSettings{SandboxID: r.Instance, Ports: merged(r.Ports, nil), Networks: endpoints(r)},
 		State: &container.State{Status: r.Status, Running: r.live() || restarting, Paused: r.Status == container.StatePaused, Restarting: restarting,
 			OOMKilled: r.OOMKilled, ExitCode: r.ExitCode, Error: r.Error, StartedAt: stamp(r.Started), FinishedAt: stamp(r.Finished), Health: r.Health}}
+	if r.Architecture != "" && !protocol.Before(req, 48) {
+		response.ImageManifestDescriptor = images.Descriptor(r.ImageID, r.Architecture)
+	}
 	all := response.NetworkSettings.Networks
 	for name, e := range all {
 		if protocol.Before(req, 45) && hasNames(name) {

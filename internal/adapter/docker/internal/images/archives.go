@@ -2,6 +2,7 @@ package images
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"io"
@@ -18,6 +19,7 @@ import (
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild/dockerfile"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/platform"
 	"skerry.internal/internal/format/imagearchive"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -56,10 +58,12 @@ func (f plainFile) open() io.Reader { return io.NewSectionReader(f.file, 0, f.la
 type uploader struct {
 	cluster *protocol.Cluster
 	runner  string
+	// architecture selects a variant. It may be "".
+	architecture string
 }
 
 func (u uploader) send(ctx context.Context, name string, archive io.Reader) (*skerryv1.Image, error) {
-	res, err := instanceio.Send(ctx, u.cluster.API.Images.UploadImage, &skerryv1.UploadImageRequest{Runner: u.runner, Name: name}, archive,
+	res, err := instanceio.Send(ctx, u.cluster.API.Images.UploadImage, &skerryv1.UploadImageRequest{Runner: u.runner, Name: name, Platform: platform.Name(u.architecture)}, archive,
 		func(data []byte) *skerryv1.UploadImageRequest { return &skerryv1.UploadImageRequest{Data: data} })
 	return res.GetImage(), err
 }
@@ -161,14 +165,16 @@ func (s fetcher) importFiles(w http.ResponseWriter, r *http.Request) (err error)
 	if err != nil {
 		return err
 	}
-	if err := checkPlatform(r, architecture); err != nil {
+	asked, err := Requested(r)
+	if err != nil {
 		return err
 	}
+	architecture = cmp.Or(asked, architecture)
 	now := new(time.Now().UTC())
 	config := importedConfig{ocispec.Image{Created: now, Platform: ocispec.Platform{OS: "linux", Architecture: architecture},
 		History: []ocispec.History{{Created: now, Comment: query.Get("message")}}}, Config(settings)}
 	return withPlainFile(r.Body, func(f plainFile) error {
-		m, err := uploader{s.catalog.cluster, runner}.produce(ctx, name, func(to io.Writer) error { return f.writeAsLayer(to, config) })
+		m, err := uploader{s.catalog.cluster, runner, architecture}.produce(ctx, name, func(to io.Writer) error { return f.writeAsLayer(to, config) })
 		if err != nil {
 			return err
 		}

@@ -34,6 +34,9 @@ type catalog struct {
 	hidden      sync.Map
 	outages     outages
 	failedPulls failedPulls
+	site        knownSite
+	// pulled has the architecture of each name that this listener has pulled.
+	pulled sync.Map
 }
 
 func (c *catalog) event(action events.Action, id, name string) {

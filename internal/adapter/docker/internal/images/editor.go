@@ -24,7 +24,7 @@ func (s editor) tag(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
-	m, err := s.catalog.find(r.Context(), r.PathValue("name"))
+	m, err := s.catalog.lastPulled(r.Context(), r.PathValue("name"))
 	if err != nil {
 		return err
 	}

@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"encoding/json"
 	"fmt"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -21,8 +19,8 @@ import (
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
 	"skerry.internal/internal/adapter/imagebuild"
-	"skerry.internal/internal/adapter/imagebuild/dockerfile"
 	"skerry.internal/internal/adapter/instanceio"
+	"skerry.internal/internal/api/platform"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -42,20 +40,6 @@ func target(ctx context.Context, c *protocol.Cluster) (architecture, runner stri
 		return runner, err
 	})
 	return architecture, runner, err
-}
-
-// checkPlatform accepts a request's platforms as text or as JSON.
-func checkPlatform(r *http.Request, architecture string) error {
-	for _, text := range slices.Concat(r.URL.Query()["platform"], r.URL.Query()["platforms"]) {
-		var p ocispec.Platform
-		if json.Unmarshal([]byte(text), &p) == nil {
-			text = p.OS + "/" + p.Architecture
-		}
-		if architecture != "" && !dockerfile.IsPlatform(text, architecture) {
-			return protocol.Errorf(http.StatusNotFound, "no matching manifest for %.64s: the platform is linux/%s; use a runner of that architecture", text, architecture)
-		}
-	}
-	return nil
 }
 
 func warnOfCredentials(c *protocol.Cluster, r *http.Request) {
@@ -84,7 +68,8 @@ func (s fetcher) create(w http.ResponseWriter, r *http.Request) error {
 	out := &stream{w: w}
 	stop := showProgress(r.Context(), s.catalog.cluster, out, name)
 	m, err := s.pull(r, name)
-	if err == nil && old.GetAgent() != "" && old.Id != m.Id && !isDigest(name) { // the agent's name comes first
+	otherVariant := r.URL.Query().Get("platform") != "" && old.GetArchitecture() != m.GetArchitecture()
+	if err == nil && old.GetAgent() != "" && old.Id != m.Id && !otherVariant && !isDigest(name) { // the agent's name comes first
 		err = editor(s).addName(r.Context(), m.Id, name)
 	}
 	stop(err == nil)
@@ -93,6 +78,7 @@ func (s fetcher) create(w http.ResponseWriter, r *http.Request) error {
 		return out.fail(err)
 	}
 	s.catalog.hidden.Delete(name)
+	s.catalog.pulled.Store(name, m.Architecture)
 	s.catalog.cluster.Events.Add(events.ImageEventType, events.ActionPull, name, map[string]string{"name": repository(name)})
 	status := "Downloaded newer image"
 	if old.GetId() == m.Id {
@@ -134,15 +120,23 @@ func showProgress(ctx context.Context, c *protocol.Cluster, out *stream, name st
 func (s fetcher) pull(r *http.Request, name string) (*skerryv1.Image, error) {
 	ctx, cluster := r.Context(), s.catalog.cluster
 	warnOfCredentials(cluster, r)
-	architecture, runner, err := target(ctx, cluster)
-	if err := cmp.Or(err, checkPlatform(r, architecture)); err != nil {
+	architecture, err := Requested(r)
+	if err != nil {
 		return nil, err
 	}
-	return pullTo(ctx, cluster, runner, name)
+	_, runner, err := target(ctx, cluster)
+	if err != nil {
+		return nil, err
+	}
+	m, err := pullTo(ctx, cluster, runner, name, architecture)
+	if err != nil {
+		return nil, err
+	}
+	return m, checkPlatform(r, m.Architecture) // an older coordinator ignores the platform
 }
 
-func pullTo(ctx context.Context, cluster *protocol.Cluster, runner, name string) (*skerryv1.Image, error) {
-	req := &skerryv1.PullImageRequest{Reference: name, Runner: runner}
+func pullTo(ctx context.Context, cluster *protocol.Cluster, runner, name, architecture string) (*skerryv1.Image, error) {
+	req := &skerryv1.PullImageRequest{Reference: name, Runner: runner, Platform: platform.Name(architecture)}
 	if runner == "" {
 		req.Pool = cluster.Runner
 	}
@@ -163,6 +157,8 @@ func pullTo(ctx context.Context, cluster *protocol.Cluster, runner, name string)
 func pullError(name string, err error) error {
 	switch code, p := connect.CodeOf(err), problem.Of(err); {
 	case p.GetField() == "pool" || p.GetField() == "runner", p.GetReason() == problem.NoRunner:
+	case p.GetReason() == problem.Unsupported && p.GetField() == "": // a refusal by the allowlist names the field
+		return protocol.Errorf(http.StatusNotFound, "no matching manifest for %s: %s", name, protocol.Message(err))
 	case code == connect.CodeNotFound || code == connect.CodeFailedPrecondition:
 		return protocol.Errorf(http.StatusNotFound, "pull access denied for %s, repository does not exist or is not allowed: %s", name, protocol.Message(err))
 	case p.GetReason() == problem.UpstreamFailed: // the runner has already retried
@@ -186,11 +182,15 @@ func (s fetcher) distribution(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (s fetcher) load(w http.ResponseWriter, r *http.Request) error {
-	architecture, runner, err := target(r.Context(), s.catalog.cluster)
-	if err := cmp.Or(err, checkPlatform(r, architecture)); err != nil {
+	architecture, err := Requested(r)
+	if err != nil {
 		return err
 	}
-	loaded, err := uploader{s.catalog.cluster, runner}.load(r.Context(), r.Body)
+	_, runner, err := target(r.Context(), s.catalog.cluster)
+	if err != nil {
+		return err
+	}
+	loaded, err := uploader{s.catalog.cluster, runner, architecture}.load(r.Context(), r.Body)
 	out := &stream{w: w, lines: protocol.Lines(w)} // the SDK expects a bad archive's error there
 	for _, m := range loaded {
 		s.catalog.event(events.ActionLoad, m.Id, m.Id)

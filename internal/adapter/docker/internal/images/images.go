@@ -86,7 +86,7 @@ func Source(m *skerryv1.Image) string {
 func (s *Images) Pull(ctx context.Context, name string) error {
 	_, runner, err := target(ctx, s.catalog.cluster)
 	if err == nil {
-		_, err = pullTo(ctx, s.catalog.cluster, runner, name)
+		_, err = pullTo(ctx, s.catalog.cluster, runner, name, "")
 	}
 	return err
 }

@@ -80,7 +80,7 @@ func matchesName(pattern, name string) bool {
 }
 
 func (s reader) inspect(w http.ResponseWriter, r *http.Request) error {
-	m, err := s.catalog.whole(r.Context(), r.PathValue("name"))
+	m, err := s.catalog.forRequest(r, r.PathValue("name"))
 	if err != nil {
 		return s.catalog.failedPulls.explain(r.PathValue("name"), err)
 	}

@@ -64,7 +64,7 @@ func (s *saving) expand(ctx context.Context, text string) (tags []string, _ erro
 
 // add gives the image a name in the archive only if text is one.
 func (s *saving) add(r *http.Request, text string) error {
-	m, err := s.catalog.find(r.Context(), text)
+	m, err := s.catalog.forRequest(r, text)
 	if err != nil {
 		return err
 	}

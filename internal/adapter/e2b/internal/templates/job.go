@@ -53,12 +53,13 @@ func (j *job) attempt(ctx context.Context, own settings) (result *skerryv1.Build
 			result = &skerryv1.BuildResult{Error: "an internal error ended the build; report it to the operator", Step: j.step}
 		}
 	}()
-	image, err := j.build(ctx, own)
+	b := j.server.builder(&j.record.Log)
+	image, err := j.build(ctx, b, own)
 	if err != nil {
 		j.reportFault(ctx, err)
-		return &skerryv1.BuildResult{Error: explain(err), Step: j.step}
+		return &skerryv1.BuildResult{Error: explain(err), Step: j.step, Emulated: b.Emulated()}
 	}
-	return &skerryv1.BuildResult{ImageId: image.Id}
+	return &skerryv1.BuildResult{ImageId: image.Id, Emulated: b.Emulated()}
 }
 
 func (j *job) labels() map[string]string {
@@ -82,8 +83,7 @@ func explain(err error) string {
 	return strings.ReplaceAll(protocol.Describe(err).Message, "name a network policy with --network", "ask the operator to give the E2B listener a network policy")
 }
 
-func (j *job) build(ctx context.Context, own settings) (*skerryv1.Image, error) {
-	b := j.server.builder(&j.record.Log)
+func (j *job) build(ctx context.Context, b *imagebuild.Builder, own settings) (*skerryv1.Image, error) {
 	b.Shared, b.NoCache, b.Pull = j.server.stepsOf(j.agent), j.recipe.Force, j.recipe.Force
 	b.Labels = j.labels()
 	j.step = "base"

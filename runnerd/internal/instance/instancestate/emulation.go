@@ -1,0 +1,30 @@
+package instancestate
+
+import (
+	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/api/instancerecord"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// EmulatedCommandEnded counts a command whose end may be due to the slowness of emulation.
+type EmulatedCommandEnded struct{ Verdict *skerryv1.Verdict }
+
+func (e EmulatedCommandEnded) apply(t *transition) error {
+	// A shell reports SIGKILL and SIGTERM with these exit codes.
+	const killed, terminated = 137, 143
+	v := e.Verdict
+	switch owner, cause := ending.OfVerdict(v); {
+	case cause == ending.Timeout, owner == ending.Task && v.GetExitCode() == instancerecord.TimeoutExitCode:
+		t.Status.EmulatedTimeouts++
+	case owner == ending.Cluster, owner == ending.Limit:
+		return nil
+	case owner == ending.Caller, v.GetSignal() == "SIGKILL", v.GetSignal() == "SIGTERM", v.GetExitCode() == killed, v.GetExitCode() == terminated:
+		t.Status.EmulatedKills++
+	default:
+		return nil
+	}
+	if !t.Deleting {
+		t.do(Save)
+	}
+	return nil
+}
