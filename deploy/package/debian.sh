@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Reads any Debian suite from the mirrors that the host's apt uses, or from DEBIAN_MIRROR and DEBIAN_SECURITY_MIRROR.
 # Usage: debian.sh sources SUITE                    print a sources.list with the release's updates
-#        debian.sh unpack SUITE PACKAGE DIRECTORY   extract a package into a new directory
+#        debian.sh unpack SUITE PACKAGE DIRECTORY   extract a package into a new directory; PACKAGE may end in :ARCH
 set -euo pipefail
 umask 022
 
@@ -22,6 +22,7 @@ unpack() {
 	trap 'rm -rf "$work"' EXIT
 	local apt=(apt-get -qq -o Dir::Etc::SourceList="$work/sources.list" -o Dir::Etc::SourceParts=- -o Dir::State::status=/dev/null
 		-o Dir::State::Lists="$work/lists" -o Dir::Cache="$work" -o Acquire::Retries=3 -o APT::Sandbox::User=root)
+	[[ $package != *:* ]] || apt+=(-o APT::Architecture="${package#*:}" -o APT::Architectures="${package#*:}")
 	entry DEBIAN_MIRROR debian "$suite" >"$work/sources.list"
 	mkdir -p "$work/lists/partial"
 	"${apt[@]}" update

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | tools | long | newest | harness | docker-tools | services | podman | bench | images | lint | fresh | vmtest | vmtest-arm64 | helm | image | kubernetes]   (default: tools)
+# Usage: setup.sh [demo | test | tools | long | newest | harness | docker-tools | services | emulation | podman | bench | images | lint | fresh | vmtest | vmtest-arm64 | helm | image | kubernetes]   (default: tools)
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
@@ -65,6 +65,7 @@ for_tools() {
 	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
 	# The comparison with Docker, whose daemon needs this library.
 	[ -n "$(compgen -G "/usr/lib/*/libdevmapper.so.1.02.1")" ] || need+=(libdevmapper1.02.1)
+	[ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || need+=(debian-archive-keyring)
 	command -v setfacl >/dev/null || need+=(acl)
 }
 
@@ -123,7 +124,7 @@ for_kubernetes() {
 case $goal in
 demo) for_demo ;;
 test) for_test ;;
-tools | race | long | newest | harness | docker-tools | services) for_tools ;;
+tools | race | long | newest | harness | docker-tools | services | emulation) for_tools ;;
 podman | images) for_podman ;;
 bench) for_bench ;;
 lint) for_lint ;;
@@ -133,7 +134,7 @@ vmtest-arm64) for_vmtest_arm64 ;;
 helm) ;;
 image) for_image ;;
 kubernetes) for_kubernetes ;;
-*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | docker-tools | services | podman | bench | images | lint | fresh | vmtest | vmtest-arm64 | helm | image | kubernetes]" >&2; exit 2 ;;
+*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | docker-tools | services | emulation | podman | bench | images | lint | fresh | vmtest | vmtest-arm64 | helm | image | kubernetes]" >&2; exit 2 ;;
 esac
 
 # need_root prepares sudo for installing its arguments, or ends the script. Tests
@@ -222,12 +223,34 @@ kubernetes() {
 	unpack containerd2 containerd unstable
 }
 
+# QEMU, and programs of the architecture that this host lacks.
+foreign=arm64
+[ "$(uname -m)" != aarch64 ] || foreign=amd64
+emulation() { unpack qemu-user qemu-user-static && unpack busybox-$foreign busybox-static:$foreign; }
+
+foreign_python() {
+	local to=$tools/python-$foreign.tar
+	[ ! -e $to ] || return 0
+	need_root "Python for $foreign"
+	echo "setup: extracting Python for $foreign to $to"
+	"${sudo[@]}" mmdebstrap --quiet --variant=extract --format=tar --architectures=$foreign --include=python3,bash bookworm $to.new
+	"${sudo[@]}" mv $to.new $to
+}
+
 case $goal in
 lint) linters; exit ;;
 helm) helm; exit ;;
 image) unpack qemu-user qemu-user-static; exit ;;
 kubernetes) kubernetes; exit ;;
-demo | test | fresh | vmtest*) exit ;;
+emulation) emulation; foreign_python; exit ;;
+vmtest-arm64)
+	for arch in amd64 arm64; do
+		unpack qemu-user-$arch qemu-user-static:$arch
+		unpack busybox-$arch busybox-static:$arch
+	done
+	exit
+	;;
+demo | test | fresh | vmtest) exit ;;
 esac
 
 # Programs of which environments are made, at the versions that the tests know.
@@ -315,6 +338,11 @@ if ! debian; then
 	echo "setup: the Debian image could not be built; its tests are left out" >&2
 	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
 fi
+if ! emulation; then
+	echo "setup: QEMU could not be unpacked; its tests are left out" >&2
+	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
+fi
+[ "$goal" != long ] || foreign_python
 [ "$goal" != long ] || conda_tool conda bin/conda 'conda>=24'
 [ "$goal" != long ] || conda_tool ray bin/ray python=3.12 ray-core=2.54.0
 [[ $goal != bench && $goal != images ]] || conda_tool apptainer bin/apptainer apptainer

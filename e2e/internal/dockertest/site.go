@@ -52,6 +52,8 @@ type Config struct {
 	DevArgs, Args []string
 	// Env has more variables of the listener and the clients.
 	Env []string
+	// Emulate makes the runner offer imagetest.Foreign.
+	Emulate bool
 }
 
 // New is Config.Start for the test's user.
@@ -70,7 +72,11 @@ func (c Config) Start(t *testing.T) Site {
 		startDev = c.startDev
 	}
 	r := imagetest.StartRegistry(t, false)
-	m := startDev(t, r.Config()+"\n"+c.Runner, append([]string{"--listen", suitetest.FreeAddress(t)}, c.DevArgs...)...)
+	images := r.Config()
+	if c.Emulate {
+		images = imagetest.Emulating(t, images)
+	}
+	m := startDev(t, images+"\n"+c.Runner, append([]string{"--listen", suitetest.FreeAddress(t)}, c.DevArgs...)...)
 	env := []string{"SKERRY_ENDPOINT=" + m.D.Ready.Endpoint, "SKERRY_TOKEN=" + m.Token, "IMAGE=" + r.Push(t, "box:1", imagetest.Bash(t))}
 	return Site{ListenAs(t, c.UID, append(env, c.Env...), c.Args...), m, r}
 }
