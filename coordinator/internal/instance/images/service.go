@@ -152,7 +152,7 @@ func (s Service) DeleteImage(ctx context.Context, req *connect.Request[skerryv1.
 	}
 	defer s.Replicas.Forget(owner)
 	runners, own := s.connected(ctx), m.GetImage()
-	if m.GetShared() {
+	if m.GetShared() || m.GetRelease() {
 		own = ""
 	}
 	var out *skerryv1.DeleteImageResponse

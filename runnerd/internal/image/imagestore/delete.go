@@ -14,6 +14,9 @@ import (
 // 1/spareShare of the spare space, so the next task has nearly all of it.
 const spareShare = 10
 
+// idleShare is the same for other idle steps. They may take more, because a slow build can still need one.
+const idleShare = 2
+
 // Delete implements DeleteImage for an owner, and returns the bytes that it has freed. Instances that use the image continue.
 func (s *Space) Delete(ctx context.Context, owner string, req *skerryv1.DeleteImageRequest) (freed int64, err error) {
 	cfg := s.evictor.cfg
@@ -54,6 +57,8 @@ func (s *Space) remove(ctx context.Context, owner string, req *skerryv1.DeleteIm
 		err = s.dropUnused(func(img *image) bool { return img.Agent == owner && img.evictable() })
 	case req.GetImage() == "" && req.GetRelease():
 		err = s.dropSteps(owner)
+	case req.GetRelease():
+		err = s.releasePulled(owner, req.GetImage())
 	case req.GetImage() != "" || !req.GetReclaim():
 		err = s.removeOne(ctx, owner, req)
 	}
@@ -66,7 +71,7 @@ func (s *Space) remove(ctx context.Context, owner string, req *skerryv1.DeleteIm
 			return img.Deleted || img.Agent == "" && img.isDiscarded() && img.soleUser() == user
 		}))
 	}
-	s.warn(ctx, s.shrinkDiscarded(ctx))
+	s.warn(ctx, s.shrinkLeftovers(ctx, owner))
 	s.warn(ctx, v.removeOrphans(v.life))
 	return v.trees.freed.Load() - before, nil
 }
@@ -79,7 +84,9 @@ func (s *Space) dropUnused(match func(*image) bool) error {
 // dropSteps is for an agent at its quota. It drops the steps of deleted images, or else the idle ones.
 func (s *Space) dropSteps(agent string) error {
 	e := s.evictor.newEviction()
-	steps := e.worthDropping(func(img *image) bool { return img.Agent == agent && (img.Deleted || img.isDiscarded()) })
+	steps := e.worthDropping(func(img *image) bool {
+		return img.Agent == agent && (img.Deleted || img.isDiscarded() || img.outlivedContainer())
+	})
 	if len(steps) == 0 {
 		steps = e.worthDropping(func(img *image) bool { return img.Agent == agent && s.isIdleStep(img) })
 	}
@@ -111,46 +118,74 @@ func (s *Space) removeOne(ctx context.Context, agent string, req *skerryv1.Delet
 func (s *Space) removeVariant(ctx context.Context, agent string, r ref, img *image, req *skerryv1.DeleteImageRequest) error {
 	r.architecture = img.fixed.GetArchitecture()
 	if img.Agent != agent {
-		return releasePulled(img, agent, req)
+		return errShared(req.GetImage())
 	}
 	if err := s.catalog.delete(ctx, agent, r); err != nil {
 		return err
 	}
-	if left := s.catalog.owned(agent, ref{id: img.id}); !img.isStep() && (left == nil || left.Deleted || left.isStep()) {
+	if left := s.catalog.owned(agent, ref{id: img.id}); !img.isStep() && (left == nil || left.Deleted || left.hasOnlyCacheNames(stepDigits, forcedDigits)) {
 		s.catalog.discardSteps(img)
 		s.built.Store(agent, img.builtAt())
 	}
 	return nil
 }
 
-// releasePulled leaves a registry's image as it is if another agent may want it.
-func releasePulled(img *image, agent string, req *skerryv1.DeleteImageRequest) error {
-	if !req.GetRelease() {
-		e := problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave it; it is evicted when it is unused, and an admin can delete it with shared (--shared)",
-			"%.200q came from a registry, and all agents share it", req.GetImage())
-		e.Field = fieldImage
-		return e
+func errShared(text string) error {
+	e := problem.New(connect.CodePermissionDenied, problem.PermissionDenied, "leave it; it is evicted when it is unused, and an admin can delete it with shared (--shared)",
+		"%.200q came from a registry, and all agents share it", text)
+	e.Field = fieldImage
+	return e
+}
+
+// releasePulled discards a registry's image, unless another agent may want it.
+func (s *Space) releasePulled(agent, text string) error {
+	r, err := parseRef(text, fieldImage)
+	if err != nil {
+		return err
+	}
+	img := s.catalog.find("", r, "")
+	if img == nil {
+		return notStored(fieldImage, text)
 	}
 	if img.soleUser() == userKey(agent) {
 		img.used.discarded.Store(true)
+		s.catalog.releases.Add(1)
 	}
 	return nil
 }
 
-// shrinkDiscarded removes the trees of discarded images, and the oldest such images beyond their share of the space.
-func (s *Space) shrinkDiscarded(ctx context.Context) (err error) {
-	v := s.evictor
-	e := v.newEviction()
-	for _, img := range e.unused((*image).isDiscarded) {
-		err = errors.Join(err, e.pack(v.life, img))
+// shrinkLeftovers removes the trees of discarded images. It keeps those images and the agent's idle steps within their shares.
+func (s *Space) shrinkLeftovers(ctx context.Context, agent string) error {
+	e, spare := s.evictor.newEviction(), s.evictor.cfg.Spare
+	errs := []error{e.packAll(e.unused((*image).isDiscarded))}
+	errs = append(errs, e.dropBeyond(e.worthDropping((*image).isDiscarded), spare(ctx)/spareShare))
+	idle := e.worthDropping(func(img *image) bool { return img.Agent == agent && !img.isDiscarded() && s.isIdleStep(img) })
+	if sumOwnBytes(idle) > spare(ctx)/spareShare {
+		errs = append(errs, e.packAll(idle))
+		errs = append(errs, e.dropBeyond(idle, spare(ctx)/idleShare))
 	}
-	discarded, excess := e.worthDropping((*image).isDiscarded), -v.cfg.Spare(ctx)/spareShare
-	for _, img := range discarded {
-		excess += img.OwnBytes
+	return errors.Join(errs...)
+}
+
+func sumOwnBytes(images []*image) (sum int64) {
+	for _, img := range images {
+		sum += img.OwnBytes
 	}
-	// Dropping a step frees nothing while a later one has its layer, so the census decides.
-	for goal := e.stored - excess; e.stored > goal && len(discarded) > 0; discarded = discarded[1:] {
-		err = errors.Join(err, e.drop(v.life, discarded[0]))
+	return sum
+}
+
+func (e eviction) packAll(images []*image) (err error) {
+	for _, img := range images {
+		err = errors.Join(err, e.pack(e.by.life, img))
+	}
+	return err
+}
+
+// dropBeyond drops the first images until the rest take at most limit bytes.
+// Dropping a step frees nothing while a later one has its layer, so the census decides.
+func (e eviction) dropBeyond(images []*image, limit int64) (err error) {
+	for goal := e.stored - sumOwnBytes(images) + limit; e.stored > goal && len(images) > 0; images = images[1:] {
+		err = errors.Join(err, e.drop(e.by.life, images[0]))
 	}
 	return err
 }

@@ -3,24 +3,37 @@ package imagestore
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
 
-// isStepName reports whether the builder gives such a name to a step. Other cached images cannot be made again.
-func isStepName(text string) bool {
-	digits, ok := strings.CutPrefix(text, "build-cache:")
-	return ok && len(digits) == 40
+// The builder names a step with 40 digits. docker rmi --force names an image with 12, for a container
+// that may not have its instance yet. Other cached images cannot be made again.
+const stepDigits, forcedDigits = 40, 12
+
+func isCacheName(text string, digits ...int) bool {
+	rest, ok := strings.CutPrefix(text, "build-cache:")
+	return ok && slices.Contains(digits, len(rest))
 }
 
-// isStep reports whether an image is only the cached result of build steps.
-func (img *image) isStep() bool {
+func isStepName(text string) bool { return isCacheName(text, stepDigits) }
+
+func (img *image) hasOnlyCacheNames(digits ...int) bool {
 	for _, n := range img.Names {
-		if !n.Cache || !isStepName(n.Text) {
+		if !n.Cache || !isCacheName(n.Text, digits...) {
 			return false
 		}
 	}
 	return len(img.Names) > 0
+}
+
+// isStep reports whether an image is only the cached result of build steps.
+func (img *image) isStep() bool { return img.hasOnlyCacheNames(stepDigits) }
+
+// outlivedContainer reports whether an image was removed by force, and an instance has released it since.
+func (img *image) outlivedContainer() bool {
+	return !img.isStep() && img.hasOnlyCacheNames(stepDigits, forcedDigits) && img.used.ended.Load()
 }
 
 func (img *image) isDiscarded() bool {
@@ -37,7 +50,7 @@ func (img *image) want() {
 func (img *image) builtAt() time.Time {
 	at := img.Created
 	for _, n := range img.Names {
-		if n.Given.After(at) {
+		if !n.Cache && n.Given.After(at) {
 			at = n.Given
 		}
 	}

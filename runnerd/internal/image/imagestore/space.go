@@ -70,6 +70,9 @@ func (s *Space) allSources() []source {
 
 // isIdleStep also finds the steps of failed builds, and of stages that are not an image's parents.
 func (s *Space) isIdleStep(img *image) bool {
+	if img.outlivedContainer() {
+		return true
+	}
 	built, known := s.built.Load(img.Agent)
 	return img.isStep() && (time.Since(img.lastUsed()) > grace || known && img.lastUsed().Before(built.(time.Time)))
 }

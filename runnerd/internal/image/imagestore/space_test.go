@@ -64,13 +64,22 @@ func TestWhichStepsOutlastTheirImage(t *testing.T) {
 	short := func(f *fixture) { f.Space.Free(t.Context(), never) }
 	lookUp := func(f *fixture) { f.List(&skerryv1.ListStoredImagesRequest{Agent: "ann", Image: stepName(2)}) }
 	rmi := func(f *fixture) { f.remove("ann", &skerryv1.DeleteImageRequest{Image: "task"}) }
+	force := func(f *fixture) {
+		_, err := f.Tag(t.Context(), "ann", &skerryv1.TagImageRequest{Image: "task", Name: "build-cache:0123456789ab", Cache: true})
+		must(f.t, err)
+	}
+	run := func(f *fixture) { f.read("ann", stepName(3), "file") }
+	spare := func(steps int64) func(*fixture) {
+		return func(f *fixture) { f.cfg.Spare = func(context.Context) int64 { return steps * stepBytes } }
+	}
 	type events = []func(*fixture)
 	for name, c := range map[string]struct {
 		events events
 		want   string
 	}{
 		"ample space":    {events{rmi}, "1234"},
-		"small disk":     {events{func(f *fixture) { f.cfg.Spare = func(context.Context) int64 { return stepBytes } }, rmi}, "14"},
+		"small disk":     {events{spare(5), rmi}, "14"},
+		"tiny disk":      {events{spare(1), rmi}, "4"},
 		"short":          {events{rmi, func(f *fixture) { f.Space.Free(t.Context(), func() bool { return len(f.steps()) < 3 }) }}, "14"},
 		"still short":    {events{rmi, short}, "4"},
 		"quota":          {events{rmi, atQuota}, "14"},
@@ -78,6 +87,8 @@ func TestWhichStepsOutlastTheirImage(t *testing.T) {
 		"bob's quota":    {events{rmi, func(f *fixture) { f.remove("bob", &skerryv1.DeleteImageRequest{Release: true}) }}, "1234"},
 		"not deleted":    {events{short, atQuota}, "1234"},
 		"in use":         {events{func(f *fixture) { f.use("ann", "task", "instance") }, rmi, short}, "234"},
+		"forced":         {events{force, rmi, short}, "34"},
+		"forced and run": {events{force, rmi, run, short}, "4"},
 		"reused before":  {events{lookUp, rmi, short}, "24"},
 		"reused after":   {events{rmi, lookUp, short}, "24"},
 	} {
