@@ -233,12 +233,12 @@ const supervisor = module + "sandbox/supervisor"
 // supervisorParts lists what each package in sandbox/supervisor/internal may import of
 // ours. The shim and init are separate processes, and init is inside the sandbox.
 var supervisorParts = map[string][]string{
-	"wire":        {"exitcause", "layer", "ondemand", "sandboxnet", "tmpfs", "userns"},
+	"wire":        {"binfmt", "exitcause", "layer", "ondemand", "sandboxnet", "tmpfs", "userns"},
 	"fdwait":      {},
 	"proc":        {"wire"},
 	"execdir":     {"wire", "proc", "exitcause"},
 	"execlog":     {"wire", "execdir"},
-	"shim":        {"wire", "proc", "execdir", "execlog", "fdwait", "exitcause", "diskquota", "layer", "outage", "ondemand", "sandboxnet", "userns"},
+	"shim":        {"wire", "proc", "execdir", "execlog", "fdwait", "binfmt", "exitcause", "diskquota", "layer", "outage", "ondemand", "sandboxnet", "userns"},
 	"sandboxinit": {"wire", "proc", "bindowner", "exitcause", "fdwait", "layer", "lease", "outage", "passwd", "ondemand", "sandboxnet", "sudo", "userns"},
 }
 

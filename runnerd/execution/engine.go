@@ -176,9 +176,6 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if err := e.Runtime.AdmitWrites(ctx, w, record.Agent); err != nil && (!l.Cleanup || w != nil && w.Writable() != nil) {
 		return "", err
 	}
-	if l.Instance != nil {
-		record.Emulated = l.Instance.Emulated
-	}
 	l.Trace = traceparent.Of(ctx)
 	launch, err := json.Marshal(l)
 	if err != nil {
@@ -230,6 +227,7 @@ func (e *Engine) accepted(w *workspace.Workspace, record *skerryv1.Execution, l 
 		record.Id = e.NewID(ids.Execution)
 	}
 	record.State, record.Times = skerryv1.StateQueued, &skerryv1.Times{Accepted: timestamppb.New(at)}
+	record.Emulated = emulatedAtAcceptance(l)
 	record.Tier, record.Backend = netfallback.Tier(e.launcher.Tier(), l.HostNetwork), e.launcher.Backend()
 	if w != nil {
 		record.Workspace, record.Epoch = w.ID, w.Epoch()

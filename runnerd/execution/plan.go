@@ -43,3 +43,11 @@ func (e *Engine) planOf(x *live.Execution) live.Plan {
 	}
 	return p
 }
+
+// emulatedAtAcceptance returns the architecture of an emulated instance. A command's own image is resolved later.
+func emulatedAtAcceptance(l Launch) string {
+	if l.Instance == nil {
+		return ""
+	}
+	return l.Instance.Emulated
+}

@@ -67,6 +67,7 @@ func hooks(c Config) []listedHook {
 		{everyKind, identityHook(c.Accounts)}, // after the environment, which it makes readable
 		{everyKind, volumeHook(c.Accounts, c.Log)},
 		{onInstanceRoot, volumePartHook(c.Accounts, c.Log)},
+		{onInstanceRoot, emulatorHook(c.ImageStore)},
 		{onInstanceRoot, imageMountHook(c.ImageStore)},
 		{onInstanceRoot, bindHook(c.Binds)},
 		{everyKind, skillHook(c.Host)},

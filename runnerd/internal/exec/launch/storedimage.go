@@ -19,7 +19,7 @@ import (
 	"skerry.internal/sandbox"
 )
 
-// storedImageHook gives a command a read-only image from the runner's store, and any image its emulator.
+// storedImageHook gives a command a read-only image from the runner's store.
 func storedImageHook(store *imagestore.Store) hook {
 	var pulling sync.Map // execution id to image
 	return hook{
@@ -46,7 +46,7 @@ func storedImageHook(store *imagestore.Store) hook {
 		},
 		complete: func(ctx context.Context, r *request, p *sandbox.Policy) error {
 			if r.Image == "" {
-				return emulateInstance(store, r, p)
+				return nil
 			}
 			dirs, files := p.MountPoints()
 			flat, err := store.Flat(ctx, r.workspace.Agent, r.Image, r.id, dirs, files)
@@ -89,12 +89,14 @@ func imageMountHook(store *imagestore.Store) hook {
 	}}
 }
 
-// emulateInstance does nothing for a sandbox that is not on the root of an emulated instance.
-func emulateInstance(store *imagestore.Store, r *request, p *sandbox.Policy) (err error) {
-	if r.Instance != nil && p.Root != nil {
-		p.Root.Emulator, err = store.Emulators.Handler(r.Instance.Emulated)
-	}
-	return refuseImage(err)
+// emulatorHook gives the sandboxes of an emulated instance their emulator.
+func emulatorHook(store *imagestore.Store) hook {
+	return hook{complete: func(_ context.Context, r *request, p *sandbox.Policy) (err error) {
+		if r.Instance.Emulated != "" {
+			p.Root.Emulator, err = store.Emulators.Handler(r.Instance.Emulated)
+		}
+		return refuseImage(err)
+	}}
 }
 
 func recordImage(dir string, image *skerryv1.Image) error {
