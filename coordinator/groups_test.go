@@ -154,6 +154,7 @@ func TestNewSpecFieldsAvoidRunnersThatLackThem(t *testing.T) {
 		ann.wantOn("recent", &startRequest{WaitHealthy: true})
 		k.run(proxied)
 		ann.wantOn("recent", memberOf("g", ""))
+		k.instancesAs(k.token("admin", "root")).wantOn("recent", &startRequest{Spec: &skerryv1.InstanceSpec{HostPorts: []uint32{8000}}})
 		if list := ann.list(&skerryv1.ListInstancesRequest{Group: "g"}); list.GetTotal() != 1 {
 			t.Errorf("listed %v", list)
 		}

@@ -74,6 +74,9 @@ var (
 	runsGroups = Check{Network,
 		func(h *Host, w *Work) bool { return w.Grouped && h.Instances.GetProxyOnly() != "" },
 		func(h *Host, _ *Work) string { return "it cannot run groups: " + h.Instances.GetProxyOnly() }}
+	servesHostPorts = Check{Network,
+		func(h *Host, w *Work) bool { return w.HostPorts && h.Instances.GetProxyOnly() != "" },
+		func(h *Host, _ *Work) string { return "it has no host ports: " + h.Instances.GetProxyOnly() }}
 	knowsGangs = Check{TooOld,
 		func(h *Host, _ *Work) bool { return h.Gangs == nil },
 		text("it is too old for gangs")}

@@ -47,6 +47,8 @@ type Work struct {
 	Granted bool
 	// Grouped marks an instance in a group.
 	Grouped bool
+	// HostPorts marks one that connects to its client's host.
+	HostPorts bool
 	// OnHost marks an instance on the host's network. Without Network, its runner chooses the policy.
 	OnHost bool
 	// Architecture is empty if the work has no image, or may take any variant of a registry's.

@@ -19,7 +19,7 @@ var (
 		hasLabels, hasNPUs, runsImage}
 
 	// InstanceStart has what such a runner also checks itself, with a more precise error.
-	InstanceStart = List{knowsInstances, runsInstances, knowsOptions, runsGroups, healthy, hasNetwork, hasVolumes, withinLimits("spec.")}
+	InstanceStart = List{knowsInstances, runsInstances, knowsOptions, runsGroups, servesHostPorts, healthy, hasNetwork, hasVolumes, withinLimits("spec.")}
 
 	// Rank decides whether a runner could ever take a rank of a gang. One that is down may return with anything.
 	Rank = List{inScope, executes, knowsGangs.ifReported(), hasHostNetwork.ifReported(), hasVolumes.saying(firstMissingVolume).ifReported(),

@@ -99,7 +99,7 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 	if q.Architecture, err = platform.Parse("spec.platform", spec.GetPlatform()); err != nil {
 		return nil, err
 	}
-	q.Grouped = spec.GetGroup() != ""
+	q.Grouped, q.HostPorts = spec.GetGroup() != "", len(spec.GetHostPorts()) > 0
 	q.OnHost, q.chips = spec.GetHostNetwork(), spec.GetNpu()
 	q.Needs.APILevel, _ = routing.SpecLevel(spec)
 	for options.Unsupported(req, q.Needs.APILevel) != nil {

@@ -229,8 +229,7 @@ func (c *catalog) add(ctx context.Context, img *image) (*image, error) {
 	if whole := c.copyOf(img.id, true); whole != nil && img.Loan != nil {
 		next.blobs, next.Loan = whole.blobs, nil
 	}
-	next.want()
-	next.used.ended.Store(false)
+	next.expect()
 	c.mu.Lock()
 	for text, n := range img.Names {
 		if other := c.names[img.nameKey(text)]; other == nil || !other.Names[text].Given.After(n.Given) {

@@ -143,13 +143,15 @@ func (s *Space) releasePulled(agent, text string) error {
 	if err != nil {
 		return err
 	}
-	img := s.catalog.find("", r, "")
-	if img == nil {
+	variants := s.catalog.meanings("", r)
+	if len(variants) == 0 {
 		return notStored(fieldImage, text)
 	}
-	if img.soleUser() == userKey(agent) {
-		img.used.discarded.Store(true)
-		s.catalog.releases.Add(1)
+	for _, img := range variants {
+		if img.soleUser() == userKey(agent) {
+			img.used.discarded.Store(true)
+			s.catalog.releases.Add(1)
+		}
 	}
 	return nil
 }

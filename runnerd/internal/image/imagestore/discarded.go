@@ -46,6 +46,12 @@ func (img *image) want() {
 	img.used.discarded.Store(false)
 }
 
+// expect is want for work that does not hold the image yet, and whose admission must not evict it.
+func (img *image) expect() {
+	img.want()
+	img.used.ended.Store(false)
+}
+
 // builtAt returns when the latest build of the image ended.
 func (img *image) builtAt() time.Time {
 	at := img.Created

@@ -26,13 +26,18 @@ func (m Mounted) ownID(agent, text string) bool {
 
 // Check is Store.Check for a mount.
 func (m Mounted) Check(agent, text, field string) error {
-	if r, err := parseRef(text, field); err == nil && len(m.store.catalog.meanings(agent, r)) > 0 {
-		return nil
-	}
-	if err := m.store.Check(agent, text, field); err != nil && !m.ownID(agent, text) {
+	r, err := parseRef(text, field)
+	if err != nil {
 		return err
 	}
-	return nil
+	stored := m.store.catalog.meanings(agent, r)
+	for _, img := range stored {
+		img.expect()
+	}
+	if len(stored) > 0 || m.ownID(agent, text) {
+		return nil
+	}
+	return m.store.Check(agent, text, field)
 }
 
 // Resolve returns the ID of the image that an agent means, and keeps it until Release(holder). It pulls one that is missing.

@@ -69,6 +69,8 @@ func TestWhichStepsOutlastTheirImage(t *testing.T) {
 		must(f.t, err)
 	}
 	run := func(f *fixture) { f.read("ann", stepName(3), "file") }
+	start := func(f *fixture) { must(f.t, f.Check("ann", stepName(2), "image")) }
+	mount := func(f *fixture) { must(f.t, f.Mounted.Check("ann", stepName(2), "image")) }
 	spare := func(steps int64) func(*fixture) {
 		return func(f *fixture) { f.cfg.Spare = func(context.Context) int64 { return steps * stepBytes } }
 	}
@@ -90,6 +92,8 @@ func TestWhichStepsOutlastTheirImage(t *testing.T) {
 		"forced":         {events{force, rmi, short}, "34"},
 		"forced and run": {events{force, rmi, run, short}, "4"},
 		"reused before":  {events{lookUp, rmi, short}, "24"},
+		"starting":       {events{rmi, start, short}, "24"},
+		"mounting":       {events{rmi, mount, short}, "24"},
 		"reused after":   {events{rmi, lookUp, short}, "24"},
 	} {
 		t.Run(name, func(t *testing.T) {
