@@ -26,7 +26,7 @@ import (
 
 var (
 	sandboxes = flag.Int("sandboxes", 500, "streams at the same time")
-	rates     = flag.String("rates", "2,20", "events per second in each stream")
+	rates     = flag.String("rates", "2,10,20", "events per second in each stream")
 	rounds    = flag.Int("rounds", 5, "rounds, whose medians are reported")
 )
 
@@ -51,6 +51,11 @@ func (m *model) enter(path string, every time.Duration) {
 
 func (m *model) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/" {
+		return
+	}
+	if r.URL.Path == "/streamed/" {
+		http.NewResponseController(w).Flush()
+		time.Sleep(12 * time.Millisecond)
 		return
 	}
 	m.open.Add(1)
@@ -81,9 +86,9 @@ func (m *model) stream(w http.ResponseWriter, r *http.Request, p *phase) {
 
 func median(all []float64) float64 { return slices.Sorted(slices.Values(all))[len(all)/2] }
 
-// requests times 100 requests with curl, and prints the median in milliseconds.
+// requests times 51 requests with curl, and prints the median in milliseconds.
 func requests(url, connection string) string {
-	return `curl -sS -H 'Connection: ` + connection + `' -w '%{time_total}\n' '` + url + `/?[1-100]' | sort -n | awk 'NR == 50 {print $1 * 1000}'`
+	return `curl -sS -H 'Connection: ` + connection + `' -w '%{time_total}\n' '` + url + `/?[1-51]' | sort -n | awk 'NR == 26 {print $1 * 1000}'`
 }
 
 type bench struct {
@@ -151,7 +156,7 @@ func (b bench) table(every time.Duration) {
 	b.T.Logf("%d streams, an event every %v; columns: no events, direct streams, streams to sandboxes", *sandboxes, every)
 	for _, name := range slices.Sorted(maps.Keys(rows)) {
 		row := rows[name]
-		b.T.Logf("%-40s %9.2f %9.2f %9.2f", name, median(row[paths[0]]), median(row[paths[1]]), median(row[paths[2]]))
+		b.T.Logf("%-44s %9.2f %9.2f %9.2f", name, median(row[paths[0]]), median(row[paths[1]]), median(row[paths[2]]))
 	}
 }
 
@@ -162,11 +167,11 @@ func (b bench) sample() map[string]float64 {
 	ms := measure.Millis(time.Since(began))
 	values := map[string]float64{"cores, host": (measure.HostCPU() - host) / ms, "cores, daemons": (measure.ProcessCPU(daemons) - own) / ms,
 		"events per second": float64(b.model.events.Load()-events) * 1000 / ms}
-	for _, connection := range []string{"keep-alive", "close"} {
-		values["request ms, direct, "+connection] = b.number(b.Shell(requests(b.url, connection)))
+	for _, r := range []struct{ path, connection string }{{"", "keep-alive"}, {"", "close"}, {"/streamed", "keep-alive"}} {
+		values["request ms, direct, "+r.connection+r.path] = b.number(b.Shell(requests(b.url+r.path, r.connection)))
 		c := b.probe.Client()
-		e := c.Wait(b.T, c.Start(b.T, requests(gatewayURL, connection), b.probe.Options()).Id)
-		values["request ms, host port, "+connection] = b.number(e.Stdout.GetText())
+		e := c.Wait(b.T, c.Start(b.T, requests(gatewayURL+r.path, r.connection), b.probe.Options()).Id)
+		values["request ms, host port, "+r.connection+r.path] = b.number(e.Stdout.GetText())
 	}
 	var commands []float64
 	for range 41 {

@@ -14,6 +14,8 @@ const (
 	readSize = 16 << 10
 	// lastWords is how long the data before a peer's abort waits for its reader.
 	lastWords = time.Second
+	// A write of up to eventBytes is an event of a stream if its side has been the only sender for streamAfter.
+	eventBytes, streamAfter = 4 << 10, 10 * time.Millisecond
 )
 
 // ErrAborted says that a program at either end has broken a connection off.
@@ -34,6 +36,8 @@ type Conn struct {
 	// ended and aborted come from the peer.
 	ended, aborted bool
 	closed         bool
+	// turnBegan is the time of this side's first data after the peer's latest.
+	turnBegan time.Time
 }
 
 func newConn(m *Mux, id uint64) *Conn {
@@ -53,6 +57,9 @@ func (c *Conn) receive(f *Frame) bool {
 	if f.Abort && !c.aborted {
 		c.aborted = true
 		time.AfterFunc(lastWords, func() { c.end(ErrAborted) })
+	}
+	if len(f.Data) > 0 {
+		c.turnBegan = time.Time{}
 	}
 	c.inbox = append(c.inbox, f.Data...)
 	c.owed += len(f.Data)
@@ -127,7 +134,7 @@ func (c *Conn) fromSocket(s *socket) error {
 			if !c.spend(n) {
 				return ErrAborted
 			}
-			c.m.Send(&Frame{Connection: c.id, Data: bytes.Clone(buf[:n])})
+			c.m.enqueue(&Frame{Connection: c.id, Data: bytes.Clone(buf[:n])}, c.isEvent(n))
 		}
 		if errors.Is(err, io.EOF) {
 			c.m.Send(&Frame{Connection: c.id, End: true})
@@ -137,6 +144,15 @@ func (c *Conn) fromSocket(s *socket) error {
 			return err
 		}
 	}
+}
+
+func (c *Conn) isEvent(n int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.turnBegan.IsZero() {
+		c.turnBegan = time.Now()
+	}
+	return n <= eventBytes && time.Since(c.turnBegan) >= streamAfter
 }
 
 // spend waits for credit, and returns false if the connection ends first.

@@ -4,6 +4,8 @@
 //
 // One tunnel serves all of a client's instances on a runner. A new connection therefore needs no call,
 // and a coordinator passes on one message for all the frames that have gathered since the last.
+// A message costs far more than a frame, so the small events of streams wait a few milliseconds for each other.
+// Any other frame, such as the start of a response, is sent immediately, and takes them along.
 //
 // The libraries for multiplexing take a stream of bytes, and have no counterpart for Python's client.
 //

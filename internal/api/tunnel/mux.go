@@ -20,6 +20,8 @@ const (
 
 	queuedFrames = 256
 	batchBytes   = 256 << 10
+	// pace is the shortest time between two messages that have only the events of streams.
+	pace = 4 * time.Millisecond
 )
 
 // The values of TunnelFrame.notice.
@@ -41,6 +43,9 @@ type Mux struct {
 	end           context.CancelCauseFunc
 	out           chan *Frame
 	silence, beat *time.Timer
+	// flush ends the wait for the time at which the next message is due.
+	flush chan struct{}
+	due   time.Time
 
 	mu    sync.Mutex
 	conns map[uint64]*Conn
@@ -49,7 +54,7 @@ type Mux struct {
 
 // New returns a side that ends with ctx.
 func New(ctx context.Context) *Mux {
-	m := &Mux{out: make(chan *Frame, queuedFrames), conns: map[uint64]*Conn{}, beat: time.NewTimer(Heartbeat)}
+	m := &Mux{out: make(chan *Frame, queuedFrames), flush: make(chan struct{}, 1), conns: map[uint64]*Conn{}, beat: time.NewTimer(Heartbeat)}
 	m.ctx, m.end = context.WithCancelCause(ctx)
 	m.silence = time.AfterFunc(4*Heartbeat, func() { m.end(ErrSilent) })
 	return m
@@ -65,11 +70,34 @@ func (m *Mux) Close(cause error) {
 }
 
 // Send waits for space in the queue. It drops the frame if the tunnel ends.
-func (m *Mux) Send(f *Frame) {
+func (m *Mux) Send(f *Frame) { m.enqueue(f, false) }
+
+func (m *Mux) enqueue(f *Frame, paced bool) {
 	select {
 	case m.out <- f:
 	case <-m.ctx.Done():
 	}
+	if !paced || len(m.out) >= queuedFrames/2 {
+		m.hurry()
+	}
+}
+
+func (m *Mux) hurry() {
+	select {
+	case m.flush <- struct{}{}:
+	default:
+	}
+}
+
+func (m *Mux) awaitDue() {
+	if wait := time.Until(m.due); wait > 0 || len(m.flush) > 0 {
+		m.beat.Reset(wait)
+		select {
+		case <-m.flush:
+		case <-m.beat.C:
+		}
+	}
+	m.due = time.Now().Add(pace)
 }
 
 // Next waits for the frames of the next message. There are none for a heartbeat.
@@ -83,7 +111,12 @@ func (m *Mux) Next() (batch []*Frame, _ error) {
 	case f := <-m.out:
 		batch = append(batch, f)
 	}
-	for size := 0; len(m.out) > 0 && size < batchBytes && len(batch) < 4*queuedFrames; {
+	m.awaitDue()
+	for size := 0; len(m.out) > 0; {
+		if size >= batchBytes || len(batch) >= 4*queuedFrames {
+			m.hurry()
+			break
+		}
 		f := <-m.out
 		batch = append(batch, f)
 		size += len(f.Data)

@@ -178,3 +178,28 @@ func TestASilentTunnelEnds(t *testing.T) {
 		}
 	})
 }
+
+func TestOnlyTheEventsOfStreamsWaitForEachOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := New(t.Context())
+		c := m.Accept(1)
+		expect := func(what string, wait time.Duration, sizes ...int) {
+			for _, n := range sizes {
+				m.enqueue(&Frame{}, c.isEvent(n))
+			}
+			began := time.Now()
+			if batch, _ := m.Next(); len(batch) != len(sizes) || time.Since(began) != wait {
+				t.Errorf("%s: %d frames after %v", what, len(batch), time.Since(began))
+			}
+		}
+		expect("a header", 0, 100)
+		expect("its body", 0, 100)
+		time.Sleep(streamAfter)
+		expect("an event in an idle tunnel", 0, 100)
+		expect("further events", pace, 100, 100)
+		expect("a large write", 0, 100, eventBytes+1)
+		expect("many events", 0, slices.Repeat([]int{100}, queuedFrames)...)
+		c.receive(&Frame{Data: []byte("x")})
+		expect("the next response", 0, 100)
+	})
+}
