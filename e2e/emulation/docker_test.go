@@ -23,7 +23,7 @@ func TestDockerClientsChooseAPlatform(t *testing.T) {
 	s.Expect(names+`echo '{services: {app: {image: "$BOTH", platform: "$OTHER", command: uname -m}}}' >compose.yaml
 		docker compose -p p run --rm app; export DOCKER_DEFAULT_PLATFORM=$OTHER
 		printf 'FROM %s\nRUN uname -m >/built' $BOTH | docker build -q -t built -; docker run --rm built cat /built`, foreign, "sha256:", foreign)
-	s.Expect(names+`skerry docker -- sh -c 'docker run $BOTH true; for name in aa bb cc; do docker run -d --name $name $ONLY sleep 600; done
-		docker exec aa sh -c "exit 124"; docker exec -d bb sleep 600; docker rm -f aa bb cc' 2>&1`,
-		"4 containers", "3 ran under emulation", "1 of those had a timeout, and 1 more had a command killed")
+	s.Expect(names+`skerry docker -- sh -c 'docker run $BOTH true; for name in aa bb cc dd; do docker run -d --name $name $ONLY sleep 600; done
+		docker exec aa sh -c "exit 124"; docker exec -d bb sleep 600; docker exec cc true; docker rm -f aa bb cc dd' 2>&1`,
+		"5 containers", "4 ran under emulation", "1 of those had a timeout, and 2 more had a command killed")
 }

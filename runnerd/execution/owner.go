@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"skerry.internal/internal/api/ending"
-	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/linux/ondemand"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/exec/live"
@@ -13,7 +12,7 @@ import (
 
 // causes is what the daemon's Instances add to that released interface.
 type causes interface {
-	CountEmulated(id string, v *skerryv1.Verdict)
+	CountEmulated(id string, v *skerryv1.Verdict, main bool)
 	StopWhere(match func(agent, workspace string) bool, cause, reason string) int
 	Attribute(ctx context.Context, instance string, exit supervisor.Exit, reads ondemand.Report, v *skerryv1.Verdict)
 }
@@ -29,9 +28,8 @@ func (w *InstanceWork) stopWhere(match func(agent, workspace string) bool, cause
 func (w *InstanceWork) attribute(ctx context.Context, x *live.Execution, end finished, result *skerryv1.Execution) {
 	if all, ok := w.Instances.(causes); ok && x.Plan.RunsIn != "" {
 		all.Attribute(ctx, x.Plan.RunsIn, end.Exit, end.reads, result.Verdict)
-		// Clients end most containers by stopping a main process that only waits.
-		if in := x.Launch.Instance; in.Emulated != "" && (in.Main == nil || result.Verdict.GetExitCode() == instancerecord.TimeoutExitCode) {
-			all.CountEmulated(x.Plan.RunsIn, result.Verdict)
+		if in := x.Launch.Instance; in.Emulated != "" {
+			all.CountEmulated(x.Plan.RunsIn, result.Verdict, in.Main != nil)
 		}
 	}
 	if ending.Complete(result.Verdict).Owner == ending.Cluster && result.State == skerryv1.StateCompleted {

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"slices"
@@ -33,7 +34,7 @@ type dataSender func([]byte) error
 func (send dataSender) Write(data []byte) (int, error) {
 	for part := range slices.Chunk(data, instanceChunk) {
 		if err := send(part); err != nil {
-			return 0, err
+			return 0, errors.Join(context.Canceled, err) // the client has left, as it may after an archive's index
 		}
 	}
 	return len(data), nil

@@ -943,8 +943,8 @@ type DeleteImageRequest struct {
 	Shared bool `protobuf:"varint,3,opt,name=shared,proto3" json:"shared,omitempty"`
 	// Instead of image: all unused images without a name, such as those of forks and cached build steps.
 	Unnamed bool `protobuf:"varint,4,opt,name=unnamed,proto3" json:"unnamed,omitempty"`
-	// Accept an image from a registry too. A runner evicts it unless it is in use, or another agent
-	// has used it there. A runner before API level 7 refuses such an image.
+	// Only give up this image from a registry: unless another agent has used it, a runner removes its unpacked layers, and with
+	// reclaim the rest. Without image: drop the agent's idle build steps. A runner before API level 7 ignores this field.
 	Release bool `protobuf:"varint,70,opt,name=release,proto3" json:"release,omitempty"`
 	// Collect the garbage of deleted images before the call returns, as unnamed always does. Otherwise
 	// that follows in the background. With this field, image may be empty.

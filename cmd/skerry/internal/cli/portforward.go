@@ -107,7 +107,7 @@ func portForward(ctx context.Context, a *app, id, address string, port uint32) e
 	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
-		return fmt.Errorf("listen: %w; choose another local port, as in 0:%d", err, port)
+		return fmt.Errorf("listen: %w; choose another local port, as in 0:%d, or add --reverse if the instance should reach your server", err, port)
 	}
 	defer func() { _ = listener.Close() }()
 	_, _ = fmt.Fprintf(a.stderr, "skerry: forwarding %s to port %d of %s\n", listener.Addr(), port, id)

@@ -53,7 +53,7 @@ func (w *wrapper) summarize(ctx context.Context, a *app, api *client.Client) (cl
 	}
 	_ = table.Flush() // there is no other place to report it
 	if text := emulationCount(res); text != "" {
-		fmt.Fprintf(a.stderr, "skerry: %s\nskerry: to list those: skerry instance history --emulated --run %s\n", text, w.run)
+		fmt.Fprintf(a.stderr, "skerry: %s\nskerry: to list the emulated ones: skerry instance history --emulated --run %s\n", text, w.run)
 	}
 	a.warnIncompleteHistory(res)
 	clean = res.Faults == 0 && len(res.UnreachableRunners) == 0 && !w.unreported

@@ -25,8 +25,8 @@ _REFUSALS = ("not_found", "permission_denied", "unauthenticated", "failed_precon
 
 def targets_of(ports: Ports) -> dict[int, Target]:
     """What to dial for each port that an instance connects to."""
-    remedy = 'use ports in 1..65535, as in [8000], {8000: 9000} or {8000: ("gateway.example", 9000)}'
-    if not isinstance(ports, Mapping | Sequence):
+    remedy = 'use integers in 1..65535, as in [8000], {8000: 9000} or {8000: ("gateway.example", 9000)}'
+    if isinstance(ports, str | bytes) or not isinstance(ports, Mapping | Sequence):
         raise ValueError(f"host_ports: {ports!r} is no list or mapping; {remedy}")
     targets = {}
     for port, target in (ports if isinstance(ports, Mapping) else {port: port for port in ports}).items():

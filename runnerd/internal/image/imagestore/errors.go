@@ -62,6 +62,8 @@ func explain(field string, err error) error {
 		return e
 	case errors.Is(err, cas.ErrCorrupt), errors.Is(err, cas.ErrNotFound):
 		return problem.New(connect.CodeDataLoss, problem.StoreFailed, "pull, upload or build the image again", "the stored image is damaged").Because(err)
+	case errors.Is(err, severalImages):
+		return problem.Invalid(field, "save each image separately", "is not a usable image: %s", severalImages)
 	case errors.As(err, &content):
 		return problem.Invalid(field, "build or save the image again", "is not a usable image: %s", content)
 	case errors.As(err, &helper) && !errors.Is(err, syscall.EIO):

@@ -6,8 +6,8 @@ import (
 )
 
 // CountEmulated notes how a command of an emulated instance has ended.
-func (m *Manager) CountEmulated(id string, v *skerryv1.Verdict) {
+func (m *Manager) CountEmulated(id string, v *skerryv1.Verdict, main bool) {
 	if x := m.get(id); x != nil {
-		x.Note(instancestate.EmulatedCommandEnded{Verdict: v})
+		x.Note(instancestate.EmulatedCommandEnded{Verdict: v, Main: main})
 	}
 }

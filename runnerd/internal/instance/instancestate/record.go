@@ -58,6 +58,8 @@ type Record struct {
 	Allowed Size `json:"allowed,omitzero"`
 	// StoppedBy is the cause of the cluster's request to stop the latest run, for a daemon that finds only the verdict.
 	StoppedBy string `json:"stopped_by,omitempty"`
+	// HadEmulatedCommand is set once one other than the main process has ended. It is stored with the next change.
+	HadEmulatedCommand bool `json:"had_emulated_command,omitempty"`
 	// Deleting hides an instance whose files are being removed.
 	Deleting bool `json:"deleting,omitempty"`
 
