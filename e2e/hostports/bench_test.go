@@ -26,8 +26,8 @@ import (
 
 var (
 	sandboxes = flag.Int("sandboxes", 500, "streams at the same time")
-	rates     = flag.String("rates", "2,10,20", "events per second in each stream")
-	rounds    = flag.Int("rounds", 5, "rounds, whose medians are reported")
+	rates     = flag.String("rates", "2,20", "events per second in each stream")
+	rounds    = flag.Int("rounds", 3, "rounds, whose medians are reported")
 )
 
 // model streams events at random phases, to those clients that have asked for the active path.
