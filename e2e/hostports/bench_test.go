@@ -55,7 +55,7 @@ func (m *model) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if r.URL.Path == "/streamed/" {
 		http.NewResponseController(w).Flush()
-		time.Sleep(12 * time.Millisecond)
+		time.Sleep(12 * time.Millisecond) // the last chunk then counts as an event
 		return
 	}
 	m.open.Add(1)
@@ -68,7 +68,7 @@ func (m *model) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (m *model) stream(w http.ResponseWriter, r *http.Request, p *phase) {
 	var tick <-chan time.Time
 	if p.path == r.URL.Path {
-		time.Sleep(rand.N(p.every))
+		time.Sleep(rand.N(p.every)) // a random phase
 		tick = time.Tick(p.every)
 	}
 	for event := []byte("data: " + strings.Repeat("x", 192) + "\n\n"); ; m.events.Add(1) {

@@ -194,7 +194,7 @@ func TestOnlyTheEventsOfStreamsWaitForEachOther(t *testing.T) {
 		}
 		expect("a header", 0, 100)
 		expect("its body", 0, 100)
-		time.Sleep(streamAfter)
+		time.Sleep(streamAfter) // virtual time
 		expect("an event in an idle tunnel", 0, 100)
 		expect("further events", pace, 100, 100)
 		expect("a large write", 0, 100, eventBytes+1)

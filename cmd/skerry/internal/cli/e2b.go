@@ -70,7 +70,12 @@ func e2bCommand(a *app) *cobra.Command {
 	c.Flags().StringVar(&runner, "runner", "", "runner or pool for the sandboxes (default: that of the file, or any)")
 	c.Flags().StringVar(&network, "network", "", "network policy of sandboxes and builds (default: that of the file, or the runner's)")
 	c.Flags().Uint32Var(&leaseNPU, "lease-npu", 0, "let each sandbox lease up to this many devices, with the program skerry-lease (default: that of the file)")
-	c.AddCommand(&cobra.Command{
+	c.AddCommand(e2bKey(a))
+	return c
+}
+
+func e2bKey(a *app) *cobra.Command {
+	return &cobra.Command{
 		Use: "key", Short: "Print your token in the form that older E2B SDKs require", Args: cobra.NoArgs,
 		Example: "  skerry e2b key",
 		RunE: func(*cobra.Command, []string) error {
@@ -80,8 +85,7 @@ func e2bCommand(a *app) *cobra.Command {
 			}
 			return a.report(map[string]string{"key": e2b.Key(cfg.Token)}, "%s\n", e2b.Key(cfg.Token))
 		},
-	})
-	return c
+	}
 }
 
 func (a *app) listenE2B(cfg e2b.Config, log *slog.Logger) (*e2b.Listener, error) {

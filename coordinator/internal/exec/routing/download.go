@@ -19,7 +19,10 @@ func Download[Req, Res any](ctx context.Context, to Target, msg *Req, out *conne
 	if err != nil {
 		return to.Failure(ctx, err, Reads)
 	}
-	defer func() { _ = in.Close() }()
+	defer func() {
+		cancel() // first: closing reads the runner's stream to its end
+		_ = in.Close()
+	}()
 	for in.Receive() {
 		if err := out.Send(in.Msg()); err != nil {
 			return err

@@ -44,27 +44,7 @@ func (s HostTunnels) ReadHostTunnel(ctx context.Context, req *connect.Request[sk
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	req = connect.NewRequest(req.Msg) // without the caller's headers
-	to.address(ctx, req.Header())
-	in, err := runner.ReadHostTunnel(ctx, req)
-	if err != nil {
-		return to.Failure(ctx, err, Reads)
-	}
-	defer func() {
-		cancel() // first: closing reads the runner's stream to its end
-		_ = in.Close()
-	}()
-	for in.Receive() {
-		if err := out.Send(in.Msg()); err != nil {
-			return err
-		}
-	}
-	if err := in.Err(); err != nil {
-		return to.Failure(ctx, err, Reads)
-	}
-	return nil
+	return Download(ctx, to, req.Msg, out, runner.ReadHostTunnel)
 }
 
 // WriteHostTunnel implements HostPortServiceHandler.
