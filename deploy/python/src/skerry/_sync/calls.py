@@ -1635,8 +1635,8 @@ class ImageService:
         agent: The owner, who is notified. Empty: the caller. Only an admin can name another agent.
         shared: The image came from a registry, and all agents share it. For admins.
         unnamed: Instead of image: all unused images without a name, such as those of forks and cached build steps.
-        release: Accept an image from a registry too. A runner evicts it unless it is in use, or another agent
-            has used it there. A runner before API level 7 refuses such an image.
+        release: Only give up this image from a registry: unless another agent has used it, a runner removes its unpacked layers, and with
+            reclaim the rest. Without image: drop the agent's idle build steps. A runner before API level 7 ignores this field.
         reclaim: Collect the garbage of deleted images before the call returns, as unnamed always does. Otherwise
             that follows in the background. With this field, image may be empty.
         """
