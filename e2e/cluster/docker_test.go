@@ -8,7 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/internal/testkit/suitetest"
 	"skerry.internal/internal/testkit/waittest"
@@ -69,4 +71,25 @@ volumes: {data: {name: $ON, external: true}}' >compose.yaml
 			skerry docker --runner $ON -- docker run -v $ON:/v box:1 sh -c "echo from $ON >/v/f"
 			export ON; docker compose -p $ON up -d; docker logs -f $ON-db-1; docker compose -p $ON down
 		done`, "from r1\nfrom r2")
+}
+
+func TestDockerClientsKeepHostPortsThroughFaults(t *testing.T) {
+	b, g := up(t, "--runners", "1"), devtest.StartGateway(t)
+	var token struct{ Secret string }
+	b.admin("TokenService/CreateToken", map[string]any{"subject": "trainer", "permissions": []string{"host-ports"}}, &token)
+	l := dockertest.Listen(t, []string{"SKERRY_ENDPOINT=" + strings.Join(*b.live.Load(), ","), "SKERRY_CA_FILE=" + b.CAFile, "SKERRY_TOKEN=" + token.Secret,
+		"URL=http://host.docker.internal:" + g.Port}, "--host-port", g.Port)
+	l.Run("docker", "load", "-i", imagetest.Busybox(t).ArchiveFile(t, "box:1"))
+	l.Shell("docker run -d --name idle box:1 sleep 3000")
+	for cause, fault := range map[string]func(){
+		ending.Unreachable: func() { b.run("kill", b.awaitLeader()) },
+		ending.DaemonDown:  func() { b.run("kill", "r1"); b.run("start", "r1") },
+	} {
+		// This task hides the failure of its request.
+		id := l.Shell(`docker run -d box:1 sh -c "wget -qO- $URL/stream; true"`)
+		g.AwaitStreams(t, 1)
+		fault()
+		l.Expect("fails docker wait "+id+"; docker exec idle wget -qO- $URL", "fault of the cluster ("+cause+")", "hello")
+		g.AwaitStreams(t, 0)
+	}
 }
