@@ -11,8 +11,10 @@ import (
 )
 
 const (
-	// MaxPorts limits the host ports of an instance, and MaxConnections its connections to them.
-	MaxPorts, MaxConnections = 64, 256
+	// MaxPorts limits the host ports of an instance.
+	MaxPorts = 64
+	// MaxConnections limits its connections to them.
+	MaxConnections = 256
 	// Window is how many bytes a side may send without credit.
 	Window = 128 << 10
 	// Heartbeat is the longest time between two messages. A tunnel ends after four are missed.
