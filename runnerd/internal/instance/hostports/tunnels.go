@@ -53,7 +53,7 @@ func (h *Hub) Join(agent, id string) (found *Tunnel, _ error) {
 	})
 	if found == nil {
 		e := problem.Missing("tunnelId", "no tunnel with this id waits for its second direction")
-		e.Remedy = "open one with ReadHostTunnel"
+		e.Remedy = "open a new tunnel"
 		return nil, e
 	}
 	return found, nil
