@@ -55,7 +55,9 @@ func TestPrometheusDiscoversRunnersAndPilots(t *testing.T) {
 	s.Head.Start()
 	s.Up("store")
 	s.Up(second)
-	work(second, 5)
+	c.Sh(t, "true")
+	p.Await("sum("+completed+")", 1) // only a sample below 3 shows the reset
+	work(second, 4)
 	p.Await(`absent(skerry_npu_devices{pool="cpu"})`, 1)
 	p.Await("sum("+completed+")", 5)
 	p.Await("resets("+completed+"[1h])", 1)
