@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func newOthers(t *testing.T) *devtest.Others {
@@ -89,7 +90,7 @@ func TestClients(t *testing.T) {
 	t.Run("Python", func(t *testing.T) {
 		t.Parallel()
 		cert, key := devtest.Certificate(t, t.TempDir())
-		token := o.Command(nil, "token", "create", "--agent", "python", "--permission", "host-ports")
+		token := devtest.Succeed(t, o.Admin().Tokens.CreateToken, &skerryv1.CreateTokenRequest{Subject: "python", Permissions: []string{"host-ports"}}).Secret
 		more := []string{"SKERRY_ENDPOINT=" + o.Ready.Endpoint, "SKERRY_TOKEN=" + token, "SKERRY_TEST_WHEEL=" + o.Wheel, "SKERRY_TEST_CERTIFICATE=" + cert, "SKERRY_TEST_KEY=" + key}
 		o.Run(t, "../../deploy/python/tests", more, o.Python, "-m", "unittest")
 	})
