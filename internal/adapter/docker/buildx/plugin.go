@@ -154,7 +154,7 @@ func (p *plugin) prune(ctx context.Context, args []string) error {
 				fmt.Fprintf(p.stdout, "ID:\t%s\n", id)
 			}
 		}
-		_, err := fmt.Fprintf(p.stdout, "Total:\t%s\n", units.HumanSize(float64(report.SpaceReclaimed)))
+		_, err := fmt.Fprintf(p.stdout, "Total:\t%dB\n", report.SpaceReclaimed)
 		return err
 	})
 }
