@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Fails if the protobuf or Go API is incompatible with a release named in
 # e2e/compat/testdata/releases, and lists the exported names that the last one lacks.
-# See docs/develop/releases.md.
+# With --newest, it checks only the last one. See docs/develop/releases.md.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 export CGO_ENABLED=0 GOFLAGS='-buildvcs=false -trimpath -tags=grpcnotrace'
@@ -9,18 +9,9 @@ tools=$PWD/bin/tools
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 
-mkdir -p "$tools"
-for source in deploy/tools/apibreaks/*.go; do
-	if [ "$source" -nt "$tools/apibreaks" ]; then
-		rm -f "$tools/apibreaks"
-	fi
-done
-for tool in github.com/bufbuild/buf/cmd/buf ./apibreaks; do
-	if [ deploy/tools/go.mod -nt "$tools/${tool##*/}" ]; then
-		echo "compat: building ${tool##*/}"
-		go -C deploy/tools build -ldflags '-s -w' -o "$tools/" "$tool"
-	fi
-done
+deploy/scripts/pinned-tool.sh deploy/tools github.com/bufbuild/buf/cmd/buf ./apibreaks
+releases=$(<e2e/compat/testdata/releases)
+[ "${1:-}" != --newest ] || releases=$(tail -n 1 <<<"$releases")
 
 # Prints the incompatible changes of importable packages.
 go_breaks() {
@@ -30,7 +21,7 @@ go_breaks() {
 }
 
 status=0
-for release in $(<e2e/compat/testdata/releases); do
+for release in $releases; do
 	if ! git cat-file -e "$release^{commit}"; then
 		echo "compat: commit $release is not in this clone; run git fetch --unshallow" >&2
 		exit 1
