@@ -56,26 +56,23 @@ image: $(if $(PROGRAMS)$(wildcard bin/runnerd-shim),,build) ## Build the OCI ima
 	@deploy/scripts/setup.sh image
 	@deploy/package/image.sh '$(VERSION)' '$(IMAGE_TAG)' '$(IMAGE_ARCHIVE)' '$(ARCHES)' '$(PROGRAMS)'
 
-.PHONY: tools
+# Each is a link into a cache that all clones share.
+PINNED := deploy/scripts/pinned-tool.sh
+.PHONY: tools bin/tools/buf bin/tools/golangci-lint bin/tools/nfpm
 tools: bin/tools/buf ## Build the pinned developer tools into bin/tools/
-bin/tools/buf: deploy/tools/go.mod
-	@mkdir -p bin/tools
-	@echo "building buf and the protobuf plugins (minutes, the first time)"
-	@cd deploy/tools && $(GO_BUILD) -ldflags '-s -w' -o $(CURDIR)/bin/tools/ github.com/bufbuild/buf/cmd/buf \
-		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go
-bin/tools/golangci-lint: deploy/tools/lint/go.mod
-	@mkdir -p bin/tools
-	@echo "building golangci-lint (minutes, the first time)"
-	@cd deploy/tools/lint && $(GO_BUILD) -ldflags '-s -w' -o $(CURDIR)/bin/tools/golangci-lint github.com/golangci/golangci-lint/v2/cmd/golangci-lint
-bin/tools/nfpm: deploy/tools/nfpm/go.mod
-	@mkdir -p bin/tools
-	@echo "building nfpm (a minute, the first time)"
-	@cd deploy/tools/nfpm && $(GO_BUILD) -ldflags '-s -w' -o '$(CURDIR)/$@' github.com/goreleaser/nfpm/v2/cmd/nfpm
+bin/tools/buf:
+	@$(PINNED) deploy/tools github.com/bufbuild/buf/cmd/buf google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go
+bin/tools/golangci-lint:
+	@$(PINNED) deploy/tools/lint github.com/golangci/golangci-lint/v2/cmd/golangci-lint
+bin/tools/nfpm:
+	@$(PINNED) deploy/tools/nfpm github.com/goreleaser/nfpm/v2/cmd/nfpm
 
-.PHONY: gen
+.PHONY: gen check-generated
 gen: bin/tools/buf ## Generate code from proto/, and the Grafana dashboards
 	@bin/tools/buf lint && bin/tools/buf generate && python3 deploy/python/unasync.py
 	@cd deploy/tools/dashboards && go run $(GOFLAGS_BUILD) . ../../grafana
+check-generated: setup-demo gen
+	@git --no-pager diff --exit-code -- proto deploy/python deploy/grafana || { echo "generated files are out of date; run make gen and commit"; exit 1; }
 
 .PHONY: docs
 docs: build ## Regenerate docs/reference from the code
@@ -91,15 +88,14 @@ lint: bin/tools/golangci-lint ## Check style, import rules and common mistakes
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); exit 1; }
 	@deploy/scripts/setup.sh lint
 	@deploy/scripts/lint-scripts.sh
-	@GOGC=$${GOGC:-200} bin/tools/golangci-lint run $(PACKAGES)
+	@GOGC=$${GOGC:-200} GOFLAGS="$$(go env GOFLAGS) -trimpath" bin/tools/golangci-lint run $(PACKAGES)
 
 # Many tests wait for disks, elections and processes, so more packages and tests
-# run concurrently than there are CPUs. The longest packages start first.
+# run concurrently than there are CPUs.
 TEST_JOBS ?= $(shell echo $$(($$(nproc) + 3)))
 TEST_PARALLEL ?= 3
 # For each package. A wait that fails takes a quarter of what is left of it.
 TEST_TIMEOUT ?= $(if $(RUN),20m,45m)
-LONGEST := $(if $(filter ./...,$(PACKAGES)),./sandbox ./cas ./runnerd ./coordinator ./e2e/... ./sandbox/supervisor)
 # As root, a missing prerequisite fails a test, and each package gets its own namespaces.
 # An ordinary user's test skips.
 ISOLATE = $(if $(shell deploy/scripts/isolate.sh true 2>/dev/null && echo yes),-exec '$(CURDIR)/deploy/scripts/isolate.sh')
@@ -107,15 +103,7 @@ ISOLATE = $(if $(shell deploy/scripts/isolate.sh true 2>/dev/null && echo yes),-
 OWN_TMP = 1
 # Without timer slack, the monitor thread of each busy Go process wakes thousands of times a second.
 RUN_TESTS = $(if $(filter 0,$(shell id -u)),SKERRY_REQUIRE_PROBES=1) SKERRY_OWN_TMP=$(OWN_TMP) SKERRY_TIMER_SLACK_NS=1000000 SKERRY_BIN='$(CURDIR)/bin' \
-	bin/testrun -label $@ $(ISOLATE) -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout $(TEST_TIMEOUT)
-# make test-all runs these last. They need Slurm, Chromium, Node, other
-# projects' SDKs or R, or they spend their time in pip, uv and conda.
-CLIENT_TESTS := Chart\w+|DockerClients\w*|E2BSDKs|NginxWith\w+|Clients|PythonClient|ConsoleInABrowser|MCPRunCode|E2BInterpreter|ScaleFromZero|ScriptByHand|UpOnSlurm|UpOverSSH|OfficialMCPServerAsSource|OfficialServersRestart|FindDownloadAndExtractAPaper|EvolveRaisesAHeldOutScore|GangsWithPyTorch
-INSTALLER_TESTS := (Pip|OldestPip|Conda[A-Z]|RealConda|F40Conda|Rattler|UV|REnvironment|Renv|InstallScripts)\w*|LockWithSomeDigests|SameLockIsBuiltOnce|BuildTreeIsReused|ReadOnlyPrefixCanBeChanged|Bases|CancelledChanges|WheelOfTheWorkspace|F35RunningCommandsKeepTheirRevision|AptInAnInstance
-TOOL_TESTS := Test($(CLIENT_TESTS)|$(INSTALLER_TESTS))
-# Of those, these run PyTorch or Chromium, or build a real conda environment. Each runs alone, without the race detector.
-HEAVY_TESTS := Test(GangsWithPyTorch|ConsoleInABrowser|CondaTutorial|F40Conda\w+|RealCondaPackages|Conda(Environment|LockWithPipPackages|WithoutHostPython|PackageIsReplacedByPip)|PipOnCondaWithoutPip|REnvironmentAboveConda|RenvLockGetsItsRAndBioconductor|REnvironmentOfScienceDiscovery)
-packages_with = $(sort $(dir $(shell grep -rlE --include='*_test.go' '^func $(1)\b' .)))
+	bin/testrun -label $@ $(ISOLATE) -setup deploy/scripts/setup.sh -p $(TEST_JOBS) -parallel $(TEST_PARALLEL) -timeout $(TEST_TIMEOUT)
 
 # Only the command line sets these, because the names are common in environments.
 RUN :=
@@ -124,14 +112,14 @@ BASE :=
 COMMIT :=
 DRY :=
 SUITE :=
+STEPS :=
 # The seed of suitetest.Sample. An empty seed tests all cases.
 SAMPLE = $(if $(RUN),,1)
 # Property tests get a random seed only in the long suites.
-test test-all quick race: export RAPID_SEED ?= 1
-RUN_SAMPLE = SKERRY_SAMPLE='$(SAMPLE)' $(RUN_TESTS) -tags '$(TAGS)' $(if $(RUN),-name '$(value RUN)',-skip '^$(TOOL_TESTS)$$')
-# By default, each program with the race detector sleeps for a second when it exits.
-RUN_RACE = CGO_ENABLED=1 GORACE="atexit_sleep_ms=0 $$GORACE" $(RUN_TESTS) -race
-# Tests that the caller selects run regardless of deploy/testrun/split.txt.
+test test-all test-selected test-coverage quick race: export RAPID_SEED ?= 1
+RUN_SAMPLE = SKERRY_SAMPLE='$(SAMPLE)' $(RUN_TESTS) -tags '$(TAGS)' $(if $(RUN),-name '$(value RUN)')
+CHANGE = -base '$(BASE)' -commit '$(COMMIT)' $(if $(DRY),-n)
+# Tests that the caller selects run even if they are declared slow.
 SELECTED := $(RUN)$(TAGS)$(filter-out ./...,$(PACKAGES))
 
 .PHONY: build-testrun build-tests
@@ -144,16 +132,26 @@ build-tests: build build-testrun
 .PHONY: test
 test: OWN_TMP = $(if $(SELECTED),1)
 test: $(if $(SELECTED),build-tests,build build-testrun) ## Run the unit tests and one journey for each feature (RUN=NAME or PACKAGES=./cas for any test)
-	@deploy/scripts/setup.sh test
 	@go mod download
-	@$(RUN_SAMPLE) $(if $(SELECTED),,-part short) $(LONGEST) $(PACKAGES)
+	@$(RUN_SAMPLE) $(if $(SELECTED),,-part quick) $(PACKAGES)
 
-.PHONY: test-all
+.PHONY: test-all test-selected test-coverage ci-suites test-release
 # These tests start daemons, which use CPU time while they wait for their turn.
-test-all: TEST_JOBS = $(shell echo $$(($$(nproc) + 2)))
-test-all: setup build-tests ## Run the other tests of CI: faults, old releases, SDKs and installers (installs them)
-	@$(RUN_SAMPLE) -part rest $(LONGEST) $(PACKAGES)
-	@$(if $(SELECTED),,$(MAKE) --no-print-directory -o setup -o build-tests test-tools)
+test-all test-selected: TEST_JOBS = $(shell echo $$(($$(nproc) + 2)))
+test-all: build-tests ## Run all tests that are declared slow or need a tool (installs the tools)
+	@$(RUN_SAMPLE) -part slow $(PACKAGES)
+
+test-selected: $(if $(DRY),build-testrun,build-tests) ## Run the tests that CI selects for the changes since .ci/landed (DRY=1 only lists them)
+	@$(RUN_SAMPLE) -plan ci $(CHANGE) ./...
+ci-suites: build-testrun
+	@bin/testrun -plan ci -suites ./...
+
+test-coverage: build-tests ## Record the cost and the functions of slow tests that have no record (as root; RUN=NAME replaces records)
+	@$(RUN_TESTS) $(if $(RUN),-name '$(value RUN)') -record '$(addprefix ./cmd/,$(BINARIES)) ./deploy/testcluster' ./...
+test-coverage: export SKERRY_SAMPLE = 1
+
+test-release: ## Run every check and suite, and continue an earlier run of this commit (as root; STEPS="lint race" for some)
+	@deploy/scripts/test-release.sh '$(RELEASE_STEPS)' '$(STEPS)'
 
 # With a fixed version, a commit does not link the programs again. With -trimpath, the
 # linter uses the packages that were compiled for the tests.
@@ -162,48 +160,40 @@ quick: LDFLAGS = -s -w -X main.version=dev
 quick: TEST_PARALLEL = 4
 quick: TEST_TIMEOUT = 20m
 quick: $(if $(DRY),build-testrun,build-tests bin/tools/golangci-lint) ## Lint and test the current change (BASE=REV or COMMIT=REV for another; DRY=1 only lists the tests)
-	@$(if $(DRY),,deploy/scripts/setup.sh test && deploy/scripts/setup.sh lint)
-	@SKERRY_SAMPLE='$(SAMPLE)' GOFLAGS="$$(go env GOFLAGS) -trimpath" $(RUN_TESTS) -skip '^$(TOOL_TESTS)$$' \
-		-quick -base '$(BASE)' -commit '$(COMMIT)' $(if $(DRY),-n) -lint deploy/scripts/lint-files.sh ./...
+	@$(if $(DRY),,deploy/scripts/setup.sh lint)
+	@GOFLAGS="$$(go env GOFLAGS) -trimpath" $(RUN_SAMPLE) -plan quick $(CHANGE) -lint deploy/scripts/lint-files.sh ./...
 
-# The suite NAME is the target test-NAME. CI runs CI_SUITES, so make test-long omits them by default.
-LONG_SUITES := slow fresh sample load newest harness services docker docker-tools campaign slurm slurm-vm kubernetes stack model vm old-kernel density nfs packages
-CI_SUITES := tools install hosts
-SUITES := $(LONG_SUITES) $(CI_SUITES) podman
+# The suite NAME is the target test-NAME.
+LONG_SUITES := install hosts fresh sample load newest harness services docker docker-tools campaign slurm slurm-vm kubernetes stack model vm old-kernel density nfs packages
+RELEASE_STEPS := check-generated lint compat cross test test-all race $(addprefix test-,$(LONG_SUITES))
+SUITES := $(LONG_SUITES) slow tools podman
 UNKNOWN_SUITES = $(filter-out $(SUITES),$(SUITE))
 .PHONY: test-long $(addprefix test-,$(SUITES))
-test-long: ## Run the suites that are too slow for CI (SUITE=NAME for one of those below)
+test-long: ## Run the long suites (SUITE=NAME for one of those below)
 	$(if $(UNKNOWN_SUITES),$(error unknown suite $(UNKNOWN_SUITES); use one of: $(SUITES)))
 	@$(MAKE) --no-print-directory -j1 $(addprefix test-,$(or $(SUITE),$(LONG_SUITES)))
 
-# The race detector does not slow installers down, so their tests run only once, with it.
-# These tests mostly compute. More concurrent packages would only make each test slower. The longest starts first.
-test-tools: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
-test-tools: setup build-tests #: Run the tests with Slurm, a browser, SDKs and package installers (installs them)
-	@SKERRY_SAMPLE='$(SAMPLE)' $(RUN_TESTS) -part short,rest -run '^$(TOOL_TESTS)$$' -skip '^$(HEAVY_TESTS)$$' \
-		./e2e/dockerdiff/ ./e2e/docker/ ./envmgr/rlang/ $(filter-out ./runnerd/,$(call packages_with,$(TOOL_TESTS)))
-	@$(RUN_RACE) -part short,rest -run '^$(TOOL_TESTS)$$' -skip '^$(HEAVY_TESTS)$$' ./runnerd
-	@$(RUN_TESTS) -label test-heavy -p 1 -parallel 1 -part short,rest -run '^$(HEAVY_TESTS)$$' $(call packages_with,$(HEAVY_TESTS))
-
-test-slow: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
-test-slow: setup build-tests #: Run the tests that deploy/testrun/split.txt lists as slow (installs their tools)
-	@$(RUN_TESTS) -part slow -skip '^$(HEAVY_TESTS)$$' ./...
-	@$(RUN_TESTS) -label test-heavy -p 1 -parallel 1 -part slow -run '^$(HEAVY_TESTS)$$' ./...
+# Former names of parts of test-all.
+test-slow test-tools: test-all
 
 test-sample: SAMPLE := $(shell echo $$RANDOM)
 test-sample: build-tests #: Run all packages with a random sample of crash points and backends
-	@deploy/scripts/setup.sh test
-	@$(RUN_SAMPLE) $(LONGEST) $(PACKAGES)
+	@$(RUN_SAMPLE) $(PACKAGES)
 
 test-fresh: #: Run make demo and make test on a minimal Debian system with empty Go caches (as root)
 	@deploy/scripts/setup.sh fresh
 	@deploy/scripts/test-fresh.sh
 
+.PHONY: test-readme
+test-readme: ## Run make demo and make test on a minimal Debian system, with this host's Go caches (as root)
+	@deploy/scripts/setup.sh fresh
+	@deploy/scripts/test-fresh.sh --cached
+
 test-load: TEST_JOBS = 2
 test-load: TEST_PARALLEL = 2
 test-load: build-tests #: Run the tests at full size, with the load tests (PACKAGES=./e2e/... for a part)
 	@deploy/scripts/setup.sh long
-	@SKERRY_LONG=1 $(RUN_TESTS) -tags long -timeout 60m -skip '^Test(SlurmFault|NewestEngines|DockerClientsGetDockersResults)' $(LONGEST) $(PACKAGES)
+	@SKERRY_LONG=1 $(RUN_TESTS) -tags long -timeout 60m -skip '^Test(SlurmFault|NewestEngines|DockerClientsGetDockersResults)' $(PACKAGES)
 
 test-newest: build-tests #: Run gangs with the newest Ray and PyTorch (as root; downloads gigabytes)
 	@deploy/scripts/setup.sh newest
@@ -283,26 +273,22 @@ test-hosts: #: Test the sandbox with other bubblewrap builds and Linux 4.19's sy
 	@deploy/scripts/test-hosts.sh
 
 .PHONY: race
-# The detector needs two goroutines, so it gets the packages whose code or tests start or synchronize some. The longest start first.
+# The detector needs two goroutines, so it gets the packages whose code or tests start or synchronize some.
 DAEMON_DIRS := coordinator runnerd internal/adapter npu/*.go envmgr proto config client cmd
 CONCURRENT = $(sort $(dir $(shell grep -rlE --include='*.go' '^\s*go \w|\.Go\b|AfterFunc|"sync["/]' $(DAEMON_DIRS:%=./%))))
-RACE ?= ./coordinator ./cmd/runnerd ./runnerd $(filter $(call packages_with,Test\w+),$(CONCURRENT))
-# These check large inputs or repeat a step many times, which the detector makes slow. They run without it in CI.
-NO_RACE_TESTS := Test(I3KilledAtEveryStep\w*|F34\w*|EveryLargeResultIsBounded\w+|NewRemediesNameAnAction|StatusLists|F11LogsAreWholeAcrossEdges|FlippedRaftFileNeverPanics|KillNineOfATransfer|ArtifactLimits|PropertyCoversEveryCommandAndTable|I10GzipBombIsCutOff|LongChainOfSnapshotsIsSquashed|AnUnlistedDirectoryKeepsItsMode|LiveReadsMatchCommittedReads|I7LiveReadsUnderASwappingProcess|AnUploadIsRepeatedIfItWasKept|RecipeIsTheTrueAuthorOrUnknown|ArchivesAreConvertedThroughInterruptions|UploadsThatSkopeoWrites|CountLimits|PowerLossReplacesAndDeletesNothing)
+RACE ?= ./coordinator ./cmd/runnerd ./runnerd $(CONCURRENT)
 race: TEST_JOBS = $(shell echo $$(($$(nproc) + 1)))
 race: TEST_PARALLEL = 2
-race: OWN_TMP =
 race: build-tests ## Run the daemons' tests under the race detector (RACE=./... for all; needs a C compiler)
-	@deploy/scripts/setup.sh test
-	@SKERRY_SAMPLE='$(SAMPLE)' $(RUN_RACE) -skip '^($(NO_RACE_TESTS)|$(TOOL_TESTS))$$' $(RACE)
+	@$(RUN_SAMPLE) -race $(RACE)
 
 .PHONY: cross
 cross: ## Check that the client compiles for macOS and Windows
 	@for os in darwin windows; do GOOS=$$os $(GO_BUILD) $(GOFLAGS_BUILD) ./cmd/skerry ./client || exit 1; done
 
 .PHONY: compat
-compat: bin/tools/buf ## Check that the protobuf and Go APIs are compatible with the release
-	@deploy/scripts/compat.sh
+compat: ## Check that the protobuf and Go APIs are compatible with each release (ARGS=--newest for the last one)
+	@deploy/scripts/compat.sh $(ARGS)
 
 FUZZTIME ?= 20s
 .PHONY: fuzz
@@ -329,7 +315,7 @@ bench-docker: setup build ## Measure Docker's clients with Skerry, Docker and Po
 	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/instances -run '$(or $(value RUN),^TestMeasureDocker)' $(ARGS)
 
 .PHONY: bench-release
-RELEASE := c85bef22
+RELEASE := 1f05f35a
 bench-release: build ## Compare the rates of commands and episodes with those of a release (RELEASE=1d45e1d for another)
 	@deploy/scripts/setup.sh test
 	@deploy/scripts/fetch-modules.sh
@@ -395,13 +381,6 @@ dev: setup-demo build ## Run a coordinator and a runner here until interrupted
 .PHONY: check
 check: lint test ## Everything that must pass before a commit
 
-# The tests of other hosts run one at a time, and leave a CPU to the static checks.
-.PHONY: ci-first ci-static
-ci-first:
-	@$(MAKE) --no-print-directory -j2 test-hosts ci-static
-ci-static:
-	@for check in lint compat cross; do $(MAKE) --no-print-directory $$check || exit; done
-
 .PHONY: ci
-ci: ## What CI runs
+ci: ## Run what CI runs: the static checks, the README's commands and the tests for the change (as root)
 	@bash .ci/run

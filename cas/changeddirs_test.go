@@ -16,6 +16,8 @@ import (
 )
 
 // The test uses the result as the runner does: to give an instance's files to their agent.
+//
+//skerry:test slow
 func TestChangedDirsLeadToEveryChange(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("changing owners needs root")

@@ -94,6 +94,8 @@ func edit(t *rapid.T, b []byte) []byte {
 
 // TestMemoryMakesNoDifference: after any series of edits a large file is cut
 // and hashed as one that nothing is remembered of.
+//
+//skerry:test slow
 func TestMemoryMakesNoDifference(t *testing.T) {
 	base := t.TempDir()
 	s := openStore(t, filepath.Join(base, "store"), rememberAll())
@@ -374,6 +376,8 @@ func FuzzChunkMemory(f *testing.F) {
 // TestMemoryOfChangingFile (F26): while a remembered file is written to, cut
 // and grown, what each snapshot records is one content: its digest is that of
 // its chunks.
+//
+//skerry:test slow
 func TestMemoryOfChangingFile(t *testing.T) {
 	s := openStore(t, t.TempDir(), rememberAll())
 	work := t.TempDir()

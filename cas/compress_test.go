@@ -200,6 +200,7 @@ func TestRawRecordsOfAPeerAreCompressed(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestI5CollectionDuringCompression(t *testing.T) {
 	for at := 1; at < 24; at += 3 {
 		s := deferAll(bulkStore(t))

@@ -37,6 +37,7 @@ func compressRun(t *testing.T, c *crash) (acked Head, err error) {
 	return acked, nil
 }
 
+//skerry:test slow
 func TestI5CrashAtEveryStepOfCompression(t *testing.T) {
 	whole := &crash{t: t, dir: memoryDir(t), n: math.MaxInt}
 	if _, err := compressRun(t, whole); err != nil {

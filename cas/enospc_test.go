@@ -72,6 +72,8 @@ func TestFullDisk(t *testing.T) {
 
 // TestCollectOnFullDisk: a collection frees space when there is none left,
 // and the store goes on.
+//
+//skerry:test slow
 func TestCollectOnFullDisk(t *testing.T) {
 	requireRoot(t)
 	disk := t.TempDir()
@@ -173,6 +175,8 @@ func fill(t *testing.T, path string) {
 
 // TestCollectTinyObjectsOnFullDisk: a collection works although the open pack
 // holds so many objects that its index run takes megabytes.
+//
+//skerry:test slow
 func TestCollectTinyObjectsOnFullDisk(t *testing.T) {
 	disk := fullDisk(t, "size=120m")
 	s := openStore(t, filepath.Join(disk, "store"), Config{})

@@ -48,6 +48,7 @@ func mountOverlay(t *testing.T, layers string) string {
 	return dir
 }
 
+//skerry:test slow
 func TestI11SnapshotsOnEveryFileSystem(t *testing.T) {
 	for _, fs := range suitetest.Sample(t, 4, []struct {
 		kind                      string

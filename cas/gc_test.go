@@ -206,6 +206,8 @@ func TestGCRefusesDamage(t *testing.T) {
 
 // TestGCProperties: after any series of commits, deletions, pins, collections
 // and reopenings, everything that a head or pin names is whole.
+//
+//skerry:test slow
 func TestGCProperties(t *testing.T) {
 	base := t.TempDir()
 	rapid.Check(t, func(rt *rapid.T) {

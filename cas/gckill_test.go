@@ -12,6 +12,8 @@ import (
 
 // TestKillNineCollecting kills a process that commits and collects at random
 // instants: each time the store opens, and all that its head names is whole.
+//
+//skerry:test slow
 func TestKillNineCollecting(t *testing.T) {
 	dir, work := t.TempDir(), t.TempDir()
 	rounds := 25

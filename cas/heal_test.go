@@ -97,6 +97,8 @@ func TestScrub(t *testing.T) {
 }
 
 // TestBoundOnOpenPacks: reading many packs keeps few files open.
+//
+//skerry:test slow
 func TestBoundOnOpenPacks(t *testing.T) {
 	s := openStore(t, t.TempDir(), Config{MaxPackBytes: 1})
 	var digests []Digest

@@ -184,6 +184,7 @@ func TestSnapshotLimits(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestDepthLimit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("makes 4000 directories")

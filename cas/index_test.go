@@ -242,6 +242,8 @@ func TestSealByObjects(t *testing.T) {
 // TestCollectionFails: when a collection fails at any step after it has
 // decided, no runs are merged or rebuilt on what may not be durable, and the
 // next collection, or opening the store, brings it to its end.
+//
+//skerry:test slow
 func TestCollectionFails(t *testing.T) {
 	for n := 1; ; n++ {
 		failing, steps := false, 0

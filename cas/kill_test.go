@@ -13,6 +13,8 @@ import (
 
 // TestKillNine kills a committing process at random instants. Each time the
 // store opens, verifies, and holds every commit that was acknowledged.
+//
+//skerry:test slow
 func TestKillNine(t *testing.T) {
 	dir, work := t.TempDir(), t.TempDir()
 	rounds := 12

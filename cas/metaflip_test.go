@@ -46,6 +46,8 @@ func metaStore(t *testing.T) (dir string, heads []Head) {
 
 // TestFlipMetaDB flips bytes of meta.db, on every page: either opening names
 // the damage, or the byte did not matter and every head reads as it was.
+//
+//skerry:test slow
 func TestFlipMetaDB(t *testing.T) {
 	dir, heads := metaStore(t)
 	whole := filepath.Join(dir, "meta.db")

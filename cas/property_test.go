@@ -60,6 +60,8 @@ func rapidDir(t *rapid.T, base string) string {
 //   - a snapshot with the stat cache is that of a walk that reads everything,
 //   - the restored tree looks the same and has the same root,
 //   - Diff finds what comparing the two trees entry by entry finds.
+//
+//skerry:test slow
 func TestTreeProperties(t *testing.T) {
 	base := t.TempDir()
 	s := openStore(t, filepath.Join(base, "store"), Config{MaxPackBytes: 1 << 20})

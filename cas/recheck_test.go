@@ -34,6 +34,8 @@ func forge(t *testing.T, s *Store, work, name string) {
 // TestRecheckFindsFalseCache: a cache that vouches for a file that has other
 // content is found out, told, and does not get into the tree; with the check
 // off it would.
+//
+//skerry:test slow
 func TestRecheckFindsFalseCache(t *testing.T) {
 	for _, size := range []int{20, 3 << 20} {
 		for _, trust := range []bool{false, true} {
@@ -78,6 +80,8 @@ func TestRecheckFindsFalseCache(t *testing.T) {
 }
 
 // TestRecheckIsBounded: however many files there are, a snapshot reads few.
+//
+//skerry:test slow
 func TestRecheckIsBounded(t *testing.T) {
 	s := openStore(t, t.TempDir(), Config{recheckEvery: 1})
 	work := t.TempDir()

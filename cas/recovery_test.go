@@ -51,6 +51,8 @@ func onlyPack(t testing.TB, dir string, seq uint64) string {
 
 // TestTornTail cuts and damages the end of the open pack at every byte: Open
 // succeeds, what was committed is there, and the store works on.
+//
+//skerry:test slow
 func TestTornTail(t *testing.T) {
 	dir := t.TempDir()
 	s := openStore(t, dir, Config{})

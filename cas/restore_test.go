@@ -26,6 +26,8 @@ func restore(t testing.TB, s *Store, tree Digest, dest string, o RestoreOptions)
 // TestRestoreSeedsTheCache: a snapshot of what was just restored reads no
 // file and has the tree's own digest; and a change made at once afterwards is
 // found all the same.
+//
+//skerry:test slow
 func TestRestoreSeedsTheCache(t *testing.T) {
 	base := t.TempDir()
 	zoo, out := filepath.Join(base, "zoo"), filepath.Join(base, "out")

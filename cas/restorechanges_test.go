@@ -66,6 +66,7 @@ func snapshotWatched(t *testing.T, s *Store, path string) (SnapshotResult, error
 	return s.Snapshot(t.Context(), dir, SnapshotOptions{CacheKey: path, Track: true})
 }
 
+//skerry:test slow
 func TestRestoreChangesEqualsAFullRestore(t *testing.T) {
 	s := openStore(t, filepath.Join(memoryDir(t), "store"), Config{})
 	for seed := range suitetest.Size(40, 2000) {

@@ -32,6 +32,8 @@ func copyClone(to, from int) error {
 
 // TestRestoreClones: whatever the destination holds under a large file's
 // path, and whatever becomes of it meanwhile, what is restored is the tree's.
+//
+//skerry:test slow
 func TestRestoreClones(t *testing.T) {
 	content := slices.Concat(randomBytes(1, 6<<20), make([]byte, 2200<<10), randomBytes(2, 1<<20))
 	edited := slices.Clone(content)

@@ -60,6 +60,8 @@ func TestI5RestoreCopiesOnlyVerifiedChunksOfASimilarFile(t *testing.T) {
 }
 
 // A file with several names is written after the work pool has reported its result.
+//
+//skerry:test slow
 func TestI11CancelledRestoreOfALargeFileLeavesNothing(t *testing.T) {
 	s, work := openStore(t, t.TempDir(), Config{rememberFrom: ChunkedFrom}), t.TempDir()
 	content := randomBytes(1, 2*ChunkedFrom)

@@ -38,6 +38,8 @@ type soakCounts struct {
 // so that they rely on what is just being removed. Index runs are merged,
 // verified and rebuilt meanwhile, and the store is closed and opened several
 // times. The sequence of changes is seeded; SKERRY_SOAK sets how long it goes.
+//
+//skerry:test slow
 func TestGCWithWriters(t *testing.T) {
 	dir := t.TempDir()
 	cfg := Config{MaxPackBytes: 32 << 10, StatCacheEntries: 40}

@@ -12,6 +12,8 @@ import (
 // TestEverythingAtOnce: workspaces are changed, snapshotted and committed
 // while packs are sealed all the time, caches evicted and flushed, the store
 // verified and its indexes rebuilt.
+//
+//skerry:test slow
 func TestEverythingAtOnce(t *testing.T) {
 	dir := t.TempDir()
 	s := openStore(t, dir, Config{MaxPackBytes: 16 << 10, StatCacheEntries: 30, StatCacheFlush: 1e6})

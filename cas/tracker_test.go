@@ -143,6 +143,7 @@ func TestTrackedSnapshotExaminesOnlyWhatChanged(t *testing.T) {
 	})
 }
 
+//skerry:test slow
 func TestTrackingFallsBackAndResumes(t *testing.T) {
 	for reason, cause := range map[WalkReason]func(*trackedFixture){
 		WalkStart:    func(f *trackedFixture) { f.s.Untrack(f.t.Context(), "k") },
@@ -179,6 +180,7 @@ func TestUnknownFileSystemIsNotTracked(t *testing.T) {
 	f.expect(WalkFileSystem)
 }
 
+//skerry:test slow
 func TestWatchLimit(t *testing.T) {
 	f := newTracked(t, Config{Tracking: TrackingInotify, maxWatches: 120})
 	writeFile(t, f.dir+"/old", "")

@@ -155,6 +155,7 @@ func (c churn) overlap(f *trackedFixture) {
 	}
 }
 
+//skerry:test slow
 func TestI11TrackedSnapshotsEqualFullWalks(t *testing.T) {
 	eachTracking(t, func(t *testing.T, cfg Config) {
 		succeeded := map[string]bool{}

@@ -115,6 +115,7 @@ func TestTreeWriterRefuses(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestPutFile(t *testing.T) {
 	s := openStore(t, t.TempDir(), Config{})
 	work := t.TempDir()

@@ -277,6 +277,8 @@ func unshut(t *testing.T, base string) {
 
 // TestZoo is the workspace of 10,000 files and one of every oddity,
 // as whoever runs the tests: privileged users read mode 0000.
+//
+//skerry:test slow
 func TestZoo(t *testing.T) {
 	base := t.TempDir()
 	unshut(t, base)
@@ -291,6 +293,8 @@ func TestZoo(t *testing.T) {
 
 // TestZooUnprivileged does the same under an ordinary user: what its mode
 // forbids to read is skipped and named, and nothing fails.
+//
+//skerry:test slow
 func TestZooUnprivileged(t *testing.T) { runUnprivileged(t, "zoo") }
 
 // runUnprivileged runs a child role as an ordinary user, with a directory of its own in BASE.
@@ -325,6 +329,8 @@ func childZoo() error {
 }
 
 // TestDeepNesting: paths beyond PATH_MAX, by descriptors alone (F27).
+//
+//skerry:test slow
 func TestDeepNesting(t *testing.T) {
 	base := t.TempDir()
 	deep := filepath.Join(base, "deep")

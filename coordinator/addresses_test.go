@@ -52,6 +52,7 @@ func (n *node) certify(t *testing.T, id *pki.Identity, peer pki.Peer, issued tim
 	}
 }
 
+//skerry:test slow
 func TestStoppedClusterFormsAgain(t *testing.T) {
 	cases := map[string]struct{ move, expire, snapshot bool }{
 		"in another subnet":                   {move: true},
@@ -94,6 +95,7 @@ func TestStoppedClusterFormsAgain(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestMovedMajorityFormsWithoutTheFirstMember(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -139,6 +141,7 @@ func (n *node) awaitRecorded(nodes []*node) {
 	})
 }
 
+//skerry:test slow
 func TestOnlyCoordinatorsReportAddresses(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 2)

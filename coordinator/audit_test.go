@@ -34,6 +34,7 @@ func TestAuditCoversEveryChangeAndRefusal(t *testing.T) {
 	})
 }
 
+//skerry:test slow
 func TestAuditIsCompleteAcrossLeaders(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)

@@ -66,6 +66,7 @@ func (n *node) mustRestore(t *testing.T, info *skerryv1.SnapshotInfo, data []byt
 	})
 }
 
+//skerry:test slow
 func TestSnapshotsAreSavedAndRestored(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		// The leader's disk and processor are busy while it restores; no election is wanted.

@@ -14,6 +14,8 @@ import (
 
 // A timer fires once and not before it is due by the clock of who leads, however
 // the clocks of those who lead one after the other differ.
+//
+//skerry:test slow
 func TestTimersUnderClocksThatDiffer(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -64,6 +66,8 @@ func TestTimersUnderClocksThatDiffer(t *testing.T) {
 
 // A token ends by the clock, calls under way with it too, when the clock jumps
 // over its end.
+//
+//skerry:test slow
 func TestTokenEndsWhenTheClockJumps(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		var ahead atomic.Int64

@@ -31,6 +31,7 @@ func signIn(t testing.TB, client *http.Client, endpoint, token string) func(page
 	return func(page string) (int, string) { return read(client.Get(endpoint + "/ui/" + page)) }
 }
 
+//skerry:test slow
 func TestConsoleOnAFollower(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)

@@ -54,6 +54,7 @@ func (f *fleet) reportsFull(client rpc.ClusterServiceClient, full string) bool {
 		f.sum("raft_disk_unwritable") == failed && f.sum("raft_members_healthy") == 3-failed
 }
 
+//skerry:test slow
 func TestVoterWithFullDiskIsUnhealthy(t *testing.T) {
 	for _, role := range []string{"follower", "leader"} {
 		t.Run(role, func(t *testing.T) {

@@ -23,6 +23,8 @@ func (n *node) list(ctx context.Context, secret string) error {
 
 // I9 for three: whatever was acknowledged is there after the leader is gone, and
 // after each other one is; callers of any coordinator go on.
+//
+//skerry:test slow
 func TestI9AcknowledgedSurvivesAnyMinority(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -69,6 +71,8 @@ func TestI9AcknowledgedSurvivesAnyMinority(t *testing.T) {
 
 // F46: a leader that was cut off answers no reads, not even before it notices
 // that another leads; so a token that was revoked is worth nothing there.
+//
+//skerry:test slow
 func TestF46DeposedLeaderRefusesReads(t *testing.T) {
 	for _, way := range suitetest.Sample(t, 1, []string{"both", "in", "out"}) {
 		t.Run(way, func(t *testing.T) {
@@ -156,6 +160,8 @@ func (f *fleet) cutOff(name, way string) {
 
 // F44: the leader's disk hangs; the others go on within seconds, and the old
 // leader follows when its disk answers.
+//
+//skerry:test slow
 func TestF44LeaderWithStalledDiskGivesWay(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -219,6 +225,7 @@ func TestStalledLeaderGoesOnWhereNobodyElseCan(t *testing.T) {
 	})
 }
 
+//skerry:test slow
 func TestOneWayPartitionsLeaveOneLeader(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -241,6 +248,8 @@ func TestOneWayPartitionsLeaveOneLeader(t *testing.T) {
 }
 
 // Without a majority nothing is acknowledged, and calls say so within their wait.
+//
+//skerry:test slow
 func TestNoMajorityNoAnswers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)

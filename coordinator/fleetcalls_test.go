@@ -33,6 +33,8 @@ func (f *fleet) runner(name string, endpoints ...string) *coordinatortest.Runner
 
 // Every kind of call works through every coordinator, with the runner's link
 // relayed by a follower.
+//
+//skerry:test slow
 func TestFollowersPassCallsOn(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -172,6 +174,8 @@ func TestFollowersVouchForNobodyWithoutCertificate(t *testing.T) {
 }
 
 // Calls that a leader was answering end with a word on what they may have done.
+//
+//skerry:test slow
 func TestCallsEndTypedWhenLeadershipIsLost(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)

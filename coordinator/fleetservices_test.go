@@ -24,6 +24,8 @@ func (f *fleet) tolds(agent string) map[string]int {
 
 // Timers that fall due while leaders are killed fire once each: none that was
 // acknowledged is missing, none comes twice.
+//
+//skerry:test slow
 func TestTimersFireOnceOverAFailOver(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -59,6 +61,8 @@ func TestTimersFireOnceOverAFailOver(t *testing.T) {
 
 // Ends are told once though the leader that took them is killed, and the runner
 // goes on to the next.
+//
+//skerry:test slow
 func TestEndsComeOnceOverAFailOver(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -96,6 +100,8 @@ func TestEndsComeOnceOverAFailOver(t *testing.T) {
 }
 
 // A revocation through one follower ends calls that go through another.
+//
+//skerry:test slow
 func TestRevocationReachesCallsThroughFollowers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -117,6 +123,8 @@ func TestRevocationReachesCallsThroughFollowers(t *testing.T) {
 }
 
 // A drain goes on where the leader that began it left off.
+//
+//skerry:test slow
 func TestDrainGoesOnOverAFailOver(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)

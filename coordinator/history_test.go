@@ -12,6 +12,7 @@ import (
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
+//skerry:test slow
 func TestHistorySurvivesItsLeader(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)

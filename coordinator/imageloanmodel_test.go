@@ -11,6 +11,7 @@ import (
 	"skerry.internal/internal/testkit/suitetest"
 )
 
+//skerry:test slow norace
 func TestLoansFollowTheModel(t *testing.T) {
 	for seed := range suitetest.Size(3, 40) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {

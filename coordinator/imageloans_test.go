@@ -159,6 +159,7 @@ func TestLoansAreNoCopies(t *testing.T) {
 	})
 }
 
+//skerry:test slow norace
 func TestLoansLastUntilTheBorrowerIsRemoved(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		s := withLoans(startSite(t, 1))

@@ -167,6 +167,8 @@ func TestSupplyDownloadsEachLayerAndManifestOnce(t *testing.T) {
 
 // Each runner needs another image, which only the source has. The source finishes one copy of the base,
 // and keeps the others waiting until the receivers have served everybody else.
+//
+//skerry:test slow
 func TestSupplyOfAHundredRunnersSparesTheSource(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		first, rest := make(chan struct{}), make(chan struct{})

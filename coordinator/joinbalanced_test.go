@@ -8,6 +8,8 @@ import (
 )
 
 // Announcements and exchanges of addresses alternate, as does a round-robin balancer with two servers.
+//
+//skerry:test slow
 func TestJoinWhenTheBalancerReturnsEveryAnnouncement(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 1)

@@ -103,6 +103,7 @@ func TestRecoveryAfterArchivingTheAdmin(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestRecoveryOnEveryMember(t *testing.T) {
 	f := startFleet(t, 3)
 	agent := f.mustToken("agent", "ann")

@@ -141,6 +141,8 @@ func TestMCPListsWhatThereIs(t *testing.T) {
 }
 
 // Ten agents that send rubbish, floods and half requests take nothing from another.
+//
+//skerry:test slow
 func TestHostileMCPClientsHurtNobody(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		k := start(t)

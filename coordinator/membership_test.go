@@ -56,6 +56,7 @@ func (f *fleet) status() *skerryv1.GetClusterStatusResponse {
 	return must[skerryv1.GetClusterStatusResponse](f.t)(res, err)
 }
 
+//skerry:test slow
 func TestMembersJoinLeaveAndComeBack(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -115,6 +116,7 @@ func TestMembersJoinLeaveAndComeBack(t *testing.T) {
 	})
 }
 
+//skerry:test slow
 func TestRemovingTheLeaderHandsOver(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -130,6 +132,8 @@ func TestRemovingTheLeaderHandsOver(t *testing.T) {
 
 // A coordinator that is denied has no part in the cluster within seconds, over
 // connections that were open before too; its removal is what follows.
+//
+//skerry:test slow
 func TestDeniedMemberIsCutOff(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -152,6 +156,8 @@ func TestDeniedMemberIsCutOff(t *testing.T) {
 }
 
 // A runner whose link lasts is told where the coordinators are now.
+//
+//skerry:test slow
 func TestRunnersAreToldOfNewCoordinators(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -166,6 +172,7 @@ func TestRunnersAreToldOfNewCoordinators(t *testing.T) {
 	})
 }
 
+//skerry:test slow
 func TestRemovalKeepsAMajority(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -202,6 +209,8 @@ func TestRemovalKeepsAMajority(t *testing.T) {
 }
 
 // A coordinator that comes back at another address is found there.
+//
+//skerry:test slow
 func TestMemberMovesToAnotherAddress(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -259,6 +268,8 @@ func TestLoneBecomesACluster(t *testing.T) {
 
 // F45: a follower that was away for longer than the log reaches back catches up
 // by a snapshot, and the log's file does not grow without bound.
+//
+//skerry:test slow
 func TestF45FollowerCatchesUpBySnapshot(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleetWith(t, 3, func(cfg *Config) {
@@ -354,6 +365,7 @@ func TestOldMemberHoldsTheVersionBack(t *testing.T) {
 	})
 }
 
+//skerry:test slow
 func TestVersionRisesWithTheLastMember(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 1)

@@ -106,6 +106,7 @@ func restoreOf(t *testing.T, into rpc.ClusterServiceClient) func() error {
 	}
 }
 
+//skerry:test slow
 func TestVersion6WaitsForTheLastMember(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f, old := startAtVersion5(t)

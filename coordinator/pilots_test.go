@@ -79,6 +79,7 @@ func (k *cluster) trip(ctx context.Context, service *pools.Service, agent string
 	return cmp.Or(<-exited, ctx.Err())
 }
 
+//skerry:test slow
 func TestPilotsLeaveNothingInTheState(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		const agents = 10

@@ -9,6 +9,8 @@ import (
 
 // All see one leader; the leader alone tells of the others and of runners, so
 // that sums over coordinators are right.
+//
+//skerry:test slow
 func TestMetricsOfACluster(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)

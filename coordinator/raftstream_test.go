@@ -13,6 +13,8 @@ import (
 
 // Whoever opens connections to the Raft port and says nothing must not keep
 // members waiting: they need new connections when a leader is lost.
+//
+//skerry:test slow
 func TestSilentConnectionsDontHoldUpMembers(t *testing.T) {
 	f := startFleet(t, 3)
 	to, from := f.followers()[0], f.followers()[1]

@@ -9,6 +9,8 @@ import (
 
 // One that was cut off when it was removed has no word of it in its log: it asked
 // for votes for ever, and did not stop.
+//
+//skerry:test slow
 func TestRemovedWhileCutOffStops(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)

@@ -43,6 +43,8 @@ func restoreCut(t *testing.T, f *fleet, leader *node, cut func()) error {
 // I9: a leader that is cut off after it took a restored snapshot, and before
 // anybody else had it, does not go on with that state: the restore was not
 // acknowledged and has not taken place.
+//
+//skerry:test slow
 func TestI9RestoreThatOnlyTheLeaderSaw(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)
@@ -77,6 +79,8 @@ func TestI9RestoreThatOnlyTheLeaderSaw(t *testing.T) {
 }
 
 // Where the others took it after all, the one that was cut off goes on.
+//
+//skerry:test slow
 func TestRestoreThatWasTakenAfterAll(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		f := startFleet(t, 3)

@@ -31,6 +31,8 @@ func (a adopts) AdoptWorkspace(_ context.Context, req *connect.Request[skerryv1.
 
 // Workspaces that could not be restored held all places, for ever, so that no
 // other workspace moved any more.
+//
+//skerry:test slow
 func TestWorkspacesThatCannotBeRestoredHoldUpNoOthers(t *testing.T) {
 	for name, away := range map[string]bool{"their runner is away": true, "their runner refuses them": false} {
 		t.Run(name, func(t *testing.T) {

@@ -20,6 +20,8 @@ var scheduleSeed = flag.Uint64("schedule-seed", 0, "run only this seed of TestRa
 // TestRandomSchedules makes requests while coordinators, runners and pilots crash or are cut off.
 // A seed fixes the requests, the faults and their lengths. The order of goroutines and Raft's
 // timeouts still vary, so a failing seed may need -count.
+//
+//skerry:test slow
 func TestRandomSchedules(t *testing.T) {
 	first, last := uint64(1), suitetest.Size[uint64](3, 90)
 	if *scheduleSeed != 0 {

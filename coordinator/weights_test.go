@@ -74,6 +74,8 @@ func TestI10OneFamilyCannotFillTheState(t *testing.T) {
 
 // Children, a hundred transfers each, could take all places that there are for
 // transfers of everybody.
+//
+//skerry:test slow
 func TestOneFamilyLeavesTransfersToOthers(t *testing.T) {
 	virtual(t, func(t *testing.T) {
 		k := start(t)

@@ -77,6 +77,8 @@ func scienceChannel(t *testing.T, c *envmgrtest.Channel) envmgrtest.Package {
 }
 
 // A conda environment's whole life, by py-rattler, with pip above it.
+//
+//skerry:test alone needs=rattler
 func TestCondaEnvironment(t *testing.T) {
 	t.Parallel()
 	h := newCondaHost(t)

@@ -103,6 +103,8 @@ func (h *condaHost) checkModel(s modelState) {
 }
 
 // After any sequence of changes, rollbacks and tool switches, every request is satisfied.
+//
+//skerry:test needs=micromamba,rattler
 func TestCondaModel(t *testing.T) {
 	t.Parallel()
 	c := envmgrtest.NewChannel(t)

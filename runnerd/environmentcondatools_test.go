@@ -91,6 +91,7 @@ func (h *condaHost) prints(rev envmgr.Revision, script, want string) {
 	}
 }
 
+//skerry:test alone needs=micromamba,packages,rattler
 func TestRealCondaPackages(t *testing.T) {
 	t.Parallel()
 	tools := condaTools()
@@ -133,6 +134,7 @@ func testRealConda(t *testing.T, tool, nextTool string) {
 // tinyR makes an environment that costs almost nothing to build.
 var tinyR = envmgrtest.Package{Name: "r-base", Version: "4.3.1", Binary: true, Files: map[string]string{"bin/R": "#!/bin/sh\necho R version 4.3.1\n"}}
 
+//skerry:test needs=micromamba,rattler
 func TestCondaLocks(t *testing.T) {
 	t.Parallel()
 	for _, tool := range condaTools() {
@@ -167,6 +169,7 @@ func TestCondaLocks(t *testing.T) {
 	}
 }
 
+//skerry:test needs=rattler
 func TestRattlerAddsPip(t *testing.T) {
 	t.Parallel()
 	c := envmgrtest.NewChannel(t)
@@ -177,6 +180,7 @@ func TestRattlerAddsPip(t *testing.T) {
 	}
 }
 
+//skerry:test needs=micromamba,rattler
 func TestCondaActivation(t *testing.T) {
 	t.Parallel()
 	c := envmgrtest.NewChannel(t)

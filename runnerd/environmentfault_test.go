@@ -83,6 +83,8 @@ func (r *faultReport) askEnvironment(ctx context.Context, d *Daemon) error {
 // F34, I3: whatever step of a change the daemon is killed at, and the next
 // daemon at whatever step of taking it up again, each step runs once, the
 // revision becomes the head whole, and nothing is left behind.
+//
+//skerry:test slow norace
 func TestF34ChangeKilledAtEveryStep(t *testing.T) {
 	t.Parallel()
 	sandboxtest.RequireBwrap(t)

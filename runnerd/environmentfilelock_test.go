@@ -11,6 +11,8 @@ import (
 )
 
 // The lock's URLs lead nowhere, so its files can only come from the runner's index.
+//
+//skerry:test needs=packages,uv
 func TestUVLockIsInstalledFromTheRunnersIndex(t *testing.T) {
 	withPipAndUV(t, func(t *testing.T, manager string) {
 		p := newPipTrial(t, manager)
@@ -44,6 +46,7 @@ func TestUVLockIsInstalledFromTheRunnersIndex(t *testing.T) {
 	})
 }
 
+//skerry:test alone needs=rattler
 func TestCondaLockWithPipPackages(t *testing.T) {
 	t.Parallel()
 	h := newCondaHost(t)

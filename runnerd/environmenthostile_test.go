@@ -33,6 +33,8 @@ func (hostile) Plan(_ context.Context, _ envmgr.Environment, rev envmgr.Revision
 
 // I7, I10, F34: whatever the code of a package does to its step, the daemon reads
 // nothing but what the step may leave, bounds it, and the environment stays.
+//
+//skerry:test slow norace
 func TestF34HostileSteps(t *testing.T) {
 	t.Parallel()
 	sandboxtest.RequireBwrap(t)

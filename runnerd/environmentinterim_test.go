@@ -50,6 +50,7 @@ func (h scriptHost) startReader(rev envmgr.Revision) (finish func(scriptHost) st
 	}
 }
 
+//skerry:test slow
 func TestF35CommandsKeepTheirInterimTree(t *testing.T) {
 	t.Parallel()
 	h, release := openHeldHost(t, t.TempDir())
@@ -71,6 +72,7 @@ func TestF35CommandsKeepTheirInterimTree(t *testing.T) {
 	h.untilRemoved(interim)
 }
 
+//skerry:test slow
 func TestInterimTreeOfABaseIsReadOnlyForAll(t *testing.T) {
 	t.Parallel()
 	h, _ := openHeldHost(t, t.TempDir())
@@ -91,6 +93,8 @@ func TestInterimTreeBecomesTheBuildTree(t *testing.T) {
 }
 
 // A power loss can damage an interim tree, and a restart must leave it to its commands.
+//
+//skerry:test slow
 func TestInterimTreeIsNotShownAfterARestart(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -1,25 +1,25 @@
 package runnerd
 
 import (
-	"os"
 	"strings"
 	"testing"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 // A package without a digest in a lock does not keep the digests
 // of the others from being checked.
+//
+//skerry:test needs=uv
 func TestLockWithSomeDigests(t *testing.T) {
 	t.Parallel()
 	x := newIndex(t)
 	x.add(wheel("alpha", "1.0", "VALUE = 1\n"))
 	x.add(wheel("beta", "1.5", "NAME = 'beta'\n"))
-	_, noUV := os.Stat(uvProgram)
+	tooltest.Require(t, "uv")
 	h := openEnvironmentHost(t, t.TempDir(), x, func(c *Config) {
-		if noUV == nil {
-			c.Environments.UV, c.Sandbox.ReadOnly = uvProgram, []string{"/opt/skerry-tools"}
-		}
+		c.Environments.UV, c.Sandbox.ReadOnly = uvProgram, []string{"/opt/skerry-tools"}
 	}, nil)
 	lock := func(digest string) *envmgr.Lock {
 		return &envmgr.Lock{Format: envmgr.LockFormat, Language: envmgr.Python, Layers: []envmgr.Layer{{Manager: "pip",
@@ -43,9 +43,6 @@ func TestLockWithSomeDigests(t *testing.T) {
 	}
 	if r := h.ready(rev); names(r) != "alpha=1.0 beta=1.5" || r.Packages[0].SHA256 == "" || r.Packages[1].SHA256 == "" {
 		t.Errorf("%+v", r.Packages)
-	}
-	if noUV != nil {
-		return // TestUVEnvironment says what is missing
 	}
 	env, rev, err := h.environment.Service.Create(t.Context(), ada, envmgr.CreateRequest{Name: "fast", Language: envmgr.Python, Manager: "uv"})
 	if err != nil {

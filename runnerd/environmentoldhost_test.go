@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/envmgr/envmgrtest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 // testTools has what deploy/scripts/setup.sh installs.
@@ -15,6 +16,9 @@ const testTools = "/opt/skerry-tools"
 
 func testTool(t *testing.T, name string) string {
 	t.Helper()
+	if tool, _, _ := strings.Cut(name, "/"); tool != "conda" { // only the suite load uses conda, and installs it
+		tooltest.Require(t, tool)
+	}
 	path := filepath.Join(testTools, name)
 	if _, err := os.Stat(path); err != nil {
 		if os.Getenv("SKERRY_REQUIRE_PROBES") != "" {
@@ -25,6 +29,7 @@ func testTool(t *testing.T, name string) string {
 	return path
 }
 
+//skerry:test needs=python3.6
 func TestOldestPipEnvironment(t *testing.T) {
 	t.Parallel()
 	x := newIndex(t)
@@ -49,6 +54,7 @@ func TestOldestPipEnvironment(t *testing.T) {
 	}
 }
 
+//skerry:test alone needs=micromamba
 func TestCondaWithoutHostPython(t *testing.T) {
 	t.Parallel()
 	c := envmgrtest.NewChannel(t)

@@ -90,6 +90,8 @@ func newLinksTrial(t *testing.T, manager string) (p *pipTrial, other *index, fil
 }
 
 // The long form of this test also gives each file to the host's pip, and expects the same packages.
+//
+//skerry:test norace needs=packages,uv
 func TestPipRequirementsFileOptions(t *testing.T) {
 	withPipAndUV(t, func(t *testing.T, manager string) {
 		p, other, files := newLinksTrial(t, manager)
@@ -168,6 +170,7 @@ func hostPipInstalls(t *testing.T, setup, index string) string {
 	return strings.Join(found, " ")
 }
 
+//skerry:test needs=packages,uv
 func TestPipOptionsOutliveTheirChange(t *testing.T) {
 	withPipAndUV(t, func(t *testing.T, manager string) {
 		p := newPipTrial(t, manager)
@@ -183,6 +186,7 @@ func TestPipOptionsOutliveTheirChange(t *testing.T) {
 	})
 }
 
+//skerry:test norace needs=packages,uv
 func TestPipBuildWithoutIsolation(t *testing.T) {
 	withPipAndUV(t, func(t *testing.T, manager string) {
 		p := newPipTrial(t, manager)
@@ -205,6 +209,7 @@ func (p *pipTrial) advises(r envmgr.Revision, want string) {
 	}
 }
 
+//skerry:test needs=packages,uv
 func TestPipRemediesForAVersionFromGit(t *testing.T) {
 	if suitetest.Long() {
 		withPipAndUV(t, remediesForAVersionFromGit)
@@ -272,6 +277,7 @@ echo "STAMP = 'old'" >src/demo/stamp.py; printf 'stamp.py\ntable.txt\n' >.gitign
 git init -q; git add -A; git -c user.name=a -c user.email=a@example.org commit -qm first; git tag v1.2; truncate -s 33M .git/large
 `
 
+//skerry:test norace needs=packages,python-dev,uv
 func TestPipEditableBuildOutput(t *testing.T) {
 	withPipAndUV(t, func(t *testing.T, manager string) {
 		p := newPipTrial(t, manager)
@@ -288,6 +294,7 @@ func TestPipEditableBuildOutput(t *testing.T) {
 	})
 }
 
+//skerry:test needs=packages,uv
 func TestPipProjectInASubdirectoryOfItsRepository(t *testing.T) {
 	t.Parallel()
 	p := newPipTrial(t, "uv")
@@ -300,6 +307,7 @@ git init -q; git add -A; git -c user.name=a -c user.email=a@example.org commit -
 	p.has(p.installPaths("-e repo/py"), "demo=4")
 }
 
+//skerry:test norace needs=packages,uv
 func TestPipDependenciesFromTheBackend(t *testing.T) {
 	withPipAndUV(t, func(t *testing.T, manager string) {
 		p := newPipTrial(t, manager)
@@ -318,6 +326,7 @@ func TestPipDependenciesFromTheBackend(t *testing.T) {
 	})
 }
 
+//skerry:test norace needs=packages,uv
 func TestPipUninstallKeepsSharedModules(t *testing.T) {
 	withPipAndUV(t, func(t *testing.T, manager string) {
 		p := newPipTrial(t, manager)

@@ -91,6 +91,7 @@ func (p *pipTrial) prints(r envmgr.Revision, command, want string) {
 	}
 }
 
+//skerry:test needs=packages,uv
 func TestPipKeepsEarlierSpecs(t *testing.T) {
 	withPipAndUV(t, func(t *testing.T, manager string) {
 		p := newPipTrial(t, manager)
@@ -108,6 +109,7 @@ func TestPipKeepsEarlierSpecs(t *testing.T) {
 	})
 }
 
+//skerry:test needs=packages,uv
 func TestPipHashesAndArchiveCache(t *testing.T) {
 	withPipAndUV(t, func(t *testing.T, manager string) {
 		p := newPipTrial(t, manager)
@@ -132,6 +134,7 @@ func TestPipHashesAndArchiveCache(t *testing.T) {
 	})
 }
 
+//skerry:test needs=packages,uv
 func TestUVAddsWithoutSolvingInstalledPackages(t *testing.T) {
 	t.Parallel()
 	p := newPipTrial(t, "uv")

@@ -65,6 +65,7 @@ func (p *pipTrial) installPaths(packages ...string) envmgr.Revision {
 	return r
 }
 
+//skerry:test needs=packages,uv
 func TestPipRebuiltWheelRunsNewCode(t *testing.T) {
 	withPipAndUV(t, func(t *testing.T, manager string) {
 		p := newPipTrial(t, manager)
@@ -78,6 +79,7 @@ func TestPipRebuiltWheelRunsNewCode(t *testing.T) {
 	})
 }
 
+//skerry:test needs=packages,uv
 func TestPipWorkspaceProjects(t *testing.T) {
 	withPipAndUV(t, func(t *testing.T, manager string) {
 		p := newPipTrial(t, manager)
@@ -129,6 +131,7 @@ func gitServer(t *testing.T) (origin string, commit func(script string) string) 
 	}
 }
 
+//skerry:test needs=packages,uv
 func TestPipGitURLIsLockedToACommit(t *testing.T) {
 	t.Parallel()
 	for _, manager := range []string{"pip", "uv"}[:suitetest.Size(1, 2)] {
@@ -149,6 +152,7 @@ func TestPipGitURLIsLockedToACommit(t *testing.T) {
 	}
 }
 
+//skerry:test needs=packages,uv
 func TestUVKeepsAProjectsGitDependency(t *testing.T) {
 	t.Parallel()
 	origin, commit := gitServer(t)

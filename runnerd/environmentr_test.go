@@ -28,6 +28,7 @@ func scienceRepository(t *testing.T) *rtest.Repository {
 	return r
 }
 
+//skerry:test needs=r
 func TestREnvironment(t *testing.T) {
 	t.Parallel()
 	rtest.Require(t)
@@ -97,6 +98,8 @@ func (h *environmentHost) changeR(env string, op envmgr.Operation, packages ...s
 }
 
 // Without network, from a directory that sandboxes see.
+//
+//skerry:test needs=r
 func TestREnvironmentOffline(t *testing.T) {
 	t.Parallel()
 	rtest.Require(t)
@@ -121,6 +124,7 @@ func TestREnvironmentOffline(t *testing.T) {
 	}
 }
 
+//skerry:test needs=r
 func TestRenvLockInstallsArchivedVersions(t *testing.T) {
 	t.Parallel()
 	rtest.Require(t)

@@ -81,6 +81,7 @@ func wantPackages(t *testing.T, r envmgr.Revision, want string) {
 	}
 }
 
+//skerry:test alone needs=r,rattler
 func TestREnvironmentAboveConda(t *testing.T) {
 	t.Parallel()
 	h := newCondaRHost(t, func(c *Config) {
@@ -151,6 +152,7 @@ func renvFile(t *testing.T, text string) *depfile.File {
 	return f
 }
 
+//skerry:test alone needs=r,rattler
 func TestRenvLockGetsItsRAndBioconductor(t *testing.T) {
 	t.Parallel()
 	h := newCondaRHost(t, func(c *Config) {

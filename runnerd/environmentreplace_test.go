@@ -19,6 +19,7 @@ func (h *condaHost) fromText(name, text string) (envmgr.Environment, envmgr.Revi
 	return h.make(envmgr.CreateRequest{Name: name, File: f, IndexURL: h.index.url})
 }
 
+//skerry:test alone needs=micromamba,packages,rattler
 func TestCondaPackageIsReplacedByPip(t *testing.T) {
 	t.Parallel()
 	c, x := realCondaSources(t)
@@ -58,6 +59,7 @@ func TestCondaPackageIsReplacedByPip(t *testing.T) {
 	}
 }
 
+//skerry:test needs=micromamba,rattler
 func TestCondaFallsBackToFlexiblePriority(t *testing.T) {
 	t.Parallel()
 	for _, tool := range condaTools() {

@@ -210,6 +210,7 @@ func names(r envmgr.Revision) string {
 	return strings.Join(out, " ")
 }
 
+//skerry:test slow
 func TestPipEnvironment(t *testing.T) {
 	t.Parallel()
 	x := newIndex(t)

@@ -104,6 +104,7 @@ func (h scriptHost) file(rev envmgr.Revision, name, want string) os.FileInfo {
 	return info
 }
 
+//skerry:test slow
 func TestInstallScriptsCannotChangeSharedFiles(t *testing.T) {
 	t.Parallel()
 	h := openScriptHost(t, func(*Environments) {})
@@ -134,6 +135,7 @@ func TestInstallScriptsCannotChangeSharedFiles(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestBuildTreeIsReused(t *testing.T) {
 	t.Parallel()
 	h := openScriptHost(t, func(e *Environments) { e.BuildCache = 1 })
@@ -147,6 +149,7 @@ func TestBuildTreeIsReused(t *testing.T) {
 	h.file(h.install(rev, "test ! -e index"), "file", "a")
 }
 
+//skerry:test slow
 func TestReadOnlyPrefixCanBeChanged(t *testing.T) {
 	t.Parallel()
 	h := openScriptHost(t, func(*Environments) {})
@@ -156,6 +159,7 @@ func TestReadOnlyPrefixCanBeChanged(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestInstallScriptsCannotPoisonArchives(t *testing.T) {
 	t.Parallel()
 	h := openScriptHost(t, func(e *Environments) { e.ArchiveCache = 1000 })
@@ -198,6 +202,7 @@ func TestPrefixCacheStaysOutOfTheRevision(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestSameLockIsBuiltOnce(t *testing.T) {
 	t.Parallel()
 	h := openScriptHost(t, func(*Environments) {})

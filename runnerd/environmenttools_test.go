@@ -9,6 +9,7 @@ import (
 	"skerry.internal/envmgr"
 )
 
+//skerry:test needs=uv
 func TestUVOutsideTheSandboxIsFound(t *testing.T) {
 	shims, hidden := t.TempDir(), t.TempDir()
 	if err := errors.Join(os.WriteFile(filepath.Join(shims, "uv"), []byte("#!/bin/sh\n"), 0o755), os.Symlink(testTool(t, "uv/bin/uv"), filepath.Join(hidden, "uv"))); err != nil {

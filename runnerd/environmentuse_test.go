@@ -12,11 +12,11 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"skerry.internal/envmgr"
+	"skerry.internal/internal/testkit/tooltest"
 	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/ids"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/execution"
-	"skerry.internal/sandbox/sandboxtest"
 )
 
 // start runs a command of an agent's with a revision of an environment.
@@ -49,6 +49,8 @@ func (h *environmentHost) ended(agent, id string) *skerryv1.Execution {
 
 // F35: what runs keeps the revision that it started with, whatever becomes of the
 // environment meanwhile; then its directory goes.
+//
+//skerry:test slow
 func TestF35RunningCommandsKeepTheirRevision(t *testing.T) {
 	t.Parallel()
 	x := newIndex(t)
@@ -99,6 +101,8 @@ func (h *environmentHost) find(agent, id string) *skerryv1.Execution {
 }
 
 // Bases are made by admins, used and started from by all, changed by none else.
+//
+//skerry:test slow
 func TestBases(t *testing.T) {
 	t.Parallel()
 	x := newIndex(t)
@@ -169,6 +173,8 @@ func second[A any](_ A, err error) error        { return err }
 func third[A, B any](_ A, _ B, err error) error { return err }
 
 // A change that is cancelled, in the queue and while it runs, leaves the head.
+//
+//skerry:test slow
 func TestCancelledChanges(t *testing.T) {
 	t.Parallel()
 	x := newIndex(t)
@@ -215,6 +221,8 @@ func TestCancelledChanges(t *testing.T) {
 }
 
 // A wheel that the agent gives is installed by its digest and recorded so.
+//
+//skerry:test slow
 func TestWheelOfTheWorkspace(t *testing.T) {
 	t.Parallel()
 	x := newIndex(t)
@@ -243,14 +251,11 @@ func TestWheelOfTheWorkspace(t *testing.T) {
 const uvProgram = "/opt/skerry-tools/uv/bin/uv"
 
 // The same index, packages and checks with uv.
+//
+//skerry:test needs=uv
 func TestUVEnvironment(t *testing.T) {
 	t.Parallel()
-	if _, err := os.Stat(uvProgram); err != nil {
-		if os.Getenv(sandboxtest.RequireProbesEnv) != "" {
-			t.Fatal("uv is needed: run deploy/scripts/setup.sh: ", err)
-		}
-		t.Skip("no uv: ", err)
-	}
+	tooltest.Require(t, "uv")
 	x := newIndex(t)
 	x.add(wheel("alpha", "1.0", "VALUE = 1\n", "beta>=1"))
 	x.add(wheel("alpha", "2.0", "VALUE = 2\n", "beta>=1"))

@@ -223,6 +223,8 @@ func readReport(t *testing.T, dir string) faultReport {
 // I2, I3: whatever step of an execution the daemon is killed at, and the next
 // daemon at whatever step of taking it up again, each command runs once, its own
 // exit code is recorded, and what it wrote is committed.
+//
+//skerry:test slow norace
 func TestI3KilledAtEveryStep(t *testing.T) {
 	t.Parallel()
 	sandboxtest.RequireBwrap(t)
@@ -231,6 +233,8 @@ func TestI3KilledAtEveryStep(t *testing.T) {
 }
 
 // The same under a network policy, from the launch in a prepared sandbox to the release of its socket.
+//
+//skerry:test slow norace
 func TestI3KilledAtEveryStepWithANetwork(t *testing.T) {
 	t.Parallel()
 	sandboxtest.RequireBwrap(t)
@@ -240,6 +244,8 @@ func TestI3KilledAtEveryStepWithANetwork(t *testing.T) {
 }
 
 // The same with containerd, whose sandboxes are made in a step of their own.
+//
+//skerry:test slow norace
 func TestI3KilledAtEveryStepOnContainerd(t *testing.T) {
 	t.Parallel()
 	c := sandboxtest.StartContainerd(t)

@@ -52,6 +52,7 @@ func (r *faultReport) askOverlapping(ctx context.Context, d *Daemon) error {
 	return err
 }
 
+//skerry:test slow norace
 func TestI3KilledAtEveryStepWhileOverlapping(t *testing.T) {
 	t.Parallel()
 	sandboxtest.RequireBwrap(t)

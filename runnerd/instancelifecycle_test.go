@@ -21,6 +21,8 @@ import (
 
 // Each request in each state, with a restart of the daemon or without. The instance keeps its files,
 // and a command lasts until the first stop.
+//
+//skerry:test slow
 func TestI2InstanceTransitions(t *testing.T) {
 	t.Parallel()
 	const running, paused, stopped = skerryv1.InstanceRunning, skerryv1.InstancePaused, skerryv1.InstanceStopped
@@ -89,6 +91,7 @@ func wantNotRunning(t *testing.T, err error) {
 	}
 }
 
+//skerry:test slow
 func TestI2InstanceEndsWhileTheDaemonIsDown(t *testing.T) {
 	t.Parallel()
 	h := newInstanceHost(t)

@@ -9,6 +9,7 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
+//skerry:test slow
 func TestConformanceOfAttachments(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		w := open(t, func(c *Config) { c.MountPoints = append(c.MountPoints, DataDir) })

@@ -19,6 +19,7 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
+//skerry:test slow
 func TestI7InstanceSetIDWorksOnlyInItsImage(t *testing.T) {
 	perRoot(t, func(t *testing.T, w *world, root layer.Root) {
 		volume := t.TempDir()
@@ -39,6 +40,7 @@ func TestI7InstanceSetIDWorksOnlyInItsImage(t *testing.T) {
 	})
 }
 
+//skerry:test slow
 func TestI7InstanceRestrictsTheMountsBelowAVolume(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("only root can mount")
@@ -73,6 +75,7 @@ func program32(t *testing.T) string {
 	return string(program) + code
 }
 
+//skerry:test slow
 func TestInstanceIsLikeAContainer(t *testing.T) {
 	w, image := newWorld(t, nil), instanceImage
 	image.Files = maps.Clone(image.Files)
@@ -95,6 +98,7 @@ func TestInstanceIsLikeAContainer(t *testing.T) {
 	m.expect(t, "197609:197121", "echo >/f; id -u", "197609\n")
 }
 
+//skerry:test slow
 func TestInstanceUsersWithOneID(t *testing.T) {
 	w := newWorld(t, nil)
 	m := w.startInstance(t, w.newRoot(t, instanceImage, "", true), nil)
@@ -108,6 +112,7 @@ func TestInstanceUsersWithOneID(t *testing.T) {
 	m.expect(t, "app", `for c in 'unshare -m true' 'unshare -n true' 'mount -t tmpfs none /tmp' 'readlink /proc/1/cwd'; do sudo $c && echo $c; done; true`, "")
 }
 
+//skerry:test slow
 func TestInstanceShellDoesNotNoticeAPause(t *testing.T) {
 	for _, signals := range []bool{false, true} {
 		w := newWorld(t, func(c *Config) { c.NoCgroups = signals })

@@ -52,6 +52,8 @@ func listenAt(t *testing.T, dir string, serve func(net.Conn)) net.Listener {
 
 // The only way out is the port on loopback, and what goes in there comes out
 // at the gateway, both ways, with both ends of the stream.
+//
+//skerry:test slow
 func TestAllowlistLeadsToTheGateway(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		w := open(t, nil)
@@ -124,6 +126,8 @@ func TestAllowlistGatewayComesBack(t *testing.T) {
 
 // A flood of connections is held back by pid 1 and does not keep the command
 // from its exact end.
+//
+//skerry:test slow
 func TestAllowlistFlood(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		w := open(t, nil)

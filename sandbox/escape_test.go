@@ -12,6 +12,8 @@ import (
 )
 
 // I7: what the daemon's user owns stays closed, even inside the workspace.
+//
+//skerry:test slow
 func TestI7DaemonsFileInTheWorkspace(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		if os.Getuid() != 0 {
@@ -29,6 +31,8 @@ func TestI7DaemonsFileInTheWorkspace(t *testing.T) {
 }
 
 // Calls that a shell can't make, through Python.
+//
+//skerry:test slow
 func TestSystemCallsRefused(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		if _, err := exec.LookPath("python3"); err != nil {
@@ -93,6 +97,8 @@ inet allowed
 }
 
 // F22: the user, time zones, locales and certificates are there.
+//
+//skerry:test slow
 func TestF22PeopleExpectThese(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		w := open(t, nil)

@@ -24,6 +24,8 @@ const leastAttempts = 150
 
 // I7: hostile code tries what is known to lead out of sandboxes. The file
 // escape.want has what each attempt must come to, in order.
+//
+//skerry:test slow
 func TestI7EscapeSuite(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		w := open(t, nil)

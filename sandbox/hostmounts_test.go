@@ -25,6 +25,8 @@ const (
 
 // Host mounts below a read-only bind are never writable, whether they are made
 // before the command or while it runs.
+//
+//skerry:test slow
 func TestI7HostMountsStayReadOnly(t *testing.T) {
 	if dir := os.Getenv(mountsDirEnv); dir != "" {
 		writeBelowBinds(t, dir)

@@ -25,6 +25,7 @@ for family, address in (socket.AF_INET, ("127.0.0.1", int(sys.argv[1]))), (socke
     os.wait()
 `
 
+//skerry:test slow
 func TestHostNetwork(t *testing.T) {
 	listen := func(network, address string) net.Addr {
 		l, err := net.Listen(network, address)

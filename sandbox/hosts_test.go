@@ -56,6 +56,7 @@ func conformPtrace(t *testing.T, w *world) {
 	w.expect(t, policy, ptraceScript, "EPERM EPERM EPERM\nEPERM EPERM EPERM\nEPERM\n")
 }
 
+//skerry:test slow
 func TestHostDeniesPtrace(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.DenyPtrace = true })
 	w.expect(t, w.policy, ptraceScript, "EPERM EPERM EPERM\nEPERM EPERM EPERM\n\n")
@@ -95,6 +96,7 @@ func fakeHost(t *testing.T, files map[string]string) string {
 	return root
 }
 
+//skerry:test slow
 func TestSysShowsLeasedDevicesAndNoIdentifiers(t *testing.T) {
 	const leased, other = "devices/platform/guid/pci0000:c0/0000:c0:00.0/0000:c1:00.0", "devices/pci0000:80/0000:81:00.0"
 	root := fakeHost(t, map[string]string{
@@ -163,6 +165,7 @@ func mountOtherWorkspace(t *testing.T, w *world) {
 	}
 }
 
+//skerry:test slow
 func TestProbeNamesTheCause(t *testing.T) {
 	for _, c := range []struct{ option, message, check string }{
 		{"--as-pid-1", "Unknown option --as-pid-1", Bubblewrap},

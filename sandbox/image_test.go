@@ -27,6 +27,8 @@ var hostileImage = sandboxtest.Image{
 
 // An image gives the root; the host's system is not seen, and the image's links
 // lead nowhere outside of it.
+//
+//skerry:test slow
 func TestImageGivesTheRoot(t *testing.T) {
 	c := sandboxtest.StartContainerd(t)
 	c.Import("skerry", testImage, hostileImage)
@@ -93,6 +95,8 @@ func TestTiersOfBothBackends(t *testing.T) {
 }
 
 // containerd answers, but has no runc: the report says so, with the remedy.
+//
+//skerry:test slow
 func TestContainerdWithoutRunc(t *testing.T) {
 	c := sandboxtest.StartContainerd(t)
 	shim, err := exec.LookPath("containerd-shim-runc-v2")
@@ -115,6 +119,8 @@ func TestContainerdWithoutRunc(t *testing.T) {
 // What an image has where files and mount points go is hostile: pipes that would
 // never end, devices of the host, links out of it, directories that nobody may
 // pass. None of it stops the daemon, and none of it is read.
+//
+//skerry:test slow
 func TestImageWithTraps(t *testing.T) {
 	c := sandboxtest.StartContainerd(t)
 	node := func(name string, kind byte, minor int64) tar.Header {
@@ -151,6 +157,8 @@ func TestImageWithTraps(t *testing.T) {
 
 // What the operator shows beside the system is seen with an image too, below
 // the system's directories as well.
+//
+//skerry:test slow
 func TestImageWithReadOnlyOfTheHost(t *testing.T) {
 	c := sandboxtest.StartContainerd(t)
 	c.Import("skerry", testImage, sandboxtest.Image{Programs: []string{"bash", "ls"}})
@@ -164,6 +172,8 @@ func TestImageWithReadOnlyOfTheHost(t *testing.T) {
 
 // A daemon that was killed while it prepared an image leaves a mount and a
 // snapshot; the next one removes its own and no other's.
+//
+//skerry:test slow
 func TestImageWorkIsCleared(t *testing.T) {
 	c := sandboxtest.StartContainerd(t)
 	c.Import("skerry", testImage, sandboxtest.Image{Programs: []string{"bash"}})
@@ -196,6 +206,8 @@ func TestImageWorkIsCleared(t *testing.T) {
 }
 
 // What containerd says of a setting is told as containerd's, not as the kernel's.
+//
+//skerry:test slow
 func TestContainerdWithWrongSettings(t *testing.T) {
 	c := sandboxtest.StartContainerd(t)
 	for name, k := range map[string]struct {

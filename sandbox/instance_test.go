@@ -16,6 +16,7 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
+//skerry:test slow
 func TestInstanceRoot(t *testing.T) {
 	perRoot(t, func(t *testing.T, w *world, root layer.Root) {
 		m := w.startInstance(t, root, nil)
@@ -66,6 +67,7 @@ func processesNaming(paths ...string) (found []string) {
 	return found
 }
 
+//skerry:test slow
 func TestI1InstanceEndsOnlyACommandsProcesses(t *testing.T) {
 	m := newMachine(t, nil)
 	if len(processesNaming(m.Dir())) == 0 {
@@ -102,6 +104,7 @@ func TestI1InstanceEndsOnlyACommandsProcesses(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestInstanceCommandsThatCannotStart(t *testing.T) {
 	m := newMachine(t, nil)
 	for want, change := range map[string]func(*supervisor.Command){
@@ -118,6 +121,7 @@ func TestInstanceCommandsThatCannotStart(t *testing.T) {
 	m.expect(t, "", "echo ${BASH_VERSION-sh} $HOME", "sh /root\n")
 }
 
+//skerry:test slow
 func TestInstanceTerminalPauseAndRenewal(t *testing.T) {
 	m := newMachine(t, nil)
 	shell := m.launch(t, `read line; echo "$line $(tty)" >/dev/tty`, func(s *supervisor.Spec) {
@@ -184,6 +188,8 @@ func (m machine) childStates(t *testing.T) (states string) {
 }
 
 // TestI7InstanceIsSealed repeats the checks of TestI7Sealed that hold for root too.
+//
+//skerry:test slow
 func TestI7InstanceIsSealed(t *testing.T) {
 	perRoot(t, func(t *testing.T, w *world, root layer.Root) {
 		m := w.startInstance(t, root, nil)
@@ -213,6 +219,8 @@ func TestI7InstanceIsSealed(t *testing.T) {
 }
 
 // bubblewrap has the host's root at /oldroot while it creates mount points.
+//
+//skerry:test slow
 func TestI7InstanceLinksDoNotLeadToTheHost(t *testing.T) {
 	w, image := newWorld(t, nil), instanceImage
 	outside, err := os.MkdirTemp("/tmp", "outside")
@@ -232,6 +240,7 @@ func TestI7InstanceLinksDoNotLeadToTheHost(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestReadOnlyImage(t *testing.T) {
 	w := newWorld(t, nil)
 	image := instanceImage

@@ -25,6 +25,8 @@ import (
 const withSubIDs = "SKERRY_TEST_SUBIDS"
 
 // TestInstancesAsAnOrdinaryUser gives the user its range and FUSE node in a private mount namespace.
+//
+//skerry:test slow
 func TestInstancesAsAnOrdinaryUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("not root: all tests run as an ordinary user already")

@@ -57,6 +57,8 @@ func leak(t *testing.T) string {
 // I7, the last line of defence: host files that got into a sandbox by mistake are
 // of no use to its code, for it is nobody on the host. Neither their set-id bits
 // nor being root's in the sandbox's own name space helps.
+//
+//skerry:test slow
 func TestI7LeakedHostFilesCannotBeRead(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		if os.Getuid() != 0 {
@@ -89,6 +91,8 @@ done`)
 
 // A workspace brings no power either: what an agent makes set-id there is, on the
 // host, an agent's program, and elsewhere the bits do nothing.
+//
+//skerry:test slow
 func TestI7SetIDFilesOfAWorkspace(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		if os.Getuid() != 0 {

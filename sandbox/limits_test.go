@@ -21,6 +21,8 @@ func requireLimit(t *testing.T, h *Host, name string) {
 }
 
 // A memory limit holds for the execution as a whole, and its verdict names it.
+//
+//skerry:test slow
 func TestMemoryLimitEndsAsOOM(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		w := open(t, nil)
@@ -39,6 +41,8 @@ func TestMemoryLimitEndsAsOOM(t *testing.T) {
 
 // The record tells the processor time also of children that nobody waits for,
 // where the control group of a limit counts it.
+//
+//skerry:test slow
 func TestUsageUnderLimits(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		w := open(t, nil)
@@ -67,6 +71,7 @@ os.close(w); os.read(r, 1)`)
 	})
 }
 
+//skerry:test slow
 func TestProcessLimitHolds(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		for name, off := range map[string]bool{"cgroups": false, "rlimits": true} {
@@ -107,6 +112,8 @@ def burn(seconds):
 
 // F20: the CPU limit is enforced and told to the code. Only a lower bound of the
 // time is a fact: a busy or emulated machine takes longer.
+//
+//skerry:test slow
 func TestF20CPULimitIsTold(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		w := open(t, nil)
@@ -127,6 +134,8 @@ print(os.environ["OMP_NUM_THREADS"], os.environ["MAKEFLAGS"])`)
 
 // F20: what code asks for the number of processors tells it its own, so that it
 // starts as many threads; and if it takes others all the same, its quota holds.
+//
+//skerry:test slow
 func TestF20CodeSeesItsProcessors(t *testing.T) {
 	perBackend(t, func(t *testing.T, open opener) {
 		w := open(t, nil)

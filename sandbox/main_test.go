@@ -28,6 +28,8 @@ func TestMain(m *testing.M) {
 }
 
 // The same as an ordinary user, whose agents share its uid.
+//
+//skerry:test slow
 func TestAsOrdinaryUser(t *testing.T) {
 	sandboxtest.AsOrdinaryUser(t, shimBinary, "Conformance|PoolRuns|I7Sealed|I7Escape|SystemCalls|F15|F16|F21|F22|Granted|Probe|ProcessLimit|OldBwrap|WritablePrefix|GrantedDevices|Try|NeverRoot|Rootfs|Allowlist|HostNetwork")
 }

@@ -25,6 +25,7 @@ func limited(t *testing.T, option, kind, limit string, fallback Network) func(*C
 	return func(c *Config) { c.Bwrap, c.sysctls, c.NetworkFallback = bwrap, sysctls, fallback }
 }
 
+//skerry:test slow
 func TestNamespaceLimitsAreNamed(t *testing.T) {
 	for _, kind := range []string{"user", "mnt", "pid", "ipc", "uts", "net", "cgroup"} {
 		option := "--unshare-" + strings.Replace(kind, "mnt", "user", 1)
@@ -37,6 +38,7 @@ func TestNamespaceLimitsAreNamed(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestFallbackNeedsAHostWithoutNamespaces(t *testing.T) {
 	if report := openHost(t, func(c *Config) { c.NetworkFallback = NetworkHost }).Report(); !report.Has(NetworkAllowed) || strings.Contains(string(report.Tier), "host") {
 		t.Errorf("a host that has them:\n%s", report)
@@ -46,6 +48,7 @@ func TestFallbackNeedsAHostWithoutNamespaces(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestI7InstancesWithoutNetworkNamespaces(t *testing.T) {
 	server, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 
 // F42: files of a driver that come while the daemon runs are shown by the next
 // sandbox.
+//
+//skerry:test slow
 func TestPlacesMadeLater(t *testing.T) {
 	h := openHost(t, nil)
 	dir := filepath.Join(privateDir(t), "driver")

@@ -80,6 +80,7 @@ func (w *world) start(t testing.TB, dir string, spec supervisor.Spec) (*supervis
 	return p.start(t, dir, spec, supervisor.PathPrepared), nil
 }
 
+//skerry:test slow
 func TestI7PoolDiscardsOutdatedSandboxes(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.MountPoints = []string{DataDir, "/mnt/skills"} })
 	replace := func(dir string) {
@@ -113,6 +114,7 @@ func TestI7PoolDiscardsOutdatedSandboxes(t *testing.T) {
 	waittest.Until(t, "the removal of outdated sandboxes", func() bool { return len(p.unused()) == 0 })
 }
 
+//skerry:test slow
 func TestPoolRunsTheNewCommandOnce(t *testing.T) {
 	w, p := newWorld(t, nil), newPool(t, privateDir(t), time.Hour)
 	w.policy.Env = map[string]string{"OLD": "1"}
@@ -138,6 +140,7 @@ func TestPoolRunsTheNewCommandOnce(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestPoolIsLimited(t *testing.T) {
 	w, p := newWorld(t, nil), newPool(t, privateDir(t), time.Hour)
 	spec := w.shellSpec(t, "true")
@@ -155,6 +158,7 @@ func TestPoolIsLimited(t *testing.T) {
 	waittest.Until(t, "its expiry", func() bool { return len(p.unused()) == 0 })
 }
 
+//skerry:test slow
 func TestPoolReplacesAKilledSandbox(t *testing.T) {
 	w, p := newWorld(t, nil), newPool(t, privateDir(t), time.Hour)
 	w.policy.Limits.MemoryBytes = 1 << 30
@@ -176,6 +180,7 @@ func TestPoolReplacesAKilledSandbox(t *testing.T) {
 	assertNoGroups(t, w.host)
 }
 
+//skerry:test slow
 func TestI3PoolNeverStartsAVoidExecution(t *testing.T) {
 	w, p := newWorld(t, nil), newPool(t, privateDir(t), time.Hour)
 	spec, dir := w.shellSpec(t, "touch ran"), filepath.Join(p.dir, "exec")
@@ -189,6 +194,7 @@ func TestI3PoolNeverStartsAVoidExecution(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestPoolLeavesBadSecretsToAnOrdinaryLaunch(t *testing.T) {
 	w, p := newWorld(t, nil), newPool(t, privateDir(t), time.Hour)
 	value := filepath.Join(t.TempDir(), "value")

@@ -57,6 +57,8 @@ func brokenBwrap(t *testing.T, pattern, message string) string {
 
 // F15: the report names cause and cure of missing user name spaces, and nothing
 // runs in a weaker sandbox.
+//
+//skerry:test slow
 func TestF15UserNamespacesOff(t *testing.T) {
 	bwrap := brokenBwrap(t, "--unshare-user", "setting up uid map: Permission denied")
 	for setting, remedy := range map[string]string{
@@ -99,6 +101,8 @@ func TestF16ProcMasked(t *testing.T) {
 
 // F16: --disable-userns fails where /proc/sys is read-only; seccomp then does
 // its work.
+//
+//skerry:test slow
 func TestF16DisableUsernsFails(t *testing.T) {
 	bwrap := brokenBwrap(t, "--disable-userns", "cannot open /proc/sys/user/max_user_namespaces")
 	w := newWorld(t, func(c *Config) { c.Bwrap = bwrap })
@@ -120,6 +124,8 @@ func TestNoBwrap(t *testing.T) {
 }
 
 // Without --bind-fd (bubblewrap 0.9 and older) paths are bound by name.
+//
+//skerry:test slow
 func TestOldBwrap(t *testing.T) {
 	sandboxtest.RequireBwrap(t)
 	dir := t.TempDir()
@@ -142,6 +148,7 @@ func TestOldBwrap(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestRootfsIsShared(t *testing.T) {
 	dir := t.TempDir()
 	system, err := DetectSystem()
@@ -170,6 +177,7 @@ func TestRootfsIsShared(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestBusyHostGetsNoWeakerSandbox(t *testing.T) {
 	for _, step := range []string{"--version", "--help", "--unshare-user", "--disable-userns", "--unshare-cgroup", "grep -q"} {
 		t.Run(step, func(t *testing.T) {

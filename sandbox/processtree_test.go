@@ -77,6 +77,7 @@ func TestInstanceMainIsProcessOne(t *testing.T) {
 	})
 }
 
+//skerry:test slow
 func TestI7InstanceMainGetsNoMoreThanOtherCommands(t *testing.T) {
 	const rights = `grep -E '^(Cap|Seccomp|NoNewPrivs)' /proc/self/status
 		for f in /proc/sys/vm/swappiness /proc/sys/kernel/hostname /proc/sysrq-trigger; do [ -w $f ] && echo $f; done
@@ -106,6 +107,7 @@ func TestI7InstanceMainGetsNoMoreThanOtherCommands(t *testing.T) {
 	})
 }
 
+//skerry:test slow
 func TestInstanceStopWaitsOnlyForAMainThatCanReceiveItsSignal(t *testing.T) {
 	const ready = `: >/ready; `
 	// As tini does, it blocks SIGTERM and waits for it. It is ready when it appears not to block that.
@@ -138,6 +140,7 @@ func TestInstanceStopWaitsOnlyForAMainThatCanReceiveItsSignal(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestInstanceMainIgnoresUnhandledSignalsOnlyLikeDocker(t *testing.T) {
 	m := newMachine(t, withProfile(likeDocker))
 	main := m.startMain(t, `trap 'exit 5' USR2; : >/ready; sleep 1000 & wait`)
@@ -198,6 +201,7 @@ func TestInstanceCommandsKeepTheirGraceTimeBesideProcessOne(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestInstanceCommandsAreNotChildrenOfProcessOne(t *testing.T) {
 	perRoot(t, func(t *testing.T, w *world, root layer.Root) {
 		m := w.startInstance(t, root, nil)
@@ -227,6 +231,7 @@ func TestInstanceCommandsAreNotChildrenOfProcessOne(t *testing.T) {
 	})
 }
 
+//skerry:test slow
 func TestInstanceRestrictions(t *testing.T) {
 	// A shell forks until that fails, and exits. Its parent counts the other 19 without a fork.
 	least := 19

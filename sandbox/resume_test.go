@@ -19,6 +19,8 @@ import (
 
 // A daemon may die anywhere between the supervisor's start and the container's:
 // the next one finishes what it finds, and the command runs once (I2, I3).
+//
+//skerry:test slow
 func TestResumeFinishesWhatWasBegun(t *testing.T) {
 	c := sandboxtest.StartContainerd(t)
 	w := onContainerd(c)(t, nil)
@@ -73,6 +75,8 @@ func TestResumeFinishesWhatWasBegun(t *testing.T) {
 }
 
 // What can't be made ends the execution at once, with the reason.
+//
+//skerry:test slow
 func TestBeginWithoutContainerd(t *testing.T) {
 	c := sandboxtest.StartContainerd(t)
 	w := onContainerd(c)(t, nil)
@@ -102,6 +106,8 @@ func TestBeginWithoutContainerd(t *testing.T) {
 
 // A containerd that hangs holds nobody: a cancelled execution ends, and so does
 // the attempt to make its sandbox (F01, F09).
+//
+//skerry:test slow
 func TestBeginWithFrozenContainerd(t *testing.T) {
 	c := sandboxtest.StartContainerd(t)
 	w := onContainerd(c)(t, nil)
@@ -159,6 +165,8 @@ func errorOf(f func() error) <-chan error {
 }
 
 // What runc leaves when it is interrupted goes with the rest.
+//
+//skerry:test slow
 func TestEndRemovesGroupsOfRunc(t *testing.T) {
 	w := onContainerd(sandboxtest.StartContainerd(t))(t, nil)
 	roots, err := filepath.Glob("/sys/fs/cgroup/*/skerry-containerd")
@@ -188,6 +196,8 @@ func TestEndRemovesGroupsOfRunc(t *testing.T) {
 }
 
 // A sweep removes this host's containers, running ones too, and no other's.
+//
+//skerry:test slow
 func TestSweepRemovesWhatIsNotLive(t *testing.T) {
 	c := sandboxtest.StartContainerd(t)
 	w, other := onContainerd(c)(t, nil), onContainerd(c)(t, nil)
@@ -223,6 +233,8 @@ func TestSweepRemovesWhatIsNotLive(t *testing.T) {
 
 // The next daemon has another backend: what waits for a container ends at once
 // and says why, and what runs in one goes on.
+//
+//skerry:test slow
 func TestResumeWithAnotherBackend(t *testing.T) {
 	w := onContainerd(sandboxtest.StartContainerd(t))(t, nil)
 	next := newWorld(t, nil)

@@ -94,6 +94,8 @@ func (w *world) requireNoNetwork(t *testing.T) {
 }
 
 // Each check of TestI7Sealed reports the leak that it is for.
+//
+//skerry:test slow
 func TestLeakChecksCanFail(t *testing.T) {
 	sandboxtest.RequireBwrap(t)
 	for name, check := range leakChecks("/tmp/secret") {

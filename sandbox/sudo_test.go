@@ -11,6 +11,7 @@ import (
 
 func withSudo(p *Policy) { p.SudoUser = "ann" }
 
+//skerry:test slow
 func TestInstanceSudo(t *testing.T) {
 	perRoot(t, func(t *testing.T, w *world, root layer.Root) {
 		m := w.startInstance(t, root, withSudo)
@@ -32,6 +33,7 @@ func TestInstanceSudo(t *testing.T) {
 	})
 }
 
+//skerry:test slow
 func TestInstanceSudoObeysNoNewPrivileges(t *testing.T) {
 	perRoot(t, func(t *testing.T, w *world, root layer.Root) {
 		m := w.startInstance(t, root, func(p *Policy) { p.SudoUser, p.Profile.NoNewPrivileges = "ann", true })
@@ -40,6 +42,7 @@ func TestInstanceSudoObeysNoNewPrivileges(t *testing.T) {
 	})
 }
 
+//skerry:test slow
 func TestInstanceSudoOptions(t *testing.T) {
 	m := newMachine(t, withSudo)
 	const show = ` sh -c 'echo $A,$B,$https_proxy,$HOME,$USER'`
@@ -61,6 +64,7 @@ func TestInstanceSudoOptions(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestI1InstanceEndsWhatSudoStarted(t *testing.T) {
 	m := newMachine(t, withSudo)
 	m.expect(t, "ann", "sudo sh -c 'setsid sleep 1001 &'", "")
@@ -73,6 +77,7 @@ func TestI1InstanceEndsWhatSudoStarted(t *testing.T) {
 	m.expect(t, "", sleepers, "1001\n")
 }
 
+//skerry:test slow
 func TestInstanceSudoInATerminal(t *testing.T) {
 	m := newMachine(t, withSudo)
 	shell := m.launch(t, "exec bash -i", func(s *supervisor.Spec) {

@@ -8,6 +8,8 @@ import (
 )
 
 // Init counts the threads where RLIMIT_NPROC is shared. The VM with Linux 5.10 tests the kernel's part.
+//
+//skerry:test slow
 func TestSharedProcessLimit(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, func(c *Config) { c.NoCgroups = true })

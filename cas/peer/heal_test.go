@@ -10,6 +10,8 @@ import (
 
 // TestPullAgainHeals: after damage or a loss was met, the same pull under the
 // same pin fetches what is lacking, though the pin keeps that very tree.
+//
+//skerry:test slow
 func TestPullAgainHeals(t *testing.T) {
 	tests := map[string]func(t *testing.T, packs string, rebuild func()){
 		"bit flipped": func(t *testing.T, packs string, _ func()) {

@@ -44,6 +44,8 @@ func TestPullOfAll(t *testing.T) {
 // TestPullAsksForWhatIsMissing: for random trees, of which the receiver has a
 // random older state, exactly what it lacks is asked for, each object once,
 // and the tree is the same on both sides.
+//
+//skerry:test slow
 func TestPullAsksForWhatIsMissing(t *testing.T) {
 	base := t.TempDir()
 	from, to := openStore(t), openStore(t)

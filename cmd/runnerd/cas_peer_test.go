@@ -150,6 +150,7 @@ func TestCasPull(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestCasPullIsRefused(t *testing.T) {
 	s := newSite(t, 1, 10)
 	_, url := s.serve(t)
@@ -226,6 +227,8 @@ func (s *site) lackingOf(t *testing.T, store string) (lacking, all int64) {
 // TestKillNineOfATransfer kills the receiver or the source in the middle of
 // transfers. The receiver's store is whole each time, and the last transfer
 // brings what lacks and nothing else.
+//
+//skerry:test slow norace
 func TestKillNineOfATransfer(t *testing.T) {
 	for _, victim := range []string{"receiver", "source"} {
 		t.Run(victim, func(t *testing.T) {

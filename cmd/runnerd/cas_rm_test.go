@@ -55,6 +55,8 @@ func TestCasLostPack(t *testing.T) {
 }
 
 // TestCasPins: pins and leases are listed, resolved, verified and let go of.
+//
+//skerry:test slow
 func TestCasPins(t *testing.T) {
 	store, work := filepath.Join(t.TempDir(), "store"), t.TempDir()
 	put(t, filepath.Join(work, "d/f"), "x")

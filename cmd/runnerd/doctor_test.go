@@ -12,6 +12,7 @@ import (
 	"skerry.internal/sandbox/sandboxtest"
 )
 
+//skerry:test slow
 func TestDoctorChecksWhatTheDaemonWouldUse(t *testing.T) {
 	sandboxtest.RequireBwrap(t)
 	dir := t.TempDir()

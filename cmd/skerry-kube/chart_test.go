@@ -19,7 +19,7 @@ import (
 	"skerry.internal/cmd/skerry-kube/internal/jobs"
 	"skerry.internal/cmd/skerry-kube/internal/kubeapi"
 	"skerry.internal/config"
-	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 const chart = "../../deploy/helm/skerry"
@@ -43,9 +43,8 @@ monitor: {enabled: true, labels: {release: prometheus}}
 
 func helm(t *testing.T, values string, args ...string) (string, error) {
 	t.Helper()
-	program, err := exec.LookPath("/opt/skerry-tools/helm/bin/helm")
-	suitetest.Require(t, "Helm, from make setup", err)
-	cmd := exec.Command(program, append(args, chart, "--values=-")...)
+	tooltest.Require(t, "helm")
+	cmd := exec.Command(tooltest.Dir+"/helm/bin/helm", append(args, chart, "--values=-")...)
 	cmd.Stdin, cmd.Env = strings.NewReader(values), []string{"HOME=" + t.TempDir()}
 	out, err := cmd.CombinedOutput()
 	return string(out), err
@@ -97,6 +96,7 @@ func (o object) file(t *testing.T, name string) string {
 	return path
 }
 
+//skerry:test needs=helm
 func TestChartRendersWhatTheDaemonsAccept(t *testing.T) {
 	samples := []string{"", allValues}
 	for _, page := range []string{"kubernetes.md", "kubernetes-pools.md"} {
@@ -141,6 +141,7 @@ func load(path string) error {
 	return nil
 }
 
+//skerry:test needs=helm
 func TestChartPassesTheAllocationOn(t *testing.T) {
 	all := render(t, allValues)
 	pod := all["StatefulSet/skerry-runner"].pod(t)
@@ -167,6 +168,7 @@ func TestChartPassesTheAllocationOn(t *testing.T) {
 	}
 }
 
+//skerry:test needs=helm
 func TestChartRefusesBadValues(t *testing.T) {
 	for values, want := range map[string]string{
 		"coordinators: {replicas: 2}":       "/coordinators/replicas",

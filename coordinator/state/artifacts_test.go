@@ -176,6 +176,7 @@ func TestArtifactsAreDeleted(t *testing.T) {
 	}
 }
 
+//skerry:test slow norace
 func TestArtifactLimits(t *testing.T) {
 	l := withProject(t)
 	big := declare("av_1", "art_1", "ann", "r1", "f", "x")

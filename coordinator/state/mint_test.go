@@ -163,6 +163,8 @@ func TestRunnerLife(t *testing.T) {
 
 // The agents below one are bounded in all, not only for each; a cluster with
 // older members decides as they do.
+//
+//skerry:test slow
 func TestFamiliesAreBounded(t *testing.T) {
 	for _, version := range []uint32{scopedVersion, familyVersion} {
 		l := newLog(t)

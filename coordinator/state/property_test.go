@@ -135,6 +135,8 @@ func (c coverage) missing(t rapid.TB) (ops []protoreflect.FieldDescriptor, index
 
 // The seeds are fixed, so that the coverage is the same in each run. Further ones are
 // tried while something is missing.
+//
+//skerry:test norace
 func TestPropertyCoversEveryCommandAndTable(t *testing.T) {
 	covered := coverage{}
 	ops, indexes := covered.missing(t)

@@ -13,6 +13,8 @@ import (
 const operations = "../../docs/operate/alerts.md"
 
 // promtool checks and tests the files with Prometheus' own means.
+//
+//skerry:test slow
 func TestPromtool(t *testing.T) {
 	if _, err := exec.LookPath("promtool"); err != nil {
 		if os.Getenv("SKERRY_REQUIRE_PROBES") != "" {

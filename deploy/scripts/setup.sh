@@ -1,14 +1,19 @@
 #!/usr/bin/env bash
 # Installs what building, testing and running Skerry need on Debian or Ubuntu.
 # It does nothing when all is there, and says what it installs.
-# Usage: setup.sh [demo | test | tools | long | newest | harness | docker-tools | services | emulation | podman | bench | images | lint | fresh | vmtest | vmtest-arm64 | helm | image | kubernetes]   (default: tools)
+# Usage: setup.sh [NAME...]   (default: tools)
+#
+# Each NAME is a function for_NAME below: a make target's prerequisites, or a tool that tests declare.
 set -euo pipefail
 
 command -v go >/dev/null || { echo "setup: Go 1.26 or newer is needed; see https://go.dev/doc/install" >&2; exit 1; }
 cd "$(dirname "$0")/../.."
-goal=${1:-tools}
+[ $# -gt 0 ] || set -- tools
+goals=$*
+tools=/opt/skerry-tools
 need=()
 programs=() # packages of which the programs alone are wanted, and not the service
+later=()    # functions that install other things, after the packages
 
 for_demo() {
 	command -v bwrap >/dev/null || need+=(bubblewrap)
@@ -48,26 +53,69 @@ for_test() {
 	command -v promtool >/dev/null && command -v prometheus >/dev/null || programs+=(prometheus)
 }
 
-for_tools() {
-	for_test
-	[ -n "$(compgen -G "/usr/include/python3*/Python.h")" ] || need+=(python3-dev) # an editable project with an extension
-	# Environments of R packages, some of which are compiled.
-	[ -x /usr/bin/R ] || need+=(r-base-core)
-	/usr/bin/python3 -c 'import ipykernel' 2>/dev/null || need+=(python3-ipykernel)
-	[ -e /usr/share/jupyter/kernels/ir ] || need+=(r-cran-irkernel)
+# The tools that tests declare. internal/testkit/tooltest lists their files.
+for_acl() { command -v setfacl >/dev/null || need+=(acl); }
+for_chromium() { command -v chromium >/dev/null || need+=(chromium); }
+for_docker() { later+=(docker_clients); }
+for_e2b() { later+=(e2b_sdk); }
+for_helm() { later+=(helm); }
+for_ipykernel() { /usr/bin/python3 -c 'import ipykernel' 2>/dev/null || need+=(python3-ipykernel); }
+for_irkernel() { [ -e /usr/share/jupyter/kernels/ir ] || need+=(r-cran-irkernel); }
+for_mcp1() { later+=(mcp1_sdk); }
+for_micromamba() { later+=(micromamba_program); }
+for_nginx() { [ -x /usr/sbin/nginx ] && [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] || programs+=(nginx libnginx-mod-stream); }
+for_packages() { later+=(micromamba_program packages); }
+for_python-dev() { [ -n "$(compgen -G "/usr/include/python3*/Python.h")" ] || need+=(python3-dev); }
+for_python3.6() { later+=(oldest_python); }
+for_qemu() { for_bootstrap; later+=(emulation); }
+for_r() { [ -x /usr/bin/R ] || need+=(r-base-core); }
+for_rattler() { later+=(rattler); }
+for_renv() { later+=(renv); }
+for_sshd() { [ -x /usr/sbin/sshd ] || programs+=(openssh-server); }
+for_tcsh() { command -v tcsh >/dev/null || need+=(tcsh); }
+for_torch() { later+=(torch); }
+for_uv() { later+=(uv); }
+
+for_clients() {
 	command -v npm >/dev/null || need+=(nodejs npm)
-	command -v chromium >/dev/null || need+=(chromium)
-	[ -x /usr/sbin/slurmctld ] && [ -x /usr/sbin/slurmd ] && command -v sbatch >/dev/null || programs+=(slurmctld slurmd slurm-client)
-	[ -x /usr/sbin/nginx ] && [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] || programs+=(nginx libnginx-mod-stream)
-	[ -x /usr/sbin/sshd ] || programs+=(openssh-server)
-	command -v tcsh >/dev/null || need+=(tcsh)
-	[ -x /usr/sbin/munged ] || programs+=(munge)
-	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
-	# The comparison with Docker, whose daemon needs this library.
-	[ -n "$(compgen -G "/usr/lib/*/libdevmapper.so.1.02.1")" ] || need+=(libdevmapper1.02.1)
-	[ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || need+=(debian-archive-keyring)
-	command -v setfacl >/dev/null || need+=(acl)
+	later+=(clients)
 }
+
+for_debian() {
+	for_bootstrap
+	later+=(debian)
+}
+
+for_dockerd() {
+	[ -n "$(compgen -G "/usr/lib/*/libdevmapper.so.1.02.1")" ] || need+=(libdevmapper1.02.1)
+	later+=(docker_engine)
+}
+
+for_slurm() {
+	[ -x /usr/sbin/slurmctld ] && [ -x /usr/sbin/slurmd ] && command -v sbatch >/dev/null || programs+=(slurmctld slurmd slurm-client)
+	[ -x /usr/sbin/munged ] || programs+=(munge)
+}
+
+for_bootstrap() {
+	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
+	[ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || need+=(debian-archive-keyring)
+}
+
+for_tools() {
+	for tool in test acl chromium clients debian docker dockerd e2b helm ipykernel irkernel mcp1 micromamba nginx packages \
+		python-dev python3.6 qemu r rattler renv slurm sshd tcsh torch uv; do
+		for_$tool
+	done
+}
+
+# The long suites and the benchmarks.
+for_long() { for_tools; later+=(foreign_python conda_and_ray); }
+for_newest() { for_tools; later+=(newest_engines); }
+for_harness() { for_tools; later+=(harnesses); }
+for_docker-tools() { for_tools; later+=(docker_tools); }
+for_services() { for_tools; later+=(services); }
+for_emulation() { for_qemu; later+=(foreign_python); }
+for_images() { for_podman; later+=(apptainer python312); }
 
 for_podman() {
 	for_tools
@@ -78,17 +126,19 @@ for_bench() {
 	for_podman
 	command -v slirp4netns >/dev/null || need+=(slirp4netns)
 	command -v redis-server >/dev/null || programs+=(redis-server)
+	later+=(apptainer)
 }
 
 for_lint() {
 	command -v git >/dev/null || need+=(git)
 	command -v shellcheck >/dev/null || need+=(shellcheck)
 	/usr/bin/python3 -m pip --version >/dev/null 2>&1 || need+=(python3-pip)
+	later+=(linters)
 }
 
 for_fresh() {
+	for_bootstrap
 	command -v git >/dev/null || need+=(git)
-	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
 }
 
 for_vmtest() {
@@ -98,17 +148,18 @@ for_vmtest() {
 	PATH=$PATH:/usr/sbin command -v debugfs >/dev/null || need+=(e2fsprogs)
 }
 
-for_vmtest_arm64() {
+for_vmtest-arm64() {
 	for_vmtest
 	command -v qemu-system-aarch64 >/dev/null || need+=(qemu-system-arm)
 	PATH=$PATH:/usr/sbin command -v depmod >/dev/null || need+=(kmod)
 	command -v cpio >/dev/null || need+=(cpio)
+	later+=(emulators)
 }
 
 for_image() {
-	command -v mmdebstrap >/dev/null || need+=(mmdebstrap)
+	for_bootstrap
 	command -v jq >/dev/null || need+=(jq)
-	[ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || need+=(debian-archive-keyring)
+	later+=(qemu)
 }
 
 for_kubernetes() {
@@ -119,26 +170,24 @@ for_kubernetes() {
 	command -v gcc >/dev/null || need+=(gcc libc6-dev)
 	PATH=$PATH:/usr/sbin:/sbin command -v ip >/dev/null || need+=(iproute2)
 	PATH=$PATH:/usr/sbin:/sbin command -v iptables >/dev/null || need+=(iptables)
+	later+=(helm kubernetes)
 }
 
-case $goal in
-demo) for_demo ;;
-test) for_test ;;
-tools | race | long | newest | harness | docker-tools | services | emulation) for_tools ;;
-podman | images) for_podman ;;
-bench) for_bench ;;
-lint) for_lint ;;
-fresh) for_fresh ;;
-vmtest) for_vmtest ;;
-vmtest-arm64) for_vmtest_arm64 ;;
-helm) ;;
-image) for_image ;;
-kubernetes) for_kubernetes ;;
-*) echo "usage: setup.sh [demo | test | tools | long | newest | harness | docker-tools | services | emulation | podman | bench | images | lint | fresh | vmtest | vmtest-arm64 | helm | image | kubernetes]" >&2; exit 2 ;;
-esac
+for goal; do
+	if ! declare -F "for_$goal" >/dev/null; then
+		echo "setup: unknown name $goal; use one of: $(compgen -A function for_ | sed 's/^for_//' | xargs)" >&2
+		exit 2
+	fi
+	"for_$goal"
+done
 
-# need_root prepares sudo for installing its arguments, or ends the script. Tests
-# can do without: they skip what needs a missing tool.
+# An ordinary user's tests skip what needs a missing tool. Everything else fails without it.
+optional=
+if [[ $1 = test || $1 = tools ]] && [ -z "${SKERRY_REQUIRE_PROBES:-}" ]; then
+	optional=yes
+fi
+
+# need_root prepares sudo for installing its arguments, or ends the script.
 sudo=()
 need_root() {
 	[ "$(id -u)" -ne 0 ] || return 0
@@ -146,8 +195,8 @@ need_root() {
 		sudo=(sudo)
 		return
 	fi
-	echo "setup: installing $* needs root; as root, run: deploy/scripts/setup.sh $goal" >&2
-	[[ $goal = test || $goal = tools ]] && [ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
+	echo "setup: installing $* needs root; as root, run: deploy/scripts/setup.sh $goals" >&2
+	[ -n "$optional" ] || exit 1
 	echo "setup: tests that need a missing tool will be skipped" >&2
 	exit 0
 }
@@ -182,8 +231,6 @@ if [ "${#all[@]}" -gt 0 ]; then
 	[ "${#programs[@]}" -eq 0 ] || quietly "${programs[@]}"
 fi
 
-tools=/opt/skerry-tools
-
 # ruff, mypy and the libraries that the checked code imports, at locked versions.
 linters() {
 	local lock=e2e/clients/requirements.txt to=$tools/lint
@@ -200,8 +247,8 @@ conda_tool() { # directory, what it has when it is there, packages
 	need_root "${@:3}"
 	echo "setup: installing ${*:3} in $tools/$1"
 	if ! "${sudo[@]:-env}" "$(command -v micromamba || echo micromamba)" create --quiet --yes --copy --prefix "$tools/$1" --channel conda-forge "${@:3}"; then
-		echo "setup: installing ${*:3} needs micromamba in PATH; those tests are left out" >&2
-		[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
+		echo "setup: installing ${*:3} failed; it needs micromamba in PATH" >&2
+		return 1
 	fi
 }
 
@@ -216,8 +263,7 @@ unpack() {
 helm() { conda_tool helm bin/helm kubernetes-helm=4.2.0; }
 
 kubernetes() {
-	SKERRY_REQUIRE_PROBES=1 helm
-	SKERRY_REQUIRE_PROBES=1 conda_tool kubernetes bin/coredns kubernetes-{server,node,client}=1.34.3 etcd=3.4.16 runc=1.4.1 coredns=1.8.4
+	conda_tool kubernetes bin/coredns kubernetes-{server,node,client}=1.34.3 etcd=3.4.16 runc=1.4.1 coredns=1.8.4
 	unpack cni containernetworking-plugins
 	# Pods with a user namespace need containerd 2, which no Debian release has.
 	unpack containerd2 containerd unstable
@@ -226,7 +272,15 @@ kubernetes() {
 # QEMU, and programs of the architecture that this host lacks.
 foreign=arm64
 [ "$(uname -m)" != aarch64 ] || foreign=amd64
-emulation() { unpack qemu-user qemu-user-static && unpack busybox-$foreign busybox-static:$foreign; }
+qemu() { unpack qemu-user qemu-user-static; }
+emulation() { qemu && unpack busybox-$foreign busybox-static:$foreign; }
+
+emulators() {
+	for arch in amd64 arm64; do
+		unpack qemu-user-$arch qemu-user-static:$arch
+		unpack busybox-$arch busybox-static:$arch
+	done
+}
 
 foreign_python() {
 	local to=$tools/python-$foreign.tar
@@ -237,49 +291,36 @@ foreign_python() {
 	"${sudo[@]}" mv $to.new $to
 }
 
-case $goal in
-lint) linters; exit ;;
-helm) helm; exit ;;
-image) unpack qemu-user qemu-user-static; exit ;;
-kubernetes) kubernetes; exit ;;
-emulation) emulation; foreign_python; exit ;;
-vmtest-arm64)
-	for arch in amd64 arm64; do
-		unpack qemu-user-$arch qemu-user-static:$arch
-		unpack busybox-$arch busybox-static:$arch
-	done
-	exit
-	;;
-demo | test | fresh | vmtest) exit ;;
-esac
-
 # Programs of which environments are made, at the versions that the tests know.
 tool() { # directory, what it has when it is there, package
 	[ ! -e "$tools/$1/$2" ] || return 0
 	need_root "$3"
 	echo "setup: installing $3 in $tools/$1"
-	if ! "${sudo[@]:-env}" /usr/bin/python3 -m pip install --quiet --no-input --disable-pip-version-check --root-user-action ignore --target "$tools/$1" "$3"; then
-		echo "setup: $3 could not be installed; its tests are left out" >&2
-		[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
-	fi
+	"${sudo[@]}" /usr/bin/python3 -m pip install --quiet --no-input --disable-pip-version-check --root-user-action ignore --target "$tools/$1" "$3"
 }
-tool uv bin/uv uv==0.13.9
-tool rattler rattler/__init__.py py-rattler==0.28.0
-
-helm
-conda_tool python3.6 bin/pip python=3.6 pip=21.3
-conda_tool micromamba bin/micromamba 'micromamba>=2'
+uv() { tool uv bin/uv uv==0.13.9; }
+rattler() { tool rattler rattler/__init__.py py-rattler==0.28.0; }
+oldest_python() { conda_tool python3.6 bin/pip python=3.6 pip=21.3; }
+python312() { conda_tool python3.12 bin/pip python=3.12 pip; }
+micromamba_program() { conda_tool micromamba bin/micromamba 'micromamba>=2'; }
+apptainer() { conda_tool apptainer bin/apptainer apptainer; }
 # renv is the reference for R's locks. It has no compiled code, so the host's R can load it.
-conda_tool renv lib/R/library/renv/DESCRIPTION --no-deps 'r-renv=1.1.5=r43*'
-conda_tool docker bin/docker-compose docker-cli=29.5.2 docker-compose=5.5.1
-# PyPI's wheels of PyTorch depend on gigabytes of CUDA libraries.
-conda_tool torch bin/torchrun python=3.12 'pytorch=2.13.0=cpu_generic*'
-# The bytecode of copied files is stale, and a sandbox cannot replace it. Each import would take twice as long.
-if [ -e $tools/torch/bin/python ] && [ ! -e $tools/torch/compiled ]; then
+renv() { conda_tool renv lib/R/library/renv/DESCRIPTION --no-deps 'r-renv=1.1.5=r43*'; }
+
+conda_and_ray() {
+	conda_tool conda bin/conda 'conda>=24'
+	conda_tool ray bin/ray python=3.12 ray-core=2.54.0
+}
+
+torch() {
+	# PyPI's wheels of PyTorch depend on gigabytes of CUDA libraries.
+	conda_tool torch bin/torchrun python=3.12 'pytorch=2.13.0=cpu_generic*'
+	# The bytecode of copied files is stale, and a sandbox cannot replace it. Each import would take twice as long.
+	[ ! -e $tools/torch/compiled ] || return 0
 	need_root "PyTorch's bytecode"
 	"${sudo[@]}" $tools/torch/bin/python -E -c 'import torch.distributed.run, torch.utils.data'
 	"${sudo[@]}" touch $tools/torch/compiled
-fi
+}
 
 # Docker's daemon is the reference of differential tests. It is only unpacked, so the host gets no service.
 docker_engine() {
@@ -298,10 +339,6 @@ docker_engine() {
 		ln -sf tini-static usr/bin/docker-init
 		mv "$0.new" "$0"' $to
 }
-if ! docker_engine; then
-	echo "setup: Docker's daemon could not be unpacked; its tests are left out" >&2
-	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
-fi
 
 # Real conda packages and wheels. The copy of the script marks a complete download.
 packages() {
@@ -313,10 +350,6 @@ packages() {
 		"${sudo[@]}" /usr/bin/python3 $script $tools/micromamba/bin/micromamba $to &&
 		"${sudo[@]}" cp $script $to
 }
-if ! packages; then
-	echo "setup: the test packages could not be downloaded; their tests are left out" >&2
-	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
-fi
 
 # The root file system of the tests' Debian image, and a mirror of the packages that they install in it.
 debian() {
@@ -334,19 +367,6 @@ debian() {
 		"${sudo[@]}" mmdebstrap --quiet --variant=minbase --include=ca-certificates --customize-hook="$mirror" bookworm $to/new.tar.gz &&
 		"${sudo[@]}" mv $to/new.tar.gz $to/rootfs.tar.gz && "${sudo[@]}" mv $to/mirror/index $to/mirror/Packages
 }
-if ! debian; then
-	echo "setup: the Debian image could not be built; its tests are left out" >&2
-	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
-fi
-if ! emulation; then
-	echo "setup: QEMU could not be unpacked; its tests are left out" >&2
-	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
-fi
-[ "$goal" != long ] || foreign_python
-[ "$goal" != long ] || conda_tool conda bin/conda 'conda>=24'
-[ "$goal" != long ] || conda_tool ray bin/ray python=3.12 ray-core=2.54.0
-[[ $goal != bench && $goal != images ]] || conda_tool apptainer bin/apptainer apptainer
-[ "$goal" != images ] || conda_tool python3.12 bin/pip python=3.12 pip
 
 # A Debian root file system with servers, and with clients that ignore the proxy variables.
 services() {
@@ -363,13 +383,12 @@ services() {
 	"${sudo[@]}" mmdebstrap --quiet --variant=essential --include=$names "${options[@]}" bookworm $to/new.tar
 	"${sudo[@]}" mv $to/new.tar $to/rootfs.tar
 }
-[ "$goal" != services ] || services
 
 # python312_venv NAME LOCK installs programs that need a newer Python than Debian 12 has.
 python312_venv() {
 	local to=$tools/$1 lock=$2
 	! cmp -s "$lock" "$to/requirements.txt" || return 0
-	conda_tool python3.12 bin/pip python=3.12 pip
+	python312
 	need_root "$lock"
 	echo "setup: installing $lock in $to"
 	"${sudo[@]}" $tools/python3.12/bin/python -m venv --clear "$to"
@@ -390,24 +409,24 @@ docker_tools() {
 	"${sudo[@]}" cp $from/package.json $from/package-lock.json $to
 	"${sudo[@]}" npm ci --prefix $to --silent --ignore-scripts --no-audit --no-fund
 }
-[ "$goal" != docker-tools ] || docker_tools
 
 # Harbor, Inspect, SWE-bench, mini-swe-agent and SWE-ReX.
-[ "$goal" != harness ] || python312_venv harness e2e/internal/harnesstest/requirements.txt
-# conda-forge's builds of Compose 5 report the version "dev", which Inspect refuses.
-[ "$goal" != harness ] || conda_tool compose2 bin/docker-compose docker-compose=2.40.1
+harnesses() {
+	python312_venv harness e2e/internal/harnesstest/requirements.txt
+	# conda-forge's builds of Compose 5 report the version "dev", which Inspect refuses.
+	conda_tool compose2 bin/docker-compose docker-compose=2.40.1
+}
 
 # Ray and PyTorch as users get them today, so without a lock. conda-forge's builds are some releases behind.
 newest_engines() {
 	local to=$tools/newest
-	conda_tool python3.12 bin/pip python=3.12 pip
+	python312
 	need_root the newest Ray and PyTorch
 	echo "setup: installing the newest Ray and PyTorch in $to"
 	[ -e $to/bin/pip ] || "${sudo[@]}" $tools/python3.12/bin/python -m venv $to
 	"${sudo[@]}" $to/bin/pip install --quiet --no-input --disable-pip-version-check --no-cache-dir --only-binary :all: --upgrade ray torch numpy
 	$to/bin/pip freeze | grep -E '^(ray|torch)=='
 }
-[ "$goal" != newest ] || newest_engines
 
 # What the tests of clients run: wheels and packages of Node, at locked versions.
 clients() {
@@ -432,7 +451,21 @@ venv() {
 		"${sudo[@]}" /usr/bin/python3 -m pip --python "$to/bin/python" install --quiet --no-input --disable-pip-version-check --only-binary :all: --require-hashes -r "$lock" &&
 		"${sudo[@]}" cp "$lock" "$to"
 }
-if ! clients || ! venv mcp1 || ! venv e2b || ! venv docker-sdk; then
-	echo "setup: the clients could not be installed; their tests are left out" >&2
-	[ -z "${SKERRY_REQUIRE_PROBES:-}" ] || exit 1
-fi
+mcp1_sdk() { venv mcp1; }
+e2b_sdk() { venv e2b; }
+
+docker_clients() {
+	conda_tool docker bin/docker-compose docker-cli=29.5.2 docker-compose=5.5.1
+	venv docker-sdk
+}
+
+for step in "${later[@]}"; do
+	# A condition would disable set -e inside the step.
+	set +e
+	(set -e; "$step")
+	status=$?
+	set -e
+	[ $status -ne 0 ] || continue
+	echo "setup: the step $step failed${optional:+; tests that need it will be skipped}" >&2
+	[ -n "$optional" ] || exit 1
+done

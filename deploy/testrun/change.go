@@ -1,12 +1,14 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -14,12 +16,49 @@ import (
 type change struct {
 	title string
 	files []string
+	// before is the revision that has the files' earlier content.
+	before string
+}
+
+// landedFile has the hash of the last commit that passed CI and landed.
+const landedFile = ".ci/landed"
+
+func (o options) change() (change, error) {
+	if o.commit != "" {
+		return commitChange(o.commit)
+	}
+	if o.plan != "ci" || o.base != "" {
+		return currentChange(o.base)
+	}
+	landed, err := os.ReadFile(landedFile)
+	if err != nil {
+		return change{}, err
+	}
+	base := strings.TrimSpace(string(landed))
+	if _, err := git("merge-base", "--is-ancestor", "--end-of-options", base, "HEAD"); err != nil {
+		return change{}, fmt.Errorf("%s: %q is no commit in the history of HEAD; run git fetch --unshallow, or write the hash of the last landed commit to that file", landedFile, base)
+	}
+	return currentChange(base)
+}
+
+// round counts the commits that changed landedFile, so it grows by one with each submission.
+func round() (int, error) {
+	count, err := git("rev-list", "--count", "HEAD", "--", landedFile)
+	if err != nil {
+		return 0, err
+	}
+	return strconv.Atoi(strings.TrimSpace(string(count)))
 }
 
 // currentChange returns what differs from base. Without one, it returns what is
 // uncommitted, or else the last commit.
 func currentChange(base string) (change, error) {
-	modified, err := gitFiles("diff", "--name-only", "--no-renames", "--merge-base", cmp.Or(base, "HEAD"), "--")
+	fork, err := git("merge-base", cmp.Or(base, "HEAD"), "HEAD")
+	if err != nil {
+		return change{}, err
+	}
+	before := strings.TrimSpace(string(fork))
+	modified, err := gitFiles("diff", "--name-only", "--no-renames", before, "--")
 	if err != nil {
 		return change{}, err
 	}
@@ -30,9 +69,9 @@ func currentChange(base string) (change, error) {
 	files := slices.Concat(modified, untracked)
 	switch {
 	case base != "":
-		return change{"changes since " + base, files}, nil
+		return change{"changes since " + base, files, before}, nil
 	case len(files) > 0:
-		return change{"uncommitted changes", files}, nil
+		return change{"uncommitted changes", files, before}, nil
 	}
 	return commitChange("HEAD")
 }
@@ -55,15 +94,21 @@ func commitChange(commit string) (change, error) {
 			files[i] = moved[0]
 		}
 	}
-	return change{"commit " + commit, files}, nil
+	return change{"commit " + commit, files, commit + "^"}, nil
 }
 
 func gitFiles(command string, args ...string) ([]string, error) {
-	cmd := exec.Command("git", append([]string{command, "-z"}, args...)...)
-	cmd.Stderr = os.Stderr
+	out, err := git(append([]string{command, "-z"}, args...)...)
+	return strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 }), err
+}
+
+func git(args ...string) ([]byte, error) {
+	var stderr bytes.Buffer
+	cmd := exec.Command("git", args...)
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		return nil, fmt.Errorf("list the changed files: git %s: %w", command, err)
+		return nil, fmt.Errorf("git %s: %w: %s", args[0], err, bytes.TrimSpace(stderr.Bytes()))
 	}
-	return strings.FieldsFunc(string(out), func(r rune) bool { return r == 0 }), nil
+	return out, nil
 }

@@ -10,11 +10,16 @@ import (
 	"time"
 )
 
-// runCI runs .ci/run with a make whose target test runs a script. It returns what follows the step's own output.
+const fakeMake = `[ "$2" != ci-suites ] || { echo vmtest; exit; }
+echo ran $1
+[ $1 = test-readme ] || exit 0
+`
+
+// runCI runs .ci/run with a make whose target test-readme runs a script. It returns what follows the step's own output.
 func runCI(t *testing.T, script string, env ...string) (report string, err error) {
 	t.Helper()
 	bin := t.TempDir()
-	for name, text := range map[string]string{"make": "echo ran $1; [ $1 = test ] || exit 0\n" + script, "git": ""} {
+	for name, text := range map[string]string{"make": fakeMake + script, "git": ""} {
 		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/bash\n"+text), 0o755); err != nil {
 			t.Fatal(err)
 		}
@@ -41,7 +46,7 @@ func wantInOrder(t *testing.T, text string, parts ...string) {
 }
 
 func TestCIEndsWithItsFailures(t *testing.T) {
-	const end = "ci: make test failed with status "
+	const end = "ci: make test-readme failed with status "
 	for name, c := range map[string]struct {
 		script string
 		want   []string
@@ -104,24 +109,20 @@ func TestHang(t *testing.T)   { t.Run("inner", func(*testing.T) { time.Sleep(tim
 `
 
 func TestFailuresAreRecordedForCI(t *testing.T) {
-	enterModule(t, map[string]string{"x/x_test.go": failing})
-	s, err := options{out: t.TempDir(), jobs: 1}.build([]string{"./x"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	o, all := testOptions(t), enterModule(t, map[string]string{"x/x_test.go": failing})
 	for run, want := range map[string][]string{
 		"Pass|Fail":    {"x TestFail\n", "got 1", "last words"},
 		"Queued|Panic": {"x TestPanic", "panic: assignment to entry in nil map", "x_test.go:12"},
-		"Hang":         {"--- FAIL: m/x", "panic: test timed out"},
+		"Hang":         {"--- FAIL: x", "panic: test timed out"},
 	} {
-		s.ci = ciRun{failures: filepath.Join(t.TempDir(), "failures")}
+		o.ci = ciRun{failures: filepath.Join(t.TempDir(), "failures")}
 		if run == "Hang" {
-			s.ci.deadline = time.Now()
+			o.ci.deadline = time.Now()
 		}
-		if _, err := s.test(func(string) string { return run }); err == nil {
+		if _, passed := runTests(t, o, all, run); passed {
 			t.Errorf("%s passed", run)
 		}
-		text, err := os.ReadFile(s.ci.failures)
+		text, err := os.ReadFile(o.ci.failures)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,45 +4,37 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
+	"os"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 )
 
-// goPackage is an entry of go list, with the tests that its source declares.
+// goPackage is an entry of go list, with its parsed source.
 type goPackage struct {
-	ImportPath, Dir                           string
-	Module                                    struct{ Dir string }
-	Deps, TestImports, XTestImports           []string
-	TestGoFiles, XTestGoFiles, IgnoredGoFiles []string
+	ImportPath, Dir                                    string
+	Module                                             struct{ Dir string }
+	GoFiles, TestGoFiles, XTestGoFiles, IgnoredGoFiles []string
 
 	path  string // relative to the module
-	files []testFile
+	files []*sourceFile
+	tests []*testCase
+	// tagged has the tests that a go:build line excludes.
+	tagged []*definition
 }
 
-type testFile struct {
-	path string
-	// constraint is set if a go:build line excludes the file.
-	constraint string
-	tests      []string
-	literals   []string
+// testCase is a test that the build tags include.
+type testCase struct {
+	*definition
+	declaration
+	pkg *goPackage
 }
-
-var (
-	testFunction = regexp.MustCompile(`^(Test|Fuzz|Example)($|[^a-z])`)
-	buildLine    = regexp.MustCompile(`^//go:build (.*)`)
-)
 
 // index lists packages and their tests without compiling them.
 func index(flags, patterns []string) ([]*goPackage, error) {
-	const fields = "-json=ImportPath,Dir,Module,Deps,TestImports,XTestImports,TestGoFiles,XTestGoFiles,IgnoredGoFiles"
-	list, err := goCommand(slices.Concat([]string{"list", fields}, flags, patterns)...).Output()
+	const fields = "-json=ImportPath,Dir,Module,GoFiles,TestGoFiles,XTestGoFiles,IgnoredGoFiles"
+	list, err := goCommand(slices.Concat([]string{"list", "-find", fields}, flags, patterns)...).Output()
 	if err != nil {
 		return nil, fmt.Errorf("list packages: %w", err)
 	}
@@ -52,75 +44,69 @@ func index(flags, patterns []string) ([]*goPackage, error) {
 		if err := decoder.Decode(p); err != nil {
 			return nil, fmt.Errorf("list packages: %w", err)
 		}
-		p.path = path.Join(".", strings.TrimPrefix(p.Dir, p.Module.Dir))
-		for _, name := range slices.Concat(p.TestGoFiles, p.XTestGoFiles, p.IgnoredGoFiles) {
-			if !strings.HasSuffix(name, "_test.go") {
-				continue
-			}
-			if err := p.read(name); err != nil {
-				return nil, err
-			}
+		if err := p.read(); err != nil {
+			return nil, err
 		}
 		all = append(all, p)
 	}
 	return all, nil
 }
 
-func (p *goPackage) read(name string) error {
-	source, err := parser.ParseFile(token.NewFileSet(), filepath.Join(p.Dir, name), nil, parser.ParseComments|parser.SkipObjectResolution)
-	if err != nil {
-		return err
+func (p *goPackage) read() error {
+	p.path = path.Join(".", strings.TrimPrefix(p.Dir, p.Module.Dir))
+	for _, name := range slices.Concat(p.GoFiles, p.TestGoFiles, p.XTestGoFiles, p.IgnoredGoFiles) {
+		text, err := os.ReadFile(filepath.Join(p.Dir, name))
+		if err != nil {
+			return err
+		}
+		f, err := parseSource(path.Join(p.path, name), text)
+		if err != nil {
+			return err
+		}
+		p.files = append(p.files, f)
 	}
-	f := testFile{path: path.Join(p.path, name)}
-	if slices.Contains(p.IgnoredGoFiles, name) {
-		f.constraint = constraintOf(source)
-		if f.constraint == "" { // its name is that of another platform
-			return nil
+	return p.findTests()
+}
+
+func (p *goPackage) findTests() error {
+	var main declaration
+	for _, d := range p.definitions() {
+		excluded := slices.Contains(p.IgnoredGoFiles, path.Base(d.file.path))
+		switch {
+		case d.name == "TestMain" && !excluded:
+			main = d.declared
+		case d.isTest() && !excluded:
+			p.tests = append(p.tests, &testCase{definition: d, pkg: p})
+		case d.isTest() && d.file.constraint != "":
+			p.tagged = append(p.tagged, d)
 		}
 	}
-	for node := range ast.Preorder(source) {
-		switch node := node.(type) {
-		case *ast.FuncDecl:
-			if name := node.Name.Name; node.Recv == nil && name != "TestMain" && testFunction.MatchString(name) {
-				f.tests = append(f.tests, name)
-			}
-		case *ast.BasicLit:
-			if text, err := strconv.Unquote(node.Value); err == nil {
-				f.literals = append(f.literals, text)
-			}
+	for _, t := range p.tests {
+		var err error
+		if t.declaration, err = t.declared.under(main); err != nil {
+			return fmt.Errorf("%s: %s: %w", t.file.path, t.name, err)
 		}
 	}
-	p.files = append(p.files, f)
 	return nil
 }
 
-// tests returns the tests that the build tags include.
-func (p *goPackage) tests() (names []string) {
+func (p *goPackage) definitions() (all []*definition) {
 	for _, f := range p.files {
-		if f.constraint == "" {
-			names = append(names, f.tests...)
-		}
+		all = append(all, f.definitions...)
 	}
-	return names
+	return all
 }
 
-func constraintOf(source *ast.File) string {
-	for _, group := range source.Comments {
-		if match := buildLine.FindStringSubmatch(group.List[0].Text); match != nil {
-			return match[1]
+// testsOf returns the tests of the packages that meet a condition.
+func testsOf(packages []*goPackage, wanted func(*testCase) bool) (tests []*testCase) {
+	for _, p := range packages {
+		for _, t := range p.tests {
+			if wanted(t) {
+				tests = append(tests, t)
+			}
 		}
 	}
-	return ""
+	return tests
 }
 
-// mentions reports whether the test file names a file, or a directory of data that contains it.
-func (f testFile) mentions(file string) bool {
-	return slices.ContainsFunc(f.literals, func(literal string) bool {
-		if file == "docs/reference/"+literal || file == literal && strings.Contains(literal, "/") {
-			return true
-		}
-		target := path.Join(path.Dir(f.path), literal)
-		isDirectory := strings.Trim(literal, "./") != "" && strings.HasPrefix(file, target+"/")
-		return file == target || isDirectory
-	})
-}
+func isSlow(t *testCase) bool { return t.slow }

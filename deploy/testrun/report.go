@@ -18,7 +18,7 @@ type result struct {
 	name  string
 	tests []*test // the first has the output that belongs to no test
 	err   error
-	// cpu includes the processes that the tests waited for, so it lacks most supervisors.
+	// cpu includes all processes that the tests started.
 	wall, cpu time.Duration
 }
 

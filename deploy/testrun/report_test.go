@@ -1,8 +1,6 @@
 package main
 
 import (
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -27,33 +25,25 @@ func TestPanic(t *testing.T) { go func() { panic("broken") }(); select {} }
 `
 
 func TestOutcomesAreReported(t *testing.T) {
-	t.Chdir(t.TempDir())
-	for name, text := range map[string]string{"go.mod": "module m\n\ngo 1.26\n", "a/x/x_test.go": sample, "b/x/x_test.go": "package x\n"} {
-		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	binaries, err := build(t.TempDir(), nil, []string{"./a/x", "./..."})
-	if err != nil || len(binaries) != 2 || binaries[0].file == binaries[1].file {
-		t.Fatal(binaries, err)
-	}
+	o, all := testOptions(t), enterModule(t, map[string]string{"a/x/x_test.go": sample, "b/x/x_test.go": "package x\n"})
 	for _, c := range []struct {
 		run, want string
 		ok        bool
 	}{
-		{"Pass|Skip", "m/a/x: 4 skipped: needs bubblewrap (TestSkip/a, TestSkip/b, TestSkip/c, ...)\nm/a/x: 1 skipped: no reason given (TestSkip)\n2 tests", true},
-		{"Pass|Fail", "--- FAIL: m/a/x TestFail\n    x_test.go:15: got 1, want 2\n", false},
+		{"Pass|Skip", "a/x: 4 skipped: needs bubblewrap (TestSkip/a, TestSkip/b, TestSkip/c, ...)\na/x: 1 skipped: no reason given (TestSkip)\n2 tests", true},
+		{"Pass|Fail", "--- FAIL: a/x TestFail\n    x_test.go:15: got 1, want 2\n", false},
 		{"Exit", "os.Exit(0)", false},
 		{"Panic", "panic: broken", false},
-		{"None", "0 tests", false},
 	} {
-		var out strings.Builder
-		r := binaries[0].run("", []string{"-test.v=test2json", "-test.paniconexit0", "-test.run=" + c.run})
-		if ok := summarize(&out, []*result{r}, 0); ok != c.ok || !strings.Contains(out.String(), c.want) || strings.Contains(out.String(), "a note") {
-			t.Errorf("%s: %t:\n%s", c.run, ok, &out)
+		if summary, ok := runTests(t, o, all, c.run); ok != c.ok || !strings.Contains(summary, c.want) || strings.Contains(summary, "a note") {
+			t.Errorf("%s: %t:\n%s", c.run, ok, summary)
 		}
+	}
+	var out strings.Builder
+	if summarize(&out, []*result{parse("a/x", []byte(`{"Action":"pass"}`))}, 0) || !strings.Contains(out.String(), "0 tests") {
+		t.Errorf("a run without tests passes:\n%s", &out)
+	}
+	if o.run = "None"; o.main() == nil {
+		t.Error("an empty selection passes")
 	}
 }

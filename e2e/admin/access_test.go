@@ -108,6 +108,7 @@ func TestI7AgentsAreApart(t *testing.T) {
 	}
 }
 
+//skerry:test quick
 func TestRevokedTokenIsUselessAtOnce(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
@@ -133,6 +134,7 @@ func TestRevokedTokenIsUselessAtOnce(t *testing.T) {
 	}
 }
 
+//skerry:test quick
 func TestMetricsAndHealth(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

@@ -11,6 +11,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 )
 
+//skerry:test quick
 func TestAudit(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

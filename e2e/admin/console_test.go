@@ -25,6 +25,7 @@ func events(v devtest.Visitor, execution string) *bufio.Scanner {
 	return bufio.NewScanner(res.Body)
 }
 
+//skerry:test quick
 func TestConsoleAccess(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

@@ -2,14 +2,13 @@ package admin
 
 import (
 	"encoding/json"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/tooltest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -30,15 +29,11 @@ END`
 const training = `echo '<script>alert(2)</script>'; printf '\e[32mepoch 1: 5%%\e[0m\repoch 1: 100%%\n'
 until [ -e next ]; do sleep 0.05; done; printf 'epoch 2: 5%%\repoch 2: 50%%'; sleep 600`
 
+//skerry:test alone needs=chromium,clients
 func TestConsoleInABrowser(t *testing.T) {
 	t.Parallel()
-	chromium, err := exec.LookPath("chromium")
-	if _, missing := os.Stat(filepath.Join(devtest.ClientTools, "node_modules/playwright-core")); err != nil || missing != nil {
-		if os.Getenv("SKERRY_REQUIRE_PROBES") != "" {
-			t.Fatal("Chromium or Playwright is missing; run make setup")
-		}
-		t.Skip("Chromium or Playwright is missing; run make setup")
-	}
+	tooltest.Require(t, "chromium", "clients")
+	chromium := tooltest.Find("chromium")[0]
 	a := devtest.NewApart(t, "")
 	a.More = map[string]string{"npu-1": "npu: {drivers: [fake], fake: 8}\n", "npu-2": "npu: {drivers: [fake], fake: 4}\n"}
 	for name := range a.More {

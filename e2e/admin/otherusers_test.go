@@ -15,6 +15,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 	"skerry.internal/internal/testkit/waittest"
 )
 
@@ -42,8 +43,7 @@ func userShell(t *testing.T, d *devtest.Dev) func(line string) (string, error) {
 	if os.Geteuid() != 0 {
 		t.Skip("needs root, to act as another user")
 	}
-	_, err := os.Stat(pythonWithHTTPX)
-	suitetest.Require(t, "the Python client's dependencies", err)
+	tooltest.Require(t, "mcp1")
 	source := t.TempDir() // Python saves its bytecode in this copy
 	if err := os.CopyFS(source, os.DirFS("../../deploy/python/src")); err != nil {
 		t.Fatal(err)
@@ -102,6 +102,7 @@ func relay(t *testing.T, to string, seen io.Writer) string {
 	return l.Addr().String()
 }
 
+//skerry:test needs=mcp1
 func TestSavedTokenGoesOnlyToAProvedServer(t *testing.T) {
 	t.Parallel()
 	address := suitetest.FreeAddress(t)
@@ -146,6 +147,7 @@ func TestSavedTokenGoesOnlyToAProvedServer(t *testing.T) {
 	waittest.Until(t, "a token that the user names", func() bool { return strings.Contains(received.String(), "Bearer chosen") })
 }
 
+//skerry:test needs=mcp1
 func TestAnotherCertificateGetsNoToken(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
@@ -170,6 +172,7 @@ func TestAnotherCertificateGetsNoToken(t *testing.T) {
 	}
 }
 
+//skerry:test needs=mcp1
 func TestDirectoriesOfOtherUsersAreRefused(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
@@ -218,6 +221,7 @@ func TestDirectoriesOfOtherUsersAreRefused(t *testing.T) {
 	}
 }
 
+//skerry:test needs=mcp1
 func TestTakenLocalDirectoryIsNotUsed(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

@@ -9,6 +9,7 @@ import (
 	"skerry.internal/internal/testkit/suitetest"
 )
 
+//skerry:test quick
 func TestInitAndJoinGiveAWorkingCluster(t *testing.T) {
 	t.Parallel()
 	s, api := devtest.NewSetupShell(t), suitetest.FreeAddress(t)

@@ -16,6 +16,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 )
 
+//skerry:test quick
 func TestOneTraceFromTheCallToTheCommit(t *testing.T) {
 	t.Parallel()
 	const traceID, callerID = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"

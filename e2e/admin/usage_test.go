@@ -29,6 +29,7 @@ func awaitUsage(d *devtest.Dev, token, what string, ok func(*skerryv1.UsageAmoun
 
 func firstDay(d *devtest.Dev) string { return time.Now().UTC().AddDate(0, 0, -1).Format(time.DateOnly) }
 
+//skerry:test quick
 func TestUsageCountsOnceAcrossARestart(t *testing.T) {
 	t.Parallel()
 	d := devtest.NewWith(t, []string{"--fake-npus", "2"})

@@ -6,6 +6,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 )
 
+//skerry:test quick
 func TestImageBuild(t *testing.T) {
 	t.Parallel()
 	u := devtest.NewImageUser(t)

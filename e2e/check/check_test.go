@@ -86,6 +86,7 @@ func (r *run) has(status, checks, text string) *run {
 
 const afterCommand = "isolation network limits environment transfer instance bind devices gang"
 
+//skerry:test quick
 func TestCheckOfARunner(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApartWith(t, "", "environments: {enabled: false}\nnpu: {drivers: []}\n", "node17")

@@ -61,6 +61,8 @@ func TestI2TerminalSurvivesKill9(t *testing.T) {
 }
 
 // Leaving and coming back, and two at once.
+//
+//skerry:test quick
 func TestDetachAndAttach(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

@@ -16,6 +16,7 @@ import (
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 // tutorialStep is a shell block of a page, and the output shown after it.
@@ -110,6 +111,7 @@ func usesOnlyListedTools(s devtest.MCPSession, page string) {
 	}
 }
 
+//skerry:test quick
 func TestAgentTutorial(t *testing.T) {
 	t.Parallel()
 	d, dir := followTutorial(t, "docs/start/tutorial-agent.md")
@@ -141,10 +143,8 @@ func TestAgentTutorial(t *testing.T) {
 
 // packageMirror serves the packages that make setup has stored. Its index lists all wheels for every project.
 func packageMirror(t *testing.T) (url string) {
-	dir := filepath.Dir(devtest.ClientTools) + "/packages"
-	if _, err := os.Stat(dir + "/conda-forge"); err != nil && os.Getenv("SKERRY_REQUIRE_PROBES") == "" {
-		t.Skip("run make setup: ", err)
-	}
+	tooltest.Require(t, "packages")
+	const dir = tooltest.Dir + "/packages"
 	l, err := net.Listen("tcp", "127.0.0.2:0") // sandboxes do not use the proxy for 127.0.0.1
 	if err != nil {
 		t.Fatal(err)
@@ -158,13 +158,16 @@ func packageMirror(t *testing.T) (url string) {
 	return mirror.URL
 }
 
+//skerry:test needs=packages
 func TestPipTutorial(t *testing.T) {
 	t.Parallel()
 	followTutorial(t, "docs/start/tutorial-environment.md", "HOME="+t.TempDir(), "PIP_INDEX_URL="+packageMirror(t)+"/simple")
 }
 
+//skerry:test alone needs=micromamba,packages
 func TestCondaTutorial(t *testing.T) {
 	t.Parallel()
-	micromamba := filepath.Dir(devtest.ClientTools) + "/micromamba/bin"
+	tooltest.Require(t, "micromamba")
+	micromamba := tooltest.Dir + "/micromamba/bin"
 	followTutorial(t, "docs/start/tutorial-npu.md", "HOME="+t.TempDir(), "MAMBA_CHANNEL_ALIAS="+packageMirror(t), "PATH="+micromamba+":"+os.Getenv("PATH"))
 }

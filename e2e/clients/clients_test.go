@@ -10,11 +10,13 @@ import (
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/tooltest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func newOthers(t *testing.T) *devtest.Others {
 	t.Helper()
+	tooltest.Require(t, "clients", "uv")
 	for _, lock := range []string{"requirements.txt", "package-lock.json"} {
 		want, err := os.ReadFile(lock)
 		if err != nil {
@@ -79,6 +81,8 @@ func install(t *testing.T, o *devtest.Others) {
 
 // Clients in other languages do an agent's work on real daemons: the project's
 // own for Python, and the official ones of the Model Context Protocol.
+//
+//skerry:test needs=clients,uv
 func TestClients(t *testing.T) {
 	t.Parallel() // it waits, mostly
 	o := newOthers(t)

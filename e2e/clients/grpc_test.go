@@ -15,6 +15,8 @@ import (
 
 // gRPC over HTTP/2 without TLS, as any gRPC client speaks it to a dev set-up:
 // calls, streams both ways and errors.
+//
+//skerry:test quick
 func TestGRPCClient(t *testing.T) {
 	t.Parallel()
 	d := devtest.Shared(t)

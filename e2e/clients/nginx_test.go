@@ -14,14 +14,14 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 // nginx starts Debian's nginx with the given directives in and beside its http block.
 func nginx(s devtest.SetupShell, address, http, top string) (kill func()) {
 	s.T.Helper()
 	const module = "/usr/lib/nginx/modules/ngx_stream_module.so"
-	_, err := os.Stat(module)
-	suitetest.Require(s.T, "nginx with its stream module", err)
+	tooltest.Require(s.T, "nginx")
 	conf := fmt.Sprintf("load_module %s; daemon off; master_process off; pid nginx.pid; error_log nginx.log; events {}\n%s\nhttp { access_log off;\n", module, top)
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
 		conf += kind + "_temp_path nginx-temp;\n"
@@ -70,11 +70,12 @@ e = c.executions.run_shell(command=sys.argv[1], options=skerry.messages.RunOptio
 print([b"".join(r.data for r in page.records) for page in c.follow(e.id)])`
 
 // With SKERRY_LONG, nginx and the coordinator have their default timeouts.
+//
+//skerry:test needs=mcp1,nginx
 func TestNginxWithDefaults(t *testing.T) {
 	t.Parallel()
 	const python = "/opt/skerry-tools/mcp1/bin/python" // it has httpx
-	_, err := os.Stat(python)
-	suitetest.Require(t, "make setup", err)
+	tooltest.Require(t, "mcp1")
 	s, api, proxy := devtest.NewSetupShell(t), suitetest.FreeAddress(t), suitetest.FreeAddress(t)
 	timeout, silence, keepAlive := suitetest.Size(5, 60), suitetest.Size(7, 70), suitetest.Size(200, 0)
 	join := s.Run("coordinator init --advertise " + api + devtest.HostFlags("c1"))
@@ -134,6 +135,7 @@ func example(t *testing.T, name string, values ...string) string {
 	return out
 }
 
+//skerry:test needs=nginx
 func TestNginxWithTheExample(t *testing.T) {
 	t.Parallel()
 	s := devtest.NewSetupShell(t)

@@ -20,6 +20,7 @@ func scienceListener(t *testing.T, d *devtest.Dev, flags ...string) *sd.Listener
 	return sd.Start(t, devtest.BinDir, []string{"SKERRY_ENDPOINT=" + d.Ready.Endpoint, "SKERRY_TOKEN=" + token}, flags...)
 }
 
+//skerry:test quick
 func TestScienceDiscoveryAcceptance(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one")

@@ -12,6 +12,8 @@ import (
 )
 
 // ScienceDiscovery's R environments start from a base that conda made.
+//
+//skerry:test alone needs=r,rattler
 func TestREnvironmentOfScienceDiscovery(t *testing.T) {
 	t.Parallel()
 	rtest.Require(t)

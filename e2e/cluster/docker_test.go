@@ -22,6 +22,7 @@ func dockerOn(b *testbed) *dockertest.Listener {
 	return l
 }
 
+//skerry:test needs=docker
 func TestDockerClientsThroughKills(t *testing.T) {
 	b := up(t, "--runners", "2")
 	l := dockerOn(b)
@@ -61,6 +62,8 @@ func TestDockerClientsThroughKills(t *testing.T) {
 }
 
 // A service without a volume starts first, and must not take the group to another runner.
+//
+//skerry:test needs=docker
 func TestDockerClientsFindTheirVolumes(t *testing.T) {
 	l := dockerOn(up(t, "--runners", "2"))
 	l.Expect(`echo 'services:
@@ -73,6 +76,7 @@ volumes: {data: {name: $ON, external: true}}' >compose.yaml
 		done`, "from r1\nfrom r2")
 }
 
+//skerry:test needs=docker
 func TestDockerClientsKeepHostPortsThroughFaults(t *testing.T) {
 	b, g := up(t, "--runners", "1"), devtest.StartGateway(t)
 	var token struct{ Secret string }

@@ -17,6 +17,8 @@ import (
 var threeRunners = []string{"r1", "r2", "r3"}
 
 // The cases share one cluster, and each leaves all chips free.
+//
+//skerry:test alone needs=torch
 func TestGangsWithPyTorch(t *testing.T) {
 	g := upForGangs(t, 3)
 	for _, c := range []struct {

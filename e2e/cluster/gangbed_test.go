@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -54,8 +54,7 @@ type gangbed struct {
 
 func upForGangs(t *testing.T, coordinators int) *gangbed {
 	t.Helper()
-	_, err := os.Stat(torchPrefix + "/bin/torchrun")
-	suitetest.Require(t, "PyTorch (deploy/scripts/setup.sh)", err)
+	tooltest.Require(t, "torch")
 	dir, err := os.MkdirTemp("/var/tmp", "skerry-gangs-")
 	noError(t, err)
 	t.Cleanup(func() { noError(t, os.RemoveAll(dir)) })

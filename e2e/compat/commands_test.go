@@ -13,6 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"skerry.internal/internal/adapter/e2b"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 func TestCommands(t *testing.T) {
@@ -98,13 +99,12 @@ func keys(prefix string, value any) (found []string) {
 	return found
 }
 
+//skerry:test needs=clients
 func TestPythonClient(t *testing.T) {
 	t.Parallel()
+	tooltest.Require(t, "clients")
 	// Python imports the client's dependencies straight from their wheels.
 	wheels, _ := filepath.Glob("/opt/skerry-tools/clients/wheels/*-none-any.whl")
-	if len(wheels) == 0 {
-		missing(t, "the Python client's dependencies")
-	}
 	cmd := exec.Command("python3", "-B", "signatures.py")
 	cmd.Env = append(os.Environ(), "PYTHONPATH="+repository+"/deploy/python/src:"+strings.Join(wheels, ":"))
 	checkList(t, "python", lines(output(t, cmd)))

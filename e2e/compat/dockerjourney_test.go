@@ -7,6 +7,8 @@ import (
 )
 
 // The tests in e2e/docker need Docker's clients. This journey needs only the current programs.
+//
+//skerry:test quick
 func TestDockerContainerLifecycle(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, currentBinaries(t), nil)

@@ -54,6 +54,7 @@ func checkList(t *testing.T, list string, current []string) {
 	}
 }
 
+//skerry:test quick
 func TestBreaks(t *testing.T) {
 	for current, want := range map[string]string{
 		"f,f a,f requires a,f b,g,g requires c": "",

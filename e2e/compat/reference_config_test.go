@@ -16,6 +16,7 @@ import (
 	"skerry.internal/runnerd"
 )
 
+//skerry:test quick
 func TestReferenceConfiguration(t *testing.T) {
 	t.Parallel()
 	runner := runnerd.DefaultConfig()

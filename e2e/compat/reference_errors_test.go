@@ -13,6 +13,7 @@ import (
 
 var reasonComment = regexp.MustCompile(`(?s)^\w+ \(([a-z_, ]+)\): (.+)\sRemedy:\s(.+)`)
 
+//skerry:test quick
 func TestReferenceErrors(t *testing.T) {
 	var rows [][]string
 	for _, spec := range declarations(t, "proto/problem", token.CONST) {

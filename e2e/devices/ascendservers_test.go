@@ -164,12 +164,14 @@ func tryServer(t *testing.T, kind nputest.ServerType, scan string) {
 	})
 }
 
+//skerry:test needs=docker
 func TestDockerClientsAndLeasesOnAStockA3(t *testing.T) {
 	t.Parallel()
 	tryServer(t, nputest.A3, "host")
 	tryServer(t, nputest.A3, "sandbox")
 }
 
+//skerry:test needs=docker
 func TestDockerClientsAndLeasesOnEveryOtherServer(t *testing.T) {
 	t.Parallel()
 	for _, kind := range nputest.ServerTypes() {

@@ -24,6 +24,7 @@ func cannSite(t *testing.T) dockertest.Site {
 	return s
 }
 
+//skerry:test needs=docker
 func TestDockerClientsRunAscendQuickStarts(t *testing.T) {
 	t.Parallel()
 	s := cannSite(t)
@@ -38,6 +39,7 @@ func TestDockerClientsRunAscendQuickStarts(t *testing.T) {
 		"set 1 0 Version=24.1.\n/dev/davinci*\n/dev/davinci1 /dev/davinci3 1\n/dev/davinci1 /dev/davinci3 0,1\n1\n", "nvidia")
 }
 
+//skerry:test needs=docker
 func TestDockerClientsHoldAndAwaitChips(t *testing.T) {
 	t.Parallel()
 	s := cannSite(t)
@@ -54,6 +56,7 @@ func TestDockerClientsHoldAndAwaitChips(t *testing.T) {
 		docker kill $c >/dev/null; wait $!; echo next $(grep -c OK out)`, "2\n", "next 2")
 }
 
+//skerry:test needs=docker
 func TestDockerClientsComposeWithChips(t *testing.T) {
 	t.Parallel()
 	s := cannSite(t)
@@ -74,6 +77,7 @@ END
 	s.Machines.D.AwaitChips(t, "fff")
 }
 
+//skerry:test needs=docker
 func TestDockerClientsRunCUDA(t *testing.T) {
 	t.Parallel()
 	for name, config := range map[string]string{"native": nativeNvidia, "CDI": cdiNvidia} {

@@ -94,6 +94,7 @@ func TestCommandsOfAnInstanceSelectAmongItsChips(t *testing.T) {
 	})
 }
 
+//skerry:test needs=docker
 func TestDockerClientsCorrectChipNumbersInEveryProcess(t *testing.T) {
 	t.Parallel()
 	cannSite(t).Expect(`v=ASCEND_RT_VISIBLE_DEVICES; show="echo \$$v"

@@ -61,6 +61,7 @@ func sortedLines(text string) string {
 	return strings.Join(slices.Sorted(strings.Lines(text)), "")
 }
 
+//skerry:test quick
 func TestGangIsOneExecution(t *testing.T) {
 	t.Parallel()
 	a := newGangCluster(t, "")

@@ -68,6 +68,8 @@ func TestUsersOpenChipsAfterSuAsUnderDocker(t *testing.T) {
 }
 
 // With a bind mount, the client's uid stands for the container's root.
+//
+//skerry:test needs=docker
 func TestDockerClientsOpenChipsAsTheOwnerOfABind(t *testing.T) {
 	t.Parallel()
 	root, config := ascendSite(t)
@@ -81,6 +83,8 @@ func TestDockerClientsOpenChipsAsTheOwnerOfABind(t *testing.T) {
 }
 
 // A runner that is not root cannot create nodes, so only the documented remedy works there.
+//
+//skerry:test needs=docker
 func TestDockerClientsOpenChipsOnARootlessRunner(t *testing.T) {
 	t.Parallel()
 	root, config := ascendSite(t)

@@ -23,6 +23,7 @@ func ids(e *skerryv1.Execution) string {
 
 const untilStopped = "while [ ! -e stop ]; do sleep 0.02; done"
 
+//skerry:test quick
 func TestI8ChipsAreExclusive(t *testing.T) {
 	t.Parallel()
 	d, _ := devtest.NewNPUs(t, "4")

@@ -169,6 +169,7 @@ func TestI10ListOfResults(t *testing.T) {
 	}
 }
 
+//skerry:test quick
 func TestMCPRunsAJob(t *testing.T) {
 	t.Parallel()
 	d, _ := devtest.NewNPUs(t, "1")

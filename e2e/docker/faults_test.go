@@ -3,7 +3,6 @@ package docker
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,6 +12,7 @@ import (
 	"skerry.internal/e2e/internal/dockertest"
 	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -22,8 +22,7 @@ const e2bPython = "/opt/skerry-tools/e2b/bin/python"
 // ordinaryUser has an agent's token and the image "own". $FAULTS is testdata/faults.py.
 func ordinaryUser(t *testing.T, a *devtest.Apart) *dockertest.Listener {
 	t.Helper()
-	_, err := os.Stat(e2bPython)
-	suitetest.Require(t, "E2B's SDK, which make setup installs", err)
+	tooltest.Require(t, "e2b")
 	_, token := a.Agent("ann")
 	script, _ := filepath.Abs("testdata/faults.py")
 	l := dockertest.WithoutListener(t, copyBinds, "SKERRY_ENDPOINT="+a.Ready.Endpoint, "SKERRY_TOKEN="+token, "ADMIN="+a.Ready.Token,
@@ -75,6 +74,7 @@ func (j *job) finish() {
 	}
 }
 
+//skerry:test needs=e2b
 func TestDockerClientsAndE2BWaitForAPilot(t *testing.T) {
 	t.Parallel()
 	s := devtest.NewPoolSite(t, devtest.CPUPool())
@@ -97,6 +97,7 @@ func TestDockerClientsAndE2BWaitForAPilot(t *testing.T) {
 	l.Expect("skerry instance list --json | grep -c in_ || true; fails skerry e2b -- sh -c 'exit 7'", "0\n7\n")
 }
 
+//skerry:test needs=e2b
 func TestDockerClientsAndE2BRaiseAFault(t *testing.T) {
 	t.Parallel()
 	l := ordinaryUser(t, devtest.NewApart(t, "", "one"))
@@ -120,6 +121,7 @@ func TestDockerClientsAndE2BRaiseAFault(t *testing.T) {
 	compose.finish()
 }
 
+//skerry:test needs=e2b
 func TestDockerClientsAndE2BOutlastOutages(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one")
@@ -141,6 +143,7 @@ func TestDockerClientsAndE2BOutlastOutages(t *testing.T) {
 	}
 }
 
+//skerry:test needs=e2b
 func TestDockerClientsAndE2BDropAnAbandonedStart(t *testing.T) {
 	t.Parallel()
 	s := devtest.NewPoolSite(t, devtest.CPUPool())
@@ -160,6 +163,7 @@ func TestDockerClientsAndE2BDropAnAbandonedStart(t *testing.T) {
 	}
 }
 
+//skerry:test needs=e2b
 func TestDockerClientsBuildThroughAnOutageAndListASpoiledBuild(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one")

@@ -1,5 +1,4 @@
-// Package docker tests skerry docker with the real clients. A test whose name starts with
-// TestDockerClients runs in make test-all.
+// Package docker tests skerry docker with the real clients.
 package docker
 
 import (
@@ -9,4 +8,5 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 )
 
+//skerry:test needs=docker
 func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }

@@ -89,6 +89,7 @@ END`, "me me 0\n"},
 		docker exec $c sh -ec 'install -d -o $ME -m 700 e; become exec $ME touch e/f'; docker rm -f $c >/dev/null; foreign`, "foreign .\n"},
 }
 
+//skerry:test needs=debian
 func TestDockerClientsUserStaysTheOwner(t *testing.T) {
 	t.Parallel()
 	const largeUID = 1_500_000_123

@@ -75,6 +75,7 @@ func (tree *rightsTree) add(name, create string, denials bool) bool {
 	return owner == me || group != strangersGroup
 }
 
+//skerry:test needs=acl
 func TestDockerClientsI7ARootDaemonRefusesADenial(t *testing.T) {
 	t.Parallel()
 	s := dockertest.Config{Users: dockertest.RootDaemon, Env: []string{"SKERRY_DOCKER_BINDS=mount"}}.Start(t)
@@ -90,6 +91,7 @@ func TestDockerClientsI7ARootDaemonRefusesADenial(t *testing.T) {
 		"only directories of you or your groups", "denies you a right", "denies you a right", "denies you a right", "read\n")
 }
 
+//skerry:test needs=acl
 func TestDockerClientsI7NoUserOfAContainerHasMoreRights(t *testing.T) {
 	t.Parallel()
 	sites := []dockertest.Users{dockertest.RootDaemon, dockertest.OneID, dockertest.IDRange}

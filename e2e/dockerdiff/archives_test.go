@@ -7,6 +7,7 @@ import (
 	"skerry.internal/e2e/internal/dockertest"
 )
 
+//skerry:test needs=docker,dockerd
 func TestDockerClientsLoadSavedImagesIntoDocker(t *testing.T) {
 	devtest.RequireOffline(t)
 	site := dockertest.New(t, "", nil)

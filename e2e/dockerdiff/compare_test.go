@@ -29,6 +29,7 @@ type script struct{ name, text string }
 // sites are the kinds of site. In CI, each script runs on one of them with mounted binds, and on one with copied binds.
 var sites = []dockertest.Users{dockertest.Root, dockertest.OneID, dockertest.RootDaemon}
 
+//skerry:test needs=acl,docker,dockerd
 func TestDockerClientsGetDockersResults(t *testing.T) {
 	devtest.RequireOffline(t)
 	full := "FULL=" + fullDirectory(t)

@@ -27,6 +27,7 @@ const (
 	defineAwait = `awaitIn() { docker exec job sh -c "until $1; do usleep 10000; done 2>/dev/null"; }`
 )
 
+//skerry:test needs=docker,dockerd
 func TestDockerClientsGetDockersResultsForSignals(t *testing.T) {
 	devtest.RequireOffline(t)
 	docker := reference{dockertest.Reference(t), map[script]string{}}

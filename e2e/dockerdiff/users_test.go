@@ -82,6 +82,7 @@ func (g *userGenerator) work(dir, user string) {
 	g.asUser("0", strings.ReplaceAll(g.pick(g.switches...), "@U", user)+` sh -ec "`+script+`"`)
 }
 
+//skerry:test needs=docker,dockerd
 func TestDockerClientsGetDockersResultsWithUsers(t *testing.T) {
 	devtest.RequireOffline(t)
 	box := image(t).With(t, imagetest.Program(t, "setpriv")...).With(t, imagetest.Program(t, "chroot")...)

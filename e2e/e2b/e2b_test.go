@@ -86,6 +86,7 @@ func (s e2bSandbox) awaitE2BState(state string) {
 	})
 }
 
+//skerry:test quick
 func TestE2BLifecycle(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewE2B(t, "", `image_metadata_key: image

@@ -5,12 +5,11 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 // interpreter is want for the routes of stateful code.
@@ -37,11 +36,10 @@ func (s e2bSandbox) running(body string) io.ReadCloser {
 	return nil
 }
 
+//skerry:test needs=ipykernel,irkernel,r
 func TestE2BInterpreter(t *testing.T) {
 	t.Parallel()
-	devtest.RequireIPyKernel(t)
-	_, err := os.Stat("/usr/share/jupyter/kernels/ir")
-	suitetest.Require(t, "IRkernel", err)
+	tooltest.Require(t, "ipykernel", "irkernel", "r")
 	s := create(devtest.NewE2B(t, "", ""), `{"templateID":"base","envVars":{"A":"sandbox"}}`)
 	const execute, forever = "POST /execute", `"code":"import time; print(1, flush=True); time.sleep(600)"}`
 	s.interpreter(http.StatusOK, execute, `{"code":"import os; x = [float('nan'), os.environ['A']]; print(x[1]); x","env_vars":{"A":"'\"é"},"language":null}`,

@@ -10,11 +10,14 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
+//skerry:test needs=clients,e2b
 func TestE2BSDKs(t *testing.T) {
 	t.Parallel()
 	devtest.RequireOffline(t)
+	tooltest.Require(t, "clients", "e2b")
 	for installed, lock := range map[string]string{"/opt/skerry-tools/e2b/requirements.txt": "../clients/e2b/requirements.txt", devtest.ClientTools + "/package-lock.json": "../clients/package-lock.json"} {
 		have, err := os.ReadFile(installed)
 		if want, _ := os.ReadFile(lock); err == nil && !bytes.Equal(have, want) {

@@ -10,6 +10,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test needs=qemu
 func TestAnEmulatedInstanceIsLentAndDrained(t *testing.T) {
 	t.Parallel()
 	registry, emulating := imagetest.StartRegistry(t, false), imagetest.Emulating(t, "images: {}")
@@ -28,6 +29,7 @@ func TestAnEmulatedInstanceIsLentAndDrained(t *testing.T) {
 	wantEmulated(x)
 }
 
+//skerry:test needs=qemu
 func TestAStorageRunnerPullsForItsPool(t *testing.T) {
 	t.Parallel()
 	other := devtest.CPUPool()

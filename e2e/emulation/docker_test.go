@@ -8,6 +8,7 @@ import (
 	"skerry.internal/internal/testkit/imagetest"
 )
 
+//skerry:test needs=docker,qemu
 func TestDockerClientsChooseAPlatform(t *testing.T) {
 	t.Parallel()
 	s := dockertest.Config{Users: dockertest.IDRange, Emulate: true, Env: []string{"OTHER=" + foreignPlatform}}.Start(t)

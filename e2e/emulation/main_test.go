@@ -12,6 +12,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test slow
 func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }
 
 // These are what uname -m prints.

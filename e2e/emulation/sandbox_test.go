@@ -45,6 +45,7 @@ func configFile(t *testing.T, text string) string {
 	return file
 }
 
+//skerry:test needs=qemu
 func TestI2EachSandboxKeepsItsOwnEmulator(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(*testing.T, ...string) *devtest.Dev{
@@ -87,6 +88,7 @@ exec setpriv --reuid $uid --regid $uid --clear-groups unshare --user --map-root-
 	printf %s "$0" >/proc/sys/fs/binfmt_misc/register
 	exec "$@"' "$rule" unshare --map-user $uid --map-group $uid "$dir/skerry" "$@"`
 
+//skerry:test needs=qemu
 func TestTheHostsRegistrationIsUsed(t *testing.T) {
 	t.Parallel()
 	dir := publicDir(t)
@@ -104,6 +106,7 @@ func TestTheHostsRegistrationIsUsed(t *testing.T) {
 	wantEmulated(m.Start(&skerryv1.InstanceSpec{Image: m.Load("box", imagetest.ForeignBusybox(t))}))
 }
 
+//skerry:test needs=qemu
 func TestDoctorTriesTheEmulator(t *testing.T) {
 	t.Parallel()
 	wrong := filepath.Join(filepath.Dir(imagetest.QEMU(t)), "qemu-s390x-static")

@@ -8,4 +8,5 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 )
 
+//skerry:test slow
 func TestMain(m *testing.M) { os.Exit(devtest.Main(m)) }

@@ -22,6 +22,8 @@ import (
 
 // The daemon is killed while an execution prints: it runs on, its log has every
 // line once, its exit code is right (I2, F05).
+//
+//skerry:test quick
 func TestI2ExecutionSurvivesKill9(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

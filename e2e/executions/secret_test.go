@@ -18,6 +18,8 @@ import (
 
 // Secrets of a policy reach its commands and its servers, and nothing else: no
 // record, no journal, no log, no error.
+//
+//skerry:test quick
 func TestSecretsAreNowhereElse(t *testing.T) {
 	t.Parallel()
 	const inHeader, inEnv, inFile = "header-s3cr3t", "variable-s3cr3t", "file-s3cr3t"

@@ -37,6 +37,7 @@ func counter(t *testing.T) (port int) {
 	return l.Addr().(*net.TCPAddr).Port
 }
 
+//skerry:test quick
 func TestReverseForward(t *testing.T) {
 	t.Parallel()
 	m, g := devtest.NewMachines(t, "{}"), devtest.StartGateway(t)

@@ -9,6 +9,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/dockertest"
 	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/tooltest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -19,8 +20,10 @@ own="-F $HOME/.ssh/config -i $HOME/.ssh/id_ed25519 -o UserKnownHostsFile=$HOME/.
 ssh() { command ssh $own "$@"; }; scp() { command scp $own "$@"; }; export RSYNC_RSH="ssh $own"
 `
 
+//skerry:test needs=docker,sshd
 func TestTheSSHGuide(t *testing.T) {
 	t.Parallel()
+	tooltest.Require(t, "sshd")
 	page, err := os.ReadFile("../../docs/guides/ssh.md")
 	if err != nil {
 		t.Fatal(err)

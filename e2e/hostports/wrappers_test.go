@@ -9,6 +9,7 @@ import (
 	"skerry.internal/internal/testkit/waittest"
 )
 
+//skerry:test needs=docker
 func TestDockerClientsReachHostPorts(t *testing.T) {
 	t.Parallel()
 	const get = `get() { docker exec $1 sh -c "wget -qO- http://${2-host.docker.internal:8000} 2>&- || echo no"; }
@@ -35,6 +36,7 @@ func TestDockerClientsReachHostPorts(t *testing.T) {
 	}
 }
 
+//skerry:test needs=docker
 func TestE2BWrapperServesHostPorts(t *testing.T) {
 	t.Parallel()
 	d, g := devtest.New(t), devtest.StartGateway(t)

@@ -13,6 +13,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test quick
 func TestI12TheHistoryNamesWhatTheClusterHit(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

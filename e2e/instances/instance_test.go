@@ -16,6 +16,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
+//skerry:test quick
 func TestInstanceLifecycle(t *testing.T) {
 	t.Parallel()
 	d := devtest.Shared(t)

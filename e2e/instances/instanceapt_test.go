@@ -12,6 +12,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -48,10 +49,11 @@ var rootProbes = []rootProbe{
 }
 
 // The quick size installs only Redis and sudo.
+//
+//skerry:test needs=debian
 func TestAptInAnInstance(t *testing.T) {
 	t.Parallel()
-	_, err := os.Stat(devtest.DebianMirror + "/Packages")
-	suitetest.Require(t, "the package mirror that deploy/scripts/setup.sh makes", err)
+	tooltest.Require(t, "debian")
 	listener, err := net.Listen("tcp", "127.0.0.2:0")
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ func newServiceUser(t *testing.T) devtest.ImageUser {
 	return u
 }
 
+//skerry:test quick
 func TestServicesFromTheCLI(t *testing.T) {
 	t.Parallel()
 	u := newServiceUser(t)

@@ -20,6 +20,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test quick
 func TestNetworkPolicies(t *testing.T) {
 	t.Parallel()
 	address := devtest.Page(t)

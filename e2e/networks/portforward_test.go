@@ -86,6 +86,8 @@ while True: threading.Thread(target=serve, args=(s.accept()[0],), daemon=True).s
 
 // The call itself: both directions end apart, limits and errors are typed, and
 // the execution's end is the end.
+//
+//skerry:test quick
 func TestPortForwardCall(t *testing.T) {
 	t.Parallel()
 	d := devtest.Shared(t)

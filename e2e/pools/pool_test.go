@@ -274,6 +274,7 @@ func TestPoolsServeJobsAndEnvironments(t *testing.T) {
 	}
 }
 
+//skerry:test quick
 func TestPoolServesToolsAndForks(t *testing.T) {
 	t.Parallel()
 	s := devtest.NewPoolSite(t, devtest.CPUPool())

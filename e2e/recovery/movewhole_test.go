@@ -71,6 +71,7 @@ func TestHistoryAndEnvironmentsFollowTheWorkspace(t *testing.T) {
 	}
 }
 
+//skerry:test quick
 func TestMoveKeepsEveryAcknowledgedWrite(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one", "two")

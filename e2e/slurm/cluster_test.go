@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -67,6 +68,7 @@ func newCluster(t *testing.T, moreConf string) *cluster {
 }
 
 func configureCluster(t *testing.T, moreConf string) *cluster {
+	tooltest.Require(t, "slurm")
 	sandboxtest.Require(t, errMissing)
 	c := &cluster{host: newHost(t), slurmd: "slurmd -D -N node1", address: "127.0.0.1"}
 	port := func() string {

@@ -13,6 +13,9 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+
+	"skerry.internal/internal/testkit/tooltest"
+	"skerry.internal/sandbox/sandboxtest"
 )
 
 const (
@@ -45,6 +48,7 @@ exit`
 // errMissing is why Slurm cannot run here, or nil.
 var errMissing error
 
+//skerry:test needs=slurm
 func TestMain(m *testing.M) {
 	if os.Getenv(insideVariable) != "" {
 		os.Exit(m.Run())
@@ -60,7 +64,7 @@ func TestMain(m *testing.M) {
 
 func prerequisites() error {
 	if os.Geteuid() != 0 || os.Getenv("SKERRY_BIN") == "" {
-		return errors.New("needs root and SKERRY_BIN; run make test-all as root")
+		return errors.New("needs root and SKERRY_BIN; run it with make, as root")
 	}
 	for _, program := range []string{"/usr/sbin/slurmctld", "/usr/sbin/slurmd", "/usr/sbin/munged", "/usr/bin/sbatch", "/usr/bin/bwrap"} {
 		if _, err := os.Stat(program); err != nil {
@@ -78,6 +82,11 @@ func runInside() error {
 	cmd := exec.Command("unshare", "--pid", "--net", "--uts", "--mount-proc", "--fork", "--kill-child", "bash", "-ec", enter, "enter", bin, fmt.Sprint(firstUID), fmt.Sprint(users))
 	cmd.Args = append(cmd.Args, os.Args...)
 	cmd.Env = []string{insideVariable + "=1", "PATH=" + binDir + ":/usr/bin:/bin:/usr/sbin:/sbin"}
+	for _, name := range []string{sandboxtest.RequireProbesEnv, tooltest.DeclaredEnv} {
+		if value, found := os.LookupEnv(name); found {
+			cmd.Env = append(cmd.Env, name+"="+value)
+		}
+	}
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	runtime.LockOSThread()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

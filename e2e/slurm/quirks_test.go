@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 const (
@@ -33,6 +35,7 @@ func TestUpWithAProfileThatStartsTcsh(t *testing.T) {
 
 // It is not parallel, because it rewrites the list of users.
 func TestUpOverSSHToTcsh(t *testing.T) {
+	tooltest.Require(t, "tcsh")
 	login, laptop := newCluster(t, "").withUp(), newHost(t).withUp()
 	users, err := os.ReadFile("/run/passwd")
 	login.check(err)

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
 // allowSSH lets one user log in as another under the names login and localhost. The server forwards no ports, and its shell prints a greeting.
 func allowSSH(from, to *host) {
+	tooltest.Require(to.t, "sshd")
 	_, port, _ := net.SplitHostPort(suitetest.FreeAddress(to.t))
 	key := from.run("mkdir -m 700 .ssh; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/id_ed25519.pub")
 	to.write(to.dir+"/authorized", key+"\n")
@@ -23,6 +25,7 @@ func allowSSH(from, to *host) {
 	from.await("ssh login true")
 }
 
+//skerry:test needs=sshd
 func TestUpOverSSH(t *testing.T) {
 	t.Parallel()
 	sandboxtest.Require(t, errMissing)

@@ -12,6 +12,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/modeltest"
+	"skerry.internal/internal/testkit/tooltest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -28,6 +29,7 @@ def train_and_predict(train_path, test_path):
 
 // irisProposal puts Anderson's iris data, from R's datasets package, into the workspace.
 func irisProposal(t *testing.T, c *devtest.Client) map[string]any {
+	tooltest.Require(t, "r")
 	data, err := exec.Command("Rscript", "--default-packages=datasets,utils", "-e", "write.csv(iris, row.names = FALSE)").Output()
 	if err != nil {
 		t.Fatalf("Rscript: %v; run make setup", err)
@@ -62,6 +64,7 @@ func decideEvolveRun(d *devtest.Dev, approve bool) {
 	})
 }
 
+//skerry:test needs=r
 func TestEvolveRaisesAHeldOutScore(t *testing.T) {
 	t.Parallel()
 	const countLabels = `import pathlib
@@ -112,6 +115,7 @@ raise SystemExit("labels: %d" % sum(p.read_bytes().count(w) for p in pathlib.Pat
 	a.MCPAt(t, bob, "").WantReason(problem.NotFound, "runId", "get_evolve_run", map[string]any{"runId": run["id"]})
 }
 
+//skerry:test quick
 func TestEvolveModes(t *testing.T) {
 	t.Parallel()
 	type m = map[string]any

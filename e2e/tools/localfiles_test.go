@@ -43,6 +43,7 @@ func (l laptop) sh(script string) {
 	}
 }
 
+//skerry:test quick
 func TestLocalFilesTravelByPath(t *testing.T) {
 	t.Parallel()
 	d := devtest.Shared(t)

@@ -60,6 +60,8 @@ func TestMCPOverStdio(t *testing.T) {
 }
 
 // A whole session by the endpoint of the coordinator, on a real runner.
+//
+//skerry:test quick
 func TestMCPOverHTTP(t *testing.T) {
 	t.Parallel()
 	d := devtest.Shared(t)

@@ -9,15 +9,17 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/tooltest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // showPixel displays a PNG image.
 const showPixel = `display({"image/png": "iVBORw0KGgoAAAANSUhEUgAAAAEAAAABCAAAAAA6fptVAAAACklEQVR4nGNgAAAAAgABSK+kcQAAAABJRU5ErkJggg=="}, raw=True)`
 
+//skerry:test needs=ipykernel
 func TestMCPRunCode(t *testing.T) {
 	t.Parallel()
-	devtest.RequireIPyKernel(t)
+	tooltest.Require(t, "ipykernel")
 	d := devtest.New(t)
 	_, token := d.Agent("coder")
 	m, s := d.Machines(t, token), d.MCPOverHTTP(t, token)

@@ -43,6 +43,7 @@ func plotSkill(word string) devtest.ToolArgs {
 		"resources": []devtest.ToolArgs{{"path": "scripts/say.py", "content": "#!/usr/bin/env python3\nprint('" + word + "')\n"}}}
 }
 
+//skerry:test quick
 func TestSkillIsDraftedReviewedAndMounted(t *testing.T) {
 	t.Parallel()
 	devtest.WithEachBackend(t, "", func(t *testing.T, d *devtest.Dev) {

@@ -15,6 +15,8 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/api/toolspec"
 	"skerry.internal/internal/testkit/pdftest"
+	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -43,11 +45,9 @@ func newLibrary(t *testing.T) *httptest.Server {
 
 func newSourcesDev(t *testing.T) *devtest.Dev {
 	t.Helper()
-	for _, path := range []string{referenceServer, "/usr/bin/pdftotext"} {
-		if _, err := os.Stat(path); err != nil && os.Getenv("SKERRY_REQUIRE_PROBES") == "" {
-			t.Skipf("%v; run make setup", err)
-		}
-	}
+	tooltest.Require(t, "clients")
+	_, err := os.Stat("/usr/bin/pdftotext")
+	suitetest.Require(t, "pdftotext", err)
 	site := newLibrary(t)
 	return newWebDev(t, site, fmt.Sprintf(`
   web_search: [{provider: brave, url: %q, key_file: %q}]
@@ -58,6 +58,7 @@ func newSourcesDev(t *testing.T) *devtest.Dev {
 sandbox: {read_only: [%q]}`, site.URL, keyFileWith(t, "the-search-key"), site.Listener.Addr(), referenceServer, keyFileWith(t, "the-own-key"), devtest.ClientTools))
 }
 
+//skerry:test needs=clients
 func TestOfficialMCPServerAsSource(t *testing.T) {
 	t.Parallel()
 	d := newSourcesDev(t)
@@ -83,6 +84,7 @@ func TestOfficialMCPServerAsSource(t *testing.T) {
 	narrow.WantReason(problem.ApprovalPending, "", "mcp__library__papers_find", nil)
 }
 
+//skerry:test needs=clients
 func TestFindDownloadAndExtractAPaper(t *testing.T) {
 	t.Parallel()
 	d := newSourcesDev(t)

@@ -17,6 +17,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
+//skerry:test quick
 func TestTasks(t *testing.T) {
 	t.Parallel()
 	type m = map[string]any

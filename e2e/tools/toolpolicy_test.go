@@ -45,6 +45,7 @@ func TestAllowedCommands(t *testing.T) {
 	s.Shows("read_file", `{"path":"ran"}`, "filter.x.clean.*pre-commit")
 }
 
+//skerry:test quick
 func TestToolPolicyAndApproval(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

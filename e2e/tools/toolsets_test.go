@@ -9,6 +9,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 )
 
+//skerry:test quick
 func TestMemoryTools(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

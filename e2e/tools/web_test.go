@@ -31,6 +31,7 @@ func keyFileWith(t *testing.T, key string) string {
 	return devtest.WriteFile(t, filepath.Join(t.TempDir(), "key"), key+"\n")
 }
 
+//skerry:test quick
 func TestWebTools(t *testing.T) {
 	t.Parallel()
 	var notices devtest.Output

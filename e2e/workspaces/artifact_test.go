@@ -13,6 +13,8 @@ import (
 
 // What an agent declares on one runner is read and copied by others of its project
 // when that runner is gone with the workspace, and seen by nobody else.
+//
+//skerry:test quick
 func TestArtifactsOutliveTheirRunner(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "replication: {policy: on_commit}\n", "node1", "node2")

@@ -41,6 +41,8 @@ func withoutPython(t *testing.T) string {
 // F40, F34: an environment whose interpreter is its own is carried to a runner that has
 // neither Python nor a package tool, and does there what it did. A runner killed
 // in the middle of an install leaves the head.
+//
+//skerry:test alone needs=rattler
 func TestF40CondaEnvironmentsNeedNothingOfTheHost(t *testing.T) {
 	t.Parallel()
 	envmgrtest.RequireRattler(t)

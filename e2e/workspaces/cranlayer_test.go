@@ -13,6 +13,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test needs=r,rattler
 func TestF40CRANLayerIsShipped(t *testing.T) {
 	t.Parallel()
 	rtest.Require(t)

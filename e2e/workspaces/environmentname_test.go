@@ -13,6 +13,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
+//skerry:test quick
 func TestEnvironmentNamesAndInbox(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "one", "two")

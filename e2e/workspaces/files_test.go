@@ -50,6 +50,7 @@ func download(t testing.TB, c *devtest.Client, path string) ([]byte, error) {
 	return out, s.Err()
 }
 
+//skerry:test quick
 func TestUploadDownload(t *testing.T) {
 	t.Parallel()
 	d := devtest.Shared(t)

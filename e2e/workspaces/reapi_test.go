@@ -13,6 +13,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 )
 
+//skerry:test quick
 func TestRemoteCacheOfARunner(t *testing.T) {
 	t.Parallel()
 	token := filepath.Join(t.TempDir(), "token")

@@ -23,6 +23,7 @@ func captured(t *testing.T, text, pattern string) string {
 	return match[1]
 }
 
+//skerry:test quick
 func TestArtifactIsRerunAfterItsHistoryExpires(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

@@ -18,6 +18,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
+//skerry:test quick
 func TestTransfer(t *testing.T) {
 	t.Parallel()
 	a := devtest.NewApart(t, "", "node1", "node2")

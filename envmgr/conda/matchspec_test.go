@@ -78,6 +78,8 @@ func TestLegalMatchSpecs(t *testing.T) {
 }
 
 // The form that tools are given is one that they read, strictly.
+//
+//skerry:test needs=rattler
 func TestRattlerReadsOurForm(t *testing.T) {
 	envmgrtest.RequireRattler(t)
 	const code = `import sys

@@ -10,12 +10,13 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"os"
 	"runtime"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 // RattlerDir is py-rattler where deploy/scripts/setup.sh puts it.
@@ -25,12 +26,7 @@ const RattlerDir = "/opt/skerry-tools/rattler"
 // required (SKERRY_REQUIRE_PROBES).
 func RequireRattler(t testing.TB) {
 	t.Helper()
-	if _, err := os.Stat(RattlerDir + "/rattler/__init__.py"); err != nil {
-		if os.Getenv("SKERRY_REQUIRE_PROBES") != "" {
-			t.Fatal("py-rattler is needed: run deploy/scripts/setup.sh: ", err)
-		}
-		t.Skip("no py-rattler: ", err)
-	}
+	tooltest.Require(t, "rattler")
 }
 
 // Subdir is the platform that binary packages are for.

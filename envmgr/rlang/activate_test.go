@@ -9,13 +9,17 @@ import (
 
 	"skerry.internal/envmgr"
 	"skerry.internal/internal/testkit/rtest"
-	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
+//skerry:test needs=r,renv
 func TestProfileOfRenvLeavesTheEnvironmentsLibrary(t *testing.T) {
 	rtest.Require(t)
+	tooltest.Require(t, "renv")
 	script, err := os.ReadFile(renvLibrary + "/renv/resources/activate.R")
-	suitetest.Require(t, "renv", err)
+	if err != nil {
+		t.Fatal(err)
+	}
 	activate := strings.NewReplacer("..version..", `"1.1.5"`, "..sha..", "NULL").Replace(string(script))
 	// The script calls bootstrap() to download renv. Here it fails instead, so the test cannot connect anywhere.
 	const download = "  bootstrap <- function(version, library) {"

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/envmgr"
 	"skerry.internal/internal/testkit/rtest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 const renvLibrary = "/opt/skerry-tools/renv/lib/R/library"
@@ -80,8 +81,7 @@ func reference(t *testing.T, url string, packages []string) string {
 		}
 	}
 	if len(records) > 0 {
-		_, err := os.Stat(renvLibrary)
-		suitetest.Require(t, "renv", err)
+		tooltest.Require(t, "renv")
 		lock, _ := json.Marshal(map[string]any{"R": map[string]any{"Repositories": []any{map[string]string{"Name": "CRAN", "URL": url}}}, "Packages": records})
 		if err := os.WriteFile(dir+"/renv.lock", lock, 0o600); err != nil {
 			t.Fatal(err)
@@ -161,6 +161,7 @@ var layouts = []struct {
 	{name: "no index", entries: plain, then: `unlink("PACKAGES")`, ask: "aa", problem: "can't be read"},
 }
 
+//skerry:test needs=r,renv
 func TestREnvironmentRepositoryLayouts(t *testing.T) {
 	rtest.Require(t)
 	for i, c := range layouts {
@@ -219,6 +220,7 @@ func wantTraced(t *testing.T, r *rtest.Repository, url string, fetched []envmgr.
 	}
 }
 
+//skerry:test needs=r
 func TestREnvironmentBioconductorRepositories(t *testing.T) {
 	t.Parallel()
 	rtest.Require(t)
@@ -245,6 +247,7 @@ func TestREnvironmentBioconductorRepositories(t *testing.T) {
 	}
 }
 
+//skerry:test needs=r
 func TestREnvironmentSourcesOfTheSite(t *testing.T) {
 	rtest.Require(t)
 	profile := filepath.Join(t.TempDir(), "Rprofile.site")

@@ -110,6 +110,7 @@ data
 	}
 }
 
+//skerry:test slow
 func TestAntibodyRefused(t *testing.T) {
 	tests := map[string]struct {
 		config, want string

@@ -119,6 +119,8 @@ func smoke(t *testing.T, w *Workload, devices int, env ...string) (smokeReport, 
 }
 
 // It ends with 0 only if every device computes, and says of each why not.
+//
+//skerry:test slow
 func TestSmokeTest(t *testing.T) {
 	w := catalogue(t, "").Workload("npu.smoke_test")
 	gpu, ascend := t.TempDir(), t.TempDir()
@@ -156,6 +158,7 @@ func TestSmokeTestOfDevicesThatCannotCommunicate(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestSmokeTestOfDeviceThatHangs(t *testing.T) {
 	modules := t.TempDir()
 	write(t, modules, "torch.py", stubTorch)
@@ -170,6 +173,8 @@ func TestSmokeTestOfDeviceThatHangs(t *testing.T) {
 }
 
 // Without a framework the devices are opened, here in a sandbox that has them.
+//
+//skerry:test slow
 func TestSmokeTestOfDriver(t *testing.T) {
 	python(t)
 	w := catalogue(t, "").Workload("npu.smoke_test")

@@ -17,6 +17,8 @@ import (
 
 // A small request that inflates to a huge one costs no more than the limit, and
 // is refused like any other that is too large (I10).
+//
+//skerry:test norace
 func TestI10GzipBombIsCutOff(t *testing.T) {
 	var bomb bytes.Buffer
 	w := gzip.NewWriter(&bomb)

@@ -89,6 +89,7 @@ func readEveryWay(t *testing.T, v *View, p string) string {
 	return out.String()
 }
 
+//skerry:test norace
 func TestLiveReadsMatchCommittedReads(t *testing.T) {
 	w, committed, live := bothViews(t, `mkdir -p d/e d.x empty .ssh .config/gcloud .envs
 		for f in f d/f d/e/f d.x/f $'d/\xff' .env .ssh/f .config/gcloud/f .envs/f ../f; do echo "text $f" > "$f"; done
@@ -122,6 +123,7 @@ const swapTargets = `mkdir dir .ssh ../outside; echo text public | tee file > di
 	echo text SECRET | tee .env .ssh/{f,SECRET} ../outside/{f,SECRET}
 	ln -s ../outside out; ln -s .ssh keys; ln -s "$PWD/../outside/f" abs; ln -s .env vars`
 
+//skerry:test slow norace
 func TestI7LiveReadsUnderASwappingProcess(t *testing.T) {
 	w, _, live := bothViews(t, swapTargets)
 	cmd := exec.CommandContext(t.Context(), "python3", "-c", swapper)

@@ -88,6 +88,8 @@ func TestWalkCounts(t *testing.T) {
 
 // A tree far deeper than descriptors and paths go is counted, with directories
 // beside the way down.
+//
+//skerry:test slow
 func TestWalkDeep(t *testing.T) {
 	const depth = 3000
 	dir := t.TempDir()
@@ -148,6 +150,8 @@ func TestWalkWide(t *testing.T) {
 }
 
 // What was read of the levels above is gone on after each way down, however deep.
+//
+//skerry:test slow
 func TestWalkDeepAndWide(t *testing.T) {
 	const depth, files = 11, 400
 	dir := t.TempDir()

@@ -163,6 +163,8 @@ func git(t *testing.T, args ...string) {
 
 // The tools of every day work unchanged, through names that only the gateway
 // can resolve.
+//
+//skerry:test slow
 func TestToolsInTheSandbox(t *testing.T) {
 	for _, tool := range []string{"/usr/bin/curl", "/usr/bin/git", "/usr/bin/python3"} {
 		if _, err := os.Stat(tool); err != nil {
@@ -326,6 +328,8 @@ func TestNothingIsLeftBySandboxes(t *testing.T) {
 }
 
 // The same as an ordinary user, whose sandboxes share its uid.
+//
+//skerry:test slow
 func TestAsOrdinaryUser(t *testing.T) {
 	sandboxtest.AsOrdinaryUser(t, shimBinary, "I7Hostile|ToolsIn|Resume|SocketsApart")
 }

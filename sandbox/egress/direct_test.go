@@ -144,6 +144,8 @@ func (f *fixture) bypass(t testing.TB, client net.Conn) error {
 
 // The proxy's tests pass for direct connections. Those that read a refusal of CONNECT have no
 // direct form; TestI7DirectDenials has their cases.
+//
+//skerry:test slow
 func TestDirectPath(t *testing.T) {
 	for _, test := range []func(*testing.T){
 		TestPlainRequest, TestNoSecondRequestOnAConnection, TestBodies, TestAnswerCutOff, TestHostileServers, TestTunnel,

@@ -9,6 +9,8 @@ import (
 )
 
 // F13: endless output and an endless line cost neither memory nor disk.
+//
+//skerry:test slow
 func TestF13Floods(t *testing.T) {
 	t.Parallel()
 	for name, argv := range map[string][]string{

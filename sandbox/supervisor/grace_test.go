@@ -76,6 +76,7 @@ func TestMainProcessGetsTheSignalFirst(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestOwnGraceTimeEnds(t *testing.T) {
 	t.Parallel()
 	const deaf = "trap '' TERM; touch up; until [ -e write ]; do sleep 0.02; done; while :; do head -c 1M /dev/zero >>big; sleep 0.1; done"

@@ -103,6 +103,8 @@ func TestInputStream(t *testing.T) {
 
 // Much input goes through whole while the output is followed, though each chunk
 // is sent twice.
+//
+//skerry:test slow
 func TestInputStreamOfTenMegabytes(t *testing.T) {
 	f := interactive(t, nil, "cat")
 	f.spec.Log = LogLimits{HeadBytes: 16 << 20, TailBytes: 16 << 20}
@@ -480,6 +482,8 @@ func TestConnect(t *testing.T) {
 }
 
 // A listener whose queue is full delays only who asks for it.
+//
+//skerry:test slow
 func TestConnectToAFullQueue(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, "python3", "-c", `

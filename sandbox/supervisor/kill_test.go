@@ -164,6 +164,8 @@ func TestCancelBeforeTheStart(t *testing.T) {
 }
 
 // A cancel may strike at any moment of the set-up; none leaves anything behind.
+//
+//skerry:test slow
 func TestCancelDuringSetUp(t *testing.T) {
 	t.Parallel()
 	for i := 0; i < 40; i += suitetest.Size(3, 1) {
@@ -262,6 +264,8 @@ func TestFileSizeLimitIsNamed(t *testing.T) {
 }
 
 // A fork bomb runs into its limit; init, which is not subject to it, goes on.
+//
+//skerry:test slow
 func TestForkBombIsContained(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t, "bash", "-c", "for i in $(seq 200); do sleep 1000 & done 2>/dev/null; echo unreachable?; exit 3")

@@ -31,6 +31,8 @@ func TestMain(m *testing.M) {
 }
 
 // The same as an ordinary user, without change of user or staged mounts.
+//
+//skerry:test slow
 func TestAsOrdinaryUser(t *testing.T) {
 	sandboxtest.AsOrdinaryUser(t, shimBinary, "Guest|Verdicts|Output|Cancel|F0|Limits|Killed|Void|Reach|Fork|Usage"+suitetest.Size("", "|QuotaStops"))
 }

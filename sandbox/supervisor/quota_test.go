@@ -11,6 +11,8 @@ import (
 )
 
 // A command that fills its workspace is stopped while it runs, and told why.
+//
+//skerry:test slow
 func TestQuotaStopsBombs(t *testing.T) {
 	t.Parallel()
 	const mib = 1 << 20
@@ -68,6 +70,8 @@ time.sleep(120)'`, Quota{Bytes: 20 * mib}, "workspace_bytes"},
 }
 
 // The watch costs a shim with a large tree neither memory nor much time.
+//
+//skerry:test slow
 func TestQuotaWatchIsCheap(t *testing.T) {
 	t.Parallel()
 	const files = 50_000

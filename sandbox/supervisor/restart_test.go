@@ -48,6 +48,8 @@ func TestShimKilledTakesTheSandboxAlong(t *testing.T) {
 
 // Whenever the shim is killed, nothing of its sandbox stays, and either the
 // command never ran or its end is unknown.
+//
+//skerry:test slow
 func TestShimKilledDuringSetUp(t *testing.T) {
 	t.Parallel()
 	for i := 0; i < 40; i += suitetest.Size(3, 1) {

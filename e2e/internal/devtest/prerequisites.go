@@ -67,8 +67,3 @@ func RequireOffline(t *testing.T) {
 
 // DebianMirror is made by deploy/scripts/setup.sh.
 const DebianMirror = "/opt/skerry-tools/debian/mirror"
-
-func RequireIPyKernel(t *testing.T) {
-	t.Helper()
-	suitetest.Require(t, "ipykernel for /usr/bin/python3", exec.Command("/usr/bin/python3", "-c", "import ipykernel").Run())
-}

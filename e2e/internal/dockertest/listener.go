@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"skerry.internal/e2e/internal/devtest"
-	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 	"skerry.internal/internal/testkit/waittest"
 )
 
@@ -46,10 +46,7 @@ type Listener struct {
 func Home(t *testing.T) string {
 	t.Helper()
 	devtest.RequireOffline(t)
-	for _, needed := range []string{Programs + "/docker-compose", Python} {
-		_, err := os.Stat(needed)
-		suitetest.Require(t, "Docker's clients, which make setup installs", err)
-	}
+	tooltest.Require(t, "docker")
 	home := TempDir(t, 0)
 	must(t, os.MkdirAll(home+"/.docker/cli-plugins", 0o755))
 	must(t, os.Symlink(Programs+"/docker-compose", home+"/.docker/cli-plugins/docker-compose"))

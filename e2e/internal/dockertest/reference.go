@@ -12,7 +12,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/imagetest"
-	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 // DockerPackages has the files of the distribution's docker.io, which deploy/scripts/setup.sh unpacks.
@@ -26,8 +26,7 @@ var dockerd string
 func Reference(t *testing.T, env ...string) *Listener {
 	t.Helper()
 	requireRoot(t)
-	_, err := os.Stat(DockerPackages)
-	suitetest.Require(t, "Docker's daemon, which make setup unpacks", err)
+	tooltest.Require(t, "dockerd")
 	dir := TempDir(t, 0)
 	cgroup := "skerry-test-" + filepath.Base(dir)
 	l := newShell(t, 0, append([]string{"DOCKER_HOST=unix://" + dir + "/docker.sock"}, env...))

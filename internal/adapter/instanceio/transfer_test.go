@@ -41,6 +41,7 @@ func TestADownloadContinuesUnlessItHasChanged(t *testing.T) {
 	}
 }
 
+//skerry:test norace
 func TestAnUploadIsRepeatedIfItWasKept(t *testing.T) {
 	for _, c := range []struct {
 		size int

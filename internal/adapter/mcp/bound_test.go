@@ -122,6 +122,7 @@ func TestChangesAreShownWithCounts(t *testing.T) {
 	}
 }
 
+//skerry:test norace
 func TestStatusLists(t *testing.T) {
 	var got *skerryv1.ListExecutionsRequest
 	s := newSession(t, &fake{t: t, list: func(r *skerryv1.ListExecutionsRequest) (*skerryv1.ListExecutionsResponse, error) {

@@ -75,6 +75,8 @@ func (s session) logs(args string) logPage {
 }
 
 // F11: whatever the places where records and pages are cut, the text is whole.
+//
+//skerry:test norace
 func TestF11LogsAreWholeAcrossEdges(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for round := range 6 {

@@ -162,6 +162,7 @@ func argumentsFor(t *testing.T, tool *sdk.Tool) string {
 	return string(b)
 }
 
+//skerry:test slow norace
 func TestEveryLargeResultIsBoundedAndPointsToReachableTools(t *testing.T) {
 	policy := func(p *skerryv1.ToolPolicy) Config { return Config{Policies: []*skerryv1.ToolPolicy{p}} }
 	tokens := map[string]Config{

@@ -105,6 +105,7 @@ func TestEveryActionIsWorded(t *testing.T) {
 
 const actionFile = "internal/api/action/action.go"
 
+//skerry:test norace
 func TestNewRemediesNameAnAction(t *testing.T) {
 	mention, released, found := commandOrRPC(), releasedRemedies(t), 0
 	// Signature prefixes, configuration help, the local admin socket and runnerd doctor never reach a tool.

@@ -78,6 +78,7 @@ func TestLaterYAMLDocumentsAreNotExpanded(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestLargeOrdinaryFilesAreAccepted(t *testing.T) {
 	sum := strings.Repeat("0", 64)
 	wheel := `{ url = "https://files.example/packages/` + sum + `/p-1.0-py2.py3.cp312-none-any.whl", upload-time = 2025-01-01T00:00:00Z, size = 1, hashes = { sha256 = "` + sum + "\" } },\n"

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/internal/testkit/suitetest"
 )
 
+//skerry:test slow
 func TestBadLayersAreRefusedWithTheirCause(t *testing.T) {
 	everywhere(t, func(t *testing.T, s site) {
 		outside := t.TempDir()
@@ -77,6 +78,7 @@ func nest() error {
 	return nil
 }
 
+//skerry:test slow
 func TestDeepTreeIsMeasuredAndRemoved(t *testing.T) {
 	everywhere(t, func(t *testing.T, s site) {
 		r := s.root(t, s.unpack(t, archive(t)))

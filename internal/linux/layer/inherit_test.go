@@ -6,6 +6,7 @@ import (
 	"testing"
 )
 
+//skerry:test slow
 func TestImpliedDirectoriesInherit(t *testing.T) {
 	everywhere(t, func(t *testing.T, s site) {
 		var base []file

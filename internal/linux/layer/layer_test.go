@@ -143,6 +143,7 @@ func change(r Root) error {
 	return errors.Join(err, unix.Chmod("new", 0o6755))
 }
 
+//skerry:test slow
 func TestDiffReproducesTheRoot(t *testing.T) {
 	everywhere(t, func(t *testing.T, s site) {
 		lower := s.image(t)
@@ -183,6 +184,7 @@ func removeFilesOfTheRange(t *testing.T) {
 	must(t, RemoveSubordinate(t.Context(), h.Shim, dir))
 }
 
+//skerry:test slow
 func TestManyLayersMount(t *testing.T) {
 	everywhere(t, func(t *testing.T, s site) {
 		lower := []string{s.unpack(t, archive(t, regular("bottom", "x")))}

@@ -126,6 +126,7 @@ func everywhere(t *testing.T, test func(*testing.T, site)) {
 	}
 }
 
+//skerry:test slow
 func TestAsAnOrdinaryUser(t *testing.T) {
 	t.Parallel()
 	if os.Getenv(asUser) != "" {

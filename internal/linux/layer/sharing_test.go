@@ -72,6 +72,7 @@ func rearrange() error {
 	return errors.Join(err, os.Truncate("twin1", 2))
 }
 
+//skerry:test slow
 func TestSharedFilesStayApartAndSurviveASnapshot(t *testing.T) {
 	everywhere(t, func(t *testing.T, s site) {
 		files := []file{regular("twin1", "equal"), regular("twin2", "equal"), regular("top", "top")}

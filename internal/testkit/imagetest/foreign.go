@@ -14,6 +14,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 // Foreign is the architecture that this host lacks.
@@ -26,6 +27,7 @@ func Machine(architecture string) string {
 
 func foreignTool(t testing.TB, name string) string {
 	t.Helper()
+	tooltest.Require(t, "qemu")
 	_, err := os.Stat("/opt/skerry-tools/" + name)
 	suitetest.Require(t, "the files of deploy/scripts/setup.sh emulation", err)
 	return "/opt/skerry-tools/" + name

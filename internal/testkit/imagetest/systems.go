@@ -11,6 +11,7 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 // debianRoot is made by deploy/scripts/setup.sh.
@@ -68,8 +69,9 @@ func Program(t testing.TB, name string) (files []File) {
 // Debian is a minimal Debian 12 with apt, in one gzip layer. It has no package sources.
 func Debian(t testing.TB) Image {
 	t.Helper()
+	tooltest.Require(t, "debian")
 	layer, err := os.ReadFile(debianRoot)
-	suitetest.Require(t, "the Debian image that deploy/scripts/setup.sh builds", err)
+	must(t, err)
 	return Image{Layers: [][]byte{layer}, Config: ocispec.ImageConfig{Cmd: []string{"bash"}, Env: []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}}}.
 		With(t, Text("etc/apt/sources.list", 0o644, ""))
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 // Program is the host's R.
@@ -25,7 +26,8 @@ const Program = "/usr/bin/R"
 // Require skips, or fails where probes are required, without R and a compiler.
 func Require(t testing.TB) {
 	t.Helper()
-	for _, program := range []string{Program, "/usr/bin/gcc", "/usr/bin/make"} {
+	tooltest.Require(t, "r")
+	for _, program := range []string{"/usr/bin/gcc", "/usr/bin/make"} {
 		_, err := os.Stat(program)
 		suitetest.Require(t, "R with a compiler", err)
 	}

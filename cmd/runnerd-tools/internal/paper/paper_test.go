@@ -138,6 +138,7 @@ func TestBadInputChangesNothing(t *testing.T) {
 	wantRefused(ctx, t, dir, "in.pdf", problem.LimitExceeded, "50 MiB")
 }
 
+//skerry:test slow norace
 func TestCountLimits(t *testing.T) {
 	pages := make([]string, 200)
 	for i := range 257 {

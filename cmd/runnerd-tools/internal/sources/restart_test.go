@@ -9,7 +9,7 @@ import (
 
 	"skerry.internal/cmd/runnerd-tools/internal/outbound"
 	"skerry.internal/internal/api/toolspec"
-	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 // Both servers accept connections on descriptor 3.
@@ -31,17 +31,18 @@ import("/opt/skerry-tools/clients/node_modules/@modelcontextprotocol/server-ever
 )
 
 // Python's SDK denies a lost session with 404, and the reference server with 400. Both add a JSON-RPC error.
+//
+//skerry:test needs=clients,mcp1
 func TestOfficialServersRestart(t *testing.T) {
 	for name, c := range map[string]struct {
-		lock    string
+		tool    string
 		command []string
 	}{
-		"Python 1.x": {"mcp1/requirements.txt", []string{"/opt/skerry-tools/mcp1/bin/python", "-c", pythonServer}},
-		"TypeScript": {"clients/package-lock.json", []string{"node", "-e", nodeServer}},
+		"Python 1.x": {"mcp1", []string{"/opt/skerry-tools/mcp1/bin/python", "-c", pythonServer}},
+		"TypeScript": {"clients", []string{"node", "-e", nodeServer}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := os.Stat("/opt/skerry-tools/" + c.lock)
-			suitetest.Require(t, "the SDKs of make setup", err)
+			tooltest.Require(t, c.tool)
 			listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 			if err != nil {
 				t.Fatal(err)

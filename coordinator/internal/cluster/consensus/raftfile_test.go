@@ -113,6 +113,8 @@ func TestDamagedRaftFileIsRefused(t *testing.T) {
 }
 
 // Whatever bytes are flipped, the process says something and does not crash.
+//
+//skerry:test norace
 func TestFlippedRaftFileNeverPanics(t *testing.T) {
 	whole, random := makeRaftFile(t), rand.New(rand.NewPCG(5, 1))
 	refused := 0

@@ -18,6 +18,7 @@ func run(t *testing.T, argv []string) (output string, status int) {
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
+//skerry:test slow
 func TestScriptsRunAlikeInEveryForm(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "a script")
 	for text, want := range map[string]string{

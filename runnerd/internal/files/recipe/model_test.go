@@ -269,6 +269,7 @@ func (w *world) check(path string, keep int) string {
 	return "candidates"
 }
 
+//skerry:test norace
 func TestRecipeIsTheTrueAuthorOrUnknown(t *testing.T) {
 	store, answers := openStore(t), map[string]int{}
 	for seed := range uint64(*histories) {

@@ -39,6 +39,7 @@ func (f *fixture) convert(ctx context.Context) (converted int, err error) {
 	return len(slices.DeleteFunc(f.catalog.all(), func(img *image) bool { return !img.hasTrees() })), err
 }
 
+//skerry:test slow norace
 func TestArchivesAreConvertedThroughInterruptions(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

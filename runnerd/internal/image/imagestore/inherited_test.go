@@ -10,6 +10,7 @@ import (
 	"skerry.internal/internal/testkit/imagetest"
 )
 
+//skerry:test slow norace
 func TestAnUnlistedDirectoryKeepsItsMode(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

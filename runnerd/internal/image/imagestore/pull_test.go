@@ -26,6 +26,7 @@ import (
 	"skerry.internal/proto/problem"
 )
 
+//skerry:test slow
 func TestPullFromAPrivateRegistry(t *testing.T) {
 	t.Parallel()
 	f, registry, base := newFixture(t), imagetest.StartRegistry(t, true), imagetest.Busybox(t)

@@ -86,6 +86,7 @@ func (f *fixture) publish(image imagetest.Image) (ref string) {
 	return f.serve(fakeRegistry(top, blobs, nil)) + "/app"
 }
 
+//skerry:test slow
 func TestSiblingsShareTheirFiles(t *testing.T) {
 	f := sharingFixture(t)
 	refs := []string{f.publish(sibling(t, 1)), f.publish(sibling(t, 2))}

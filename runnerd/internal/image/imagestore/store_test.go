@@ -46,6 +46,7 @@ func TestSnapshotStoresOnlyTheChanges(t *testing.T) {
 	}
 }
 
+//skerry:test slow norace
 func TestLongChainOfSnapshotsIsSquashed(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

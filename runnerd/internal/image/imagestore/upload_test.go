@@ -21,6 +21,7 @@ import (
 	"skerry.internal/proto/problem"
 )
 
+//skerry:test slow norace
 func TestUploadsThatSkopeoWrites(t *testing.T) {
 	t.Parallel()
 	skopeo, err := exec.LookPath("skopeo")

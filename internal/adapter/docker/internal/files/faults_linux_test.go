@@ -66,6 +66,8 @@ func eachSeed(t *testing.T, test func(*testing.T, *world, *rand.Rand)) {
 }
 
 // Docker would have the container's tree.
+//
+//skerry:test slow
 func TestFaultInAPullLosesNothing(t *testing.T) {
 	eachSeed(t, func(t *testing.T, w *world, r *rand.Rand) {
 		w.in("a", randomWork(r))
@@ -118,6 +120,7 @@ func TestFilesKeepGrowingAfterAnInterruptedPull(t *testing.T) {
 	}
 }
 
+//skerry:test slow
 func TestFaultInAPushChangesNothingOnTheClient(t *testing.T) {
 	eachSeed(t, func(t *testing.T, w *world, r *rand.Rand) {
 		w.here(randomWork(r))
@@ -131,6 +134,7 @@ func TestFaultInAPushChangesNothingOnTheClient(t *testing.T) {
 	})
 }
 
+//skerry:test slow norace
 func TestPowerLossReplacesAndDeletesNothing(t *testing.T) {
 	eachSeed(t, func(t *testing.T, w *world, r *rand.Rand) {
 		w.in("a", randomWork(r))
