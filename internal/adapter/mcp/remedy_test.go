@@ -117,7 +117,8 @@ func TestNewRemediesNameAnAction(t *testing.T) {
 			}
 			found++
 			if !slices.Contains(released, text) {
-				t.Errorf("%s: name %q with Suggest and an action from %s: %s", file, mention.FindString(text), actionFile, text)
+				t.Errorf("%s: %q is named without an action in %q. Register an action in %s, pass it to Suggest, and keep the name; "+
+					"do not remove the name of the command from the remedy.", file, mention.FindString(text), text, actionFile)
 			}
 		}
 	}
