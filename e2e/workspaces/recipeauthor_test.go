@@ -31,9 +31,11 @@ func TestConcurrentJobsGetTheirOwnRecipes(t *testing.T) {
 	d.Prints(ann, "--execution: .*not the id of an execution", "artifact", "declare", "job-a", "--execution", "job-a")
 	d.Prints(ann, "(?s)private.*job-a was made by "+jobs["job-a"]+": touch up-job-a", "artifact", "declare", "job-a", "--execution", jobs["job-a"])
 	d.Prints(ann, "identified +by the choice", "artifact", "recipe", "job-a")
-	d.Prints(ann, "keeps its first recipe", "artifact", "declare", "job-a", "--execution", jobs["job-b"])
+	d.Prints(ann, `keeps its first recipe.*; release that \(skerry artifact recipe NAME --release\) and declare`,
+		"artifact", "declare", "job-a", "--execution", jobs["job-b"])
 
 	s := d.MCPOverHTTP(t, ann)
+	s.Shows("declare_artifact", `{"path":"job-a","execution_id":"`+jobs["job-b"]+`"}`, `release that \(change_recipe with operation release\) and declare`)
 	s.Shows("declare_artifact", `{"path":"job-b"}`, "(?s)execution_id:.*"+jobs["job-b"]+": touch up-job-b")
 	s.Shows("declare_artifact", `{"path":"job-b","execution_id":"`+jobs["job-a"]+`"}`, "cannot have made it") // it had ended
 	s.Shows("declare_artifact", `{"path":"job-b","execution_id":"`+jobs["job-b"]+`"}`, "made by "+jobs["job-b"])

@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/outcome"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -163,6 +164,7 @@ func declaredResult(ctx context.Context, m *skerryv1.DeclareArtifactsResponse) (
 		}
 		fmt.Fprintf(&out, "%s %s %s", pathText(d.GetPath()), made, artifactText(d.GetArtifact()))
 		if status := d.GetArtifact().GetLatest().GetRecipe(); status != nil {
+			status.Reason = toolWording.Reword(status.GetReason(), action.ReleaseRecipe)
 			fmt.Fprintf(&out, "  recipe: %s\n", pathText(outcome.Recipe(status)))
 		}
 		out.WriteString(authorText(ctx, d, len(m.GetResults())))

@@ -28,6 +28,7 @@ var toolWording = action.Wording{
 	action.ListFiles.Name:        "list_files",
 	action.ReadFile.Name:         "read_file",
 	action.UploadFile.Name:       "write_file with if_exists append",
+	action.ReleaseRecipe.Name:    "change_recipe with operation release",
 	action.RepairWorkspace.Name:  askAdmin + "repair the workspace",
 	action.ChangeOwnCluster.Name: "on a personal cluster, ask its owner to start it with",
 }

@@ -25,6 +25,7 @@ var (
 	ListFiles        = problem.Action{Name: "list_files", Text: "ListFiles"}
 	ReadFile         = problem.Action{Name: "read_file", Text: "ReadFile"}
 	UploadFile       = problem.Action{Name: "upload_file", Text: "UploadFile"}
+	ReleaseRecipe    = problem.Action{Name: "release_recipe", Text: "skerry artifact recipe NAME --release"}
 )
 
 // Actions that include their verb, because some callers must ask an admin instead.
@@ -52,4 +53,10 @@ func (w Wording) Remedy(p *skerryv1.Problem) string {
 		rest = after
 	}
 	return out.String() + rest
+}
+
+// Reword returns text with a in the front end's words. Use it for advice in a
+// successful response, which has no Problem to list its actions.
+func (w Wording) Reword(text string, a problem.Action) string {
+	return strings.ReplaceAll(text, a.Text, cmp.Or(w[a.Name], a.Text))
 }

@@ -13,3 +13,12 @@ func TestWordingReplacesOnlyKnownActions(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestRewordKeepsAnUnknownAction(t *testing.T) {
+	w := Wording{ReadFile.Name: "cat"}
+	for a, want := range map[problem.Action]string{ReadFile: "use cat or ListFiles", ListFiles: "use ReadFile or ListFiles"} {
+		if got := w.Reword("use ReadFile or ListFiles", a); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}

@@ -21,6 +21,7 @@ import (
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -183,7 +184,7 @@ func (s *Service) declare(ctx context.Context, d declaration, kept *skerryv1.Kep
 	}
 	out.Author = s.Recipes.author(ctx, version)
 	if chosen := d.req.GetExecutionId(); chosen != "" && out.Author != nil && out.Author.GetExecutionId() != chosen {
-		out.Artifact.Latest.Recipe.Reason = "it keeps its first recipe, which is not the chosen one; release that and declare the file again"
+		out.Artifact.Latest.Recipe.Reason = fmt.Sprintf("it keeps its first recipe, which is not the chosen one; release that (%s) and declare the file again", action.ReleaseRecipe)
 	}
 	return out
 }
