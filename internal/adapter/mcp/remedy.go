@@ -29,6 +29,7 @@ var toolWording = action.Wording{
 	action.ReadFile.Name:         "read_file",
 	action.UploadFile.Name:       "write_file with if_exists append",
 	action.ReleaseRecipe.Name:    "change_recipe with operation release",
+	action.OpenHostTunnel.Name:   "a client that forwards host ports",
 	action.RepairWorkspace.Name:  askAdmin + "repair the workspace",
 	action.ChangeOwnCluster.Name: "on a personal cluster, ask its owner to start it with",
 }

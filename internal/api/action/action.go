@@ -26,6 +26,7 @@ var (
 	ReadFile         = problem.Action{Name: "read_file", Text: "ReadFile"}
 	UploadFile       = problem.Action{Name: "upload_file", Text: "UploadFile"}
 	ReleaseRecipe    = problem.Action{Name: "release_recipe", Text: "skerry artifact recipe NAME --release"}
+	OpenHostTunnel   = problem.Action{Name: "open_host_tunnel", Text: "ReadHostTunnel"}
 )
 
 // Actions that include their verb, because some callers must ask an admin instead.

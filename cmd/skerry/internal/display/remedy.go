@@ -15,6 +15,7 @@ var commands = action.Wording{
 	action.ListFiles.Name:       "skerry file ls",
 	action.ReadFile.Name:        "skerry file cat",
 	action.UploadFile.Name:      "skerry file put",
+	action.OpenHostTunnel.Name:  "skerry port-forward --reverse",
 	action.RepairWorkspace.Name: "run skerry workspace repair",
 }
 

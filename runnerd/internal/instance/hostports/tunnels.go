@@ -7,6 +7,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/tunnel"
 	"skerry.internal/proto/problem"
 )
@@ -52,9 +53,8 @@ func (h *Hub) Join(agent, id string) (found *Tunnel, _ error) {
 		}
 	})
 	if found == nil {
-		e := problem.Missing("tunnelId", "no tunnel with this id waits for its second direction")
-		e.Remedy = "open a new tunnel"
-		return nil, e
+		return nil, problem.Missing("tunnelId", "no tunnel with this id waits for its second direction").
+			Suggest("open one with %s", action.OpenHostTunnel)
 	}
 	return found, nil
 }
