@@ -258,7 +258,7 @@ func TestLoansHoldUpADrainAndARemoval(t *testing.T) {
 		call(t, s.runners.RemoveRunner, &skerryv1.RemoveRunnerRequest{Runner: "first"})
 		s.settle()
 		_, err := try(t, s.runners.RemoveRunner, &skerryv1.RemoveRunnerRequest{Runner: "last"})
-		wantProblem(t, err, problem.RunnerInUse, "read on demand by b")
+		wantProblem(t, err, problem.RunnerInUse, "read on demand by b; drain it while it is up (skerry runner drain), or use --force")
 		call(t, s.runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "last", DeadlineS: new(uint32(5))})
 		s.awaitDrain("last", skerryv1.RunnerDrained, "no executions remain; its images are still read by b")
 		call(t, s.runners.DrainRunner, &skerryv1.DrainRunnerRequest{Runner: "last"})

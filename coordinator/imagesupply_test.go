@@ -279,7 +279,7 @@ func TestSupplyWithIfMissingResolvesOnce(t *testing.T) {
 		must[skerryv1.PullImageResponse](t)(s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0)}))
 		s.wantSent(taskImage(0), map[string]int{"": 2})
 		_, err := s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0), Pool: "cpu"})
-		wantProblem(t, err, problem.NotFound, "skerry slurm status")
+		wantProblem(t, err, problem.NotFound, "use a name from skerry pool status")
 		_, err = s.pull(&skerryv1.PullImageRequest{Reference: taskImage(0), Pool: "cpu", Runner: "a"})
 		wantProblem(t, err, problem.InvalidArgument, "only one")
 	})

@@ -30,6 +30,8 @@ var toolWording = action.Wording{
 	action.UploadFile.Name:       "write_file with if_exists append",
 	action.ReleaseRecipe.Name:    "change_recipe with operation release",
 	action.OpenHostTunnel.Name:   "a client that forwards host ports",
+	action.DrainRunner.Name:      askAdmin + "do this",
+	action.ListPools.Name:        "the list of pools",
 	action.RepairWorkspace.Name:  askAdmin + "repair the workspace",
 	action.ChangeOwnCluster.Name: "on a personal cluster, ask its owner to start it with",
 }

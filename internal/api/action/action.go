@@ -27,6 +27,8 @@ var (
 	UploadFile       = problem.Action{Name: "upload_file", Text: "UploadFile"}
 	ReleaseRecipe    = problem.Action{Name: "release_recipe", Text: "skerry artifact recipe NAME --release"}
 	OpenHostTunnel   = problem.Action{Name: "open_host_tunnel", Text: "ReadHostTunnel"}
+	DrainRunner      = problem.Action{Name: "drain_runner", Text: "skerry runner drain"}
+	ListPools        = problem.Action{Name: "list_pools", Text: "skerry pool status"}
 )
 
 // Actions that include their verb, because some callers must ask an admin instead.

@@ -9,6 +9,7 @@ import (
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/internal/api/action"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -42,8 +43,9 @@ func (s *Service) RemoveRunner(ctx context.Context, req *connect.Request[skerryv
 	}
 	dependents := s.Dependents(name)
 	if dependents != "" && !req.Msg.GetForce() {
-		return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, "drain it while it is up, or force the removal and let those reads fail",
-			"runner %q has the only complete copy of an image that is read on demand by %s", name, dependents)
+		return nil, problem.New(connect.CodeFailedPrecondition, problem.RunnerInUse, "",
+			"runner %q has the only complete copy of an image that is read on demand by %s", name, dependents).
+			Suggest("drain it while it is up (%s), or use --force and let those reads fail", action.DrainRunner)
 	}
 	answer, err := s.Store.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_RemoveRunner{RemoveRunner: &raftlogv1.RemoveRunner{Name: name, Force: req.Msg.GetForce()}}})
 	if err != nil {

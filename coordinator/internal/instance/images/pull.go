@@ -59,9 +59,7 @@ func (s Service) pullTarget(ctx context.Context, m *skerryv1.PullImageRequest, a
 	case m.GetRunner() != "":
 		return routing.Target{}, problem.Invalid("pool", "set only one of them", "cannot be combined with runner")
 	case view.Pool(m.GetPool()) == nil:
-		e := problem.Missing("pool", "no pool %.64q", m.GetPool())
-		e.Remedy = "use a name from skerry slurm status"
-		return routing.Target{}, e
+		return routing.Target{}, problem.Missing("pool", "no pool %.64q", m.GetPool()).Suggest("use a name from %s", action.ListPools)
 	}
 	stores := func(name string) bool { return view.Runner(name).GetStorageOnly() }
 	if !slices.ContainsFunc(s.connected(ctx), stores) {
