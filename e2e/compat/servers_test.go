@@ -76,7 +76,8 @@ func (c *cluster) exercise(site string) string {
 
 // routes lists the paths that exist. A GET has no effect on any of them.
 func (c *cluster) routes(t *testing.T) (found []string) {
-	paths := []string{"/healthz", "/readyz", "/metrics", "/mcp", "/skerry/v1/link", "/skerry/v1/admin-token", "/ui/", "/ui/login", "/absent"}
+	paths := []string{"/healthz", "/readyz", "/metrics", "/mcp", "/skerry/v1/link", "/skerry/v1/admin-token", "/skerry/v1/addresses", "/ui/", "/ui/login",
+		"/metrics/discovery/coordinators", "/metrics/discovery/runners", "/metrics/coordinator", "/metrics/runner?name=r1", "/absent"}
 	protoregistry.GlobalFiles.RangeFiles(func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
 			service := file.Services().Get(i)

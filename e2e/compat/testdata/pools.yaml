@@ -20,6 +20,7 @@ pools:
     slots: 64
     min: 0
     max: 4
+    max_nodes: 2
     idle_timeout: 10m
     start_timeout: 10m
     handover: 10m
