@@ -109,18 +109,43 @@ func TestChartRendersWhatTheDaemonsAccept(t *testing.T) {
 		}
 	}
 	for _, values := range samples {
-		for name, o := range render(t, values) {
-			if o.Kind == "Secret" && len(o.Data)+len(o.StringData) > 0 {
-				t.Errorf("%s has data, which Helm would store", name)
+		checkObjects(t, values)
+	}
+}
+
+func checkObjects(t *testing.T, values string) {
+	t.Helper()
+	for name, o := range render(t, values) {
+		if o.Kind == "Secret" && len(o.Data)+len(o.StringData) > 0 {
+			t.Errorf("%s has data, which Helm would store", name)
+		}
+		if o.Spec.Template != nil && *o.pod(t).EnableServiceLinks {
+			t.Errorf("%s gets the variables of Services", name)
+		}
+		for file := range o.Data {
+			if err := load(o.file(t, file)); err != nil {
+				t.Errorf("%s: %v", name, err)
 			}
-			if o.Spec.Template != nil && *o.pod(t).EnableServiceLinks {
-				t.Errorf("%s gets the variables of Services", name)
-			}
-			for file := range o.Data {
-				if err := load(o.file(t, file)); err != nil {
-					t.Errorf("%s: %v", name, err)
-				}
-			}
+		}
+	}
+}
+
+func TestChartAppliesReleasedValues(t *testing.T) {
+	text, err := os.ReadFile("../../e2e/compat/testdata/helm.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	values := string(text)
+	checkObjects(t, values)
+	out, err := helm(t, values, "template", "skerry")
+	if err != nil {
+		t.Fatal(out)
+	}
+	marker := regexp.MustCompile(`\bkept-[a-z-]+|\b7\d\d+`)
+	applied := marker.FindAllString(out, -1)
+	for _, value := range marker.FindAllString(values, -1) {
+		if !slices.Contains(applied, value) {
+			t.Errorf("no object has the value %s", value)
 		}
 	}
 }

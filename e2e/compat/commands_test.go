@@ -29,6 +29,7 @@ func TestCommands(t *testing.T) {
 		_, err := e2b.Load("testdata/e2b.yaml")
 		check(t, err)
 	})
+	t.Run("helm", func(t *testing.T) { checkList(t, "helm", chartValues(t)) })
 	t.Run("pools", func(t *testing.T) {
 		output(t, exec.Command(filepath.Join(bin, "skerry"), "slurm", "script", "--config", "testdata/pools.yaml", "--dry-run"))
 	})
