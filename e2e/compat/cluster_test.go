@@ -125,13 +125,19 @@ func (c *cluster) join(name, token, more string) {
 }
 
 func (c *cluster) stop() {
-	for _, cmd := range slices.Backward(c.daemons) {
-		_ = cmd.Process.Signal(syscall.SIGTERM)
-		if err := cmd.Wait(); err != nil || c.t.Failed() {
-			c.t.Errorf("%s: %v\n%s", cmd, cmd.ProcessState, cmd.Stderr)
-		}
+	for len(c.daemons) > 0 {
+		c.stopLast()
 	}
-	c.daemons = nil
+}
+
+// stopLast stops the daemon that was started last.
+func (c *cluster) stopLast() {
+	cmd := c.daemons[len(c.daemons)-1]
+	c.daemons = c.daemons[:len(c.daemons)-1]
+	_ = cmd.Process.Signal(syscall.SIGTERM)
+	if err := cmd.Wait(); err != nil || c.t.Failed() {
+		c.t.Errorf("%s: %v\n%s", cmd, cmd.ProcessState, cmd.Stderr)
+	}
 }
 
 // abandonOnFailure ends the work that an agent has left in a failed test, which would outlive the daemons.
@@ -220,4 +226,13 @@ func (c *cluster) request(t *testing.T, method, url, body string) (status int, t
 	data, err := io.ReadAll(res.Body)
 	check(t, err)
 	return res.StatusCode, string(data)
+}
+
+// wantMarked waits for the end of an execution, whose result must be the cluster's fault.
+func (c *cluster) wantMarked(token, execution, cause, detail string) {
+	c.t.Helper()
+	status := []string{"exec", "status", execution, "--json"}
+	c.await(`"verdict"`, token, status...)
+	c.expect(`"cause": *"`+cause+`"`, token, status...)
+	c.expect(detail, token, status...)
 }

@@ -43,9 +43,9 @@ type scenario interface {
 }
 
 // scenarios has the features of each release, in the order of testdata/releases.
-// A release writes its own and those of all earlier releases.
+// A release writes its own and those of all earlier releases. A function returns nil if the host cannot run its scenario.
 var scenarios = [][]func(*cluster) scenario{{populate}, {populateShared}, {populateMachines}, {populateServices, populateContainers},
-	{populateResults, populateMounts, populatePersonal}}
+	{populateResults, populateMounts, populatePersonal}, {populateRestrictions, populateHostPorts, populateLoans}}
 
 // firstWithGangs is the index of the first release that accepts hostNetwork.
 const firstWithGangs = 2
@@ -55,6 +55,12 @@ const firstWithBuildRecords = 3
 
 // firstWithMounts is the index of the first release that mounts binds.
 const firstWithMounts = 4
+
+// firstWithAuthors is the index of the first release that traces a file to the command that made its content.
+const firstWithAuthors = 5
+
+// firstWithSyncRecords2 is the index of the first release that writes version 2 of the sync records.
+const firstWithSyncRecords2 = 5
 
 func TestReleasedDataOpensWhole(t *testing.T) {
 	t.Parallel()
@@ -83,7 +89,9 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 func checkUpgrade(c *cluster, writers []func(*cluster) scenario) {
 	var written []scenario
 	for _, write := range writers {
-		written = append(written, write(c))
+		if s := write(c); s != nil {
+			written = append(written, s)
+		}
 	}
 	records := func() map[string]any {
 		all := map[string]any{}

@@ -15,6 +15,10 @@ import (
 // firstWithCurrentCommands is the index of the first release that knows every command of the Raft log.
 const firstWithCurrentCommands = 4
 
+// firstWithCurrentJournal is the index of the first release with the current schemaVersion of runnerd/journal.
+// Its runner must continue with the data of the current one.
+const firstWithCurrentJournal = 5
+
 func TestReleasesRefuseNewerData(t *testing.T) {
 	t.Parallel()
 	for i, release := range lines(readFile(t, "testdata/releases")) {
@@ -33,13 +37,20 @@ func TestReleasesRefuseNewerData(t *testing.T) {
 				waittest.Until(t, "the release's snapshot is removed", func() bool { _, err := os.Stat(before[0]); return err != nil })
 			}
 			c.stop()
-			c.refusesToStart(old+"/runnerd", "r1", "start a newer runnerd")
+			if i < firstWithCurrentJournal {
+				c.refusesToStart(old+"/runnerd", "r1", "start a newer runnerd")
+			}
 			if i < firstWithCurrentCommands {
 				c.refusesToStart(old+"/coordinator", "c1", "install a newer one")
 			} else {
 				c.bin = old
-				c.start("coordinator", "c1")
-				c.await(`ws_\w+ +r1`, c.admin, "workspace", "list")
+			}
+			c.start("coordinator", "c1")
+			c.await(`ws_\w+ +r1`, c.admin, "workspace", "list")
+			if i >= firstWithCurrentJournal {
+				c.bin = old
+				c.awaitRunners(c.launchRunners())
+				c.expect("^newer$", c.admin, "sh", "cat file")
 			}
 			c.upgrade(currentBinaries(t))
 			c.expect("^newer$", c.admin, "sh", "cat file")

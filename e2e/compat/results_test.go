@@ -3,6 +3,7 @@ package compat
 import (
 	"maps"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 
@@ -38,13 +39,13 @@ func (s *results) writeRecipes() {
 	s.skerry(s.agent, "sh", "head -c 64 /dev/urandom > noise")
 	s.skerry(s.agent, "sh", "mv noise moved")
 	s.skerry(s.agent, "sh", "dd if=moved of=copied")
-	s.skerry(s.agent, "artifact", "declare", "moved", "copied") // this release takes mv and dd for their authors
+	s.skerry(s.agent, "artifact", "declare", "moved", "copied") // Skerry 0.5 takes mv and dd for their authors
 	s.skerry(s.agent, "sh", "rm input fit table moved copied")
 }
 
 func (s *results) sync(args ...string) (string, error) {
 	cmd := s.command(s.agent, append([]string{"file", "sync"}, args...)...)
-	cmd.Dir, cmd.Env = s.dir, append(cmd.Env, "XDG_CACHE_HOME="+s.dir+"/cache")
+	cmd.Dir, cmd.Env = s.dir, append(cmd.Env, "XDG_CACHE_HOME="+s.dir+"/cache", "XDG_STATE_HOME="+s.dir+"/state")
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
@@ -55,6 +56,16 @@ func (s *results) writeSyncRecords() {
 		s.write("project/"+name, "first\n")
 	}
 	if out, err := s.sync("project", ":project"); err != nil {
+		s.t.Fatal(err, out)
+	}
+	if s.release >= firstWithSyncRecords2 {
+		s.skerry(s.agent, "sh", "mkdir tools; echo first > tools/script; chmod +x tools/script; echo first > tools/data")
+		s.downloadTools()
+	}
+}
+
+func (s *results) downloadTools() {
+	if out, err := s.sync(":tools", "tools"); err != nil {
 		s.t.Fatal(err, out)
 	}
 }
@@ -82,12 +93,17 @@ func (s *results) use() {
 	if out, err := s.command(s.colleague, "artifact", "recipe", "table").CombinedOutput(); err == nil && strings.Contains(string(out), "/factor") {
 		s.t.Errorf("a private recipe is shared: %s", out)
 	}
-	for name, why := range map[string]string{"moved": "only moves or copies", "copied": "already had these bytes in moved"} {
-		if out, err := s.command(s.agent, "artifact", "rerun", name).CombinedOutput(); err == nil || !strings.Contains(string(out), why) {
-			s.t.Errorf("the rerun of %s: %v: %s", name, err, out)
-		}
+	if s.release < firstWithAuthors {
+		s.refused("only moves or copies", s.agent, "artifact", "rerun", "moved")
+		s.refused("already had these bytes in moved", s.agent, "artifact", "rerun", "copied")
+	} else {
+		s.expect("/dev/urandom", s.agent, "artifact", "recipe", "moved")
+		s.refused("any of 2 executions may have made it", s.agent, "artifact", "recipe", "copied")
 	}
 	s.useSyncRecords()
+	if s.release >= firstWithSyncRecords2 {
+		s.useSyncRecords2()
+	}
 
 	later := s.skerry(s.agent, "instance", "start", "--runner", "r1", "--image", "tools", "--label", "task=new")
 	s.skerry(s.agent, "instance", "delete", later)
@@ -107,6 +123,19 @@ func (s *results) useSyncRecords() {
 		if got, _ := os.ReadFile(filepath.Join(s.dir, "project", name)); string(got) != want {
 			s.t.Errorf("%s has %q, want %q", name, got, want)
 		}
+	}
+}
+
+// useSyncRecords2 needs the fields that version 2 adds: the executable bit, and the snapshot of a downloaded file.
+func (s *results) useSyncRecords2() {
+	s.skerry(s.agent, "sh", "echo remote | tee tools/script tools/data")
+	check(s.t, os.Chmod(s.dir+"/tools/script", 0o644))
+	s.downloadTools()
+	// The local change of the mode stays. A file needs no backup if a snapshot has it.
+	inspect := exec.Command("sh", "-ec", "cat tools/script tools/data; stat -c %a tools/script; find state -name data")
+	inspect.Dir = s.dir
+	if got, want := output(s.t, inspect), "remote\nremote\n644\n"; got != want {
+		s.t.Errorf("the contents, the mode and the backups are %q, want %q", got, want)
 	}
 }
 
