@@ -204,7 +204,8 @@ const AllProjects = "*"
 // Level 4 adds instances, images and gangs.
 // Level 5 adds groups, main processes, named volumes, build records and layer trees.
 // Level 6 adds bind grants, the options of containers, handovers, recipes and the history.
-const APILevel = 6
+// Level 7 adds host ports, platforms, image mounts, process 1 and changes of limits and networks.
+const APILevel = 7
 
 // Values of RunOptions.ShellMode.
 const (
