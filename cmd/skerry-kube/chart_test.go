@@ -130,6 +130,7 @@ func checkObjects(t *testing.T, values string) {
 	}
 }
 
+//skerry:test needs=helm
 func TestChartAppliesReleasedValues(t *testing.T) {
 	text, err := os.ReadFile("../../e2e/compat/testdata/helm.yaml")
 	if err != nil {
