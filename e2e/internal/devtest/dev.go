@@ -116,11 +116,14 @@ func NewUnder(t testing.TB, wrapper, args []string, env ...string) *Dev {
 	return d
 }
 
-// RemoveData removes the directory of killed daemons, in which probes and supervisors
-// may still create files. The cleanup of t.TempDir reports any other error.
+// RemoveData ends the supervisors of killed daemons, and removes their directory, in which
+// probes may still create files. The cleanup of t.TempDir reports any other error.
 func (d *Dev) RemoveData(dir string) {
 	d.T.Helper()
-	d.Eventually("nothing writes to "+dir, func() bool { return !errors.Is(os.RemoveAll(dir), syscall.ENOTEMPTY) })
+	d.Eventually("nothing writes to "+dir, func() bool {
+		killSupervisors(dir)
+		return !errors.Is(os.RemoveAll(dir), syscall.ENOTEMPTY)
+	})
 }
 
 func (d *Dev) Env() []string {
@@ -288,6 +291,7 @@ func Shared(t *testing.T) *Dev {
 func endSharedDev() {
 	shared.Kill()
 	if shared.Dir != "" {
+		killSupervisors(shared.Dir)
 		_ = os.RemoveAll(shared.Dir)
 	}
 }

@@ -14,7 +14,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -77,6 +80,21 @@ func (p *Process) Start() {
 func (p *Process) Kill() {
 	_ = p.Cmd.Process.Kill()
 	_ = p.Cmd.Wait()
+}
+
+// killSupervisors kills the supervisors whose working directory is below a test's data directory.
+// They outlive their daemon by design, and each takes its sandbox with it.
+func killSupervisors(dir string) {
+	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
+	for _, process := range processes {
+		if cwd, err := os.Readlink(process + "/cwd"); err != nil || !strings.HasPrefix(cwd, dir+"/") {
+			continue
+		}
+		argv, _ := os.ReadFile(process + "/cmdline")
+		if pid, err := strconv.Atoi(filepath.Base(process)); err == nil && bytes.Contains(argv, []byte("\x00supervise\x00")) {
+			_ = syscall.Kill(pid, syscall.SIGKILL)
+		}
+	}
 }
 
 func WriteFile(t *testing.T, path, text string) string {
