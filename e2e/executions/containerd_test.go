@@ -15,6 +15,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -138,7 +139,9 @@ func TestContainerdLeftoverThatHangs(t *testing.T) {
 			}
 		}
 	}
-	signal(syscall.SIGSTOP)
+	for _, pid := range ctrd.Shims() {
+		waittest.Freeze(t, pid)
+	}
 	defer signal(syscall.SIGCONT)
 	d.Signal("go")
 	devtest.WantState(t, c.Wait(t, e.Id), "completed", "exited")

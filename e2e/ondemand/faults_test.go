@@ -6,6 +6,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -29,7 +30,7 @@ func checkEnds(s *site, x devtest.Machine, first int, freeze bool, endOther func
 	stopped := s.hold(x.Options(), read(first))
 	cancelled := []string{s.hold(x.Options(), read(first+1)), s.hold(s.withImage(), read(first+2))}
 	// While it is only frozen, the lender counts as connected, so that another sandbox can start.
-	s.owner.Check(s.Nodes[lender].Cmd.Process.Signal(syscall.SIGSTOP))
+	waittest.Freeze(s.T, s.Nodes[lender].Cmd.Process.Pid)
 	s.release()
 	timedOut := []string{s.begin(limited(s.withImage(), 2), read(first+3)), s.begin(limited(x.Options(), 2), read(first+4))}
 	s.Crash(lender)

@@ -7,6 +7,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/e2e/internal/promtest"
+	"skerry.internal/internal/testkit/waittest"
 )
 
 // gained is increase() without its extrapolation: the sum of the steps between samples.
@@ -41,7 +42,7 @@ func TestPrometheusDiscoversRunnersAndPilots(t *testing.T) {
 	p.Await(`sum(skerry_npu_devices{pool="cpu"})`, 4)
 
 	// A runner that hangs delays no other.
-	signal(t, s.Nodes["store"], syscall.SIGSTOP)
+	waittest.Freeze(t, s.Nodes["store"].Cmd.Process.Pid)
 	p.Await(`up{instance="store"}`, 0)
 	p.Await(`count(up{instance="cpu/1"} == 1 and timestamp(up{instance="cpu/1"}) > scalar(timestamp(up{instance="store"})))`, 1)
 	signal(t, s.Nodes["store"], syscall.SIGCONT)

@@ -3,12 +3,12 @@ package workspaces
 import (
 	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -64,9 +64,7 @@ func TestI2ForkReturnsBeforeItsCopyAndSurvivesACrash(t *testing.T) {
 	a := devtest.NewApart(t, "", "one", "two")
 	ada, token := a.Agent("ada")
 	(&devtest.Mover{Client: ada}).On(t, "one", "head -c 33M /dev/urandom > model; sha256sum model > sum")
-	if err := a.Nodes["two"].Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	waittest.Freeze(t, a.Nodes["two"].Cmd.Process.Pid)
 	res, err := rpc.NewForkServiceClient(a.Connection(token)).ForkAgent(t.Context(), connect.NewRequest(&skerryv1.ForkAgentRequest{Name: "child", Runner: "two"}))
 	if err != nil || res.Msg.Workspace.State != skerryv1.WorkspaceRestoring {
 		t.Fatal(res, err)

@@ -104,9 +104,7 @@ func (c *Containerd) Kill() {
 func (c *Containerd) Freeze() (thaw func()) {
 	c.t.Helper()
 	process := c.cmd.Process
-	if err := process.Signal(syscall.SIGSTOP); err != nil {
-		c.t.Fatal(err)
-	}
+	waittest.Freeze(c.t, process.Pid)
 	return func() { _ = process.Signal(syscall.SIGCONT) }
 }
 

@@ -1,7 +1,12 @@
 package waittest
 
 import (
+	"errors"
+	"fmt"
 	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -18,6 +23,27 @@ func WhileRunning(t testing.TB, child *os.Process, what string, check func() err
 			t.Fatalf("process %d has exited before: %s: %v", child.Pid, what, err)
 		}
 		return err
+	})
+}
+
+// Freeze sends SIGSTOP, and waits until all threads of the process have stopped. On a busy
+// machine, they can serve requests long after the signal. A process that has ended needs no wait.
+func Freeze(t testing.TB, pid int) {
+	t.Helper()
+	if err := unix.Kill(pid, unix.SIGSTOP); err != nil && !errors.Is(err, unix.ESRCH) {
+		t.Fatal(err)
+	}
+	Until(t, fmt.Sprint("process ", pid, " stops"), func() bool { return !hasActiveThread(pid) })
+}
+
+var active = regexp.MustCompile(`(?m)^State:\s[RS]`)
+
+// hasActiveThread ignores a thread in an uninterruptible wait, which stops before it runs again.
+func hasActiveThread(pid int) bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid)) // the pattern is valid
+	return slices.ContainsFunc(threads, func(file string) bool {
+		status, _ := os.ReadFile(file) // the thread may have ended
+		return active.Match(status)
 	})
 }
 

@@ -37,3 +37,17 @@ func TestAWaitEndsWithItsProcess(t *testing.T) {
 		t.Errorf("the status is lost: %v", err)
 	}
 }
+
+func TestFreezeReturnsWhenTheProcessHasStopped(t *testing.T) {
+	child := exec.Command("sleep", "infinity")
+	if err := child.Start(); err != nil {
+		t.Fatal(err)
+	}
+	Until(t, "the process runs", func() bool { return hasActiveThread(child.Process.Pid) })
+	Freeze(t, child.Process.Pid)
+	if hasActiveThread(child.Process.Pid) {
+		t.Error("the process still runs")
+	}
+	_ = child.Process.Kill()
+	_ = child.Wait()
+}
