@@ -30,6 +30,7 @@ run() {
 	echo "$result $((SECONDS - began))" >>"$records/$1.result"
 }
 
+# shellcheck disable=SC2317 # the trap calls it
 table() {
 	local step result seconds failures passed=0
 	printf '\n%-20s %-8s %8s  %s\n' STEP RESULT SECONDS 'EARLIER FAILURES'
