@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 
@@ -16,8 +17,11 @@ import (
 	"skerry.internal/internal/testkit/waittest"
 )
 
-// bindUser is the listener's UID and GID if the daemons are root's.
-const bindUser = 54393
+// If the daemons are root's, each release's listener has its own UID and GID above firstBindUser.
+// Releases run concurrently, and the cleanup of each removes its user's directory in /tmp.
+const firstBindUser = 54400
+
+var bindUsers atomic.Int32
 
 // mounts names what a release wrote for an ordinary user's mounted binds: grants, the
 // user's range of ids, and the listener's state. At the upgrade, the containers are:
@@ -47,8 +51,8 @@ func populateMounts(c *cluster) scenario {
 	c.skerry(s.agent, "image", "load", "--runner", "r1", "--name", "box", imagetest.Bash(c.t).ArchiveFile(c.t, "box"))
 	service := "true"
 	if s.uid == 0 {
-		s.uid, service = bindUser, "chown 7:7 /bind/service"
-		c.t.Cleanup(func() { _ = os.RemoveAll(hostbind.LocalDir(bindUser)) })
+		s.uid, service = firstBindUser+int(bindUsers.Add(1)), "chown 7:7 /bind/service"
+		c.t.Cleanup(func() { _ = os.RemoveAll(hostbind.LocalDir(s.uid)) })
 		check(c.t, os.Chown(c.home, s.uid, s.uid))
 	}
 	s.listenAsUser()
@@ -62,7 +66,7 @@ func populateMounts(c *cluster) scenario {
 func (s *mounts) asUser(cmd *exec.Cmd) *exec.Cmd {
 	cmd.Dir = s.home
 	if s.uid != os.Getuid() {
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: bindUser, Gid: bindUser}}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(s.uid), Gid: uint32(s.uid)}}
 	}
 	return cmd
 }
