@@ -379,7 +379,7 @@ dev: setup-demo build ## Run a coordinator and a runner here until interrupted
 	@bin/skerry dev
 
 .PHONY: check
-check: lint test ## Everything that must pass before a commit
+check: lint test ## Run lint and test
 
 .PHONY: ci
 ci: ## Run what CI runs: the static checks, the README's commands and the tests for the change (as root)

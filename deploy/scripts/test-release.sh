@@ -15,7 +15,8 @@ die() { echo "test-release: $*" >&2; exit 2; }
 
 require_commit() {
 	[[ $(git rev-parse HEAD) = "$commit" && -z $(git status --porcelain) ]] ||
-		die "the files differ from commit ${commit:0:8}, so no result can be recorded; commit or stash the changes"
+		die "the files differ from commit ${commit:0:8}, so no result can be recorded; commit them, or run git stash -u:
+$(git status --short | head)"
 }
 
 # A step's file has one line for each run: passed or failed, and the seconds.
@@ -23,7 +24,7 @@ latest() { tail -n 1 "$records/$1.result" 2>/dev/null || echo "not-run 0"; }
 
 run() {
 	local began=$SECONDS result=passed
-	echo "test-release: make $1"
+	echo "test-release: make $1 >$records/$1.log"
 	make --no-print-directory "$1" >"$records/$1.log" 2>&1 || result=failed
 	[ $result = passed ] || tail -n 40 "$records/$1.log"
 	require_commit
@@ -32,15 +33,16 @@ run() {
 
 # shellcheck disable=SC2317 # the trap calls it
 table() {
-	local step result seconds failures passed=0
+	local step result seconds failures passed=0 failed=0
 	printf '\n%-20s %-8s %8s  %s\n' STEP RESULT SECONDS 'EARLIER FAILURES'
 	for step in "${steps[@]}"; do
 		read -r result seconds <<<"$(latest "$step")"
 		failures=$(head -n -1 "$records/$step.result" 2>/dev/null | grep -c failed || true)
 		printf '%-20s %-8s %8s  %s\n' "$step" "$result" "$seconds" "$failures"
 		[ "$result" != passed ] || passed=$((passed + 1))
+		[ "$result" != failed ] || failed=$((failed + 1))
 	done
-	echo "$passed of ${#steps[@]} steps passed for commit ${commit:0:8}; the logs are in $records"
+	echo "commit ${commit:0:8}: $passed passed, $failed failed, $((${#steps[@]} - passed - failed)) not run yet; the logs are in $records"
 }
 
 for step in "${chosen[@]}"; do

@@ -41,9 +41,9 @@ func (o options) change() (change, error) {
 	return currentChange(base)
 }
 
-// round counts the commits that changed landedFile, so it grows by one with each submission.
-func round() (int, error) {
-	count, err := git("rev-list", "--count", "HEAD", "--", landedFile)
+// round counts the earlier commits that changed landedFile, so it grows by one with each submission.
+func (c change) round() (int, error) {
+	count, err := git("rev-list", "--count", c.before, "--", landedFile)
 	if err != nil {
 		return 0, err
 	}

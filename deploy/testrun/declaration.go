@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"go/ast"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -14,6 +15,11 @@ import (
 // directive starts the comment line that declares how a test runs. Above TestMain,
 // it applies to each test of the package.
 const directive = "//skerry:test"
+
+const validWords = "slow, quick, alone, norace or needs=TOOL,TOOL"
+
+// looksLikeDirective also matches the usual misspellings.
+var looksLikeDirective = regexp.MustCompile(`^//(\s*skerry:test|skerry:|\w+:test\b)`).MatchString
 
 // declaration is what a test's directive says.
 type declaration struct {
@@ -41,6 +47,9 @@ func parseDeclaration(doc *ast.CommentGroup) (d declaration, err error) {
 			}
 			continue
 		}
+		if len(words) == 1 {
+			return d, fmt.Errorf("%s declares nothing; add %s, or remove the line", directive, validWords)
+		}
 		for _, word := range words[1:] {
 			if err := d.set(word); err != nil {
 				return d, err
@@ -48,10 +57,6 @@ func parseDeclaration(doc *ast.CommentGroup) (d declaration, err error) {
 		}
 	}
 	return d, nil
-}
-
-func looksLikeDirective(comment string) bool {
-	return strings.HasPrefix(strings.TrimLeft(comment, "/ "), "skerry:test") || strings.HasPrefix(comment, "//skerry:")
 }
 
 func (d *declaration) set(word string) error {
@@ -62,9 +67,12 @@ func (d *declaration) set(word string) error {
 	}
 	tools, found := strings.CutPrefix(word, "needs=")
 	if !found {
-		return fmt.Errorf("unknown word %q; use slow, quick, alone, norace or needs=TOOL,TOOL", word)
+		return fmt.Errorf("unknown word %q; use %s", word, validWords)
 	}
 	for tool := range strings.SplitSeq(tools, ",") {
+		if tool == "" {
+			return fmt.Errorf("%q lacks a tool; separate tools with a comma and no space", word)
+		}
 		if tooltest.Files[tool] == nil {
 			return fmt.Errorf("needs: unknown tool %q; use one of %s, or add it to tooltest.Files and deploy/scripts/setup.sh",
 				tool, strings.Join(slices.Sorted(maps.Keys(tooltest.Files)), ", "))

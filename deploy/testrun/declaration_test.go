@@ -46,8 +46,10 @@ func TestDeclarationsDecideWhereTestsRun(t *testing.T) {
 }
 
 var badDeclarations = map[string]string{
-	declare("A sloow"):                                  `TestA: unknown word "sloow"`,
-	declare("A needs=r, renv"):                          `unknown tool ""`,
+	declare("A sloow"):         `TestA: unknown word "sloow"`,
+	declare("A needs=r, renv"): "a comma and no space",
+	declare("A "):              "declares nothing",
+	"package p\n//skery:test slow\nfunc TestA() {}":     "misspelled",
 	declare("A needs=R"):                                `unknown tool "R"; use one of acl,`,
 	declare("A quick needs=r"):                          "TestA: a quick test cannot",
 	declare("Main needs=r", "A quick"):                  "TestA: a quick test cannot",

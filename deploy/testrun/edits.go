@@ -23,7 +23,7 @@ func findEdits(all []*goPackage, c change) (e edits) {
 		p := owner(all, file)
 		if p != nil && path.Ext(file) == ".go" && path.Dir(file) == p.path {
 			sources[p] = append(sources[p], file)
-		} else {
+		} else if file != landedFile {
 			data = append(data, file)
 		}
 	}

@@ -15,6 +15,8 @@ import (
 // guardCommand is the first argument with which testrun starts itself as the parent of a test binary.
 const guardCommand = "guard"
 
+var errExit = errors.New("exit status")
+
 // guard runs a test binary, and fails if it leaves a process or mount behind.
 type guard struct {
 	// isolated is set if the guard has a mount namespace of its own. Mounts are checked only then.
@@ -61,6 +63,9 @@ func (g guard) run(argv []string) error {
 		return err
 	}
 	err = g.supervise(argv)
+	if errors.Is(err, errExit) && g.hide {
+		err = fmt.Errorf("%w\nif a program was not found or not permitted, it may be a hidden tool; put %s needs=TOOL above the test (see docs/develop/testing.md)", err, directive)
+	}
 	if g.isolated {
 		err = errors.Join(err, checkMounts(mounts))
 	}
@@ -86,7 +91,7 @@ func (g guard) supervise(argv []string) error {
 	if status := <-exited; status.Signaled() {
 		failure = fmt.Errorf("signal: %v", status.Signal())
 	} else if status.ExitStatus() != 0 {
-		failure = fmt.Errorf("exit status %d", status.ExitStatus())
+		failure = fmt.Errorf("%w %d", errExit, status.ExitStatus())
 	}
 	select {
 	case <-childless:

@@ -28,7 +28,10 @@ func endLeftovers(childless <-chan struct{}, limit time.Duration) error {
 		}
 		select {
 		case <-childless:
-			return errors.Join(found...)
+			if len(found) == 0 {
+				return nil
+			}
+			return errors.Join(append(found, errors.New("these are now killed; end them in the test's t.Cleanup"))...)
 		case <-time.After(50 * time.Millisecond):
 		}
 	}

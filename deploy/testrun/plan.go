@@ -34,6 +34,7 @@ const (
 const (
 	becauseChanged    = "new or changed"
 	becausePackage    = "in a changed package"
+	becauseRules      = "checks the module's structure and the manual"
 	becauseUnrecorded = "not in " + coverageFile
 	becauseInstaller  = "uses a changed installer"
 	becauseRelated    = "executes the change or code beside it"
@@ -73,7 +74,7 @@ func (o options) newPlan(all []*goPackage, known *coverage) (*plan, error) {
 		p.fillQuick()
 		return p, nil
 	}
-	n, err := round()
+	n, err := c.round()
 	p.fillCI(n)
 	return p, err
 }
@@ -86,10 +87,8 @@ func (p *plan) fillQuick() {
 	const unlimited = time.Duration(math.MaxInt64)
 	changed := p.edits.tests(p.all)
 	p.add(becauseChanged, unlimited, testsOf(p.all, func(t *testCase) bool { return changed[t.id()] }))
-	// The root package has the rules for the module's structure and the manual.
-	p.add(becausePackage, unlimited, testsOf(p.all, func(t *testCase) bool {
-		return !t.slow && (t.pkg.path == "." || slices.Contains(p.edits.packages, t.pkg))
-	}))
+	p.add(becauseRules, unlimited, testsOf(p.all, func(t *testCase) bool { return t.pkg.path == "." }))
+	p.add(becausePackage, unlimited, testsOf(p.all, func(t *testCase) bool { return !t.slow && slices.Contains(p.edits.packages, t.pkg) }))
 	// make quick installs no tool for a test that did not change.
 	needsTool := func(t *testCase) bool { return len(t.needs) > 0 }
 	p.add(becauseRelated, p.spent+quickTime, slices.DeleteFunc(related(p.all, p.edits, p.known), needsTool))
@@ -101,6 +100,8 @@ func (p *plan) fillCI(round int) {
 	changed := p.edits.tests(p.all)
 	p.add(becauseChanged, mandatoryLimit, testsOf(p.all, func(t *testCase) bool { return t.slow && changed[t.id()] }))
 	p.add(becausePackage, mandatoryLimit, testsOf(p.all, func(t *testCase) bool { return !t.slow && p.races(t) }))
+	// A package's tests with tools take too long to run for each change to it. They run if they execute the change.
+	p.add(becausePackage, mandatoryLimit, testsOf(p.all, func(t *testCase) bool { return t.slow && len(t.needs) == 0 && p.inChangedPackage(t) }))
 
 	beforeSuites := p.spent
 	p.addSuites(mandatoryLimit)
@@ -157,10 +158,13 @@ func (p *plan) cost(t *testCase) time.Duration {
 	return cost
 }
 
-// races reports whether a test gets the race detector. End-to-end tests do not, because their programs are built without it.
-func (p *plan) races(t *testCase) bool {
-	return p.forCI && !t.noRace && slices.Contains(p.edits.packages, t.pkg) && !strings.HasPrefix(t.pkg.path, "e2e/")
+// inChangedPackage is false for end-to-end tests, which check other packages than their own.
+func (p *plan) inChangedPackage(t *testCase) bool {
+	return slices.Contains(p.edits.packages, t.pkg) && !strings.HasPrefix(t.pkg.path, "e2e/")
 }
+
+// races reports whether a test gets the race detector.
+func (p *plan) races(t *testCase) bool { return p.forCI && !t.noRace && p.inChangedPackage(t) }
 
 // rotation puts the tests on a ring, in an order that mixes packages, and returns them from this round's start.
 // The start advances by the golden ratio, so the rounds leave no part of the ring out for long, whatever their shares are.

@@ -33,7 +33,7 @@ func exampleModule(t *testing.T) *coverage {
 		"envmgr/a.go":           "package p\nfunc solve() {}",
 		"e2e/x/main_test.go":    declare("Main slow", "Journey quick", "Collect", "Limit", "Other", "Plain", "Conda needs=rattler") + "func helper() {}",
 		"e2e/x/load_test.go":    "//go:build long\n\n" + declare("Load"),
-		"e2e/x/manual_test.go":  "package p\nconst page = \"../../docs/example.md\"\nfunc TestManual() { _ = page }\nfunc TestUnits() { _ = \"../../deploy/units\" }",
+		"e2e/x/manual_test.go":  "package p\nconst page = \"../../docs/example.md\"\nfunc TestManual() { _ = page }\nfunc TestUnits() { _, _ = \"../../deploy/units\", \"*/*\" }",
 		"deploy/testrun/record": "",
 	})
 	inRepository(t, "commit; mkdir .ci; git rev-parse HEAD >.ci/landed; commit")
@@ -73,6 +73,7 @@ func TestSelectionForAChange(t *testing.T) {
 		{script: "sed -i 's/{}/{ return }/' e2e/x/load_test.go", printed: "left out, changed but needs TAGS=long: e2e/x TestLoad\n"},
 		{script: "mkdir docs; touch docs/example.md", want: "Manual"},
 		{script: "mkdir docs; touch docs/other.md"},
+		{script: "printf '\\nfunc TestNew() { _ = 1 }\\n' >>store/a_test.go", want: "Crash New Unit", raced: "Crash New Unit"},
 		{script: "mkdir deploy/units; touch deploy/units/a.service", want: "Units"},
 		{script: "sed -i 's/{}/{ return }/' sandbox/a.go", want: "Conda", first: "Conda", suites: "test-hosts vmtest", printed: "run: make vmtest\n"},
 		{script: "sed -i 's/{}/{ return }/' envmgr/a.go", want: "Conda"},
@@ -108,7 +109,7 @@ func TestQuickSelection(t *testing.T) {
 		inRepository(t, "git checkout -q .; git clean -qfd; "+script)
 		p, err := options{plan: "quick"}.newPlan(indexModule(t), known)
 		check(t, err)
-		if got := shortNames(p.selected(becauseChanged, becausePackage, becauseRelated, becauseRotation)); got != want || len(p.suites) > 0 {
+		if got := shortNames(p.selected(becauseChanged, becauseRules, becausePackage, becauseRelated, becauseRotation)); got != want || len(p.suites) > 0 {
 			t.Errorf("%s selects %q, want %q", script, got, want)
 		}
 	}
@@ -120,13 +121,14 @@ func TestBaseAndRoundComeFromTheRepository(t *testing.T) {
 		script, want string
 		round        int
 	}{
-		{"touch a; commit; touch b; commit", ".ci/landed a b", 1},
-		{"git rev-parse HEAD >.ci/landed; commit; touch c; commit", ".ci/landed c", 2},
+		{"touch a; commit; touch b; commit", ".ci/landed a b", 0},
+		{"git rev-parse HEAD >.ci/landed", ".ci/landed", 1},
+		{"commit; touch c; commit", ".ci/landed c", 1},
 	} {
 		inRepository(t, step.script)
 		c, err := options{plan: "ci"}.change()
 		check(t, err)
-		if n, err := round(); strings.Join(c.files, " ") != step.want || n != step.round {
+		if n, err := c.round(); strings.Join(c.files, " ") != step.want || n != step.round {
 			t.Errorf("%+v: %q in round %d, %v", step, c.files, n, err)
 		}
 	}

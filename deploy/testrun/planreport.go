@@ -7,27 +7,34 @@ import (
 	"strings"
 )
 
-// print summarizes what runs and what is left out. With all, it also has a line for each slow test.
+// print summarizes what runs and what is left out. With all, it starts with a line for each slow test.
 func (p *plan) print(w io.Writer, all bool) {
+	if all {
+		p.printEach(w)
+	}
 	fmt.Fprintf(w, "%s: %d files, with edits in %d packages; about %.0f minutes in all\n", p.change.title, len(p.change.files), len(p.edits.packages), p.spent.Minutes())
-	for _, reason := range []string{becauseChanged, becausePackage, becauseUnrecorded, becauseInstaller, becauseRelated, becauseRotation} {
+	for _, reason := range []string{becauseChanged, becauseRules, becausePackage, becauseUnrecorded, becauseInstaller, becauseRelated, becauseRotation} {
 		printCounts(w, "run, "+reason, testsOf(p.all, func(t *testCase) bool { return p.reasons[t] == reason }))
 	}
-	printCounts(w, "of those, with the race detector", testsOf(p.all, func(t *testCase) bool { return p.reasons[t] != "" && p.races(t) }))
+	printCounts(w, "of all these, with the race detector", testsOf(p.all, func(t *testCase) bool { return p.reasons[t] != "" && p.races(t) }))
 	for _, s := range p.suites {
 		fmt.Fprintf(w, "run: make %s\n", s.target)
 	}
 	p.printOmitted(w)
-	if !all {
-		return
-	}
-	for _, t := range testsOf(p.all, isSlow) {
-		if reason := p.reasons[t]; reason != "" {
-			fmt.Fprintf(w, "+ %s: %s\n", t.id(), reason)
-		} else if p.forCI {
-			fmt.Fprintf(w, "- %s\n", t.id())
+}
+
+func (p *plan) printEach(w io.Writer) {
+	for _, t := range testsOf(p.all, func(t *testCase) bool { return t.slow || p.reasons[t] == becauseChanged }) {
+		switch omitted := p.omitted[t]; {
+		case p.reasons[t] != "":
+			fmt.Fprintf(w, "run %s: %s\n", t.id(), p.reasons[t])
+		case omitted == becauseRotation:
+			fmt.Fprintf(w, "leave out %s: unrelated\n", t.id())
+		case omitted != "":
+			fmt.Fprintf(w, "leave out %s: %s, but does not fit\n", t.id(), omitted)
 		}
 	}
+	fmt.Fprintln(w)
 }
 
 func (p *plan) printOmitted(w io.Writer) {

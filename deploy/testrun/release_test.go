@@ -27,13 +27,13 @@ c: ; @echo $@ >>STATE/ran; test -e STATE/resumed || { kill -TERM $$RELEASE_PID; 
 		passes              bool
 		want                []string
 	}{
-		{"", "", "a b c", false, []string{"a passed", "b failed", "c not-run", "1 of 3"}},
-		{"touch $XDG_CACHE_HOME/resumed $XDG_CACHE_HOME/fixed", "", "c", false, []string{"a passed", "b failed", "c passed", "2 of 3"}},
-		{"", "b", "b", true, []string{"b passed 1\n", "3 of 3"}},
-		{"", "", "", true, []string{"b passed 1\n", "3 of 3"}},
+		{"", "", "a b c", false, []string{"a passed", "b failed", "c not-run", "1 passed, 1 failed, 1 not run"}},
+		{"touch $XDG_CACHE_HOME/resumed $XDG_CACHE_HOME/fixed", "", "c", false, []string{"a passed", "b failed", "c passed", "2 passed, 1 failed"}},
+		{"", "b", "b", true, []string{"b passed 1\n", "3 passed, 0 failed"}},
+		{"", "", "", true, []string{"b passed 1\n", "3 passed, 0 failed"}},
 		{"", "z", "", false, []string{"unknown step z; use some of: a b c"}},
-		{"touch new", "", "", false, []string{"commit or stash"}},
-		{"commit", "a", "a", true, []string{"a passed 0\n", "b not-run", "1 of 3"}},
+		{"touch new", "", "", false, []string{"git stash -u", "?? new"}},
+		{"commit", "a", "a", true, []string{"a passed 0\n", "b not-run", "1 passed, 0 failed, 2 not run"}},
 	} {
 		inRepository(t, step.before)
 		check(t, os.WriteFile(state+"/ran", nil, 0o644))

@@ -153,7 +153,7 @@ func summarize(w io.Writer, results []*result, wall time.Duration) bool {
 		}
 		for _, t := range r.tests[1:] {
 			if !strings.Contains(t.name, "/") {
-				tests = append(tests, test{name: r.name + " " + t.name, seconds: t.seconds})
+				tests = append(tests, test{name: strings.Fields(r.name)[0] + " " + t.name, seconds: t.seconds})
 			}
 		}
 	}

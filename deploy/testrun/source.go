@@ -172,7 +172,7 @@ func namesFile(dir, text, file string) bool {
 		return false
 	}
 	targets := []string{path.Join(dir, text), "docs/reference/" + text}
-	if fromRoot := strings.Trim(text, "/"); strings.Contains(fromRoot, "/") {
+	if fromRoot := strings.Trim(text, "/"); strings.Contains(fromRoot, "/") && fromRoot[0] != '*' {
 		targets = append(targets, fromRoot)
 	}
 	return slices.ContainsFunc(targets, func(target string) bool {
