@@ -103,6 +103,11 @@ var mayImport = map[string][]string{
 	"e2e":         apiUser("testkit"),
 }
 
+// isTestRunnersToolList allows the program that runs the tests to know the tools that they declare.
+func isTestRunnersToolList(importer, dep string) bool {
+	return importer == module+"deploy/testrun" && dep == module+"internal/testkit/tooltest"
+}
+
 func TestImportRules(t *testing.T) {
 	for _, p := range packages(t) {
 		from := area(p.ImportPath)
@@ -120,7 +125,7 @@ func TestImportRules(t *testing.T) {
 			if area(dep) == "testkit" && strings.HasSuffix(p.Name, "test") {
 				continue
 			}
-			if p.ImportPath == module+"deploy/testrun" && dep == module+"internal/testkit/tooltest" {
+			if isTestRunnersToolList(p.ImportPath, dep) {
 				continue
 			}
 			if to := area(dep); to != "" && to != from && !slices.Contains(allowed, to) {
@@ -224,7 +229,7 @@ func TestTestPackagesAreImportedByTestsAlone(t *testing.T) {
 		}
 		for _, dep := range p.Imports {
 			last := dep[strings.LastIndex(dep, "/")+1:]
-			if area(dep) != "" && strings.HasSuffix(last, "test") {
+			if area(dep) != "" && strings.HasSuffix(last, "test") && !isTestRunnersToolList(p.ImportPath, dep) {
 				t.Errorf("%s imports the test package %s", p.ImportPath, dep)
 			}
 		}
