@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"skerry.internal/internal/testkit/tooltest"
 )
 
 func FuzzRefusalIn(f *testing.F) {
@@ -66,7 +68,9 @@ func TestClientsShareOneRefusal(t *testing.T) {
 	}
 }
 
+//skerry:test needs=sshd
 func TestSharingFollowsTheUsersConfiguration(t *testing.T) {
+	tooltest.Require(t, "sshd")
 	for config, want := range map[string]string{
 		"":                                      "ControlPersist=3600",
 		"Host other\n ControlPath none":         "ControlPersist=3600",
