@@ -143,8 +143,11 @@ func (p *prober) try(ctx context.Context, args []string) error {
 	defer cancel()
 	cmd := exec.CommandContext(ctx, p.bwrap, args...)
 	cmd.Dir = "/"
+	// If bubblewrap alone is killed early in the set-up, its child keeps the output open for ever.
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	if os.Getuid() == 0 {
-		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: p.config.ProbeUID, Gid: p.config.ProbeGID}}
+		cmd.SysProcAttr.Credential = &syscall.Credential{Uid: p.config.ProbeUID, Gid: p.config.ProbeGID}
 	}
 	out, err := cmd.CombinedOutput()
 	if err != nil {

@@ -9,7 +9,9 @@ import (
 	"testing"
 
 	"skerry.internal/internal/linux/hostprobe"
+	"skerry.internal/internal/testkit/bwraptest"
 	"skerry.internal/internal/testkit/suitetest"
+	"skerry.internal/internal/testkit/waittest"
 	"skerry.internal/sandbox/sandboxtest"
 )
 
@@ -218,5 +220,19 @@ func TestInterruptedFamilyProbe(t *testing.T) {
 	defer cancel()
 	if f, err := newFamily(expired); !hostprobe.Inconclusive(err) {
 		t.Errorf("after a timeout: %+v, %v", f, err)
+	}
+}
+
+func TestCancelledProbeLeavesNoProcess(t *testing.T) {
+	sandboxtest.RequireBwrap(t)
+	bwrap := bwraptest.Stall(t)
+	p := prober{bwrap: bwrap.Argv()[0]}
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ended := make(chan error, 1)
+	go func() { ended <- p.try(ctx, bwrap.Argv()[1:]) }()
+	bwrap.WantEndedBy(cancel)
+	if waittest.Receive(t, "the probe returns", ended) == nil {
+		t.Error("a cancelled probe succeeded")
 	}
 }

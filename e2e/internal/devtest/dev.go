@@ -121,8 +121,7 @@ func NewUnder(t testing.TB, wrapper, args []string, env ...string) *Dev {
 func (d *Dev) RemoveData(dir string) {
 	d.T.Helper()
 	d.Eventually("nothing writes to "+dir, func() bool {
-		killSupervisors(dir)
-		return !errors.Is(os.RemoveAll(dir), syscall.ENOTEMPTY)
+		return !errors.Is(removeData(dir), syscall.ENOTEMPTY)
 	})
 }
 
@@ -291,7 +290,6 @@ func Shared(t *testing.T) *Dev {
 func endSharedDev() {
 	shared.Kill()
 	if shared.Dir != "" {
-		killSupervisors(shared.Dir)
-		_ = os.RemoveAll(shared.Dir)
+		_ = removeData(shared.Dir)
 	}
 }

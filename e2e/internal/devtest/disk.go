@@ -17,7 +17,13 @@ func MountTmpfs(t *testing.T, dir, size string) {
 		}
 		t.Skip("no small disk without root: ", err)
 	}
-	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+	t.Cleanup(func() { detach(dir) })
+}
+
+// detach ends the supervisors on a file system and unmounts it. Afterwards, their directories would have other paths.
+func detach(dir string) {
+	killSupervisors(dir)
+	_ = unix.Unmount(dir, unix.MNT_DETACH)
 }
 
 // NewDevOnTmpfs starts skerry dev on a file system of its own.

@@ -43,7 +43,7 @@ func MountFaultyDisk(t testing.TB, dir string) *FaultyDisk {
 		// A journal would abort at the first error, and only another mount would repair that.
 		run("mkfs.ext4", "-q", "-m0", "-O", "^has_journal,^resize_inode", "-e", "continue", image, size)
 		run("mount", "-o", "loop,noinit_itable,X-mount.mkdir", image, dir)
-		t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+		t.Cleanup(func() { detach(dir) })
 	}
 	// The device fails while its file is immutable. Only ext4 applies that flag to an open file.
 	outer := filepath.Join(t.TempDir(), "outer")

@@ -82,8 +82,17 @@ func (p *Process) Kill() {
 	_ = p.Cmd.Wait()
 }
 
+// removeData removes the directory of killed daemons, and ends the supervisors in it.
+func removeData(dir string) error {
+	killSupervisors(dir)
+	err := os.RemoveAll(dir)
+	killSupervisors(dir) // one that was still starting may have entered the directory meanwhile
+	return err
+}
+
 // killSupervisors kills the supervisors whose working directory is below a test's data directory.
-// They outlive their daemon by design, and each takes its sandbox with it.
+// They outlive their daemon by design. The signal goes to each one's process group, because
+// bubblewrap's child waits for ever if its parent dies early in the set-up.
 func killSupervisors(dir string) {
 	processes, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
 	for _, process := range processes {
@@ -92,7 +101,7 @@ func killSupervisors(dir string) {
 		}
 		argv, _ := os.ReadFile(process + "/cmdline")
 		if pid, err := strconv.Atoi(filepath.Base(process)); err == nil && bytes.Contains(argv, []byte("\x00supervise\x00")) {
-			_ = syscall.Kill(pid, syscall.SIGKILL)
+			_ = syscall.Kill(-pid, syscall.SIGKILL)
 		}
 	}
 }
