@@ -72,7 +72,7 @@ func TestAnUndeclaredToolFailsWhereItIsInstalled(t *testing.T) {
 	if summary, passed := runTests(t, o, all, "Declared"); !passed {
 		t.Error(summary)
 	}
-	if summary, passed := runTests(t, o, all, "Hidden"); passed || !strings.Contains(summary, "needs=TOOL above the test") {
+	if summary, passed := runTests(t, o, all, "Hidden"); passed || !strings.Contains(summary, "tcsh") || !strings.Contains(summary, "needs=TOOL above the test") {
 		t.Error(passed, summary)
 	}
 }
