@@ -25,7 +25,8 @@ const (
 // RunOptions are what RunShell and RunCommand have in common.
 type RunOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Runner name; empty: the runner that the agent already uses, else one is chosen.
+	// Use the agent's workspace on this runner, and run there. Empty: the agent's usual
+	// workspace, which may visit another runner for the command.
 	Runner string `protobuf:"bytes,1,opt,name=runner,proto3" json:"runner,omitempty"`
 	// Working directory relative to the workspace root; empty: the root.
 	Cwd string `protobuf:"bytes,2,opt,name=cwd,proto3" json:"cwd,omitempty"`
@@ -60,8 +61,8 @@ type RunOptions struct {
 	Npu uint32 `protobuf:"varint,13,opt,name=npu,proto3" json:"npu,omitempty"`
 	// Kind of these chips, such as "ascend" or "nvidia"; empty: any, all of one kind.
 	NpuKind string `protobuf:"bytes,14,opt,name=npu_kind,json=npuKind,proto3" json:"npu_kind,omitempty"`
-	// Which runners may be chosen for an agent that has none yet: each a condition
-	// on labels, "k=v", "k!=v" or "k in (v, w)". At most 16.
+	// The command runs only on a runner whose labels meet each condition: "k=v", "k!=v"
+	// or "k in (v, w)". At most 16.
 	RunnerSelector []string `protobuf:"bytes,20,rep,name=runner_selector,json=runnerSelector,proto3" json:"runner_selector,omitempty"`
 	// The idempotency key was made for this call, and no earlier call had it. Such a
 	// call goes on while a runner that had the workspace before is away, where
@@ -2014,7 +2015,11 @@ type Execution struct {
 	// Set at the end: the ID of the image, if it came from the runner's store.
 	ImageId string `protobuf:"bytes,43,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
 	// Its image's architecture, such as "amd64", if the runner emulates that. Empty if it runs natively.
-	Emulated      string `protobuf:"bytes,60,opt,name=emulated,proto3" json:"emulated,omitempty"`
+	Emulated string `protobuf:"bytes,60,opt,name=emulated,proto3" json:"emulated,omitempty"`
+	// While queued: its position from 1 in the queue that it waits in, or 0 if that is unknown.
+	WaitPosition uint32 `protobuf:"varint,61,opt,name=wait_position,json=waitPosition,proto3" json:"wait_position,omitempty"`
+	// While queued: what it asks for, such as "2 chips on each of 4 runners".
+	Wants         string `protobuf:"bytes,62,opt,name=wants,proto3" json:"wants,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2283,6 +2288,20 @@ func (x *Execution) GetImageId() string {
 func (x *Execution) GetEmulated() string {
 	if x != nil {
 		return x.Emulated
+	}
+	return ""
+}
+
+func (x *Execution) GetWaitPosition() uint32 {
+	if x != nil {
+		return x.WaitPosition
+	}
+	return 0
+}
+
+func (x *Execution) GetWants() string {
+	if x != nil {
+		return x.Wants
 	}
 	return ""
 }
@@ -3521,7 +3540,8 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x06cursor\x18\x01 \x01(\x04R\x06cursor\x12\x16\n" +
 	"\x06stream\x18\x02 \x01(\tR\x06stream\x12.\n" +
 	"\x04time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x12\n" +
-	"\x04data\x18\x04 \x01(\fR\x04data\"\xc5\t\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"\x80\n" +
+	"\n" +
 	"\tExecution\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -3561,7 +3581,9 @@ const file_skerry_v1_execution_proto_rawDesc = "" +
 	"\x05ranks\x18) \x03(\v2\x0f.skerry.v1.RankR\x05ranks\x12*\n" +
 	"\arank_of\x18* \x01(\v2\x11.skerry.v1.RankOfR\x06rankOf\x12\x19\n" +
 	"\bimage_id\x18+ \x01(\tR\aimageId\x12\x1a\n" +
-	"\bemulated\x18< \x01(\tR\bemulated\"\xe0\x03\n" +
+	"\bemulated\x18< \x01(\tR\bemulated\x12#\n" +
+	"\rwait_position\x18= \x01(\rR\fwaitPosition\x12\x14\n" +
+	"\x05wants\x18> \x01(\tR\x05wants\"\xe0\x03\n" +
 	"\x04Rank\x12\x12\n" +
 	"\x04rank\x18\x01 \x01(\rR\x04rank\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x14\n" +

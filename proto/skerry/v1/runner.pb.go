@@ -2690,7 +2690,9 @@ type WatchWorkspacesResponse struct {
 	// Part of the inventory.
 	Gangs *GangReport `protobuf:"bytes,30,opt,name=gangs,proto3" json:"gangs,omitempty"`
 	// Set while the runner drains itself because its container ends. Part of the inventory.
-	OwnDrain      *RunnerDrain `protobuf:"bytes,31,opt,name=own_drain,json=ownDrain,proto3" json:"own_drain,omitempty"`
+	OwnDrain *RunnerDrain `protobuf:"bytes,31,opt,name=own_drain,json=ownDrain,proto3" json:"own_drain,omitempty"`
+	// Part of the inventory. Unset for a runner that is too old for visits.
+	Scheduling    *SchedulingReport `protobuf:"bytes,32,opt,name=scheduling,proto3" json:"scheduling,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2826,6 +2828,13 @@ func (x *WatchWorkspacesResponse) GetGangs() *GangReport {
 func (x *WatchWorkspacesResponse) GetOwnDrain() *RunnerDrain {
 	if x != nil {
 		return x.OwnDrain
+	}
+	return nil
+}
+
+func (x *WatchWorkspacesResponse) GetScheduling() *SchedulingReport {
+	if x != nil {
+		return x.Scheduling
 	}
 	return nil
 }
@@ -3134,7 +3143,7 @@ var File_skerry_v1_runner_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\n" +
-	"\x16skerry/v1/runner.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\x1a\x16skerry/v1/volume.proto\x1a\x19skerry/v1/workspace.proto\"\xcf\x01\n" +
+	"\x16skerry/v1/runner.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x14skerry/v1/rule.proto\x1a\x1eskerry/v1/runnerschedule.proto\x1a\x16skerry/v1/volume.proto\x1a\x19skerry/v1/workspace.proto\"\xcf\x01\n" +
 	"\x17ExplainPlacementRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1a\n" +
 	"\bselector\x18\x02 \x03(\tR\bselector\x12\x12\n" +
@@ -3346,7 +3355,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\tinstances\x18\x04 \x01(\v2\x19.skerry.v1.InstanceReportR\tinstances\x12\x16\n" +
 	"\x06agents\x18\x05 \x03(\tR\x06agents\x12@\n" +
 	"\tinventory\x18\x06 \x01(\v2\".skerry.v1.WatchWorkspacesResponseR\tinventory\"\x18\n" +
-	"\x16WatchWorkspacesRequest\"\xff\x04\n" +
+	"\x16WatchWorkspacesRequest\"\xbc\x05\n" +
 	"\x17WatchWorkspacesResponse\x124\n" +
 	"\n" +
 	"workspaces\x18\x01 \x03(\v2\x14.skerry.v1.WorkspaceR\n" +
@@ -3364,7 +3373,10 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x0fdamage_revision\x18\x1c \x01(\x04R\x0edamageRevision\x127\n" +
 	"\tinstances\x18\x1d \x01(\v2\x19.skerry.v1.InstanceReportR\tinstances\x12+\n" +
 	"\x05gangs\x18\x1e \x01(\v2\x15.skerry.v1.GangReportR\x05gangs\x123\n" +
-	"\town_drain\x18\x1f \x01(\v2\x16.skerry.v1.RunnerDrainR\bownDrain\"|\n" +
+	"\town_drain\x18\x1f \x01(\v2\x16.skerry.v1.RunnerDrainR\bownDrain\x12;\n" +
+	"\n" +
+	"scheduling\x18  \x01(\v2\x1b.skerry.v1.SchedulingReportR\n" +
+	"scheduling\"|\n" +
 	"\n" +
 	"GangReport\x12\x1a\n" +
 	"\bnetworks\x18\x01 \x03(\tR\bnetworks\x12'\n" +
@@ -3473,6 +3485,7 @@ var file_skerry_v1_runner_proto_goTypes = []any{
 	(*timestamppb.Timestamp)(nil),      // 43: google.protobuf.Timestamp
 	(*Workspace)(nil),                  // 44: skerry.v1.Workspace
 	(*Volume)(nil),                     // 45: skerry.v1.Volume
+	(*SchedulingReport)(nil),           // 46: skerry.v1.SchedulingReport
 }
 var file_skerry_v1_runner_proto_depIdxs = []int32{
 	2,  // 0: skerry.v1.ExplainPlacementResponse.candidates:type_name -> skerry.v1.PlacementCandidate
@@ -3511,39 +3524,40 @@ var file_skerry_v1_runner_proto_depIdxs = []int32{
 	16, // 33: skerry.v1.WatchWorkspacesResponse.instances:type_name -> skerry.v1.InstanceReport
 	38, // 34: skerry.v1.WatchWorkspacesResponse.gangs:type_name -> skerry.v1.GangReport
 	22, // 35: skerry.v1.WatchWorkspacesResponse.own_drain:type_name -> skerry.v1.RunnerDrain
-	39, // 36: skerry.v1.GangReport.ranks:type_name -> skerry.v1.LiveRank
-	41, // 37: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
-	12, // 38: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
-	0,  // 39: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
-	4,  // 40: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
-	6,  // 41: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
-	8,  // 42: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
-	10, // 43: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
-	34, // 44: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
-	36, // 45: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
-	30, // 46: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
-	32, // 47: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
-	23, // 48: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
-	26, // 49: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
-	28, // 50: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
-	13, // 51: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
-	1,  // 52: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
-	5,  // 53: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
-	7,  // 54: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
-	9,  // 55: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
-	11, // 56: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
-	35, // 57: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
-	37, // 58: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
-	31, // 59: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
-	33, // 60: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
-	24, // 61: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
-	27, // 62: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
-	29, // 63: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
-	51, // [51:64] is the sub-list for method output_type
-	38, // [38:51] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	46, // 36: skerry.v1.WatchWorkspacesResponse.scheduling:type_name -> skerry.v1.SchedulingReport
+	39, // 37: skerry.v1.GangReport.ranks:type_name -> skerry.v1.LiveRank
+	41, // 38: skerry.v1.RunnerMigration.obstacles:type_name -> skerry.v1.MigrationObstacle
+	12, // 39: skerry.v1.RunnerService.ListRunners:input_type -> skerry.v1.ListRunnersRequest
+	0,  // 40: skerry.v1.RunnerService.ExplainPlacement:input_type -> skerry.v1.ExplainPlacementRequest
+	4,  // 41: skerry.v1.RunnerService.CordonRunner:input_type -> skerry.v1.CordonRunnerRequest
+	6,  // 42: skerry.v1.RunnerService.UncordonRunner:input_type -> skerry.v1.UncordonRunnerRequest
+	8,  // 43: skerry.v1.RunnerService.DrainRunner:input_type -> skerry.v1.DrainRunnerRequest
+	10, // 44: skerry.v1.RunnerService.RemoveRunner:input_type -> skerry.v1.RemoveRunnerRequest
+	34, // 45: skerry.v1.RunnerControlService.Attach:input_type -> skerry.v1.AttachRequest
+	36, // 46: skerry.v1.RunnerControlService.WatchWorkspaces:input_type -> skerry.v1.WatchWorkspacesRequest
+	30, // 47: skerry.v1.RunnerControlService.RefreshCertificate:input_type -> skerry.v1.RefreshCertificateRequest
+	32, // 48: skerry.v1.RunnerControlService.TellCoordinators:input_type -> skerry.v1.TellCoordinatorsRequest
+	23, // 49: skerry.v1.RunnerControlService.WatchEnds:input_type -> skerry.v1.WatchEndsRequest
+	26, // 50: skerry.v1.RunnerControlService.FindExecution:input_type -> skerry.v1.FindExecutionRequest
+	28, // 51: skerry.v1.RunnerControlService.CountLive:input_type -> skerry.v1.CountLiveRequest
+	13, // 52: skerry.v1.RunnerService.ListRunners:output_type -> skerry.v1.ListRunnersResponse
+	1,  // 53: skerry.v1.RunnerService.ExplainPlacement:output_type -> skerry.v1.ExplainPlacementResponse
+	5,  // 54: skerry.v1.RunnerService.CordonRunner:output_type -> skerry.v1.CordonRunnerResponse
+	7,  // 55: skerry.v1.RunnerService.UncordonRunner:output_type -> skerry.v1.UncordonRunnerResponse
+	9,  // 56: skerry.v1.RunnerService.DrainRunner:output_type -> skerry.v1.DrainRunnerResponse
+	11, // 57: skerry.v1.RunnerService.RemoveRunner:output_type -> skerry.v1.RemoveRunnerResponse
+	35, // 58: skerry.v1.RunnerControlService.Attach:output_type -> skerry.v1.AttachResponse
+	37, // 59: skerry.v1.RunnerControlService.WatchWorkspaces:output_type -> skerry.v1.WatchWorkspacesResponse
+	31, // 60: skerry.v1.RunnerControlService.RefreshCertificate:output_type -> skerry.v1.RefreshCertificateResponse
+	33, // 61: skerry.v1.RunnerControlService.TellCoordinators:output_type -> skerry.v1.TellCoordinatorsResponse
+	24, // 62: skerry.v1.RunnerControlService.WatchEnds:output_type -> skerry.v1.WatchEndsResponse
+	27, // 63: skerry.v1.RunnerControlService.FindExecution:output_type -> skerry.v1.FindExecutionResponse
+	29, // 64: skerry.v1.RunnerControlService.CountLive:output_type -> skerry.v1.CountLiveResponse
+	52, // [52:65] is the sub-list for method output_type
+	39, // [39:52] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runner_proto_init() }
@@ -3552,6 +3566,7 @@ func file_skerry_v1_runner_proto_init() {
 		return
 	}
 	file_skerry_v1_rule_proto_init()
+	file_skerry_v1_runnerschedule_proto_init()
 	file_skerry_v1_volume_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_runner_proto_msgTypes[8].OneofWrappers = []any{}

@@ -141,7 +141,18 @@ type Held struct {
 	TimeoutS   uint32 `protobuf:"varint,12,opt,name=timeout_s,json=timeoutS,proto3" json:"timeout_s,omitempty"`
 	Concurrent bool   `protobuf:"varint,13,opt,name=concurrent,proto3" json:"concurrent,omitempty"`
 	// How many pilots of one job it needs, each with the amounts above. 0 means 1.
-	Nodes         uint32 `protobuf:"varint,14,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	Nodes uint32 `protobuf:"varint,14,opt,name=nodes,proto3" json:"nodes,omitempty"`
+	// Only a permanent runner's requests have the following. They are as in RunOptions and SubmitJobRequest.
+	NpuKind     string `protobuf:"bytes,15,opt,name=npu_kind,json=npuKind,proto3" json:"npu_kind,omitempty"`
+	Network     string `protobuf:"bytes,16,opt,name=network,proto3" json:"network,omitempty"`
+	RequireTier string `protobuf:"bytes,17,opt,name=require_tier,json=requireTier,proto3" json:"require_tier,omitempty"`
+	Priority    int32  `protobuf:"varint,18,opt,name=priority,proto3" json:"priority,omitempty"`
+	WorkloadId  string `protobuf:"bytes,19,opt,name=workload_id,json=workloadId,proto3" json:"workload_id,omitempty"`
+	// The lowest API level that has its options.
+	ApiLevel uint32 `protobuf:"varint,20,opt,name=api_level,json=apiLevel,proto3" json:"api_level,omitempty"`
+	// The only runner that may run it, and why. Both are empty if it may visit.
+	Runner        string `protobuf:"bytes,21,opt,name=runner,proto3" json:"runner,omitempty"`
+	RunnerReason  string `protobuf:"bytes,22,opt,name=runner_reason,json=runnerReason,proto3" json:"runner_reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -272,6 +283,62 @@ func (x *Held) GetNodes() uint32 {
 		return x.Nodes
 	}
 	return 0
+}
+
+func (x *Held) GetNpuKind() string {
+	if x != nil {
+		return x.NpuKind
+	}
+	return ""
+}
+
+func (x *Held) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *Held) GetRequireTier() string {
+	if x != nil {
+		return x.RequireTier
+	}
+	return ""
+}
+
+func (x *Held) GetPriority() int32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *Held) GetWorkloadId() string {
+	if x != nil {
+		return x.WorkloadId
+	}
+	return ""
+}
+
+func (x *Held) GetApiLevel() uint32 {
+	if x != nil {
+		return x.ApiLevel
+	}
+	return 0
+}
+
+func (x *Held) GetRunner() string {
+	if x != nil {
+		return x.Runner
+	}
+	return ""
+}
+
+func (x *Held) GetRunnerReason() string {
+	if x != nil {
+		return x.RunnerReason
+	}
+	return ""
 }
 
 type HoldExecutionRequest struct {
@@ -1225,7 +1292,7 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\x05shell\x18\x01 \x01(\v2\x1a.skerry.v1.RunShellRequestH\x00R\x05shell\x128\n" +
 	"\acommand\x18\x02 \x01(\v2\x1c.skerry.v1.RunCommandRequestH\x00R\acommand\x12/\n" +
 	"\x03job\x18\x03 \x01(\v2\x1b.skerry.v1.SubmitJobRequestH\x00R\x03jobB\t\n" +
-	"\arequest\"\xe2\x02\n" +
+	"\arequest\"\xd1\x04\n" +
 	"\x04Held\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
@@ -1243,7 +1310,16 @@ const file_skerry_v1_runnerpool_proto_rawDesc = "" +
 	"\n" +
 	"concurrent\x18\r \x01(\bR\n" +
 	"concurrent\x12\x14\n" +
-	"\x05nodes\x18\x0e \x01(\rR\x05nodes\"m\n" +
+	"\x05nodes\x18\x0e \x01(\rR\x05nodes\x12\x19\n" +
+	"\bnpu_kind\x18\x0f \x01(\tR\anpuKind\x12\x18\n" +
+	"\anetwork\x18\x10 \x01(\tR\anetwork\x12!\n" +
+	"\frequire_tier\x18\x11 \x01(\tR\vrequireTier\x12\x1a\n" +
+	"\bpriority\x18\x12 \x01(\x05R\bpriority\x12\x1f\n" +
+	"\vworkload_id\x18\x13 \x01(\tR\n" +
+	"workloadId\x12\x1b\n" +
+	"\tapi_level\x18\x14 \x01(\rR\bapiLevel\x12\x16\n" +
+	"\x06runner\x18\x15 \x01(\tR\x06runner\x12#\n" +
+	"\rrunner_reason\x18\x16 \x01(\tR\frunnerReason\"m\n" +
 	"\x14HoldExecutionRequest\x12#\n" +
 	"\x04held\x18\x01 \x01(\v2\x0f.skerry.v1.HeldR\x04held\x120\n" +
 	"\arequest\x18\x02 \x01(\v2\x16.skerry.v1.HeldRequestR\arequest\"P\n" +

@@ -261,9 +261,13 @@ func (x *StopAgentsResponse) GetCancelled() uint32 {
 }
 
 type AwaitAgentIdleRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Agent         string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
-	WaitMs        uint32                 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Agent  string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	WaitMs uint32                 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// Count only the executions in this workspace.
+	Workspace string `protobuf:"bytes,3,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	// Also return as soon as the response's holder differs from this.
+	KnownHolder   *string `protobuf:"bytes,4,opt,name=known_holder,json=knownHolder,proto3,oneof" json:"known_holder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -312,11 +316,27 @@ func (x *AwaitAgentIdleRequest) GetWaitMs() uint32 {
 	return 0
 }
 
+func (x *AwaitAgentIdleRequest) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *AwaitAgentIdleRequest) GetKnownHolder() string {
+	if x != nil && x.KnownHolder != nil {
+		return *x.KnownHolder
+	}
+	return ""
+}
+
 type AwaitAgentIdleResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Idle  bool                   `protobuf:"varint,1,opt,name=idle,proto3" json:"idle,omitempty"`
 	// Age of its oldest unfinished execution.
-	OldestMs      uint64 `protobuf:"varint,2,opt,name=oldest_ms,json=oldestMs,proto3" json:"oldest_ms,omitempty"`
+	OldestMs uint64 `protobuf:"varint,2,opt,name=oldest_ms,json=oldestMs,proto3" json:"oldest_ms,omitempty"`
+	// With workspace: the last unfinished execution that is not concurrent, or empty.
+	Holder        string `protobuf:"bytes,3,opt,name=holder,proto3" json:"holder,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -365,6 +385,13 @@ func (x *AwaitAgentIdleResponse) GetOldestMs() uint64 {
 	return 0
 }
 
+func (x *AwaitAgentIdleResponse) GetHolder() string {
+	if x != nil {
+		return x.Holder
+	}
+	return ""
+}
+
 var File_skerry_v1_runnerreclaim_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerreclaim_proto_rawDesc = "" +
@@ -389,13 +416,17 @@ const file_skerry_v1_runnerreclaim_proto_rawDesc = "" +
 	"queuedOnly\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\"2\n" +
 	"\x12StopAgentsResponse\x12\x1c\n" +
-	"\tcancelled\x18\x01 \x01(\rR\tcancelled\"F\n" +
+	"\tcancelled\x18\x01 \x01(\rR\tcancelled\"\x9d\x01\n" +
 	"\x15AwaitAgentIdleRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x17\n" +
-	"\await_ms\x18\x02 \x01(\rR\x06waitMs\"I\n" +
+	"\await_ms\x18\x02 \x01(\rR\x06waitMs\x12\x1c\n" +
+	"\tworkspace\x18\x03 \x01(\tR\tworkspace\x12&\n" +
+	"\fknown_holder\x18\x04 \x01(\tH\x00R\vknownHolder\x88\x01\x01B\x0f\n" +
+	"\r_known_holder\"a\n" +
 	"\x16AwaitAgentIdleResponse\x12\x12\n" +
 	"\x04idle\x18\x01 \x01(\bR\x04idle\x12\x1b\n" +
-	"\toldest_ms\x18\x02 \x01(\x04R\boldestMs2\x90\x02\n" +
+	"\toldest_ms\x18\x02 \x01(\x04R\boldestMs\x12\x16\n" +
+	"\x06holder\x18\x03 \x01(\tR\x06holder2\x90\x02\n" +
 	"\x15ReclaimControlService\x12U\n" +
 	"\x0eEraseWorkspace\x12 .skerry.v1.EraseWorkspaceRequest\x1a!.skerry.v1.EraseWorkspaceResponse\x12I\n" +
 	"\n" +
@@ -444,6 +475,7 @@ func file_skerry_v1_runnerreclaim_proto_init() {
 	if File_skerry_v1_runnerreclaim_proto != nil {
 		return
 	}
+	file_skerry_v1_runnerreclaim_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -1342,7 +1342,9 @@ type PullReplicaRequest struct {
 	Epoch uint64 `protobuf:"varint,4,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Seq   uint64 `protobuf:"varint,5,opt,name=seq,proto3" json:"seq,omitempty"`
 	// A bundle that contains tree. If set, the grant is for the bundle.
-	Bundle        string `protobuf:"bytes,6,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	Bundle string `protobuf:"bytes,6,opt,name=bundle,proto3" json:"bundle,omitempty"`
+	// Only copy the bundle's objects, ahead of a visit. Garbage collection may remove them.
+	Ahead         bool `protobuf:"varint,7,opt,name=ahead,proto3" json:"ahead,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1417,6 +1419,13 @@ func (x *PullReplicaRequest) GetBundle() string {
 		return x.Bundle
 	}
 	return ""
+}
+
+func (x *PullReplicaRequest) GetAhead() bool {
+	if x != nil {
+		return x.Ahead
+	}
+	return false
 }
 
 type PullReplicaResponse struct {
@@ -2228,14 +2237,15 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"not_stored\x18\b \x01(\tR\tnotStored\x1aD\n" +
 	"\x16EnvironmentCopiesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb5\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xcb\x01\n" +
 	"\x12PullReplicaRequest\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x12\n" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\x12-\n" +
 	"\x06source\x18\x03 \x01(\v2\x15.skerry.v1.PullSourceR\x06source\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03seq\x18\x05 \x01(\x04R\x03seq\x12\x16\n" +
-	"\x06bundle\x18\x06 \x01(\tR\x06bundle\"A\n" +
+	"\x06bundle\x18\x06 \x01(\tR\x06bundle\x12\x14\n" +
+	"\x05ahead\x18\a \x01(\bR\x05ahead\"A\n" +
 	"\x13PullReplicaResponse\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x14\n" +
 	"\x05route\x18\x02 \x01(\tR\x05route\"2\n" +

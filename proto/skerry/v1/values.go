@@ -175,7 +175,8 @@ func Terminal(state string) bool {
 // since when and with which chips, and nothing that tells what it does.
 func Outline(e *Execution) *Execution {
 	return &Execution{Id: e.GetId(), Agent: e.GetAgent(), Runner: e.GetRunner(), Workspace: e.GetWorkspace(), State: e.GetState(), Tier: e.GetTier(), Backend: e.GetBackend(),
-		Times: e.GetTimes(), QueuePosition: e.GetQueuePosition(), WaitingFor: e.GetWaitingFor(), Devices: e.GetDevices(), RankOf: e.GetRankOf()}
+		Times: e.GetTimes(), QueuePosition: e.GetQueuePosition(), WaitingFor: e.GetWaitingFor(), Devices: e.GetDevices(), RankOf: e.GetRankOf(),
+		WaitPosition: e.GetWaitPosition(), Wants: e.GetWants()}
 }
 
 // Kinds of ExpectedCopy.

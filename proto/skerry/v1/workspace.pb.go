@@ -1368,7 +1368,9 @@ type Workspace struct {
 	// Its directory was dropped while idle, and is restored on the next use. Unset where the runner was not asked.
 	Dormant bool `protobuf:"varint,43,opt,name=dormant,proto3" json:"dormant,omitempty"`
 	// Describes damage in its snapshots or environments that is not repaired yet.
-	Damage        string `protobuf:"bytes,44,opt,name=damage,proto3" json:"damage,omitempty"`
+	Damage string `protobuf:"bytes,44,opt,name=damage,proto3" json:"damage,omitempty"`
+	// The runner that it is visiting, or empty. The name in `runner` selects it meanwhile.
+	Visiting      string `protobuf:"bytes,45,opt,name=visiting,proto3" json:"visiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1490,6 +1492,13 @@ func (x *Workspace) GetDormant() bool {
 func (x *Workspace) GetDamage() string {
 	if x != nil {
 		return x.Damage
+	}
+	return ""
+}
+
+func (x *Workspace) GetVisiting() string {
+	if x != nil {
+		return x.Visiting
 	}
 	return ""
 }
@@ -2108,7 +2117,7 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\tmax_bytes\x18\x03 \x01(\x04R\bmaxBytes\x12\x1f\n" +
 	"\vmax_entries\x18\x04 \x01(\x04R\n" +
 	"maxEntries\x12\x12\n" +
-	"\x04over\x18\x05 \x01(\tR\x04over\"\xa5\x03\n" +
+	"\x04over\x18\x05 \x01(\tR\x04over\"\xc1\x03\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -2123,7 +2132,8 @@ const file_skerry_v1_workspace_proto_rawDesc = "" +
 	"\vdeletion_id\x18* \x01(\tR\n" +
 	"deletionId\x12\x18\n" +
 	"\adormant\x18+ \x01(\bR\adormant\x12\x16\n" +
-	"\x06damage\x18, \x01(\tR\x06damage\"\xf9\x02\n" +
+	"\x06damage\x18, \x01(\tR\x06damage\x12\x1a\n" +
+	"\bvisiting\x18- \x01(\tR\bvisiting\"\xf9\x02\n" +
 	"\bSnapshot\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x16\n" +
 	"\x06parent\x18\x02 \x01(\tR\x06parent\x12\x16\n" +

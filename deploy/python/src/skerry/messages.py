@@ -1381,6 +1381,12 @@ class Execution(Message):
     emulated: str = ""
     """Its image's architecture, such as "amd64", if the runner emulates that. Empty if it runs natively."""
 
+    wait_position: int = 0
+    """While queued: its position from 1 in the queue that it waits in, or 0 if that is unknown."""
+
+    wants: str = ""
+    """While queued: what it asks for, such as "2 chips on each of 4 runners"."""
+
 
 class RunShellResponse(Message):
     """RunShellResponse."""
@@ -1416,7 +1422,8 @@ class RunOptions(Message):
     """RunOptions are what RunShell and RunCommand have in common."""
 
     runner: str = ""
-    """Runner name; empty: the runner that the agent already uses, else one is chosen."""
+    """Use the agent's workspace on this runner, and run there. Empty: the agent's usual
+    workspace, which may visit another runner for the command."""
 
     cwd: str = ""
     """Working directory relative to the workspace root; empty: the root."""
@@ -1465,8 +1472,8 @@ class RunOptions(Message):
     """Kind of these chips, such as "ascend" or "nvidia"; empty: any, all of one kind."""
 
     runner_selector: Sequence[str] = ()
-    """Which runners may be chosen for an agent that has none yet: each a condition
-    on labels, "k=v", "k!=v" or "k in (v, w)". At most 16."""
+    """The command runs only on a runner whose labels meet each condition: "k=v", "k!=v"
+    or "k in (v, w)". At most 16."""
 
     first_use: bool = False
     """The idempotency key was made for this call, and no earlier call had it. Such a
@@ -2094,6 +2101,9 @@ class Workspace(Message):
 
     damage: str = ""
     """Describes damage in its snapshots or environments that is not repaired yet."""
+
+    visiting: str = ""
+    """The runner that it is visiting, or empty. The name in `runner` selects it meanwhile."""
 
 
 class AllowedCommand(Message):

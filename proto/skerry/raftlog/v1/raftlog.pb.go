@@ -1259,8 +1259,10 @@ func (x *Member) GetRemoved() *timestamppb.Timestamp {
 }
 
 type InitCluster struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// As in SnapshotHeader.
+	Visits        bool `protobuf:"varint,2,opt,name=visits,proto3" json:"visits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1300,6 +1302,13 @@ func (x *InitCluster) GetClusterId() string {
 		return x.ClusterId
 	}
 	return ""
+}
+
+func (x *InitCluster) GetVisits() bool {
+	if x != nil {
+		return x.Visits
+	}
+	return false
 }
 
 type RegisterRunner struct {
@@ -3243,7 +3252,9 @@ type ReassignWorkspace struct {
 	BranchId   string `protobuf:"bytes,4,opt,name=branch_id,json=branchId,proto3" json:"branch_id,omitempty"`
 	AcceptLoss bool   `protobuf:"varint,5,opt,name=accept_loss,json=acceptLoss,proto3" json:"accept_loss,omitempty"`
 	// The old runner is connected and supplies its final head. Since version 5.
-	Handover      bool `protobuf:"varint,6,opt,name=handover,proto3" json:"handover,omitempty"`
+	Handover bool `protobuf:"varint,6,opt,name=handover,proto3" json:"handover,omitempty"`
+	// The workspace keeps its home, or returns to it. Since version 10.
+	Visit         bool `protobuf:"varint,7,opt,name=visit,proto3" json:"visit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3316,6 +3327,13 @@ func (x *ReassignWorkspace) GetAcceptLoss() bool {
 func (x *ReassignWorkspace) GetHandover() bool {
 	if x != nil {
 		return x.Handover
+	}
+	return false
+}
+
+func (x *ReassignWorkspace) GetVisit() bool {
+	if x != nil {
+		return x.Visit
 	}
 	return false
 }
@@ -6374,7 +6392,11 @@ type Workspace struct {
 	// Runners that had its replica before, and may have missed the request to drop it.
 	FormerReplicas []string `protobuf:"bytes,201,rep,name=former_replicas,json=formerReplicas,proto3" json:"former_replicas,omitempty"`
 	// The storage runner that it returns to from pilots, and that has its executions.
-	Home          string `protobuf:"bytes,260,opt,name=home,proto3" json:"home,omitempty"`
+	Home string `protobuf:"bytes,260,opt,name=home,proto3" json:"home,omitempty"`
+	// Set during a visit: the permanent runner that it returns to, and whose name selects it. Since version 10.
+	VisitHome string `protobuf:"bytes,300,opt,name=visit_home,json=visitHome,proto3" json:"visit_home,omitempty"`
+	// It makes no visits, because its fork named a runner. Since version 10.
+	Stays         bool `protobuf:"varint,301,opt,name=stays,proto3" json:"stays,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6542,6 +6564,20 @@ func (x *Workspace) GetHome() string {
 	return ""
 }
 
+func (x *Workspace) GetVisitHome() string {
+	if x != nil {
+		return x.VisitHome
+	}
+	return ""
+}
+
+func (x *Workspace) GetStays() bool {
+	if x != nil {
+		return x.Stays
+	}
+	return false
+}
+
 // Loss records that a runner does not have the recorded head of a workspace.
 type Loss struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -6601,8 +6637,10 @@ type Replica struct {
 	// As in Head.
 	Environments string `protobuf:"bytes,7,opt,name=environments,proto3" json:"environments,omitempty"`
 	// For the restore of a fork: the parent workspace, and the bundle that runner keeps.
-	ForkOf        string `protobuf:"bytes,8,opt,name=fork_of,json=forkOf,proto3" json:"fork_of,omitempty"`
-	ForkBundle    string `protobuf:"bytes,9,opt,name=fork_bundle,json=forkBundle,proto3" json:"fork_bundle,omitempty"`
+	ForkOf     string `protobuf:"bytes,8,opt,name=fork_of,json=forkOf,proto3" json:"fork_of,omitempty"`
+	ForkBundle string `protobuf:"bytes,9,opt,name=fork_bundle,json=forkBundle,proto3" json:"fork_bundle,omitempty"`
+	// For a restore: the move is part of a visit.
+	Visit         bool `protobuf:"varint,10,opt,name=visit,proto3" json:"visit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6700,6 +6738,13 @@ func (x *Replica) GetForkBundle() string {
 	return ""
 }
 
+func (x *Replica) GetVisit() bool {
+	if x != nil {
+		return x.Visit
+	}
+	return false
+}
+
 // Branch is what a runner has of a workspace that was assigned to another.
 type Branch struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -6719,7 +6764,9 @@ type Branch struct {
 	// Its pending deletion.
 	Deletion string `protobuf:"bytes,200,opt,name=deletion,proto3" json:"deletion,omitempty"`
 	// As in Head.
-	Bytes         uint64 `protobuf:"varint,201,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Bytes uint64 `protobuf:"varint,201,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	// A visit left it, and the workspace has all of its commits. It only shortens the next visit.
+	Copy          bool `protobuf:"varint,300,opt,name=copy,proto3" json:"copy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6843,6 +6890,13 @@ func (x *Branch) GetBytes() uint64 {
 		return x.Bytes
 	}
 	return 0
+}
+
+func (x *Branch) GetCopy() bool {
+	if x != nil {
+		return x.Copy
+	}
+	return false
 }
 
 // GrantKey signs grants to read from runners.
@@ -8358,7 +8412,9 @@ type SnapshotHeader struct {
 	// Random for each state that a command restored; empty before the first.
 	Lineage string `protobuf:"bytes,31,opt,name=lineage,proto3" json:"lineage,omitempty"`
 	// When a deletion last removed records.
-	LastDeletion  *timestamppb.Timestamp `protobuf:"bytes,200,opt,name=last_deletion,json=lastDeletion,proto3" json:"last_deletion,omitempty"`
+	LastDeletion *timestamppb.Timestamp `protobuf:"bytes,200,opt,name=last_deletion,json=lastDeletion,proto3" json:"last_deletion,omitempty"`
+	// The cluster was created with visits, so they are on unless the configuration turns them off.
+	Visits        bool `protobuf:"varint,300,opt,name=visits,proto3" json:"visits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8440,6 +8496,13 @@ func (x *SnapshotHeader) GetLastDeletion() *timestamppb.Timestamp {
 		return x.LastDeletion
 	}
 	return nil
+}
+
+func (x *SnapshotHeader) GetVisits() bool {
+	if x != nil {
+		return x.Visits
+	}
+	return false
 }
 
 // Record is a small value that the state does not interpret.
@@ -9140,10 +9203,11 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0fcommand_version\x18\x05 \x01(\rR\x0ecommandVersion\x12 \n" +
 	"\vincarnation\x18\x06 \x01(\tR\vincarnation\x124\n" +
 	"\achanged\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\achanged\x124\n" +
-	"\aremoved\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\aremoved\",\n" +
+	"\aremoved\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\aremoved\"D\n" +
 	"\vInitCluster\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x01 \x01(\tR\tclusterId\"\x8e\x02\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x16\n" +
+	"\x06visits\x18\x02 \x01(\bR\x06visits\"\x8e\x02\n" +
 	"\x0eRegisterRunner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x12\n" +
@@ -9280,7 +9344,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"SetReplica\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x124\n" +
-	"\areplica\x18\x02 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\areplica\"\xb1\x01\n" +
+	"\areplica\x18\x02 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\areplica\"\xc7\x01\n" +
 	"\x11ReassignWorkspace\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x0e\n" +
@@ -9288,7 +9352,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\tbranch_id\x18\x04 \x01(\tR\bbranchId\x12\x1f\n" +
 	"\vaccept_loss\x18\x05 \x01(\bR\n" +
 	"acceptLoss\x12\x1a\n" +
-	"\bhandover\x18\x06 \x01(\bR\bhandover\"\xde\x01\n" +
+	"\bhandover\x18\x06 \x01(\bR\bhandover\x12\x14\n" +
+	"\x05visit\x18\a \x01(\bR\x05visit\"\xde\x01\n" +
 	"\n" +
 	"EndRestore\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
@@ -9573,7 +9638,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\arunners\x18\x15 \x03(\tR\arunners\x12\x16\n" +
 	"\x06parent\x18\x16 \x01(\tR\x06parent\x12\x14\n" +
 	"\x05depth\x18\x17 \x01(\rR\x05depth\x12\x16\n" +
-	"\x06policy\x18\x18 \x01(\fR\x06policy\"\xe9\x05\n" +
+	"\x06policy\x18\x18 \x01(\fR\x06policy\"\xa0\x06\n" +
 	"\tWorkspace\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x16\n" +
@@ -9593,9 +9658,12 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x0fenvironment_ids\x180 \x03(\tR\x0eenvironmentIds\x12\x1b\n" +
 	"\bdeletion\x18\xc8\x01 \x01(\tR\bdeletion\x12(\n" +
 	"\x0fformer_replicas\x18\xc9\x01 \x03(\tR\x0eformerReplicas\x12\x13\n" +
-	"\x04home\x18\x84\x02 \x01(\tR\x04home\"8\n" +
+	"\x04home\x18\x84\x02 \x01(\tR\x04home\x12\x1e\n" +
+	"\n" +
+	"visit_home\x18\xac\x02 \x01(\tR\tvisitHome\x12\x15\n" +
+	"\x05stays\x18\xad\x02 \x01(\bR\x05stays\"8\n" +
 	"\x04Loss\x120\n" +
-	"\x05found\x18\x01 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x05found\"\x87\x02\n" +
+	"\x05found\x18\x01 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x05found\"\x9d\x02\n" +
 	"\aReplica\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x10\n" +
@@ -9606,7 +9674,9 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\fenvironments\x18\a \x01(\tR\fenvironments\x12\x17\n" +
 	"\afork_of\x18\b \x01(\tR\x06forkOf\x12\x1f\n" +
 	"\vfork_bundle\x18\t \x01(\tR\n" +
-	"forkBundle\"\xd2\x02\n" +
+	"forkBundle\x12\x14\n" +
+	"\x05visit\x18\n" +
+	" \x01(\bR\x05visit\"\xe7\x02\n" +
 	"\x06Branch\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
@@ -9621,7 +9691,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	" \x01(\tR\x05state\x124\n" +
 	"\acreated\x18\v \x01(\v2\x1a.google.protobuf.TimestampR\acreated\x12\x1b\n" +
 	"\bdeletion\x18\xc8\x01 \x01(\tR\bdeletion\x12\x15\n" +
-	"\x05bytes\x18\xc9\x01 \x01(\x04R\x05bytes\"l\n" +
+	"\x05bytes\x18\xc9\x01 \x01(\x04R\x05bytes\x12\x13\n" +
+	"\x04copy\x18\xac\x02 \x01(\bR\x04copy\"l\n" +
 	"\bGrantKey\x12\x12\n" +
 	"\x04seed\x18\x01 \x01(\fR\x04seed\x12\x16\n" +
 	"\x06public\x18\x02 \x01(\fR\x06public\x124\n" +
@@ -9732,7 +9803,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05pilot\x18\x85\x02 \x01(\v2\x18.skerry.raftlog.v1.PilotH\x00R\x05pilot\x12:\n" +
 	"\bdeletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\bdeletion\x12J\n" +
 	"\x0emoved_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\rmovedInstanceB\b\n" +
-	"\x06record\"\xb8\x02\n" +
+	"\x06record\"\xd1\x02\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
 	"\n" +
@@ -9743,7 +9814,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"grant_keys\x18\x1e \x03(\v2\x1b.skerry.raftlog.v1.GrantKeyR\tgrantKeys\x12\x18\n" +
 	"\alineage\x18\x1f \x01(\tR\alineage\x12@\n" +
-	"\rlast_deletion\x18\xc8\x01 \x01(\v2\x1a.google.protobuf.TimestampR\flastDeletion\"\xae\x02\n" +
+	"\rlast_deletion\x18\xc8\x01 \x01(\v2\x1a.google.protobuf.TimestampR\flastDeletion\x12\x17\n" +
+	"\x06visits\x18\xac\x02 \x01(\bR\x06visits\"\xae\x02\n" +
 	"\x06Record\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x12\n" +

@@ -45,8 +45,8 @@ const (
 
 // StartQueueServiceClient is a client for the skerry.v1.StartQueueService service.
 type StartQueueServiceClient interface {
-	// AwaitTurns returns when a ticket is due, or when its wait ends. A start keeps its turn while a call names it,
-	// and for a second afterwards. The call starts nothing, so a client can cancel it at any time.
+	// AwaitTurns returns when a ticket is due, or when its wait ends. It renews the lease of each
+	// ticket that it names. The call starts nothing, so a client can cancel it at any time.
 	AwaitTurns(context.Context, *connect.Request[v1.AwaitTurnsRequest]) (*connect.Response[v1.AwaitTurnsResponse], error)
 }
 
@@ -82,8 +82,8 @@ func (c *startQueueServiceClient) AwaitTurns(ctx context.Context, req *connect.R
 
 // StartQueueServiceHandler is an implementation of the skerry.v1.StartQueueService service.
 type StartQueueServiceHandler interface {
-	// AwaitTurns returns when a ticket is due, or when its wait ends. A start keeps its turn while a call names it,
-	// and for a second afterwards. The call starts nothing, so a client can cancel it at any time.
+	// AwaitTurns returns when a ticket is due, or when its wait ends. It renews the lease of each
+	// ticket that it names. The call starts nothing, so a client can cancel it at any time.
 	AwaitTurns(context.Context, *connect.Request[v1.AwaitTurnsRequest]) (*connect.Response[v1.AwaitTurnsResponse], error)
 }
 

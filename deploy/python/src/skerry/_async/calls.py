@@ -3140,8 +3140,8 @@ class StartQueueService:
         waited_ms: Sequence[int] = (),
         wait_ms: int | None = None,
     ) -> m.AwaitTurnsResponse:
-        """AwaitTurns returns when a ticket is due, or when its wait ends. A start keeps its turn while a call names it,
-        and for a second afterwards. The call starts nothing, so a client can cancel it at any time.
+        """AwaitTurns returns when a ticket is due, or when its wait ends. It renews the lease of each
+        ticket that it names. The call starts nothing, so a client can cancel it at any time.
 
         tickets: From Problem.wait. At most 32,768.
         waited_ms: For each ticket, the time since its first call. A leader that does not know the ticket orders it by this.
