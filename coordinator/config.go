@@ -43,6 +43,7 @@ type Config struct {
 	// Interval of the keep-alive messages on streams and long MCP calls, at least 100ms. Keep it below the idle timeout of any proxy. 0 means 15s.
 	KeepAlive   config.Duration `yaml:"keep_alive"`
 	Placement   Placement       `yaml:"placement"`
+	Scheduler   Scheduler       `yaml:"scheduler"`
 	Replication Replication     `yaml:"replication"`
 	Snapshots   Snapshots       `yaml:"snapshots"`
 	Audit       Audit           `yaml:"audit"`
@@ -141,6 +142,7 @@ func DefaultConfig() Config {
 		RunnerGrace: config.Duration(2 * time.Second),
 		KeepAlive:   config.Duration(defaultKeepAlive),
 		Placement:   Placement{Policy: placement.Spread},
+		Scheduler:   defaultScheduler(),
 		Replication: defaultReplication(),
 		Snapshots:   defaultSnapshots(),
 		Audit:       defaultAudit(),
@@ -152,7 +154,7 @@ func DefaultConfig() Config {
 // Validate gives the first value that cannot be used, as a *config.FieldError.
 func (c *Config) Validate() error {
 	for _, check := range []func() error{
-		c.validateAddresses, c.validateCluster, c.validateRaft, c.validateLimits, c.validatePlacement, c.validateReplication, c.validateSnapshots, c.validateUndoPeriod, c.validateObservation, c.History.validate, func() error { return c.Log.Validate("log") },
+		c.validateAddresses, c.validateCluster, c.validateRaft, c.validateLimits, c.validatePlacement, c.Scheduler.validate, c.validateReplication, c.validateSnapshots, c.validateUndoPeriod, c.validateObservation, c.History.validate, func() error { return c.Log.Validate("log") },
 	} {
 		if err := check(); err != nil {
 			return err

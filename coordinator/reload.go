@@ -17,7 +17,7 @@ import (
 
 // reloadable are the keys that Reload applies; docs/operate/reload.md lists them. The
 // daemon's main applies log.level.
-var reloadable = []string{"log.level", "limits.max_in_flight", "limits.project_artifacts", "snapshots."}
+var reloadable = []string{"log.level", "limits.max_in_flight", "limits.project_artifacts", "scheduler.", "snapshots."}
 
 // settings hold what a reload replaces.
 type settings struct {

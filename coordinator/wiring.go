@@ -30,6 +30,7 @@ import (
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/internal/fleet/pools"
 	"skerry.internal/coordinator/internal/fleet/runners"
+	"skerry.internal/coordinator/internal/fleet/scheduler"
 	"skerry.internal/coordinator/internal/instance/history"
 	"skerry.internal/coordinator/internal/instance/images"
 	"skerry.internal/coordinator/internal/instance/instances"
@@ -90,6 +91,7 @@ type parts struct {
 	eraser      *reclaim.Eraser
 	guard       *usage.Guard
 	pools       *pools.Manager
+	scheduler   *scheduler.Scheduler
 	turns       *turns.Turns
 	instances   *instances.Service
 	gangs       *gangs.Director
@@ -104,6 +106,7 @@ type parts struct {
 
 // wireCluster builds the parts that manage coordinators and callers.
 func (c *Coordinator) wireCluster() {
+	c.scheduler = scheduler.New(c.node, c.links, func() scheduler.Settings { return c.settings.cfg.Load().Scheduler.settings() })
 	c.turns = turns.New(c.node)
 	c.quota = &auth.Quota{Store: c.node, Since: time.Since, Most: auth.FamilyBytes}
 	c.observer = &gateway.Observer{Logger: c.logger, Durations: c.metrics.rpc, Failed: c.metrics.failed, Panics: c.metrics.panics, Refused: c.metrics.refused, OnRefusal: c.auditor.Refused}
@@ -139,7 +142,7 @@ func (c *Coordinator) wireRunners() {
 	c.grants = &transfer.Grants{Store: c.node, Links: c.links, Logger: c.logger}
 	c.director = &transfer.Director{Store: c.node, Links: c.links, Grants: c.grants, Logger: c.logger, Started: make(chan struct{}, 1)}
 	c.relay = &transfer.Relay{Links: c.links, Refuse: c.observer.Refuser(), Logger: c.logger}
-	c.gangs = gangs.New(gangs.Config{Store: c.node, Links: c.links, Router: c.router, Placer: c.placer, Grants: c.grants, Logger: c.logger})
+	c.gangs = gangs.New(gangs.Config{Store: c.node, Links: c.links, Router: c.router, Placer: c.placer, Grants: c.grants, Logger: c.logger, Scheduler: c.scheduler})
 	c.router.Gangs = c.gangs.Check
 	c.heads = &replication.Heads{Freed: c.turns.Freed, Gangs: c.gangs.Reported, Store: c.node, Events: &c.events, Leadership: c.leadership, Logger: c.logger, Slots: make(chan struct{}, replication.MaxHeadsCommands)}
 	c.replicator = &replication.Replicator{Store: c.node, Links: c.links, Damage: &links.Damage{}, Grants: c.grants, Placer: c.placer, Logger: c.logger, Metrics: c.metrics,
@@ -159,11 +162,17 @@ func (c *Coordinator) wireRunners() {
 	c.guard = &usage.Guard{Store: c.node, Links: c.links, Collector: c.collector, Live: c.router.LiveWorkspace}
 	c.scrapes = &scrape.Runners{Store: c.node, Links: c.links, Logger: c.logger}
 	wireImages(c)
-	migrator := &replication.Migrator{Mover: c.mover, Gate: &c.router.Gate, Artifacts: c.copies,
+	migrator := &replication.Migrator{Mover: c.mover, Restorer: c.restorer, Gate: &c.router.Gate, Artifacts: c.copies,
 		Instances: c.holdings.Mover, Names: c.holdings.Index, Images: c.imageReplicas, Holdings: c.holdings.Last}
-	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger,
+	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger, Placer: c.placer, Scheduler: c.scheduler,
 		Handover: c.handover, Starts: c.turns, Borrowers: c.locator.Supplier.Loans.Awaited,
 		ChooseStorage: c.placer.ChooseStorage, CopyArtifact: c.copies.CopyTo, CollectUsage: collectLast(c), CheckQuota: c.guard.Check, Holdings: c.holdings})
+	c.router.Visits = c.pools.Visits
+	c.heads.Disconnected = c.scheduler.Disconnected
+	c.heads.Reported = func(l *links.Link) {
+		c.scheduler.Reported(l)
+		c.pools.Reported(l)
+	}
 	c.executions = routing.ExecutionRouter{Router: c.router, Held: c.pools.Executions}
 	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
 	c.artifacts.Recipes = artifact.Recipes{Artifacts: c.artifacts, Execution: c.executions.Read, StorageLeft: c.guard.StorageLeft}
@@ -175,7 +184,7 @@ func (c *Coordinator) wireRunners() {
 	c.acceptor = &runners.Acceptor{Store: c.node, Links: c.links, Events: &c.events, Completions: c.completions, Grants: c.grants, Heads: c.heads,
 		Leadership: c.leadership, Mover: c.mover, Stopper: c.stopper, Holdings: c.holdings, Refuse: c.observer.Refuser(), Logger: c.logger,
 		Version: c.version, Grace: c.cfg.RunnerGrace.D(), Images: images.Watcher{Index: c.locator.Index, Supplier: c.locator.Supplier}, Connecting: c.turns.Connecting}
-	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger, Migrator: migrator, Borrowers: c.locator.Supplier.Loans.Awaited}
+	c.drainer = &runners.Drainer{Store: c.node, Links: c.links, Logger: c.logger, Migrator: migrator, Held: c.pools.Executions.Draining, Borrowers: c.locator.Supplier.Loans.Awaited}
 	wireInstances(c)
 }
 
@@ -199,9 +208,9 @@ func wireImages(c *Coordinator) {
 func wireInstances(c *Coordinator) {
 	router := routing.InstanceRouter{Router: c.router}
 	lister := instances.Lister{Store: c.node, Links: c.links, Router: router}
-	scheduler := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Router: router, Pools: c.pools.Submitter, Images: c.locator, Turns: c.turns}
+	starts := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Router: router, Pools: c.pools.Submitter, Images: c.locator, Turns: c.turns}
 	c.instances = &instances.Service{Router: router, Lister: lister, Images: c.locator,
-		Starter: &instances.Starter{Handover: c.handover, Store: c.node, Router: router, Launcher: c.launcher, Scheduler: scheduler, Lister: lister, Quotas: c.guard,
+		Starter: &instances.Starter{Handover: c.handover, Store: c.node, Router: router, Launcher: c.launcher, Scheduler: starts, Lister: lister, Quotas: c.guard,
 			Replaced: c.history.collector.Recorder.Forget}}
 	c.guard.HoldsDevices = c.instances.HoldsDevices
 }
@@ -229,7 +238,7 @@ func (c *Coordinator) wireLeader() {
 		c.authorizer.EndCalls, c.issuer.PruneTokens, c.timers.FireTimers, c.timers.RecheckLinked, c.drainer.DrainRunners,
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.replicator.RepairDamage, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
-		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.pools.Run, c.gangs.Run, c.turns.Run,
+		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.scheduler.Run, c.pools.Run, c.gangs.Run, c.turns.Run,
 		c.imageReplicas.Run, c.locator.Supplier.Loans.Run, c.holdings.Mover.Sweep, c.handover.Volumes.Run, c.history.collector.Run, c.reruns.RunStarts, c.reruns.Expire,
 	}
 }
@@ -271,7 +280,8 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewDaemonServiceHandler(&daemons.Service{Store: c.node, Links: c.links, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name, Self: c.reporter}, opts...))
 	calls.Handle(rpc.NewDaemonControlServiceHandler(c.reporter, opts...))
 	calls.Handle(rpc.NewMemberServiceHandler(&membership.MemberService{Health: c.health}, opts...))
-	calls.Handle(rpc.NewTransferServiceHandler(&transfer.Service{Store: c.node, Links: c.links, Quota: c.quota, Router: c.router, Logger: c.logger, Started: c.director.Started}, opts...))
+	calls.Handle(rpc.NewTransferServiceHandler(&transfer.Service{Store: c.node, Links: c.links, Quota: c.quota, Router: c.router, Logger: c.logger, Started: c.director.Started,
+		AwaitTurn: c.pools.Visits.AwaitTurn}, opts...))
 	tools := &toolservice.Service{Records: records.Table{Store: c.node, Quota: c.quota}, Router: c.router, Launcher: c.launcher}
 	calls.Handle(rpc.NewToolServiceHandler(tools, append(slices.Clip(opts), connect.WithInterceptors(toolservice.ToolsOnly()))...))
 	calls.Handle(rpc.NewApprovalServiceHandler(tools, opts...))

@@ -207,6 +207,13 @@ func (k *Keeper) Check(ctx context.Context, r Request) error {
 	return k.queue.Check(r)
 }
 
+// Waiting returns the requests that have no devices yet, oldest first.
+func (k *Keeper) Waiting() []Request {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return slices.SortedFunc(maps.Values(k.queue.requests), compareRequests)
+}
+
 // ErrClosed says that the daemon stops.
 var ErrClosed = errors.New("npu: the keeper is closed")
 

@@ -3,7 +3,10 @@ package runnerd
 import (
 	"context"
 
+	durationpb "google.golang.org/protobuf/types/known/durationpb"
+
 	"skerry.internal/internal/telemetry/exposition"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/disk/diskuse"
 	"skerry.internal/runnerd/outputs"
 	"skerry.internal/runnerd/rpc"
@@ -35,6 +38,12 @@ func (d *Daemon) openCalls(context.Context) error {
 		Environments: d.environment.Service, Wheels: d.environment.Wheels,
 		Instances: d.instance.Manager,
 		Workers:   d.tools.Workers, ToolServices: cfg.toolServices(),
+	}
+	if !cfg.StorageOnly {
+		calls.Scheduling = &skerryv1.SchedulingReport{ReserveAfter: durationpb.New(cfg.NPU.reserveAfter()), PerAgent: uint32(cfg.NPU.PerAgent), Weights: cfg.NPU.Weights}
+		if c := cfg.Sandbox.Containerd; calls.Backend == "containerd" && c.Rootfs == "image" {
+			calls.Scheduling.DefaultImage = c.Image
+		}
 	}
 	if d.deps.Report != nil {
 		calls.Report = d.report

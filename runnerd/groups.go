@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"os"
-	"time"
 
 	"skerry.internal/cas"
 	"skerry.internal/cas/reapi"
@@ -103,7 +102,7 @@ func (d *Daemon) openExec(ctx context.Context) error {
 		},
 		Engine: execution.Config{
 			Dir: cfg.executionDir(""), Slots: cfg.slots(), Capacity: capacity, KeepLogs: cfg.KeepLogs.D(), KeepExecutions: cfg.KeepExecutions,
-			Pilot: cfg.Pilot.Expires != "", GangLog: d.settings.Load().launch.Log, ReserveAfter: cmp.Or(cfg.NPU.ReserveAfter.D(), 10*time.Minute),
+			Runner: cfg.Name, Pilot: cfg.Pilot.Expires != "", GangLog: d.settings.Load().launch.Log, ReserveAfter: cfg.NPU.reserveAfter(),
 		},
 		StrictSlots:     cfg.Slots > 0 && !cfg.Resources.LendSlots,
 		TracingEndpoint: cfg.Tracing.Endpoint,

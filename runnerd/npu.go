@@ -7,6 +7,7 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"skerry.internal/config"
 	"skerry.internal/npu"
@@ -158,6 +159,8 @@ func (n NPU) allDrivers(env driverEnv) []npu.Driver {
 
 // defaultFake is how many devices the driver fake has unless the configuration says it.
 const defaultFake = 8
+
+func (n NPU) reserveAfter() time.Duration { return cmp.Or(n.ReserveAfter.D(), 10*time.Minute) }
 
 // openDevices takes up the leases of devices, where the host has any.
 func (d *Daemon) openDevices(ctx context.Context) error {

@@ -96,10 +96,10 @@ func (p processor) dropWorkspace(cmd *raftlogv1.Command, w *raftlogv1.Workspace)
 		}
 	}
 	p.remove(tableWorkspaces, w)
-	if agent := proto.CloneOf(p.Agent(w.GetAgent())); agent.GetDefaultRunner() == w.GetRunner() {
+	if agent := proto.CloneOf(p.Agent(w.GetAgent())); agent.GetDefaultRunner() == HomeOf(w) {
 		agent.DefaultRunner = ""
 		if others := p.WorkspacesOfAgent(w.GetAgent()); len(others) > 0 {
-			agent.DefaultRunner = others[0].GetRunner()
+			agent.DefaultRunner = HomeOf(others[0])
 		}
 		p.put(tableAgents, agent)
 	}

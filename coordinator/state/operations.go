@@ -22,7 +22,7 @@ func (p processor) initCluster(_ *raftlogv1.Command, op *raftlogv1.InitCluster) 
 		if op.GetClusterId() == "" {
 			return refuse(problem.InvalidArgument, "clusterId", "cluster id is empty")
 		}
-		header.ClusterId = op.GetClusterId()
+		header.ClusterId, header.Visits = op.GetClusterId(), op.GetVisits()
 		p.putCluster(header)
 	}
 	return &raftlogv1.Answer{Result: &raftlogv1.Answer_Cluster{Cluster: header}}
@@ -142,8 +142,11 @@ func (p processor) assignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.AssignW
 	if runner == nil {
 		return refuse(problem.NoRunner, "runner", "no runner %q", op.GetRunner())
 	}
-	ws := p.WorkspaceOf(op.GetAgent(), op.GetRunner())
+	ws := p.WorkspaceNamed(op.GetAgent(), op.GetRunner())
 	if ws == nil {
+		if p.WorkspaceOf(op.GetAgent(), op.GetRunner()) != nil {
+			return refuse(problem.WorkspaceBusy, "runner", "another workspace of the agent is visiting runner %q", op.GetRunner())
+		}
 		if p.Pilot(op.GetRunner()) != nil || runner.GetStorageOnly() && p.Homed(op.GetAgent()) != nil {
 			return refuse(problem.AlreadyExists, "runner", "an agent has one workspace for all pilots and storage runners; omit the runner")
 		}

@@ -78,9 +78,9 @@ func (r Reader) Pooled(agent string) *raftlogv1.Workspace {
 	return nil
 }
 
-// ReplicationPolicy is a workspace's own policy, or on_commit while it is on a pilot.
+// ReplicationPolicy is a workspace's own policy, or on_commit while it is on a pilot or on a visit.
 func ReplicationPolicy(w *raftlogv1.Workspace) string {
-	if OnPilot(w) {
+	if OnPilot(w) || w.GetVisitHome() != "" {
 		return skerryv1.ReplicateOnCommit
 	}
 	return w.GetReplicationPolicy()
@@ -247,12 +247,12 @@ func (p processor) mayEnterPool(w *raftlogv1.Workspace, to string) *raftlogv1.An
 	return nil
 }
 
-// keepAtHome makes the copy that a storage runner keeps the replica of a workspace
-// that leaves for a pilot, so that it has one from the start.
-func (p processor) keepAtHome(cmd *raftlogv1.Command, w *raftlogv1.Workspace) {
+// keepAt makes the copy that its home keeps the replica of a workspace that leaves for
+// a pilot or a visit, so that it has one from the start.
+func (p processor) keepAt(cmd *raftlogv1.Command, w *raftlogv1.Workspace, home string) {
 	if head := w.GetHead(); w.GetRestore() == nil && !w.GetLost() && (head.GetSeq() > 0 || head.GetEnvironments() != "") {
-		p.noteFormerReplica(w, w.GetHome())
-		w.MissingReplica, w.Replica = nil, &raftlogv1.Replica{Runner: w.GetHome(), Epoch: w.GetEpoch(), Seq: head.GetSeq(), Digest: head.GetDigest(),
+		p.noteFormerReplica(w, home)
+		w.MissingReplica, w.Replica = nil, &raftlogv1.Replica{Runner: home, Epoch: w.GetEpoch(), Seq: head.GetSeq(), Digest: head.GetDigest(),
 			Commit: head.GetCommit(), Environments: head.GetEnvironments(), Time: cmd.GetTime()}
 	}
 }

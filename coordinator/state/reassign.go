@@ -31,9 +31,11 @@ func (p processor) reassignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.Reass
 	p.leaveBranch(cmd, w, op.GetBranchId())
 	w = proto.CloneOf(w)
 	if p.Pilot(op.GetTo()) != nil {
-		p.keepAtHome(cmd, w)
+		p.keepAt(cmd, w, w.GetHome())
 	}
-	old, from := w.GetRunner(), source(w)
+	p.noteVisit(cmd, w, op)
+	from := source(w)
+	from.Visit = op.GetVisit()
 	if p.ActiveVersion() >= foundEpochVersion { // a state from an older snapshot can be behind the runner
 		w.Epoch = max(w.GetEpoch(), w.GetLoss().GetFound().GetEpoch())
 	}
@@ -51,11 +53,6 @@ func (p processor) reassignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.Reass
 	}
 	p.setHome(w)
 	p.put(tableWorkspaces, w)
-	if agent := p.Agent(w.GetAgent()); agent.GetDefaultRunner() == old {
-		agent = proto.CloneOf(agent)
-		agent.DefaultRunner = op.GetTo()
-		p.put(tableAgents, agent)
-	}
 	return workspaceAnswer(w)
 }
 
@@ -117,6 +114,9 @@ func (p processor) mayMove(w *raftlogv1.Workspace, op *raftlogv1.ReassignWorkspa
 	case len(branches) >= MaxBranches && w.GetLoss() == nil:
 		return refuse(problem.LimitExceeded, "workspace", "the workspace has %d branches", len(branches))
 	}
+	if refusal := p.mayVisit(w, op); refusal != nil {
+		return refusal
+	}
 	if refusal := p.mayEnterPool(w, op.GetTo()); refusal != nil && !inPlace {
 		return refusal
 	}
@@ -159,6 +159,9 @@ func (p processor) endRestore(cmd *raftlogv1.Command, op *raftlogv1.EndRestore) 
 	from := w.GetRestore()
 	if w.GetEpoch() != op.GetEpoch() || from == nil {
 		return workspaceAnswer(w)
+	}
+	if from.GetVisit() && op.GetHandedOver() && !op.GetSourceMissing() {
+		p.markCopy(w.GetHandover(), true)
 	}
 	w = proto.CloneOf(w)
 	w.Restore, w.Handover = nil, ""

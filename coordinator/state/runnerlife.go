@@ -51,6 +51,7 @@ func (p processor) removeRunner(cmd *raftlogv1.Command, op *raftlogv1.RemoveRunn
 		ws.Lost, ws.Loss = true, nil
 		p.put(tableWorkspaces, ws)
 	}
+	p.strandVisitors(runner.GetName())
 	if p.Recovers() {
 		p.forgetReplicas(runner.GetName())
 	}
@@ -69,6 +70,9 @@ func (p processor) checkRemoval(runner *raftlogv1.Runner) *raftlogv1.Answer {
 	}
 	if slices.ContainsFunc(p.ReplicatedTo(runner.GetName()), OnPilot) {
 		return refuse(problem.RunnerInUse, "runner", "runner %q is the storage runner of workspaces that are on pilots", runner.GetName())
+	}
+	if slices.ContainsFunc(p.Visitors(), func(w *raftlogv1.Workspace) bool { return w.GetVisitHome() == runner.GetName() }) {
+		return refuse(problem.RunnerInUse, "runner", "runner %q is the home of workspaces that are visiting other runners", runner.GetName())
 	}
 	const most = 10
 	var only []string

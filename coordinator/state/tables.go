@@ -56,6 +56,7 @@ var tables = []table{
 		by(indexRunner, (*raftlogv1.Workspace).GetRunner),
 		some(unique(indexRestore, func(w *raftlogv1.Workspace) string { return only(w.GetRestore() != nil, w.GetId()) })),
 		some(by(indexReplica, func(w *raftlogv1.Workspace) string { return LastReplica(w).GetRunner() })),
+		some(by(indexVisit, (*raftlogv1.Workspace).GetAgent, (*raftlogv1.Workspace).GetVisitHome)),
 		byEach(indexEnvironment, (*raftlogv1.Workspace).GetEnvironmentIds),
 	}},
 	{name: tableMembers, record: "member", parts: touched{Fleet: true}, keep: always, check: checking(Reader.checkMember), indexes: indexes{
@@ -94,6 +95,7 @@ var tables = []table{
 		unique(indexWorkspace, (*raftlogv1.Branch).GetWorkspace, (*raftlogv1.Branch).GetId),
 		by(indexOwner, (*raftlogv1.Branch).GetAgent, (*raftlogv1.Branch).GetRunner),
 		by(indexRunner, (*raftlogv1.Branch).GetRunner),
+		some(unique(indexVisit, func(b *raftlogv1.Branch) string { return only(b.GetCopy(), b.GetId()) })),
 	}},
 	{name: tableArtifacts, record: "artifact", keep: inSameCluster, indexes: indexes{
 		byID((*raftlogv1.Artifact).GetId),

@@ -9,7 +9,7 @@ import (
 )
 
 // HighestCommand is the highest command version that this program can apply.
-const HighestCommand = 9
+const HighestCommand = 10
 
 // Versions of the cluster from which on commands mean more than before.
 const (
@@ -47,6 +47,8 @@ const (
 	foundEpochVersion = 9
 	// redeclareVersion lets a new artifact version follow a lost one with the same bytes.
 	redeclareVersion = 9
+	// visitVersion has workspaces that visit permanent runners.
+	visitVersion = 10
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -54,6 +56,9 @@ const (
 // whoever is a member of one knows them: they are needed to raise the version.
 func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	// These fields are newer than their commands.
+	if cmd.GetReassignWorkspace().GetVisit() || cmd.GetForkAgent().GetWorkspace().GetStays() {
+		return visitVersion
+	}
 	if cmd.GetForkAgent().GetRerun() != nil {
 		return recipeVersion
 	}

@@ -42,6 +42,8 @@ const (
 
 // Config of an Engine.
 type Config struct {
+	// Runner is the name in the records of the executions that run here. It may be empty.
+	Runner string
 	// Dir has one directory an execution.
 	Dir string
 	// ShimPath is the supervisor's binary.
@@ -131,7 +133,7 @@ func New(cfg Config, j *journal.Journal, workspaces *workspace.Manager, launcher
 	e.pool = supervisor.NewPool(e.Runtime.Shims, cfg.Dir, poolSize, poolIdle)
 	waitingFor := func(x *live.Execution) string { return cmp.Or(e.launcher.WaitingFor(x.ID), e.slots.WaitingFor(x)) }
 	e.Logs = &Logs{root: cfg.Dir, maxBytes: cfg.OutputBytes, maxLines: cfg.OutputLines, live: e.live, log: log, open: e.ctx}
-	e.Queries = &Queries{journal: j, live: e.live, logs: e.Logs, waitingFor: waitingFor, now: cfg.Now, open: e.ctx}
+	e.Queries = &Queries{runner: cfg.Runner, journal: j, live: e.live, logs: e.Logs, waitingFor: waitingFor, now: cfg.Now, open: e.ctx}
 	e.Interaction = &Interaction{live: e.live, queries: e.Queries, open: e.ctx}
 	e.Held = &HeldRecords{journal: j, live: e.live, logs: e.Logs, ids: e.Runtime.IDs, now: cfg.Now}
 	e.Retention = &Retention{root: cfg.Dir, keepFor: cfg.KeepLogs, keepMost: cfg.KeepExecutions, journal: j, queries: e.Queries, log: log, now: cfg.Now, open: e.ctx}
@@ -167,8 +169,14 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if err != nil {
 		return "", err
 	}
-	if first, err := e.Queries.known(ctx, record, hash); err != nil || first != "" {
+	accept := e.journal.Accept
+	if record.Id != "" { // this runner may hold it, and then knows its key
+		accept = e.journal.AcceptHeld
+	} else if first, err := e.Queries.known(ctx, record, hash); err != nil || first != "" {
 		return first, err
+	}
+	if record.Id != "" && e.live.Find(record.Id) != nil {
+		return record.Id, nil
 	}
 	if err := e.Runtime.Disk.Refusal(); err != nil {
 		return "", err
@@ -185,7 +193,7 @@ func (e *Engine) Submit(ctx context.Context, w *workspace.Workspace, record *ske
 	if err != nil {
 		return "", err
 	}
-	first, err := e.journal.Accept(context.WithoutCancel(ctx), journal.Accepted{Record: record, KeyHash: hash, Launch: launch})
+	first, err := accept(context.WithoutCancel(ctx), journal.Accepted{Record: record, KeyHash: hash, Launch: launch})
 	if err != nil || first != "" {
 		x.Plan.Gate.Close()
 		e.live.Remove(x.ID)

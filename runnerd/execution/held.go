@@ -16,8 +16,7 @@ import (
 	"skerry.internal/runnerd/journal"
 )
 
-// HeldRecords keeps the executions that a storage runner holds for pilots, and copies
-// finished ones between the two.
+// HeldRecords keeps the executions that wait in the leader's queue, and copies finished ones between runners.
 type HeldRecords struct {
 	journal *journal.Journal
 	live    *live.Set
@@ -26,8 +25,8 @@ type HeldRecords struct {
 	now     func() time.Time
 }
 
-// Hold is Submit on a storage runner: the execution is durable and queued, and the
-// coordinator finds a pilot for it. identity is the request as Submit takes it.
+// Hold is Submit without a start: the execution is durable and queued, and the
+// coordinator finds a runner for it. identity is the request as Submit takes it.
 func (h *HeldRecords) Hold(ctx context.Context, record *skerryv1.Execution, req *skerryv1.HoldExecutionRequest, identity proto.Message) (id string, known bool, err error) {
 	hash, err := requestHash(identity)
 	if err != nil {
@@ -43,7 +42,7 @@ func (h *HeldRecords) Hold(ctx context.Context, record *skerryv1.Execution, req 
 	first, err := h.journal.Hold(context.WithoutCancel(ctx), journal.Accepted{Record: record, KeyHash: hash, Launch: request}, req.Held)
 	switch {
 	case errors.Is(err, journal.ErrHeldFull):
-		limit := fmt.Sprintf("%d unfinished commands on pilots per agent, and %d or %d GiB per storage runner", journal.MaxHeldPerAgent, journal.MaxHeld, journal.MaxHeldBytes>>30)
+		limit := fmt.Sprintf("%d commands per agent that wait in the cluster's queue or run on other runners, and %d or %d GiB per runner", journal.MaxHeldPerAgent, journal.MaxHeld, journal.MaxHeldBytes>>30)
 		return "", false, problem.Limit("", limit, "wait for some of them, or cancel them").Retry()
 	case err != nil || first != "":
 		return first, true, keyError(err)

@@ -18,6 +18,7 @@ import (
 
 // Queries reads the records of executions, finished or not.
 type Queries struct {
+	runner     string
 	instances  *InstanceWork
 	journal    *journal.Journal
 	live       *live.Set

@@ -49,7 +49,9 @@ func (q *Queries) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor) (
 	sheet := meter.Sheet{}
 	for _, end := range ends {
 		id := end.Record.GetId()
-		if end.Record.GetTimes().GetEnded() != nil && (end.Record.GetWorkspace() != "" || end.Record.GetCommand().GetInstance() != "") { // not the end of an environment change
+		command := end.Record.GetWorkspace() != "" || end.Record.GetCommand().GetInstance() != ""       // not the end of an environment change
+		visited := q.runner != "" && end.Record.GetRunner() != q.runner && end.Record.GetRunner() != "" // that runner has reported it
+		if end.Record.GetTimes().GetEnded() != nil && command && !visited {
 			sheet.AddEnded(end.Record, from.GetRunning()[id])
 		}
 		next.After = end.Seq

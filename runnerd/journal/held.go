@@ -10,7 +10,7 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// A held execution is queued on a storage runner, and runs on a pilot.
+// A held execution waits in the leader's queue. It runs on a pilot, on a runner that its workspace visits, or here.
 const heldSchema = `
 CREATE TABLE IF NOT EXISTS held (
 	id      TEXT PRIMARY KEY,
@@ -52,6 +52,30 @@ func (j *Journal) Hold(ctx context.Context, a Accepted, held *skerryv1.Held) (fi
 			return ErrHeldFull
 		}
 		_, err = tx.Exec("INSERT INTO held (id, agent, entry, request) VALUES (?, ?, ?, ?)", held.Id, held.Agent, entry, request)
+		return err
+	})
+	return first, err
+}
+
+// AcceptHeld is Accept for an execution that has its id from Hold, here or on another runner. If the id is
+// known here, and is no longer held without a pilot, nothing is recorded and that id is returned.
+func (j *Journal) AcceptHeld(ctx context.Context, a Accepted) (first string, err error) {
+	record, err := proto.Marshal(a.Record)
+	if err != nil {
+		return "", err
+	}
+	err = j.update(ctx, func(tx *sql.Tx) error {
+		err := scanRow(tx.QueryRow("DELETE FROM held WHERE id = ? AND agent = ? AND pilot = '' RETURNING id", a.Record.Id, a.Record.Agent), new(string))
+		if err == nil {
+			_, err = tx.Exec("UPDATE executions SET record = ?, launch = ? WHERE id = ?", record, a.Launch, a.Record.Id)
+			return err
+		}
+		if errors.Is(err, ErrNotFound) {
+			err = scanRow(tx.QueryRow("SELECT id FROM executions WHERE id = ?", a.Record.Id), &first)
+		}
+		if errors.Is(err, ErrNotFound) {
+			first, err = j.accept(tx, a)
+		}
 		return err
 	})
 	return first, err

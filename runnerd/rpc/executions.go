@@ -73,7 +73,8 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 	}
 	if err != nil {
 		// A repeat finds its execution even if its instance, or the one that it joined, has ended.
-		if id, _ := s.engine.Known(ctx, record, callIdentity(req)); id != "" {
+		// A held one that this runner knows has not started, so the leader must get the error.
+		if id, _ := s.engine.Known(ctx, record, callIdentity(req)); id != "" && id != req.Header().Get(skerryv1.HeaderExecution) {
 			return s.engine.Await(ctx, record.Agent, id, d)
 		}
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
@@ -81,7 +82,7 @@ func (s *submitter) makeRank(ctx context.Context, req connect.AnyRequest, record
 	}
 	token, delegated := strings.CutSuffix(req.Header().Get(skerryv1.HeaderCaller), skerryv1.DelegatedCaller)
 	need := &skerryv1.Held{TokenId: token, Delegated: delegated, Nodes: uint32(l.Rank.Size), Volumes: l.Attachments.Volumes,
-		Cpus: l.Resources.CPUs, Memory: uint64(l.Resources.Memory)}
+		Cpus: l.Resources.CPUs, Memory: uint64(l.Resources.Memory), TimeoutS: uint32(l.Timeout / time.Second)}
 	if l.Devices != nil {
 		need.Npus = uint32(l.Devices.Count)
 	}

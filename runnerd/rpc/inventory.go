@@ -27,6 +27,7 @@ type inventory struct {
 	current       func() settings
 	polled        *atomic.Bool // see pilot
 	submitter     *submitter
+	scheduling    scheduling
 }
 
 func (s inventory) get() *skerryv1.WatchWorkspacesResponse {
@@ -53,6 +54,7 @@ func (s inventory) get() *skerryv1.WatchWorkspacesResponse {
 		now.DamageRevision = s.damage.Revision()
 	}
 	now.Instances, now.Gangs = s.instances(), &skerryv1.GangReport{Ranks: s.engine.Gangs.Ranks()}
+	now.Scheduling = s.scheduling.report()
 	n := s.current().Networks
 	now.Gangs.Networks = n.Host
 	now.Gangs.PublicNetworks = slices.DeleteFunc(slices.Clone(n.Host), func(name string) bool { return !slices.Contains(n.Public, name) })

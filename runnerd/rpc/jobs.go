@@ -52,7 +52,7 @@ func (s npuCalls) SubmitJob(ctx context.Context, req *connect.Request[skerryv1.S
 	record := &skerryv1.Execution{Agent: w.Agent, Runner: s.name, IdempotencyKey: m.IdempotencyKey}
 	// A repeat finds its job, whatever has become of the workload and the files.
 	id, err := s.engine.Known(ctx, record, callIdentity(req))
-	if err == nil && id == "" {
+	if held := req.Header().Get(skerryv1.HeaderExecution); err == nil && (id == "" || id == held) {
 		var l execution.Launch
 		if l, err = s.jobLaunch(ctx, w, req.Header(), m, record); err == nil {
 			id, err = s.submitter.begin(ctx, req, w, record, l)

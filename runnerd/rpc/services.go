@@ -119,6 +119,9 @@ type Config struct {
 	OwnDrain func() *skerryv1.RunnerDrain
 	// StorageOnly makes the runner hold executions for pilots.
 	StorageOnly bool
+	// Scheduling has the configured part of the runner's report to the scheduler. With it, the
+	// runner also holds commands that wait in the leader's queue. It may be nil, and else needs Allocation.
+	Scheduling *skerryv1.SchedulingReport
 	// Allocation is the time that the runner has. It may be nil, and else needs Journal.
 	Allocation *allocation.Clock
 	Journal    *journal.Journal
@@ -191,7 +194,7 @@ func (s *Services) Handler() http.Handler {
 	if c.Allocation != nil {
 		mux.Handle(skerryv1connect.NewPilotControlServiceHandler(pilot{c.Allocation, s.engine.Held, s.engine.Done(), c.Journal, s.engine.Runtime.Disk, &s.polled, s.log}, options...))
 	}
-	if c.StorageOnly {
+	if c.StorageOnly || c.Scheduling != nil {
 		mux.Handle(skerryv1connect.NewHoldControlServiceHandler(held{c.Name, submit, s.engine.Queries, s.engine.Held, c.Journal}, options...))
 	}
 	if c.Storage != nil {
@@ -245,8 +248,9 @@ func (s *Services) control() control {
 	c := &s.cfg
 	return control{instance: c.Instance, attached: c.Attached, watched: c.Watched, refresh: c.Refresh, coordinators: c.Coordinators,
 		engine: s.engine, journal: c.Journal, workspaces: s.workspaces, status: s.status, log: s.log,
-		runner:    &skerryv1.Runner{Name: c.Name, State: skerryv1.RunnerUp, Tier: c.Tier, Labels: c.Labels, StorageOnly: c.StorageOnly, Version: c.Version, Slots: uint32(c.Slots)},
-		inventory: inventory{c.Data, s.engine, c.Environments, c.Devices, c.Workers, c.ToolServices, c.Damage, c.LaunchProblem, c.OwnDrain, s.current, &s.polled, s.submitter()}}
+		runner: &skerryv1.Runner{Name: c.Name, State: skerryv1.RunnerUp, Tier: c.Tier, Labels: c.Labels, StorageOnly: c.StorageOnly, Version: c.Version, Slots: uint32(c.Slots)},
+		inventory: inventory{c.Data, s.engine, c.Environments, c.Devices, c.Workers, c.ToolServices, c.Damage, c.LaunchProblem, c.OwnDrain, s.current, &s.polled, s.submitter(),
+			scheduling{c.Scheduling, c.Devices, c.Workloads, s.current}}}
 }
 
 func (s *Services) status(w *workspace.Workspace) *skerryv1.Workspace {

@@ -65,6 +65,9 @@ func (m *Manager) keepsReplica(ctx context.Context, id string, tree cas.Digest) 
 // PullReplica brings a tree, or a bundle with it, here and keeps it in the place of
 // the one before.
 func (m *Manager) PullReplica(ctx context.Context, req *skerryv1.PullReplicaRequest) (*skerryv1.PullReplicaResponse, error) {
+	if req.GetAhead() {
+		return m.pullAhead(ctx, req)
+	}
 	leave, err := m.replicas.enter(ctx, req)
 	if err != nil {
 		return nil, err
@@ -79,6 +82,16 @@ func (m *Manager) PullReplica(ctx context.Context, req *skerryv1.PullReplicaRequ
 		_, err = m.pinReplica(ctx, replicaPin(id), req.GetTree(), nil)
 	}
 	return out, err
+}
+
+// pullAhead stores a bundle's objects without a pin, so that the pull of a later handover finds them.
+func (m *Manager) pullAhead(ctx context.Context, req *skerryv1.PullReplicaRequest) (*skerryv1.PullReplicaResponse, error) {
+	tree, err := cas.ParseDigest(req.GetBundle())
+	if err != nil {
+		return nil, problem.Invalid("bundle", "send a digest", "is not a digest")
+	}
+	route, n, err := m.fetch(ctx, m.pulls, tree, req.GetSource(), peer.PullOptions{MaxDepth: bundle.MaxDepth})
+	return &skerryv1.PullReplicaResponse{Bytes: uint64(n), Route: route}, err
 }
 
 // pinReplica pins a tree of the source, which may be this runner.

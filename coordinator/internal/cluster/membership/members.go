@@ -83,7 +83,7 @@ func (c *Members) InitCluster(ctx context.Context) error {
 		id = ids.New(ids.Cluster, 0, c.Node.Now()).String()
 	}
 	_, err := c.Node.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_InitCluster{
-		InitCluster: &raftlogv1.InitCluster{ClusterId: id}}})
+		InitCluster: &raftlogv1.InitCluster{ClusterId: id, Visits: true}}})
 	if err != nil {
 		return fmt.Errorf("name the cluster: %w", err)
 	}

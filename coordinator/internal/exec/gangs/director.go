@@ -18,6 +18,7 @@ import (
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/fit"
 	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/internal/fleet/scheduler"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -42,12 +43,15 @@ type Config struct {
 	Placer placer
 	Grants grants
 	Logger *slog.Logger
+	// Scheduler orders the gangs, and grants the chips of permanent runners.
+	Scheduler *scheduler.Scheduler
 }
 
 // Director is the leader's side of gangs.
 type Director struct {
 	Config
 
+	chips   *scheduler.Source
 	kick    chan struct{}
 	running sync.WaitGroup
 	orders  task.Pool
@@ -74,6 +78,8 @@ type gang struct {
 	// refused has the runners that would not take a rank, and misfit since when too few could.
 	refused map[string]string
 	misfit  time.Time
+	// queues says that the scheduler has sent its ranks to the queues of busy runners.
+	queues bool
 }
 
 // ending is why a gang no longer exists.
@@ -92,7 +98,9 @@ func (e ending) text() string {
 
 // New returns a Director that does nothing before Run.
 func New(cfg Config) *Director {
-	return &Director{Config: cfg, kick: make(chan struct{}, 1), gangs: map[key]*gang{}}
+	d := &Director{Config: cfg, kick: make(chan struct{}, 1), gangs: map[key]*gang{}}
+	d.chips = cfg.Scheduler.Source(d.wake)
+	return d
 }
 
 // Reported is called with each inventory of a runner.

@@ -9,10 +9,12 @@
 // recorded first, and has the gang's time, which gives the rank the gang's age in the runner's
 // queues.
 //
-// No deadlock. A pure function gives each runner to at most one gang that has not started,
-// oldest first. Such a gang waits only for work that runs, and the queues' reservations keep
-// small jobs from starving it. If a new leader finds two on one runner, the later one releases
-// everything.
+// Chips. The scheduler grants a gang its chips on all runners together, and keeps small jobs from
+// starving it. On pilots and older runners, the reservations of the runners' own queues do that.
+//
+// No deadlock. A pure function gives each runner to at most one gang that has not started, in
+// the scheduler's order. Such a gang waits only for work that runs. If a new leader finds two on
+// one runner, the later one releases everything.
 //
 // Loss. Only a leader declares a rank lost, after 20 seconds of failed calls. Without a
 // leader, ranks continue.

@@ -3,7 +3,6 @@ package gangs
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/internal/base/task"
 	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/internal/fleet/schedule"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -42,15 +42,20 @@ type placing struct {
 func (d *Director) place(ctx context.Context) {
 	var claims []claim
 	var all []placing
+	var waiting []*schedule.Request
 	view := d.Store.Read()
 	d.mu.Lock()
-	for _, g := range slices.SortedFunc(maps.Values(d.gangs), func(a, b *gang) int { return cmp.Compare(a.id, b.id) }) {
-		if s := g.state; g.over == notOver && s.GetSnapshot() != "" && !s.GetStarted() && s.GetStop() == "" {
-			c, refusal := d.claimOf(view, g)
-			claims, all = append(claims, c), append(all, placing{g, s, g.reachable, refusal})
+	requests, gangs := d.unstarted()
+	for _, r := range requests {
+		g := gangs[r]
+		c, refusal := d.claimOf(view, g)
+		if refusal == nil && d.scheduled(view, c) && !d.takeGrant(g, &c, r) {
+			waiting = append(waiting, r)
 		}
+		claims, all = append(claims, c), append(all, placing{g, g.state, g.reachable, refusal})
 	}
 	d.mu.Unlock()
+	d.chips.Set(waiting)
 	if d.placing.Store(len(all) > 0); len(all) == 0 {
 		return
 	}

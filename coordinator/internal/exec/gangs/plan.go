@@ -20,6 +20,8 @@ type claim struct {
 	ranks []slot
 	// lacking has the runners on which a placed rank, also rank 0, waits for chips.
 	lacking []string
+	// denied is what it waits for if the scheduler has not granted its chips, or "".
+	denied string
 }
 
 // slot is a placed rank.
@@ -35,7 +37,7 @@ type decision struct {
 	waitingFor string
 }
 
-// plan decides for claims, oldest first. free has each runner's free chips.
+// plan decides for claims in the cluster's order. free has each runner's free chips.
 //
 // A runner belongs to at most one claim. A placed gang therefore waits only for work that runs,
 // and never for another gang's half. It is a pure function.
@@ -92,7 +94,7 @@ func (p *planner) serve(i int, c claim) decision {
 	open := slices.DeleteFunc(slices.Clone(c.candidates), func(runner string) bool { return !p.open(runner) || !c.reserves && !fits(runner) })
 	slices.SortStableFunc(open, func(a, b string) int { return cmp.Compare(min(p.free[b], c.npus), min(p.free[a], c.npus)) })
 	ranks := c.ranks
-	if ranks == nil && p.open(c.head) && (c.reserves || fits(c.head)) {
+	if ranks == nil && c.denied == "" && p.open(c.head) && (c.reserves || fits(c.head)) {
 		ranks = slices.Repeat([]slot{{broken: true}}, c.size-1)
 	}
 	// Other work took the chips that were free when the gang was placed.
@@ -143,5 +145,5 @@ func (p *planner) obstacle(c claim) string {
 	case !c.reserves && len(idle) < c.size:
 		return fmt.Sprintf("devices: it needs %d runners with %d free each, and %d have them", c.size, c.npus, len(idle))
 	}
-	return "another gang, which waits for the same runners, to start"
+	return cmp.Or(c.denied, "another gang, which waits for the same runners, to start")
 }

@@ -3,12 +3,14 @@ package routing
 import (
 	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/base/starter"
 	"skerry.internal/proto/ids"
@@ -69,10 +71,10 @@ func (c environmentRouter) environmentNamed(ctx context.Context, field, name, ru
 	}
 	var found *skerryv1.Environment
 	for _, ws := range view.WorkspacesOfAgent(id.Subject) {
-		if runner != "" || ws.GetRunner() == first || !id.Allows(ws.GetRunner()) || starter.Is(name) {
+		if runner != "" || state.HomeOf(ws) == first || !id.Allows(ws.GetRunner()) || starter.Is(name) {
 			continue
 		}
-		own, _, err := c.environmentsNamed(ctx, ws.GetRunner(), name)
+		own, _, err := c.environmentsNamed(ctx, state.HomeOf(ws), name)
 		if err != nil {
 			return nil, err
 		}
@@ -108,13 +110,24 @@ func (c environmentRouter) environmentsNamed(ctx context.Context, runner, name s
 }
 
 func (c environmentRouter) listEnvironments(ctx context.Context, runner string) (*connect.Response[skerryv1.ListEnvironmentsResponse], error) {
-	if ws := c.Router.Store.Read().WorkspaceOf(auth.Caller(ctx).Subject, runner); ws != nil {
+	view, agent := c.Router.Store.Read(), auth.Caller(ctx).Subject
+	if ws := view.WorkspaceNamed(agent, runner); ws != nil {
 		ws, err := c.Router.Admit(ctx, ws)
 		if err = cmp.Or(err, Usable(ws)); err != nil {
 			return nil, err
 		}
 		runner = ws.GetRunner()
+	} else if view.WorkspaceOf(agent, runner) != nil { // the agent's environments there are those of a visitor
+		res, err := c.listOn(ctx, runner)
+		if err == nil {
+			res.Msg.Environments = slices.DeleteFunc(res.Msg.Environments, func(e *skerryv1.Environment) bool { return !e.GetShared() })
+		}
+		return res, err
 	}
+	return c.listOn(ctx, runner)
+}
+
+func (c environmentRouter) listOn(ctx context.Context, runner string) (*connect.Response[skerryv1.ListEnvironmentsResponse], error) {
 	to, err := c.Router.reachRunner(ctx, runner)
 	if err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package routing
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/state"
@@ -10,6 +11,7 @@ import (
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // environmentRouter resolves the names and ids of environments to their runners.
@@ -50,7 +52,7 @@ func (c environmentRouter) environmentHome(ctx context.Context, id, origin strin
 	// Ids are recorded at the end of a move, so wait for one that may carry this id.
 	ws := view.WorkspaceWith(id)
 	if ws == nil {
-		ws = view.WorkspaceOf(agent, origin)
+		ws = cmp.Or(view.WorkspaceOf(agent, origin), view.WorkspaceNamed(agent, origin))
 	}
 	if ws == nil {
 		ws = movedFrom(view, agent, origin)
@@ -73,10 +75,10 @@ func (c environmentRouter) environmentHome(ctx context.Context, id, origin strin
 // movedFrom returns an agent's workspace that left a runner, unless the agent has
 // another one there.
 func movedFrom(view state.Reader, agent, runner string) *raftlogv1.Workspace {
-	if view.WorkspaceOf(agent, runner) != nil {
+	if view.WorkspaceOf(agent, runner) != nil || view.WorkspaceNamed(agent, runner) != nil {
 		return nil
 	}
-	if b := view.BranchOf(agent, runner); b != nil {
+	if b := view.BranchOf(agent, runner); b != nil && !b.GetCopy() {
 		return view.Workspace(b.GetWorkspace())
 	}
 	// A workspace that its runner lost leaves no branch.
@@ -96,7 +98,7 @@ func (c environmentRouter) environmentRunner(ctx context.Context, id, named stri
 	if err != nil {
 		return "", err
 	}
-	at := to.Workspace.GetRunner()
+	at := homeName(c.Router.Store.Read(), auth.Caller(ctx).Subject, to.Workspace.GetRunner())
 	if named != "" && named != at {
 		return "", problem.Invalid(field, "leave the runner out, or use an environment of "+named, "the environment is on runner %q", at)
 	}
@@ -107,6 +109,23 @@ func (c environmentRouter) environmentRunner(ctx context.Context, id, named stri
 	return at, nil
 }
 
+// runnerOfBase returns the runner of an environment that does not move with a workspace, or "". id may be empty.
+func (c environmentRouter) runnerOfBase(ctx context.Context, ws *raftlogv1.Workspace, id string) (string, error) {
+	if id == "" || slices.Contains(ws.GetEnvironmentIds(), id) {
+		return "", nil
+	}
+	to, err := c.routeByID(ctx, ids.Environment, "options.environmentId", id)
+	if err != nil {
+		return "", err
+	}
+	res, err := Forward(ctx, to, &skerryv1.ListEnvironmentsRequest{}, to.Link.Environments.ListEnvironments, Reads)
+	own := func(e *skerryv1.Environment) bool { return e.GetId() == id && !e.GetShared() }
+	if err != nil || slices.ContainsFunc(res.Msg.GetEnvironments(), own) {
+		return "", err
+	}
+	return to.Link.Name, nil
+}
+
 // findEnvironment returns an environment's id and runner, and leaves the gate again.
 func (c environmentRouter) findEnvironment(ctx context.Context, field, text string) (id, runner string, err error) {
 	ctx, leave := context.WithCancel(ctx)
@@ -115,5 +134,5 @@ func (c environmentRouter) findEnvironment(ctx context.Context, field, text stri
 		return "", "", err
 	}
 	to, err := c.routeByID(ctx, ids.Environment, field, id)
-	return id, to.Workspace.GetRunner(), err
+	return id, homeName(c.Router.Store.Read(), auth.Caller(ctx).Subject, to.Workspace.GetRunner()), err
 }

@@ -63,15 +63,19 @@ func (c ExecutionRouter) holderOf(ctx context.Context, kind ids.Kind, text strin
 	switch runner := view.RunnerByNumber(id.Runner()); {
 	case runner == nil: // pilots hand over the steps of environment changes, and the commands of instances
 		return runnerHolder(c.storageWith(ctx, view, text))
-	case runner.GetStorageOnly():
-		return poolHolder{router: c.Router, held: c.Held, storage: runner.GetName(), id: id.As(ids.Execution).String()}
+	case runner.GetStorageOnly() || c.Held.Has(ctx, runner.GetName(), id.As(ids.Execution).String()):
+		return poolHolder{held: c.Held, storage: runner.GetName(), id: id.As(ids.Execution).String()}
 	default:
 		return runnerHolder(runner.GetName())
 	}
 }
 
 func (c ExecutionRouter) route(ctx context.Context, kind ids.Kind, call executionCall) (Target, error) {
-	return c.holderOf(ctx, kind, call.id).route(ctx, call)
+	to, err := c.holderOf(ctx, kind, call.id).route(ctx, call)
+	if _, result := call.request.(*skerryv1.GetJobResultRequest); result && err == nil {
+		return c.routeJobResult(ctx, to, call.id)
+	}
+	return to, err
 }
 
 func (c ExecutionRouter) describe(ctx context.Context, e *skerryv1.Execution) (outdated bool) {

@@ -76,7 +76,7 @@ func (s *ExecutionService) start(ctx context.Context, opts *skerryv1.RunOptions,
 	}
 	if w.runner == "" && opts.GetJoin() != "" { // the runner reports an id that is not the agent's
 		if joined, err := s.Executions.RouteOwnExecution(ctx, opts.GetJoin()); err == nil && s.Store.Read().WorkspaceOf(joined.Workspace.GetAgent(), joined.Link.Name) != nil {
-			w.runner = joined.Link.Name
+			w.runner, w.joins = homeName(s.Store.Read(), joined.Workspace.GetAgent(), joined.Link.Name), joined.Link.Name
 		}
 	}
 	return s.Launcher.start(ctx, w, req)
@@ -149,7 +149,7 @@ func (s *ExecutionService) ListExecutions(ctx context.Context, req *connect.Requ
 	if err != nil {
 		return nil, err
 	}
-	if ask.GetEverybody() && len(s.Store.Read().StorageRunners()) > 0 {
+	if ask.GetEverybody() {
 		pages = append(pages, waitingPage(s.Executions.Held, ask))
 	}
 	out := mergePages(pages, int(ask.GetLimit()))
@@ -212,13 +212,16 @@ func pageRequest(req *skerryv1.ListExecutionsRequest) (*skerryv1.ListExecutionsR
 func (c *Router) runnersToAsk(ctx context.Context, runner string) ([]*raftlogv1.Workspace, error) {
 	view, id := c.Store.Read(), auth.Caller(ctx)
 	if runner == "" {
-		all := withStorage(view, id.Subject, append(view.WorkspacesOfAgent(id.Subject), c.formerWorkspaces(view, id.Subject)...))
+		all := withStorage(view, id.Subject, append(withHomes(view, view.WorkspacesOfAgent(id.Subject)), c.formerWorkspaces(view, id.Subject)...))
 		return slices.DeleteFunc(withHosts(c, id.Subject, all), func(ws *raftlogv1.Workspace) bool {
 			return ws.GetLost() || ws.GetRestore() != nil || !id.Allows(ws.GetRunner())
 		}), nil
 	}
 	if err := CheckRunner(view, id, runner, "runner"); err != nil {
 		return nil, err
+	}
+	if away := view.WorkspaceNamed(id.Subject, runner); away.GetVisitHome() != "" && id.Allows(away.GetRunner()) {
+		return withHomes(view, []*raftlogv1.Workspace{away}), nil
 	}
 	if ws := recordsOn(c, id.Subject, runner); ws != nil && !ws.GetLost() && ws.GetRestore() == nil {
 		return []*raftlogv1.Workspace{ws}, nil

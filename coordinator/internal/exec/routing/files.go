@@ -44,7 +44,7 @@ func (s *FileService) UploadFile(ctx context.Context, in *connect.ClientStream[s
 	if header == nil {
 		return nil, NoHeader()
 	}
-	to, err := s.Router.RouteSelector(ctx, header.GetWorkspace())
+	to, err := s.Router.RouteWrite(ctx, header.GetWorkspace(), header)
 	if err != nil {
 		return nil, err
 	}

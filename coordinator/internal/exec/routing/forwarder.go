@@ -84,7 +84,7 @@ func (f forwarder) route(ctx context.Context, req *message, send func(proto.Mess
 	}
 	switch f.rule.GetRoute() {
 	case skerryv1.Route_ROUTE_WORKSPACE:
-		return f.router.RouteSelector(ctx, key.Message().Interface().(*skerryv1.WorkspaceSelector))
+		return f.router.RouteWrite(ctx, key.Message().Interface().(*skerryv1.WorkspaceSelector), req.Message)
 	case skerryv1.Route_ROUTE_EXECUTION:
 		return byID(ids.Execution, f.executions.routeExecution)
 	case skerryv1.Route_ROUTE_OWN_EXECUTION:

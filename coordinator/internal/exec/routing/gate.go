@@ -122,10 +122,14 @@ func (c *Router) Admit(ctx context.Context, ws *raftlogv1.Workspace) (*raftlogv1
 	if now.GetRestore().GetForkOf() != "" && now.GetHead().GetDetail() == "" { // no attempt has failed
 		limit = forkWait
 	}
-	if now.GetHandover() != "" && (now.GetHome() != "" || Migrating(view.Runner(view.Branch(now.GetHandover()).GetRunner()))) {
+	if now.GetHandover() != "" && (now.GetHome() != "" || now.GetRestore().GetVisit() || Migrating(view.Runner(view.Branch(now.GetHandover()).GetRunner()))) {
 		limit = migrationWait
 	}
-	return c.AwaitRestore(ctx, now, limit), nil
+	after := c.AwaitRestore(ctx, now, limit)
+	if back := c.Store.Read().Workspace(ws.GetId()); after.GetRestore().GetVisit() && back.GetEpoch() > after.GetEpoch() { // the visit was given up
+		return c.Admit(ctx, back)
+	}
+	return after, nil
 }
 
 // enter is Admit and Reach.

@@ -18,8 +18,10 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// HeldExecutions knows the executions of pools, whose ids and records belong to storage runners.
+// HeldExecutions knows the executions of pools and visits, whose ids and records belong to their workspaces' homes.
 type HeldExecutions interface {
+	// Has reports whether a permanent runner holds an execution that waits for the leader, or runs elsewhere.
+	Has(ctx context.Context, runner, id string) bool
 	// Locate returns the runner that has an execution of a storage runner now.
 	Locate(ctx context.Context, storage, id string) (runner string)
 	// Await returns when the execution does not wait for a pilot, or ctx ends.
@@ -32,14 +34,13 @@ type HeldExecutions interface {
 	Finished(id string)
 	// Waiting lists outlines of the executions that wait.
 	Waiting() []*skerryv1.Execution
-	// Bring copies a finished execution from the storage runner to the workspace's pilot.
-	Bring(ctx context.Context, ws *raftlogv1.Workspace, id string) error
+	// Bring copies a finished execution from its home to the workspace's runner.
+	Bring(ctx context.Context, home string, ws *raftlogv1.Workspace, id string) error
 }
 
-// poolHolder is the holder of an execution that a pool runs. The execution is on a
-// storage runner, except while a pilot has it.
+// poolHolder is the holder of an execution in the leader's queue. The execution is on the
+// runner that journaled it, except while a pilot or a visited runner has it.
 type poolHolder struct {
-	router      *Router
 	held        HeldExecutions
 	storage, id string
 }
@@ -66,8 +67,9 @@ func (h poolHolder) route(ctx context.Context, call executionCall) (Target, erro
 		err = h.follow(ctx, to, req, call.send)
 	case *skerryv1.CancelExecutionRequest, *skerryv1.CancelJobRequest:
 		err = h.held.Cancel(ctx, to.Workspace.GetAgent(), h.id, (&message{req}).text("reason"))
-	case *skerryv1.GetJobResultRequest:
-		return h.routeJobResult(ctx, to)
+	case *skerryv1.WriteInputRequest, *skerryv1.ResizeTerminalRequest: // a runner waits for the start too
+		h.held.Await(ctx, h.id)
+		err = ctx.Err()
 	default:
 		return to, nil
 	}
@@ -105,16 +107,21 @@ func (h poolHolder) follow(ctx context.Context, to Target, req *skerryv1.FollowE
 
 // routeJobResult sends GetJobResult to the workspace, which has the job's snapshot,
 // and not to the runner that has its record.
-func (h poolHolder) routeJobResult(ctx context.Context, to Target) (Target, error) {
-	ws := h.router.Store.Read().Pooled(to.Workspace.GetAgent())
-	if ws == nil || to.Link.Name != ws.GetHome() {
-		return to, nil
+func (c ExecutionRouter) routeJobResult(ctx context.Context, to Target, job string) (Target, error) {
+	view, home := c.Router.Store.Read(), to.Link.Name
+	ws := view.Pooled(to.Workspace.GetAgent())
+	if ws.GetHome() != home {
+		ws = view.WorkspaceNamed(to.Workspace.GetAgent(), home)
 	}
-	at, err := h.router.enter(ctx, ws)
+	id, err := ids.Parse(ids.Job, job)
+	if ws == nil || err != nil {
+		return to, nil //nolint:nilerr // the runner refuses the id
+	}
+	at, err := c.Router.enter(ctx, ws)
 	if err != nil || at.Link == to.Link {
 		return at, err
 	}
-	if err := h.held.Bring(ctx, at.Workspace, h.id); err != nil {
+	if err := c.Held.Bring(ctx, home, at.Workspace, id.As(ids.Execution).String()); err != nil {
 		if connect.CodeOf(err) == connect.CodeNotFound { // it has not ended
 			return to, nil
 		}

@@ -129,6 +129,9 @@ func (c *Launcher) MountTarget(ctx context.Context, req *skerryv1.StartInstanceR
 	if err := c.Prepare(ctx, w.runner); err != nil {
 		return Target{}, err
 	}
+	if err := c.Router.Recall(ctx, &skerryv1.WorkspaceSelector{Runner: w.runner}); err != nil {
+		return Target{}, err
+	}
 	if spec.GetEnvironmentId() != "" {
 		if spec.EnvironmentId, err = environments.usedEnvironmentID(ctx, field, spec.GetEnvironmentId(), w); err != nil {
 			return Target{}, err

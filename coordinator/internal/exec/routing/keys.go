@@ -20,7 +20,8 @@ func repeated(c *Router, to Target, opts *skerryv1.RunOptions, ask func(Target) 
 	}
 	away, view := "", c.Store.Read()
 	for _, b := range view.BranchesOfWorkspace(to.Workspace.GetId()) {
-		if b.GetRunner() == to.Workspace.GetRunner() || view.Runner(b.GetRunner()) == nil || view.Pilot(b.GetRunner()) != nil { // storage runners have the keys of pilots
+		keysAtHome := b.GetCopy() || view.Pilot(b.GetRunner()) != nil
+		if b.GetRunner() == to.Workspace.GetRunner() || view.Runner(b.GetRunner()) == nil || keysAtHome {
 			continue
 		}
 		former, err := c.Reach(AsWorkspace(b))

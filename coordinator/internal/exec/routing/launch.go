@@ -33,6 +33,8 @@ type launch struct {
 	Request
 	body     *skerryv1.HeldRequest
 	received time.Time
+	// named says that the caller has named its runner.
+	named bool
 }
 
 // started is a runner's response to a launch. job is nil for a command.
@@ -76,7 +78,7 @@ func (l launch) send(ctx context.Context, to Target, e effect) (*started, error)
 }
 
 func (c *Launcher) start(ctx context.Context, w Request, body *skerryv1.HeldRequest) (*started, error) {
-	l := launch{Request: w, body: body, received: time.Now()}
+	l := launch{Request: w, body: body, received: time.Now(), named: w.runner != "" && w.joins == ""}
 	to, err := c.executorFor(ctx, l)
 	if err != nil {
 		return nil, err
@@ -116,7 +118,7 @@ func (c *Launcher) prepareEnvironment(ctx context.Context, field, environment st
 // executorFor chooses a pool if the request or the agent's usual runner names one, or if
 // only a pool can serve an agent's first request. It does not enter the gate.
 func (c *Launcher) executorFor(ctx context.Context, l launch) (executor, error) {
-	id, view, permanent := auth.Caller(ctx), c.Router.Store.Read(), runnerExecutor{c.Router}
+	id, view, permanent := auth.Caller(ctx), c.Router.Store.Read(), runnerExecutor{c.Router, c.Executions}
 	if len(view.StorageRunners()) == 0 && len(view.Pools()) == 0 {
 		return permanent, nil
 	}
@@ -147,39 +149,69 @@ func (c *Launcher) executorFor(ctx context.Context, l launch) (executor, error) 
 	return poolExecutor{router: c.Router, executions: c.Executions, pools: c.Pools, workspace: ws}, err
 }
 
-// runnerExecutor sends work to a permanent runner.
-type runnerExecutor struct{ router *Router }
+// runnerExecutor sends work to a permanent runner, or to the leader's queue.
+type runnerExecutor struct {
+	router     *Router
+	executions ExecutionRouter
+}
 
 func (runnerExecutor) prepare(context.Context) error { return nil }
 
 // start starts nothing if the request's idempotency key has already started an execution.
-func (x runnerExecutor) start(ctx context.Context, l launch) (_ *started, err error) {
+func (x runnerExecutor) start(ctx context.Context, l launch) (*started, error) {
+	inGate, leave := context.WithCancel(ctx)
+	defer leave()
+	to, err := x.route(inGate, l)
+	if err != nil {
+		return nil, err
+	}
+	ask := func(at Target) (*started, error) { return l.send(inGate, at, StartOf(l.body)) }
+	if res, err := repeated(x.router, to, l.options(), ask); res != nil || err != nil {
+		return res, err
+	}
+	need, path, refusal := x.admit(inGate, l, to)
+	if path.Held {
+		refusal = cmp.Or(refusal, x.refuseHeld(inGate, l, to, path.Checkable))
+		leave()
+		return x.hold(ctx, l, to.Workspace, need, refusal)
+	}
+	if refusal != nil {
+		if res, _ := knownAt(to, ask); res != nil {
+			return res, nil
+		}
+		return nil, refusal
+	}
+	res, err := x.send(inGate, l, to, ask)
+	if path.Unused != nil && (err != nil || skerryv1.Terminal(res.execution.GetState())) {
+		path.Unused()
+	}
+	return res, err
+}
+
+// route finds the workspace of a launch, and replaces the name of its environment with the id.
+func (x runnerExecutor) route(ctx context.Context, l launch) (_ Target, err error) {
 	env, field := l.environment(), l.prefix+"environmentId"
 	if *env != "" {
 		if *env, err = x.router.environments().usedEnvironmentID(ctx, field, *env, l.Request); err != nil {
-			return nil, err
+			return Target{}, err
 		}
 		if l.runner, err = x.router.environments().environmentRunner(ctx, *env, l.runner); err != nil {
 			if l.body.GetJob() != nil {
 				err = moveField(err, field)
 			}
-			return nil, err
+			return Target{}, err
 		}
 	}
-	to, err := x.router.routeRunner(ctx, l.Request)
-	if err != nil {
-		return nil, err
-	}
-	e := StartOf(l.body)
-	end, err := x.router.beginStart(&to, e == keyed)
+	return x.router.routeRunner(ctx, l.Request)
+}
+
+// send starts a launch on its workspace's runner.
+func (x runnerExecutor) send(ctx context.Context, l launch, to Target, ask func(Target) (*started, error)) (*started, error) {
+	end, err := x.router.beginStart(&to, StartOf(l.body) == keyed)
 	if err != nil {
 		return nil, err
 	}
 	defer end()
-	ask := func(at Target) (*started, error) { return l.send(ctx, at, e) }
-	if res, err := repeated(x.router, to, l.options(), ask); res != nil || err != nil {
-		return res, err
-	}
 	if res, err := l.checkGang(ctx, x.router.Gangs, to, ask); res != nil || err != nil {
 		return res, err
 	}

@@ -122,9 +122,7 @@ func (s *NPUService) ListJobs(ctx context.Context, req *connect.Request[skerryv1
 		out.Jobs = append(out.Jobs, page.Msg.GetJobs()...)
 		more = more || page.Msg.GetNextPageToken() != ""
 	}
-	if s.Store.Read().Homed(auth.Caller(ctx).Subject) != nil {
-		out.Jobs = withoutCopies(out.Jobs, (*skerryv1.Job).GetExecution)
-	}
+	out.Jobs = withoutCopies(out.Jobs, (*skerryv1.Job).GetExecution)
 	out.Jobs, out.NextPageToken = NewestPage(out.Jobs, int(cmp.Or(req.Msg.GetLimit(), defaultExecutions)), more)
 	return connect.NewResponse(out), nil
 }

@@ -85,10 +85,11 @@ func refuseStart(view state.Reader, runner string) error {
 }
 
 // recordsAt is workspaceAt for reading executions. Storage runners and pilots have
-// those of a pooled workspace wherever that is, and also while it moves.
+// those of a pooled workspace wherever that is, and also while it moves. So have those of a visit.
 func recordsAt(view state.Reader, agent, runner string) *raftlogv1.Workspace {
 	ws := workspaceAt(view, agent, runner)
-	if (ws == nil || Usable(ws) != nil) && view.PoolRunner(runner) && view.Homed(agent) != nil {
+	pooled := (ws == nil || Usable(ws) != nil) && view.PoolRunner(runner) && view.Homed(agent) != nil
+	if pooled || ws.GetRestore().GetVisit() {
 		return &raftlogv1.Workspace{Agent: agent, Runner: runner}
 	}
 	return ws
@@ -101,6 +102,21 @@ func withStorage(view state.Reader, agent string, asked []*raftlogv1.Workspace) 
 		return asked
 	}
 	return append(asked, recordsAt(view, agent, home))
+}
+
+// withHomes returns the places of workspaces' executions: their runners, and the homes of those on a visit.
+func withHomes(view state.Reader, workspaces []*raftlogv1.Workspace) (places []*raftlogv1.Workspace) {
+	for _, ws := range workspaces {
+		if ws.GetRestore().GetVisit() {
+			places = append(places, recordsAt(view, ws.GetAgent(), ws.GetRunner()))
+		} else {
+			places = append(places, ws)
+		}
+		if home := ws.GetVisitHome(); home != "" {
+			places = append(places, &raftlogv1.Workspace{Agent: ws.GetAgent(), Runner: home})
+		}
+	}
+	return places
 }
 
 // withoutCopies keeps one record of each execution: the one that is furthest along.

@@ -42,10 +42,10 @@ type poolExecutor struct {
 func (x poolExecutor) prepare(ctx context.Context) error { return x.pools.Summon(ctx, x.workspace) }
 
 func (x poolExecutor) start(ctx context.Context, l launch) (*started, error) {
-	if l.waitMS() > input.MaxWaitMS {
-		return nil, problem.Limit(l.prefix+"waitMs", "30000 milliseconds", "").Suggest("wait again with %s", action.GetExecution)
+	until, err := l.waitEnd()
+	if err != nil {
+		return nil, err
 	}
-	until := l.received.Add(time.Duration(l.waitMS()) * time.Millisecond)
 	need := l.need(ctx)
 	if res, err := x.startedBefore(ctx, l); res != nil || err != nil {
 		return res, err
@@ -61,11 +61,15 @@ func (x poolExecutor) start(ctx context.Context, l launch) (*started, error) {
 	if err != nil {
 		return nil, err
 	}
-	res := &started{execution: x.await(ctx, id, until)}
-	if l.body.GetJob() != nil {
-		res.job = skerryv1.JobOf(res.execution)
+	return x.executions.awaitHeld(ctx, l, x.workspace, id, until), nil
+}
+
+// waitEnd is when the call of a held request returns.
+func (l launch) waitEnd() (time.Time, error) {
+	if l.waitMS() > input.MaxWaitMS {
+		return time.Time{}, problem.Limit(l.prefix+"waitMs", "30000 milliseconds", "").Suggest("wait again with %s", action.GetExecution)
 	}
-	return res, nil
+	return l.received.Add(time.Duration(l.waitMS()) * time.Millisecond), nil
 }
 
 // need is what a pilot must offer, given the caller's defaults.
@@ -110,23 +114,31 @@ func (x poolExecutor) startedBefore(ctx context.Context, l launch) (*started, er
 	})
 }
 
-// await reads an accepted execution. It never fails, because the caller needs the id.
-func (x poolExecutor) await(ctx context.Context, id string, until time.Time) *skerryv1.Execution {
+// awaitHeld is the response to a launch that a runner has held. It never fails, because the caller needs the id.
+func (c ExecutionRouter) awaitHeld(ctx context.Context, l launch, ws *raftlogv1.Workspace, id string, until time.Time) *started {
+	res := &started{execution: c.readHeld(ctx, ws, id, until)}
+	if l.body.GetJob() != nil {
+		res.job = skerryv1.JobOf(res.execution)
+	}
+	return res
+}
+
+func (c ExecutionRouter) readHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, until time.Time) *skerryv1.Execution {
 	for range 2 { // its pilot may have left
-		to, err := x.executions.RouteOwnExecution(ctx, id)
+		to, err := c.RouteOwnExecution(ctx, id)
 		if err != nil {
 			continue
 		}
 		req := &skerryv1.GetExecutionRequest{ExecutionId: id, WaitMs: proto.Uint32(millisecondsUntil(until))}
 		if res, err := Forward(ctx, to, req, to.Link.Executions.GetExecution, Reads); err == nil {
-			x.executions.describe(ctx, res.Msg.GetExecution())
+			c.describe(ctx, res.Msg.GetExecution())
 			return res.Msg.GetExecution()
 		}
 	}
-	return &skerryv1.Execution{Id: id, Agent: x.workspace.GetAgent(), Workspace: x.workspace.GetId(), State: skerryv1.StateQueued, WaitingFor: "a runner that is not connected"}
+	return &skerryv1.Execution{Id: id, Agent: ws.GetAgent(), Workspace: ws.GetId(), State: skerryv1.StateQueued, WaitingFor: "a runner that is not connected"}
 }
 
-// SendHeld starts a held execution on the pilot that has its workspace. ctx has the
+// SendHeld starts a held execution on the runner that has its workspace. ctx has the
 // identity of the agent that submitted it.
 func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id string, req *skerryv1.HeldRequest) error {
 	to, err := c.enter(ctx, ws)

@@ -81,6 +81,7 @@ type Router struct {
 	Skills  MountSkills
 	Images  EnsureImage
 	Gangs   CheckGang
+	Visits  Visits
 	Gate    Gate
 	Assigns task.KeyLock // by agent: its first workspace
 }
@@ -101,7 +102,7 @@ func (c *Router) RouteSelector(ctx context.Context, sel *skerryv1.WorkspaceSelec
 }
 
 func (c *Router) enterSelected(ctx context.Context, sel *skerryv1.WorkspaceSelector, ws *raftlogv1.Workspace) (Target, error) {
-	if sel.GetRunner() != "" && sel.GetRunner() != ws.GetRunner() {
+	if sel.GetRunner() != "" && sel.GetRunner() != ws.GetRunner() && sel.GetRunner() != ws.GetVisitHome() {
 		return Target{}, problem.Invalid("workspace.runner", "name only one of id and runner", "the workspace is on another runner")
 	}
 	return c.enter(ctx, ws)
@@ -112,7 +113,9 @@ type Request struct {
 	runner string
 	// field names the request's field that holds the runner.
 	field string
-	// selector bounds the choice where the agent has no runner yet.
+	// joins is the runner of the execution that a command joins, or "".
+	joins string
+	// selector limits the runners on which the work may run.
 	selector []fit.Condition
 	// npu is how many free devices the runner must have then.
 	npu uint32
@@ -135,8 +138,14 @@ func (c *Router) routeRunner(ctx context.Context, w Request) (Target, error) {
 		name = usualRunner(view, id)
 	}
 	if name != "" {
-		if ws := view.WorkspaceOf(id.Subject, name); ws != nil {
+		if ws := view.WorkspaceNamed(id.Subject, name); ws != nil {
 			return c.enter(ctx, ws)
+		}
+		// An agent's environments on a runner belong to one workspace, so a visitor must leave first.
+		if visitor := view.WorkspaceOf(id.Subject, name); visitor != nil {
+			if err := c.Visits.Recall(ctx, visitor); err != nil {
+				return Target{}, moveField(err, w.field)
+			}
 		}
 		if namesPool(view, name) {
 			ws, err := c.pooledWorkspace(ctx, name)
@@ -159,8 +168,8 @@ func usualRunner(view state.Reader, id auth.Identity) string {
 		return name
 	}
 	for _, ws := range view.WorkspacesOfAgent(id.Subject) {
-		if id.Allows(ws.GetRunner()) {
-			return ws.GetRunner()
+		if id.Allows(state.HomeOf(ws)) {
+			return state.HomeOf(ws)
 		}
 	}
 	return ""
@@ -186,7 +195,7 @@ func (c *Router) assign(ctx context.Context, id auth.Identity, w Request) (Targe
 			return Target{}, err
 		}
 	}
-	if ws := view.WorkspaceOf(id.Subject, runner); ws != nil {
+	if ws := view.WorkspaceNamed(id.Subject, runner); ws != nil {
 		return c.enter(ctx, ws)
 	}
 	ws, err := c.createWorkspace(ctx, id.Subject, runner)

@@ -135,7 +135,7 @@ func (c *Router) formerWorkspaces(view state.Reader, agent string) []*raftlogv1.
 	var out []*raftlogv1.Workspace
 	seen := map[string]bool{}
 	for _, b := range view.BranchesOfAgent(agent) {
-		if !seen[b.GetRunner()] && view.WorkspaceOf(agent, b.GetRunner()) == nil && c.Links.Get(b.GetRunner()) != nil && view.Pilot(b.GetRunner()) == nil {
+		if !b.GetCopy() && !seen[b.GetRunner()] && view.WorkspaceOf(agent, b.GetRunner()) == nil && c.Links.Get(b.GetRunner()) != nil && view.Pilot(b.GetRunner()) == nil {
 			seen[b.GetRunner()] = true
 			out = append(out, AsWorkspace(b))
 		}

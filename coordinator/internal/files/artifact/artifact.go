@@ -34,5 +34,6 @@ type replicator interface {
 }
 
 type router interface {
+	RouteWrite(ctx context.Context, sel *skerryv1.WorkspaceSelector, req proto.Message) (routing.Target, error)
 	RouteSelector(ctx context.Context, sel *skerryv1.WorkspaceSelector) (routing.Target, error)
 }

@@ -31,7 +31,7 @@ func (s *Service) CopyArtifact(ctx context.Context, req *connect.Request[skerryv
 	if err != nil {
 		return nil, err
 	}
-	to, err := s.Router.RouteSelector(ctx, req.Msg.GetWorkspace())
+	to, err := s.Router.RouteWrite(ctx, req.Msg.GetWorkspace(), req.Msg)
 	if err != nil {
 		return nil, err
 	}

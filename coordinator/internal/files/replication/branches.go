@@ -31,7 +31,7 @@ func (s *WorkspaceService) ListBranches(ctx context.Context, req *connect.Reques
 	out := &skerryv1.ListBranchesResponse{}
 	for _, ws := range list {
 		for _, b := range view.BranchesOfWorkspace(ws.GetId()) {
-			if !id.Allows(b.GetRunner()) {
+			if !id.Allows(b.GetRunner()) || b.GetCopy() {
 				continue
 			}
 			out.Branches = append(out.Branches, s.apiBranch(b))

@@ -17,6 +17,8 @@ import (
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/internal/fleet/scheduler"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -49,7 +51,7 @@ func (s *ForkService) ForkAgent(ctx context.Context, req *connect.Request[skerry
 	if err != nil {
 		return nil, err
 	}
-	to, err := s.destination(ctx, from.Workspace, cmp.Or(req.Msg.GetRunner(), from.Link.Name))
+	to, err := s.destination(ctx, from.Workspace, cmp.Or(req.Msg.GetRunner(), state.HomeOf(from.Workspace)))
 	if err != nil {
 		return nil, err
 	}
@@ -60,6 +62,7 @@ func (s *ForkService) ForkAgent(ctx context.Context, req *connect.Request[skerry
 	if err != nil {
 		return nil, err
 	}
+	prepared.op.Workspace.Stays = req.Msg.GetRunner() != "" && scheduler.KnowsVisits(s.Store.Read())
 	out, err := s.create(ctx, prepared, auth.Fork{Name: req.Msg.GetName(), Policy: req.Msg.GetPolicy()})
 	if err != nil {
 		return nil, err

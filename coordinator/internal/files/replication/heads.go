@@ -33,6 +33,8 @@ const (
 type Heads struct {
 	// Gangs is called with that part of each inventory. It may be nil.
 	Gangs func(*skerryv1.GangReport)
+	// Reported is called with each inventory, and Disconnected after the last. Both may be nil.
+	Reported, Disconnected func(*links.Link)
 	// Freed is told when a runner may have capacity for instances again.
 	Freed func(runner string, places int)
 
@@ -59,6 +61,9 @@ func (h *Heads) FollowHeads(ctx context.Context, l *links.Link) error {
 	defer feed.flush(ctx)
 	defer done.Wait()
 	defer cancel()
+	if h.Disconnected != nil {
+		defer h.Disconnected(l)
+	}
 	var instances *skerryv1.InstanceReport
 	for stream.Receive() {
 		msg := stream.Msg()
@@ -74,6 +79,9 @@ func (h *Heads) FollowHeads(ctx context.Context, l *links.Link) error {
 				h.Freed(l.Name, places)
 			}
 			instances = msg.GetInstances()
+			if h.Reported != nil {
+				h.Reported(l)
+			}
 			if h.Gangs != nil {
 				h.Gangs(msg.GetGangs())
 			}

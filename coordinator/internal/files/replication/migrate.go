@@ -35,6 +35,7 @@ type artifacts interface {
 // so a new leader continues without a record of its own.
 type Migrator struct {
 	Mover     *Mover
+	Restorer  *Restorer
 	Gate      *routing.Gate
 	Artifacts artifacts
 	Instances instanceMover
@@ -117,6 +118,12 @@ func (m *Migrator) Advance(ctx context.Context, r *raftlogv1.Runner, past bool) 
 		if !ws.GetLost() {
 			out.WorkspacesLeft++
 			moves = append(moves, pendingMove{ws.GetId(), func() error { return m.moveWorkspace(ctx, r, ws.GetId(), past) }})
+		}
+	}
+	for _, ws := range view.Visitors() {
+		if ws.GetVisitHome() == r.GetName() {
+			out.WorkspacesLeft++
+			moves = append(moves, pendingMove{ws.GetId(), func() error { return m.recall(ctx, r, ws, past) }})
 		}
 	}
 	for _, ws := range view.Restoring() {
@@ -233,6 +240,8 @@ func (m *Migrator) moveWorkspace(ctx context.Context, from *raftlogv1.Runner, id
 		return routing.Usable(ws)
 	case ws.GetHead().GetState() == skerryv1.WorkspaceNeedsRepair:
 		return leftBehind(ws)
+	case ws.GetVisitHome() != "":
+		return m.recall(ctx, from, ws, past)
 	}
 	to, err := m.workspaceDestination(from, ws)
 	if err != nil {
@@ -259,10 +268,28 @@ func (m *Migrator) moveWorkspace(ctx context.Context, from *raftlogv1.Runner, id
 	return err
 }
 
-func askIdle(ctx context.Context, l *links.Link, agent string, wait time.Duration) (*skerryv1.AwaitAgentIdleResponse, error) {
+// recall reports that a drain waits for a visit, which ends by itself when the workspace is idle.
+// After the deadline, it cancels the workspace's executions and brings it home.
+func (m *Migrator) recall(ctx context.Context, drained *raftlogv1.Runner, ws *raftlogv1.Workspace, past bool) error {
+	l := m.Mover.Links.Get(ws.GetRunner())
+	if !past || l == nil {
+		return inUse("a visit to runner " + ws.GetRunner())
+	}
+	if !drained.GetDrain().GetLeaveRunning() {
+		if err := m.cancelWork(ctx, l, ws); err != nil {
+			return err
+		}
+	}
+	if now := m.Mover.Store.Read().Workspace(ws.GetId()); now.GetVisitHome() == "" {
+		return nil
+	}
+	return m.Visit(ctx, ws, ws.GetVisitHome())
+}
+
+func askIdle(ctx context.Context, l *links.Link, agent, workspace string, wait time.Duration) (*skerryv1.AwaitAgentIdleResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait+links.AskTimeout)
 	defer cancel()
-	res, err := l.Reclaim.AwaitAgentIdle(ctx, connect.NewRequest(&skerryv1.AwaitAgentIdleRequest{Agent: agent, WaitMs: uint32(wait.Milliseconds())}))
+	res, err := l.Reclaim.AwaitAgentIdle(ctx, connect.NewRequest(&skerryv1.AwaitAgentIdleRequest{Agent: agent, Workspace: workspace, WaitMs: uint32(wait.Milliseconds())}))
 	if connect.CodeOf(err) == connect.CodeUnimplemented {
 		return nil, routing.TooOld(l, "migrate", "migration")
 	}

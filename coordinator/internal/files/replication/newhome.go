@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -57,8 +58,8 @@ func (s *Replicator) mayTake(view state.Reader, ws *raftlogv1.Workspace, runner 
 	if view.Pilot(runner) != nil || view.Runner(runner).GetStorageOnly() != view.PoolRunner(ws.GetRunner()) && !ws.GetLost() {
 		return false
 	}
-	other := view.WorkspaceOf(ws.GetAgent(), runner)
-	return other == nil || replaceable(view, other, l) && other.GetHead().GetSeq() == 0
+	other := cmp.Or(view.WorkspaceOf(ws.GetAgent(), runner), view.WorkspaceNamed(ws.GetAgent(), runner))
+	return other == nil || other.GetId() == ws.GetId() || replaceable(view, other, l) && other.GetHead().GetSeq() == 0
 }
 
 // blockedByBranch reports whether a runner holds a branch that it is too old to set aside.

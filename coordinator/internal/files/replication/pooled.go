@@ -26,7 +26,7 @@ func (m *Migrator) MoveIdle(ctx context.Context, ws *raftlogv1.Workspace, to str
 	}
 	defer cancel()
 	if !force {
-		if now, err := askIdle(ctx, l, ws.GetAgent(), lastCalls); err != nil {
+		if now, err := askIdle(ctx, l, ws.GetAgent(), "", lastCalls); err != nil {
 			return err
 		} else if !now.GetIdle() || m.transferring(ws) {
 			return inUse("unfinished executions or transfers")

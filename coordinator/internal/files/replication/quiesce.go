@@ -34,7 +34,7 @@ func inUse(what string) error {
 // force, it cancels the executions and does not insist on the rest.
 func (m *Migrator) quiesce(ctx context.Context, l *links.Link, ws *raftlogv1.Workspace, force bool) (release func(), err error) {
 	if !force {
-		now, err := askIdle(ctx, l, ws.GetAgent(), idleWatch)
+		now, err := askIdle(ctx, l, ws.GetAgent(), "", idleWatch)
 		switch {
 		case err != nil:
 			return nil, err
@@ -60,15 +60,20 @@ func (m *Migrator) quiesce(ctx context.Context, l *links.Link, ws *raftlogv1.Wor
 	return release, nil
 }
 
-// awaitQuiet waits for calls first, because one of them can start an execution.
 func (m *Migrator) awaitQuiet(ctx context.Context, l *links.Link, ws *raftlogv1.Workspace) error {
-	until := time.Now().Add(holdLimit)
+	return m.awaitUnused(ctx, l, ws, holdLimit, "")
+}
+
+// awaitUnused waits for calls first, because one of them can start an execution. It counts
+// the executions of the workspace only, or all of the agent's on the runner if that is "".
+func (m *Migrator) awaitUnused(ctx context.Context, l *links.Link, ws *raftlogv1.Workspace, limit time.Duration, only string) error {
+	until := time.Now().Add(limit)
 	for m.Gate.InFlight(ws.GetId()) > 0 || m.transferring(ws) {
 		if time.Now().After(until) || !pause.For(ctx, task.Debounce) {
 			return inUse("calls in flight")
 		}
 	}
-	now, err := askIdle(ctx, l, ws.GetAgent(), max(time.Until(until), 0))
+	now, err := askIdle(ctx, l, ws.GetAgent(), only, max(time.Until(until), 0))
 	if err == nil && !now.GetIdle() {
 		return inUse("unfinished executions")
 	}
@@ -96,7 +101,7 @@ func mounted() error {
 func (m *Migrator) cancelWork(ctx context.Context, l *links.Link, ws *raftlogv1.Workspace) error {
 	ctx, cancel := context.WithTimeout(ctx, cancelLimit)
 	defer cancel()
-	if _, err := askIdle(ctx, l, ws.GetAgent(), 0); err != nil {
+	if _, err := askIdle(ctx, l, ws.GetAgent(), "", 0); err != nil {
 		return err
 	}
 	_, err := l.Reclaim.StopAgents(ctx, connect.NewRequest(&skerryv1.StopAgentsRequest{Agents: []string{ws.GetAgent()}, Reason: "the runner is drained"}))

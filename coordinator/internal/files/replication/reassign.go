@@ -68,10 +68,7 @@ func (m *Mover) ReassignWorkspace(ctx context.Context, id, to string, acceptLoss
 	if err != nil {
 		return nil, nil, explainLoss(err)
 	}
-	home.Assigned.Add(1)
-	if old := m.Links.Get(ws.GetRunner()); old != nil {
-		old.Assigned.Add(-1)
-	}
+	m.countMove(ws.GetRunner(), home.Name)
 	moved := answer.GetWorkspace()
 	if acceptLoss {
 		m.Replicator.acceptLoss(id, moved.GetEpoch())
@@ -85,6 +82,15 @@ func (m *Mover) ReassignWorkspace(ctx context.Context, id, to string, acceptLoss
 		moved = m.Router.AwaitRestore(ctx, moved, handoverWait)
 	}
 	return moved, m.Store.Read().Branch(op.GetBranchId()), nil
+}
+
+func (m *Mover) countMove(from, to string) {
+	if l := m.Links.Get(to); l != nil {
+		l.Assigned.Add(1)
+	}
+	if l := m.Links.Get(from); l != nil {
+		l.Assigned.Add(-1)
+	}
 }
 
 // prepareMove copies a workspace that is still in use to its new runner, and makes

@@ -9,6 +9,7 @@ import (
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/internal/fleet/scheduler"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -82,6 +83,7 @@ func (s *ForkService) PrepareRecipe(ctx context.Context, from routing.Target, f 
 // CreateRerun creates the child.
 func (s *ForkService) CreateRerun(ctx context.Context, p *PreparedFork, f RecipeFork) error {
 	p.op.Rerun = f.Rerun
+	p.op.Workspace.Stays = scheduler.KnowsVisits(s.Store.Read()) // its runner was chosen to be like the original's
 	_, err := s.create(ctx, p, auth.Fork{Name: f.Name, Network: f.Network})
 	return err
 }

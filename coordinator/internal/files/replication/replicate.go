@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -209,6 +210,9 @@ func (s *Replicator) replicaRunner(ws *raftlogv1.Workspace) string {
 	if state.OnPilot(ws) && s.Store.Read().Runner(ws.GetHome()) != nil {
 		return ws.GetHome()
 	}
+	if ws.GetVisitHome() != "" {
+		return ws.GetVisitHome()
+	}
 	if want := ws.GetReplicationTarget(); want != "" && want != ws.GetRunner() {
 		return want
 	}
@@ -216,6 +220,11 @@ func (s *Replicator) replicaRunner(ws *raftlogv1.Workspace) string {
 		return has
 	}
 	view := s.Store.Read()
+	for _, had := range slices.Backward(ws.GetFormerReplicas()) { // a visit replaces the replica with its home
+		if ws.GetReplica() == nil && s.mayTake(view, ws, had) {
+			return had
+		}
+	}
 	if name := s.Placer.Choose(ws, func(runner string) bool { return s.mayTake(view, ws, runner) }); name != "" {
 		return name
 	}

@@ -68,7 +68,7 @@ func matching(view state.Reader, req *skerryv1.ListWorkspacesRequest, after stri
 }
 
 func wanted(req *skerryv1.ListWorkspacesRequest, ws *raftlogv1.Workspace) bool {
-	return slices.Contains([]string{"", ws.GetRunner()}, req.GetRunner()) && slices.Contains([]string{"", ws.GetAgent()}, req.GetAgent())
+	return slices.Contains([]string{"", ws.GetRunner(), ws.GetVisitHome()}, req.GetRunner()) && slices.Contains([]string{"", ws.GetAgent()}, req.GetAgent())
 }
 
 // largestFirst sorts workspaces by size, and puts their totals in out.

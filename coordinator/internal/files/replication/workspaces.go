@@ -61,6 +61,7 @@ func (s *WorkspaceService) current(ctx context.Context, ws *raftlogv1.Workspace)
 		return known
 	}
 	live.Replication, live.DeletionId, live.Damage = known.GetReplication(), known.GetDeletionId(), known.GetDamage()
+	live.Runner, live.Visiting = known.GetRunner(), known.GetVisiting()
 	return live
 }
 
@@ -79,8 +80,11 @@ func (s *WorkspaceService) knownWorkspace(ws *raftlogv1.Workspace) *skerryv1.Wor
 }
 
 func (s *WorkspaceService) apiWorkspace(ws *raftlogv1.Workspace) *skerryv1.Workspace {
-	out := &skerryv1.Workspace{Id: ws.GetId(), Agent: ws.GetAgent(), Runner: ws.GetRunner(), Epoch: ws.GetEpoch(),
+	out := &skerryv1.Workspace{Id: ws.GetId(), Agent: ws.GetAgent(), Runner: state.HomeOf(ws), Epoch: ws.GetEpoch(),
 		State: skerryv1.WorkspaceReady}
+	if ws.GetVisitHome() != "" {
+		out.Visiting = ws.GetRunner()
+	}
 	out.Replication = s.Replicator.replicationOf(ws)
 	out.Damage = s.Replicator.Damage.Of(ws.GetRunner(), skerryv1.CopyWorkspace, ws.GetId()).String()
 	out.DeletionId = cmp.Or(ws.GetDeletion(), s.Store.Read().Agent(ws.GetAgent()).GetDeletion())

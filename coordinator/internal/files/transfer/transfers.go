@@ -38,6 +38,9 @@ const (
 
 // Service implements skerry.v1.TransferService.
 type Service struct {
+	// AwaitTurn waits for a target's ordered commands in the leader's queue.
+	AwaitTurn func(context.Context, *raftlogv1.Workspace) error
+
 	Store  statestore.Store
 	Links  links.Directory
 	Quota  quota
@@ -141,6 +144,9 @@ func (s *Service) setEnds(ctx context.Context, t *raftlogv1.Transfer, req *skerr
 	}
 	if !id.MayUse(s.Store.Read(), target) {
 		return problem.Missing("target", "no such workspace")
+	}
+	if err := s.AwaitTurn(ctx, target); err != nil {
+		return err
 	}
 	source, sourceErr := s.Router.Admit(ctx, source)
 	target, targetErr := s.Router.Admit(ctx, target)
@@ -380,7 +386,7 @@ func (s *Service) ListTransferWorkspaces(ctx context.Context, _ *connect.Request
 		if s.Links.Get(ws.GetRunner()) != nil {
 			state = skerryv1.RunnerUp
 		}
-		out.Workspaces = append(out.Workspaces, &skerryv1.TransferWorkspace{Id: ws.GetId(), Agent: ws.GetAgent(), Runner: ws.GetRunner(), RunnerState: state,
+		out.Workspaces = append(out.Workspaces, &skerryv1.TransferWorkspace{Id: ws.GetId(), Agent: ws.GetAgent(), Runner: cmp.Or(ws.GetVisitHome(), ws.GetRunner()), RunnerState: state,
 			Snapshot: ws.GetHead().GetDigest(), Seq: ws.GetHead().GetSeq()})
 	}
 	return connect.NewResponse(out), nil

@@ -14,6 +14,8 @@ type Host struct {
 	// Instances and Gangs are nil for a runner that is down or too old.
 	Instances *skerryv1.InstanceReport
 	Gangs     *skerryv1.GangReport
+	// Scheduling is nil for a runner that is down, or that takes no visits.
+	Scheduling *skerryv1.SchedulingReport
 	// Pooled marks a pilot whose pool accepts the work.
 	Pooled bool
 	// Projects may use its pool. Empty means all.
@@ -56,6 +58,11 @@ type Work struct {
 	Nodes        uint32
 	// Timeout is its time limit.
 	Timeout time.Duration
+	// ChipKind and Workload are those of a command or a job. They may be empty.
+	ChipKind, Workload string
+	// Home is the runner of a workspace that may visit. SameLabels are those in which another must equal it.
+	Home       *Host
+	SameLabels []string
 }
 
 // WorkOf describes a queued request, whose token has the runner scope.
@@ -63,6 +70,8 @@ func WorkOf(h *skerryv1.Held, scope []string) *Work {
 	w := &Work{Nodes: h.GetNodes(), Timeout: time.Duration(h.GetTimeoutS()) * time.Second}
 	w.Scope, w.NPU = scope, h.GetNpus()
 	w.Needs = Needs{CPUs: h.GetCpus(), Memory: int64(min(h.GetMemory(), math.MaxInt64)), Volumes: h.GetVolumes()}
+	w.Tier, w.Network, w.Needs.APILevel = h.GetRequireTier(), h.GetNetwork(), h.GetApiLevel()
+	w.ChipKind, w.Workload = h.GetNpuKind(), h.GetWorkloadId()
 	for _, text := range h.GetSelector() {
 		if c, err := ParseCondition(text); err == nil { // routing has checked it
 			w.Selector = append(w.Selector, c)

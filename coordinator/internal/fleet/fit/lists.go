@@ -28,6 +28,13 @@ var (
 	// RankStart decides whether such a runner can take one now.
 	RankStart = List{hasReported, notCordoned, notDraining, healthy}
 
+	// Command decides whether a permanent runner that has reported could run a command if it were idle.
+	Command = List{hasLabels, hasTier, hasChips, hasWorkload, hasVolumes, hasPolicy, withinLimits(""), knowsOptions}
+	// LikeHome decides whether such a runner can stand in for that of the command's workspace.
+	LikeHome = List{sameArchitecture, sameTier, sameDefaults, sameLabels, sameChips}
+	// Visit decides whether a runner takes visits now.
+	Visit = List{inScope, connected, executes, takesDirectWork, knowsVisits, notCordoned, notDraining, healthy}
+
 	// Pool decides whether a pilot could serve a request if it were idle. The messages describe its pool.
 	Pool = List{
 		inScope.saying(text("the token does not allow its pilots")),

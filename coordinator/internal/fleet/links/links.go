@@ -112,6 +112,8 @@ type inventory struct {
 	Gangs *skerryv1.GangReport
 	// OwnDrain is set while the runner drains itself before it exits.
 	OwnDrain *skerryv1.RunnerDrain
+	// Scheduling is nil for a storage runner, and for one that is too old for visits.
+	Scheduling *skerryv1.SchedulingReport
 }
 
 // Inventory returns what the runner last reported.
@@ -146,7 +148,7 @@ func (l *Link) Take(msg *skerryv1.WatchWorkspacesResponse) {
 	}
 	told.Capacity, told.Volumes = msg.GetCapacity(), msg.GetVolumes()[:min(len(msg.GetVolumes()), maxVolumes)]
 	told.DamageRevision, told.Gangs = msg.GetDamageRevision(), msg.GetGangs()
-	told.OwnDrain = msg.GetOwnDrain()
+	told.OwnDrain, told.Scheduling = msg.GetOwnDrain(), msg.GetScheduling()
 	l.told.Store(told)
 	if report := msg.GetInstances(); report != nil {
 		l.Census.Take(report)

@@ -16,7 +16,7 @@ import (
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
-// dispatcher sends held executions to pilots.
+// dispatcher sends held executions to the runners that run them.
 type dispatcher struct {
 	store      statestore.Store
 	queue      *queue
@@ -24,29 +24,53 @@ type dispatcher struct {
 	checkQuota func(ctx context.Context, procedure string, req any) *problem.Error
 }
 
-// send starts e on its workspace's pilot. The storage runner records that pilot first,
-// so that no other gets the request unless this one certainly has not (I3).
+// send starts e on its workspace's runner. The runner that holds e records another one first,
+// so that no third gets the request unless that one certainly has not (I3).
 func (d *dispatcher) send(ctx context.Context, e *entry, ws *raftlogv1.Workspace) error {
 	storage, err := d.queue.open(ctx, e.storage)
 	if err != nil || e.GetId() == "" || !d.queue.take(e, waiting) {
 		return err
 	}
-	req, err := assign(ctx, storage, e, ws.GetRunner())
+	pilot := ws.GetRunner()
+	if pilot == e.storage {
+		pilot = ""
+	}
+	req, err := assign(ctx, storage, e, pilot)
+	if connect.CodeOf(err) == connect.CodeNotFound && pilot == "" { // an earlier call has arrived
+		d.queue.release(e, sent, pilot)
+		return nil
+	}
 	if err != nil {
-		d.queue.release(e, unverified, ws.GetRunner())
+		d.queue.release(e, unverified, pilot)
 		return err
 	}
 	switch err = d.sendAsAgent(ctx, e, ws, req); {
 	case err == nil:
-		d.queue.release(e, sent, ws.GetRunner())
+		d.queue.release(e, sent, pilot)
 		return nil
+	case refused(err) && d.triesElsewhere(e, ws, err):
 	case refused(err):
 		if err = d.queue.refuse(ctx, e, changing, err); err == nil {
 			return nil
 		}
 	}
-	d.queue.release(e, unverified, ws.GetRunner())
+	d.queue.release(e, unverified, pilot)
 	return err
+}
+
+// triesElsewhere notes a permanent runner's refusal, and reports whether another may be asked.
+// The reports do not show all that a runner can lack, such as an image or disk space.
+func (d *dispatcher) triesElsewhere(e *entry, ws *raftlogv1.Workspace, refusal error) bool {
+	d.queue.mu.Lock()
+	defer d.queue.mu.Unlock()
+	if !connect.IsWireError(refusal) || d.store.Read().PoolRunner(ws.GetRunner()) || len(e.misfits) >= maxMisfits {
+		return false
+	}
+	if e.misfits == nil {
+		e.misfits = map[string]bool{}
+	}
+	e.misfits[ws.GetRunner()], e.misfit, e.choices = true, refusal, nil
+	return true
 }
 
 func (d *dispatcher) sendAsAgent(ctx context.Context, e *entry, ws *raftlogv1.Workspace, req *skerryv1.HeldRequest) error {

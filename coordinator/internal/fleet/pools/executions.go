@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/internal/api/wants"
 	"skerry.internal/internal/telemetry/waitreason"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -20,6 +21,14 @@ type Executions struct {
 	links links.Directory
 	queue *queue
 	fleet *fleet
+}
+
+// Has implements routing.HeldExecutions.
+func (r *Executions) Has(ctx context.Context, runner, id string) bool {
+	if r.queue.holds(runner) {
+		_, _ = r.queue.open(ctx, runner) // the call on the execution fails too
+	}
+	return r.queue.find(id) != nil
 }
 
 // Locate implements routing.HeldExecutions.
@@ -59,30 +68,61 @@ func (r *Executions) Cancel(ctx context.Context, agent, id, reason string) error
 	return nil
 }
 
-// CancelAgents cancels what agents have waiting on the allowed storage runners, and
-// returns those that it could not reach.
+// CancelAgents cancels what agents have waiting on the allowed runners, and returns
+// the storage runners that it could not reach.
 func (r *Executions) CancelAgents(ctx context.Context, agents []string, allows func(runner string) bool, reason string) (cancelled uint32, unreachable []string) {
 	for _, agent := range agents {
-		home := r.store.Read().Pooled(agent).GetHome()
-		if home == "" || !allows(home) {
-			continue
-		}
-		_, err := r.queue.open(ctx, home)
-		r.queue.mu.Lock()
-		own := slices.DeleteFunc(r.queue.sorted(), func(e *entry) bool { return e.GetAgent() != agent })
-		r.queue.mu.Unlock()
-		for _, e := range slices.Backward(own) { // or the next one could start
-			if err == nil {
-				var done bool
-				done, err = r.queue.cancelUnsent(ctx, e, reason)
-				cancelled += count(done)
+		view := r.store.Read()
+		for _, ws := range view.WorkspacesOfAgent(agent) {
+			home := journalOf(view, ws)
+			if !allows(home) || !view.PoolRunner(home) && !r.queue.holds(home) {
+				continue
 			}
-		}
-		if err != nil {
-			unreachable = append(unreachable, home)
+			n, err := r.cancel(ctx, home, func(e *entry) bool { return e.GetWorkspace() == ws.GetId() }, reason)
+			if cancelled += n; err != nil && view.PoolRunner(home) {
+				unreachable = append(unreachable, home)
+			}
 		}
 	}
 	return cancelled, unreachable
+}
+
+// cancel ends the executions that match and still wait, once those of a runner are known.
+func (r *Executions) cancel(ctx context.Context, runner string, match func(*entry) bool, reason string) (cancelled uint32, err error) {
+	if _, err := r.queue.open(ctx, runner); err != nil {
+		return 0, err
+	}
+	r.queue.mu.Lock()
+	own := slices.DeleteFunc(r.queue.sorted(), func(e *entry) bool { return !match(e) })
+	r.queue.mu.Unlock()
+	for _, e := range slices.Backward(own) { // or the next one could start
+		done, err := r.queue.cancelUnsent(ctx, e, reason)
+		if cancelled += count(done); err != nil {
+			return cancelled, err
+		}
+	}
+	return cancelled, nil
+}
+
+// Draining counts what a permanent runner's drain waits for besides its own executions: those that it
+// holds, and the workspaces that visit it. With a reason, it first cancels the held ones that wait.
+func (r *Executions) Draining(ctx context.Context, runner, reason string) (left, cancelled uint32, err error) {
+	if !r.queue.holds(runner) {
+		return 0, 0, nil
+	}
+	held := func(e *entry) bool { return e.storage == runner }
+	if cancelled, err = r.cancel(ctx, runner, func(e *entry) bool { return reason != "" && held(e) }, reason); err != nil {
+		return 0, cancelled, err
+	}
+	for _, ws := range r.store.Read().Visitors() {
+		left += count(ws.GetRunner() == runner && r.links.Get(ws.GetVisitHome()) != nil)
+	}
+	r.queue.mu.Lock()
+	defer r.queue.mu.Unlock()
+	for _, e := range r.queue.entries {
+		left += count(held(e))
+	}
+	return left, cancelled, nil
 }
 
 // Describe implements routing.HeldExecutions.
@@ -91,9 +131,18 @@ func (r *Executions) Describe(x *skerryv1.Execution) bool {
 	defer r.queue.mu.Unlock()
 	e := r.queue.entries[x.GetId()]
 	if e != nil && !skerryv1.Terminal(x.GetState()) {
-		x.WaitingFor = r.fleet.waitingFor(e).text
+		r.describe(e, x)
 	}
 	return e != nil && e.phase > changing
+}
+
+// describe needs mu.
+func (r *Executions) describe(e *entry, x *skerryv1.Execution) {
+	x.WaitingFor, x.WaitPosition = r.fleet.waitingFor(e).text, uint32(e.position)
+	x.Wants = wants.Of(e.GetNpus(), e.GetNodes(), e.GetCpus(), e.GetMemory())
+	if x.Command != nil {
+		x.Command.Concurrent = e.GetConcurrent()
+	}
 }
 
 // Finished frees the capacity of an execution whose end a caller has seen, so that
@@ -110,8 +159,10 @@ func (r *Executions) Waiting() (all []*skerryv1.Execution) {
 	defer r.queue.mu.Unlock()
 	for _, e := range r.queue.entries {
 		if id, err := ids.Parse(ids.Execution, e.GetId()); err == nil && e.phase <= changing {
-			all = append(all, &skerryv1.Execution{Id: e.GetId(), Agent: e.GetAgent(), Runner: e.storage, Workspace: e.GetWorkspace(),
-				State: skerryv1.StateQueued, Times: &skerryv1.Times{Accepted: timestamppb.New(id.Time())}, WaitingFor: r.fleet.waitingFor(e).text})
+			x := &skerryv1.Execution{Id: e.GetId(), Agent: e.GetAgent(), Runner: e.storage, Workspace: e.GetWorkspace(),
+				State: skerryv1.StateQueued, Times: &skerryv1.Times{Accepted: timestamppb.New(id.Time())}}
+			r.describe(e, x)
+			all = append(all, x)
 		}
 	}
 	return all

@@ -173,11 +173,16 @@ type wait struct {
 
 // waitingFor needs mu.
 func (f *fleet) waitingFor(e *entry) wait {
+	permanent := e.storage != "" && !f.store.Read().PoolRunner(e.storage)
 	switch {
+	case e.phase > changing && permanent:
+		return wait{waitreason.Starting, "runner " + e.pilot}
 	case e.phase > changing:
 		return wait{waitreason.Starting, "pilot " + e.pilot}
 	case e.obstacle.text != "":
 		return e.obstacle
+	case permanent:
+		return wait{waitreason.Starting, "its turn in the cluster's queue"}
 	case e.pool == "":
 		return wait{waitreason.Pilot, "a pilot"}
 	}

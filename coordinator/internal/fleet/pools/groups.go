@@ -49,7 +49,7 @@ type sentGang struct {
 }
 
 // charge counts a request on its pilot. chargeRanks counts the rest of a gang.
-func (s *scheduler) charge(pilot string, h *skerryv1.Held) {
+func (s *poolRound) charge(pilot string, h *skerryv1.Held) {
 	m := s.machines[pilot]
 	if m == nil {
 		return
@@ -60,7 +60,7 @@ func (s *scheduler) charge(pilot string, h *skerryv1.Held) {
 }
 
 // chargeRanks counts ranks 1 and up where they run, or else where they have room.
-func (s *scheduler) chargeRanks(pilots []*machine) {
+func (s *poolRound) chargeRanks(pilots []*machine) {
 	for _, g := range s.gangs {
 		others := slices.DeleteFunc(slices.Clone(pilots), func(m *machine) bool { return m.group != g.first.group || m == g.first })
 		order := func(m *machine) []uint32 {

@@ -37,7 +37,7 @@ func pilotsFor(pilots []pilotLoad, waiting int, cpus float64) int {
 }
 
 // growForInstances raises each pool's demand to what its instances need, within its maximum.
-func (s *scheduler) growForInstances(pilots []*machine, offers []offer, waiting map[string]int, needs changes) {
+func (s *poolRound) growForInstances(pilots []*machine, offers []offer, waiting map[string]int, needs changes) {
 	loads := map[string][]pilotLoad{}
 	for _, m := range pilots {
 		c := s.links.Census(m.Name)

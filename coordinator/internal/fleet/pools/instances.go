@@ -92,7 +92,7 @@ type demand struct {
 }
 
 // instanceClaims returns a claim on a new pilot for each request that no pilot has room for.
-func (s *scheduler) instanceClaims() (claims []claim, demands []demand) {
+func (s *poolRound) instanceClaims() (claims []claim, demands []demand) {
 	s.fleet.starts.Demand(func(h *skerryv1.Held, waiting int) {
 		key := demandKey(h)
 		if at := slices.IndexFunc(demands, func(d demand) bool { return d.key == key }); at >= 0 {

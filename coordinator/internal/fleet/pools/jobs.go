@@ -53,6 +53,12 @@ func (s *jobs) start(ctx context.Context, id string, do func() error) *job {
 	return j
 }
 
+// active reports whether a job is running. It needs mu.
+func (s *jobs) active(id string) bool {
+	j := s.byID[id]
+	return j != nil && j.ended.IsZero()
+}
+
 // forget drops old failures. It needs mu.
 func (s *jobs) forget() {
 	maps.DeleteFunc(s.byID, func(_ string, j *job) bool { return j.err != nil && time.Since(j.ended) > 5*jobRetry })

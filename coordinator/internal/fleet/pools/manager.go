@@ -6,8 +6,11 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/base/statestore"
+	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/internal/fleet/scheduler"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -19,6 +22,10 @@ const planEvery = 200 * time.Millisecond
 type workspaces interface {
 	MoveIdle(ctx context.Context, ws *raftlogv1.Workspace, to string, force bool) error
 	Recover(ctx context.Context, ws *raftlogv1.Workspace, to string) error
+	CopyAhead(ctx context.Context, ws *raftlogv1.Workspace, to string) error
+	Visit(ctx context.Context, ws *raftlogv1.Workspace, to string) error
+	// Hosts returns a test that says why a workspace cannot visit a runner, or returns "".
+	Hosts(ws *raftlogv1.Workspace) func(runner string) string
 }
 
 type router interface {
@@ -32,6 +39,9 @@ type Config struct {
 	Router router
 	Mover  workspaces
 	Logger *slog.Logger
+	Placer *routing.Placer
+	// Scheduler orders all waits, and grants the chips of permanent runners.
+	Scheduler *scheduler.Scheduler
 	// ChooseStorage returns a storage runner for an agent, or "".
 	ChooseStorage func(agent string, scope []string) string
 	CopyArtifact  func(ctx context.Context, v *raftlogv1.ArtifactVersion, runner string) error
@@ -45,11 +55,12 @@ type Config struct {
 	CheckQuota func(ctx context.Context, procedure string, req any) *problem.Error
 }
 
-// Manager is the leader's side of pools. It keeps nothing that the next leader could
+// Manager is the leader's side of pools and visits. It keeps nothing that the next leader could
 // not get from the state, the runners and the provisioners.
 type Manager struct {
 	Submitter  *Submitter
 	Executions *Executions
+	Visits     *Visits
 
 	store      statestore.Store
 	links      links.Directory
@@ -60,6 +71,9 @@ type Manager struct {
 	dispatcher *dispatcher
 	mover      *mover
 	lifecycle  *lifecycle
+	visitor    *visitor
+	copies     *copies
+	shares     *scheduler.Scheduler
 }
 
 // New returns a Manager that does nothing before Run.
@@ -75,6 +89,12 @@ func New(cfg Config) *Manager {
 		queue: m.queue, fleet: m.fleet, jobs: m.jobs, mover: m.mover}
 	m.Submitter = &Submitter{store: m.store, queue: m.queue, fleet: m.fleet}
 	m.Executions = &Executions{store: m.store, links: m.links, queue: m.queue, fleet: m.fleet}
+	m.shares = cfg.Scheduler
+	finder := &finder{store: m.store, links: m.links, placer: cfg.Placer, workspaces: cfg.Mover, scheduler: cfg.Scheduler}
+	m.visitor = &visitor{store: m.store, links: m.links, workspaces: cfg.Mover, queue: m.queue, jobs: m.jobs, dispatcher: m.dispatcher,
+		finder: finder, chips: cfg.Scheduler.Source(m.mu.wake)}
+	m.copies = &copies{store: m.store, links: m.links, jobs: m.jobs, collectUsage: cfg.CollectUsage}
+	m.Visits = &Visits{store: m.store, links: m.links, queue: m.queue, submitter: m.Submitter, finder: finder, visitor: m.visitor, scheduler: cfg.Scheduler}
 	m.reset()
 	return m
 }
@@ -87,6 +107,7 @@ func (m *Manager) reset() {
 	m.fleet.pilots, m.fleet.pools, m.fleet.leading = map[string]*pilot{}, map[string]*observation{}, false
 	m.queue.instancePools = map[string]string{}
 	m.jobs.byID = map[string]*job{}
+	m.visitor.stays, m.visitor.unread = map[string]*stay{}, map[string]bool{}
 }
 
 // Run is a leader's task.
@@ -96,9 +117,11 @@ func (m *Manager) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed := m.store.ChangedIn(state.Fleet)
 		var tick <-chan time.Time
-		if m.round(ctx) {
-			tick = time.After(planEvery)
+		began := time.Now()
+		if next := m.round(ctx); next > 0 {
+			tick = time.After(next)
 		}
+		pause.For(ctx, min(time.Since(began), planEvery)) // calls need the lock too
 		select {
 		case <-ctx.Done():
 		case <-changed:
@@ -108,8 +131,16 @@ func (m *Manager) Run(ctx context.Context) {
 	}
 }
 
-// round starts what is due. It reports false for a cluster without pools or storage runners.
-func (m *Manager) round(ctx context.Context) bool {
+// Reported follows each inventory of a runner, so that the executions that it holds become known.
+func (m *Manager) Reported(l *links.Link) {
+	if l.IsPilot || l.Inventory().Scheduling == nil || m.queue.mirrors(l) {
+		return
+	}
+	m.mu.update(func() { m.visitor.unread[l.Name] = true })
+}
+
+// round starts what is due. It returns the time until the next one, or 0 if only a change needs that.
+func (m *Manager) round(ctx context.Context) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	defer m.mu.broadcast()
@@ -131,11 +162,19 @@ func (m *Manager) round(ctx context.Context) bool {
 			m.lifecycle.tendPilot(ctx, view, p)
 		}
 	}
-	s := &scheduler{store: m.store, links: m.links, queue: m.queue, fleet: m.fleet, jobs: m.jobs, dispatcher: m.dispatcher, mover: m.mover, lifecycle: m.lifecycle,
+	s := &poolRound{store: m.store, links: m.links, queue: m.queue, fleet: m.fleet, jobs: m.jobs, dispatcher: m.dispatcher, mover: m.mover, lifecycle: m.lifecycle, shares: m.shares,
 		view: view, machines: map[string]*machine{}, lines: map[string]*line{}}
 	s.schedule(ctx)
 	m.mover.dropBranches(ctx, view)
-	return len(view.Pools())+len(view.StorageRunners()) > 0
+	visits := m.visitor.round(ctx, view)
+	kept := m.copies.round(ctx, view)
+	switch {
+	case visits || len(view.Pools())+len(view.StorageRunners()) > 0:
+		return planEvery
+	case kept:
+		return copiesEvery
+	}
+	return 0
 }
 
 func apply(ctx context.Context, store statestore.Store, cmd *raftlogv1.Command) error {

@@ -20,6 +20,11 @@ func (m *monitor) update(change func()) {
 	defer m.Unlock()
 	change()
 	m.broadcast()
+	m.wake()
+}
+
+// wake requests a plan.
+func (m *monitor) wake() {
 	select {
 	case m.kick <- struct{}{}:
 	default:

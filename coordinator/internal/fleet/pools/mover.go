@@ -61,7 +61,11 @@ func (m *mover) homeOf(ws *raftlogv1.Workspace) string {
 
 // dropBranches removes what moves have left behind. It needs mu.
 func (m *mover) dropBranches(ctx context.Context, view state.Reader) {
-	for _, name := range slices.Concat(slices.Collect(maps.Keys(m.queue.loaded)), slices.Collect(maps.Keys(m.fleet.pilots))) {
+	names := slices.Collect(maps.Keys(m.fleet.pilots))
+	for _, r := range view.StorageRunners() {
+		names = append(names, r.GetName())
+	}
+	for _, name := range names {
 		for _, b := range view.BranchesOfRunner(name) {
 			if m.obsolete(view, b) {
 				m.jobs.start(ctx, b.GetWorkspace(), func() error { return m.dropBranchesOf(ctx, b.GetWorkspace()) })
@@ -85,14 +89,21 @@ func (m *mover) dropBranchesOf(ctx context.Context, workspace string) error {
 		if l == nil || !m.obsolete(m.store.Read(), b) {
 			continue
 		}
-		_, err := l.Reclaim.EraseWorkspace(ctx, connect.NewRequest(&skerryv1.EraseWorkspaceRequest{Workspace: workspace, Agent: b.GetAgent(), Epoch: b.GetEpoch(), KeepExecutions: true}))
-		if err == nil {
-			err = apply(ctx, m.store, &raftlogv1.Command{Op: &raftlogv1.Command_DropBranch{DropBranch: &raftlogv1.Branch{Id: b.GetId()}}})
-		}
-		if err != nil {
+		if err := dropBranch(ctx, m.store, l, b, true); err != nil {
 			return err
 		}
-		l.Fenced.Delete(b.GetId())
 	}
 	return nil
+}
+
+// dropBranch erases a branch, and then its record. l is nil for a runner that was removed.
+func dropBranch(ctx context.Context, store statestore.Store, l *links.Link, b *raftlogv1.Branch, keepExecutions bool) error {
+	if l != nil {
+		req := &skerryv1.EraseWorkspaceRequest{Workspace: b.GetWorkspace(), Agent: b.GetAgent(), Epoch: b.GetEpoch(), KeepExecutions: keepExecutions}
+		if _, err := l.Reclaim.EraseWorkspace(ctx, connect.NewRequest(req)); err != nil {
+			return err
+		}
+		defer l.Fenced.Delete(b.GetId())
+	}
+	return apply(ctx, store, &raftlogv1.Command{Op: &raftlogv1.Command_DropBranch{DropBranch: &raftlogv1.Branch{Id: b.GetId()}}})
 }

@@ -53,8 +53,14 @@ type entry struct {
 	obstacle wait
 	// ahead is the waiting execution of its workspace that it follows, or "".
 	ahead string
-	// misfits are pilots that started after it and could not serve it.
+	// misfits are pilots that started after it and could not serve it, or permanent runners that have refused it.
 	misfits map[string]bool
+	// misfit is the last of those refusals.
+	misfit error
+	// position counts from 1, and is 0 if it is unknown.
+	position int
+	// choices are the permanent runners for it, as last surveyed.
+	choices *choices
 }
 
 // wish is the demand of a call that cannot be held.
@@ -64,7 +70,7 @@ type wish struct {
 	since, asked time.Time
 }
 
-// queue mirrors the held executions of all storage runners. Only the leader changes
+// queue mirrors the held executions of all runners. Only the leader changes
 // them, so it reads them once per link.
 type queue struct {
 	links   links.Directory
@@ -81,6 +87,9 @@ type queue struct {
 
 // open returns a storage runner's link, once its executions are in the mirror.
 func (q *queue) open(ctx context.Context, storage string) (*links.Link, error) {
+	if l := q.links.Open(storage); l != nil && q.mirrors(l) {
+		return l, nil
+	}
 	unlock, err := q.loading.Lock(ctx, storage)
 	if err != nil {
 		return nil, err
@@ -90,10 +99,7 @@ func (q *queue) open(ctx context.Context, storage string) (*links.Link, error) {
 	if l == nil {
 		return nil, rpcerr.Unreachable(storage)
 	}
-	q.mu.Lock()
-	current := q.loaded[storage] == l
-	q.mu.Unlock()
-	if current {
+	if q.mirrors(l) {
 		return l, nil
 	}
 	all, err := listHeld(ctx, l)
@@ -102,6 +108,26 @@ func (q *queue) open(ctx context.Context, storage string) (*links.Link, error) {
 	}
 	q.mu.update(func() { q.merge(l, all) })
 	return l, nil
+}
+
+func (q *queue) mirrors(l *links.Link) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.loaded[l.Name] == l
+}
+
+// holds reports whether a connected permanent runner can hold executions.
+func (q *queue) holds(runner string) bool {
+	l := q.links.Open(runner)
+	return l != nil && !l.IsPilot && l.Inventory().Scheduling != nil
+}
+
+// journalOf returns the runner that holds a workspace's new executions.
+func journalOf(view state.Reader, ws *raftlogv1.Workspace) string {
+	if view.PoolRunner(ws.GetRunner()) {
+		return ws.GetHome()
+	}
+	return state.HomeOf(ws)
 }
 
 func targetOf(l *links.Link) routing.Target {
@@ -141,10 +167,12 @@ func (q *queue) merge(l *links.Link, all map[string]*skerryv1.Held) {
 	}
 }
 
-// forget drops the executions of runners that no longer store for pools. It needs mu.
+// forget drops the executions of runners that were removed, or that no longer hold any. It needs mu.
 func (q *queue) forget(view state.Reader) {
-	for name := range q.loaded {
-		if !view.Runner(name).GetStorageOnly() {
+	for name, loaded := range q.loaded {
+		runner, l := view.Runner(name), q.links.Get(name)
+		downgraded := l != nil && l != loaded && !runner.GetStorageOnly() && l.Inventory().Scheduling == nil
+		if runner == nil || downgraded {
 			q.merge(&links.Link{Name: name}, nil)
 			delete(q.loaded, name)
 		}
@@ -167,11 +195,18 @@ func (q *queue) take(e *entry, from phase) (ok bool) {
 	return ok
 }
 
-// release undoes take, unless the entry was closed meanwhile.
+// release undoes take, unless the entry was closed meanwhile. pilot is "" for the runner that holds it: that
+// stops holding what it accepts, and accepts it only once, so sending it again is safe.
 func (q *queue) release(e *entry, to phase, pilot string) {
 	q.mu.update(func() {
-		if e.phase != closed {
+		switch {
+		case e.phase == closed:
+		case pilot != "":
 			e.phase, e.pilot = to, pilot
+		case to == sent:
+			q.close(e)
+		default:
+			e.phase, e.pilot = waiting, ""
 		}
 	})
 }

@@ -93,8 +93,8 @@ func (c *lifecycle) save(ctx context.Context, pilot *links.Link, x *skerryv1.End
 }
 
 // Bring implements routing.HeldExecutions.
-func (r *Executions) Bring(ctx context.Context, ws *raftlogv1.Workspace, id string) error {
-	from, to := r.links.Get(ws.GetHome()), r.links.Get(ws.GetRunner())
+func (r *Executions) Bring(ctx context.Context, home string, ws *raftlogv1.Workspace, id string) error {
+	from, to := r.links.Get(home), r.links.Get(ws.GetRunner())
 	if from == nil || to == nil {
 		return rpcerr.Unreachable(ws.GetRunner())
 	}

@@ -52,16 +52,21 @@ func callerNeed(ctx context.Context, h *skerryv1.Held) need {
 
 // Submit implements routing.Pools.
 func (s *Submitter) Submit(ctx context.Context, ws *raftlogv1.Workspace, req *skerryv1.HoldExecutionRequest, onlyKnown string, until time.Time) (string, error) {
+	return s.hold(ctx, ws, req, s.Check(ctx, req.GetHeld()), onlyKnown, until)
+}
+
+// hold journals a request on its workspace's home. With a refusal or onlyKnown, it only looks its key up.
+func (s *Submitter) hold(ctx context.Context, ws *raftlogv1.Workspace, req *skerryv1.HoldExecutionRequest, refusal error, onlyKnown string, until time.Time) (string, error) {
 	id, h := auth.Caller(ctx), req.GetHeld()
 	h.Agent, h.Workspace, h.TokenId, h.Delegated = ws.GetAgent(), ws.GetId(), id.TokenID, id.Delegated
 	if proto.Size(h) > maxNeed {
-		return "", problem.Limit("volumes", "20 KiB with the runner selector", "name fewer")
+		return "", problem.Limit("volumes", "20 KiB with the runner selector and the other names of the request", "name fewer or shorter ones")
 	}
-	l, err := s.queue.open(ctx, ws.GetHome())
+	l, err := s.queue.open(ctx, journalOf(s.store.Read(), ws))
 	if err != nil {
 		return "", err
 	}
-	refusal, call := s.Check(ctx, h), connect.NewRequest(req)
+	call := connect.NewRequest(req)
 	if refusal != nil || onlyKnown != "" { // its key may have started an execution before
 		call.Header().Set(skerryv1.HeaderOnlyKnown, cmp.Or(onlyKnown, "without a pool"))
 	}
@@ -92,7 +97,10 @@ func (s *Submitter) attend(ctx context.Context, e *entry, until time.Time) (refu
 	limit, cancel := context.WithDeadline(ctx, until.Add(links.AskTimeout))
 	defer cancel()
 	defer time.AfterFunc(time.Until(until), func() { s.queue.mu.update(func() {}) }).Stop()
-	s.queue.mu.await(limit, func() bool { return e.phase > changing || e.phase == waiting && e.parked && !time.Now().Before(until) })
+	s.queue.mu.await(limit, func() bool {
+		started := e.phase == sent || e.phase == closed || e.phase == unverified && e.misfit == nil
+		return started || e.phase == waiting && e.parked && !time.Now().Before(until)
+	})
 	s.queue.mu.Lock()
 	defer s.queue.mu.Unlock()
 	e.attended = false

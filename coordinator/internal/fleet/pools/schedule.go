@@ -14,6 +14,8 @@ import (
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/fleet/fit"
 	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/internal/fleet/schedule"
+	"skerry.internal/coordinator/internal/fleet/scheduler"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/telemetry/waitreason"
 	"skerry.internal/proto/ids"
@@ -36,8 +38,8 @@ type line struct {
 	holder string
 }
 
-// scheduler is one plan's view. All its methods need mu.
-type scheduler struct {
+// poolRound is one plan's view of the pools. All its methods need mu.
+type poolRound struct {
 	store      statestore.Store
 	links      links.Directory
 	queue      *queue
@@ -46,6 +48,7 @@ type scheduler struct {
 	dispatcher *dispatcher
 	mover      *mover
 	lifecycle  *lifecycle
+	shares     *scheduler.Scheduler
 
 	view     state.Reader
 	machines map[string]*machine
@@ -55,12 +58,15 @@ type scheduler struct {
 }
 
 // schedule plans, and starts the jobs that follow.
-func (s *scheduler) schedule(ctx context.Context) {
+func (s *poolRound) schedule(ctx context.Context) {
 	pilots, offers := s.survey()
 	for _, e := range s.queue.sorted() {
-		s.add(ctx, e)
+		if s.view.PoolRunner(e.storage) {
+			s.add(ctx, e)
+		}
 	}
 	s.addWishes()
+	s.sortLines()
 	var claims []claim
 	var next []*entry
 	for _, l := range s.order {
@@ -87,7 +93,7 @@ func (s *scheduler) schedule(ctx context.Context) {
 }
 
 // survey describes the pilots that accept work, with what moves have reserved, and the pools.
-func (s *scheduler) survey() (pilots []*machine, offers []offer) {
+func (s *poolRound) survey() (pilots []*machine, offers []offer) {
 	for _, pool := range s.view.Pools() {
 		spec, seen := state.PoolSpec(pool), s.fleet.observed(pool.GetName())
 		o := offer{machine: machineOf(spec), vacancies: int(spec.GetMaxPilots()), troubled: seen.obstacle(s.view) != nil || time.Since(seen.seen) > provisionerLease}
@@ -107,14 +113,14 @@ func (s *scheduler) survey() (pilots []*machine, offers []offer) {
 	return pilots, offers
 }
 
-func (s *scheduler) line(id string) *line {
+func (s *poolRound) line(id string) *line {
 	if s.lines[id] == nil {
 		s.lines[id] = &line{ws: s.view.Workspace(id)}
 	}
 	return s.lines[id]
 }
 
-func (s *scheduler) enqueue(e *entry) {
+func (s *poolRound) enqueue(e *entry) {
 	l := s.line(e.GetWorkspace())
 	if l.waiting = append(l.waiting, e); len(l.waiting) == 1 {
 		s.order = append(s.order, l)
@@ -122,13 +128,13 @@ func (s *scheduler) enqueue(e *entry) {
 }
 
 // add counts an entry, or starts what it needs before it can be counted.
-func (s *scheduler) add(ctx context.Context, e *entry) {
+func (s *poolRound) add(ctx context.Context, e *entry) {
 	l := s.line(e.GetWorkspace())
 	switch from := e.phase; {
 	case from == changing:
 		l.blocked = true
 	case from == waiting:
-		if why := s.revoked(e); why != "" {
+		if why := revoked(s.view, e, s.store.Now()); why != "" {
 			s.jobs.start(ctx, e.GetId(), func() error { _, err := s.queue.cancel(ctx, e, why); return err })
 		} else {
 			s.enqueue(e)
@@ -156,26 +162,29 @@ func lostVerdict(view state.Reader, pilot string) *skerryv1.Verdict {
 }
 
 // revoked returns why a request may no longer start, or "".
-func (s *scheduler) revoked(e *entry) string {
-	ws, agent := s.view.Workspace(e.GetWorkspace()), s.view.Agent(e.GetAgent())
+func revoked(view state.Reader, e *entry, now time.Time) string {
+	ws, agent := view.Workspace(e.GetWorkspace()), view.Agent(e.GetAgent())
+	pooled := e.storage == "" || view.PoolRunner(e.storage)
 	switch {
 	case agent.GetArchived() != nil:
 		return "the agent was archived"
 	case ws == nil || cmp.Or(ws.GetDeletion(), agent.GetDeletion()) != "":
 		return "the workspace was deleted"
-	case !ws.GetLost() && !s.view.PoolRunner(ws.GetRunner()):
+	case pooled && !ws.GetLost() && !view.PoolRunner(ws.GetRunner()):
 		return "the workspace was moved to a permanent runner"
-	case !auth.Valid(s.view.Token(e.GetTokenId()), s.store.Now()):
+	case !pooled && view.PoolRunner(ws.GetRunner()):
+		return "the workspace was moved to a pool"
+	case !auth.Valid(view.Token(e.GetTokenId()), now):
 		return "its token was revoked or has expired"
 	}
 	return ""
 }
 
-func (s *scheduler) addWishes() {
+func (s *poolRound) addWishes() {
 	for _, id := range slices.Sorted(maps.Keys(s.queue.wishes)) {
 		w, ws := s.queue.wishes[id], s.view.Workspace(id)
 		served := s.machines[ws.GetRunner()] != nil && ws.GetRestore() == nil && s.view.RunnerAdmits(ws.GetRunner(), w.GetAgent())
-		if time.Since(w.asked) > wishLife || s.revoked(&w.entry) != "" || served {
+		if time.Since(w.asked) > wishLife || revoked(s.view, &w.entry, s.store.Now()) != "" || served {
 			delete(s.queue.wishes, id)
 		} else {
 			s.enqueue(&w.entry)
@@ -183,13 +192,39 @@ func (s *scheduler) addWishes() {
 	}
 }
 
-func (s *scheduler) needOf(e *entry) need {
+// sortLines puts the workspaces in the cluster's order of their next requests, and gives each request its position.
+func (s *poolRound) sortLines() {
+	var requests []*schedule.Request
+	entries := map[*schedule.Request]*entry{}
+	for _, l := range s.order {
+		for _, e := range l.waiting {
+			r := s.shares.RequestOf(e.Held, acceptedAt(e), "")
+			requests, entries[r] = append(requests, r), e
+		}
+	}
+	s.shares.Order(requests)
+	for i, r := range requests {
+		entries[r].position = i + 1
+	}
+	slices.SortStableFunc(s.order, func(a, b *line) int { return cmp.Compare(a.waiting[0].position, b.waiting[0].position) })
+}
+
+// acceptedAt is the time in an entry's id. A wish has none, and comes first among its agent's requests.
+func acceptedAt(e *entry) time.Time {
+	id, err := ids.Parse(ids.Execution, e.GetId())
+	if err != nil {
+		return time.Time{}
+	}
+	return id.Time()
+}
+
+func (s *poolRound) needOf(e *entry) need {
 	return needOf(e.Held, s.view.Token(e.GetTokenId()).GetRunners()).of(s.view.Agent(e.GetAgent()).GetProject())
 }
 
 // next returns the request of a line to plan for, or nil. An ordered one stays held
 // until its turn, so that it outlives the pilot of those before it.
-func (s *scheduler) next(l *line) *entry {
+func (s *poolRound) next(l *line) *entry {
 	next, here := l.waiting[0], s.machines[l.ws.GetRunner()]
 	if obstacle := s.obstacle(l); obstacle.text != "" {
 		if here != nil && l.ws.GetRestore() != nil && !s.moving(l) {
@@ -221,13 +256,10 @@ func (s *scheduler) next(l *line) *entry {
 }
 
 // moving reports whether a job is moving the workspace or sending a request to it.
-func (s *scheduler) moving(l *line) bool {
-	j := s.jobs.byID[l.ws.GetId()]
-	return j != nil && j.ended.IsZero()
-}
+func (s *poolRound) moving(l *line) bool { return s.jobs.active(l.ws.GetId()) }
 
 // obstacle says why a workspace can take no request now, or returns the zero value.
-func (s *scheduler) obstacle(l *line) wait {
+func (s *poolRound) obstacle(l *line) wait {
 	switch ws := l.ws; {
 	case ws.GetLost():
 		return wait{waitreason.Workspace, "its workspace, which is lost"}
@@ -246,7 +278,7 @@ func (s *scheduler) obstacle(l *line) wait {
 }
 
 // act carries out the plan for a workspace's next request.
-func (s *scheduler) act(ctx context.Context, e *entry, c claim, o outcome) {
+func (s *poolRound) act(ctx context.Context, e *entry, c claim, o outcome) {
 	ws := s.line(e.GetWorkspace()).ws
 	e.parked, e.pool, e.obstacle, e.ahead = o.pilot != c.on, o.pool, wait{}, ""
 	if o.pilot == "" {
@@ -256,7 +288,10 @@ func (s *scheduler) act(ctx context.Context, e *entry, c claim, o outcome) {
 		s.giveUp(ctx, e, c, o)
 		return
 	}
-	do := func() error { return s.dispatcher.send(ctx, e, ws) }
+	do := func() error {
+		s.shares.Served(e.GetAgent())
+		return s.dispatcher.send(ctx, e, ws)
+	}
 	if o.pilot != c.on {
 		e.obstacle = wait{waitreason.Workspace, "its workspace to arrive on " + o.pilot}
 		do = func() error { return s.mover.moveFor(ctx, e, o.pilot) }
@@ -270,7 +305,7 @@ func (s *scheduler) act(ctx context.Context, e *entry, c claim, o outcome) {
 }
 
 // giveUp fails a request that no pool can serve any more, or that new pilots keep not fitting.
-func (s *scheduler) giveUp(ctx context.Context, e *entry, c claim, o outcome) {
+func (s *poolRound) giveUp(ctx context.Context, e *entry, c claim, o outcome) {
 	id, err := ids.Parse(ids.Execution, e.GetId())
 	if err != nil {
 		return // a wish
@@ -295,7 +330,7 @@ func (s *scheduler) giveUp(ctx context.Context, e *entry, c claim, o outcome) {
 }
 
 // publish notes the demand.
-func (s *scheduler) publish(needs changes) {
+func (s *poolRound) publish(needs changes) {
 	for _, pool := range s.view.Pools() {
 		o := s.fleet.observed(pool.GetName())
 		// A new leader does not know its pilots' capacity until they have connected.
@@ -312,7 +347,7 @@ func (s *scheduler) publish(needs changes) {
 
 // retire notes which pilots are idle: those whose whole job is. In a full pool it ends
 // idle ones, which can serve nothing that waits, to make room for new ones.
-func (s *scheduler) retire(ctx context.Context, pilots []*machine, offers []offer, needs changes) {
+func (s *poolRound) retire(ctx context.Context, pilots []*machine, offers []offer, needs changes) {
 	idle := map[string]bool{}
 	for _, job := range byJob(pilots) {
 		first := job[0]
@@ -335,6 +370,6 @@ func (s *scheduler) retire(ctx context.Context, pilots []*machine, offers []offe
 	}
 }
 
-func (s *scheduler) expected(p *raftlogv1.Pilot) bool {
+func (s *poolRound) expected(p *raftlogv1.Pilot) bool {
 	return p.GetReason() == "" && s.view.Runner(p.GetName()).GetState() == skerryv1.RunnerUp && s.fleet.pilots[p.GetName()].allocation == nil
 }

@@ -125,7 +125,9 @@ type Drainer struct {
 	Migrator migrator
 	// Borrowers names the runners that still read images from a lender, or returns "".
 	Borrowers func(lender string) string
-	Logger    *slog.Logger
+	// Held counts a runner's executions in the leader's queue, and its visitors. With a reason, it cancels those that wait.
+	Held   func(ctx context.Context, runner, reason string) (left, cancelled uint32, err error)
+	Logger *slog.Logger
 }
 
 // DrainRunners is a leader task: it brings every drain to its end. What it has
@@ -234,11 +236,20 @@ func (d *Drainer) countLive(ctx context.Context, name string, cancel bool) (live
 	starting := l.Starting.Load()
 	ctx, stop := context.WithTimeout(ctx, drainAsk)
 	defer stop()
-	res, err := l.Control.CountLive(ctx, connect.NewRequest(&skerryv1.CountLiveRequest{Cancel: cancel, Reason: "the runner is drained"}))
+	req := &skerryv1.CountLiveRequest{Cancel: cancel}
+	if cancel {
+		req.Reason = "the runner is drained"
+	}
+	// Before the runner is asked, because a held execution can become its own.
+	held, cancelled, err := d.Held(ctx, name, req.GetReason())
 	if err != nil {
 		return 0, 0, err
 	}
-	live = cmp.Or(res.Msg.GetLive(), uint32(starting))
+	res, err := l.Control.CountLive(ctx, connect.NewRequest(req))
+	if err != nil {
+		return 0, 0, err
+	}
+	live = cmp.Or(res.Msg.GetLive(), held, uint32(starting))
 	l.Live.Store(live)
-	return live, res.Msg.GetCancelled(), nil
+	return live, cancelled + res.Msg.GetCancelled(), nil
 }

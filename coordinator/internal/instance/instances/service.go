@@ -101,6 +101,9 @@ func (s *Service) resume(ctx context.Context, to routing.Target, instance *skerr
 			return nil, problem.New(connect.CodeNotFound, problem.NotFound, "start a new instance; a snapshot of this one keeps its files",
 				"the workspace that the instance mounts was deleted")
 		}
+		if err := s.Router.Router.Recall(ctx, &skerryv1.WorkspaceSelector{Id: id}); err != nil {
+			return nil, err
+		}
 		if to, err = s.Router.Router.RouteSelector(ctx, &skerryv1.WorkspaceSelector{Id: id}); err != nil {
 			return nil, err
 		}

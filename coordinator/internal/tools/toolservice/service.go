@@ -52,7 +52,13 @@ func (s *Service) CallWorker(ctx context.Context, req *connect.Request[skerryv1.
 	if err := s.Launcher.Prepare(ctx, ""); err != nil {
 		return nil, err
 	}
-	to, err := s.Router.RouteSelector(ctx, nil)
+	inGate, leave := context.WithCancel(ctx) // a worker does not use the files, and may run a command that moves them
+	defer leave()
+	to, err := s.Router.RouteSelector(inGate, nil)
+	if err == nil && !s.Records.Store.Read().PoolRunner(to.Link.Name) {
+		leave()
+		to, err = s.Router.AtHome(to)
+	}
 	if err != nil {
 		return nil, err
 	}

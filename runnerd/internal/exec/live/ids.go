@@ -49,3 +49,11 @@ func (s *IDSource) Resume(ctx context.Context, j *journal.Journal) error {
 	s.lastMS = id.Time().UnixMilli()
 	return nil
 }
+
+// Foreign reports whether an execution has its id from another runner, which held it.
+func (s *IDSource) Foreign(execution string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id, err := ids.Parse(ids.Execution, execution)
+	return err == nil && s.number != 0 && id.Runner() != s.number
+}

@@ -23,14 +23,19 @@ func (e Eraser) AwaitAgentIdle(ctx context.Context, req *connect.Request[skerryv
 	until := time.Now().Add(time.Duration(req.Msg.GetWaitMs()) * time.Millisecond)
 	for {
 		age, busy := e.Mover.Engine.Oldest(req.Msg.GetAgent())
+		holder := ""
+		if id := req.Msg.GetWorkspace(); id != "" {
+			holder, busy = e.writers(id)
+		}
 		if envs := e.Mover.Environments; !busy && envs != nil {
 			var err error
 			if busy, err = envs.Changing(ctx, req.Msg.GetAgent()); err != nil {
 				return nil, err
 			}
 		}
-		if !busy || time.Now().After(until) {
-			return connect.NewResponse(&skerryv1.AwaitAgentIdleResponse{Idle: !busy, OldestMs: uint64(age.Milliseconds())}), nil
+		changed := req.Msg.KnownHolder != nil && req.Msg.GetKnownHolder() != holder
+		if !busy || changed || !time.Now().Before(until) {
+			return connect.NewResponse(&skerryv1.AwaitAgentIdleResponse{Idle: !busy, OldestMs: uint64(age.Milliseconds()), Holder: holder}), nil
 		}
 		select {
 		case <-ctx.Done():
@@ -38,4 +43,18 @@ func (e Eraser) AwaitAgentIdle(ctx context.Context, req *connect.Request[skerryv
 		case <-time.After(idlePoll):
 		}
 	}
+}
+
+// writers returns a workspace's last unfinished execution that is not concurrent, and whether it has any unfinished one.
+func (e Eraser) writers(workspace string) (holder string, busy bool) {
+	for _, x := range e.Mover.Engine.Runtime.Executions.All() {
+		if x.Workspace == nil || x.Workspace.ID != workspace {
+			continue
+		}
+		busy = true
+		if !x.Launch.Concurrent {
+			holder = max(holder, x.ID)
+		}
+	}
+	return holder, busy
 }

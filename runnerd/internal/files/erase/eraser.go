@@ -135,7 +135,9 @@ func (e Eraser) executions(ctx context.Context, s scope, envs []envmgr.Portable)
 		}
 	}
 	return e.Mover.Engine.Recorded(ctx, s.GetAgent(), func(r *skerryv1.Execution) bool {
-		return s.GetPurge() && s.last || revisions[r.GetWorkspace()] || r.GetWorkspace() == s.GetWorkspace() && (s.GetEpoch() == 0 || r.GetEpoch() == s.GetEpoch())
+		earlierVisit := r.GetEpoch() < s.GetEpoch() && e.Mover.Engine.Runtime.IDs.Foreign(r.GetId()) // its home has the record
+		inEpoch := s.GetEpoch() == 0 || r.GetEpoch() == s.GetEpoch() || earlierVisit
+		return s.GetPurge() && s.last || revisions[r.GetWorkspace()] || r.GetWorkspace() == s.GetWorkspace() && inEpoch
 	})
 }
 

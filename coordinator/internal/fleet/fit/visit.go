@@ -1,0 +1,114 @@
+package fit
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// Unlike is the reason of a runner that cannot stand in for a workspace's own.
+const Unlike Reason = "unlike"
+
+// Whether a permanent runner has what a held command needs.
+var (
+	knowsVisits = Check{TooOld,
+		func(h *Host, _ *Work) bool { return h.Scheduling == nil },
+		text("it is too old for visits")}
+	hasChips = Check{NPU,
+		func(h *Host, w *Work) bool { return h.mostChips(w.ChipKind) < w.NPU },
+		func(h *Host, w *Work) string {
+			return fmt.Sprintf("it has %d such chips, %d needed", h.mostChips(w.ChipKind), w.NPU)
+		}}
+	hasWorkload = Check{NPU,
+		func(h *Host, w *Work) bool { return w.Workload != "" && WorkloadOf(h.Scheduling, w.Workload) == nil },
+		func(_ *Host, w *Work) string { return fmt.Sprintf("it does not have workload %.64q", w.Workload) }}
+	hasPolicy = Check{Network, lacksPolicy, hasNetwork.explain}
+)
+
+// Whether a runner gives a command the same result as its workspace's own.
+var (
+	sameArchitecture = Check{Architecture,
+		func(h *Host, w *Work) bool {
+			return h.Scheduling.GetArchitecture() != w.Home.Scheduling.GetArchitecture()
+		},
+		func(h *Host, w *Work) string {
+			return fmt.Sprintf("it is %s, and %s is %s", h.Scheduling.GetArchitecture(), w.Home.Name, w.Home.Scheduling.GetArchitecture())
+		}}
+	sameTier = Check{Tier,
+		func(h *Host, w *Work) bool { return !AtLeast(h.Tier, w.Home.Tier) },
+		func(_ *Host, w *Work) string { return "its sandbox is weaker than that of " + w.Home.Name }}
+	sameDefaults = Check{Unlike,
+		otherDefaults,
+		func(_ *Host, w *Work) string {
+			return "its default network policy or image differs from that of " + w.Home.Name
+		}}
+	sameLabels = Check{Unlike,
+		func(h *Host, w *Work) bool { return otherLabel(h, w) != "" },
+		func(h *Host, w *Work) string {
+			return fmt.Sprintf("its label %s differs from that of %s (scheduler.interchangeable_by)", otherLabel(h, w), w.Home.Name)
+		}}
+	sameChips = Check{Unlike,
+		otherChips,
+		func(_ *Host, w *Work) string {
+			return fmt.Sprintf("it has another model of chip than %s, and the command has no selector", w.Home.Name)
+		}}
+)
+
+// mostChips is the size of the largest group of a kind, or of any for "". A lease is never a mix.
+func (h *Host) mostChips(kind string) (most uint32) {
+	for _, group := range h.Scheduling.GetChips() {
+		if kind == "" || group.GetKind() == kind {
+			most = max(most, group.GetCount())
+		}
+	}
+	return most
+}
+
+// WorkloadOf finds a workload in a report, or returns nil.
+func WorkloadOf(r *skerryv1.SchedulingReport, id string) *skerryv1.WorkloadSize {
+	for _, w := range r.GetWorkloads() {
+		if w.GetId() == id {
+			return w
+		}
+	}
+	return nil
+}
+
+func lacksPolicy(h *Host, w *Work) bool {
+	policies := h.Scheduling.GetPublicNetworks()
+	if w.Granted {
+		policies = h.Scheduling.GetNetworks()
+	}
+	return w.Network != "" && w.Network != skerryv1.NetworkNone && !slices.Contains(policies, w.Network)
+}
+
+func otherDefaults(h *Host, w *Work) bool {
+	policyOf := func(h *Host) string { return cmp.Or(w.Network, h.Scheduling.GetDefaultNetwork(), skerryv1.NetworkNone) }
+	return policyOf(h) != policyOf(w.Home) || h.Scheduling.GetDefaultImage() != w.Home.Scheduling.GetDefaultImage()
+}
+
+func otherLabel(h *Host, w *Work) string {
+	for _, key := range w.SameLabels {
+		if h.Labels[key] != w.Home.Labels[key] {
+			return key
+		}
+	}
+	return ""
+}
+
+// otherChips reports whether a command without a selector could get a model that its home does not have.
+func otherChips(h *Host, w *Work) bool {
+	own := w.Home.Scheduling.GetChips()
+	if w.NPU == 0 || len(w.Selector) > 0 || len(own) == 0 {
+		return false
+	}
+	return slices.ContainsFunc(h.Scheduling.GetChips(), func(there *skerryv1.ChipGroup) bool {
+		usable := w.ChipKind == "" || there.GetKind() == w.ChipKind
+		same := func(g *skerryv1.ChipGroup) bool {
+			return g.GetKind() == there.GetKind() && g.GetModel() == there.GetModel()
+		}
+		return usable && !slices.ContainsFunc(own, same)
+	})
+}

@@ -1,0 +1,180 @@
+package pools
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/base/statestore"
+	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/internal/fleet/fit"
+	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/internal/fleet/scheduler"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/action"
+	"skerry.internal/internal/format/units"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// choicesLife is how long a waiting command may overlook a runner that has become eligible.
+const choicesLife = time.Second
+
+// choices are the permanent runners on which a command could run, if they had capacity.
+type choices struct {
+	// home says that its workspace's own runner could. visits are the others that could now.
+	home   bool
+	visits []string
+	// peers could be the other nodes of a gang.
+	peers []string
+	// few says that they are too few, so that the gang should go to its home without a grant.
+	few bool
+	// unlike says why runners that have what it needs cannot be visited.
+	unlike []fit.Rejection
+	// later says that a runner which is out of service could run it. lacks is why the home could not.
+	later bool
+	lacks fit.Rejection
+	// bound says why it cannot visit any runner, or is "".
+	bound string
+
+	at    time.Time
+	epoch uint64
+}
+
+func (c *choices) none() bool { return c.few || !c.home && len(c.visits) == 0 && !c.later }
+
+// finder surveys the permanent runners for commands.
+type finder struct {
+	store      statestore.Store
+	links      links.Directory
+	placer     *routing.Placer
+	workspaces workspaces
+	scheduler  *scheduler.Scheduler
+}
+
+func (f *finder) hostOf(r fit.Runner) *fit.Host {
+	h := &fit.Host{Runner: r}
+	if l := f.links.Get(r.Name); l != nil {
+		h.Scheduling = l.Inventory().Scheduling
+	}
+	return h
+}
+
+// survey returns the choices of a command of caller. misfits are runners that have refused it.
+func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held, misfits map[string]bool) *choices {
+	view, home := f.store.Read(), state.HomeOf(ws)
+	c := &choices{at: time.Now(), epoch: ws.GetEpoch(), bound: f.bound(ws, h)}
+	work := fit.WorkOf(h, caller.Runners)
+	work.Granted, work.SameLabels = caller.GrantsNetwork(h.GetNetwork()), f.scheduler.Settings().InterchangeableBy
+	work.Home = &fit.Host{Runner: fit.Runner{Name: home}}
+	for _, r := range f.placer.Describe(view, ws.GetAgent(), []string{home}) {
+		work.Home = f.hostOf(r)
+	}
+	c.lacks = fit.Command.Reject(work.Home, work)
+	c.home = c.lacks.Reason == "" && !misfits[home] && cmp.Or(h.GetRunner(), home) == home
+	if c.bound != "" && h.GetNodes() < 2 && ws.GetVisitHome() == "" && cmp.Or(h.GetRunner(), home) == home {
+		return c
+	}
+	refuses := f.workspaces.Hosts(ws)
+	for _, r := range f.placer.RunnersFor(view, ws.GetAgent()) {
+		host := f.hostOf(r)
+		if r.Name == ws.GetRunner() && r.Schedule == skerryv1.RunnerCordoned { // its workspaces stay usable
+			host.Schedule = ""
+		}
+		able := fit.Command.Fits(host, work)
+		service := fit.Visit.Reject(host, work)
+		if able && service.Reason == "" {
+			c.peers = append(c.peers, r.Name)
+		}
+		reachable := c.bound == "" || r.Name == ws.GetRunner() && h.GetRunner() == "" || r.Name == h.GetRunner()
+		if r.Name == home || misfits[r.Name] || !reachable {
+			continue
+		}
+		switch service.Reason {
+		case fit.Down:
+			c.later = c.later || view.Runner(r.Name).GetState() == skerryv1.RunnerUp && !view.PoolRunner(r.Name)
+		case fit.OutOfScope, fit.Storage, fit.Pilot, fit.TooOld:
+		default:
+			if able {
+				c.add(r.Name, service, cmp.Or(fit.LikeHome.Reject(host, work).Message, refuses(r.Name), f.lacksSpace(view, ws, r.Name)))
+			}
+		}
+	}
+	if len(c.peers) < int(h.GetNodes()) && h.GetNodes() > 1 { // the director of gangs says what it lacks, or waits for it
+		c.visits = nil
+		c.few = c.home || !c.later
+	}
+	return c
+}
+
+// add notes a runner that has what the command needs. unlike is why it cannot be visited, or "".
+func (c *choices) add(runner string, service fit.Rejection, unlike string) {
+	switch {
+	case unlike != "":
+		c.unlike = append(c.unlike, fit.Rejection{Runner: runner, Reason: fit.Unlike, Message: unlike})
+	case service.Reason != "":
+		c.later = true
+	default:
+		c.visits = append(c.visits, runner)
+	}
+}
+
+// bound says why a command can begin no visit, however long it waits, or returns "".
+func (f *finder) bound(ws *raftlogv1.Workspace, h *skerryv1.Held) string {
+	most := f.scheduler.Settings().MaxVisitSize
+	switch {
+	case h.GetRunner() != "":
+		return h.GetRunnerReason()
+	case !f.scheduler.Visits():
+		return "visits are off (scheduler.visits)"
+	case ws.GetStays():
+		return "its fork was placed on that runner"
+	case most > 0 && ws.GetHead().GetBytes() > most:
+		return fmt.Sprintf("its workspace is larger than %s (scheduler.max_visit_size)", units.FormatSize(most))
+	}
+	return ""
+}
+
+// lacksSpace says why a runner's disk cannot take a workspace, or returns "". The store and the directory each need its size.
+func (f *finder) lacksSpace(view state.Reader, ws *raftlogv1.Workspace, runner string) string {
+	l := f.links.Get(runner)
+	if l == nil || runner == ws.GetRunner() {
+		return ""
+	}
+	added := ws.GetHead().GetBytes()
+	if kept := copyOn(view, ws, runner); kept != nil {
+		added -= min(kept.GetBytes(), added)
+	}
+	if !spares(l, 2*added) {
+		return "its disk has too little free space for the workspace"
+	}
+	return ""
+}
+
+// refusal is the error of a command that no runner can run. It is nil if the home's own error says more.
+func (c *choices) refusal(home string) error {
+	if c.lacks.Reason != fit.Label && (len(c.unlike) == 0 || c.few) {
+		return nil
+	}
+	const named = 4
+	reasons := []string{home + ", the runner of the workspace: " + cmp.Or(c.lacks.Message, "it has refused it")}
+	for _, r := range c.unlike[:min(len(c.unlike), named)] {
+		reasons = append(reasons, r.Runner+": "+r.Message)
+	}
+	if c.bound != "" {
+		reasons = append(reasons, "it cannot run elsewhere: "+c.bound)
+	} else if len(c.unlike) == 0 {
+		reasons = append(reasons, "no other runner has what it needs")
+	}
+	e := problem.New(connect.CodeFailedPrecondition, problem.NoRunner, "", "no runner can run the command: %s", strings.Join(reasons, "; ")).
+		Suggest("change the selector, or name a runner that fits (%s) to use your separate workspace there", action.ListRunners)
+	if c.lacks.Reason == fit.Label {
+		e.Field = "options.runnerSelector"
+	}
+	return e
+}

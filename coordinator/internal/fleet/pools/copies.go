@@ -1,0 +1,104 @@
+package pools
+
+import (
+	"context"
+	"time"
+
+	"skerry.internal/coordinator/internal/base/statestore"
+	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/state"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+)
+
+const (
+	// A workspace keeps its maxCopies latest copies on the runners that it has visited, each for copyLife.
+	maxCopies = 8
+	copyLife  = 24 * time.Hour
+	// copiesEvery notices their age, and disks that fill.
+	copiesEvery = 10 * time.Second
+	// Copies leave a tenth of a disk free, or maxSpare bytes of a large one.
+	maxSpare = 10 << 30
+)
+
+// copies erases the branches that visits have left, once they no longer help.
+type copies struct {
+	store        statestore.Store
+	links        links.Directory
+	jobs         *jobs
+	collectUsage func(ctx context.Context, runner string) error
+	// checked is the time of the last round that looked at them, and any says that it found some.
+	checked time.Time
+	any     bool
+}
+
+// copyOn returns the latest branch that a workspace's visits have left on a runner, or nil.
+func copyOn(view state.Reader, ws *raftlogv1.Workspace, runner string) (last *raftlogv1.Branch) {
+	for _, b := range view.BranchesOfWorkspace(ws.GetId()) {
+		if b.GetCopy() && b.GetRunner() == runner && b.GetEpoch() > last.GetEpoch() {
+			last = b
+		}
+	}
+	return last
+}
+
+// spares reports whether a runner's disk can take so many bytes of copies.
+func spares(l *links.Link, bytes uint64) bool {
+	room := l.Inventory().Room
+	return room.GetDisk() == 0 || room.GetDiskFree() >= bytes+min(room.GetDisk()/10, maxSpare)
+}
+
+// round reports whether there may be copies. It needs mu.
+func (c *copies) round(ctx context.Context, view state.Reader) bool {
+	if c.any && time.Since(c.checked) < time.Second {
+		return true
+	}
+	all := view.VisitCopies()
+	c.checked, c.any = time.Now(), len(all) > 0
+	for _, b := range all {
+		if drop, _ := c.obsolete(view, b); drop {
+			c.jobs.start(ctx, b.GetWorkspace(), func() error { return c.drop(ctx, b.GetWorkspace()) })
+		}
+	}
+	return c.any
+}
+
+// obsolete reports whether a copy can be erased now, and whether that is the last that its runner has of the workspace.
+func (c *copies) obsolete(view state.Reader, b *raftlogv1.Branch) (drop, last bool) {
+	ws, runner, l := view.Workspace(b.GetWorkspace()), view.Runner(b.GetRunner()), c.links.Get(b.GetRunner())
+	switch {
+	case routing.Usable(ws) != nil || b.GetDeletion() != "" || l == nil && runner != nil:
+		return false, false
+	case runner == nil || ws.GetRunner() == b.GetRunner() || copyOn(view, ws, b.GetRunner()).GetId() != b.GetId():
+		return true, false
+	case b.GetRunner() == ws.GetVisitHome():
+		return false, false
+	}
+	later := map[string]bool{}
+	for _, other := range view.BranchesOfWorkspace(ws.GetId()) {
+		if other.GetCopy() && other.GetEpoch() > b.GetEpoch() && other.GetRunner() != state.HomeOf(ws) {
+			later[other.GetRunner()] = true
+		}
+	}
+	old := len(later) >= maxCopies || c.store.Now().Sub(b.GetCreated().AsTime()) > copyLife
+	return old || runner.GetDrain() != nil || !spares(l, 0), true
+}
+
+// drop runs as the workspace's job, so that no visit returns to a runner that is erasing.
+func (c *copies) drop(ctx context.Context, workspace string) error {
+	for _, b := range c.store.Read().BranchesOfWorkspace(workspace) {
+		drop, last := c.obsolete(c.store.Read(), b)
+		if !b.GetCopy() || !drop {
+			continue
+		}
+		if last { // the records of its executions go too, and their home does not count them
+			if err := c.collectUsage(ctx, b.GetRunner()); err != nil {
+				return err
+			}
+		}
+		if err := dropBranch(ctx, c.store, c.links.Get(b.GetRunner()), b, !last); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,206 @@
+package pools
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/base/input"
+	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+const (
+	// copyGrace is how long a runner's chips wait for a workspace's copy. After that, whatever is ready first gets them.
+	copyGrace = 2 * time.Second
+	// linger is how long an idle workspace stays on a visit, so that an agent's next command needs no move.
+	linger = 5 * time.Second
+	// avoidFor is how long a runner gets no visit of a workspace after a copy or a move has failed.
+	avoidFor = 30 * time.Second
+)
+
+// stay is what the leader knows of a workspace that has held commands, or is on a visit. mu guards it.
+type stay struct {
+	epoch uint64
+	// use is what runs in it, or nil if that is unknown. stopAsking discards the question in flight.
+	use        *skerryv1.AwaitAgentIdleResponse
+	stopAsking context.CancelFunc
+	idleSince  time.Time
+	// copying is the runner to which its files are being copied, since copyBegan. copied has when each copy ended.
+	copying   string
+	copyBegan time.Time
+	copied    map[string]time.Time
+	// failures has the last failure of a copy or a move, by runner.
+	failures map[string]failure
+	// recalls counts the calls that need it at home.
+	recalls int
+}
+
+type failure struct {
+	err error
+	at  time.Time
+}
+
+// stayOf needs mu.
+func (v *visitor) stayOf(ws *raftlogv1.Workspace) *stay {
+	s := v.stays[ws.GetId()]
+	if s == nil {
+		s = &stay{copied: map[string]time.Time{}, failures: map[string]failure{}}
+		v.stays[ws.GetId()] = s
+	}
+	if s.epoch != ws.GetEpoch() {
+		s.epoch = ws.GetEpoch()
+		s.setUse(nil)
+		clear(s.copied)
+	}
+	return s
+}
+
+func (s *stay) setUse(use *skerryv1.AwaitAgentIdleResponse) {
+	if s.stopAsking != nil {
+		s.stopAsking()
+	}
+	s.use, s.stopAsking, s.idleSince = use, nil, time.Now()
+}
+
+// failure returns why a runner is avoided, or nil.
+func (s *stay) failure(runner string) error {
+	if f := s.failures[runner]; time.Since(f.at) < avoidFor {
+		return f.err
+	}
+	return nil
+}
+
+// ready reports whether a runner has just received the workspace's files.
+func (s *stay) ready(runner string) bool { return time.Since(s.copied[runner]) < copyGrace }
+
+// mayAwait reports whether a runner's chips may be promised to the workspace, which is not there.
+func (s *stay) mayAwait(runner string) bool {
+	if s.copying == runner {
+		return time.Since(s.copyBegan) < copyGrace
+	}
+	return s.failure(runner) == nil
+}
+
+// askUse returns what runs in a workspace. Given the last answer, it waits for a change.
+func askUse(ctx context.Context, l *links.Link, ws *raftlogv1.Workspace, known *skerryv1.AwaitAgentIdleResponse) (*skerryv1.AwaitAgentIdleResponse, error) {
+	req := &skerryv1.AwaitAgentIdleRequest{Agent: ws.GetAgent(), Workspace: ws.GetId()}
+	if known != nil {
+		req.WaitMs, req.KnownHolder = input.MaxWaitMS, new(known.GetHolder())
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(req.GetWaitMs())*time.Millisecond+links.AskTimeout)
+	defer cancel()
+	res, err := l.Reclaim.AwaitAgentIdle(ctx, connect.NewRequest(req))
+	if err != nil {
+		return nil, err
+	}
+	return res.Msg, nil
+}
+
+// watchUse keeps a stay's use current until the workspace is idle. It needs mu.
+func (v *visitor) watchUse(ctx context.Context, ws *raftlogv1.Workspace, s *stay) {
+	l, known := v.links.Get(ws.GetRunner()), s.use
+	if l == nil || known.GetIdle() || v.jobs.active("use "+ws.GetId()) {
+		return
+	}
+	asking, stop := context.WithCancel(ctx)
+	s.stopAsking = stop
+	started := v.jobs.start(ctx, "use "+ws.GetId(), func() error {
+		defer stop()
+		use, err := askUse(asking, l, ws, known)
+		v.queue.mu.Lock()
+		defer v.queue.mu.Unlock()
+		if asking.Err() != nil {
+			return nil
+		}
+		s.setUse(use)
+		return err
+	})
+	if started == nil {
+		stop()
+	}
+}
+
+// copyAhead copies a workspace's files to a runner, unless another copy is in flight. It needs mu.
+func (v *visitor) copyAhead(ctx context.Context, ws *raftlogv1.Workspace, s *stay, to string) {
+	if s.copying != "" {
+		return
+	}
+	started := v.jobs.start(ctx, "copy "+ws.GetId(), func() error {
+		err := v.workspaces.CopyAhead(ctx, ws, to)
+		v.queue.mu.Lock()
+		defer v.queue.mu.Unlock()
+		s.copying = ""
+		switch {
+		case v.store.Read().Workspace(ws.GetId()).GetEpoch() != ws.GetEpoch(): // it has moved meanwhile
+		case err == nil:
+			s.copied[to] = time.Now()
+		default:
+			s.failures[to] = failure{err, time.Now()}
+		}
+		return nil
+	})
+	if started != nil {
+		s.copying, s.copyBegan = to, time.Now()
+	}
+}
+
+// move brings a workspace to a runner. It runs as the workspace's job.
+func (v *visitor) move(ctx context.Context, ws *raftlogv1.Workspace, s *stay, to string) error {
+	err := v.workspaces.Visit(ctx, ws, to)
+	v.queue.mu.Lock()
+	defer v.queue.mu.Unlock()
+	s.setUse(nil)
+	if err != nil && problem.Of(err).GetReason() != problem.WorkspaceBusy {
+		s.failures[to] = failure{err, time.Now()}
+	}
+	return err
+}
+
+// anchor says why a workspace cannot leave its runner now, or returns "".
+func (v *visitor) anchor(ws *raftlogv1.Workspace, s *stay) string {
+	mounts := func(a *skerryv1.AgentInstances) bool { return slices.Contains(a.GetWorkspaces(), ws.GetId()) }
+	switch head := ws.GetHead(); {
+	case slices.ContainsFunc(v.links.Census(ws.GetRunner()).Report().GetAgents(), mounts):
+		return "a running instance mounts its workspace"
+	case !s.use.GetIdle():
+		return "other work is running in its workspace"
+	case head.GetDetail() != "":
+		return "its workspace has files that are not in its snapshot: " + head.GetDetail()
+	}
+	return ""
+}
+
+// goHome ends a visit that has no further use. It reports whether it is doing so, and needs mu.
+func (v *visitor) goHome(ctx context.Context, view state.Reader, l *visitLine) bool {
+	ws, s, home := l.ws, l.stay, l.ws.GetVisitHome()
+	if home == "" || v.links.Open(home) == nil || s.failure(home) != nil {
+		return false
+	}
+	there := v.links.Get(ws.GetRunner())
+	switch {
+	case ws.GetLost():
+		return view.Runner(ws.GetRunner()) == nil && v.jobs.start(ctx, ws.GetId(), func() error { return v.workspaces.Recover(ctx, ws, home) }) != nil
+	case ws.GetRestore() != nil:
+		stuck := view.Runner(ws.GetRunner()).GetState() != skerryv1.RunnerUp || s.failure(ws.GetRunner()) != nil || ws.GetHead().GetDetail() != ""
+		return stuck && ws.GetRestore().GetVisit() && v.jobs.start(ctx, ws.GetId(), func() error { return v.move(ctx, ws, s, home) }) != nil
+	case there == nil || l.running || v.anchor(ws, s) != "":
+		return false
+	}
+	schedule := links.Schedule(view.Runner(ws.GetRunner()), there)
+	wanted := s.recalls > 0 || routing.Migrating(view.Runner(home)) || schedule != "" && schedule != skerryv1.RunnerCordoned
+	if !wanted && (len(l.waiting) > 0 || time.Since(s.idleSince) < linger) {
+		return false
+	}
+	if !s.ready(home) {
+		v.copyAhead(ctx, ws, s, home)
+		return wanted
+	}
+	return v.jobs.start(ctx, ws.GetId(), func() error { return v.move(ctx, ws, s, home) }) != nil
+}

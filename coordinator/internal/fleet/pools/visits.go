@@ -1,0 +1,173 @@
+package pools
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"connectrpc.com/connect"
+
+	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/base/rpcerr"
+	"skerry.internal/coordinator/internal/base/statestore"
+	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/internal/fleet/fit"
+	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/internal/fleet/scheduler"
+	"skerry.internal/coordinator/state"
+	"skerry.internal/proto/problem"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// visitWait is how long a call waits for a workspace's held commands or for its return. A runner waits as long for a writer.
+const visitWait = 10 * time.Second
+
+// Visits serves the calls on workspaces of permanent runners. It implements routing.Visits.
+type Visits struct {
+	store     statestore.Store
+	links     links.Directory
+	queue     *queue
+	submitter *Submitter
+	finder    *finder
+	visitor   *visitor
+	scheduler *scheduler.Scheduler
+}
+
+// Waits implements routing.Visits.
+func (v *Visits) Waits(ctx context.Context, ws *raftlogv1.Workspace) bool {
+	return v.firstOrdered(ctx, ws) != ""
+}
+
+// firstOrdered returns a workspace's oldest held execution that is not concurrent and has not been sent, or "".
+func (v *Visits) firstOrdered(ctx context.Context, ws *raftlogv1.Workspace) string {
+	if home := state.HomeOf(ws); v.queue.holds(home) {
+		_, _ = v.queue.open(ctx, home) // the call itself fails too
+	}
+	v.queue.mu.Lock()
+	defer v.queue.mu.Unlock()
+	return v.queue.firstOrdered(v.store.Read(), ws.GetId())
+}
+
+// firstOrdered needs mu. A pool's writes do not wait for its commands.
+func (q *queue) firstOrdered(view state.Reader, workspace string) (first string) {
+	for id, e := range q.entries {
+		unsent := e.GetWorkspace() == workspace && e.phase < sent && !e.GetConcurrent()
+		if unsent && (first == "" || id < first) && !view.PoolRunner(e.storage) {
+			first = id
+		}
+	}
+	return first
+}
+
+// Admit implements routing.Visits.
+func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerryv1.Held) (routing.Admission, error) {
+	home, away := state.HomeOf(ws), ws.GetVisitHome() != ""
+	need.Agent = ws.GetAgent()
+	if away && v.links.Open(home) == nil {
+		return routing.Admission{}, rpcerr.Unreachable(home)
+	}
+	if !v.queue.holds(home) || !scheduler.KnowsVisits(v.store.Read()) {
+		return routing.Admission{}, v.checkSelector(ws, need)
+	}
+	v.addWorkload(home, need)
+	c := v.finder.survey(auth.Caller(ctx), ws, need, nil)
+	if c.none() {
+		return routing.Admission{Held: away, Checkable: true}, c.refusal(home)
+	}
+	held := routing.Admission{Held: true, Checkable: c.home && !away || slices.Contains(c.visits, ws.GetRunner())}
+	if away || !c.home || !need.GetConcurrent() && v.Waits(ctx, ws) {
+		return held, nil
+	}
+	if need.GetNpus() == 0 || !v.scheduler.Orders(home) {
+		return routing.Admission{}, nil
+	}
+	if need.GetNodes() > 1 || !need.GetConcurrent() && v.hasWriter(ctx, ws) {
+		return held, nil
+	}
+	r := v.scheduler.RequestOf(need, v.store.Now(), home)
+	r.Runners = [][]string{{home}}
+	id := v.scheduler.Admit(*r)
+	if id == "" {
+		return held, nil
+	}
+	return routing.Admission{Unused: func() { v.scheduler.Withdraw(id) }}, nil
+}
+
+// checkSelector refuses a command whose selector excludes a runner that cannot hold commands.
+func (v *Visits) checkSelector(ws *raftlogv1.Workspace, need *skerryv1.Held) error {
+	host := &fit.Host{Runner: fit.Runner{Name: ws.GetRunner(), Labels: v.store.Read().Runner(ws.GetRunner()).GetLabels()}}
+	c := choices{lacks: fit.Command.Reject(host, fit.WorkOf(need, nil)), bound: "that runner or a coordinator is too old for visits"}
+	return c.refusal(host.Name)
+}
+
+// addWorkload completes a job's need from its workload, as the home has it, or else any runner.
+func (v *Visits) addWorkload(home string, need *skerryv1.Held) {
+	if need.GetWorkloadId() == "" {
+		return
+	}
+	for _, l := range append([]*links.Link{v.links.Get(home)}, v.links.All()...) {
+		if l == nil {
+			continue
+		}
+		if w := fit.WorkloadOf(l.Inventory().Scheduling, need.GetWorkloadId()); w != nil {
+			need.Npus, need.Nodes, need.TimeoutS = cmp.Or(need.GetNpus(), w.GetDevices()), cmp.Or(need.GetNodes(), w.GetNodes()), w.GetTimeoutS()
+			return
+		}
+	}
+}
+
+// hasWriter reports whether an ordered command would wait for its workspace, and so could not use chips yet.
+func (v *Visits) hasWriter(ctx context.Context, ws *raftlogv1.Workspace) bool {
+	l := v.links.Get(ws.GetRunner())
+	if l == nil {
+		return false
+	}
+	use, err := askUse(ctx, l, ws, nil)
+	return err == nil && use.GetHolder() != ""
+}
+
+// Hold implements routing.Visits.
+func (v *Visits) Hold(ctx context.Context, ws *raftlogv1.Workspace, req *skerryv1.HoldExecutionRequest, refusal error, until time.Time) (string, error) {
+	return v.submitter.hold(ctx, ws, req, refusal, routing.WhyOnlyKnown(ctx), until)
+}
+
+// AwaitTurn implements routing.Visits.
+func (v *Visits) AwaitTurn(ctx context.Context, ws *raftlogv1.Workspace) error {
+	first := v.firstOrdered(ctx, ws)
+	if first == "" {
+		return nil
+	}
+	limit, cancel := context.WithTimeout(ctx, visitWait)
+	defer cancel()
+	sent := v.queue.mu.await(limit, func() bool {
+		first = v.queue.firstOrdered(v.store.Read(), ws.GetId())
+		return first == ""
+	})
+	if sent || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "set concurrent to write beside it, or wait for it or cancel it, then try again",
+		"execution %s holds the workspace; waited %s", first, visitWait).Retry()
+}
+
+// Recall implements routing.Visits.
+func (v *Visits) Recall(ctx context.Context, ws *raftlogv1.Workspace) error {
+	if ws.GetVisitHome() == "" { // the gate keeps it there
+		return nil
+	}
+	var s *stay
+	v.queue.mu.update(func() {
+		s = v.visitor.stayOf(ws)
+		s.recalls++
+	})
+	context.AfterFunc(ctx, func() { v.queue.mu.update(func() { s.recalls-- }) })
+	limit, cancel := context.WithTimeout(ctx, visitWait)
+	defer cancel()
+	if v.queue.mu.await(limit, func() bool { return v.store.Read().Workspace(ws.GetId()).GetVisitHome() == "" }) {
+		return nil
+	}
+	return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "repeat the call when its commands have ended, or cancel them",
+		"the workspace of runner %q is in use on runner %q, which it is visiting", ws.GetVisitHome(), ws.GetRunner()).Retry()
+}
