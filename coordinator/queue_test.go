@@ -137,7 +137,7 @@ func TestAgentsTakeTurnsAndSeeTheirPositions(t *testing.T) {
 		want := []string{"2 at 2, 1 place, capacity: the runner is full", "1 at 6, 1 place, 1 CPU, 2.0 GiB of memory, capacity: the runner is full"}
 		wantOrder(t, bob.waiting(), want)
 		leave()
-		time.Sleep(11 * time.Second) // the list keeps a start for 10 seconds
+		time.Sleep(8 * time.Second) // the list keeps a start for its lease
 		wantOrder(t, bob.waiting(), want[:1])
 		wantOrder(t, serve(r, 0, 7), strings.Fields("a0 a1 b0 a2 b1 a3 a4"))
 		wantOrder(t, bob.waiting(), nil)
@@ -197,7 +197,7 @@ func TestStartsStayListedWhileTheirRunnerIsAway(t *testing.T) {
 		wantOrder(t, ann.waiting(), []string{"3" + away})
 		wantOrder(t, bob.waiting(), nil)
 		leave()
-		time.Sleep(11 * time.Second) // the list keeps a start for 10 seconds
+		time.Sleep(8 * time.Second) // the list keeps a start for its lease
 		wantOrder(t, ann.waiting(), []string{"2" + away})
 		f.attach(r)
 		time.Sleep(5 * time.Second) // they call again

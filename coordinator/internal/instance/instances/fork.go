@@ -18,7 +18,6 @@ import (
 	"skerry.internal/coordinator/internal/base/task"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
-	"skerry.internal/coordinator/internal/instance/turns"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -113,18 +112,16 @@ func (s *Service) forkImage(ctx context.Context, req *skerryv1.ForkInstanceReque
 func (s *Service) startForks(ctx context.Context, req *skerryv1.ForkInstanceRequest, template *skerryv1.StartInstanceRequest, until time.Time) ([]*skerryv1.Instance, error) {
 	count := max(req.GetCount(), 1)
 	forks, errs := make([]*skerryv1.Instance, count), make([]error, count)
-	start := func(i int, until time.Time) {
+	start := func(i int, bootUntil time.Time) {
 		one := proto.CloneOf(template)
-		one.IdempotencyKey, one.WaitMs = forkKey(req, i), millisecondsUntil(until)
-		forks[i], errs[i] = s.Starter.Start(ctx, one)
+		one.IdempotencyKey, one.WaitMs = forkKey(req, i), millisecondsUntil(bootUntil)
+		forks[i], errs[i] = s.Starter.startQueued(ctx, one, until)
 	}
 	if count == 1 {
 		start(0, until)
 		return forks, errs[0]
 	}
-	if start(0, time.Now()); turns.MustWait(errs[0]) {
-		start(0, until)
-	}
+	start(0, time.Now())
 	if errs[0] != nil {
 		return nil, errs[0]
 	}

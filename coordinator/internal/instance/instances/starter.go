@@ -75,6 +75,11 @@ func millisecondsUntil(t time.Time) *uint32 {
 
 // Start starts an instance, or returns the one that the request's key has started. It may change req.
 func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest) (*skerryv1.Instance, error) {
+	return s.startQueued(ctx, req, time.Time{})
+}
+
+// startQueued is Start, but waits for capacity until queueUntil if that is later than the end of the request's wait.
+func (s *Starter) startQueued(ctx context.Context, req *skerryv1.StartInstanceRequest, queueUntil time.Time) (*skerryv1.Instance, error) {
 	req.Spec = cmp.Or(req.Spec, &skerryv1.InstanceSpec{})
 	until, err := waitUntil(req.WaitMs)
 	if err = cmp.Or(err, instancerecord.CheckMountCount(req.Spec), routing.NotPurged(s.Store.Read(), auth.Caller(ctx).Subject)); err != nil {
@@ -102,8 +107,11 @@ func (s *Starter) Start(ctx context.Context, req *skerryv1.StartInstanceRequest)
 	if err := s.admitDevices(ctx, req.GetSpec()); err != nil {
 		return nil, err
 	}
+	if queueUntil.Before(until) {
+		queueUntil = until
+	}
 	var instance *skerryv1.Instance
-	err = s.Scheduler.Turns.Do(ctx, startOf(ctx, req), until, func(turn *turns.Call) (err error) {
+	err = s.Scheduler.Turns.Do(ctx, startOf(ctx, req), queueUntil, func(turn *turns.Call) (err error) {
 		q.turn = turn
 		instance, err = s.startReplacing(ctx, req, q, known)
 		known = nil

@@ -16,9 +16,16 @@
 //  4. A start that later ones have kept out maxPassed times reserves that runner. Only begun work passes it
 //     there. An agent has one reservation, for its oldest such start.
 //
-// A ticket contends only while its client seems to be there: during a call, during a watch, and between
-// calls that come regularly. Otherwise it keeps its age, but others pass it.
+// # The lease
+//
+// A ticket contends while a call or a watch of it is in flight, and afterwards under a lease of 7 seconds.
+// Its client renews the lease by repeating the call before it ends, or with a watch. A ticket that does
+// not contend keeps its age, but others pass it.
+//
+// A lease that was never renewed lets its ticket contend for only half a second, and not at all without a key.
+// Many programs never repeat a refused start, and those that call less often than the lease would keep a free
+// runner from each other forever. A cancelled watch leaves such a lease, and a cancelled call leaves none.
 //
 // A start that has waited under another leader, or whose runner is unreachable, is expected: its agent's later
-// starts wait for its next call. If its calls keep failing, that ends, and begins again when a runner connects.
+// starts wait for it while it has a lease. That ends after maxReturn, and begins again when a runner connects.
 package startqueue

@@ -3,7 +3,7 @@ package startqueue
 import "time"
 
 const (
-	// maxReturn limits how long a start whose calls fail holds its agent's later ones back.
+	// maxReturn limits how long an expected start holds its agent's later ones back.
 	maxReturn = 20 * time.Second
 	// settleTime is how long an agent's clients have to say how long their starts have waited.
 	settleTime = time.Second
@@ -11,9 +11,9 @@ const (
 	clockSlack = 100 * time.Millisecond
 )
 
-// Expect returns the ticket of a start that has waited since a time, or nil if the family has too many. If it is new,
-// the agent's later starts wait for its call, for at most patience.
-func (q *Queue) Expect(s Start, since time.Time, patience time.Duration) *Ticket {
+// Expect returns the ticket of a start that has waited since a time, or nil if the family has too many.
+// A new ticket gets a full lease, is expected, and is remembered for life.
+func (q *Queue) Expect(s Start, since time.Time, life time.Duration) *Ticket {
 	l := q.lineOf(s)
 	if t := l.byID[s.ID]; t != nil {
 		if since.Before(t.Since.Add(-clockSlack)) {
@@ -26,18 +26,18 @@ func (q *Queue) Expect(s Start, since time.Time, patience time.Duration) *Ticket
 		return nil
 	}
 	t := q.add(l, s, since)
-	t.left, t.life = q.now, time.Minute
-	q.beginExpecting(t, patience, maxReturn)
-	t.refresh()
+	t.renewed = true
+	t.grant(Lease, life)
+	q.expectFor(t, maxReturn)
 	return t
 }
 
 // Interrupt is Pause for a start whose runners are unreachable. If it was waiting, it is expected to return.
 func (t *Ticket) Interrupt() {
 	if t.need != nil {
-		t.q.beginExpecting(t, offerLife, maxReturn)
+		t.q.expectFor(t, maxReturn)
 	}
-	interrupted := t.expected || t.interrupted
+	interrupted := t.expected() || t.interrupted
 	t.Pause()
 	t.interrupted = interrupted
 }
@@ -49,33 +49,27 @@ func (q *Queue) Connecting(name string) {
 	q.changed[r] = true
 	for t := range q.Tickets() {
 		delete(t.declined, r)
-		switch {
-		case !t.interrupted:
-		case t.expected:
-			if last := q.now.Add(offerLife); last.After(t.lastReturn) {
-				t.lastReturn = last
-			}
-			if t.returns.Before(q.now.Add(watchHold)) {
-				q.expectFor(t, max(t.hold(), offerLife))
-			}
-		case t.attended() || q.now.Before(t.held):
-			q.beginExpecting(t, max(t.hold(), offerLife), offerLife)
+		if t.interrupted && t.present() {
+			q.expectFor(t, offerLife)
 		}
 	}
 }
 
-// beginExpecting waits for a ticket's call for patience. Calls that fail extend that to at most limit.
-func (q *Queue) beginExpecting(t *Ticket, patience, limit time.Duration) {
-	t.expected, t.lastReturn = true, q.now.Add(limit)
-	t.line.expected.add(t)
-	q.revision++
-	q.expectFor(t, patience)
-}
+func (t *Ticket) expected() bool { return !t.expectedUntil.IsZero() }
 
+// expectFor makes the agent's later starts wait for a ticket. That ends after d, or earlier with the ticket's lease.
 func (q *Queue) expectFor(t *Ticket, d time.Duration) {
-	t.returns = q.now.Add(d)
-	q.at(t.returns, func() {
-		if !q.now.Before(t.returns) {
+	until := q.now.Add(d)
+	if !until.After(t.expectedUntil) {
+		return
+	}
+	if !t.expected() {
+		t.line.expected.add(t)
+		q.revision++
+	}
+	t.expectedUntil = until
+	q.at(until, func() {
+		if t.expectedUntil.Equal(until) {
 			q.arrive(t)
 		}
 	})
@@ -83,10 +77,10 @@ func (q *Queue) expectFor(t *Ticket, d time.Duration) {
 
 // arrive ends the wait for an expected ticket.
 func (q *Queue) arrive(t *Ticket) {
-	if !t.expected {
+	if !t.expected() {
 		return
 	}
-	t.expected = false
+	t.expectedUntil = time.Time{}
 	q.revision++
 	t.line.expected.remove(t)
 	if l := t.line; len(l.fresh) > 0 && byAge(t, l.fresh[len(l.fresh)-1]) < 0 {
@@ -105,11 +99,9 @@ func (q *Queue) settle(l *line) {
 
 func (q *Queue) backdate(t *Ticket, since time.Time) {
 	t.setContends(false)
-	if t.expected {
-		t.line.expected.remove(t)
-	}
+	t.line.expected.remove(t)
 	t.Since = since
-	if t.expected {
+	if t.expected() {
 		t.line.expected.add(t)
 		q.revision++
 	}

@@ -88,8 +88,8 @@ func (n *Need) Review() {
 }
 
 func (t *Ticket) makeDue() {
-	if !t.review {
-		t.review = true
+	if !t.needsRetry {
+		t.needsRetry = true
 		t.q.woken = append(t.q.woken, t)
 	}
 }

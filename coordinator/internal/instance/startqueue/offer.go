@@ -74,8 +74,7 @@ func (q *Queue) Dispatch() (woken []*Ticket) {
 	if len(q.changed) > 0 {
 		for _, r := range slices.SortedFunc(maps.Keys(q.changed), func(a, b *runner) int { return cmp.Compare(a.name, b.name) }) {
 			if t := r.choose(); t != nil {
-				r.give(t, max(offerLife, t.held.Sub(q.now)))
-				q.woken = append(q.woken, t)
+				r.offerTo(t)
 			}
 		}
 		clear(q.changed)
@@ -111,6 +110,16 @@ func (l *line) waitsFor(r *runner) bool {
 	return false
 }
 
+// offerTo wakes a contender. A client that polls learns of the offer only with its next call, so it has its whole lease.
+func (r *runner) offerTo(t *Ticket) {
+	life := offerLife
+	if !t.inCall && t.watch == nil {
+		life = Lease
+	}
+	r.give(t, life)
+	r.q.woken = append(r.q.woken, t)
+}
+
 func (r *runner) give(t *Ticket, life time.Duration) {
 	if r.offer != t {
 		r.offer, t.offer = t, r
@@ -126,11 +135,14 @@ func (r *runner) give(t *Ticket, life time.Duration) {
 	})
 }
 
-// lapse lets others pass a ticket that has not used its offer. It stays due.
+// lapse lets others pass a ticket that has not used its offer, if it has one. It stays due.
 func (t *Ticket) lapse() {
+	if t.offer == nil {
+		return
+	}
+	t.missedOffer, t.needsRetry = true, true
 	t.release()
-	t.busy, t.review = true, true
-	t.refresh()
+	t.setContends(false)
 }
 
 func (t *Ticket) release() {

@@ -71,14 +71,10 @@ func (q *Queue) Enter(s Start) *Ticket {
 	if s.ID == 0 && s.Alike != 0 {
 		t = q.oldestAlike(l, s.Alike)
 	}
-	switch {
-	case t == nil:
+	if t == nil {
 		t = q.add(l, s, q.now)
-	case t.watch == nil && t.expected: // its pauses are unknown
-		t.gap = regularGap
-	case t.watch == nil:
-		t.gap = max(q.now.Sub(t.left), 1)
 	}
+	t.renewed = t.leased(q.now)
 	t.inCall = true
 	t.refresh()
 	return t
@@ -111,7 +107,7 @@ func (t *Ticket) Wait(need string, size Size) *Need {
 		t.setContends(false)
 		t.size = size
 	}
-	t.busy, t.review, t.interrupted = false, false, false
+	t.missedOffer, t.needsRetry, t.interrupted = false, false, false
 	if t.join(need) {
 		t.refresh()
 		t.q.seek(t)
@@ -126,24 +122,18 @@ func (t *Ticket) Pause() {
 	t.part()
 }
 
-// Leave ends a call. The ticket is remembered for life. With gone, its client is not expected to call again.
-func (t *Ticket) Leave(life time.Duration, gone bool) {
+// Leave ends a call, and begins a lease unless the call was cancelled. The ticket is remembered for life.
+func (t *Ticket) Leave(life time.Duration, cancelled bool) {
 	if life == 0 || t.line.family.tickets > MaxTickets {
 		t.remove()
 		return
 	}
-	t.inCall, t.busy, t.left, t.held, t.life = false, false, t.q.now, t.q.now, life
-	switch {
-	case gone:
-	case t.watch != nil:
-		t.held = t.q.now.Add(watchHold)
-	default:
-		t.held = t.q.now.Add(t.hold())
+	t.inCall, t.missedOffer = false, false
+	if cancelled {
+		t.grant(0, life)
+		return
 	}
-	if t.expected && !gone { // its runners may not have found this leader yet
-		t.q.expectFor(t, min(max(t.hold(), offerLife), t.lastReturn.Sub(t.q.now)))
-	}
-	t.refresh()
+	t.grant(Lease, life)
 }
 
 func (t *Ticket) remove() {
@@ -155,32 +145,6 @@ func (t *Ticket) remove() {
 	delete(l.byID, t.ID)
 	t.watch = nil
 	t.q.dropIfEmpty(l)
-}
-
-// refresh follows a change of a ticket's attendance, and repeats itself when time next changes that.
-func (t *Ticket) refresh() {
-	if !t.line.all[t] {
-		return
-	}
-	present, end := t.attended() || t.q.now.Before(t.held), t.left.Add(t.life)
-	t.setContends(present && t.need != nil && !t.busy)
-	switch {
-	case t.attended():
-	case present:
-		t.arm(t.held)
-	case t.q.now.Before(end):
-		t.arm(end)
-	default:
-		t.remove()
-	}
-}
-
-func (t *Ticket) arm(when time.Time) {
-	if t.armed.After(t.q.now) && !t.armed.After(when) {
-		return
-	}
-	t.armed = when
-	t.q.at(when, func() { t.refresh() })
 }
 
 func (t *Ticket) setContends(contends bool) {

@@ -100,6 +100,9 @@ func TestAClientKeepsItsPlaceBetweenCalls(t *testing.T) {
 		"a first pause":       {[]time.Duration{400 * time.Millisecond}, false, []string{"ann1", "ann2", "ann3"}},
 		"a regular pause":     {[]time.Duration{5 * time.Second, 5 * time.Second}, false, []string{"ann1", "ann2", "ann3"}},
 		"an unexpected pause": {[]time.Duration{30 * time.Second}, false, []string{"ann2", "ann1", "ann3"}},
+		"a longer pause":      {[]time.Duration{time.Second, 6 * time.Second}, false, []string{"ann1", "ann2", "ann3"}},
+		"no renewal yet":      {[]time.Duration{time.Second}, false, []string{"ann2", "ann1", "ann3"}},
+		"a late renewal":      {[]time.Duration{Lease, time.Second}, false, []string{"ann2", "ann1", "ann3"}},
 		"it had hung up":      {[]time.Duration{time.Millisecond}, true, []string{"ann2", "ann1", "ann3"}},
 		"it was forgotten":    {[]time.Duration{2 * time.Minute}, false, []string{"ann2", "ann3", "ann1"}},
 	} {
@@ -124,6 +127,25 @@ func TestAClientKeepsItsPlaceBetweenCalls(t *testing.T) {
 	}
 }
 
+func TestClientsThatCallRarelyDoNotBlockEachOther(t *testing.T) {
+	s := fullSite(t)
+	s.askAll("ann", 2)
+	jobs := slices.Clone(s.waiting)
+	for _, j := range jobs {
+		j.ticket.Leave(time.Minute, false)
+	}
+	for n := range 5 {
+		if n == 4 {
+			s.end(s.started[0])
+		}
+		s.pass(5 * time.Second) // each calls every 10 seconds
+		s.poll(jobs[n%2])
+	}
+	if jobs[0].host == nil {
+		t.Error("the free runner is kept for a start whose client calls too late")
+	}
+}
+
 func TestAClientThatLeavesHoldsAPlaceBriefly(t *testing.T) {
 	s := fullSite(t)
 	s.askAll("ann", 2)
@@ -131,14 +153,14 @@ func TestAClientThatLeavesHoldsAPlaceBriefly(t *testing.T) {
 	gone.ticket.Leave(time.Minute, false)
 	s.Attend(w, gone.ticket.Start, gone.asked)
 	s.pass(2 * time.Minute)
-	s.EndWatch(w)
+	s.EndWatch(w, true)
 	if s.end(s.started[0]); next.host != nil {
 		t.Error("the place was not kept between two watches")
 	}
-	if s.pass(watchHold); next.host == nil {
+	if s.pass(trialTime); next.host == nil {
 		t.Error("the place is still kept")
 	}
-	if s.pass(Recent); len(s.lines) > 0 {
+	if s.pass(Lease); len(s.lines) > 0 {
 		t.Error("the ticket remains")
 	}
 }
@@ -163,12 +185,12 @@ func TestANewLeaderLetsClientsCorrectTheirAges(t *testing.T) {
 	began, late, next := s.now.Add(-time.Minute), &Watch{}, &Watch{}
 	s.Attend(late, old, began.Add(1500*time.Millisecond))
 	s.Attend(late, young, began.Add(time.Second))
-	s.EndWatch(late)
+	s.EndWatch(late, false)
 	s.ids = 1
 	s.ask(&job{name: "young", agent: "ann"})
 	s.pass(300 * time.Millisecond)
 	s.Attend(next, old, began)
-	s.EndWatch(next)
+	s.EndWatch(next, false)
 	if s.pass(2 * time.Second); len(s.started) > 0 {
 		t.Fatal("the young start has begun")
 	}

@@ -6,9 +6,7 @@ const (
 	// A runner that reports freed capacity is still asked again, because some of its rules depend on time.
 	// One that does not is asked often.
 	recheckFull, recheckSize, recheckUnreported = 5 * time.Minute, 20 * time.Second, 500 * time.Millisecond
-	// declineLife is how long a ticket is not offered a runner that could not take it.
-	declineLife = 5 * time.Second
-	// refusalLife is how long a runner counts as refusing although nothing waits for it.
+	// refusalLife is how long a runner counts as refusing although nothing waits for it, and is not offered to a start that it has declined.
 	refusalLife = 5 * time.Second
 	// maxPassed is the number of refusals, each caused by later starts, after which a start reserves a runner.
 	maxPassed = 4
@@ -178,7 +176,7 @@ func (t *Ticket) Declined(name string) {
 	if t.offer == r {
 		t.release()
 	}
-	t.q.at(t.q.now.Add(declineLife), func() {
+	t.q.at(t.q.now.Add(refusalLife), func() {
 		delete(t.declined, r)
 		t.q.changed[r] = true
 	})

@@ -122,6 +122,17 @@ func (s *site) attempt(j *job, hosts []*host) {
 	j.ticket.Wait(j.only, j.size).SetRunners(names)
 }
 
+// poll repeats the call of a job that is between calls, and does not wait in it.
+func (s *site) poll(j *job) {
+	j.ticket = s.Enter(j.ticket.Start)
+	j.ticket.Owner = j
+	s.attempt(j, s.able(j))
+	if j.host == nil {
+		j.ticket.Leave(time.Minute, false)
+	}
+	s.settle()
+}
+
 func (s *site) forget(j *job) {
 	j.ticket.Leave(0, false)
 	s.waiting = slices.DeleteFunc(s.waiting, func(other *job) bool { return other == j })

@@ -5,17 +5,6 @@ import (
 	"time"
 )
 
-const (
-	// leastHold is how long a ticket with an ID contends after any call.
-	leastHold = 500 * time.Millisecond
-	// regularGap is the longest pause of a client that is taken to call again.
-	regularGap = 6 * time.Second
-	// watchHold is how long a ticket contends after a watch.
-	watchHold = time.Second
-	// Recent is how long after its last call a start still counts as waiting.
-	Recent = 10 * time.Second
-)
-
 // Start identifies a start across its calls.
 type Start struct {
 	Agent, Family string
@@ -47,16 +36,13 @@ type Ticket struct {
 	size   Size
 	// contends says that its line lists it.
 	contends bool
-	// busy says that its call has outlasted an offer.
-	busy bool
-	// expected says that it waited before an outage or under another leader, and has yet to return.
-	expected bool
+	// missedOffer says that an offer has lapsed since its last attempt. needsRetry says that it should call without an offer.
+	missedOffer, needsRetry bool
+	// expectedUntil is set if it waited before an outage or under another leader, and has yet to return.
+	expectedUntil time.Time
 	// interrupted says that it has waited, and that its last attempt met an unreachable runner.
 	interrupted bool
-	// returns is when it ceases to be expected. Calls that fail extend that, at most to lastReturn.
-	returns, lastReturn time.Time
-	review              bool
-	offer               *runner
+	offer       *runner
 	// epoch is that of the runner when the ticket last asked.
 	epoch    uint64
 	passed   int
@@ -64,10 +50,9 @@ type Ticket struct {
 
 	inCall bool
 	watch  *Watch
-	// left is the end of its last call or watch, and gap its last pause. It contends until held, and is forgotten after life.
-	left, held time.Time
-	gap, life  time.Duration
-	armed      time.Time
+	// renewed says that its client has watched it, or has called again before its lease ended.
+	renewed                         bool
+	leaseEnd, forgetAt, nextRefresh time.Time
 }
 
 // Offer returns the runner that it may ask now, or "".
@@ -79,36 +64,21 @@ func (t *Ticket) Offer() string {
 }
 
 // Due reports whether it should try again.
-func (t *Ticket) Due() bool { return t.offer != nil || t.review || t.need == nil }
+func (t *Ticket) Due() bool { return t.offer != nil || t.needsRetry || t.need == nil }
 
 // Need is nil unless it waits.
 func (t *Ticket) Need() *Need { return t.need }
 
 // Waits reports whether it counts as a waiting start.
-func (t *Ticket) Waits(now time.Time) bool { return t.need != nil && t.recent(now) }
+func (t *Ticket) Waits(now time.Time) bool { return t.need != nil && t.leased(now) }
 
 // Interrupted reports whether it has waited, and its client still calls although no runner can be asked.
-func (t *Ticket) Interrupted(now time.Time) bool { return t.interrupted && t.recent(now) }
-
-func (t *Ticket) recent(now time.Time) bool { return t.attended() || now.Sub(t.left) < Recent }
+func (t *Ticket) Interrupted(now time.Time) bool { return t.interrupted && t.leased(now) }
 
 // Watcher returns the watch that names it, or nil.
 func (t *Ticket) Watcher() *Watch { return t.watch }
 
-func (t *Ticket) attended() bool { return t.inCall || t.watch != nil && !t.watch.ended }
-
 func (t *Ticket) wants(r *runner) bool { return t.need.runners[r] && !t.declined[r] }
-
-// hold is how long it contends after a call.
-func (t *Ticket) hold() (d time.Duration) {
-	if t.gap > 0 && t.gap <= regularGap {
-		d = t.gap + t.gap/4 + leastHold/2
-	}
-	if t.ID != 0 {
-		d = max(d, leastHold)
-	}
-	return d
-}
 
 func byAge(a, b *Ticket) int {
 	return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.serial, b.serial))

@@ -21,40 +21,29 @@ func (w *Watch) Due() (ids []uint64) {
 	return ids
 }
 
-// Attend adds a ticket to a watch. One that is unknown is expected for a moment, and is due, unless the family has too many.
+// Attend adds a ticket to a watch. One that is unknown is expected and due, unless the family has too many.
 func (q *Queue) Attend(w *Watch, s Start, since time.Time) {
 	known := q.lineOf(s).byID[s.ID] != nil
-	t := q.Expect(s, since, offerLife)
+	t := q.Expect(s, since, Lease)
 	if t == nil {
 		return
 	}
 	if !known {
 		q.settle(t.line)
 	}
-	t.watch, w.tickets = w, append(w.tickets, t)
-	if !t.contends {
-		t.refresh()
-	}
+	w.tickets = append(w.tickets, t)
+	t.watch, t.renewed = w, true
+	t.refresh()
 }
 
-// EndWatch shortens the life of its tickets, because their client would watch them again.
-func (q *Queue) EndWatch(w *Watch) {
+// EndWatch begins a lease for its tickets. A client cancels a watch to replace it or to give up, so that lease does
+// not count as renewed. The tickets end with their leases, because the next watch would restore them.
+func (q *Queue) EndWatch(w *Watch, cancelled bool) {
 	w.ended = true
-	held := q.now.Add(watchHold)
 	for _, t := range w.tickets {
-		if t.watch != w {
-			continue
-		}
-		t.left, t.held, t.life = q.now, held, Recent
-		if t.Due() { // its call is on the way
-			t.held = q.now.Add(offerLife)
+		if t.watch == w && !t.inCall {
+			t.renewed = !cancelled
+			t.grant(Lease, Lease)
 		}
 	}
-	q.at(held, func() {
-		for _, t := range w.tickets {
-			if t.watch == w {
-				t.refresh()
-			}
-		}
-	})
 }

@@ -138,7 +138,7 @@ func (c *Call) leave(ctx context.Context, err error) {
 		case c.need == nil:
 			c.ticket.Pause()
 		case c.attended || c.ticket.Watcher() != nil:
-			life = startqueue.Recent
+			life = startqueue.Lease
 		case c.need.summons():
 			life = pilotLife
 		}

@@ -19,8 +19,6 @@ const (
 	copyEvery, copyTimeout = time.Second, 5 * time.Second
 	// orderLife is how long a copy is used without word from a leader.
 	orderLife = 5 * time.Minute
-	// returnTime is how long a new leader waits for a start to return. A released listener calls every 5 seconds.
-	returnTime = 7 * time.Second
 )
 
 // order is a copy of a leader's queue.
@@ -41,7 +39,7 @@ func (o *order) expect(q *startqueue.Queue, view state.Reader) {
 	for _, a := range o.agents {
 		for i, id := range a.GetTickets()[:min(len(a.GetTickets()), len(a.GetWaitedUs()))] {
 			waited := time.Duration(min(a.GetWaitedUs()[i], uint64(maxWaited.Microseconds()))) * time.Microsecond
-			q.Expect(startqueue.Start{Agent: a.GetAgent(), Family: view.Root(a.GetAgent()), ID: id}, o.read.Add(-waited), returnTime)
+			q.Expect(startqueue.Start{Agent: a.GetAgent(), Family: view.Root(a.GetAgent()), ID: id}, o.read.Add(-waited), placeLife)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func (t *Turns) AwaitTurns(ctx context.Context, req *connect.Request[skerryv1.Aw
 			q.Attend(watch, startqueue.Start{Agent: agent, Family: family, ID: id}, now.Add(-waited))
 		}
 	})
-	defer own.step(func(q *startqueue.Queue) { q.EndWatch(watch) })
+	defer own.step(func(q *startqueue.Queue) { q.EndWatch(watch, ctx.Err() != nil) })
 	timer := time.NewTimer(time.Duration(*cmp.Or(req.Msg.WaitMs, new(uint32(input.MaxWaitMS)))) * time.Millisecond)
 	defer timer.Stop()
 	for waits := true; waits; {
