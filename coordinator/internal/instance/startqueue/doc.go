@@ -9,12 +9,14 @@
 //
 // These rules give the next ticket for a runner:
 //
-//  1. Families take turns, and so do the agents of a family. Only a start that succeeds uses a turn.
+//  1. Families take turns, and so do the agents of a family. A start uses a turn if it succeeds or misses its offer.
 //  2. An agent's starts go oldest first. One that continues begun work precedes them, and none passes it.
 //  3. A refusal holds for the agent's starts of that size, so smaller ones pass. A lack of places holds for
 //     all, except begun work, which the runner may lend a place.
 //  4. A start that later ones have kept out maxPassed times reserves that runner. Only begun work passes it
 //     there. An agent has one reservation, for its oldest such start.
+//  5. For one lease after a family has missed an offer, its tickets that are between calls come last, and give up
+//     their offers to other agents' calls. However many it has, others so wait for only one unused offer.
 //
 // # The lease
 //

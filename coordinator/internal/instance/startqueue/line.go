@@ -22,6 +22,8 @@ type family struct {
 	name string
 	// These count what its agents have. Limits apply here, because an agent can make children at will.
 	lines, tickets, needs int
+	// yieldUntil is one lease after one of its tickets last missed an offer between calls.
+	yieldUntil time.Time
 }
 
 // line has the tickets of one agent.
@@ -42,6 +44,12 @@ type line struct {
 
 func byTurn(a, b *line) int {
 	return cmp.Or(a.family.compare(b.family.share), a.compare(b.share))
+}
+
+// useTurn puts the agent and its family last in their rounds.
+func (q *Queue) useTurn(l *line) {
+	l.turn = q.next()
+	l.family.turn = q.next()
 }
 
 func (l *line) listOf(t *Ticket) *list {

@@ -18,6 +18,7 @@ func (t *Ticket) Ask(name string, size Size, patience time.Duration) (may bool, 
 		t.setContends(false)
 		t.size = size
 	}
+	r.reclaimFor(t)
 	contested := r.contested(t)
 	if r.offer != t && (t.line.awaitsOlder(t) || contested && !r.admits(t)) {
 		if m := r.markFor(t.Agent, size); m != nil {
@@ -33,6 +34,27 @@ func (t *Ticket) Ask(name string, size Size, patience time.Duration) (may bool, 
 		r.give(t, patience)
 	}
 	return true, nil
+}
+
+// yields reports whether other agents' starts precede a ticket, because its family has just missed an offer.
+func (t *Ticket) yields() bool { return !t.inCall && t.q.now.Before(t.line.family.yieldUntil) }
+
+// yieldsTo reports whether a ticket gives up its offer for a start that calls. An agent's own starts keep their
+// order, unless the ticket's client has made only one call.
+func (t *Ticket) yieldsTo(caller *Ticket) bool {
+	calledOnce := !t.renewed && t.watch == nil
+	return t.yields() && (t.line != caller.line || calledOnce)
+}
+
+// reclaimFor withdraws an offer that yields to a start that calls. Contenders that do not yield still precede that start.
+func (r *runner) reclaimFor(caller *Ticket) {
+	if r.offer == nil || !r.offer.yieldsTo(caller) {
+		return
+	}
+	r.offer.release()
+	if next := r.choose(); next != nil && !next.yieldsTo(caller) {
+		r.offerTo(next)
+	}
 }
 
 // admits decides for a start that has no offer. No contender could use one, or it would have it.
@@ -87,16 +109,27 @@ func (r *runner) choose() *Ticket {
 	if r.offer != nil || !r.contested(nil) {
 		return nil
 	}
+	var yielding *Ticket
 	for _, l := range r.q.round() {
-		if at := slices.IndexFunc(l.begun, r.suits); at >= 0 {
-			return l.begun[at]
+		t := l.firstFor(r)
+		if t != nil && !t.yields() {
+			return t
 		}
-		if r.full != nil || !l.waitsFor(r) {
-			continue
-		}
-		if at := slices.IndexFunc(l.fresh, r.suits); at >= 0 {
-			return l.fresh[at]
-		}
+		yielding = cmp.Or(yielding, t)
+	}
+	return yielding
+}
+
+// firstFor returns the agent's first contender that r could be offered to, or nil.
+func (l *line) firstFor(r *runner) *Ticket {
+	if at := slices.IndexFunc(l.begun, r.suits); at >= 0 {
+		return l.begun[at]
+	}
+	if r.full != nil || !l.waitsFor(r) {
+		return nil
+	}
+	if at := slices.IndexFunc(l.fresh, r.suits); at >= 0 {
+		return l.fresh[at]
 	}
 	return nil
 }
@@ -139,6 +172,10 @@ func (r *runner) give(t *Ticket, life time.Duration) {
 func (t *Ticket) lapse() {
 	if t.offer == nil {
 		return
+	}
+	if !t.inCall { // a slow call is still using its offer
+		t.q.useTurn(t.line)
+		t.line.family.yieldUntil = t.q.now.Add(Lease)
 	}
 	t.missedOffer, t.needsRetry = true, true
 	t.release()

@@ -250,6 +250,78 @@ func TestAnUnusedOfferLapses(t *testing.T) {
 	}
 }
 
+func TestUnusedOffersDelayAnotherAgentOnce(t *testing.T) {
+	// Each of these ends a job's first call, and then never uses an offer.
+	clients := map[string]func(*site, *job){
+		"watched":                      func(s *site, j *job) { s.Attend(&Watch{}, j.ticket.Start, j.asked) },
+		"abandoned after a repetition": func(s *site, j *job) { s.poll(j) },
+		"abandoned":                    func(*site, *job) {},
+	}
+	for name, client := range clients {
+		for _, size := range []struct{ starts, agents int }{{40, 1}, {40, 40}, {1000, 1}, {1000, 40}} {
+			t.Run(fmt.Sprint(name, size), func(t *testing.T) {
+				s := newSite(t, &host{name: "r", places: 5})
+				s.askAll("first", 5)
+				for n := range size.starts {
+					j := s.ask(&job{agent: fmt.Sprint("child", n%size.agents), family: "ann"})
+					j.ticket.Leave(time.Minute, false)
+					client(s, j)
+				}
+				s.askAll("bob", 3)
+				for _, j := range slices.Clone(s.started) {
+					s.end(j)
+				}
+				if s.pass(Lease); len(s.started) != 8 {
+					t.Fatalf("%d of bob's 3 starts have begun", len(s.started)-5)
+				}
+				if s.ask(&job{agent: "bob"}).host == nil {
+					t.Error("a new start waits for a further offer")
+				}
+				if s.ask(&job{agent: "sibling", family: "ann"}).host == nil {
+					t.Error("another agent of the family waits for a further offer")
+				}
+			})
+		}
+	}
+}
+
+func TestAFamilyThatMissedAnOfferKeepsItsOrderAndGetsTurnsAgain(t *testing.T) {
+	s := fullSite(t)
+	s.askAll("ann", 2)
+	watched := slices.Clone(s.waiting)
+	for _, j := range watched {
+		j.ticket.Leave(time.Minute, false)
+		s.Attend(&Watch{}, j.ticket.Start, j.asked)
+	}
+	s.end(s.started[0])
+	s.pass(offerLife) // the first misses its offer
+	if s.ask(&job{agent: "ann"}).host != nil {
+		t.Fatal("the agent's later start has passed")
+	}
+	s.askAll("bob", 3)
+	s.pass(Lease)
+	s.end(s.started[1])
+	if len(s.started) != 2 || watched[1].ticket.Offer() == "" {
+		t.Error("the family still yields")
+	}
+}
+
+func TestRetriesWithNewKeysDoNotBlockEachOther(t *testing.T) {
+	s := fullSite(t)
+	for n := 0; len(s.started) == 1; n++ {
+		if n == 20 {
+			t.Fatal("the runner is always kept for a start that was given up")
+		}
+		if j := s.ask(&job{agent: "ann"}); j.host == nil {
+			j.ticket.Leave(time.Minute, false)
+		}
+		if n == 0 {
+			s.end(s.started[0])
+		}
+		s.pass(100 * time.Millisecond)
+	}
+}
+
 func TestI10AFamilysTicketsAndNeedsAreLimited(t *testing.T) {
 	s := newSite(t)
 	child := func(n int) Start { return Start{Agent: fmt.Sprint("child", n%7), Family: "ann", ID: uint64(n + 1)} }
