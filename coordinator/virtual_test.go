@@ -22,6 +22,12 @@ import (
 func virtual(t *testing.T, test func(*testing.T)) {
 	t.Helper()
 	t.Parallel()
+	virtualAlone(t, test)
+}
+
+// virtualAlone is virtual for a test that measures the whole process, so no other test runs beside it.
+func virtualAlone(t *testing.T, test func(*testing.T)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		// The clock stops when the test returns, but some goroutines end only after a timeout.
 		t.Cleanup(func() { time.Sleep(time.Hour) })

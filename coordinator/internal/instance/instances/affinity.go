@@ -87,8 +87,6 @@ func (s *Starter) networkAffinity(ctx context.Context, spec *skerryv1.InstanceSp
 			return affinity{}, err
 		}
 		return affinity{runner: to.Link.Name, begun: true, release: func() {}, what: "the instance to join", other: "join another instance"}, nil
-	case len(name) > maxAnchorName:
-		return affinity{}, problem.Limit("spec.group", fmt.Sprintf("%d bytes", maxAnchorName), "use a shorter name")
 	case name != "":
 		runner, release, err := s.groups.claim(ctx, s.Lister, groupKind{}, agentKey{auth.Caller(ctx).Subject, name})
 		return affinity{runner: runner, founds: runner == "", begun: runner != "", release: release, what: fmt.Sprintf("group %.64q", name), other: "start all members in a new group"}, err

@@ -82,7 +82,11 @@ type search struct {
 // newSearch checks the parts of a request that placement reads.
 func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRequest, until time.Time) (*search, error) {
 	caller, view, spec := auth.Caller(ctx), s.Store.Read(), req.GetSpec()
-	selector, err := routing.Conditions(req.GetRunnerSelector(), "runnerSelector")
+	if err := checkNames(spec); err != nil {
+		return nil, err
+	}
+	conditions := trimSelector(req.GetRunnerSelector())
+	selector, err := routing.Conditions(conditions, "runnerSelector")
 	if err != nil {
 		return nil, err
 	}
@@ -90,12 +94,13 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 	if err != nil {
 		return nil, err
 	}
-	npu, volumes := max(req.GetNpu(), spec.GetNpu(), spec.GetLeaseNpu(), spec.GetMain().GetNpu()), instancerecord.Volumes(spec)
+	npu := max(req.GetNpu(), spec.GetNpu(), spec.GetLeaseNpu(), spec.GetMain().GetNpu())
+	volumes := slices.Clone(instancerecord.Volumes(spec)) // without the capacity that duplicates have left
 	q := &search{image: spec.GetImage(), named: req.GetRunner(), until: until, need: need{Work: fit.Work{
 		Request: fit.Request{Scope: caller.Runners, Selector: selector, NPU: npu,
 			Needs: fit.Needs{CPUs: r.CPUs, Memory: r.Memory, Shm: r.Shm, Volumes: volumes}},
 		Network: spec.GetNetwork(), Granted: caller.GrantsNetwork(spec.GetNetwork())}}}
-	q.group, q.begun = input.Clip(cmp.Or(spec.GetGroup(), spec.GetJoin()), maxAnchorName), req.GetFilesOnly()
+	q.group, q.begun = cmp.Or(spec.GetGroup(), spec.GetJoin()), req.GetFilesOnly()
 	if q.Architecture, err = platform.Parse("spec.platform", spec.GetPlatform()); err != nil {
 		return nil, err
 	}
@@ -110,7 +115,7 @@ func (s *Scheduler) newSearch(ctx context.Context, req *skerryv1.StartInstanceRe
 		return q, nil
 	}
 	if q.named = ""; q.poolOnly || len(view.Pools()) > 0 {
-		q.pooled = &skerryv1.Held{Agent: caller.Subject, TokenId: caller.TokenID, Selector: slices.Clone(req.GetRunnerSelector()), Npus: npu, Cpus: r.CPUs,
+		q.pooled = &skerryv1.Held{Agent: caller.Subject, TokenId: caller.TokenID, Selector: conditions, Npus: npu, Cpus: r.CPUs,
 			Memory: uint64(cmp.Or(r.Memory, r.Shm)), Volumes: volumes, TimeoutS: spec.GetTimeoutS()}
 	}
 	if pool {

@@ -45,7 +45,8 @@ func (q *search) wants() string {
 
 // needOf describes what a search waits for. It leaves the image out, so that the starts of many images share it.
 func (s *Scheduler) needOf(ctx context.Context, q *search) *turns.Need {
-	ctx, caller := context.WithoutCancel(ctx), auth.Caller(ctx)
+	caller := auth.Caller(ctx)
+	ctx = auth.WithIdentity(context.Background(), caller) // the need outlives the call, and must not keep its request
 	rest := &search{need: need{Work: q.Work, chips: q.chips}, named: q.named, mounts: q.mounts, pooled: q.pooled, poolOnly: q.poolOnly}
 	barred := slices.Compact(slices.Sorted(slices.Values(q.barred)))
 	n := &turns.Need{Scope: caller.Runners, Wants: q.wants(), NoPlace: q.noPlace,

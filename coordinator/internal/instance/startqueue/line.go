@@ -21,7 +21,7 @@ type family struct {
 	share
 	name string
 	// These count what its agents have. Limits apply here, because an agent can make children at will.
-	lines, tickets, needs int
+	lines, tickets, needs, needBytes int
 	// yieldUntil is one lease after one of its tickets last missed an offer between calls.
 	yieldUntil time.Time
 }

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// maxNeeds limits the different needs of one family. A start with a further one keeps its age, but does not contend.
-const maxNeeds = 1024
+// These limit the different needs of one family, and the total length of their keys. A start with a further one
+// keeps its age, but does not contend.
+const maxNeeds, maxNeedBytes = 1024, 2 << 20
 
 // Need is shared by an agent's waiting starts that the same runners could take.
 type Need struct {
@@ -102,10 +103,11 @@ func (t *Ticket) join(key string) bool {
 	}
 	t.part()
 	if l.needs[key] == nil {
-		if l.family.needs >= maxNeeds {
+		if l.family.needs >= maxNeeds || l.family.needBytes+len(key) > maxNeedBytes {
 			return false
 		}
 		l.family.needs++
+		l.family.needBytes += len(key)
 		l.needs[key] = &Need{q: t.q, key: key, line: l, runners: map[*runner]bool{}, tickets: map[*Ticket]bool{}}
 	}
 	t.need = l.needs[key]
@@ -124,6 +126,7 @@ func (t *Ticket) part() {
 	if delete(n.tickets, t); len(n.tickets) == 0 {
 		delete(n.line.needs, n.key)
 		n.line.family.needs--
+		n.line.family.needBytes -= len(n.key)
 		for r := range n.runners {
 			delete(r.needs, n)
 		}

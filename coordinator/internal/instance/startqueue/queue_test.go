@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 )
@@ -344,6 +345,20 @@ func TestI10AFamilysTicketsAndNeedsAreLimited(t *testing.T) {
 	own.Leave(0, false)
 	if s.Expect(child(MaxTickets), s.now, time.Minute) == nil || s.Enter(child(MaxTickets)).Wait("new", Size{}) == nil {
 		t.Error("a ticket and its need have ended, but still count")
+	}
+}
+
+func TestI10AFamilysNeedsAreLimitedInBytes(t *testing.T) {
+	s := newSite(t)
+	enter := func(agent string) *Ticket { return s.Enter(Start{Agent: agent, Family: "ann"}) }
+	half := strings.Repeat("x", maxNeedBytes/2)
+	first, second := enter("x"), enter("y")
+	if first.Wait(half+"1", Size{}) == nil || second.Wait(half+"2", Size{}) != nil {
+		t.Fatal("want only the first need to be kept")
+	}
+	first.Leave(0, false)
+	if second.Wait(half+"2", Size{}) == nil {
+		t.Error("a need has ended, but still counts")
 	}
 }
 

@@ -134,7 +134,7 @@ func (c *Call) leave(ctx context.Context, err error) {
 			life = 0
 		case c.need == nil && runnersAway(err):
 			c.ticket.Interrupt()
-			c.record.refusal, c.record.scope = err, auth.Caller(ctx).Runners
+			c.record.refusal, c.record.scope = clip(err), auth.Caller(ctx).Runners
 		case c.need == nil:
 			c.ticket.Pause()
 		case c.attended || c.ticket.Watcher() != nil:
@@ -260,7 +260,7 @@ func (c *Call) Wait(need *Need, size Size, refusal error) {
 			signal(c.tenure.needed)
 		}
 		c.need = needOf(n)
-		c.record.refusal, c.record.wants = refusal, need.Wants
+		c.record.refusal, c.record.wants = clip(refusal), need.Wants
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/coordinator/internal/base/input"
 	"skerry.internal/coordinator/internal/instance/startqueue"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -52,6 +53,16 @@ func rewrite(err error) *problem.Error {
 	message := strings.TrimSuffix(messageOf(err), "; "+p.GetRemedy())
 	return &problem.Error{Code: connect.CodeOf(err), Reason: p.GetReason(), Field: p.GetField(), Limit: p.GetLimit(), Remedy: p.GetRemedy(),
 		Retryable: p.GetRetryable(), Message: strings.TrimPrefix(message, p.GetField()+": ")}
+}
+
+// clip limits the text of an error that a ticket keeps, which can quote the request.
+func clip(err error) error {
+	if len(err.Error()) <= input.MaxDetail {
+		return err
+	}
+	e := rewrite(err)
+	e.Message = strings.Clone(input.Clip(e.Message, input.MaxDetail))
+	return e
 }
 
 func messageOf(err error) string {

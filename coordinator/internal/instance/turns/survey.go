@@ -23,7 +23,8 @@ const (
 
 // Need describes what starts wait for. Its functions may block, and run concurrently.
 type Need struct {
-	// Key is the same for needs that are equal.
+	// Key is the same for needs that are equal. It has all the text of a request that the need keeps, because
+	// the queue limits memory by its length.
 	Key string
 	// Scope is that of the token, and Wants what each start asks for.
 	Scope []string
