@@ -204,7 +204,7 @@ func (s *Scheduler) runOnce(ctx context.Context, q *search, try func(runner stri
 			return unserved
 		}
 	}
-	return s.refusal(q, d, err, try)
+	return s.refusal(ctx, q, d, err, try)
 }
 
 // needsPilot reports whether a further pilot could help. It would refuse what the others refuse.
@@ -228,7 +228,7 @@ func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runne
 	if err := s.Pools.InstanceWait(ctx, q.pooled); err != nil { // other starts have filled it
 		return err
 	}
-	return s.refusal(q, d, err, try)
+	return s.refusal(ctx, q, d, err, try)
 }
 
 // tryEach returns the first runner's error, with next, if every runner declined. It prefers one that is only full.
@@ -267,7 +267,12 @@ func declined(err error) bool {
 }
 
 // refusal explains why no runner took the instance. err is that of a runner that was tried.
-func (s *Scheduler) refusal(q *search, d decision, err error, try func(runner string) error) error {
+func (s *Scheduler) refusal(ctx context.Context, q *search, d decision, err error, try func(runner string) error) error {
+	if err == nil || problem.Of(err).GetReason() == problem.RunnerUnreachable {
+		if wait := s.awaitReturn(ctx, q); wait != nil {
+			return wait
+		}
+	}
 	switch {
 	case err != nil:
 		return err

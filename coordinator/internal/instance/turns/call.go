@@ -174,6 +174,15 @@ func (c *Call) Since() (since time.Time) {
 	return since
 }
 
+// HasKey reports whether the start has the same name in each of its calls.
+func (c *Call) HasKey() bool { return c.ticket.ID != 0 }
+
+// HasWaited reports whether the start has waited for capacity under this leader.
+func (c *Call) HasWaited() (waited bool) {
+	c.tenure.step(func(*startqueue.Queue) { waited = c.record.wants != "" })
+	return waited
+}
+
 // Waits returns the start's waits so far. All time under earlier leaders counts as time in the queue.
 func (c *Call) Waits() instancerecord.Waits {
 	began := c.record.began

@@ -1,0 +1,59 @@
+package instances
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"skerry.internal/coordinator/internal/base/rpcerr"
+	"skerry.internal/coordinator/internal/fleet/fit"
+	"skerry.internal/proto/problem"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+// restartTime is how long a runner that is recorded as down may still be restarting, as in an upgrade.
+const restartTime = time.Minute
+
+// whileDown has the checks that apply to a runner that is not connected, whose devices are unknown.
+var whileDown = fit.Instance.Without(fit.Down, fit.NPU)
+
+// awaitReturn returns an error that keeps a start waiting, if a permanent runner that might take it is likely to
+// reconnect. Otherwise it returns nil. Pools replace their pilots, and have their own wait.
+func (s *Scheduler) awaitReturn(ctx context.Context, q *search) error {
+	if q.noPlace {
+		return nil
+	}
+	waited := q.turn.HasWaited()
+	for _, h := range s.candidates(ctx, q, s.everyRunner(q)) {
+		if h.Pilot || !s.mayReturn(h.Name) || !whileDown.Fits(&h.Host, &q.Work) {
+			continue
+		}
+		// A leader that the runner has yet to reach cannot know whether the start waited for it under the last one.
+		if waited || s.Links.Census(h.Name) == nil {
+			return notReconnected(h.Name, q.turn.HasKey())
+		}
+	}
+	return nil
+}
+
+// mayReturn reports whether a runner is not connected, but is recorded as up or has only just gone down.
+func (s *Scheduler) mayReturn(name string) bool {
+	r := s.Store.Read().Runner(name)
+	neverConnected := r.GetVersion() == ""
+	if s.Links.Open(name) != nil || neverConnected {
+		return false
+	}
+	return r.GetState() == skerryv1.RunnerUp || s.Store.Now().Sub(r.GetChanged().AsTime()) < restartTime
+}
+
+// notReconnected returns an error that the start's client repeats. The CLI of c85bef22 has no key, and repeats only
+// a lack of capacity. Listeners and later CLIs have a key, and also repeat an outage.
+func notReconnected(runner string, hasKey bool) error {
+	if hasKey {
+		return rpcerr.Unreachable(runner)
+	}
+	message := fmt.Sprintf("runner %q has not reconnected yet", runner)
+	e := problem.Limit("", message, "repeat the call")
+	e.Message = message
+	return e.Retry()
+}
