@@ -107,7 +107,7 @@ type parts struct {
 // wireCluster builds the parts that manage coordinators and callers.
 func (c *Coordinator) wireCluster() {
 	c.scheduler = scheduler.New(c.node, c.links, func() scheduler.Settings { return c.settings.cfg.Load().Scheduler.settings() })
-	c.turns = turns.New(c.node)
+	c.turns = turns.New(c.node, c.scheduler)
 	c.quota = &auth.Quota{Store: c.node, Since: time.Since, Most: auth.FamilyBytes}
 	c.observer = &gateway.Observer{Logger: c.logger, Durations: c.metrics.rpc, Failed: c.metrics.failed, Panics: c.metrics.panics, Refused: c.metrics.refused, OnRefusal: c.auditor.Refused}
 	c.leadership = &consensus.Leadership{Node: c.node, Logger: c.logger, Advertise: c.cfg.Advertise}
@@ -208,7 +208,8 @@ func wireImages(c *Coordinator) {
 func wireInstances(c *Coordinator) {
 	router := routing.InstanceRouter{Router: c.router}
 	lister := instances.Lister{Store: c.node, Links: c.links, Router: router}
-	starts := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Router: router, Pools: c.pools.Submitter, Images: c.locator, Turns: c.turns}
+	starts := &instances.Scheduler{Store: c.node, Links: c.links, Placer: c.placer, Router: router, Pools: c.pools.Submitter, Images: c.locator, Turns: c.turns,
+		Orders: c.scheduler.Orders}
 	c.instances = &instances.Service{Router: router, Lister: lister, Images: c.locator,
 		Starter: &instances.Starter{Handover: c.handover, Store: c.node, Router: router, Launcher: c.launcher, Scheduler: starts, Lister: lister, Quotas: c.guard,
 			Replaced: c.history.collector.Recorder.Forget}}
@@ -238,7 +239,7 @@ func (c *Coordinator) wireLeader() {
 		c.authorizer.EndCalls, c.issuer.PruneTokens, c.timers.FireTimers, c.timers.RecheckLinked, c.drainer.DrainRunners,
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.replicator.RepairDamage, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
-		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.scheduler.Run, c.pools.Run, c.gangs.Run, c.turns.Run,
+		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.scheduler.Run, c.pools.Run, c.gangs.Run, c.turns.Run, c.turns.RunChips,
 		c.imageReplicas.Run, c.locator.Supplier.Loans.Run, c.holdings.Mover.Sweep, c.handover.Volumes.Run, c.history.collector.Run, c.reruns.RunStarts, c.reruns.Expire,
 	}
 }

@@ -145,8 +145,11 @@ func (w *startWait) healthyFlag(c *cobra.Command) {
 }
 
 func (w *startWait) firstWait() *uint32 {
-	if w.background || w.most > 0 {
+	if w.background {
 		return new(uint32(0))
+	}
+	if w.most > 0 { // with 0, a start that lacks chips would wait on one runner
+		return new(uint32(1))
 	}
 	return new(waitMS(tellAfter))
 }

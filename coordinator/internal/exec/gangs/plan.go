@@ -22,6 +22,8 @@ type claim struct {
 	lacking []string
 	// denied is what it waits for if the scheduler has not granted its chips, or "".
 	denied string
+	// reserved says that the scheduler keeps runners for it.
+	reserved bool
 }
 
 // slot is a placed rank.
@@ -140,6 +142,8 @@ func (p *planner) obstacle(c claim) string {
 	switch {
 	case len(all) < c.size:
 		return fmt.Sprintf("runners: it needs %d, and %d that fit are in service", c.size, len(all))
+	case c.reserved:
+		return c.denied
 	case !c.reserves && p.free[c.head] < c.npus:
 		return fmt.Sprintf("devices on %s, the runner of its workspace: it needs %d, and %d are free", c.head, c.npus, p.free[c.head])
 	case !c.reserves && len(idle) < c.size:

@@ -289,7 +289,7 @@ func (s *poolRound) act(ctx context.Context, e *entry, c claim, o outcome) {
 		return
 	}
 	do := func() error {
-		s.shares.Served(e.GetAgent())
+		s.shares.Served(e.GetAgent(), e.GetNpus() > 0)
 		return s.dispatcher.send(ctx, e, ws)
 	}
 	if o.pilot != c.on {

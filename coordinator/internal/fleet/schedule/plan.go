@@ -161,7 +161,7 @@ func (p *planner) grant(r *Request, runners []string, busy bool) {
 	}
 	p.promises[r.ID] = &promise{Request: *r, runners: runners, unclaimed: slices.Clone(runners), busy: busy, until: p.now.Add(PromiseLife)}
 	p.shares.hold(p.now, r.Party, r.Chips*len(runners))
-	p.Served(p.now, r.Party)
+	p.Served(p.now, r.Party, true)
 	p.decisions[r.ID] = Decision{Runners: runners, Busy: busy}
 }
 

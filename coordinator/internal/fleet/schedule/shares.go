@@ -46,9 +46,10 @@ type account struct {
 	used   float64
 	usedAt time.Time
 	held   int
-	// turn is highest for the account that was served last, at servedAt.
-	turn     uint64
-	servedAt time.Time
+	// turn is highest for the account that was served last, at servedAt. Requests for chips have their
+	// own, or a party that often gets chips would always be last for everything else.
+	turn, chipTurn uint64
+	servedAt       time.Time
 }
 
 func (a account) usage(now time.Time) float64 {
@@ -75,11 +76,16 @@ func (s *shares) hold(now time.Time, p Party, chips int) {
 	}
 }
 
-func (s *shares) serve(now time.Time, p Party) {
+func (s *shares) serve(now time.Time, p Party, chips bool) {
 	s.turns++
 	for _, key := range p.keys() {
 		a := s.accounts[key]
-		a.turn, a.servedAt = s.turns, now
+		a.servedAt = now
+		if chips {
+			a.chipTurn = s.turns
+		} else {
+			a.turn = s.turns
+		}
 		s.accounts[key] = a
 	}
 }
@@ -94,7 +100,7 @@ func (s *shares) forget(now time.Time) {
 func (s *shares) order(now time.Time, requests []*Request) {
 	slices.SortFunc(requests, func(a, b *Request) int { return cmp.Or(a.age().Compare(b.age()), cmp.Compare(a.ID, b.ID)) })
 	byChips := slices.ContainsFunc(requests, func(r *Request) bool { return r.Chips > 0 })
-	s.interleave(now, requests, agents, false)
+	s.interleave(now, requests, agents, byChips)
 	s.interleave(now, requests, families, byChips)
 	s.interleave(now, requests, projects, byChips)
 }
@@ -113,7 +119,10 @@ func (s *shares) interleave(now time.Time, requests []*Request, at level, byChip
 		key := r.keys()[at]
 		a := s.accounts[key]
 		all[i] = tagged{Request: r, tag: float64(earlier[key]), turn: a.turn}
-		if !byChips {
+		if byChips {
+			all[i].turn = a.chipTurn
+		}
+		if !byChips || at == agents {
 			earlier[key]++
 			continue
 		}

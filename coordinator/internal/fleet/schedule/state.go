@@ -51,9 +51,9 @@ func (s *State) SetWeights(weights map[string]float64) { s.shares.weights = weig
 // Order sorts requests by when they should be served.
 func (s *State) Order(now time.Time, requests []*Request) { s.shares.order(now, requests) }
 
-// Served uses a party's turn. Plan does that itself for its grants.
-func (s *State) Served(now time.Time, p Party) {
-	s.shares.serve(now, p)
+// Served uses a party's turn for chips, or for other capacity. Plan does that itself for its grants.
+func (s *State) Served(now time.Time, p Party, chips bool) {
+	s.shares.serve(now, p, chips)
 	if now.Sub(s.forgotten) > turnLife {
 		s.shares.forget(now)
 		s.forgotten = now

@@ -193,9 +193,9 @@ func (s *Scheduler) Order(requests []*schedule.Request) {
 }
 
 // Served uses the turn of an agent whose wait has ended elsewhere.
-func (s *Scheduler) Served(agent string) {
+func (s *Scheduler) Served(agent string, chips bool) {
 	party := s.PartyOf(agent)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.state.Served(s.store.Now(), party)
+	s.state.Served(s.store.Now(), party, chips)
 }

@@ -49,6 +49,8 @@ type Scheduler struct {
 	Pools  pools
 	Images *Locator
 	Turns  *turns.Turns
+	// Orders reports whether a runner's chips need the grant of the leader's scheduler.
+	Orders func(runner string) bool
 }
 
 // search is one start's way through the runners.
@@ -68,6 +70,9 @@ type search struct {
 	// group is the one that it is a member of, or the instance that it joins. begun says that others wait for it.
 	group string
 	begun bool
+	// leased is how many chips it needs from the leader's scheduler to begin. lacksChips says that an attempt has not got them.
+	leased     uint32
+	lacksChips bool
 	// noPlace says that it only needs a runner to exist, so it passes the queue.
 	noPlace bool
 	// An attempt sets these. summons says that a further pilot could help, and barred has the kinds of runners that its image excludes.
@@ -142,6 +147,7 @@ func (s *Scheduler) shortenTime(ctx context.Context, need *skerryv1.Held) {
 // run is one attempt: it calls try until a runner takes the instance. If all are full, the start waits in the queue afterwards.
 func (s *Scheduler) run(ctx context.Context, q *search, try func(runner string) error) error {
 	try = noteResults(q, try)
+	q.lacksChips = false
 	if next, err := s.runOnOffer(ctx, q, try); !next {
 		return err
 	}
@@ -169,7 +175,7 @@ func (s *Scheduler) runOnOffer(ctx context.Context, q *search, try func(runner s
 		q.turn.Declined(runner)
 		return true, nil
 	}
-	if err = try(runner); turns.IsFull(err) {
+	if err = try(runner); turns.IsFull(err) && !q.lacksChips {
 		return !q.turn.WaitAgain(err), err
 	}
 	return declined(err), err
@@ -209,7 +215,7 @@ func (s *Scheduler) runOnce(ctx context.Context, q *search, try func(runner stri
 
 // needsPilot reports whether a further pilot could help. It would refuse what the others refuse.
 func (s *Scheduler) needsPilot(q *search, d decision, err error) bool {
-	return q.pooled != nil && problem.Of(err).GetReason() != problem.Unsupported && !slices.ContainsFunc(d.unable, func(h host) bool { return h.Pooled })
+	return q.pooled != nil && !q.lacksChips && problem.Of(err).GetReason() != problem.Unsupported && !slices.ContainsFunc(d.unable, func(h host) bool { return h.Pooled })
 }
 
 func (s *Scheduler) runOnNewPilot(ctx context.Context, q *search, try func(runner string) error) error {

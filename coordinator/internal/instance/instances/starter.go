@@ -111,12 +111,22 @@ func (s *Starter) startQueued(ctx context.Context, req *skerryv1.StartInstanceRe
 		queueUntil = until
 	}
 	var instance *skerryv1.Instance
-	err = s.Scheduler.Turns.Do(ctx, startOf(ctx, req), queueUntil, func(turn *turns.Call) (err error) {
-		q.turn = turn
+	patient := repeats(ctx, req)
+	attempt := func(turn *turns.Call) (err error) {
+		q.turn, patient = turn, patient || q.turn == nil && turn.HasWaited()
 		instance, err = s.startReplacing(ctx, req, q, known)
 		known = nil
 		return err
-	})
+	}
+	q.leased = req.GetSpec().GetNpu()
+	if !req.GetHoldMain() && !req.GetFilesOnly() {
+		q.leased = max(q.leased, req.GetSpec().GetMain().GetNpu())
+	}
+	err = s.Scheduler.Turns.Do(ctx, startOf(ctx, req), queueUntil, attempt)
+	if turns.MustWait(err) && q.lacksChips && !patient && ctx.Err() == nil {
+		q.leased = 0 // it waits on a runner instead
+		err = s.Scheduler.Turns.Do(ctx, startOf(ctx, req), time.Now(), attempt)
+	}
 	return instance, err
 }
 
@@ -198,6 +208,11 @@ func (s *Starter) startOn(ctx context.Context, to routing.Target, req *skerryv1.
 		}
 		return q.restored, Placement{s}.moveTo(ctx, q.restored, to)
 	}
+	chipsUsed, err := s.Scheduler.takeChips(q, to.Link)
+	if err != nil {
+		return nil, cmp.Or(s.checkWaiting(ctx, to, req, q.turn), err)
+	}
+	defer func() { chipsUsed(err == nil) }()
 	if err := q.turn.Ask(to.Link.Name, q.size(), turns.WorkPatience); err != nil {
 		return nil, cmp.Or(s.checkWaiting(ctx, to, req, q.turn), err)
 	}

@@ -37,8 +37,8 @@ func (q *search) wants() string {
 	if q.Needs.Memory > 0 {
 		parts = append(parts, units.FormatSize(uint64(q.Needs.Memory))+" of memory")
 	}
-	if q.chips > 0 {
-		parts = append(parts, fmt.Sprintf("%d chips", q.chips))
+	if chips := max(q.chips, q.leased); chips > 0 {
+		parts = append(parts, fmt.Sprintf("%d chips", chips))
 	}
 	return strings.NewReplacer(", 1 CPUs", ", 1 CPU", ", 1 chips", ", 1 chip").Replace(strings.Join(parts, ", "))
 }
@@ -66,6 +66,9 @@ func (s *Scheduler) needOf(ctx context.Context, q *search) *turns.Need {
 		}
 		return able
 	}
+	if q.lacksChips {
+		s.awaitChips(q, n)
+	}
 	if q.summons {
 		n.Pilot = q.pooled
 		n.PilotWait = func() error { return cmp.Or(s.Pools.Check(ctx, rest.pooled), s.Pools.InstanceWait(ctx, rest.pooled)) }
@@ -77,7 +80,7 @@ func (s *Scheduler) needOf(ctx context.Context, q *search) *turns.Need {
 func noteResults(q *search, try func(runner string) error) func(runner string) error {
 	var behind error
 	return func(runner string) error {
-		if behind != nil && !q.turn.May(runner, q.size()) { // as most of a full cluster's runners are
+		if behind != nil && !q.lacksChips && !q.turn.May(runner, q.size()) { // as most of a full cluster's runners are
 			return behind
 		}
 		err := try(runner)

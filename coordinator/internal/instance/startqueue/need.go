@@ -2,6 +2,7 @@ package startqueue
 
 import (
 	"iter"
+	"slices"
 	"time"
 )
 
@@ -84,11 +85,23 @@ func (n *Need) removeRunner(r *runner) {
 // Review makes a need's starts try again without an offer, because their result may have changed.
 func (n *Need) Review() {
 	for t := range n.tickets {
-		t.makeDue()
+		t.Retry()
 	}
 }
 
-func (t *Ticket) makeDue() {
+// Contenders lists the starts that keep their turn, oldest first.
+func (n *Need) Contenders() (tickets []*Ticket) {
+	for t := range n.tickets {
+		if t.contends {
+			tickets = append(tickets, t)
+		}
+	}
+	slices.SortFunc(tickets, byAge)
+	return tickets
+}
+
+// Retry makes a start try again without an offer.
+func (t *Ticket) Retry() {
 	if !t.needsRetry {
 		t.needsRetry = true
 		t.q.woken = append(t.q.woken, t)

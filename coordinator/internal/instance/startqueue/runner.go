@@ -116,7 +116,7 @@ func (t *Ticket) Started(name string) {
 	}
 	for other := range l.all {
 		if other.need != nil && other.size.Group == t.size.Group && !other.size.Begun {
-			other.makeDue()
+			other.Retry()
 		}
 	}
 }

@@ -41,6 +41,8 @@ type record struct {
 	began   time.Time
 	pull    time.Duration
 	checked bool
+	// chips is nil until it asks for some.
+	chips *chipWait
 	status
 }
 
@@ -55,6 +57,7 @@ type status struct {
 
 // Call is one call of a start. Only one goroutine uses it.
 type Call struct {
+	turns    *Turns
 	tenure   *tenure
 	ticket   *startqueue.Ticket
 	record   *record
@@ -107,7 +110,7 @@ func (t *Turns) Failed(ctx context.Context, s Start, err error) error {
 
 func (t *Turns) enter(agent string, s Start) (c *Call, repeated bool) {
 	start := startqueue.Start{Agent: agent, Family: t.store.Read().Root(agent), ID: hash([]byte(s.Name)), Alike: hash(s.Alike)}
-	c = &Call{tenure: t.tenure.Load(), attended: s.Attended}
+	c = &Call{turns: t, tenure: t.tenure.Load(), attended: s.Attended}
 	c.tenure.step(func(q *startqueue.Queue) {
 		c.ticket = q.Enter(start)
 		c.record, repeated = c.ticket.Owner.(*record)
@@ -258,6 +261,12 @@ func (c *Call) Wait(need *Need, size Size, refusal error) {
 	if !known {
 		runners = need.Runners(nil)
 	}
+	if need.Chips != nil {
+		defer c.turns.wakeChips()
+	}
+	if need.Chips != nil && !known {
+		need.Chips.surveyed = need.Chips.Runners()
+	}
 	c.tenure.step(func(*startqueue.Queue) {
 		n := c.ticket.Wait(need.Key, size)
 		if n == nil {
@@ -267,6 +276,9 @@ func (c *Call) Wait(need *Need, size Size, refusal error) {
 			n.Owner = need
 			n.SetRunners(runners)
 			signal(c.tenure.needed)
+		}
+		if c.record.chips != nil {
+			c.record.chips.granted = time.Time{}
 		}
 		c.need = needOf(n)
 		c.record.refusal, c.record.wants = clip(refusal), need.Wants

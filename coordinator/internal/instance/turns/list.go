@@ -38,13 +38,22 @@ func (t *Turns) rows() (rows []row) {
 			}
 		}
 		for n, ticket := range oldest {
-			rows = append(rows, row{needOf(n), ticket.Agent, statusOf(ticket).refusal, ticket.Since, counts[n], uint32(ticket.Position())})
+			position, refusal := t.placeOf(ticket, statusOf(ticket).refusal)
+			rows = append(rows, row{needOf(n), ticket.Agent, refusal, ticket.Since, counts[n], uint32(position)})
 		}
 	})
 	for i, r := range rows {
 		rows[i].refusal = r.need.reason(r.refusal)
 	}
 	return rows
+}
+
+// placeOf returns a ticket's position, and what it waits for after a refusal. It needs the tenure's lock.
+func (t *Turns) placeOf(ticket *startqueue.Ticket, refusal error) (position int, reason error) {
+	if need := needOf(ticket.Need()).chips(); need != nil {
+		return t.describeChips(ticket, need)
+	}
+	return ticket.Position(), refusal
 }
 
 // interruptedRow has no position, because the start does not contend.
@@ -77,7 +86,7 @@ func (t *Turns) List(visible func(agent string, scope []string) bool) (all []*sk
 
 func describe(err error) string {
 	message := input.Clip(strings.TrimSuffix(messageOf(err), "; "+problem.Of(err).GetRemedy()), input.MaxDetail)
-	if IsFull(err) {
+	if IsFull(err) && waitreason.Of(err) == "" {
 		return "capacity: " + message
 	}
 	return strings.TrimPrefix(message, "the instance waits for ")
@@ -87,7 +96,7 @@ func describe(err error) string {
 func (t *Turns) WaitReasons() (reasons []waitreason.Reason) {
 	for _, r := range t.rows() {
 		label := cmp.Or(waitreason.Of(r.refusal), waitreason.Pilot)
-		if IsFull(r.refusal) {
+		if IsFull(r.refusal) && label != waitreason.Devices {
 			label = waitreason.RunnersFull
 		} else if runnersAway(r.refusal) {
 			label = waitreason.RunnerDown

@@ -73,7 +73,11 @@ func messageOf(err error) string {
 // refusal ends a call that has waited. err is that of its last attempt.
 func (c *Call) refusal(err error) error {
 	wait := &skerryv1.CapacityWait{Ticket: c.ticket.ID, Lacks: problem.Of(err).GetWait().GetLacks()}
-	c.tenure.step(func(*startqueue.Queue) { wait.Position = uint32(c.ticket.Position()) })
+	c.tenure.step(func(*startqueue.Queue) {
+		var position int
+		position, err = c.turns.placeOf(c.ticket, err)
+		wait.Position = uint32(position)
+	})
 	e := rewrite(c.need.reason(err))
 	e.Wait = wait
 	return e

@@ -34,6 +34,8 @@ type Need struct {
 	// Pilot is the request to pools, or nil. PilotWait then returns the reason while no pilot has room, or why none can come.
 	Pilot     *skerryv1.Held
 	PilotWait func() error
+	// Chips is set if its starts wait for the scheduler. They get no offers, so Runners returns none.
+	Chips *ChipNeed
 	// NoPlace says that its calls only need a runner to exist.
 	NoPlace bool
 }
@@ -91,6 +93,10 @@ func (t *tenure) survey(view state.Reader) bool {
 		q.KeepRunners(func(name string) bool { return view.Runner(name) != nil })
 	})
 	for n, need := range needs {
+		if need.Chips != nil {
+			t.surveyChips(n, need.Chips)
+			continue
+		}
 		runners := need.Runners(nil)
 		var wait error
 		if need.summons() {
@@ -107,6 +113,16 @@ func (t *tenure) survey(view state.Reader) bool {
 		})
 	}
 	return len(needs) > 0
+}
+
+func (t *tenure) surveyChips(n *startqueue.Need, need *ChipNeed) {
+	runners := need.Runners()
+	t.step(func(*startqueue.Queue) {
+		need.surveyed = runners
+		if len(runners) == 0 {
+			n.Review()
+		}
+	})
 }
 
 // compare keeps a start from passing the queue on a runner that has become usable since the last survey.

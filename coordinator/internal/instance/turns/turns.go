@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skerry.internal/coordinator/internal/base/statestore"
+	"skerry.internal/coordinator/internal/fleet/scheduler"
 	"skerry.internal/coordinator/internal/instance/startqueue"
 )
 
@@ -15,11 +16,16 @@ type Turns struct {
 	tenure atomic.Pointer[tenure]
 	// order is that of the last leader.
 	order atomic.Pointer[order]
+
+	chips        *scheduler.Source
+	chipsChanged chan struct{}
+	chipStarts   atomic.Uint64
 }
 
 // New returns a Turns whose queue is empty.
-func New(store statestore.Store) *Turns {
-	t := &Turns{store: store}
+func New(store statestore.Store, chips *scheduler.Scheduler) *Turns {
+	t := &Turns{store: store, chipsChanged: make(chan struct{}, 1)}
+	t.chips = chips.Source(t.wakeChips)
 	t.tenure.Store(newTenure())
 	return t
 }
