@@ -153,7 +153,7 @@ func TestAForkVisitsUnlessItWasPlaced(t *testing.T) {
 	s.awaitReason(&devtest.Mover{Client: placed}, placed.Start(t, "true", onChips(1)).Id, "its fork was placed on that runner")
 
 	free, _ := s.Fork(secret, &skerryv1.ForkAgentRequest{Name: "free"})
-	e := free.Start(t, "cat mine -", &skerryv1.RunOptions{Npu: 1, Background: true, Interactive: &skerryv1.Interactive{}})
+	e := free.Start(t, "cat mine -", &skerryv1.RunOptions{Npu: 1, Background: true, Interactive: &skerryv1.Interactive{Stdin: true}})
 	devtest.Succeed(t, free.Executions.WriteInput, &skerryv1.WriteInputRequest{ExecutionId: e.Id, Data: []byte("typed\n"), Close: true})
 	s.wantRun(&devtest.Mover{Client: free}, e, "r2", "parent\ntyped\n")
 }

@@ -1,8 +1,8 @@
 package devices
 
 import (
+	"crypto/rand"
 	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
 

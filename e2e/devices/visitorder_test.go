@@ -3,6 +3,7 @@ package devices
 import (
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -26,7 +27,7 @@ func TestAStartTakesTheFirstFreeChip(t *testing.T) {
 			placement := rpc.NewInstancePlacementServiceClient(m.HTTP())
 			s.Eventually("the start waits in the leader's queue", func() bool {
 				starts := devtest.Succeed(t, placement.ListWaitingStarts, &skerryv1.ListWaitingStartsRequest{}).Starts
-				return len(starts) == 1 && starts[0].Position == 1 && starts[0].WaitingFor == "devices on r1 or r2"
+				return len(starts) == 1 && starts[0].Position == 1 && strings.HasPrefix(starts[0].WaitingFor, "devices on r1 or r2")
 			})
 			free2()
 			if err := start.Wait(); err != nil {
@@ -56,7 +57,7 @@ func TestWorkThatEndsBeforeAGangCanBeginStillRuns(t *testing.T) {
 			gang := ann.Start(t, "true", &skerryv1.RunOptions{Npu: 2, Nodes: 2, Network: "fabric", Background: true})
 
 			// Once the gang has its reservation, only work that ends in time passes it.
-			s.awaitReason(ann, gang.Id, "which are kept for it")
+			s.awaitReason(ann, gang.Id, "are kept for it")
 			long := cy.Start(t, "true", &skerryv1.RunOptions{Npu: 2, TimeoutS: 7200, Background: true})
 			s.awaitReason(cy, long.Id, "kept for an earlier request")
 			s.wantRun(bob, bob.Start(t, "cat mine", &skerryv1.RunOptions{Npu: 2, TimeoutS: 10}), "r1", "bob\n")

@@ -144,7 +144,11 @@ func (c *Launcher) MountTarget(ctx context.Context, req *skerryv1.StartInstanceR
 		}
 	}
 	if spec.GetWorkspace() {
-		return c.Router.routeRunner(ctx, w)
+		to, err := c.Router.routeRunner(ctx, w)
+		if to.Workspace.GetVisitHome() != "" && WhyOnlyKnown(ctx) == "" { // the instance could not resume after the visit
+			return Target{}, problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "repeat the call", "the workspace is visiting runner %q", to.Link.Name).Retry()
+		}
+		return to, err
 	}
 	return InstanceRouter{c.Router}.Reach(auth.Caller(ctx).Subject, w.runner, "runner")
 }

@@ -149,6 +149,9 @@ func (c *Router) SendHeld(ctx context.Context, ws *raftlogv1.Workspace, id strin
 		return rpcerr.Unreachable(ws.GetRunner())
 	}
 	l := launch{Request: Request{runner: ws.GetRunner()}, body: req}
+	if (req.GetJob() != nil || l.options().GetNpu() > 0) && !auth.Caller(ctx).May(skerryv1.PermissionNPU) { // the request comes from a runner
+		return auth.NoPermission(skerryv1.PermissionNPU)
+	}
 	if opts := l.options(); opts != nil {
 		opts.WaitMs, opts.Background, l.prefix = nil, true, "options."
 	} else if job := req.GetJob(); job != nil {

@@ -16,7 +16,7 @@ import (
 // and executions, the coordinators where transfers came from, and
 // artifacts.
 func (s *FileService) GetFileProvenance(ctx context.Context, req *connect.Request[skerryv1.GetFileProvenanceRequest]) (*connect.Response[skerryv1.GetFileProvenanceResponse], error) {
-	to, err := s.Router.RouteSelector(ctx, req.Msg.GetWorkspace())
+	to, err := s.Router.RouteRecords(ctx, req.Msg.GetWorkspace())
 	if err != nil {
 		return nil, err
 	}

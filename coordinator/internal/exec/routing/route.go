@@ -143,7 +143,7 @@ func (c *Router) routeRunner(ctx context.Context, w Request) (Target, error) {
 		}
 		// An agent's environments on a runner belong to one workspace, so a visitor must leave first.
 		if visitor := view.WorkspaceOf(id.Subject, name); visitor != nil {
-			if err := c.Visits.Recall(ctx, visitor); err != nil {
+			if err := c.Visits.Recall(ctx, visitor, false); err != nil {
 				return Target{}, moveField(err, w.field)
 			}
 		}

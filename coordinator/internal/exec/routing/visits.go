@@ -25,7 +25,8 @@ type Visits interface {
 	// AwaitTurn waits a limited time until no ordered command of a workspace is in the leader's queue.
 	AwaitTurn(ctx context.Context, ws *raftlogv1.Workspace) error
 	// Recall waits a limited time until a workspace is at home, and keeps it there until ctx ends.
-	Recall(ctx context.Context, ws *raftlogv1.Workspace) error
+	// With ifIdle, it does not wait for work that runs in it.
+	Recall(ctx context.Context, ws *raftlogv1.Workspace, ifIdle bool) error
 }
 
 // Admission is the path of a command.
@@ -170,9 +171,18 @@ func ordered(ctx context.Context, req proto.Message) bool {
 // ctx must not have entered the gate.
 func (c *Router) Recall(ctx context.Context, sel *skerryv1.WorkspaceSelector) error {
 	if ws := c.selected(ctx, sel); ws != nil && WhyOnlyKnown(ctx) == "" {
-		return c.Visits.Recall(ctx, ws)
+		return c.Visits.Recall(ctx, ws, false)
 	}
 	return nil
+}
+
+// RouteRecords is RouteSelector for a call that reads the records of the executions that wrote a file.
+// Only the home has all of them, so a visit that is idle ends first.
+func (c *Router) RouteRecords(ctx context.Context, sel *skerryv1.WorkspaceSelector) (Target, error) {
+	if ws := c.selected(ctx, sel); ws != nil {
+		_ = c.Visits.Recall(ctx, ws, true) // a busy one has the records of its visit
+	}
+	return c.RouteSelector(ctx, sel)
 }
 
 // AtHome returns the target on a visiting workspace's home, for tool workers, whose state stays there.

@@ -35,5 +35,6 @@ type replicator interface {
 
 type router interface {
 	RouteWrite(ctx context.Context, sel *skerryv1.WorkspaceSelector, req proto.Message) (routing.Target, error)
+	RouteRecords(ctx context.Context, sel *skerryv1.WorkspaceSelector) (routing.Target, error)
 	RouteSelector(ctx context.Context, sel *skerryv1.WorkspaceSelector) (routing.Target, error)
 }

@@ -54,7 +54,7 @@ func (s *Service) DeclareArtifacts(ctx context.Context, req *connect.Request[ske
 	if err := checkChoice(req.Msg); err != nil {
 		return nil, err
 	}
-	to, err := s.Router.RouteSelector(ctx, req.Msg.GetWorkspace())
+	to, err := s.Router.RouteRecords(ctx, req.Msg.GetWorkspace())
 	if err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/ending"
+	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -158,6 +159,9 @@ func (q *queue) merge(l *links.Link, all map[string]*skerryv1.Held) {
 		}
 	}
 	for id, h := range all {
+		if parsed, err := ids.Parse(ids.Execution, id); err != nil || parsed.Runner() != l.Number {
+			continue // a runner holds only its own
+		}
 		e := cmp.Or(q.entries[id], &entry{Held: h, storage: l.Name})
 		if q.entries[id] = e; e.phase != changing && e.pilot != h.GetPilot() {
 			if e.pilot, e.phase = h.GetPilot(), unverified; e.pilot == "" {

@@ -174,6 +174,8 @@ func revoked(view state.Reader, e *entry, now time.Time) string {
 		return "the workspace was moved to a permanent runner"
 	case !pooled && view.PoolRunner(ws.GetRunner()):
 		return "the workspace was moved to a pool"
+	case !pooled && !mayHold(view, e, ws):
+		return "its runner is not the home of its workspace"
 	case !auth.Valid(view.Token(e.GetTokenId()), now):
 		return "its token was revoked or has expired"
 	}

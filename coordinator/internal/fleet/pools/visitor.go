@@ -366,3 +366,12 @@ func (v *visitor) bringBack(ctx context.Context, e *entry, l *links.Link) error 
 	}
 	return err
 }
+
+// mayHold reports whether a permanent runner may have the leader run a request. The request comes from
+// that runner, so it can act only for an agent whose workspace is or was at home there.
+func mayHold(view state.Reader, e *entry, ws *raftlogv1.Workspace) bool {
+	formerHome := func(b *raftlogv1.Branch) bool { return b.GetRunner() == e.storage && !b.GetCopy() }
+	home := state.HomeOf(ws) == e.storage || slices.ContainsFunc(view.BranchesOfWorkspace(ws.GetId()), formerHome)
+	token := view.Token(e.GetTokenId())
+	return home && ws.GetAgent() == e.GetAgent() && (token == nil || token.GetSubject() == e.GetAgent())
+}

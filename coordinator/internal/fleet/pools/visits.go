@@ -153,7 +153,7 @@ func (v *Visits) AwaitTurn(ctx context.Context, ws *raftlogv1.Workspace) error {
 }
 
 // Recall implements routing.Visits.
-func (v *Visits) Recall(ctx context.Context, ws *raftlogv1.Workspace) error {
+func (v *Visits) Recall(ctx context.Context, ws *raftlogv1.Workspace, ifIdle bool) error {
 	if ws.GetVisitHome() == "" { // the gate keeps it there
 		return nil
 	}
@@ -165,7 +165,12 @@ func (v *Visits) Recall(ctx context.Context, ws *raftlogv1.Workspace) error {
 	context.AfterFunc(ctx, func() { v.queue.mu.update(func() { s.recalls-- }) })
 	limit, cancel := context.WithTimeout(ctx, visitWait)
 	defer cancel()
-	if v.queue.mu.await(limit, func() bool { return v.store.Read().Workspace(ws.GetId()).GetVisitHome() == "" }) {
+	home := func() bool { return v.store.Read().Workspace(ws.GetId()).GetVisitHome() == "" }
+	v.queue.mu.await(limit, func() bool {
+		stuck := s.use != nil && v.visitor.anchor(ws, s) != "" || v.links.Open(ws.GetVisitHome()) == nil
+		return home() || ifIdle && stuck
+	})
+	if home() {
 		return nil
 	}
 	return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "repeat the call when its commands have ended, or cancel them",

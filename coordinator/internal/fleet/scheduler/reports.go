@@ -90,12 +90,12 @@ func (s *Scheduler) RequestOf(h *skerryv1.Held, since time.Time, policy string) 
 
 // Describe says what a request waits for. runners are those that could serve it.
 func Describe(d schedule.Decision, chips, nodes uint32, runners []string) string {
-	if d.Reserved != nil {
-		return fmt.Sprintf("devices on %s, which are kept for it", listOf(d.Reserved, "and"))
-	}
 	text := "devices on " + listOf(runners, "or")
 	if nodes > 1 {
 		text = fmt.Sprintf("devices: it needs %d runners with %d free each, of %s", nodes, chips, listOf(runners, "and"))
+	}
+	if d.Reserved != nil {
+		text += "; those of " + listOf(d.Reserved, "and") + " are kept for it"
 	}
 	switch d.Obstacle {
 	case schedule.KeptForOther:

@@ -21,6 +21,7 @@ import (
 	"skerry.internal/internal/api/action"
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/internal/telemetry/waitreason"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -123,7 +124,7 @@ func (s *Starter) startQueued(ctx context.Context, req *skerryv1.StartInstanceRe
 		q.leased = max(q.leased, req.GetSpec().GetMain().GetNpu())
 	}
 	err = s.Scheduler.Turns.Do(ctx, startOf(ctx, req), queueUntil, attempt)
-	if turns.MustWait(err) && q.lacksChips && !patient && ctx.Err() == nil {
+	if waitreason.Of(err) == waitreason.Devices && !patient && ctx.Err() == nil {
 		q.leased = 0 // it waits on a runner instead
 		err = s.Scheduler.Turns.Do(ctx, startOf(ctx, req), time.Now(), attempt)
 	}
