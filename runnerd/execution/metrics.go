@@ -53,7 +53,7 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 				return n
 			}),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_executions_queued", Help: "Queued executions."},
-			func() float64 { _, queued := e.Queries.Load(); return float64(queued) }),
+			func() float64 { return float64(len(waitReasons(e))) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_runner_slots", Help: "Maximum number of concurrent executions."},
 			func() float64 { return float64(e.cfg.Slots) }))
 	for verdict, state := range troubles {

@@ -3,6 +3,7 @@ package execution
 import (
 	"log/slog"
 
+	"skerry.internal/internal/api/wants"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/exec/live"
 	"skerry.internal/runnerd/internal/exec/ranks"
@@ -19,7 +20,7 @@ func (e *Engine) newExecution(w *workspace.Workspace, record *skerryv1.Execution
 	return x
 }
 
-// planOf is the only function of the engine that looks at an execution's kind.
+// planOf decides what depends on an execution's kind. No other file of the engine looks at that.
 func (e *Engine) planOf(x *live.Execution) live.Plan {
 	l := &x.Launch
 	queue := live.NewQueue(x, e.slots, e.launcher, e.step)
@@ -27,6 +28,7 @@ func (e *Engine) planOf(x *live.Execution) live.Plan {
 	starter := &sandboxStarter{x: x, pool: e.pool, launches: e.metrics.launches, suspectHost: e.cfg.LaunchFailed}
 	hints := &commandHints{x: x, others: e.live}
 	p := live.Plan{Gate: queue, Starter: starter, Files: files, Group: live.Alone, Launch: func() Launch { return *l }, Hint: hints.of}
+	p.Wants = wantsOf(l)
 	if l.Job != nil { // it may also be a rank
 		p.Hint = jobHint
 	}
@@ -42,6 +44,21 @@ func (e *Engine) planOf(x *live.Execution) live.Plan {
 		starter.pooled = true
 	}
 	return p
+}
+
+// wantsOf returns "" for a command that its instance starts, which takes nothing from the runner.
+func wantsOf(l *Launch) string {
+	if l.Instance != nil && l.Devices == nil {
+		return ""
+	}
+	var chips, nodes uint32
+	if l.Devices != nil {
+		chips = uint32(l.Devices.Count)
+	}
+	if l.Rank != nil {
+		nodes = uint32(l.Rank.Size)
+	}
+	return wants.Of(chips, nodes, l.Resources.CPUs, uint64(l.Resources.Memory))
 }
 
 // emulatedAtAcceptance returns the architecture of an emulated instance. A command's own image is resolved later.

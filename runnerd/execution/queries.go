@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -65,6 +66,10 @@ func (q *Queries) current(x *live.Execution) *skerryv1.Execution {
 	r := x.Snapshot()
 	if r.State == skerryv1.StateQueued && r.WaitingFor == "" {
 		r.WaitingFor = q.waitingFor(x)
+	}
+	if r.State == skerryv1.StateQueued {
+		r.Wants = x.Plan.Wants
+		r.WaitPosition = cmp.Or(r.QueuePosition, uint32(x.Plan.Gate.Position()))
 	}
 	x.Plan.Group.Describe(r)
 	return r

@@ -194,6 +194,11 @@ func (q *Queue) Waits(id string) (waits, forSlot bool) {
 	return true, !q.hasSlot(e.family)
 }
 
+// Position returns a request's place from 1 among those that wait, by age. It is 0 unless the request waits.
+func (q *Queue) Position(id string) int {
+	return slices.Index(q.waiting, q.entries[id]) + 1
+}
+
 // WaitingFor describes what a request lacks. It returns "" unless the request waits.
 func (q *Queue) WaitingFor(id string) string {
 	e := q.entries[id]

@@ -58,6 +58,18 @@ func (l *Launcher) WaitsForDevices(id string) bool {
 	return l.cfg.Devices != nil && l.cfg.Devices.WaitingFor(id) != ""
 }
 
+// DevicePosition implements execution.Launcher.
+func (l *Launcher) DevicePosition(id string) int {
+	if l.cfg.Devices == nil {
+		return 0
+	}
+	outlook, waits := l.cfg.Devices.Outlook(id)
+	if !waits {
+		return 0
+	}
+	return outlook.Ahead + 1
+}
+
 // Held implements execution.Launcher.
 func (l *Launcher) Held(id string) []*skerryv1.DeviceUse {
 	if l.cfg.Devices == nil {

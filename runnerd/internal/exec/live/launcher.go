@@ -25,6 +25,8 @@ type Launcher interface {
 	Held(id string) []*skerryv1.DeviceUse
 	// WaitingFor says what an execution waits for in Acquire; "": nothing.
 	WaitingFor(id string) string
+	// DevicePosition returns an execution's place from 1 in the queue for devices, or 0.
+	DevicePosition(id string) int
 	// Spec may give a *RefusedError.
 	Spec(ctx context.Context, id string, w *workspace.Workspace, l Launch) (supervisor.Spec, error)
 	// Resume takes up again what Spec of an earlier daemon set up for an execution

@@ -18,6 +18,8 @@ type Plan struct {
 	Launch func() Launch
 	// Hint returns Verdict.hint.
 	Hint func(context.Context, Ending) string
+	// Wants is the field of that name in its record, while it is queued.
+	Wants string
 	// Mounts is a revision or a directory that it needs besides its environment, or "".
 	Mounts string
 	// RunsIn is the id of its instance, or "".
@@ -31,9 +33,11 @@ type Plan struct {
 	StoppedByPeers bool
 }
 
-// Gate is what an execution waits for. Its methods are called in this order, all but the first
-// by one goroutine. Those between Enqueue and Close may be left out.
+// Gate is what an execution waits for. Its methods from Enqueue on are called in this order, all but
+// Enqueue by one goroutine. Those between Enqueue and Close may be left out.
 type Gate interface {
+	// Position returns the place from 1 in the queue for devices or for a slot, or 0. Any goroutine may call it.
+	Position() int
 	// Enqueue sets the execution's Ticket. It does not block.
 	Enqueue(recovered bool) error
 	// Enter follows the execution's durable record.

@@ -1,6 +1,7 @@
 package live
 
 import (
+	"cmp"
 	"context"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -21,6 +22,11 @@ type Queue struct {
 // NewQueue returns x's gate. step is called where tests crash the daemon.
 func NewQueue(x *Execution, slots *Slots, launcher Launcher, step func(string)) *Queue {
 	return &Queue{x: x, slots: slots, launcher: launcher, step: step}
+}
+
+// Position implements Gate.
+func (q *Queue) Position() int {
+	return cmp.Or(q.launcher.DevicePosition(q.x.ID), q.slots.position(q.x))
 }
 
 // Enqueue implements Gate.

@@ -113,6 +113,12 @@ func (s *Slots) WaitingFor(x *Execution) string {
 	return s.queueOf(x).WaitingFor(x.ID)
 }
 
+func (s *Slots) position(x *Execution) int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.queueOf(x).Position(x.ID)
+}
+
 // WaitReason is WaitingFor for metrics. An execution that does not wait here is starting.
 func (s *Slots) WaitReason(x *Execution) waitreason.Reason {
 	s.mu.Lock()
