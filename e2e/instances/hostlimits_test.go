@@ -55,5 +55,5 @@ func TestInstancesKeepWithinAHostLimit(t *testing.T) {
 		}) == 6
 	})
 	devtest.Refuse(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Image: image}, WaitMs: new(uint32(0))},
-		problem.LimitExceeded, "2 instances on this runner (fs.pipe-user-pages-soft = 24)")
+		problem.LimitExceeded, "2 instances on runner local (fs.pipe-user-pages-soft = 24)")
 }

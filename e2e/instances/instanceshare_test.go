@@ -67,7 +67,7 @@ func TestI10AnAgentCannotTakeAllInstances(t *testing.T) {
 	devtest.Refuse(t, ann.API().StartInstance, &skerryv1.StartInstanceRequest{WaitMs: new(uint32(0))}, problem.LimitExceeded, "instances.reserve_percent")
 	devtest.Refuse(t, ann.API().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: stopped.ID}, problem.LimitExceeded, "instances.reserve_percent")
 	bob.Start(nil).Prints("echo share", "share\n")
-	devtest.Refuse(t, bob.API().StartInstance, &skerryv1.StartInstanceRequest{WaitMs: new(uint32(0))}, problem.LimitExceeded, "4 instances on this runner (instances.max)")
+	devtest.Refuse(t, bob.API().StartInstance, &skerryv1.StartInstanceRequest{WaitMs: new(uint32(0))}, problem.LimitExceeded, "4 instances on runner local (instances.max)")
 }
 
 // A ticket that the leader does not know holds the agent's later starts back, so no runner has refused them.
@@ -79,7 +79,7 @@ func TestI10AStartBehindOthersNamesTheLimit(t *testing.T) {
 	devtest.Succeed(t, queue.AwaitTurns, &skerryv1.AwaitTurnsRequest{Tickets: []uint64{1}, WaitedMs: []uint64{60_000}})
 	for _, key := range []string{"", "", "key", "key"} { // a runner checks only the first call of each
 		req := &skerryv1.StartInstanceRequest{IdempotencyKey: key, WaitMs: new(uint32(0))}
-		devtest.Refuse(t, m.API().StartInstance, req, problem.LimitExceeded, "1 instances on this runner (instances.max)")
+		devtest.Refuse(t, m.API().StartInstance, req, problem.LimitExceeded, "1 instances on runner local (instances.max)")
 	}
 }
 

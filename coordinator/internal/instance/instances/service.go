@@ -129,6 +129,7 @@ func (s *Service) resume(ctx context.Context, to routing.Target, instance *skerr
 			to.Waited = turn.Waits()
 			return resume(limited)
 		})
+		err = nameRunner(err, to.Link.Name)
 		s.Starter.Scheduler.noteResume(ctx, turn, to.Link.Name, size, err)
 		return err
 	})

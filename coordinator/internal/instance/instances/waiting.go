@@ -83,7 +83,7 @@ func noteResults(q *search, try func(runner string) error) func(runner string) e
 		if behind != nil && !q.lacksChips && !q.turn.May(runner, q.size()) { // as most of a full cluster's runners are
 			return behind
 		}
-		err := try(runner)
+		err := nameRunner(try(runner), runner)
 		switch {
 		case q.noPlace:
 		case turns.IsBehind(err):
