@@ -214,7 +214,7 @@ async function admin() {
   await open(page, "Queue");
   await see(page, "queue", "execution " + given.running);
   assert.ok(!(await page.content()).includes("epoch"), "an admin sees another agent's command");
-  await navigate(page, () => page.getByRole("row", { name: /queued/ }).getByRole("link").first().click());
+  await navigate(page, () => page.getByRole("row", { name: /holds the workspace/ }).getByRole("link").first().click());
   await see(page, "queued", "Waits for", "ada");
   await open(page, "open it");
   await see(page, "queued-running", given.running, "Running for");

@@ -52,7 +52,7 @@ func TestDockerClientsAndTheCLIStartOldestFirst(t *testing.T) {
 			return waitingStarts(t, s) == n-1
 		})
 	}
-	s.Expect("skerry status", "(instances.max) (position 1, wants 1 place)")
+	s.Expect("skerry status | tr -s ' '", " 1 1 place - capacity: ", "on runner local (instances.max)")
 	for _, mistake := range []string{"--workdir relative", "--network nope", "--image nope", "--memory 9999G"} {
 		if said := s.Shell("fails skerry instance start " + mistake); strings.Contains(said, "capacity") {
 			t.Errorf("%s: %s", mistake, said)

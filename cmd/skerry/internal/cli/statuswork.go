@@ -11,6 +11,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/api/waits"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -26,6 +27,10 @@ type workStatus struct {
 	UnreachableRunners []string `json:"unreachableRunners,omitempty"`
 	// StartsUnknown is set if the coordinator is too old to list waiting starts.
 	StartsUnknown bool `json:"startsUnknown,omitempty"`
+
+	executions []*skerryv1.Execution
+	starts     []*skerryv1.WaitingStart
+	instances  []*skerryv1.Instance
 }
 
 type workItem struct {
@@ -38,7 +43,7 @@ type workItem struct {
 	Since      time.Time `json:"since"`
 	Detail     string    `json:"detail,omitempty"`
 	WaitingFor string    `json:"waitingFor,omitempty"`
-	// Position is that of the oldest in the queue of starts, and Wants what each asks for.
+	// Position and Wants are as in waits.Wait.
 	Position uint32 `json:"position,omitempty"`
 	Wants    string `json:"wants,omitempty"`
 }
@@ -51,17 +56,11 @@ func fetchWork(ctx context.Context, c *client.Client, admin bool) (*workStatus, 
 			return nil, err
 		}
 	}
+	w.listWaits()
 	if admin {
 		w.describeOwn(ctx, c)
 	}
-	running := map[string]bool{}
-	for _, item := range w.Running {
-		running[item.ID] = true
-	}
-	w.Waiting = slices.DeleteFunc(w.Waiting, func(item workItem) bool { return running[item.ID] }) // it started between two calls
-	for _, items := range [][]workItem{w.Running, w.Waiting} {
-		slices.SortStableFunc(items, func(a, b workItem) int { return a.Since.Compare(b.Since) })
-	}
+	slices.SortStableFunc(w.Running, func(a, b workItem) int { return a.Since.Compare(b.Since) })
 	w.UnreachableRunners = slices.Compact(slices.Sorted(slices.Values(w.UnreachableRunners)))
 	return w, nil
 }
@@ -79,11 +78,24 @@ func (w *workStatus) describeOwn(ctx context.Context, c *client.Client) {
 	}
 }
 
-func (w *workStatus) add(item workItem) {
-	if item.WaitingFor == "" {
-		w.Running = append(w.Running, item)
-	} else {
-		w.Waiting = append(w.Waiting, item)
+// listWaits leaves out work that started between two calls, and is therefore also listed as running.
+func (w *workStatus) listWaits() {
+	running := map[string]bool{}
+	for _, item := range w.Running {
+		running[item.ID] = true
+	}
+	details := map[string]string{}
+	for _, e := range w.executions {
+		details[e.Id] = commandText(e.Command)
+	}
+	for _, i := range w.instances {
+		details[i.Id] = i.Spec.GetImage()
+	}
+	for _, wait := range waits.List(w.executions, w.starts, w.instances) {
+		if !running[wait.ID] {
+			w.Waiting = append(w.Waiting, workItem{Kind: wait.Kind, ID: wait.ID, Count: wait.Count, Agent: wait.Agent, Runner: wait.Runner,
+				Since: wait.Since, Detail: details[wait.ID], WaitingFor: display.OneLine(wait.Reason), Position: wait.Position, Wants: wait.Wants})
+		}
 	}
 }
 
@@ -95,13 +107,12 @@ func (w *workStatus) addCommands(ctx context.Context, c *client.Client, everybod
 			if err != nil {
 				return err
 			}
+			w.executions = append(w.executions, res.Msg.Executions...)
 			for _, e := range res.Msg.Executions {
-				item := workItem{Kind: "command", ID: e.Id, Count: 1, Agent: e.Agent, Runner: e.Runner,
-					Since: cmp.Or(e.Times.GetStarted(), e.Times.GetAccepted()).AsTime(), Detail: commandText(e.Command)}
-				if e.State == skerryv1.StateQueued {
-					item.WaitingFor = awaited(e)
+				if e.State != skerryv1.StateQueued {
+					w.Running = append(w.Running, workItem{Kind: "command", ID: e.Id, Count: 1, Agent: e.Agent, Runner: e.Runner,
+						Since: cmp.Or(e.Times.GetStarted(), e.Times.GetAccepted()).AsTime(), Detail: commandText(e.Command)})
 				}
-				w.add(item)
 			}
 			w.UnreachableRunners, req.PageToken = append(w.UnreachableRunners, res.Msg.UnreachableRunners...), res.Msg.NextPageToken
 		}
@@ -118,9 +129,7 @@ func (w *workStatus) addStarts(ctx context.Context, c *client.Client, everybody 
 	if err != nil {
 		return err
 	}
-	for _, s := range res.Msg.Starts {
-		w.add(workItem{Kind: s.Kind, Count: s.Count, Agent: s.Agent, Since: s.Since.AsTime(), WaitingFor: s.WaitingFor, Position: s.Position, Wants: s.Wants})
-	}
+	w.starts = res.Msg.Starts
 	return nil
 }
 
@@ -140,8 +149,11 @@ func (w *workStatus) addInstances(ctx context.Context, c *client.Client, everybo
 			if err != nil {
 				return err
 			}
+			w.instances = append(w.instances, res.Msg.Instances...)
 			for _, i := range res.Msg.Instances {
-				w.add(instanceItem(i))
+				if i.State != skerryv1.InstanceStarting {
+					w.Running = append(w.Running, instanceItem(i))
+				}
 			}
 			w.UnreachableRunners, req.PageToken = append(w.UnreachableRunners, res.Msg.UnreachableRunners...), res.Msg.NextPageToken
 		}
@@ -151,10 +163,7 @@ func (w *workStatus) addInstances(ctx context.Context, c *client.Client, everybo
 
 func instanceItem(i *skerryv1.Instance) workItem {
 	item := workItem{Kind: "instance", ID: i.Id, Count: 1, Agent: i.Agent, Runner: i.Runner, Since: cmp.Or(i.Started, i.Created).AsTime(), Detail: i.Spec.GetImage()}
-	switch i.State {
-	case skerryv1.InstanceStarting:
-		item.WaitingFor = cmp.Or(i.Detail, "its sandbox to start")
-	case skerryv1.InstancePaused:
+	if i.State == skerryv1.InstancePaused {
 		item.Detail = "(paused) " + item.Detail
 	}
 	return item
@@ -177,14 +186,15 @@ func (a *app) printWork(w *workStatus) error {
 	if err != nil {
 		return err
 	}
-	return a.workTable([]string{"WAITING", "AGENT", "TIME", "WAITS FOR"}, w.Waiting, func(item workItem) []string { return []string{item.reason()} })
+	return a.workTable([]string{"WAITING", "AGENT", "TIME", "POSITION", "WANTS", "RUNNER", "WAITS FOR"}, w.Waiting, waitCells)
 }
 
-func (item workItem) reason() string {
-	if item.Position == 0 {
-		return item.WaitingFor
+func waitCells(item workItem) []string {
+	position := "-"
+	if item.Position > 0 {
+		position = fmt.Sprint(item.Position)
 	}
-	return fmt.Sprintf("%s (position %d, wants %s)", item.WaitingFor, item.Position, item.Wants)
+	return []string{position, display.OrDash(item.Wants), display.OrDash(item.Runner), item.WaitingFor}
 }
 
 func (a *app) workTable(header []string, items []workItem, rest func(workItem) []string) error {

@@ -38,7 +38,11 @@ func workspaceList(a *app) *cobra.Command {
 				rows[0] = append(rows[0], "AGENT")
 			}
 			for i, w := range res.Workspaces {
-				rows = append(rows, []string{w.Id, w.Runner, w.State, fmt.Sprint(w.Epoch), fmt.Sprint(w.GetHead().GetSeq()), short(w.GetHead().GetDigest())})
+				runner := w.Runner
+				if w.Visiting != "" {
+					runner += " (visiting " + w.Visiting + ")"
+				}
+				rows = append(rows, []string{w.Id, runner, w.State, fmt.Sprint(w.Epoch), fmt.Sprint(w.GetHead().GetSeq()), short(w.GetHead().GetDigest())})
 				if req.All {
 					rows[i+1] = append(rows[i+1], w.Agent)
 				}

@@ -14,6 +14,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/api/waits"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -111,7 +112,7 @@ func (w *watcher) executions(ctx context.Context) (all []*skerryv1.Execution, mi
 	known, more := map[string]bool{}, false
 	for _, page := range pages {
 		for _, e := range page.GetExecutions() {
-			if !known[e.Id] {
+			if !known[e.Id] && !waits.IsQueuedRank(e) {
 				all, known[e.Id] = append(all, e), true
 			}
 		}

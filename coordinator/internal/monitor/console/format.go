@@ -23,7 +23,7 @@ import (
 var functions = template.FuncMap{
 	"link": link, "text": visible, "clip": clip, "message": message, "tone": tone, "base": path.Base, "segment": url.PathEscape,
 	"size": humanize.IBytes, "join": strings.Join, "ended": skerryv1.Terminal, "hasPrefix": strings.HasPrefix,
-	"stamp": stamp, "ago": ago, "elapsed": elapsed, "verdict": verdict, "reading": reading, "hours": hours, "buildStep": isBuildStep,
+	"stamp": stamp, "timestamp": timestamppb.New, "ago": ago, "elapsed": elapsed, "verdict": verdict, "reading": reading, "hours": hours, "buildStep": isBuildStep,
 	"agentState": agentState, "tokenState": tokenState, "cause": cause, "labels": labels, "imageName": imageName, "blocker": executionID.FindString,
 	"recipe": outcome.Recipe, "recipeFacts": outcome.RecipeFacts, "variables": outcome.Variables,
 	"gang": outcome.Gang, "holder": outcome.Holder, "rankChanges": outcome.RankChanges, "rootModeNotice": rootmode.OfPool,

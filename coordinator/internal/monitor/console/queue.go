@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"skerry.internal/internal/api/waits"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -19,19 +20,44 @@ func cause(waitingFor string) string {
 
 type queueData struct {
 	*skerryv1.ListExecutionsResponse
-	// Starts are on no runner yet, so only the first page of all runners has them.
-	Starts []*skerryv1.WaitingStart
+	Waits   []waits.Wait
+	Running []*skerryv1.Execution
 }
 
 func queuePage(v *visit) (any, error) {
+	state := v.Query("state")
 	list, err := call(v, v.api.executions.ListExecutions, &skerryv1.ListExecutionsRequest{
-		Everybody: true, State: v.Query("state"), Runner: v.Query("runner"), Limit: rowsPerPage, PageToken: v.Query("page")})
-	if err != nil || v.Query("runner")+v.Query("page") != "" || v.Query("state") != "" && v.Query("state") != skerryv1.StateQueued {
-		return queueData{ListExecutionsResponse: list}, err
+		Everybody: true, State: state, Runner: v.Query("runner"), Limit: rowsPerPage, PageToken: v.Query("page")})
+	if err != nil {
+		return nil, err
+	}
+	d := queueData{ListExecutionsResponse: list}
+	for _, e := range list.Executions {
+		if e.State == skerryv1.StateRunning {
+			d.Running = append(d.Running, e)
+		}
+	}
+	var starts []*skerryv1.WaitingStart
+	var instances []*skerryv1.Instance
+	showsWaits := state == "" || state == skerryv1.StateQueued
+	if showsWaits && v.Query("page") == "" {
+		starts, instances, err = waitingInstances(v)
+	}
+	d.Waits = waits.List(list.Executions, starts, instances)
+	return d, err
+}
+
+// waitingInstances returns at most a page of each list. A runner's page has no starts, because those are on no runner yet.
+func waitingInstances(v *visit) ([]*skerryv1.WaitingStart, []*skerryv1.Instance, error) {
+	runner := v.Query("runner")
+	// The page is useful without these, and a storage runner or an old one has none.
+	starting, _ := call(v, v.api.instances.ListInstances, &skerryv1.ListInstancesRequest{Everybody: true, State: skerryv1.InstanceStarting, Runner: runner, Limit: rowsPerPage})
+	if runner != "" {
+		return nil, starting.GetInstances(), nil
 	}
 	waiting, err := call(v, v.api.placement.ListWaitingStarts, &skerryv1.ListWaitingStartsRequest{Everybody: true})
 	starts := waiting.GetStarts()
-	return queueData{list, starts[:min(len(starts), rowsPerPage)]}, err
+	return starts[:min(len(starts), rowsPerPage)], starting.GetInstances(), err
 }
 
 type queuedData struct {
