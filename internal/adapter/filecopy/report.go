@@ -25,6 +25,8 @@ type Report struct {
 	Overwritten []Restoration `json:"overwritten,omitempty"`
 	// Running are the executions whose changes were not compared.
 	Running []string `json:"runningExecutions,omitempty"`
+	// Workspace is the id of the workspace. It is empty if the cluster is too old to report it.
+	Workspace string `json:"-"`
 	// Warnings do not make the copy incomplete.
 	Warnings []string `json:"warnings,omitempty"`
 	// Failures make the copy incomplete.

@@ -93,6 +93,7 @@ func (p *planner) finish(ctx context.Context, there *remote) *Report {
 		}
 	}
 	p.report.Running = there.running
+	p.report.Workspace = there.id
 	p.report.list(slices.Concat(p.deletions, p.copies))
 	return p.report
 }

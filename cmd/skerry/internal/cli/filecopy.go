@@ -76,15 +76,19 @@ func skippedEntries(s *skerryv1.ArchiveSummary) (errs []error) {
 
 // noteSkipped names the first few paths that a copy left out on purpose.
 func (a *app) noteSkipped(paths []string, what, remedy string) {
+	if len(paths) > 0 {
+		_, _ = fmt.Fprintf(a.stderr, "skerry: skipped %s: %s; %s\n", what, firstFew(paths), remedy)
+	}
+}
+
+// firstFew returns one line with the first names, and the number of the others.
+func firstFew(names []string) string {
 	const named = 5
-	if len(paths) == 0 {
-		return
+	list := strings.Join(names[:min(len(names), named)], ", ")
+	if len(names) > named {
+		list += fmt.Sprintf(" and %d more", len(names)-named)
 	}
-	list := strings.Join(paths[:min(len(paths), named)], ", ")
-	if len(paths) > named {
-		list += fmt.Sprintf(" and %d more", len(paths)-named)
-	}
-	_, _ = fmt.Fprintf(a.stderr, "skerry: skipped %s: %s; %s\n", what, display.OneLine(list), remedy)
+	return display.OneLine(list)
 }
 
 func (a *app) warnAll(warnings []string) {

@@ -31,14 +31,14 @@ func fileSync(a *app, workspace selector) *cobra.Command {
 				s.Overwrite, s.Revert = discardLocal, discardLocal
 			}
 			s.Backups = a.newBackups()
-			report, err := runSync(cmd.Context(), a, s, args[0], args[1])
+			report, waiting, err := runSync(cmd.Context(), a, s, args[0], args[1])
 			kept := s.Backups.Finish()
 			a.noteBackups(kept)
 			if err != nil {
 				a.noteOverwritten(report, "may have replaced or deleted")
 				return syncError(cmd.Context(), err)
 			}
-			if err := a.printSync(syncResult{report, s.DryRun, len(report.Failures), kept}, verbose || s.DryRun, pull); err != nil {
+			if err := a.printSync(syncResult{report, s.DryRun, len(report.Failures), kept, waiting}, verbose || s.DryRun, pull); err != nil {
 				return err
 			}
 			return a.failAll(withConflictRemedy(report.Failures))
@@ -64,7 +64,8 @@ func syncError(ctx context.Context, err error) error {
 	return err
 }
 
-func runSync(ctx context.Context, a *app, s filecopy.Sync, source, dest string) (*filecopy.Report, error) {
+// runSync also returns the ids of the waiting executions that an upload affects.
+func runSync(ctx context.Context, a *app, s filecopy.Sync, source, dest string) (_ *filecopy.Report, waiting []string, _ error) {
 	source, pull := strings.CutPrefix(source, ":")
 	dest, push := strings.CutPrefix(dest, ":")
 	name := dest
@@ -72,23 +73,23 @@ func runSync(ctx context.Context, a *app, s filecopy.Sync, source, dest string) 
 		name = source
 	}
 	if pull == push || name == "" {
-		return nil, errors.New("name one local directory, and one in the workspace with a colon before it, as in: skerry file sync . :project")
+		return nil, nil, errors.New("name one local directory, and one in the workspace with a colon before it, as in: skerry file sync . :project")
 	}
 	cfg, err := a.loadConfig()
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	api, err := client.New(cfg)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	private, err := a.privatePaths(cfg)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	local, err := filecopy.OpenLocal(name, private)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	defer local.Close()
 	var shown *progress
@@ -98,10 +99,15 @@ func runSync(ctx context.Context, a *app, s filecopy.Sync, source, dest string) 
 		shown = a.progress(name, bytes)
 		return shown
 	}
-	if push {
-		return s.Push(ctx, local, dest)
+	if pull {
+		report, err := s.Pull(ctx, source, local)
+		return report, nil, err
 	}
-	return s.Pull(ctx, source, local)
+	report, err := s.Push(ctx, local, dest)
+	if err == nil && !s.DryRun && len(report.Changes) > 0 {
+		waiting = waitingConcurrent(ctx, api, report.Workspace)
+	}
+	return report, waiting, err
 }
 
 // withConflictRemedy completes the failures of a download.
@@ -139,6 +145,8 @@ type syncResult struct {
 	DryRun  bool              `json:"dryRun"`
 	Failed  int               `json:"failed"`
 	Backups []filecopy.Backup `json:"backups,omitempty"`
+	// Waiting are the queued concurrent executions that will use the uploaded files.
+	Waiting []string `json:"waitingExecutions,omitempty"`
 }
 
 // printSync always names the local files that a pull replaced or deleted, because they have no history.
@@ -156,6 +164,7 @@ func (a *app) printSync(r syncResult, list, pull bool) error {
 		a.noteOverwritten(r.Report, "replaced or deleted")
 	}
 	a.warnAll(r.Warnings)
+	a.noteWaiting(r.Waiting, r.Workspace)
 	if len(r.Running) > 0 {
 		_, _ = fmt.Fprintf(a.stderr, "skerry: compared committed files only; these executions are still running: %s\n", strings.Join(r.Running, ", "))
 	}
