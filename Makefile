@@ -321,6 +321,10 @@ bench-release: build ## Compare the rates of commands and episodes with those of
 	@deploy/scripts/fetch-modules.sh
 	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 1h -v ./e2e/instances -run '^TestMeasureRelease$$/$(value RUN)' -against '$(RELEASE)' $(ARGS)
 
+.PHONY: bench-chips
+bench-chips: setup build ## Measure how busy four runners keep their chips, beside Slurm (as root; RUN=trial, RUN=trace or RUN=visit for one part)
+	@SKERRY_BIN='$(or $(SKERRY_BIN),$(CURDIR)/bin)' go test $(GOFLAGS_BUILD) -vet=off -tags grpcnotrace,bench -count=1 -timeout 2h -v ./e2e/slurm -run '^TestMeasureChips$$/$(value RUN)' $(ARGS)
+
 .PHONY: bench-memory
 bench-memory: build ## Offer four times the episodes that fit in memory, beside the best fixed concurrency (as root; RUN=cgroups or RUN=job for one half)
 	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/instances -run '^TestMeasureMemory$$/$(value RUN)' $(ARGS)

@@ -21,7 +21,7 @@ const (
 
 func TestUpWithAProfileThatStartsTcsh(t *testing.T) {
 	t.Parallel()
-	c, _ := newTwoNodeCluster(t, "")
+	c, _ := newNodeCluster(t, 2, "")
 	h := c.withUp()
 	h.write(h.home+"/.bash_profile", tcshProfile)
 	for _, setup := range []string{"", twoLines} {
@@ -50,7 +50,7 @@ func TestUpOverSSHToTcsh(t *testing.T) {
 
 func TestUpOnALoginNodeWhoseNameIsUnreachable(t *testing.T) {
 	t.Parallel()
-	c, _ := newTwoNodeCluster(t, "")
+	c, _ := newNodeCluster(t, 2, "")
 	h, outer := c.withUp(), fmt.Sprint("10.1.", c.uid-firstUID, ".1")
 	h.root(fmt.Sprint("ip address add ", outer, "/32 dev site", c.uid)) // the nodes have no route to it
 	onLogin := func(line string) {

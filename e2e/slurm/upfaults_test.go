@@ -83,7 +83,7 @@ func TestUpShowsAndCancelsAQueuedJob(t *testing.T) {
 
 func TestUpInAnAllocation(t *testing.T) {
 	t.Parallel()
-	c, _ := newTwoNodeCluster(t, "")
+	c, _ := newNodeCluster(t, 2, "")
 	h := c.withUp()
 	h.refused("skerry up --slurm -- true", "needs an allocation")
 	up := h.upLine() + `--advertise "$(hostname -I | tr -d ' ')" `
