@@ -101,6 +101,9 @@ func (s *Service) apiRunner(r *raftlogv1.Runner) *skerryv1.Runner {
 		out.Schedule, out.ScheduleReason = schedule, links.OwnDrainReason
 		out.Drain = &skerryv1.RunnerDrain{Started: own.GetStarted(), Deadline: own.GetDeadline(), Remaining: out.Running + out.Queued, Instances: out.Instances.GetLive()}
 	}
+	if live != nil {
+		out.Queued -= min(waitingRanks(live), out.Queued)
+	}
 	return out
 }
 
@@ -156,4 +159,14 @@ func (s *Service) ExplainPlacement(ctx context.Context, req *connect.Request[ske
 		}
 	}
 	return connect.NewResponse(out), nil
+}
+
+// waitingRanks counts a runner's ranks that have not started, except any rank 0, which stands for its gang.
+func waitingRanks(l *links.Link) (n uint32) {
+	for _, r := range l.Inventory().Gangs.GetRanks() {
+		if r.GetExecutionId() != r.GetGang() && !r.GetStarted() {
+			n++
+		}
+	}
+	return n
 }

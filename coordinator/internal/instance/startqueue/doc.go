@@ -9,7 +9,7 @@
 //
 // These rules give the next ticket for a runner:
 //
-//  1. Families take turns, and so do the agents of a family. A start uses a turn if it succeeds or misses its offer.
+//  1. Projects, their families and a family's agents take turns, by package schedule. A start uses a turn if it succeeds or misses its offer.
 //  2. An agent's starts go oldest first. One that continues begun work precedes them, and none passes it.
 //  3. A refusal holds for the agent's starts of that size, so smaller ones pass. A lack of places holds for
 //     all, except begun work, which the runner may lend a place.

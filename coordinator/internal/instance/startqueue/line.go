@@ -1,24 +1,13 @@
 package startqueue
 
 import (
-	"cmp"
 	"slices"
 	"time"
+
+	"skerry.internal/coordinator/internal/fleet/schedule"
 )
 
-// share is the state of one party in a round.
-type share struct {
-	// turn is lowest for the one that was served longest ago. An offer counts as a turn until it fails.
-	turn   uint64
-	offers int
-}
-
-func (s share) compare(other share) int {
-	return cmp.Or(cmp.Compare(s.offers, other.offers), cmp.Compare(s.turn, other.turn))
-}
-
 type family struct {
-	share
 	name string
 	// These count what its agents have. Limits apply here, because an agent can make children at will.
 	lines, tickets, needs, needBytes int
@@ -28,8 +17,9 @@ type family struct {
 
 // line has the tickets of one agent.
 type line struct {
-	share
-	agent  string
+	party schedule.Party
+	// offers counts those in flight.
+	offers int
 	family *family
 	all    map[*Ticket]bool
 	byID   map[uint64]*Ticket
@@ -40,16 +30,6 @@ type line struct {
 	reserved *runner
 	// settles is when the order of its starts counts as known, or zero if that was never in doubt.
 	settles time.Time
-}
-
-func byTurn(a, b *line) int {
-	return cmp.Or(a.family.compare(b.family.share), a.compare(b.share))
-}
-
-// useTurn puts the agent and its family last in their rounds.
-func (q *Queue) useTurn(l *line) {
-	l.turn = q.next()
-	l.family.turn = q.next()
 }
 
 func (l *line) listOf(t *Ticket) *list {
@@ -94,55 +74,24 @@ func (l *list) remove(t *Ticket) {
 	}
 }
 
-// round returns the lines that contend, in the order of their turns.
-func (q *Queue) round() []*line {
-	lines := make([]*line, 0, len(q.lines))
-	for _, l := range q.lines {
-		if l.count() > 0 {
-			lines = append(lines, l)
-		}
-	}
-	slices.SortFunc(lines, byTurn)
-	return lines
-}
-
-// Position counts from 1. It is exact if all contenders want the same runners and fit.
-func (t *Ticket) Position() int {
-	own, rounds := t.line, t.line.ahead(t)
-	inFamily, others := rounds, map[*family]int{}
-	for _, l := range t.q.lines {
-		if l.family != own.family {
-			others[l.family] += l.count()
-		} else if l != own {
-			inFamily += servedWithin(rounds, l.count(), l.compare(own.share))
-		}
-	}
-	ahead := inFamily
-	for f, count := range others {
-		ahead += servedWithin(inFamily, count, f.compare(own.family.share))
-	}
-	return ahead + 1
-}
-
-// servedWithin counts the starts of another party that precede one's own in the given round. order compares their turns.
-func servedWithin(round, count, order int) int {
-	if order < 0 {
-		round++
-	}
-	return min(round, count)
-}
-
 func (q *Queue) lineOf(s Start) *line {
 	if l := q.lines[s.Agent]; l != nil {
 		return l
 	}
+	arrived := schedule.Party{Agent: s.Agent}
+	if q.projects[s.Project] == 0 {
+		arrived.Project = s.Project
+	}
+	q.projects[s.Project]++
 	f := q.families[s.Family]
 	if f == nil {
-		f = &family{share: share{turn: q.next()}, name: s.Family}
+		arrived.Family = s.Family
+		f = &family{name: s.Family}
 		q.families[s.Family] = f
 	}
 	f.lines++
-	l := &line{share: share{turn: q.next()}, agent: s.Agent, family: f, all: map[*Ticket]bool{}, byID: map[uint64]*Ticket{}, needs: map[string]*Need{}}
+	q.turns.Served(q.now, arrived, false) // a new party joins the end of its round
+	l := &line{party: s.party(), family: f, all: map[*Ticket]bool{}, byID: map[uint64]*Ticket{}, needs: map[string]*Need{}}
 	q.lines[s.Agent] = l
 	return l
 }
@@ -151,7 +100,11 @@ func (q *Queue) dropIfEmpty(l *line) {
 	if len(l.all) > 0 {
 		return
 	}
-	delete(q.lines, l.agent)
+	delete(q.lines, l.party.Agent)
+	q.projects[l.party.Project]--
+	if q.projects[l.party.Project] == 0 {
+		delete(q.projects, l.party.Project)
+	}
 	if l.family.lines--; l.family.lines == 0 {
 		delete(q.families, l.family.name)
 	}

@@ -157,7 +157,6 @@ func (r *runner) give(t *Ticket, life time.Duration) {
 	if r.offer != t {
 		r.offer, t.offer = t, r
 		t.line.offers++
-		t.line.family.offers++
 	}
 	lapses := r.q.now.Add(life)
 	r.lapses = lapses
@@ -174,7 +173,7 @@ func (t *Ticket) lapse() {
 		return
 	}
 	if !t.inCall { // a slow call is still using its offer
-		t.q.useTurn(t.line)
+		t.q.useTurn(t.Start)
 		t.line.family.yieldUntil = t.q.now.Add(Lease)
 	}
 	t.missedOffer, t.needsRetry = true, true
@@ -189,5 +188,4 @@ func (t *Ticket) release() {
 	}
 	r.offer, t.offer, t.q.changed[r] = nil, nil, true
 	t.line.offers--
-	t.line.family.offers--
 }

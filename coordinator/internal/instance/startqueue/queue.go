@@ -2,9 +2,10 @@ package startqueue
 
 import (
 	"iter"
-	"maps"
 	"slices"
 	"time"
+
+	"skerry.internal/coordinator/internal/fleet/schedule"
 )
 
 // MaxTickets limits the starts of one family that are remembered between calls.
@@ -15,8 +16,12 @@ type Queue struct {
 	now      time.Time
 	serial   uint64
 	revision uint64
+	// turns orders the agents by the rule that the scheduler has for waits without chips.
+	turns    *schedule.State
 	lines    map[string]*line
 	families map[string]*family
+	// projects counts their lines.
+	projects map[string]int
 	runners  map[string]*runner
 	// changed may have a ticket to be offered to.
 	changed map[*runner]bool
@@ -26,7 +31,7 @@ type Queue struct {
 
 // New returns an empty Queue.
 func New() *Queue {
-	return &Queue{lines: map[string]*line{}, families: map[string]*family{}, runners: map[string]*runner{}, changed: map[*runner]bool{}}
+	return &Queue{turns: schedule.New(), projects: map[string]int{}, lines: map[string]*line{}, families: map[string]*family{}, runners: map[string]*runner{}, changed: map[*runner]bool{}}
 }
 
 func (q *Queue) next() uint64 {
@@ -52,7 +57,7 @@ func (q *Queue) Tickets() iter.Seq[*Ticket] {
 
 // Order lists the starts that wait or are expected: each agent's by age, and the agents by their turns.
 func (q *Queue) Order() (agents [][]*Ticket) {
-	for _, l := range slices.SortedFunc(maps.Values(q.lines), byTurn) {
+	for _, l := range q.byTurn(func(*line) bool { return true }) {
 		if tickets := slices.Concat(l.begun, l.fresh, l.expected); len(tickets) > 0 {
 			slices.SortFunc(tickets, byAge)
 			agents = append(agents, tickets)

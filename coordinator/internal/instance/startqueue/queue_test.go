@@ -470,3 +470,19 @@ func (s *site) checkNoIdleCapacity(seed uint64) {
 		}
 	}
 }
+
+func TestProjectsTakeTurnsBeforeFamilies(t *testing.T) {
+	q := New()
+	var tickets []*Ticket
+	for _, s := range []Start{{Project: "big", Agent: "a"}, {Project: "big", Agent: "b"}, {Project: "big", Agent: "c"}, {Project: "small", Agent: "d"}} {
+		s.Family = s.Agent
+		ticket := q.Enter(s)
+		ticket.Wait("", Size{})
+		tickets = append(tickets, ticket)
+	}
+	for i, want := range []int{1, 3, 4, 2} {
+		if got := tickets[i].Position(); got != want {
+			t.Errorf("the start of %s has position %d, want %d", tickets[i].Agent, got, want)
+		}
+	}
+}

@@ -98,7 +98,7 @@ func (q *Queue) Refuses(name string) bool {
 // Started records that a runner has taken a start. The agent's other starts of its group then continue begun work.
 func (t *Ticket) Started(name string) {
 	r, l := t.q.runner(name), t.line
-	t.q.useTurn(l)
+	t.q.useTurn(t.Start)
 	delete(r.closed, class{t.Agent, t.size})
 	if !t.size.Begun {
 		r.full = nil

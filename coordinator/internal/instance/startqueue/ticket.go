@@ -7,7 +7,7 @@ import (
 
 // Start identifies a start across its calls.
 type Start struct {
-	Agent, Family string
+	Agent, Family, Project string
 	// ID is 0 for a start without a key. It then continues a recent start with the same Alike, unless that is 0.
 	ID, Alike uint64
 }

@@ -9,6 +9,7 @@ import (
 	"skerry.internal/coordinator/internal/access/audit"
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/instance/startqueue"
+	"skerry.internal/coordinator/state"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/proto/problem"
 )
@@ -109,7 +110,8 @@ func (t *Turns) Failed(ctx context.Context, s Start, err error) error {
 }
 
 func (t *Turns) enter(agent string, s Start) (c *Call, repeated bool) {
-	start := startqueue.Start{Agent: agent, Family: t.store.Read().Root(agent), ID: hash([]byte(s.Name)), Alike: hash(s.Alike)}
+	start := startOf(t.store.Read(), agent, hash([]byte(s.Name)))
+	start.Alike = hash(s.Alike)
 	c = &Call{turns: t, tenure: t.tenure.Load(), attended: s.Attended}
 	c.tenure.step(func(q *startqueue.Queue) {
 		c.ticket = q.Enter(start)
@@ -120,6 +122,10 @@ func (t *Turns) enter(agent string, s Start) (c *Call, repeated bool) {
 		}
 	})
 	return c, repeated
+}
+
+func startOf(view state.Reader, agent string, id uint64) startqueue.Start {
+	return startqueue.Start{Agent: agent, Family: view.Root(agent), Project: view.Agent(agent).GetProject(), ID: id}
 }
 
 func statusOf(t *startqueue.Ticket) status {

@@ -39,7 +39,7 @@ func (o *order) expect(q *startqueue.Queue, view state.Reader) {
 	for _, a := range o.agents {
 		for i, id := range a.GetTickets()[:min(len(a.GetTickets()), len(a.GetWaitedUs()))] {
 			waited := time.Duration(min(a.GetWaitedUs()[i], uint64(maxWaited.Microseconds()))) * time.Microsecond
-			q.Expect(startqueue.Start{Agent: a.GetAgent(), Family: view.Root(a.GetAgent()), ID: id}, o.read.Add(-waited), placeLife)
+			q.Expect(startOf(view, a.GetAgent(), id), o.read.Add(-waited), placeLife)
 		}
 	}
 }

@@ -39,12 +39,13 @@ func (t *Turns) AwaitTurns(ctx context.Context, req *connect.Request[skerryv1.Aw
 		return nil, err
 	}
 	agent, own, wake := auth.Caller(ctx).Subject, t.tenure.Load(), make(chan struct{}, 1)
-	family, watch, res := t.store.Read().Root(agent), &startqueue.Watch{Owner: wake}, &skerryv1.AwaitTurnsResponse{}
+	start, watch, res := startOf(t.store.Read(), agent, 0), &startqueue.Watch{Owner: wake}, &skerryv1.AwaitTurnsResponse{}
 	own.step(func(q *startqueue.Queue) {
 		now := time.Now()
 		for i, id := range req.Msg.GetTickets() {
 			waited := time.Duration(min(req.Msg.GetWaitedMs()[i], uint64(maxWaited.Milliseconds()))) * time.Millisecond
-			q.Attend(watch, startqueue.Start{Agent: agent, Family: family, ID: id}, now.Add(-waited))
+			start.ID = id
+			q.Attend(watch, start, now.Add(-waited))
 		}
 	})
 	defer own.step(func(q *startqueue.Queue) { q.EndWatch(watch, ctx.Err() != nil) })
