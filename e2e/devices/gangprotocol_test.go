@@ -263,11 +263,20 @@ func TestGangReservesAndGetsTheLatestFiles(t *testing.T) {
 	options := gangOf(3, 2)
 	options.Concurrent = new(true)
 	older := ada.Start(t, "cat f", options)
+	awaitWaiting(a, ada, older.Id, "are kept for it")
+	awaitFreeChips(a, "three", 2)
+
+	// A start that goes straight to its runner takes a reserved chip, so the ranks join the runners' own queues.
+	machines := a.MachinesOf(t, "cy")
+	outside := &skerryv1.StartInstanceRequest{Runner: "two", Spec: &skerryv1.InstanceSpec{Npu: 1, TimeoutS: 7200}, WaitMs: devtest.Millis(0)}
+	instance := machines.Adopt(devtest.Succeed(t, machines.API().StartInstance, outside).Instance.Id)
 	awaitWaiting(a, ada, older.Id, "on two, which waits for devices")
 	awaitFreeChips(a, "three", 0)
+	instance.Halt()
+	awaitFreeChips(a, "two", 1)
 	later := bob.Start(t, "true", &skerryv1.RunOptions{Runner: "two", Npu: 1, Concurrent: new(true)})
 	rival := eve.Start(t, "true", &skerryv1.RunOptions{Runner: "three", Nodes: 3, Npu: 2, Network: "fabric"})
-	awaitWaiting(a, eve, rival.Id, "another gang")
+	awaitWaiting(a, eve, rival.Id, "devices: it needs 3 runners")
 	if e := ada.Get(t, older.Id); e.State != "queued" || slices.ContainsFunc(e.Ranks, func(r *skerryv1.Rank) bool { return r.State != "queued" }) {
 		t.Errorf("a part has started: %v", e)
 	}

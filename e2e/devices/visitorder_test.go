@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/api/instancerecord"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -37,6 +38,9 @@ func TestAStartTakesTheFirstFreeChip(t *testing.T) {
 			if len(all) != 1 || all[0].Runner != "r2" {
 				t.Fatalf("want one instance on r2, got %v", all)
 			}
+
+			devtest.Refuse(t, m.Client().Executions.RunShell, &skerryv1.RunShellRequest{Command: "true",
+				Options: &skerryv1.RunOptions{Instance: all[0].Id, RunnerSelector: []string{"chip=910b"}}}, problem.InvalidArgument, "does not match chip=910b")
 
 			// A program that does not repeat its call still gets an instance, which waits on a runner.
 			queued := devtest.Succeed(t, m.API().StartInstance, &skerryv1.StartInstanceRequest{Spec: &skerryv1.InstanceSpec{Npu: 1}, WaitMs: new(uint32(0))}).Instance

@@ -46,7 +46,7 @@ func TestStatusAndConsoleListEachWaitOnce(t *testing.T) {
 	third.IdempotencyKey = "third"
 
 	rows := []string{
-		first + ` ann \S+ \d 1 chip, 0.5 CPUs two devices: `,
+		first + ` ann \S+ \d 1 chip, 0.5 CPUs two devices on two`,
 		second + ` ann \S+ 1 1 slot two execution ` + first,
 		gang + ` bob \S+ \S+ 2 chips on each of 2 runners one `,
 		held + ` cy \S+ \S+ 2 chips two `,

@@ -36,7 +36,7 @@ func (f *runFlags) register(c *cobra.Command) {
 	flags.BoolVar(&f.background, "background", false, "do not wait; print the execution's ID")
 	flags.DurationVar(&f.timeout, "timeout", 0, "wall-clock limit of the command (default: the runner's)")
 	flags.StringVar(&f.request.Runner, "runner", "", "runner to use (default: the agent's current runner)")
-	flags.StringArrayVar(&f.request.RunnerSelector, "runner-label", nil, "label selector for the agent's first runner: k=v, k!=v or \"k in (v, w)\" (repeatable)")
+	flags.StringArrayVar(&f.request.RunnerSelector, "runner-label", nil, "run only on a runner with these labels: k=v, k!=v or \"k in (v, w)\" (repeatable)")
 	flags.StringVar(&f.request.IdempotencyKey, "idempotency-key", "", "run at most once for this key")
 	flags.StringVar(&f.request.Cwd, "cwd", "", "working directory, relative to the workspace, or any path in an instance")
 	flags.StringArrayVar(&f.env, "env", nil, "variable to set, as NAME=VALUE (repeatable), or the name or ID of an environment to use (see skerry env list)")

@@ -49,7 +49,7 @@ func (d *Director) takeGrant(g *gang, c *claim, r *schedule.Request) bool {
 	granted := d.chips.Take(g.id)
 	foreign := func(name string) bool { return !slices.Contains(c.candidates, name) }
 	if granted.Runners == nil || granted.Runners[0] != c.head || slices.ContainsFunc(granted.Runners[1:], foreign) {
-		c.reserves, c.denied = false, scheduler.Describe(granted, c.npus, uint32(c.size), append([]string{c.head}, c.candidates...))
+		c.reserves, c.denied = false, scheduler.Describe(granted, c.npus, uint32(c.size), []string{c.head})
 		c.reserved = granted.Reserved != nil
 		return false
 	}

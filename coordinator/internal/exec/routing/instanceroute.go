@@ -96,6 +96,15 @@ func (c InstanceRouter) run(ctx context.Context, l launch) (*started, error) {
 	if name := l.options().GetRunner(); name != "" && name != to.Link.Name && name != c.Router.Store.Read().Pilot(to.Link.Name).GetPool() {
 		return nil, problem.Invalid("options.runner", "omit it", "the instance is on another runner")
 	}
+	selector, err := Conditions(l.options().GetRunnerSelector(), "options.runnerSelector")
+	if err != nil {
+		return nil, err
+	}
+	for _, condition := range selector {
+		if !condition.Holds(c.Router.Store.Read().Runner(to.Link.Name).GetLabels()) {
+			return nil, problem.Invalid("options.runnerSelector", "omit it, or use an instance on a runner that matches", "the instance's runner %q does not match %s", to.Link.Name, condition)
+		}
+	}
 	return l.send(ctx, to, StartOf(l.body))
 }
 

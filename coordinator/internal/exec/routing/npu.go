@@ -122,7 +122,10 @@ func (s *NPUService) ListJobs(ctx context.Context, req *connect.Request[skerryv1
 		out.Jobs = append(out.Jobs, page.Msg.GetJobs()...)
 		more = more || page.Msg.GetNextPageToken() != ""
 	}
-	out.Jobs = withoutCopies(out.Jobs, (*skerryv1.Job).GetExecution)
+	view, agent := s.Store.Read(), auth.Caller(ctx).Subject
+	if view.Homed(agent) != nil || len(view.BranchesOfAgent(agent)) > 0 { // a pool or a visit has copied records
+		out.Jobs = withoutCopies(out.Jobs, (*skerryv1.Job).GetExecution)
+	}
 	out.Jobs, out.NextPageToken = NewestPage(out.Jobs, int(cmp.Or(req.Msg.GetLimit(), defaultExecutions)), more)
 	return connect.NewResponse(out), nil
 }

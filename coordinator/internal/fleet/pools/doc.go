@@ -1,6 +1,6 @@
 // Package pools runs work on pilots, which are runners that a provisioner starts as
 // batch jobs. It queues requests on storage runners, moves workspaces to pilots and
-// back, and removes pilots that have left.
+// back, and removes pilots that have left. It uses the same queue for visits between permanent runners.
 //
 // # Design
 //
@@ -14,7 +14,7 @@
 // At most once. The home records the pilot before the leader sends the request. After a
 // failure, the leader asks that pilot, and only "not found" returns the request to the queue.
 //
-// Plan. A pure function gives each workspace's next request a pilot with room, or packs it
+// Plan. In the scheduler's order, a pure function gives each workspace's next request a pilot with room, or packs it
 // onto pilots that a pool could start. Their number is the demand. An ordered request stays
 // held until its turn.
 //
@@ -35,6 +35,14 @@
 //
 // Records. The leader copies each finished execution and its log to the home, which then
 // reports the completion. Usage is counted on the pilot.
+//
+// Visits. A permanent runner holds a command that it cannot start now, and each command of a workspace
+// that is away, so it has all keys and records. The visitor offers a workspace's next command to the
+// scheduler, with the runners that it could use (choices.go). A grant is used in one job: move, then
+// send. The files are copied before that, outside the gate. The home accepts a command that it holds
+// in one transaction, so it needs no record of the sending. An idle workspace returns after a short
+// time, because persistent homes, stopped instances and tool workers stay at home. The branch that a
+// visit leaves is marked as a copy: it shortens the next visit, and copies.go erases it.
 //
 // No growth. A pilot's branch is erased after the move, and the home's when the workspace
 // returns; until then it is the first replica. One command removes a pilot's runner,

@@ -135,7 +135,7 @@ func (v *visitor) serve(ctx context.Context, view state.Reader, l *visitLine) (r
 	}
 	// Only the first that can run may move the workspace, and only one is sent in a round.
 	holder, first, acted := l.stay.use.GetHolder(), true, false
-	for _, e := range l.waiting {
+	for at, e := range l.waiting {
 		r := v.chips.RequestOf(e.Held, acceptedAt(e), state.HomeOf(l.ws))
 		if holder != "" && !e.GetConcurrent() {
 			e.obstacle = wait{waitreason.Workspace, "execution " + holder + ", which holds the workspace; to run beside it, cancel the queued command and repeat it with concurrent"}
@@ -148,8 +148,9 @@ func (v *visitor) serve(ctx context.Context, view state.Reader, l *visitLine) (r
 		if holder == "" && !e.GetConcurrent() {
 			holder = e.GetId()
 		}
-		e.position = v.chips.Decision(e.GetId()).Position
+		e.position = at + int(count(l.stay.use.GetHolder() != "")) // in its workspace's queue, as on a runner
 		if e.GetNpus() > 0 {
+			e.position = v.chips.Decision(e.GetId()).Position
 			requests = append(requests, r)
 		}
 	}
@@ -216,6 +217,9 @@ func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e 
 	if all := slices.Concat(here, warm, cold); len(all) > 0 {
 		r.Runners, r.Others = [][]string{here, warm, cold}, c.peers
 		e.obstacle = wait{waitreason.Devices, scheduler.Describe(v.chips.Decision(e.GetId()), e.GetNpus(), e.GetNodes(), all)}
+		if e.GetNodes() > 1 {
+			e.obstacle.reason = waitreason.Gang
+		}
 	} else {
 		e.obstacle = s.noRunner(eligible)
 	}

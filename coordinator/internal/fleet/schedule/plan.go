@@ -204,6 +204,9 @@ func (p *planner) describe(waiting []*Request) {
 	for i, r := range waiting {
 		d := p.decisions[r.ID]
 		d.Position = i + 1
+		if r.nodes() > 1 {
+			d.Fitting = p.fitting(r)
+		}
 		for _, name := range slices.Concat(r.Runners...) {
 			room := p.rooms[name]
 			if room == nil {
@@ -219,4 +222,15 @@ func (p *planner) describe(waiting []*Request) {
 		}
 		p.decisions[r.ID] = d
 	}
+}
+
+func (p *planner) fitting(r *Request) (n int) {
+	all := append(slices.Concat(r.Runners...), r.Others...)
+	slices.Sort(all)
+	for _, name := range slices.Compact(all) {
+		if room := p.rooms[name]; room != nil && room.free >= r.Chips {
+			n++
+		}
+	}
+	return n
 }

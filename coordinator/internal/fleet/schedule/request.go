@@ -48,6 +48,8 @@ type Decision struct {
 	Position int
 	// Reserved are the runners whose chips are kept for it.
 	Reserved []string
+	// Fitting counts those of a gang's runners that have its chips free.
+	Fitting int
 	// Obstacle is why it cannot have chips that are free.
 	Obstacle Obstacle
 }
@@ -67,7 +69,8 @@ const (
 // Equal reports whether two decisions are the same.
 func (d Decision) Equal(other Decision) bool {
 	sameRunners := slices.Equal(d.Runners, other.Runners) && slices.Equal(d.Reserved, other.Reserved)
-	return sameRunners && d.Busy == other.Busy && d.Position == other.Position && d.Obstacle == other.Obstacle
+	sameWait := d.Position == other.Position && d.Fitting == other.Fitting && d.Obstacle == other.Obstacle
+	return sameRunners && sameWait && d.Busy == other.Busy
 }
 
 // Report is what a runner says of its chips.

@@ -88,11 +88,11 @@ func (s *Scheduler) RequestOf(h *skerryv1.Held, since time.Time, policy string) 
 	return r
 }
 
-// Describe says what a request waits for. runners are those that could serve it.
+// Describe says what a request waits for. runners are those that could serve it, or be a gang's first node.
 func Describe(d schedule.Decision, chips, nodes uint32, runners []string) string {
 	text := "devices on " + listOf(runners, "or")
-	if nodes > 1 {
-		text = fmt.Sprintf("devices: it needs %d runners with %d free each, of %s", nodes, chips, listOf(runners, "and"))
+	if nodes > 1 && d.Position > 0 && d.Fitting < int(nodes) {
+		text = fmt.Sprintf("devices: it needs %d runners with %d free each, and %d have them", nodes, chips, d.Fitting)
 	}
 	if d.Reserved != nil {
 		text += "; those of " + listOf(d.Reserved, "and") + " are kept for it"
