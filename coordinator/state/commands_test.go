@@ -167,7 +167,7 @@ func (g generator) asLeader(cmd *raftlogv1.Command) {
 		}
 	case *raftlogv1.Command_ForkAgent:
 		w := op.ForkAgent.Workspace
-		op.ForkAgent.Workspace = &raftlogv1.Workspace{Id: w.GetId(), Runner: w.GetRunner(), Restore: w.GetRestore(), ReplicationPolicy: w.GetReplicationPolicy()}
+		op.ForkAgent.Workspace = &raftlogv1.Workspace{Id: w.GetId(), Runner: w.GetRunner(), Restore: w.GetRestore(), ReplicationPolicy: w.GetReplicationPolicy(), Stays: w.GetStays()}
 	case *raftlogv1.Command_DeclareArtifact:
 		op.DeclareArtifact.MostBytes = 100
 		if v := op.DeclareArtifact.Version; v != nil {
@@ -207,7 +207,7 @@ func (g generator) prelude() []*raftlogv1.Command {
 	minter := create("tk_0", "agent", "ann", "")
 	minter.GetCreateToken().Token.NetworkPolicies = []string{"a", "b"}
 	all := []*raftlogv1.Command{
-		{Op: &raftlogv1.Command_RaiseVersion{RaiseVersion: &raftlogv1.RaiseVersion{Version: uint32(HighestCommand - pick(g, 0, 0, 0, 0, 1, 2, 3))}}},
+		{Op: &raftlogv1.Command_RaiseVersion{RaiseVersion: &raftlogv1.RaiseVersion{Version: uint32(HighestCommand - pick(g, 0, 0, 0, 0, 1, 2, 3, 4))}}},
 		register("r1"), register("r2"), minter, create("tk_1", "agent", "bob", ""),
 		assign("ws_0", "ann", "r1"), assign("ws_1", "bob", "r2"), storage, assign("ws_2", "ann", "r3"),
 		{Op: &raftlogv1.Command_PutPool{PutPool: &raftlogv1.Pool{Name: "a", Spec: spec}}},
@@ -219,6 +219,11 @@ func (g generator) prelude() []*raftlogv1.Command {
 		declare("av_0", "art_0", "ann", "r1", "a", "a"),
 	}
 	all = append(all, declare("av_3", "art_2", "ann", "r1", "f", "x"), declare("av_4", "art_3", "ann", "r1", "g", "x"), keepRecipe(3, 10, 10, ""), keepRecipe(4, 12, 3, "av_r3"))
+	if g.oneIn(2) { // ann's first workspace visits r2
+		all = append(all,
+			&raftlogv1.Command{Op: &raftlogv1.Command_ReassignWorkspace{ReassignWorkspace: &raftlogv1.ReassignWorkspace{Workspace: "ws_0", Epoch: 1, To: "r2", BranchId: "br_1", Visit: true, Handover: true}}},
+			&raftlogv1.Command{Op: &raftlogv1.Command_EndRestore{EndRestore: &raftlogv1.EndRestore{Workspace: "ws_0", Epoch: 2, Head: &raftlogv1.Head{Epoch: 2}, HandedOver: true}}})
+	}
 	for i, cmd := range all {
 		cmd.Id, cmd.Time = fmt.Sprint("prelude_", i), at(0)
 	}

@@ -197,6 +197,7 @@ func checkInvariants(t rapid.TB, s *State) {
 	r := s.Read()
 	checkServices(t, r)
 	checkMoves(t, r)
+	checkVisits(t, r)
 	checkArtifacts(t, r)
 	numbers := map[uint32]string{}
 	for _, runner := range r.Runners() {
