@@ -4,7 +4,8 @@
 //
 // Order. Projects come first by their recent use of chips, divided by their weights. The families of
 // a project follow the same rule, and a family's agents take turns. An agent's own requests go by
-// priority and age. Where no chips are wanted, all three levels take turns.
+// priority and age. Where no chips are wanted, all three levels take turns. A family's oldest request
+// goes before all others once the family's later ones have been passing it for maxPassed.
 //
 // Grants. Each request in that order gets the first runners that have its chips free, all of them
 // or none. A grant is a promise: its chips count as taken until the runner reports the claim, the

@@ -41,6 +41,7 @@ func (s *State) Plan(now time.Time, requests []*Request) map[string]Decision {
 	p := &planner{State: s, now: now, decisions: make(map[string]Decision, len(requests))}
 	waiting := p.keepPromises(requests)
 	p.rooms = s.rooms(now)
+	p.findEldest(waiting)
 	for _, r := range s.runners {
 		r.next, r.reservation = nil, nil
 	}
@@ -51,7 +52,7 @@ func (s *State) Plan(now time.Time, requests []*Request) map[string]Decision {
 	active := slices.DeleteFunc(slices.Clone(waiting), func(r *Request) bool {
 		return s.Promised(r.ID) || len(r.Runners) == 0 || !r.overdue(now) && p.choose(r) == nil
 	})
-	s.Order(now, active)
+	p.order(active)
 	for _, r := range active {
 		if runners := p.choose(r); runners != nil {
 			p.grant(r, runners, false)
@@ -162,6 +163,10 @@ func (p *planner) grant(r *Request, runners []string, busy bool) {
 	p.promises[r.ID] = &promise{Request: *r, runners: runners, unclaimed: slices.Clone(runners), busy: busy, until: p.now.Add(PromiseLife)}
 	p.shares.hold(p.now, r.Party, r.Chips*len(runners))
 	p.Served(p.now, r.Party, true)
+	// Backfill does not count, or a family could exceed its share by turns of passing and going first.
+	if e := p.eldest[r.Family]; e != nil && e.ID != r.ID && !slices.ContainsFunc(runners, p.Reserved) {
+		e.passed = true
+	}
 	p.decisions[r.ID] = Decision{Runners: runners, Busy: busy}
 }
 
@@ -200,7 +205,7 @@ func (p *planner) earliest(r *Request) (runners []string, at time.Time) {
 
 // describe gives the requests that still wait their positions and obstacles.
 func (p *planner) describe(waiting []*Request) {
-	p.Order(p.now, waiting)
+	p.order(waiting)
 	for i, r := range waiting {
 		d := p.decisions[r.ID]
 		d.Position = i + 1

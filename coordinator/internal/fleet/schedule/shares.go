@@ -96,9 +96,11 @@ func (s *shares) forget(now time.Time) {
 	})
 }
 
+func byAge(a, b *Request) int { return cmp.Or(a.age().Compare(b.age()), cmp.Compare(a.ID, b.ID)) }
+
 // order sorts requests by when they would be served, if each fitted in its turn.
 func (s *shares) order(now time.Time, requests []*Request) {
-	slices.SortFunc(requests, func(a, b *Request) int { return cmp.Or(a.age().Compare(b.age()), cmp.Compare(a.ID, b.ID)) })
+	slices.SortFunc(requests, byAge)
 	byChips := slices.ContainsFunc(requests, func(r *Request) bool { return r.Chips > 0 })
 	s.interleave(now, requests, agents, byChips)
 	s.interleave(now, requests, families, byChips)

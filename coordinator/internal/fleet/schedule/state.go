@@ -14,6 +14,8 @@ type State struct {
 	shares   shares
 	runners  map[string]*runner
 	promises map[string]*promise
+	// eldest is by family, as of the last plan.
+	eldest map[string]*eldest
 	// forgotten is when the accounts were last pruned.
 	forgotten time.Time
 }
@@ -174,6 +176,9 @@ func (s *State) Deadline(now time.Time, requests []*Request) (first time.Time) {
 	}
 	for _, p := range s.promises {
 		note(p.until)
+	}
+	for _, e := range s.eldest {
+		note(e.since.Add(maxPassed))
 	}
 	for _, r := range requests {
 		note(r.Since.Add(r.ReserveAfter))

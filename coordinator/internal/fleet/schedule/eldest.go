@@ -1,0 +1,47 @@
+package schedule
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// maxPassed is how long a family's later requests may be served before its oldest.
+const maxPassed = 15 * time.Minute
+
+// eldest is a family's oldest overdue request, and since when it has been that.
+type eldest struct {
+	*Request
+	since time.Time
+	// passed says that the family has got chips for another request meanwhile.
+	passed bool
+}
+
+// findEldest renews State.eldest.
+func (p *planner) findEldest(waiting []*Request) {
+	found := map[string]*eldest{}
+	for _, r := range waiting {
+		if e := found[r.Family]; r.overdue(p.now) && len(r.Runners) > 0 && (e == nil || byAge(r, e.Request) < 0) {
+			found[r.Family] = &eldest{Request: r, since: p.now}
+		}
+	}
+	for family, e := range found {
+		if last := p.eldest[family]; last != nil && last.ID == e.ID {
+			e.since, e.passed = last.since, last.passed
+		}
+	}
+	p.eldest = found
+}
+
+// order puts the requests first that their own families have passed for too long. A family's small requests
+// can use up its share, so that its large one would never be first for long enough to collect its chips.
+func (p *planner) order(requests []*Request) {
+	p.Order(p.now, requests)
+	starvesSince := func(r *Request) int64 {
+		if e := p.eldest[r.Family]; e != nil && e.ID == r.ID && e.passed && p.now.Sub(e.since) >= maxPassed {
+			return e.since.UnixMilli()
+		}
+		return never.UnixMilli()
+	}
+	slices.SortStableFunc(requests, func(a, b *Request) int { return cmp.Compare(starvesSince(a), starvesSince(b)) })
+}
