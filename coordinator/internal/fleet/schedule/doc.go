@@ -14,7 +14,8 @@
 // Reservations. Smaller requests pass one that does not fit. After its ReserveAfter, it reserves the
 // runners whose leases end first, by their time limits. A later request can still have chips there
 // if its own limit ends before the reserved one could begin, or if it leaves enough of them. Nothing
-// holds a chip while it waits for others, and nothing is preempted.
+// holds a chip while it waits for others, and nothing is preempted. Where a runner limits families, an
+// overdue request also keeps its part of that limit from its family's later ones.
 //
 // Runners' queues. Some claims never pass the leader, such as those of commands in instances. If one
 // of them takes the chips that a request was next for, that request is granted the runner although it

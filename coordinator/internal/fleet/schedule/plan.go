@@ -144,7 +144,7 @@ func withOthers(first string, others []string, n int) []string {
 func (p *planner) obstacle(r *Request, name string) Obstacle {
 	kept := p.runners[name].reservation
 	switch {
-	case p.rooms[name].exceeds(r.Family, r.Chips):
+	case p.rooms[name].limits(r):
 		return FamilyLimit
 	case kept != nil && r.Chips > kept.spare && !endsBy(limitFrom(p.now, r.Limit), kept.at):
 		return KeptForOther
@@ -175,6 +175,13 @@ func (p *planner) reserve(r *Request) {
 	for _, name := range runners {
 		p.runners[name].reservation = &reservation{id: r.ID, at: at, spare: p.rooms[name].freeAt(at) - r.Chips}
 	}
+	for _, tier := range append([][]string{r.Others}, r.Runners...) {
+		for _, name := range tier {
+			if room := p.rooms[name]; room != nil {
+				room.await(r)
+			}
+		}
+	}
 	p.decisions[r.ID] = Decision{Reserved: runners}
 }
 
@@ -184,7 +191,7 @@ func (p *planner) earliest(r *Request) (runners []string, at time.Time) {
 	bySoonest := func(names []string) (able []string) {
 		for _, name := range names {
 			room := p.rooms[name]
-			if room != nil && p.runners[name].reservation == nil && p.runners[name].Usable >= r.Chips && !room.exceeds(r.Family, r.Chips) {
+			if room != nil && p.runners[name].reservation == nil && p.runners[name].Usable >= r.Chips && !room.limits(r) {
 				times[name] = room.fitsAt(p.now, r.Chips)
 				able = append(able, name)
 			}

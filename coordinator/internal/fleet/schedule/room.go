@@ -13,6 +13,8 @@ type room struct {
 	// held counts chips by family, for perFamily.
 	held      map[string]int
 	perFamily int
+	// awaited has each family's first overdue request, for which a part of perFamily is kept.
+	awaited map[string]*Request
 }
 
 type release struct {
@@ -71,6 +73,26 @@ func (r *room) take(family string, chips int, until time.Time) {
 
 func (r *room) exceeds(family string, chips int) bool {
 	return r.perFamily > 0 && r.held[family]+chips > r.perFamily
+}
+
+// await keeps a family's later requests from using the part of its limit that an overdue one needs.
+func (r *room) await(overdue *Request) {
+	if overdue.Chips > r.perFamily || r.awaited[overdue.Family] != nil || overdue.Chips > r.freeAt(never) {
+		return
+	}
+	if r.awaited == nil {
+		r.awaited = map[string]*Request{}
+	}
+	r.awaited[overdue.Family] = overdue
+}
+
+// limits reports whether the limit of a request's family keeps it from the chips.
+func (r *room) limits(request *Request) bool {
+	chips := request.Chips
+	if first := r.awaited[request.Family]; first != nil && first != request {
+		chips += first.Chips
+	}
+	return r.exceeds(request.Family, chips)
 }
 
 func (r *room) freeAt(t time.Time) int {
