@@ -97,7 +97,10 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 		}
 		switch service.Reason {
 		case fit.Down:
-			c.later = c.later || view.Runner(r.Name).GetState() == skerryv1.RunnerUp && !view.PoolRunner(r.Name)
+			reconnects := view.Runner(r.Name).GetState() == skerryv1.RunnerUp
+			// A command that was accepted outlasts an outage. Only the labels of such a runner are known.
+			awaited := h.GetId() != "" && len(misfits) == 0 && fit.Command.Failed(host, work).Reason != fit.Label
+			c.later = c.later || (reconnects || awaited) && !view.PoolRunner(r.Name)
 		case fit.OutOfScope, fit.Storage, fit.Pilot, fit.TooOld:
 		default:
 			if able {
