@@ -65,10 +65,11 @@ func (q *queue) firstOrdered(view state.Reader, workspace string) (first string)
 func (v *Visits) Admit(ctx context.Context, ws *raftlogv1.Workspace, need *skerryv1.Held) (routing.Admission, error) {
 	home, away := state.HomeOf(ws), ws.GetVisitHome() != ""
 	need.Agent = ws.GetAgent()
-	if away && v.links.Open(home) == nil {
+	holds := v.queue.holds(home)
+	if away && !holds { // only the home knows the idempotency keys
 		return routing.Admission{}, rpcerr.Unreachable(home)
 	}
-	if !v.queue.holds(home) || !scheduler.KnowsVisits(v.store.Read()) {
+	if !holds || !scheduler.KnowsVisits(v.store.Read()) {
 		return routing.Admission{}, v.checkSelector(ws, need)
 	}
 	v.addWorkload(home, need)
