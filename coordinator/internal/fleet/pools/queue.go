@@ -117,6 +117,13 @@ func (q *queue) mirrors(l *links.Link) bool {
 	return q.loaded[l.Name] == l
 }
 
+// hasRead reports whether this leader has read a runner's held executions, over any link.
+func (q *queue) hasRead(runner string) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.loaded[runner] != nil
+}
+
 // holds reports whether a connected permanent runner can hold executions.
 func (q *queue) holds(runner string) bool {
 	l := q.links.Open(runner)

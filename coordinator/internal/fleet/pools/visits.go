@@ -137,6 +137,9 @@ func (v *Visits) Hold(ctx context.Context, ws *raftlogv1.Workspace, req *skerryv
 // AwaitTurn implements routing.Visits.
 func (v *Visits) AwaitTurn(ctx context.Context, ws *raftlogv1.Workspace) error {
 	first := v.firstOrdered(ctx, ws)
+	if home := ws.GetVisitHome(); home != "" && !v.queue.hasRead(home) { // it may hold earlier commands
+		return rpcerr.Unreachable(home)
+	}
 	if first == "" {
 		return nil
 	}
