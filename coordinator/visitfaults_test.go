@@ -1,0 +1,69 @@
+package coordinator
+
+import (
+	"testing"
+	"time"
+)
+
+// outage is longer than a visitSite's grace for runners.
+const outage = 20 * time.Second
+
+func (s *visitSite) trap(runner, method string, trap linkTrap) {
+	s.lock.Lock()
+	defer s.lock.Unlock()
+	s.host(runner).traps[method] = trap
+}
+
+func TestAWaitingCommandOutlastsAnOutageOfItsOnlyRunner(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := startVisitSite(t, 1, 1)
+		ann, bob := s.space("ann", "a", true, false), s.space("bob", "d", true, false)
+		s.do(bob, &lineOp{chips: 2, named: true, length: 10 * time.Second})
+		s.pending.Wait()
+		s.do(ann, &lineOp{chips: 2, rack: "y", length: time.Second})
+		s.pending.Wait()
+		s.host("d").kill()
+		time.Sleep(outage)
+		s.host("d").start()
+		s.checkEnd()
+	})
+}
+
+// The runner that has the last commit fails after the move is recorded, and before it has handed that over.
+func TestI11AVisitWaitsForTheRunnerThatItLeaves(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := startVisitSite(t, 1, 1)
+		ann := s.space("ann", "a", true, false)
+		s.do(ann, &lineOp{chips: 1, rack: "y", length: 3 * time.Second})
+		time.Sleep(time.Second)
+		s.do(ann, &lineOp{chips: 1, rack: "x", length: time.Second})
+		s.pending.Wait()
+		s.trap("a", "PullReplica", linkTrap{length: time.Millisecond}) // so that the replica stays behind
+		for view := s.leader().state.Read; view().WorkspaceNamed("ann", "a").GetRunner() == "d"; {
+			time.Sleep(time.Millisecond)
+		}
+		s.cutOffFor("d", outage)
+		s.checkEnd()
+	})
+}
+
+// A new leader cannot know of a command that only an unreachable home holds.
+func TestI6AWriteFollowsACommandThatAnUnreachableHomeHolds(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := startVisitSite(t, 1, 1)
+		ann := s.space("ann", "a", true, false)
+		s.do(ann, &lineOp{chips: 1, length: 3 * time.Second})
+		time.Sleep(time.Second)
+		s.do(ann, &lineOp{chips: 1, length: time.Second})
+		s.pending.Wait()
+		s.host("a").kill()
+		leader := s.leader()
+		leader.kill()
+		leader.start()
+		time.Sleep(outage)
+		s.do(ann, &lineOp{write: true})
+		s.pending.Wait()
+		s.host("a").start()
+		s.checkEnd()
+	})
+}
