@@ -91,8 +91,11 @@ func (s *State) Forget(now time.Time, name string) {
 	s.Report(now, name, Report{})
 	delete(s.runners, name)
 	for id, p := range s.promises {
-		if slices.Contains(p.runners, name) {
+		switch {
+		case !p.taken && slices.Contains(p.runners, name):
 			s.Withdraw(now, id)
+		case slices.Contains(p.unclaimed, name): // a gang's other runners may have its ranks already
+			s.release(now, p, name)
 		}
 	}
 }
@@ -121,12 +124,17 @@ func (s *State) redeem(now time.Time, runner string, c Claim) bool {
 	if found == nil {
 		return false
 	}
-	s.shares.hold(now, found.Party, -found.Chips)
-	found.unclaimed = slices.DeleteFunc(found.unclaimed, func(name string) bool { return name == runner })
-	if len(found.unclaimed) == 0 {
-		delete(s.promises, found.ID)
-	}
+	s.release(now, found, runner)
 	return true
+}
+
+// release ends a promise on one of its runners.
+func (s *State) release(now time.Time, p *promise, runner string) {
+	s.shares.hold(now, p.Party, -p.Chips)
+	p.unclaimed = slices.DeleteFunc(p.unclaimed, func(name string) bool { return name == runner })
+	if len(p.unclaimed) == 0 {
+		delete(s.promises, p.ID)
+	}
 }
 
 // noteForeign looks at a lease that the runner's own queue has granted. free is what it has left.
