@@ -206,3 +206,10 @@ func TestEnvironmentsFollowAVisit(t *testing.T) {
 		t.Errorf("the visited runner still lists the environment: %v", other)
 	}
 }
+
+func TestAKeyIsLookedUpOnAFormerRunnerWithoutChips_I3(t *testing.T) {
+	s := newSite(t, "", chips(0, ""), chips(1, ""))
+	ann := s.agentOn("ann", "r1")
+	s.MustReassign(s.workspace(ann).Id, "r2", false)
+	s.wantRun(ann, ann.Start(t, "cat mine", &skerryv1.RunOptions{Npu: 1, IdempotencyKey: "new"}), "r2", "ann\n")
+}

@@ -60,6 +60,14 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 			return nil, err
 		}
 	}
+	if req.Header().Get(skerryv1.HeaderOnlyKnown) != "" && record.IdempotencyKey != "" && o.GetNpu() > 0 {
+		// A former runner of the workspace is asked for the key too, and need not have such chips.
+		id, err := s.submitter.begin(ctx, req, w, record, l)
+		if err != nil {
+			return nil, err
+		}
+		return s.engine.Await(ctx, record.Agent, id, d)
+	}
 	if record.Environment, err = s.submitter.useEnvironment(ctx, req.Header(), o.GetEnvironmentId(), &l); err != nil {
 		return nil, err
 	}

@@ -75,7 +75,10 @@ func (c *Router) Restorable(ws *raftlogv1.Workspace) bool {
 // returns nil if there is none or its runner is down, which leaves the replica.
 func HandoverBranch(view state.Reader, ws *raftlogv1.Workspace) *raftlogv1.Branch {
 	b := view.Branch(ws.GetHandover())
-	if b.GetState() == skerryv1.BranchLost || view.Runner(b.GetRunner()).GetState() != skerryv1.RunnerUp {
+	from := view.Runner(b.GetRunner())
+	// Nobody has asked for a visit's move, so it waits for its source rather than lose the last commits.
+	awaited := from != nil && ws.GetRestore().GetVisit()
+	if b.GetState() == skerryv1.BranchLost || from.GetState() != skerryv1.RunnerUp && !awaited {
 		return nil
 	}
 	return b

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/access/auth"
+	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/fit"
@@ -22,8 +23,9 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// choicesLife is how long a waiting command may overlook a runner that has become eligible.
-const choicesLife = time.Second
+// A waiting command may overlook a runner that has become eligible for choicesLife. In a large cluster, that grows
+// to surveyShare for each pair of a command and a runner, so that surveys take a small part of the time.
+const choicesLife, surveyShare = time.Second, 20 * time.Microsecond
 
 // choices are the permanent runners on which a command could run, if they had capacity.
 type choices struct {
@@ -39,6 +41,8 @@ type choices struct {
 	// later says that a runner which is out of service could run it. lacks is why the home could not.
 	later bool
 	lacks fit.Rejection
+	// down is a runner that has its labels, but is not connected.
+	down string
 	// bound says why it cannot visit any runner, or is "".
 	bound string
 
@@ -98,9 +102,11 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 		switch service.Reason {
 		case fit.Down:
 			reconnects := view.Runner(r.Name).GetState() == skerryv1.RunnerUp
-			// A command that was accepted outlasts an outage. Only the labels of such a runner are known.
-			awaited := h.GetId() != "" && len(misfits) == 0 && fit.Command.Failed(host, work).Reason != fit.Label
-			c.later = c.later || (reconnects || awaited) && !view.PoolRunner(r.Name)
+			accepted := h.GetId() != "" && len(misfits) == 0 // it outlasts an outage
+			// Only the labels of such a runner are known.
+			if fit.Command.Failed(host, work).Reason != fit.Label && !view.PoolRunner(r.Name) {
+				c.down, c.later = r.Name, c.later || reconnects || accepted
+			}
 		case fit.OutOfScope, fit.Storage, fit.Pilot, fit.TooOld:
 		default:
 			if able {
@@ -163,6 +169,9 @@ func (f *finder) lacksSpace(view state.Reader, ws *raftlogv1.Workspace, runner s
 func (c *choices) refusal(home string) error {
 	if c.lacks.Reason != fit.Label && (len(c.unlike) == 0 || c.few) {
 		return nil
+	}
+	if c.down != "" && len(c.unlike) == 0 {
+		return rpcerr.Unreachable(c.down)
 	}
 	const named = 4
 	reasons := []string{home + ", the runner of the workspace: " + cmp.Or(c.lacks.Message, "it has refused it")}

@@ -190,7 +190,7 @@ func (v *visitor) choicesOf(ws *raftlogv1.Workspace, e *entry, life time.Duratio
 // offer gives a request its runners, and says what its entry waits for. It reports whether there are any.
 func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e *entry, r *schedule.Request, mayMove bool) bool {
 	ws, s, home := l.ws, l.stay, state.HomeOf(l.ws)
-	c := v.choicesOf(ws, e, choicesLife)
+	c := v.choicesOf(ws, e, max(choicesLife, time.Duration(len(v.queue.entries)*v.links.Count())*surveyShare))
 	if c.none() {
 		if refusal := cmp.Or(e.misfit, c.refusal(home)); refusal != nil {
 			v.jobs.start(ctx, e.GetId(), func() error { return v.queue.refuse(ctx, e, waiting, refusal) })
@@ -215,10 +215,10 @@ func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e 
 		warm, cold = nil, nil
 	}
 	if all := slices.Concat(here, warm, cold); len(all) > 0 {
-		r.Runners, r.Others = [][]string{here, warm, cold}, c.peers
+		r.Runners = [][]string{here, warm, cold}
 		e.obstacle = wait{waitreason.Devices, scheduler.Describe(v.chips.Decision(e.GetId()), e.GetNpus(), e.GetNodes(), all)}
 		if e.GetNodes() > 1 {
-			e.obstacle.reason = waitreason.Gang
+			r.Others, e.obstacle.reason = c.peers, waitreason.Gang
 		}
 	} else {
 		e.obstacle = s.noRunner(eligible)
@@ -237,13 +237,17 @@ func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e 
 // tiers sorts eligible runners into the workspace's own, those that have most of its files, and the others.
 // While a slow copy is in flight, it leaves out those that would need one.
 func (s *stay) tiers(view state.Reader, ws *raftlogv1.Workspace, eligible []string) (here, warm, cold []string) {
+	kept := map[string]bool{}
+	for _, b := range view.BranchesOfWorkspace(ws.GetId()) {
+		kept[b.GetRunner()] = kept[b.GetRunner()] || b.GetCopy()
+	}
 	slow := s.copying != "" && !s.mayAwait(s.copying)
 	for _, name := range eligible {
 		switch {
 		case name == ws.GetRunner():
 			here = append(here, name)
 		case !s.mayAwait(name):
-		case !s.copied[name].IsZero() || name == s.copying || copyOn(view, ws, name) != nil:
+		case !s.copied[name].IsZero() || name == s.copying || kept[name]:
 			warm = append(warm, name)
 		case !slow:
 			cold = append(cold, name)

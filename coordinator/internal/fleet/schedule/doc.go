@@ -17,6 +17,8 @@
 // holds a chip while it waits for others, and nothing is preempted. Where a runner limits families, an
 // overdue request also keeps its part of that limit from its family's later ones.
 //
+// Only the first 512 requests that do not fit can reserve runners, which limits the cost of a plan.
+//
 // Runners' queues. Some claims never pass the leader, such as those of commands in instances. If one
 // of them takes the chips that a request was next for, that request is granted the runner although it
 // is busy. The runner's own fair queue then orders the two.

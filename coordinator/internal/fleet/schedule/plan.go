@@ -33,7 +33,13 @@ type planner struct {
 	now       time.Time
 	rooms     map[string]*room
 	decisions map[string]Decision
+	// mostFree is at least the free chips of any runner. A request for more need not be compared with them.
+	mostFree int
 }
+
+// lookahead limits the waiting requests that are compared with busy runners, for reservations and for
+// runner.next. A plan for a long queue would otherwise take the product of its requests and runners.
+const lookahead = 512
 
 // Plan decides for all requests that wait, and makes the promises of its grants. A request
 // keeps its promise through later plans while it accepts those runners.
@@ -42,22 +48,30 @@ func (s *State) Plan(now time.Time, requests []*Request) map[string]Decision {
 	waiting := p.keepPromises(requests)
 	p.rooms = s.rooms(now)
 	p.findEldest(waiting)
+	overtaken := map[string]bool{}
 	for _, r := range s.runners {
 		r.next, r.reservation = nil, nil
+		overtaken[r.overtaken] = true
 	}
+	p.findMostFree()
 	for _, r := range waiting {
-		p.joinQueues(r)
+		if overtaken[r.ID] {
+			p.joinQueues(r)
+		}
 	}
 	// A request that can neither begin nor reserve must not count against its party's later ones.
 	active := slices.DeleteFunc(slices.Clone(waiting), func(r *Request) bool {
 		return s.Promised(r.ID) || len(r.Runners) == 0 || !r.overdue(now) && p.choose(r) == nil
 	})
 	p.order(active)
+	reserving := 0
 	for _, r := range active {
 		if runners := p.choose(r); runners != nil {
 			p.grant(r, runners, false)
-		} else if r.overdue(now) {
+			p.findMostFree()
+		} else if r.overdue(now) && reserving < lookahead {
 			p.reserve(r)
+			reserving++
 		}
 	}
 	p.describe(slices.DeleteFunc(waiting, func(r *Request) bool { return s.Promised(r.ID) }))
@@ -65,6 +79,13 @@ func (s *State) Plan(now time.Time, requests []*Request) map[string]Decision {
 		r.overtaken = ""
 	}
 	return p.decisions
+}
+
+func (p *planner) findMostFree() {
+	p.mostFree = 0
+	for _, room := range p.rooms {
+		p.mostFree = max(p.mostFree, room.free)
+	}
 }
 
 // keepPromises ends the promises that no longer hold, and returns the requests that have none.
@@ -107,6 +128,9 @@ func (p *planner) joinQueues(r *Request) {
 // choose returns the runners on which a request can begin now, or nil. Within a tier it takes
 // those with the fewest free chips, so that others stay free for large requests.
 func (p *planner) choose(r *Request) []string {
+	if r.Chips > p.mostFree {
+		return nil
+	}
 	fitting := func(names []string) (fit []string) {
 		for _, name := range names {
 			if room := p.rooms[name]; room != nil && room.free >= r.Chips && p.obstacle(r, name) == NoObstacle {
@@ -217,6 +241,10 @@ func (p *planner) describe(waiting []*Request) {
 	for i, r := range waiting {
 		d := p.decisions[r.ID]
 		d.Position = i + 1
+		if i >= lookahead {
+			p.decisions[r.ID] = d
+			continue
+		}
 		if r.nodes() > 1 {
 			d.Fitting = p.fitting(r)
 		}
