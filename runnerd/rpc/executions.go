@@ -60,8 +60,8 @@ func (s executions) submit(ctx context.Context, req connect.AnyRequest, o *skerr
 			return nil, err
 		}
 	}
-	if req.Header().Get(skerryv1.HeaderOnlyKnown) != "" && record.IdempotencyKey != "" && o.GetNpu() > 0 {
-		// A former runner of the workspace is asked for the key too, and need not have such chips.
+	if req.Header().Get(skerryv1.HeaderOnlyKnown) != "" && record.IdempotencyKey != "" && o.GetInstance() == "" {
+		// A former runner of the workspace is asked for the key too, and need not have the chips or volumes.
 		id, err := s.submitter.begin(ctx, req, w, record, l)
 		if err != nil {
 			return nil, err
