@@ -65,8 +65,11 @@ func TestAnIdleDirectoryOfARankDoesNotBlockItsRunner(t *testing.T) {
 	awaitFreeChips(a, "two", 1)
 	bob.Wait(t, bob.Start(t, "echo unused > note", &skerryv1.RunOptions{Runner: "one"}).Id)
 	waits := bob.Start(t, "true", gangOf(2, 2))
+	awaitWaiting(a, bob, waits.Id, "are kept for it")
+	halt := takeReservedChip(t, a, "two")
 	awaitWaiting(a, bob, waits.Id, "on two, which waits for devices")
 	cancelGang(t, bob, waits.Id)
+	halt()
 	cancelGang(t, eve, busy.Id)
 	if n := directories(); n != 2 {
 		t.Fatalf("with enough space, the runner has %d directories", n)

@@ -251,6 +251,16 @@ func TestGangWaitsWithoutHoldingChips(t *testing.T) {
 	cancelGang(t, bob, small.Id)
 }
 
+// takeReservedChip starts an instance that goes straight to the runner, without a turn at the leader.
+// The ranks of the gang that reserved the chip then join the runners' own queues.
+func takeReservedChip(t *testing.T, a *devtest.Apart, runner string) (halt func()) {
+	t.Helper()
+	machines := a.MachinesOf(t, "cy")
+	start := &skerryv1.StartInstanceRequest{Runner: runner, Spec: &skerryv1.InstanceSpec{Npu: 1, TimeoutS: 7200}, WaitMs: devtest.Millis(0)}
+	instance := machines.Adopt(devtest.Succeed(t, machines.API().StartInstance, start).Instance.Id)
+	return func() { instance.Halt() }
+}
+
 func TestGangReservesAndGetsTheLatestFiles(t *testing.T) {
 	t.Parallel()
 	a := newGangCluster(t, ", reserve_after: 1ms")
@@ -266,13 +276,10 @@ func TestGangReservesAndGetsTheLatestFiles(t *testing.T) {
 	awaitWaiting(a, ada, older.Id, "are kept for it")
 	awaitFreeChips(a, "three", 2)
 
-	// A start that goes straight to its runner takes a reserved chip, so the ranks join the runners' own queues.
-	machines := a.MachinesOf(t, "cy")
-	outside := &skerryv1.StartInstanceRequest{Runner: "two", Spec: &skerryv1.InstanceSpec{Npu: 1, TimeoutS: 7200}, WaitMs: devtest.Millis(0)}
-	instance := machines.Adopt(devtest.Succeed(t, machines.API().StartInstance, outside).Instance.Id)
+	halt := takeReservedChip(t, a, "two")
 	awaitWaiting(a, ada, older.Id, "on two, which waits for devices")
 	awaitFreeChips(a, "three", 0)
-	instance.Halt()
+	halt()
 	awaitFreeChips(a, "two", 1)
 	later := bob.Start(t, "true", &skerryv1.RunOptions{Runner: "two", Npu: 1, Concurrent: new(true)})
 	rival := eve.Start(t, "true", &skerryv1.RunOptions{Runner: "three", Nodes: 3, Npu: 2, Network: "fabric"})
