@@ -19,6 +19,8 @@ const (
 	visitRounds = 5
 	// visitCopies counts the tree and the store, on each of two runners.
 	visitCopies = 4
+	// spareMiB is what visits leave free on a large disk, and a margin.
+	spareMiB = 11 << 10
 	// slowestCopyMiB is the rate per second below which the first visit counts as missing.
 	slowestCopyMiB = 10
 )
@@ -30,7 +32,7 @@ type visitor struct {
 }
 
 func measureVisit(t *testing.T) {
-	requireFreeMiB(t, visitCopies**visitMiB+2048)
+	requireFreeMiB(t, visitCopies**visitMiB+spareMiB)
 	a := newChipCluster(t, 2)
 	v := visitor{a.Client(agentsWithFiles(a, 1)[0]), a}
 	fill := fmt.Sprintf("set -o pipefail; head -c %dM /dev/urandom | split -b 64M - data", *visitMiB)

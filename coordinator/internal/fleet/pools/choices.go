@@ -69,8 +69,8 @@ func (f *finder) hostOf(r fit.Runner) *fit.Host {
 	return h
 }
 
-// survey returns the choices of a command of caller. misfits are runners that have refused it.
-func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held, misfits map[string]bool) *choices {
+// survey returns the choices of a command of caller. misfits are runners that have refused it. s is the workspace's stay, or nil.
+func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerryv1.Held, misfits map[string]bool, s *stay) *choices {
 	view, home := f.store.Read(), state.HomeOf(ws)
 	c := &choices{at: time.Now(), epoch: ws.GetEpoch(), bound: f.bound(ws, h)}
 	work := fit.WorkOf(h, caller.Runners)
@@ -110,7 +110,7 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 		case fit.OutOfScope, fit.Storage, fit.Pilot, fit.TooOld:
 		default:
 			if able {
-				c.add(r.Name, service, cmp.Or(fit.LikeHome.Reject(host, work).Message, refuses(r.Name), f.lacksSpace(view, ws, r.Name)))
+				c.add(r.Name, service, cmp.Or(fit.LikeHome.Reject(host, work).Message, refuses(r.Name), f.lacksSpace(view, ws, r.Name, s.hasCopy(r.Name))))
 			}
 		}
 	}
@@ -150,7 +150,8 @@ func (f *finder) bound(ws *raftlogv1.Workspace, h *skerryv1.Held) string {
 }
 
 // lacksSpace says why a runner's disk cannot take a workspace, or returns "". The store and the directory each need its size.
-func (f *finder) lacksSpace(view state.Reader, ws *raftlogv1.Workspace, runner string) string {
+// stored says that the store's part has been admitted, and so may be missing from the free space already.
+func (f *finder) lacksSpace(view state.Reader, ws *raftlogv1.Workspace, runner string, stored bool) string {
 	l := f.links.Get(runner)
 	if l == nil || runner == ws.GetRunner() {
 		return ""
@@ -159,7 +160,10 @@ func (f *finder) lacksSpace(view state.Reader, ws *raftlogv1.Workspace, runner s
 	if kept := copyOn(view, ws, runner); kept != nil {
 		added -= min(kept.GetBytes(), added)
 	}
-	if !spares(l, 2*added) {
+	if !stored {
+		added *= 2
+	}
+	if !spares(l, added) {
 		return "its disk has too little free space for the workspace"
 	}
 	return ""

@@ -77,6 +77,11 @@ func (s *stay) failure(runner string) error {
 	return nil
 }
 
+// hasCopy reports whether the files have been copied ahead to a runner, or are on their way. s may be nil.
+func (s *stay) hasCopy(runner string) bool {
+	return s != nil && (s.copying == runner || !s.copied[runner].IsZero())
+}
+
 // ready reports whether a runner has just received the workspace's files.
 func (s *stay) ready(runner string) bool { return time.Since(s.copied[runner]) < copyGrace }
 

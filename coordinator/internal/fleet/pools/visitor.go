@@ -182,7 +182,7 @@ func (v *visitor) obstacle(l *visitLine) wait {
 func (v *visitor) choicesOf(ws *raftlogv1.Workspace, e *entry, life time.Duration) *choices {
 	if c := e.choices; c == nil || c.epoch != ws.GetEpoch() || time.Since(c.at) >= life {
 		view := v.store.Read()
-		e.choices = v.finder.survey(auth.IdentityOf(view, view.Token(e.GetTokenId()), e.GetDelegated()), ws, e.Held, e.misfits)
+		e.choices = v.finder.survey(auth.IdentityOf(view, view.Token(e.GetTokenId()), e.GetDelegated()), ws, e.Held, e.misfits, v.stays[ws.GetId()])
 	}
 	return e.choices
 }
@@ -247,7 +247,7 @@ func (s *stay) tiers(view state.Reader, ws *raftlogv1.Workspace, eligible []stri
 		case name == ws.GetRunner():
 			here = append(here, name)
 		case !s.mayAwait(name):
-		case !s.copied[name].IsZero() || name == s.copying || kept[name]:
+		case s.hasCopy(name) || kept[name]:
 			warm = append(warm, name)
 		case !slow:
 			cold = append(cold, name)
