@@ -3,6 +3,7 @@ package coordinator
 import (
 	"bytes"
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -79,6 +80,15 @@ func TestConfigIsChecked(t *testing.T) {
 		{"cluster", ofCluster(func(c *Config) { c.Cluster.Bootstrap, c.Cluster.Join = true, []string{"https://10.0.0.1:7420"} })},
 		{"cluster.remove_dead_after", ofCluster(func(c *Config) { c.Cluster.RemoveDeadAfter = config.Duration(time.Second) })},
 		{"raft.stall_timeout", ofCluster(func(c *Config) { c.Raft.StallTimeout = 0 })},
+		{"", func(c *Config) {
+			c.Scheduler = Scheduler{Visits: "off", InterchangeableBy: []string{"os"}, ProjectWeights: map[string]float64{"p": 0.5}}
+		}},
+		{"scheduler.visits", func(c *Config) { c.Scheduler.Visits = "sometimes" }},
+		{"scheduler.interchangeable_by", func(c *Config) { c.Scheduler.InterchangeableBy = []string{"os=euler"} }},
+		{"scheduler.interchangeable_by", func(c *Config) { c.Scheduler.InterchangeableBy = []string{"os!"} }},
+		{"scheduler.project_weights", func(c *Config) { c.Scheduler.ProjectWeights["no name"] = 1 }},
+		{"scheduler.project_weights.p", func(c *Config) { c.Scheduler.ProjectWeights["p"] = 0 }},
+		{"scheduler.project_weights.p", func(c *Config) { c.Scheduler.ProjectWeights["p"] = math.NaN() }},
 		{"log.level", func(c *Config) { c.Log.Level = "loud" }},
 	}
 	for _, tt := range tests {

@@ -1,8 +1,13 @@
 package coordinator
 
 import (
+	"strings"
 	"testing"
 	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 // outage is longer than a visitSite's grace for runners.
@@ -65,5 +70,33 @@ func TestI6AWriteFollowsACommandThatAnUnreachableHomeHolds(t *testing.T) {
 		s.pending.Wait()
 		s.host("a").start()
 		s.checkEnd()
+	})
+}
+
+func TestARunnerCannotHoldACommandForAnothersWorkspace(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		s := startVisitSite(t, 1, 1)
+		ann := s.space("ann", "a", true, false)
+		genuine := s.do(ann, &lineOp{chips: 1, rack: "y", length: 3 * time.Second})
+		s.pending.Wait()
+
+		c, forged := s.host("c"), &lineOp{line: "forged", space: ann, chips: 1}
+		c.kill()
+		s.lock.Lock()
+		s.ops[forged.line] = forged
+		req := &skerryv1.RunShellRequest{Command: forged.line}
+		original := s.host("a").journal[genuine.id]
+		x := c.newRecord("", "ann", original.held.GetWorkspace(), req)
+		x.held, x.request = proto.CloneOf(original.held), proto.CloneOf(original.request)
+		x.held.Id, x.held.Pilot, x.request.GetShell().Command = x.record.GetId(), "", forged.line
+		s.lock.Unlock()
+		c.start()
+		s.checkEnd()
+
+		s.lock.Lock()
+		defer s.lock.Unlock()
+		if forged.ranOn != "" || !strings.Contains(x.record.GetVerdict().GetDetail(), "not the home of its workspace") {
+			t.Errorf("the command ran on %q, and has the record {%v}", forged.ranOn, x.record)
+		}
 	})
 }
