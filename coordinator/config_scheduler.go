@@ -33,7 +33,7 @@ var visitValues = map[string]string{"": "", "on": "on", "true": "on", "off": "of
 
 func (s Scheduler) validate() error {
 	if _, known := visitValues[s.Visits]; !known {
-		return bad("scheduler.visits", "is unknown", "use on or off")
+		return bad("scheduler.visits", "has an unknown value", "use on or off")
 	}
 	for _, key := range s.InterchangeableBy {
 		if _, err := fit.ParseCondition(key + "=x"); err != nil || strings.ContainsAny(key, "! ") {

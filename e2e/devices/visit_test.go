@@ -2,7 +2,10 @@ package devices
 
 import (
 	"slices"
+	"strings"
 	"testing"
+
+	"connectrpc.com/connect"
 
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/proto/problem"
@@ -212,4 +215,13 @@ func TestAKeyIsLookedUpOnAFormerRunnerWithoutChips_I3(t *testing.T) {
 	ann := s.agentOn("ann", "r1")
 	s.MustReassign(s.workspace(ann).Id, "r2", false)
 	s.wantRun(ann, ann.Start(t, "cat mine", &skerryv1.RunOptions{Npu: 1, IdempotencyKey: "new"}), "r2", "ann\n")
+}
+
+func TestARefusalNamesTheSettingThatPreventsAVisit(t *testing.T) {
+	s := newSite(t, "scheduler: {visits: off}\n", chips(0, ""), chips(1, ""))
+	ann := s.agentOn("ann", "r1")
+	_, err := ann.Executions.RunShell(t.Context(), connect.NewRequest(&skerryv1.RunShellRequest{Command: "true", Options: onChips(1)}))
+	if problem.Of(err).GetReason() != problem.Unsupported || !strings.Contains(err.Error(), "scheduler.visits") {
+		t.Errorf("got %v", err)
+	}
 }

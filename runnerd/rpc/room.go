@@ -15,24 +15,42 @@ import (
 // each change is a message.
 const roomEvery = 30 * time.Second
 
+// The leader admits copies by the disk's free space, so a change of diskJump percent is reported within diskEvery.
+const diskEvery, diskJump = time.Second, 2
+
 // hostRoom reads the host's room now and then.
 type hostRoom struct {
-	now  *skerryv1.HostRoom
-	read time.Time
+	now            *skerryv1.HostRoom
+	read, diskRead time.Time
+}
+
+func (h *hostRoom) diskJumped(dir string) bool {
+	if time.Since(h.diskRead) < diskEvery {
+		return false
+	}
+	h.diskRead = time.Now()
+	size, free := diskSpace(dir)
+	return max(free, h.now.GetDiskFree())-min(free, h.now.GetDiskFree()) > size/100*diskJump
+}
+
+// diskSpace returns zeros after an error.
+func diskSpace(dir string) (size, free uint64) {
+	var fs unix.Statfs_t
+	if unix.Statfs(dir, &fs) != nil {
+		return 0, 0
+	}
+	return fs.Blocks * uint64(fs.Bsize), fs.Bavail * uint64(fs.Bsize)
 }
 
 func (h *hostRoom) get(dir string) *skerryv1.HostRoom {
-	if h.now != nil && time.Since(h.read) < roomEvery {
+	if h.now != nil && time.Since(h.read) < roomEvery && !h.diskJumped(dir) {
 		return h.now
 	}
 	h.now, h.read = &skerryv1.HostRoom{}, time.Now()
 	memory := hostmemory.FindAllocation()
 	h.now.Memory, h.now.MemoryFree = uint64(memory.Size), uint64(memory.Free())
 	h.now.Load, h.now.Cpus = loadAverage()
-	var fs unix.Statfs_t
-	if unix.Statfs(dir, &fs) == nil {
-		h.now.Disk, h.now.DiskFree = fs.Blocks*uint64(fs.Bsize), fs.Bavail*uint64(fs.Bsize)
-	}
+	h.now.Disk, h.now.DiskFree = diskSpace(dir)
 	h.now.MemoryFree, h.now.DiskFree = hundredth(h.now.MemoryFree, h.now.Memory), hundredth(h.now.DiskFree, h.now.Disk)
 	return h.now
 }

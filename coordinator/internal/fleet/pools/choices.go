@@ -45,6 +45,8 @@ type choices struct {
 	down string
 	// bound says why it cannot visit any runner, or is "".
 	bound string
+	// barred says that only one of the admin's settings keeps it from a runner that fits.
+	barred bool
 
 	at    time.Time
 	epoch uint64
@@ -81,7 +83,7 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 	}
 	c.lacks = fit.Command.Reject(work.Home, work)
 	c.home = c.lacks.Reason == "" && !misfits[home] && cmp.Or(h.GetRunner(), home) == home
-	if c.bound != "" && h.GetNodes() < 2 && ws.GetVisitHome() == "" && cmp.Or(h.GetRunner(), home) == home {
+	if c.home && c.bound != "" && h.GetNodes() < 2 && ws.GetVisitHome() == "" {
 		return c
 	}
 	refuses := f.workspaces.Hosts(ws)
@@ -96,6 +98,7 @@ func (f *finder) survey(caller auth.Identity, ws *raftlogv1.Workspace, h *skerry
 			c.peers = append(c.peers, r.Name)
 		}
 		reachable := c.bound == "" || r.Name == ws.GetRunner() && h.GetRunner() == "" || r.Name == h.GetRunner()
+		c.barred = c.barred || !reachable && able && service.Reason == "" && h.GetRunner() == "" && !ws.GetStays()
 		if r.Name == home || misfits[r.Name] || !reachable {
 			continue
 		}
@@ -171,6 +174,12 @@ func (f *finder) lacksSpace(view state.Reader, ws *raftlogv1.Workspace, runner s
 
 // refusal is the error of a command that no runner can run. It is nil if the home's own error says more.
 func (c *choices) refusal(home string) error {
+	if c.barred && c.lacks.Reason == fit.NPU && !c.few {
+		e := problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "ask an admin to change that setting, or to move the workspace to a runner with the chips",
+			"%s, the runner of the workspace: %s; it cannot run elsewhere: %s", home, c.lacks.Message, c.bound)
+		e.Field = "options.npu"
+		return e
+	}
 	if c.lacks.Reason != fit.Label && (len(c.unlike) == 0 || c.few) {
 		return nil
 	}
@@ -188,7 +197,7 @@ func (c *choices) refusal(home string) error {
 		reasons = append(reasons, "no other runner has what it needs")
 	}
 	e := problem.New(connect.CodeFailedPrecondition, problem.NoRunner, "", "no runner can run the command: %s", strings.Join(reasons, "; ")).
-		Suggest("change the selector, or name a runner that fits (%s) to use your separate workspace there", action.ListRunners)
+		Suggest("ask for what a runner has (%s); to name a runner selects a separate workspace there", action.ListRunners)
 	if c.lacks.Reason == fit.Label {
 		e.Field = "options.runnerSelector"
 	}

@@ -220,12 +220,15 @@ func (v *visitor) offer(ctx context.Context, view state.Reader, l *visitLine, e 
 		if e.GetNodes() > 1 {
 			r.Others, e.obstacle.reason = c.peers, waitreason.Gang
 		}
+	} else if anchor != "" && len(eligible) > 0 {
+		e.obstacle = wait{waitreason.Workspace, "its workspace to be free to leave " + ws.GetRunner() + ": " + anchor}
+		return false
 	} else {
 		e.obstacle = s.noRunner(eligible)
 	}
 	if why := cmp.Or(c.bound, anchor); why != "" && (c.bound != "" || len(eligible) > len(here)) {
 		e.obstacle.text += "; it cannot visit another runner: " + why
-	} else if len(c.visits) == 0 && len(c.unlike) > 0 {
+	} else if len(c.unlike) > 0 {
 		e.obstacle.text += fmt.Sprintf("; it cannot visit %s: %s", c.unlike[0].Runner, c.unlike[0].Message)
 	}
 	if r.Chips > 0 && len(warm) == 0 && len(cold) > 0 && v.chips.Decision(e.GetId()).Position > 0 {

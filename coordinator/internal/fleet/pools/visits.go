@@ -153,7 +153,7 @@ func (v *Visits) AwaitTurn(ctx context.Context, ws *raftlogv1.Workspace) error {
 		return ctx.Err()
 	}
 	return problem.New(connect.CodeUnavailable, problem.WorkspaceBusy, "set concurrent to write beside it, or wait for it or cancel it, then try again",
-		"execution %s holds the workspace; waited %s", first, visitWait).Retry()
+		"execution %s holds the workspace while it is queued; waited %s", first, visitWait).Retry()
 }
 
 // Recall implements routing.Visits.
