@@ -136,7 +136,7 @@ func TestImportRules(t *testing.T) {
 }
 
 // coordinatorLeaves may be imported by every package in coordinator/internal.
-var coordinatorLeaves = []string{"fit", "inprocess", "input", "rpcerr", "rules", "spoiled", "statestore", "task"}
+var coordinatorLeaves = []string{"fit", "inprocess", "input", "rpcerr", "rules", "schedule", "spoiled", "statestore", "task"}
 
 // coordinatorParts lists what else each may import. A part uses any other through
 // an interface that it declares. Only the parts that list raft may import it.
@@ -150,16 +150,17 @@ var coordinatorParts = map[string][]string{
 	"runners":     {"auth", "links", "routing"},
 	"images":      {"audit", "auth", "links", "records", "routing"},
 	"transfer":    {"auth", "links", "routing"},
-	"replication": {"auth", "links", "routing"},
+	"replication": {"auth", "links", "routing", "scheduler"},
 	"artifact":    {"auth", "links", "routing"},
 	"recipes":     {"artifact", "audit", "auth", "replication", "routing"},
 	"inbox":       {"auth", "links", "routing"},
 	"audit":       {"auth"},
 	"usage":       {"auth", "links", "routing"},
-	"pools":       {"audit", "auth", "links", "routing"},
-	"gangs":       {"auth", "links", "routing"},
+	"scheduler":   {"links"},
+	"pools":       {"audit", "auth", "links", "routing", "scheduler"},
+	"gangs":       {"auth", "links", "routing", "scheduler"},
 	"instances":   {"auth", "images", "links", "routing", "turns"},
-	"turns":       {"audit", "auth", "startqueue"},
+	"turns":       {"audit", "auth", "scheduler", "startqueue"},
 	"history":     {"auth", "links"},
 	"reclaim":     {"auth", "links"},
 	"records":     {"auth"},
