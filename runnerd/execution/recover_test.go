@@ -42,8 +42,6 @@ func (*refuser) Held(string) []*skerryv1.DeviceUse { return nil }
 
 func (*refuser) WaitingFor(string) string { return "" }
 
-func (*refuser) DevicePosition(string) int { return 0 }
-
 func (*refuser) Tier() string { return "test" }
 
 func (*refuser) Backend() string { return "test" }

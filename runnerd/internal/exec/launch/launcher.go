@@ -58,7 +58,7 @@ func (l *Launcher) WaitsForDevices(id string) bool {
 	return l.cfg.Devices != nil && l.cfg.Devices.WaitingFor(id) != ""
 }
 
-// DevicePosition implements execution.Launcher.
+// DevicePosition implements live.DeviceQueue.
 func (l *Launcher) DevicePosition(id string) int {
 	if l.cfg.Devices == nil {
 		return 0

@@ -25,8 +25,6 @@ type Launcher interface {
 	Held(id string) []*skerryv1.DeviceUse
 	// WaitingFor says what an execution waits for in Acquire; "": nothing.
 	WaitingFor(id string) string
-	// DevicePosition returns an execution's place from 1 in the queue for devices, or 0.
-	DevicePosition(id string) int
 	// Spec may give a *RefusedError.
 	Spec(ctx context.Context, id string, w *workspace.Workspace, l Launch) (supervisor.Spec, error)
 	// Resume takes up again what Spec of an earlier daemon set up for an execution
@@ -62,6 +60,12 @@ type RankLauncher interface {
 	RankHost(ctx context.Context, id string, l Launch) (*skerryv1.RankHost, error)
 	// Withdraw undoes Acquire for an execution that may still start.
 	Withdraw(id string)
+}
+
+// DeviceQueue is a Launcher that has a queue for devices.
+type DeviceQueue interface {
+	// DevicePosition returns an execution's place from 1 in that queue, or 0.
+	DevicePosition(id string) int
 }
 
 // LaunchWait returns the reason for a text of Launcher.WaitingFor, which begins with its topic.

@@ -26,7 +26,10 @@ func NewQueue(x *Execution, slots *Slots, launcher Launcher, step func(string)) 
 
 // Position implements Gate.
 func (q *Queue) Position() int {
-	return cmp.Or(q.launcher.DevicePosition(q.x.ID), q.slots.position(q.x))
+	if devices, ok := q.launcher.(DeviceQueue); ok {
+		return cmp.Or(devices.DevicePosition(q.x.ID), q.slots.position(q.x))
+	}
+	return q.slots.position(q.x)
 }
 
 // Enqueue implements Gate.
