@@ -28,13 +28,15 @@ func TestReleasesRefuseNewerData(t *testing.T) {
 			c := newCluster(t, old, nil)
 			c.skerry(c.admin, "cluster", "snapshot", c.dir+"/backup") // Raft would fall back to this one
 			before, err := filepath.Glob(c.dir + "/c1/snapshots/*")
-			if err != nil || i < firstWithCurrentCommands && len(before) != 1 {
+			if err != nil || i < firstWithCurrentCommands && len(before) == 0 {
 				t.Fatalf("the release has the snapshots %q, %v", before, err)
 			}
 			c.upgrade(currentBinaries(t))
 			c.skerry(c.admin, "sh", "--runner", "r1", "echo newer > file")
 			if i < firstWithCurrentCommands {
-				waittest.Until(t, "the release's snapshot is removed", func() bool { _, err := os.Stat(before[0]); return err != nil })
+				for _, snapshot := range before { // newer releases also take one when they raise the command version
+					waittest.Until(t, "the release's snapshot is removed", func() bool { _, err := os.Stat(snapshot); return err != nil })
+				}
 			}
 			c.stop()
 			if i < firstWithCurrentJournal {
