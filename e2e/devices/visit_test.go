@@ -225,3 +225,17 @@ func TestARefusalNamesTheSettingThatPreventsAVisit(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+func TestAnAdminsCancellationOfAWaitingCommandIsTheClustersFault(t *testing.T) {
+	s := newSite(t, "", chips(0, ""), chips(1, ""))
+	s.hold("r2", 1)
+	ann := s.agentOn("ann", "r1")
+	for cause, by := range map[string]*devtest.Client{"requested": ann.Client, "operator": s.CA} {
+		e := ann.Start(t, "true", onChips(1))
+		s.awaitReason(ann, e.Id, "devices on r2")
+		s.Cancel(by, e.Id)
+		if got := ann.Wait(t, e.Id).GetVerdict(); got.GetCause() != cause {
+			t.Errorf("want the cause %s, got %v", cause, got)
+		}
+	}
+}

@@ -27,7 +27,7 @@ type HeldExecutions interface {
 	// Await returns when the execution does not wait for a pilot, or ctx ends.
 	Await(ctx context.Context, id string)
 	// Cancel ends an agent's execution if it still waits.
-	Cancel(ctx context.Context, agent, id, reason string) error
+	Cancel(ctx context.Context, agent, id, cause, reason string) error
 	// Describe sets what a held execution waits for. It reports whether a pilot has it.
 	Describe(e *skerryv1.Execution) (sent bool)
 	// Finished notes that a caller has seen the end of an execution.
@@ -66,7 +66,7 @@ func (h poolHolder) route(ctx context.Context, call executionCall) (Target, erro
 	case *skerryv1.FollowExecutionLogsRequest:
 		err = h.follow(ctx, to, req, call.send)
 	case *skerryv1.CancelExecutionRequest, *skerryv1.CancelJobRequest:
-		err = h.held.Cancel(ctx, to.Workspace.GetAgent(), h.id, (&message{req}).text("reason"))
+		err = h.held.Cancel(ctx, to.Workspace.GetAgent(), h.id, to.stopCause(ctx), (&message{req}).text("reason"))
 	case *skerryv1.WriteInputRequest, *skerryv1.ResizeTerminalRequest: // a runner waits for the start too
 		h.held.Await(ctx, h.id)
 		err = ctx.Err()

@@ -42,6 +42,14 @@ type Target struct {
 	Waited instancerecord.Waits
 }
 
+// stopCause returns the cause that a stop by the caller gives to the target's work.
+func (t Target) stopCause(ctx context.Context) string {
+	if caller := auth.Caller(ctx); caller.Role == skerryv1.RoleAdmin && caller.Subject != t.Workspace.GetAgent() && caller.Subject != t.family {
+		return ending.Operator
+	}
+	return ending.Requested
+}
+
 // address sets the headers that the runner trusts. The request is the
 // coordinator's own, so nothing that the caller sent under these names is in it.
 func (t Target) address(ctx context.Context, h http.Header) {
@@ -58,8 +66,8 @@ func (t Target) address(ctx context.Context, h http.Header) {
 	if t.execution != "" {
 		h.Set(skerryv1.HeaderExecution, t.execution)
 	}
-	if caller := auth.Caller(ctx); caller.Role == skerryv1.RoleAdmin && caller.Subject != t.Workspace.GetAgent() && caller.Subject != t.family {
-		h.Set(ending.Header, ending.Operator)
+	if cause := t.stopCause(ctx); cause != ending.Requested {
+		h.Set(ending.Header, cause)
 	}
 	if t.Waited != (instancerecord.Waits{}) {
 		t.Waited.Write(h)

@@ -8,6 +8,7 @@ import (
 
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/wants"
 	"skerry.internal/internal/telemetry/waitreason"
 	"skerry.internal/proto/ids"
@@ -57,12 +58,12 @@ func (r *Executions) Await(ctx context.Context, id string) {
 }
 
 // Cancel implements routing.HeldExecutions.
-func (r *Executions) Cancel(ctx context.Context, agent, id, reason string) error {
+func (r *Executions) Cancel(ctx context.Context, agent, id, cause, reason string) error {
 	if len(reason) > 1000 {
 		return problem.Limit("reason", "1000 bytes", "use a shorter reason")
 	}
 	if e := r.queue.find(id); e != nil && e.GetAgent() == agent {
-		_, err := r.queue.cancelUnsent(ctx, e, reason)
+		_, err := r.queue.cancelUnsent(ctx, e, cause, reason)
 		return err
 	}
 	return nil
@@ -78,7 +79,7 @@ func (r *Executions) CancelAgents(ctx context.Context, agents []string, allows f
 			if !allows(home) || !view.PoolRunner(home) && !r.queue.holds(home) {
 				continue
 			}
-			n, err := r.cancel(ctx, home, func(e *entry) bool { return e.GetWorkspace() == ws.GetId() }, reason)
+			n, err := r.cancel(ctx, home, func(e *entry) bool { return e.GetWorkspace() == ws.GetId() }, ending.Requested, reason)
 			if cancelled += n; err != nil && view.PoolRunner(home) {
 				unreachable = append(unreachable, home)
 			}
@@ -88,7 +89,7 @@ func (r *Executions) CancelAgents(ctx context.Context, agents []string, allows f
 }
 
 // cancel ends the executions that match and still wait, once those of a runner are known.
-func (r *Executions) cancel(ctx context.Context, runner string, match func(*entry) bool, reason string) (cancelled uint32, err error) {
+func (r *Executions) cancel(ctx context.Context, runner string, match func(*entry) bool, cause, reason string) (cancelled uint32, err error) {
 	if _, err := r.queue.open(ctx, runner); err != nil {
 		return 0, err
 	}
@@ -96,7 +97,7 @@ func (r *Executions) cancel(ctx context.Context, runner string, match func(*entr
 	own := slices.DeleteFunc(r.queue.sorted(), func(e *entry) bool { return !match(e) })
 	r.queue.mu.Unlock()
 	for _, e := range slices.Backward(own) { // or the next one could start
-		done, err := r.queue.cancelUnsent(ctx, e, reason)
+		done, err := r.queue.cancelUnsent(ctx, e, cause, reason)
 		if cancelled += count(done); err != nil {
 			return cancelled, err
 		}
@@ -111,7 +112,7 @@ func (r *Executions) Draining(ctx context.Context, runner, reason string) (left,
 		return 0, 0, nil
 	}
 	held := func(e *entry) bool { return e.storage == runner }
-	if cancelled, err = r.cancel(ctx, runner, func(e *entry) bool { return reason != "" && held(e) }, reason); err != nil {
+	if cancelled, err = r.cancel(ctx, runner, func(e *entry) bool { return reason != "" && held(e) }, ending.Drain, reason); err != nil {
 		return 0, cancelled, err
 	}
 	for _, ws := range r.store.Read().Visitors() {

@@ -242,12 +242,12 @@ func (q *queue) end(ctx context.Context, e *entry, from phase, state string, ver
 	return true, nil
 }
 
-func (q *queue) cancel(ctx context.Context, e *entry, reason string) (bool, error) {
+func (q *queue) cancel(ctx context.Context, e *entry, cause, reason string) (bool, error) {
 	detail := "cancelled before it started"
 	if reason != "" {
 		detail += ": " + reason
 	}
-	return q.end(ctx, e, waiting, skerryv1.StateCancelled, &skerryv1.Verdict{Kind: skerryv1.VerdictCancelled, Detail: detail})
+	return q.end(ctx, e, waiting, skerryv1.StateCancelled, ending.Mark(&skerryv1.Verdict{Kind: skerryv1.VerdictCancelled, Detail: detail}, cause))
 }
 
 func (q *queue) find(id string) *entry {
@@ -291,7 +291,7 @@ func (q *queue) refuse(ctx context.Context, e *entry, from phase, why error) err
 }
 
 // cancelUnsent returns when e is closed or certainly on a pilot.
-func (q *queue) cancelUnsent(ctx context.Context, e *entry, reason string) (cancelled bool, err error) {
+func (q *queue) cancelUnsent(ctx context.Context, e *entry, cause, reason string) (cancelled bool, err error) {
 	for now := waiting; ; {
 		settled := q.mu.await(ctx, func() bool {
 			now = e.phase
@@ -300,7 +300,7 @@ func (q *queue) cancelUnsent(ctx context.Context, e *entry, reason string) (canc
 		if !settled || now != waiting {
 			return false, ctx.Err()
 		}
-		if cancelled, err = q.cancel(ctx, e, reason); cancelled || err != nil {
+		if cancelled, err = q.cancel(ctx, e, cause, reason); cancelled || err != nil {
 			return cancelled, err
 		}
 	}

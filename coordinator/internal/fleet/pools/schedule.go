@@ -17,6 +17,7 @@ import (
 	"skerry.internal/coordinator/internal/fleet/schedule"
 	"skerry.internal/coordinator/internal/fleet/scheduler"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/telemetry/waitreason"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
@@ -135,7 +136,7 @@ func (s *poolRound) add(ctx context.Context, e *entry) {
 		l.blocked = true
 	case from == waiting:
 		if why := revoked(s.view, e, s.store.Now()); why != "" {
-			s.jobs.start(ctx, e.GetId(), func() error { _, err := s.queue.cancel(ctx, e, why); return err })
+			s.jobs.start(ctx, e.GetId(), func() error { _, err := s.queue.cancel(ctx, e, ending.Requested, why); return err })
 		} else {
 			s.enqueue(e)
 		}

@@ -20,6 +20,7 @@ import (
 	"skerry.internal/coordinator/internal/fleet/schedule"
 	"skerry.internal/coordinator/internal/fleet/scheduler"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/telemetry/waitreason"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -110,7 +111,7 @@ func (v *visitor) lines(ctx context.Context, view state.Reader) map[string]*visi
 			l.running, l.blocked = l.running || here, l.blocked || here && e.phase == unverified
 			v.follow(ctx, view, e)
 		case why != "":
-			v.jobs.start(ctx, e.GetId(), func() error { _, err := v.queue.cancel(ctx, e, why); return err })
+			v.jobs.start(ctx, e.GetId(), func() error { _, err := v.queue.cancel(ctx, e, ending.Requested, why); return err })
 		default:
 			l.waiting = append(l.waiting, e)
 		}
