@@ -3,7 +3,9 @@ package sandbox
 import (
 	"cmp"
 	"fmt"
+	"io/fs"
 	"math"
+	"os"
 	"slices"
 	"sync"
 
@@ -15,6 +17,8 @@ import (
 // the choice only makes code see as many processors as it has (F20).
 type Processors struct {
 	allowed []int
+	// sys is the host's /sys.
+	sys fs.FS
 
 	mu   sync.Mutex
 	load map[int]float64 // CPUs promised to executions on each processor
@@ -32,7 +36,7 @@ func NewProcessors() (*Processors, error) {
 	if err := unix.SchedGetaffinity(0, &set); err != nil {
 		return nil, fmt.Errorf("find CPUs: %w", err)
 	}
-	p := &Processors{load: map[int]float64{}, held: map[string]share{}}
+	p := &Processors{sys: os.DirFS("/sys"), load: map[int]float64{}, held: map[string]share{}}
 	for cpu := 0; len(p.allowed) < set.Count(); cpu++ {
 		if set.IsSet(cpu) {
 			p.allowed = append(p.allowed, cpu)
@@ -44,19 +48,32 @@ func NewProcessors() (*Processors, error) {
 // Take gives the execution the least used processors, as many as the limit
 // rounded up; nil where that is all or there is no limit. One that has some
 // already keeps them.
-func (p *Processors) Take(id string, cpus float64) []int {
+func (p *Processors) Take(id string, cpus float64) []int { return p.TakeNear(id, cpus, nil) }
+
+// TakeNear is Take for an execution with the devices at these PCI addresses. Among equally used CPUs,
+// it prefers those on the devices' NUMA nodes, and divides them among the nodes in proportion to their devices.
+func (p *Processors) TakeNear(id string, cpus float64, pciDevices []string) []int {
 	n := int(math.Ceil(cpus))
 	if cpus <= 0 || n >= len(p.allowed) {
 		return nil
 	}
+	nodes := nodesOfDevices(p.sys, pciDevices)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if s := p.held[id]; len(s.set) == n {
 		return s.set
 	}
-	order := slices.Clone(p.allowed)
-	slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(p.load[a], p.load[b]) })
-	set := order[:n]
+	var set []int
+	for left := slices.Clone(p.allowed); len(set) < n; {
+		best := slices.MinFunc(left, func(a, b int) int {
+			return cmp.Or(cmp.Compare(p.load[a], p.load[b]), cmp.Compare(nodes[a].cpusPerDevice(), nodes[b].cpusPerDevice()))
+		})
+		if node := nodes[best]; node != nil {
+			node.taken++
+		}
+		set = append(set, best)
+		left = slices.DeleteFunc(left, func(cpu int) bool { return cpu == best })
+	}
 	slices.Sort(set)
 	p.hold(id, set, cpus)
 	return set

@@ -7,11 +7,11 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
-// cpuHook pins an execution to the least used CPUs.
+// cpuHook pins an execution to the least used CPUs, beside its devices if possible.
 func cpuHook(cpus *sandbox.Processors) hook {
 	return hook{
 		apply: func(r *request, p *sandbox.Policy) error {
-			p.CPUSet = cpus.Take(r.id, p.Limits.CPUs)
+			p.CPUSet = cpus.TakeNear(r.id, p.Limits.CPUs, p.PCIDevices)
 			return nil
 		},
 		resume: func(r *request) error {

@@ -56,10 +56,10 @@ func hooks(c Config) []listedHook {
 		{gangRank, rankEnvironmentHook(c)},
 		{everyKind, environmentHook(c)},
 		{buildStep, buildHook(c)},
-		{inWorkspace | secondSandbox, cpuHook(c.CPUs)}, // workers and instances are mostly idle
 		{everyKind, toolHook(c.ToolProgram)},
 		{toolWorker, grantHook(c.Host)},
 		{everyKind, deviceHook(c.Devices, c.Host)},
+		{inWorkspace | secondSandbox, cpuHook(c.CPUs)}, // after the devices; workers and instances are mostly idle
 		{instance, driverFilesHook(c.Devices, c.Host, c.Log)},
 		{instance, leaseSocketHook(c.Leases)},
 		{onInstanceRoot, leaseFilesHook()}, // after the devices, whose PATH it extends
