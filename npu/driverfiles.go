@@ -8,6 +8,10 @@ import (
 	"strings"
 )
 
+// AscendDevices is the variable in which Ascend's container runtime lists a container's chips.
+// Frameworks read it to learn which chips they have. It hides none.
+const AscendDevices = "ASCEND_VISIBLE_DEVICES"
+
 // SelectsDevices reports whether a variable chooses among the devices that a process has.
 func SelectsDevices(variable string) bool { return strings.HasSuffix(variable, "_VISIBLE_DEVICES") }
 

@@ -112,3 +112,16 @@ func TestCodeOfAChipWhoseHealthIsOK(t *testing.T) {
 		t.Error(f)
 	}
 }
+
+func TestListedChipsHaveTheNumbersOfTheTool(t *testing.T) {
+	for kind, want := range map[nputest.ServerType]string{
+		nputest.Ascend910: "4,5,7", nputest.A2: "4,5,7", nputest.A2Box16: "4,5,7", nputest.A3: "4,5,7", nputest.Duo: "96,96,128", nputest.Ascend950: "0,1,2",
+	} {
+		d := onServer(nputest.NewAscend(t, kind, 0, 1, 4, 5, 6, 7))
+		all := scanned(t, d)
+		needs, err := d.Needs([]npu.Device{all[2], all[3], all[5]})
+		if err != nil || needs.Env[npu.AscendDevices] != want || needs.InImage.Env[npu.AscendDevices] != want {
+			t.Errorf("%s: got %q, %v, want %s", kind, needs.Env[npu.AscendDevices], err, want)
+		}
+	}
+}

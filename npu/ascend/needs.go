@@ -46,7 +46,7 @@ func (d *Driver) Needs(devices []npu.Device) (npu.Needs, error) {
 
 // driverNeeds are the needs without a toolkit.
 func (d *Driver) driverNeeds(devices []npu.Device) (npu.Needs, error) {
-	needs := npu.Needs{Env: environment(len(devices)), Paths: d.paths(), Mounts: d.mounts(), PCIDevices: npu.PCIAddresses(devices), Rank: d.rankNeeds(), OwnedByNamespace: true}
+	needs := npu.Needs{Env: environment(devices), Paths: d.paths(), Mounts: d.mounts(), PCIDevices: npu.PCIAddresses(devices), Rank: d.rankNeeds(), OwnedByNamespace: true}
 	last := npu.LogicID(npu.Unknown)
 	for i, dev := range devices {
 		if dev.Logic <= last {
@@ -163,10 +163,25 @@ func driverLibraries(driver string) []string {
 	return []string{driver + "/lib64", driver + "/lib64/common", driver + "/lib64/driver"}
 }
 
-func environment(n int) map[string]string {
-	visible := make([]string, n)
-	for i := range visible {
-		visible[i] = strconv.Itoa(i)
+// environment has two lists with one entry for each chip. The runtime counts the chips from 0.
+// Frameworks pass an entry of npu.AscendDevices to `npu-smi -i`.
+func environment(devices []npu.Device) map[string]string {
+	var forRuntime, forTool []string
+	for i, dev := range devices {
+		forRuntime = append(forRuntime, strconv.Itoa(i))
+		forTool = append(forTool, strconv.Itoa(toolNumber(dev, i)))
 	}
-	return map[string]string{"ASCEND_RT_VISIBLE_DEVICES": strings.Join(visible, ",")}
+	return map[string]string{"ASCEND_RT_VISIBLE_DEVICES": strings.Join(forRuntime, ","), npu.AscendDevices: strings.Join(forTool, ",")}
+}
+
+// toolNumber returns the number that npu-smi shows for the ith chip of a sandbox. That is its NPU ID,
+// except for a die of an A3: the vendor's device plugin lists the Phy-ID, and frameworks halve it.
+func toolNumber(dev npu.Device, i int) int {
+	switch {
+	case namedByLogic(dev):
+		return i
+	case isDie(dev), dev.Card == npu.Unknown:
+		return nodeNumber(dev)
+	}
+	return int(dev.Card)
 }

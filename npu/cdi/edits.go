@@ -32,6 +32,7 @@ func (d *Driver) needs(devices ...*cdi.Device) (npu.Needs, *npu.Fault) {
 		}
 	}
 	b.selectAll()
+	b.listAscendChips()
 	b.addLibraries()
 	return b.needs, b.fault
 }

@@ -1,6 +1,7 @@
 package cdi
 
 import (
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -22,7 +23,7 @@ var vendors = map[string]vendor{
 	"nvidia":  {"CUDA_VISIBLE_DEVICES", "libcuda.so.1", "check_cuda"},
 }
 
-var chipNode = lazyre.New(`^/dev/([a-z]+)\d+$`)
+var chipNode = lazyre.New(`^/dev/([a-z]+)(\d+)$`)
 
 // vendorOf returns the vendor of the first known chip, and how many of its chips there are. That is 0 without any.
 func vendorOf(nodes []npu.Node) (first vendor, chips int) {
@@ -50,6 +51,20 @@ func (b *builder) selectAll() {
 		numbers[i] = strconv.Itoa(i)
 	}
 	b.needs.Env[v.variable] = strings.Join(numbers, ",")
+}
+
+// listAscendChips sets npu.AscendDevices to the numbers of the nodes, as the vendor's device plugin does.
+// A spec's own value is replaced, because it can name only one of several devices.
+func (b *builder) listAscendChips() {
+	var numbers []string
+	for _, n := range b.needs.Nodes {
+		if match := chipNode().FindStringSubmatch("/dev/" + filepath.Base(n.Host)); match != nil && match[1] == "davinci" {
+			numbers = append(numbers, match[2])
+		}
+	}
+	if len(numbers) > 0 {
+		b.needs.Env[npu.AscendDevices] = strings.Join(numbers, ",")
+	}
 }
 
 // Exercise implements npu.Exerciser.

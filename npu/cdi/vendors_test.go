@@ -26,3 +26,16 @@ func TestKnownVendorsGetTheirVariable(t *testing.T) {
 		}
 	}
 }
+
+func TestAscendChipsAreListedByTheirHostNodes(t *testing.T) {
+	for nodes, want := range map[string]string{"davinci_manager davinci4 davinci11 svm0": "4,11", "nvidia1": "the spec's"} {
+		b := builder{needs: npu.Needs{Env: map[string]string{npu.AscendDevices: "the spec's"}}}
+		for name := range strings.FieldsSeq(nodes) {
+			b.needs.Nodes = append(b.needs.Nodes, npu.Node{Host: "/dev/" + name, Sandbox: "/dev/davinci0"})
+		}
+		b.listAscendChips()
+		if got := b.needs.Env[npu.AscendDevices]; got != want {
+			t.Errorf("%s: got %q, want %q", nodes, got, want)
+		}
+	}
+}

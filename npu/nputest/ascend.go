@@ -73,6 +73,8 @@ type Settings struct {
 	NeedsNodeNames bool
 	// InitError, if set, is the code with which the management library fails.
 	InitError int
+	// SuperPod, if set, replaces the Super Pod ID 7.
+	SuperPod int
 }
 
 // Mishaps count what a broker must never cause.

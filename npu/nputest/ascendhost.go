@@ -20,16 +20,26 @@ import (
 //go:embed ascendclient/client.c
 var clientSource string
 
+//go:embed ascendclient/client.py
+var clientScript string
+
+// compileClient and copyClient install their standard input in the working directory.
+const (
+	compileClient = `cat >client.c
+gcc -DROOT="\"$PWD\"" -DTOOL -o npu-smi client.c
+gcc -DROOT="\"$PWD\"" -shared -fPIC -o ascend-toolkit/8.2/lib64/libascendcl.so client.c`
+	copyClient = `sed "s|@ROOT@|$PWD|" >npu-smi; chmod +x npu-smi`
+)
+
 // installAscend creates, in the working directory, the driver, and CANN 8.2 and ATB outside /usr.
 // Its arguments are nodes as NAME:MINOR.
-const installAscend = `umask 022; chmod 755 .; cat >client.c
+const installAscend = `umask 022; chmod 755 .
 mkdir -p dev driver/{lib64,tools} ascend-toolkit/{latest,8.2/lib64,8.2/opp} nnal/atb/8.2/lib
 for node; do mknod -m 660 dev/${node%:*} c 1 ${node#*:}; done; chgrp 1000 dev/*
 echo Version=24.1 >driver/version.info
 printf '#!/bin/sh\necho ipaddr:192.0.2.1$2\n' >driver/tools/hccn_tool; chmod +x driver/tools/hccn_tool
-gcc -DROOT="\"$PWD\"" -DTOOL -o npu-smi client.c
-gcc -DROOT="\"$PWD\"" -shared -fPIC -o ascend-toolkit/8.2/lib64/libascendcl.so client.c
-ln -s ../8.2/lib64 ../8.2/opp ascend-toolkit/latest/
+mkdir ascend-toolkit/8.2/$(uname -m)-linux; echo version=8.2.RC1 >ascend-toolkit/8.2/$(uname -m)-linux/ascend_toolkit_install.info
+ln -s ../8.2/{lib64,opp,$(uname -m)-linux} ascend-toolkit/latest/
 ln -s 8.2 nnal/atb/latest
 touch nnal/atb/8.2/lib/libatb.so
 cat >ascend-toolkit/set_env.sh <<END
@@ -50,6 +60,17 @@ func minorOf(n int) int {
 // NewAscend installs a simulated host that has the chips with these physical ids, or else all. It needs root and gcc.
 // The mount namespace of the test stands for the host's.
 func NewAscend(t testing.TB, kind ServerType, physical ...int) *Ascend {
+	t.Helper()
+	return newAscend(t, kind, physical, compileClient, clientSource)
+}
+
+// NewScriptedAscend is NewAscend for a host without gcc. Its npu-smi needs /usr/bin/python3, and its toolkit has no runtime.
+func NewScriptedAscend(t testing.TB, kind ServerType, physical ...int) *Ascend {
+	t.Helper()
+	return newAscend(t, kind, physical, copyClient, clientScript)
+}
+
+func newAscend(t testing.TB, kind ServerType, physical []int, installClient, client string) *Ascend {
 	t.Helper()
 	if os.Getuid() != 0 {
 		t.Skip("creating device nodes needs root")
@@ -72,8 +93,8 @@ func NewAscend(t testing.TB, kind ServerType, physical ...int) *Ascend {
 		nodes = append(nodes, fmt.Sprintf("davinci%d:%d", c.node, minorOf(len(a.chips))))
 		a.chips = append(a.chips, c)
 	}
-	install := exec.CommandContext(t.Context(), "bash", append([]string{"-ec", installAscend, "bash"}, nodes...)...)
-	install.Dir, install.Stdin = root, strings.NewReader(clientSource)
+	install := exec.CommandContext(t.Context(), "bash", append([]string{"-ec", installAscend + "\n" + installClient, "bash"}, nodes...)...)
+	install.Dir, install.Stdin = root, strings.NewReader(client)
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -145,6 +166,9 @@ func (a *Ascend) call(caller *namespaceRecord, argv, nodes []string, out io.Writ
 		return runtimeCall(argv, visible, code == 0)
 	}
 	run := &smi{Ascend: a, out: out, ask: ask, onHost: caller == nil, visible: visible, listed: a.cards(visible, named)}
+	if caller != nil {
+		run.root = fmt.Sprintf("/proc/%d/root", caller.root.pid)
+	}
 	if code == 0 {
 		code = a.settings.InitError
 	}

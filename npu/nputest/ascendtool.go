@@ -1,8 +1,10 @@
 package nputest
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,6 +30,8 @@ type smi struct {
 	onHost  bool
 	visible []*Chip
 	listed  []card
+	// root is the caller's root directory, or "" on the host.
+	root string
 }
 
 func (s *smi) printf(format string, args ...any) { _, _ = fmt.Fprintf(s.out, format+"\n", args...) }
@@ -48,11 +52,45 @@ func (s *smi) run(args []string) int {
 	case command == "info -m":
 		s.printMapping()
 		return 0
+	case command == "info -t topo":
+		return s.printAffinity()
+	case len(args) == 5 && strings.HasPrefix(command, "info -t board -i "):
+		return s.printBoard(args[4])
 	case len(args) == 7 && args[1] == "-t" && args[3] == "-i" && args[5] == "-c":
 		return s.onChip(args[0]+" "+args[2], args[4], args[6])
 	}
 	s.printf("Error parameter")
 	return invalidParameter
+}
+
+// printBoard follows parse_card_param in npu_parameter_parse.c, and print_ascend_board_info in npu_info_print.c.
+func (s *smi) printBoard(cardID string) int {
+	if !slices.ContainsFunc(s.listed, func(c card) bool { return strconv.Itoa(c.id) == cardID }) {
+		s.printf("Invalid card id.")
+		return invalidParameter
+	}
+	s.field("NPU ID", cardID)
+	s.field("Software Version", s.version)
+	return 0
+}
+
+// printAffinity follows topo_get_pcie_chain_by_card_id in npu_info.c, which reads the caller's /sys, and
+// print_npu_topo_info in npu_info_print_ch.c. It leaves out the links between the chips.
+func (s *smi) printAffinity() int {
+	var rows []string
+	for _, card := range s.listed {
+		dir := s.root + "/sys/bus/pci/devices/" + strings.ToLower(s.bus(card.chips[0]))
+		_, err := os.Stat(dir + "/config")
+		cpus, _ := os.ReadFile(dir + "/local_cpulist")
+		if err != nil || len(cpus) == 0 {
+			return invalidParameter
+		}
+		if s.kind != A3 { // with an Arm host, its rows have no affinity
+			rows = append(rows, fmt.Sprintf("NPU%-8dX          %s", card.id, cpus))
+		}
+	}
+	s.printf("\t   CPU Affinity\n%s", strings.Join(rows, ""))
+	return 0
 }
 
 func (s *smi) onChip(command, cardID, chipID string) int {
@@ -73,7 +111,7 @@ func (s *smi) onChip(command, cardID, chipID string) int {
 	case command == "info spod-info" && s.kind == A3: // npu_chip_info_ext.c
 		s.field("SDID", 1<<22+c.physical)
 		s.field("Super Pod Size", 384)
-		s.field("Super Pod ID", 7)
+		s.field("Super Pod ID", cmp.Or(s.settings.SuperPod, 7))
 	case command == "set reset":
 		return s.reset(s.listed[i], n)
 	default:

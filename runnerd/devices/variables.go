@@ -16,6 +16,11 @@ func SelectsAmong(value, leased string) bool {
 	return !slices.ContainsFunc(strings.Split(value, ","), func(index string) bool { return !slices.Contains(valid, index) })
 }
 
+// KeepsOwn reports whether a command's own value of a variable such as CUDA_VISIBLE_DEVICES replaces the lease's.
+func KeepsOwn(name, value, leased string) bool {
+	return npu.SelectsDevices(name) && name != npu.AscendDevices && SelectsAmong(value, leased)
+}
+
 // MayHide reports whether a command's own variables could hide its sandbox's devices or their files.
 func MayHide(own map[string]string) bool {
 	for name := range own {
@@ -31,7 +36,7 @@ func MayHide(own map[string]string) bool {
 func Correct(own map[string]string, needs npu.Needs) map[string]string {
 	env := maps.Clone(own)
 	for name, value := range own {
-		if leased, set := needs.Env[name]; set && npu.SelectsDevices(name) && !SelectsAmong(value, leased) {
+		if leased, set := needs.Env[name]; set && npu.SelectsDevices(name) && !KeepsOwn(name, value, leased) {
 			env[name] = leased
 		}
 		if dirs := needs.Paths[name]; len(dirs) > 0 {

@@ -114,7 +114,7 @@ func withSelection(n npu.Needs, own map[string]string) npu.Needs {
 	n.Env = maps.Clone(n.Env)
 	maps.DeleteFunc(n.Env, func(name, leased string) bool {
 		value, set := own[name]
-		return set && npu.SelectsDevices(name) && devices.SelectsAmong(value, leased)
+		return set && devices.KeepsOwn(name, value, leased)
 	})
 	return n
 }
