@@ -155,6 +155,8 @@ type Policy struct {
 	Cwd string
 	// Env adds to, and overrides, the environment every sandbox has.
 	Env map[string]string
+	// EnvDefaults are variables that both Env and an image override.
+	EnvDefaults map[string]string
 	// Paths are directories that lists of them in the environment begin with, by
 	// variable. Those of PATH come last: an environment's programs go first.
 	Paths map[string][]string

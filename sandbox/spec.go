@@ -105,6 +105,7 @@ func (p Policy) environment() []string {
 	if !p.Profile.DockerDefaults {
 		env = p.defaultEnvironment()
 	}
+	maps.Copy(env, p.EnvDefaults)
 	maps.Copy(env, p.proxyEnvironment())
 	maps.Copy(env, p.trustEnvironment())
 	maps.Copy(env, p.Env)

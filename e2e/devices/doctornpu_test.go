@@ -65,7 +65,7 @@ func TestDoctorNPURunsShortLeases(t *testing.T) {
 	t.Parallel()
 	server := nputest.NewAscend(t, nputest.A3, 0, 1)
 	config, flags := ascendConfig(server), []string{"--short-leases=4"}
-	wantDoctor(t, nil, config, flags, true, "ok     ascend short leases", "2 on each of 2 devices", "numbered from 0 (/dev/davinci0): works")
+	wantDoctor(t, nil, config, flags, true, "ok     HCCL ports", "60000-60031", "ok     ascend short leases", "2 on each of 2 devices", "numbered from 0 (/dev/davinci0): works")
 	if confused := server.Mishaps().Confused; confused > 0 {
 		t.Errorf("%d sandboxes had the address of an earlier one", confused)
 	}

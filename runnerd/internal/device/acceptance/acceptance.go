@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"time"
@@ -72,6 +73,9 @@ func (r Run) Driver(ctx context.Context, d npu.Driver) {
 		err = errors.Join(err, errors.New("the topology allows no lease of the working devices"))
 	}
 	r.Report(d.Name()+" leases", fmt.Sprintf("valid counts %v\n%s", counts, describeNeeds(needs, r.Host.Image(r.Policy) != "")), err)
+	if d.Name() == "ascend" {
+		r.Report("HCCL ports", describeHCCLPorts(os.DirFS("/proc/sys")), nil)
+	}
 	r.smokeTestAll(ctx, d, leases, all)
 	r.shortLeases(ctx, d, usable)
 }

@@ -87,6 +87,9 @@ func rankHook() hook {
 		env := rankVariables(r.Launch, device)
 		maps.Copy(env, p.Env)
 		p.Env, p.Paths = env, extendPath(p.Paths, "/usr/sbin", "/sbin") // msrun runs ip
+		if r.Rank.Table != "" {                                         // with a table, torch_npu warns that a shorter time may not suffice
+			p.EnvDefaults = map[string]string{"HCCL_CONNECT_TIMEOUT": "300"}
+		}
 		return nil
 	}}
 }
