@@ -16,6 +16,9 @@
 // the scheduler's order. Such a gang waits only for work that runs. If a new leader finds two on
 // one runner, the later one releases everything.
 //
+// SuperPoDs. Rank 0 does not start a gang whose ranks report alternating SuperPoDs. The leader
+// remembers those reports, and places the ranks again in a valid order.
+//
 // Loss. Only a leader declares a rank lost, after 20 seconds of failed calls. Without a
 // leader, ranks continue.
 package gangs

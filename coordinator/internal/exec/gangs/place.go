@@ -61,6 +61,7 @@ func (d *Director) place(ctx context.Context) {
 	}
 	decisions := plan(claims, d.freeChips())
 	task.Each(all, links.MaxConcurrent, func(i int, p placing) {
+		decisions[i].runners = d.chips.GroupBySuperPod(p.head, decisions[i].runners)
 		l, req := d.Links.Get(p.head), p.request(view, claims[i], decisions[i])
 		if l == nil || req == nil || !p.current {
 			return
@@ -92,6 +93,7 @@ func (d *Director) claimOf(view state.Reader, g *gang) (c claim, refusal error) 
 		return c, refusal
 	}
 	c.candidates, refusal = d.survey(view, demand{caller: caller, head: g.head, need: s.GetNeed(), network: s.GetNetwork(), granted: true, refused: g.refused})
+	d.chips.NearestFirst(g.head, c.candidates)
 	for _, m := range s.GetMembers()[1:] {
 		runner := m.GetRank().GetRunner()
 		leaving := d.Links.Get(runner) != nil && links.Schedule(view.Runner(runner), d.Links.Get(runner)) != ""

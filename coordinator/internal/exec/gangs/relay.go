@@ -94,6 +94,7 @@ func (d *Director) take(ctx context.Context, g *gang, s *skerryv1.Gang) {
 		return
 	}
 	g.state, g.reachable = s, true
+	d.chips.LearnSuperPods(s)
 	d.wake()
 	for id, end := range g.relays {
 		if !isMember(s, id) {

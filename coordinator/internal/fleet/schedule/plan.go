@@ -143,6 +143,9 @@ func (p *planner) choose(r *Request) []string {
 	others := fitting(r.Others)
 	for _, tier := range r.Runners {
 		for _, first := range fitting(tier) {
+			if p.NearestFirst != nil && len(others) >= r.nodes()-1 && r.nodes() > 1 {
+				p.NearestFirst(first, others)
+			}
 			if runners := withOthers(first, others, r.nodes()); runners != nil {
 				return runners
 			}

@@ -11,6 +11,9 @@ const PromiseLife = 5 * time.Second
 
 // State is what the leader knows of chips, shares and promises.
 type State struct {
+	// NearestFirst, if set, sorts the runners with free chips by how well they suit a gang's first node.
+	NearestFirst func(first string, others []string)
+
 	shares   shares
 	runners  map[string]*runner
 	promises map[string]*promise

@@ -36,6 +36,8 @@ type Scheduler struct {
 	decisions map[string]schedule.Decision
 	// reports has the last report of each runner with chips, and its link.
 	reports map[string]report
+	// superPods has the SuperPoD that each runner's latest rank reported.
+	superPods map[string]string
 	// admitted numbers the requests of Admit.
 	admitted uint64
 }
@@ -49,7 +51,8 @@ type Source struct {
 
 // New returns a Scheduler that plans only during Run.
 func New(store statestore.Store, links links.Directory, settings func() Settings) *Scheduler {
-	return &Scheduler{store: store, links: links, settings: settings, kick: make(chan struct{}, 1), state: schedule.New(), reports: map[string]report{}}
+	return &Scheduler{store: store, links: links, settings: settings, kick: make(chan struct{}, 1), state: schedule.New(), reports: map[string]report{},
+		superPods: map[string]string{}}
 }
 
 // Source adds one. wake must not block or call the Scheduler.
@@ -116,6 +119,7 @@ func (s *Scheduler) plan(requests ...*schedule.Request) time.Time {
 	}
 	now, before := s.store.Now(), s.decisions
 	s.state.SetWeights(s.settings().ProjectWeights)
+	s.state.NearestFirst = s.nearestFirst
 	s.decisions = s.state.Plan(now, requests)
 	for _, source := range s.sources {
 		changed := func(r *schedule.Request) bool { return !s.decisions[r.ID].Equal(before[r.ID]) }

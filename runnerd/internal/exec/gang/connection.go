@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"skerry.internal/internal/api/superpod"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -23,6 +24,9 @@ func readyHosts(g *skerryv1.Gang) (hosts []*skerryv1.RankHost) {
 			return nil
 		}
 		hosts = append(hosts, m.Host)
+	}
+	if superpod.Alternate(hosts, superpod.Of) { // the coordinator places them again
+		return nil
 	}
 	return hosts
 }
