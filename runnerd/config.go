@@ -111,7 +111,7 @@ type Limits struct {
 	// Default memory limit per execution, enforced by cgroups (v1, v2 or both; "runnerd doctor" shows which limits work). With 0,
 	// only resources.memory applies.
 	Memory config.Bytes `yaml:"memory"`
-	// Maximum number of processes per execution, enforced by cgroups. 0 means the default.
+	// Maximum number of processes and threads per execution or instance. 0 means 128 for each CPU of the host, and at least 4096.
 	Processes uint64 `yaml:"processes"`
 	// Default CPU quota per execution, enforced by cgroups. Programs see this many CPUs, rounded up. 0 means unlimited.
 	CPUs float64 `yaml:"cpus"`
@@ -211,7 +211,7 @@ func DefaultConfig() Config {
 		DefaultTimeout: config.Duration(time.Hour), MaxTimeout: config.Duration(7 * 24 * time.Hour), Grace: config.Duration(5 * time.Second),
 		MaxGrace:  config.Duration(10 * time.Minute),
 		AgentUIDs: UIDs{First: 2_000_000_000, Count: 10_000},
-		Limits: Limits{Processes: 4096, OpenFiles: 65536, FileBytes: 64 << 30, TmpBytes: 1 << 30, ShmBytes: 1 << 30, LogHead: 8 << 20, LogTail: 24 << 20,
+		Limits: Limits{OpenFiles: 65536, FileBytes: 64 << 30, TmpBytes: 1 << 30, ShmBytes: 1 << 30, LogHead: 8 << 20, LogTail: 24 << 20,
 			WorkspaceQueue: 256, UploadBytes: 64 << 30, WorkspaceBytes: 1 << 40, WorkspaceEntries: 20_000_000, ProjectQuota: projectAuto},
 		Store: Store{CollectEvery: config.Duration(time.Hour), KeepSnapshots: 1000, MinSnapshots: 10,
 			ScrubEvery: config.Duration(7 * 24 * time.Hour), ScrubRate: 16 << 20, MinFree: 256 << 20, MinFreeInodes: 1000, ChangeTracking: string(cas.TrackingAuto)},

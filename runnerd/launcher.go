@@ -1,12 +1,14 @@
 package runnerd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 
 	"skerry.internal/runnerd/internal/exec/launch"
+	"skerry.internal/runnerd/internal/host/hostlimits"
 	"skerry.internal/sandbox"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -38,7 +40,7 @@ func (c Config) basePolicy() sandbox.Policy {
 		TmpBytes: int64(limits.TmpBytes),
 		ShmBytes: int64(limits.ShmBytes),
 		Network:  sandbox.NetworkNone,
-		Limits: sandbox.Limits{CPUs: limits.CPUs, MemoryBytes: int64(limits.Memory), MaxProcs: int64(limits.Processes),
+		Limits: sandbox.Limits{CPUs: limits.CPUs, MemoryBytes: int64(limits.Memory), MaxProcs: cmp.Or(int64(limits.Processes), hostlimits.DefaultProcesses()),
 			NoFile: limits.OpenFiles, FileSize: uint64(limits.FileBytes)},
 		ThreadsHint: limits.ThreadsHint,
 	}

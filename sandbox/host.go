@@ -243,6 +243,9 @@ func (h *Host) command(id string, p Policy) (supervisor.Spec, error) {
 	if !h.processesByRlimit || p.writableRoot() && (p.Root.Layer.IDs.Ranged() || p.Profile.MaxProcesses > 0) { // the resource limit counts per user
 		limits.MaxProcs = int64(spec.Limits.MaxProcs)
 	}
+	if len(p.Devices) > 0 { // training jobs come near the limit, and only a cgroup counts what it refuses
+		limits.MaxProcs = int64(spec.Limits.MaxProcs)
+	}
 	spec.SharedProcs = h.sharedProcessLimit(p)
 	spec.Cgroups = h.layout.Dirs(id, limits)
 	if p.Serve && p.Family != "" { // an instance's commands take no slots

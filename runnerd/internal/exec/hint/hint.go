@@ -96,7 +96,7 @@ func Of(r Run) string {
 
 // InInstance is Of for a command in an instance, which has no image if hostSystem is set.
 func InInstance(r Run, hostSystem bool) string {
-	if hint := cmp.Or(r.oneID(), r.sockets(), r.deviceNode(), r.oneDie()); hint != "" {
+	if hint := cmp.Or(r.oneID(), r.sockets(), r.deviceNode(), r.oneDie(), r.threads()); hint != "" {
 		return hint
 	}
 	noNetwork := r.cannotResolve() || r.says("Temporary failure resolving", "(from versions: none)")
@@ -268,8 +268,8 @@ func (r Run) sandbox() string {
 		return "the sandbox has no root user; run the command without sudo" + r.orInstance()
 	case r.says("Cannot connect to the Docker daemon", "docker: command not found"):
 		return "the sandbox cannot run containers; run the program directly"
-	case r.says("fork: retry: Resource temporarily unavailable", "can't start new thread", "pthread_create failed"):
-		return "the command may have reached its limit of processes and threads; start fewer, for example with OMP_NUM_THREADS=4"
+	case r.threads() != "":
+		return r.threads()
 	case r.says("EOF when reading a line"):
 		return "standard input is empty; pipe the input into the program"
 	case missingInTmp(r.Output) && (!r.PersistentHome || r.says("/tmp/")):

@@ -23,6 +23,11 @@ const hintOutput = 4 << 10
 
 // SandboxHint returns the hint for a command that its sandbox ended, and false if its output decides.
 func (e Ending) SandboxHint() (string, bool) {
+	if e.Verdict.Cause != ending.HostMemory && (e.Verdict.Kind == skerryv1.VerdictTimedOut || e.Verdict.Kind == skerryv1.VerdictSignaled) {
+		if text := hint.OfThreads(tail(e.Stdout) + "\n" + tail(e.Stderr)); text != "" { // Ray hangs, and C++ programs abort
+			return text, true
+		}
+	}
 	switch kind := e.Verdict.Kind; {
 	case e.Verdict.Cause == ending.HostMemory:
 		return "the runner ran out of memory; run it again, and set memory to what it needs, so that other work is killed first", true

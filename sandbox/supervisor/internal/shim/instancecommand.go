@@ -28,6 +28,9 @@ type instanceCommand struct {
 	oom         *proc.OOMCounter
 	oomKills    proc.OOMKills
 
+	// refusedForks is the instance's count when the command started.
+	refusedForks int64
+
 	pid uint32 // in the instance
 	// stopping becomes readable when the instance stops. It is -1 unless the command has its own grace time.
 	stopping int
@@ -46,6 +49,7 @@ func (c *instanceCommand) start() error {
 	p := c.p
 	p.spec.Forward, p.spec.Limits = c.forward, c.limits
 	c.oomKills = c.oom.Read()
+	c.refusedForks, _ = c.cgroups.RefusedForks()
 	if err := c.startSession(); err != nil {
 		return fmt.Errorf("start the command: %w", err)
 	}
@@ -158,6 +162,7 @@ func (c *instanceCommand) finish() error {
 	p.out.oomKills = c.oom.Read().Since(c.oomKills)
 	held := p.pump != nil && !p.pump.wait(backgroundOutput)
 	p.drain(held)
+	p.noteRefusedForks(c.cgroups, c.refusedForks)
 	exit := p.verdict(*cmp.Or(p.out.usage, &wire.Usage{}))
 	exit.PID = c.pid
 	return p.record(exit)

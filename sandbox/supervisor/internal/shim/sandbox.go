@@ -225,6 +225,7 @@ func (s *sandbox) endedInSetup() bool {
 func (s *sandbox) measure() (u wire.Usage) {
 	s.p.out.oomKills = s.oom.Read()
 	s.p.quota.noteFullProject()
+	s.p.noteRefusedForks(s.cgroups, 0)
 	switch {
 	case s.p.out.usage != nil:
 		u = *s.p.out.usage
