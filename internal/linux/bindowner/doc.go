@@ -17,7 +17,8 @@
 //     it back. Such a process takes the other ids, with root's for file access, and moves at its next exec.
 //
 // A filter that only fakes these calls would leave a service with uid 0 and its capabilities, and
-// a third user's files with that user. It is used only where the kernel cannot report calls.
+// a third user's files with that user. Where the kernel cannot report calls, a process therefore becomes
+// the sandbox's ordinary user with the owner's number, and a change of owner to that number fails.
 //
 // The filter is no security boundary. A call that avoids it gets the sandbox's ordinary user with that number.
 package bindowner

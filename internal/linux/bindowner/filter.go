@@ -31,31 +31,48 @@ type selection struct {
 	// uid and gid are noID to select none.
 	uid, gid uint32
 	// lists selects every setgroups, whose ids are in memory.
-	lists  bool
-	action uint32
+	lists bool
+	// ownersOnly leaves out the calls that set a thread's ids.
+	ownersOnly bool
+	// action is for uid and gid, and onLarge for the owners above an ordinary range.
+	action, onLarge uint32
 }
 
 // LoadFilter adds the filter to the calling thread, and returns the descriptor for Watch. That is -1
-// if the kernel cannot report calls. They then succeed without an effect, as they do with one id.
+// if the kernel cannot report calls.
 func LoadFilter(owner *sudo.Owner) (int, error) {
-	s := selection{uid: owner.UID, gid: owner.GID, lists: true, action: unix.SECCOMP_RET_USER_NOTIF}
+	s := selection{uid: owner.UID, gid: owner.GID, lists: true, action: unix.SECCOMP_RET_USER_NOTIF, onLarge: unix.SECCOMP_RET_USER_NOTIF}
 	if owner.GID == 0 {
 		s.gid, s.lists = noID, false
 	}
 	listener, errno := load(s.program(), unix.SECCOMP_FILTER_FLAG_NEW_LISTENER)
-	// EINVAL is from Linux before 5.0, and EBUSY from a container whose runtime has a listener.
-	if errno == unix.EINVAL || errno == unix.EBUSY {
-		s.lists, s.action = false, unix.SECCOMP_RET_ERRNO
-		if owner.HasNamesake() {
+	if lacksListener(errno) {
+		if owner.HasNamesake() || !owner.HasWritable() {
 			s.uid, s.gid = noID, noID
 		}
-		_, errno = load(s.program(), 0)
+		_, errno = load(s.withoutListener().program(), 0)
 		listener = -1
 	}
 	if errno != 0 {
 		return -1, os.NewSyscallError("seccomp", errno)
 	}
 	return listener, nil
+}
+
+// lacksListener recognizes EINVAL from Linux before 5.0, and EBUSY from a container whose runtime has a listener.
+func lacksListener(errno unix.Errno) bool { return errno == unix.EINVAL || errno == unix.EBUSY }
+
+// withoutListener lets a thread take the ordinary ids with the owner's numbers. It refuses to give a file
+// to those, which would take it from the owner. Large owners are ignored, as in every writable root.
+func (s selection) withoutListener() selection {
+	return selection{uid: s.uid, gid: s.gid, ownersOnly: true, action: unix.SECCOMP_RET_ERRNO | uint32(unix.EPERM), onLarge: unix.SECCOMP_RET_ERRNO}
+}
+
+// CanReport reports whether this kernel has the listeners that translate the owner's ids.
+func CanReport() bool {
+	// The kernel checks the flags before it reads the missing filter.
+	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_NEW_LISTENER, 0)
+	return errno == unix.EFAULT
 }
 
 func load(program []unix.SockFilter, flags uintptr) (int, unix.Errno) {
@@ -99,17 +116,20 @@ func (s selection) forCall(c idCall) []unix.SockFilter {
 	if c.kind == setGroups && s.lists {
 		return append(block, act)
 	}
+	if c.kind != changeOwner && s.ownersOnly {
+		return append(block, allow)
+	}
 	for i := c.first; i < c.first+c.count; i++ {
 		id := s.uid
 		if c.isGroup(i) {
 			id = s.gid
 		}
-		tests := []unix.SockFilter{jump(unix.BPF_JEQ, id, 0, 1), act}
-		if c.kind == changeOwner {
-			tests = append([]unix.SockFilter{jump(unix.BPF_JGE, userns.Size, 1, 0)}, tests...)
+		if id != noID {
+			block = append(block, loadWord(offsetArgs+8*uint32(i)), jump(unix.BPF_JEQ, id, 0, 1), act)
 		}
-		block = append(block, loadWord(offsetArgs+8*uint32(i)), jump(unix.BPF_JEQ, noID, len(tests), 0))
-		block = append(block, tests...)
+	}
+	for i := c.first; i < c.first+c.count && c.kind == changeOwner; i++ {
+		block = append(block, loadWord(offsetArgs+8*uint32(i)), jump(unix.BPF_JEQ, noID, 2, 0), jump(unix.BPF_JGE, userns.Size, 0, 1), finish(s.onLarge))
 	}
 	return append(block, allow)
 }

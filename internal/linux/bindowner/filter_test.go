@@ -45,7 +45,7 @@ func TestNumbersAreTheKernels(t *testing.T) {
 }
 
 func TestFilterSelectsOnlyCallsThatNameTheOwner(t *testing.T) {
-	s := selection{uid: 1000, gid: 100, lists: true, action: unix.SECCOMP_RET_USER_NOTIF}
+	s := selection{uid: 1000, gid: 100, lists: true, action: unix.SECCOMP_RET_USER_NOTIF, onLarge: unix.SECCOMP_RET_USER_NOTIF}
 	var program []bpf.Instruction
 	for _, in := range s.program() {
 		program = append(program, bpf.RawInstruction{Op: in.Code, Jt: in.Jt, Jf: in.Jf, K: in.K}.Disassemble())
@@ -84,5 +84,36 @@ func namesOwner(c idCall, ids []uint32) bool {
 		return slices.Contains(ids, 100)
 	default:
 		return true
+	}
+}
+
+func TestWithoutAListenerNoCallWithTheOwnersIDsIsFaked(t *testing.T) {
+	const refuse, ignore = unix.SECCOMP_RET_ERRNO | int(unix.EPERM), unix.SECCOMP_RET_ERRNO
+	for _, uid := range []uint32{1000, 1 << 20} {
+		var program []bpf.Instruction
+		for _, in := range (selection{uid: uid, gid: 100, lists: true}).withoutListener().program() {
+			program = append(program, bpf.RawInstruction{Op: in.Code, Jt: in.Jt, Jf: in.Jf, K: in.K}.Disassemble())
+		}
+		vm, err := bpf.NewVM(program)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, a := range abis() {
+			for number, c := range a.reported {
+				for ids, want := range map[[2]uint32]int{{uid, noID}: refuse, {noID, 100}: refuse, {1 << 21, 100}: refuse,
+					{1 << 21, 7}: ignore, {7, 1 << 21}: ignore, {100, noID}: unix.SECCOMP_RET_ALLOW} {
+					if c.kind != changeOwner {
+						want = unix.SECCOMP_RET_ALLOW
+					}
+					data := make([]byte, 64)
+					for offset, word := range map[int]uint32{offsetNumber: number, offsetArch: a.arch, offsetArgs + 8*c.first: ids[0], offsetArgs + 8*c.first + 8: ids[1]} {
+						binary.BigEndian.PutUint32(data[offset:], word)
+					}
+					if got, err := vm.Run(data); err != nil || got != want {
+						t.Errorf("call %d of %x with %v: %x, %v", number, a.arch, ids, got, err)
+					}
+				}
+			}
+		}
 	}
 }
