@@ -61,6 +61,7 @@ func diagnose(ctx context.Context, cfg Config, backends []string) (Diagnosis, er
 		return d, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+	selected := sandbox.Report{Tier: sandbox.TierNone}
 	for i, backend := range backends {
 		report, err := cfg.probe(ctx, cfg.sandboxConfig(sandbox.Config{Shim: shim, StateDir: dir}, backend))
 		unneeded := d.Selected != "" || !cfg.Sandbox.uses(backend)
@@ -76,14 +77,14 @@ func diagnose(ctx context.Context, cfg Config, backends []string) (Diagnosis, er
 			d.Others = append(d.Others, report)
 		}
 		if d.Selected == "" && cfg.Sandbox.uses(backend) && report.Tier != sandbox.TierNone && report.Tier.AtLeast(cfg.Sandbox.requiredTier()) {
-			d.Selected = backend
+			d.Selected, selected = backend, report
 			d.Warnings = append(d.Warnings, cfg.Network.fallbackWarnings(report)...)
 		}
 	}
 	if !cfg.StorageOnly {
 		d.Instances = diagnoseInstances(ctx, cfg, shim, d.Selected)
 	}
-	return d, nil
+	return d.withShortcomings(selected), nil
 }
 
 // probe adds a launch with the configured mounts and limits to the host's report.
@@ -111,6 +112,9 @@ type Diagnosis struct {
 	Selected string `json:"selected,omitempty"`
 	// Instances is nil for a storage runner.
 	Instances *InstanceDiagnosis `json:"instances,omitempty"`
+	// Kernel is the release of Linux. Shortcomings has what users cannot do with the Selected backend.
+	Kernel       string        `json:"kernel,omitempty"`
+	Shortcomings []Shortcoming `json:"shortcomings,omitempty"`
 	// Warnings describe doubtful settings.
 	Warnings []string `json:"warnings,omitempty"`
 }
@@ -119,6 +123,12 @@ type Diagnosis struct {
 func (d Diagnosis) String() string {
 	var b strings.Builder
 	b.WriteString(d.Report.String() + d.Instances.String())
+	if d.Kernel != "" {
+		b.WriteString("kernel: Linux " + d.Kernel + "\n")
+	}
+	for _, s := range d.Shortcomings {
+		b.WriteString(s.String())
+	}
 	for _, r := range d.Others {
 		b.WriteString("\n" + r.String())
 	}

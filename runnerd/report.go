@@ -20,7 +20,8 @@ func (d *Daemon) report(ctx context.Context, req *skerryv1.ReportDaemonRequest) 
 	s := d.settings.Load()
 	out := d.deps.Report(ctx, req, s.loaded)
 	if out.Files != nil {
-		out.Files["doctor.txt"] = Diagnosis{Report: d.host.Sandboxes.Report(), Warnings: s.warnings()}.String()
+		probed := d.host.Sandboxes.Report()
+		out.Files["doctor.txt"] = Diagnosis{Report: probed, Warnings: s.warnings()}.withShortcomings(probed).String()
 	}
 	return out
 }

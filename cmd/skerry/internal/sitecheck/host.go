@@ -117,7 +117,7 @@ func (t *trial) doctor(ctx context.Context) (string, error) {
 	t.doctorText = res.Files["doctor.txt"]
 	var notes strings.Builder
 	for line := range strings.SplitSeq(t.doctorText, "\n") {
-		if word, _, _ := strings.Cut(line, " "); line != "" && slices.Contains([]string{"MISSING", "WARNING", ""}, word) {
+		if word, _, _ := strings.Cut(line, " "); line != "" && slices.Contains([]string{"MISSING", "CANNOT", "WARNING", ""}, word) {
 			notes.WriteString("\n" + line)
 		}
 	}
