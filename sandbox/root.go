@@ -26,7 +26,7 @@ type Root struct {
 	Layer *layer.Root
 	// Scratch volumes need a Layer. An empty one gets the image's files when the layer is first used.
 	Scratch []supervisor.Scratch
-	// BindUser is needed for the Scratch mounts that have a Host.
+	// BindUser is needed for the Scratch mounts that have a Host, unless all are Unmapped.
 	BindUser *BindUser
 	// ReadOnly keeps the sandbox's commands from changing the Layer.
 	ReadOnly bool

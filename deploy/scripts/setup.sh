@@ -64,6 +64,7 @@ for_irkernel() { [ -e /usr/share/jupyter/kernels/ir ] || need+=(r-cran-irkernel)
 for_mcp1() { later+=(mcp1_sdk); }
 for_micromamba() { later+=(micromamba_program); }
 for_nginx() { [ -x /usr/sbin/nginx ] && [ -e /usr/lib/nginx/modules/ngx_stream_module.so ] || programs+=(nginx libnginx-mod-stream); }
+for_old-bwrap() { for_bootstrap; later+=(old_bubblewrap); }
 for_packages() { later+=(micromamba_program packages); }
 for_python-dev() { [ -n "$(compgen -G "/usr/include/python3*/Python.h")" ] || need+=(python3-dev); }
 for_python3.6() { later+=(oldest_python); }
@@ -102,7 +103,7 @@ for_bootstrap() {
 }
 
 for_tools() {
-	for tool in test acl chromium clients debian docker dockerd e2b helm ipykernel irkernel mcp1 micromamba nginx packages \
+	for tool in test acl chromium clients debian docker dockerd e2b helm ipykernel irkernel mcp1 micromamba nginx old-bwrap packages \
 		python-dev python3.6 qemu r rattler renv slurm sshd tcsh torch uv; do
 		for_$tool
 	done

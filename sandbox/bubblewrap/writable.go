@@ -121,8 +121,11 @@ func (s *isolation) addScratch() {
 		if v.ReadOnly && (v.Subpath != "" || v.Host != nil) { // the others are filled first
 			flags |= unix.MS_RDONLY
 		}
+		if v.Host != nil && v.Host.Unmapped && slices.Contains(s.config.StageDirs, v.Dir) { // the stage must not cover it
+			s.named = append(s.named, v.Dir)
+		}
 		s.addBind(s.inherit(v.Dir), scratchDir(i), flags)
-		s.files[len(s.files)-1].Mapped = v.Host != nil && s.asRoot
+		s.files[len(s.files)-1].Mapped = v.Host != nil && !v.Host.Unmapped && s.asRoot
 	}
 }
 

@@ -3,6 +3,7 @@ package dockertest
 import (
 	"cmp"
 	"os"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -54,6 +55,8 @@ type Config struct {
 	Env []string
 	// Emulate makes the runner offer imagetest.Foreign.
 	Emulate bool
+	// Wrapper is a command of root that executes an ordinary user's skerry dev, or that of RootDaemon.
+	Wrapper []string
 }
 
 // New is Config.Start for the test's user.
@@ -104,6 +107,7 @@ func (c Config) startDev(t *testing.T, runnerConfig string, args ...string) devt
 	give(t, dir, c.UID)
 	d := &devtest.Dev{T: t, Dir: dir, Args: append(args, "--runner-config", config),
 		Wrapper: []string{"unshare", "--mount", "--propagation", "slave", "bash", "-ec", devScript, dir, strconv.Itoa(c.UID), strconv.Itoa(SharedGID), string(c.Users)}}
+	d.Wrapper = slices.Concat(c.Wrapper, d.Wrapper)
 	t.Cleanup(func() {
 		d.Kill()
 		d.RemoveData(dir)

@@ -37,6 +37,7 @@ var Files = map[string][]string{
 	"mcp1":       {Dir + "/mcp1"},
 	"micromamba": {Dir + "/micromamba"},
 	"nginx":      {"/usr/sbin/nginx", "/usr/lib/nginx/modules/ngx_stream_module.so"},
+	"old-bwrap":  {Dir + "/bubblewrap-debian11"},
 	"packages":   {Dir + "/packages"},
 	"python-dev": {"/usr/include/python3*/Python.h"},
 	"python3.6":  {Dir + "/python3.6"},

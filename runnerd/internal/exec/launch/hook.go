@@ -69,7 +69,7 @@ func hooks(c Config) []listedHook {
 		{onInstanceRoot, volumePartHook(c.Accounts, c.Log)},
 		{onInstanceRoot, emulatorHook(c.ImageStore)},
 		{onInstanceRoot, imageMountHook(c.ImageStore)},
-		{onInstanceRoot, bindHook(c.Binds)},
+		{onInstanceRoot, bindHook(c.Binds, c.Accounts)},
 		{everyKind, skillHook(c.Host)},
 		{everyKind, joinHook(c.ExecutionDir)},
 		{everyKind, homeHook()},

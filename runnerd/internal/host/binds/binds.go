@@ -28,6 +28,8 @@ type Settings struct {
 	Volumes []string
 	// FirstID starts IDCount ids that are free. It is 0 if the runner has none.
 	FirstID int
+	// Account is that of the Request's project.
+	Account Account
 }
 
 // Request is an instance's. It is checked again at each start.
@@ -35,6 +37,8 @@ type Request struct {
 	Agent string `json:"agent"`
 	Key   string `json:"key"`
 	Grant string `json:"grant"`
+	// Project is the agent's.
+	Project string `json:"project,omitempty"`
 	// Mounts have the caller's path as Dir, and their field as Label.
 	Mounts []supervisor.Scratch `json:"mounts"`
 }
@@ -43,6 +47,11 @@ type Request struct {
 type Plan struct {
 	User   sandbox.BindUser
 	Mounts []supervisor.Scratch
+}
+
+// NeedsUser reports whether any mount gives the sandbox the rights of User.
+func (p Plan) NeedsUser() bool {
+	return slices.ContainsFunc(p.Mounts, func(m supervisor.Scratch) bool { return !m.Host.Unmapped })
 }
 
 // Resolver is safe for concurrent use.
@@ -101,7 +110,7 @@ func (r *Resolver) resolve(ctx context.Context, s Settings, q Request, plan *Pla
 		plan.Mounts = append(plan.Mounts, m)
 	}
 	plan.User = user.BindUser
-	if isRoot() && user.UID != 0 {
+	if isRoot() && user.UID != 0 && plan.NeedsUser() {
 		plan.User.FirstID, err = r.users.firstID(user.UID, s.FirstID)
 	}
 	return err

@@ -29,6 +29,8 @@ func (s source) checkRights(f *os.File) error {
 		return nil
 	case st.Mode&unix.S_IFMT == unix.S_IFDIR && !s.user.isIn(st.Gid):
 		return unsupported(s.field(), remedy, "a root daemon mounts only directories of you or your groups, and the source is neither")
+	case s.mount.Host.Unmapped: // checkOpenToAll checks each file, and without faccessat2
+		return nil
 	}
 	rights, err := s.user.rightsOfContainer(f, st)
 	if err != nil {

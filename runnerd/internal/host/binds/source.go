@@ -47,13 +47,36 @@ func (s source) resolve(ctx context.Context, grant hostbind.Grant) error {
 	if err := s.identify(f, granted.Identity); err != nil {
 		return err
 	}
-	if err := s.checkMapping(ctx, f); err != nil { // first, because NFS may deny root the rest
-		return err
+	if isRoot() { // first, because NFS may deny root the rest
+		switch err := s.r.mapper.try(ctx, f); {
+		case errors.Is(err, errors.ErrUnsupported), errors.Is(err, syscall.EINVAL), errors.Is(err, os.ErrPermission):
+			return s.resolveUnmapped(ctx, f, err)
+		case err != nil:
+			return unavailable(s.field(), err)
+		}
 	}
 	if err := s.checkPlace(f); err != nil {
 		return err
 	}
 	return s.checkRights(f)
+}
+
+// resolveUnmapped completes a mount for which the ID mapping has failed with cause.
+func (s source) resolveUnmapped(ctx context.Context, f *os.File, cause error) error {
+	s.mount.Host.Unmapped = true
+	if err := s.checkUnmapped(f); err != nil {
+		return s.refuseUnmapped(err, cause)
+	}
+	if err := s.checkPlace(f); err != nil {
+		return err
+	}
+	if err := s.checkRights(f); err != nil {
+		return err
+	}
+	if err := s.user.do(func() error { return checkOpenToAll(ctx, f, ".", 0) }); err != nil {
+		return s.refuseUnmapped(err, cause)
+	}
+	return nil
 }
 
 func (s source) identify(f *os.File, granted hostbind.Identity) error {
@@ -101,20 +124,6 @@ func (s source) checkPlace(f *os.File) error {
 
 func within(name, dir string) bool {
 	return strings.HasPrefix(name+"/", strings.TrimSuffix(dir, "/")+"/")
-}
-
-func (s source) checkMapping(ctx context.Context, f *os.File) error {
-	if !isRoot() {
-		return nil
-	}
-	switch err := s.r.mapper.try(ctx, f); {
-	case errors.Is(err, errors.ErrUnsupported), errors.Is(err, syscall.EINVAL), errors.Is(err, os.ErrPermission):
-		return unsupported(s.field(), "use your own runner or pool, or a local file system and Linux 5.12 or newer",
-			"a root daemon needs an ID-mapped mount, which the source, or a mount below it, does not support")
-	case err != nil:
-		return unavailable(s.field(), err)
-	}
-	return nil
 }
 
 // mapper tries ID-mapped mounts.

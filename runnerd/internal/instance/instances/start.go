@@ -148,6 +148,7 @@ func (m *Manager) newRecord(ctx context.Context, req Request) (*instancestate.Re
 		return r, nil
 	}
 	box.Binds.Agent, box.Binds.Key, box.Binds.Grant = status.Agent, status.IdempotencyKey, status.Spec.BindGrant
+	box.Binds.Project = l.Attachments.Project
 	return r, m.cfg.Launcher.CheckBinds(ctx, box.Binds)
 }
 

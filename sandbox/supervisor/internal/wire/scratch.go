@@ -36,4 +36,6 @@ type HostFile struct {
 	Inode  uint64 `json:"inode"`
 	// Hidden are relative paths without links, which the sandbox must not reach.
 	Hidden []string `json:"hidden,omitempty"`
+	// Unmapped keeps the host's owners under a root daemon. The mount must be read-only.
+	Unmapped bool `json:"unmapped,omitempty"`
 }

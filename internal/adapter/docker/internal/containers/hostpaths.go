@@ -110,7 +110,7 @@ func (h hostPaths) replace(ctx context.Context, refusal *hostmounts.Refusal) err
 			return invalid("%v. With --binds auto, skerry docker makes a copy instead", refusal)
 		default:
 			cfg.Binds.Say("copied", refusal.Why, m.HostPath)
-			copied = append(copied, files.Bind{Source: m.HostPath, Target: m.Path, ReadOnly: m.ReadOnly})
+			copied = append(copied, files.Bind{Source: m.HostPath, Target: m.Path, ReadOnly: m.ReadOnly, WhyCopied: refusal.Why})
 		}
 	}
 	h.b.update(func(r *record) { r.Mounted, r.Binds = mounted, copied })

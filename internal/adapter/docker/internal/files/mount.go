@@ -19,6 +19,16 @@ import (
 type Bind struct {
 	Source, Target string
 	ReadOnly       bool
+	// WhyCopied is the runner's reason not to mount the source, if it was asked.
+	WhyCopied string `json:",omitempty"`
+}
+
+// explain adds WhyCopied to an error that a mount would avoid.
+func (b Bind) explain(err error) error {
+	if b.WhyCopied == "" || !errors.Is(err, errTooLarge) {
+		return err
+	}
+	return fmt.Errorf("it is not mounted, because %s. It cannot be copied either: %w", b.WhyCopied, err)
 }
 
 // mount is a bind that has a place in a volume.
@@ -87,7 +97,7 @@ func (s *Store) Plan(container string, l Layout) (specs []*skerryv1.InstanceMoun
 	for _, b := range l.Binds {
 		m, err := s.resolve(b)
 		if err != nil {
-			return nil, fmt.Errorf("bind mount %s at %s: %w", b.Source, b.Target, err)
+			return nil, fmt.Errorf("bind mount %s at %s: %w", b.Source, b.Target, b.explain(err))
 		}
 		m.cover(l.Targets)
 		u.Mounts = append(u.Mounts, m)

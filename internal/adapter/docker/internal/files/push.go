@@ -107,7 +107,7 @@ func (p *pusher) scan() error {
 			return !slices.Contains(m.Covered, name), size.add(name, now)
 		})
 		if err != nil {
-			return fmt.Errorf("bind mount %s at %s: %w", m.Source, m.Target, err)
+			return fmt.Errorf("bind mount %s at %s: %w", m.Source, m.Target, m.explain(err))
 		}
 	}
 	return nil
