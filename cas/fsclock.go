@@ -4,25 +4,12 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/cas/internal/object"
+	"skerry.internal/internal/base/localfs"
 )
 
 // fsClock tells the time as a file system stamps it. It is read at most once
 // a snapshot, before anything whose result is going to be cached.
 type fsClock struct{ root int }
-
-// Magic numbers of statfs(2) for file systems whose stamps come from another
-// host or from a user process.
-const (
-	magicNFS  = 0x6969
-	magicCIFS = 0xff534d42
-	magicSMB2 = 0xfe534d42
-	magicFUSE = 0x65735546
-	magic9P   = 0x01021997
-	magicCeph = 0x00c36400
-	magicAFS  = 0x5346414f
-	magicLust = 0x0bd00bd0
-	magicGPFS = 0x47504653
-)
 
 // now returns a time that no change made later can be stamped before. The
 // zero stamp, when nothing better is known, makes every file look fresh.
@@ -55,14 +42,8 @@ func (c fsClock) probe() (object.Stamp, bool) {
 	return object.Stamp{Sec: st.Ctim.Sec, Nsec: int32(st.Ctim.Nsec)}, true
 }
 
+// remote reports whether the stamps may come from another host or from a user process.
 func (c fsClock) remote() bool {
 	var fs unix.Statfs_t
-	if unix.Fstatfs(c.root, &fs) != nil {
-		return true
-	}
-	switch uint32(fs.Type) {
-	case magicNFS, magicCIFS, magicSMB2, magicFUSE, magic9P, magicCeph, magicAFS, magicLust, magicGPFS:
-		return true
-	}
-	return false
+	return unix.Fstatfs(c.root, &fs) != nil || !localfs.Is(&fs)
 }

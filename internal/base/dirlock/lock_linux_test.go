@@ -184,7 +184,8 @@ func TestTheKernelKillsAStoppedOwner(t *testing.T) {
 
 func TestMountOptionsSelectALease(t *testing.T) {
 	for tail, want := range map[string]mount{
-		"ext4 /dev/sda rw":                      {},
+		"parastor home rw":                      {true, true},
+		"":                                      {true, true},
 		"nfs4 s:/h rw,vers=4.2,local_lock=none": {true, false},
 		"nfs s:/h rw,vers=3,local_lock=flock":   {true, false},
 		"nfs s:/h rw,vers=3,local_lock=posix":   {true, true},

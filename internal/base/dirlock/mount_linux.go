@@ -5,6 +5,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/base/localfs"
 )
 
 // mount is what a file system does for several hosts.
@@ -13,10 +17,7 @@ type mount struct {
 	leased bool // other hosts may not see its locks
 }
 
-// leasedTypes have locks that depend on settings which a client cannot read.
-var leasedTypes = strings.Fields(`gpfs beegfs panfs wekafs dpc cifs smb3 afs pvfs2 dvs gfs2 ocfs2
-	fuse.glusterfs fuse.ceph-fuse fuse.juicefs fuse.sshfs fuse.daos`)
-
+// classify is for a file system that is not known to be local. It gets a lease unless all hosts are known to see its locks.
 func classify(kind, options string) mount {
 	has := func(option string) bool { return slices.Contains(strings.Split(options, ","), option) }
 	switch kind {
@@ -27,8 +28,7 @@ func classify(kind, options string) mount {
 	case "ceph":
 		return mount{shared: true}
 	}
-	leased := slices.Contains(leasedTypes, kind)
-	return mount{leased, leased}
+	return mount{shared: true, leased: true}
 }
 
 func mountOf(dir string) (mount, error) {
@@ -37,6 +37,10 @@ func mountOf(dir string) (mount, error) {
 		return mount{}, err
 	}
 	defer f.Close()
+	var fs unix.Statfs_t
+	if err := unix.Fstatfs(int(f.Fd()), &fs); err != nil || localfs.Is(&fs) {
+		return mount{}, os.NewSyscallError("statfs", err)
+	}
 	info, err := os.ReadFile("/proc/self/fdinfo/" + strconv.Itoa(int(f.Fd())))
 	if err != nil {
 		return mount{}, err
@@ -54,10 +58,10 @@ func findMount(table, id string) mount {
 			return classify(fields[0], fields[len(fields)-1])
 		}
 	}
-	return mount{}
+	return classify("", "") // a chroot does not list the mount of its root
 }
 
-// Shared reports whether dir is on a file system that several hosts can mount.
+// Shared reports whether dir is on a file system that several hosts may be able to mount.
 func Shared(dir string) bool {
 	m, _ := mountOf(dir)
 	return m.shared

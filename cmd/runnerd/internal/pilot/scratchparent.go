@@ -9,6 +9,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/base/localfs"
 )
 
 // sharedFileSystems are by their statfs magic numbers.
@@ -19,7 +21,7 @@ var sharedFileSystems = map[uint32]string{unix.NFS_SUPER_MAGIC: "NFS", unix.CEPH
 func (j Job) scratchParent(setting string) (_ string, err error) {
 	if setting == "" {
 		usual := []string{cmp.Or(j.Scratch, os.TempDir()), os.TempDir(), "/tmp", "/var/tmp"}
-		return chooseParent(slices.Compact(usual), inspectParent, slog.Default())
+		return chooseParent(localFirst(slices.Compact(usual)), inspectParent, slog.Default())
 	}
 	parent := os.Expand(setting, func(name string) string {
 		if os.Getenv(name) == "" {
@@ -31,6 +33,20 @@ func (j Job) scratchParent(setting string) (_ string, err error) {
 		return "", err
 	}
 	return chooseParent([]string{parent}, inspectParent, slog.Default())
+}
+
+// localFirst moves the directories whose file system may be shared to the end.
+func localFirst(dirs []string) []string {
+	var local, other []string
+	for _, dir := range dirs {
+		var stat unix.Statfs_t
+		if unix.Statfs(dir, &stat) == nil && !localfs.Is(&stat) {
+			other = append(other, dir)
+		} else {
+			local = append(local, dir)
+		}
+	}
+	return append(local, other...)
 }
 
 // chooseParent returns the first directory that works. One that is mounted noexec

@@ -28,3 +28,9 @@ func TestAPilotPrefersAScratchThatWorks(t *testing.T) {
 		}
 	}
 }
+
+func TestAScratchOfAnUnknownTypeComesLast(t *testing.T) {
+	if got := strings.Join(localFirst([]string{"/proc", "/dev/shm/absent", "/dev/shm"}), " "); got != "/dev/shm/absent /dev/shm /proc" {
+		t.Error(got)
+	}
+}
