@@ -25,7 +25,7 @@ func imageLoad(a *app) *cobra.Command {
 	req := &skerryv1.UploadImageRequest{}
 	c := &cobra.Command{
 		Use: "load ARCHIVE", Short: "Upload an OCI or Docker archive and print the image's ID", Args: cobra.ExactArgs(1),
-		Long:    "Upload an OCI or Docker archive, or standard input (-), and print the image's ID. It may be compressed with gzip or zstd.",
+		Long:    "Upload an OCI or Docker archive, or standard input (-), and print the image's ID. It may be compressed with gzip, zstd, xz or bzip2.",
 		Example: "  skerry image load task.tar --name task:1\n  docker save task:1 | skerry image load -",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			in, info, err := a.openInput(args[0])

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
 	"time"
 
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
@@ -17,6 +18,9 @@ const (
 	progressTimeout = 10 * time.Minute
 )
 
+// stallTimeout replaces a connection whose content has begun and then stopped.
+const stallTimeout = time.Minute
+
 var errTooSlow = errors.New("it sent less than 256 KiB in 10 minutes")
 
 // download reads a blob, and continues after a broken connection.
@@ -27,6 +31,9 @@ type download struct {
 	// It is lower if the server ignores Range.
 	offset, position int64
 	body             io.ReadCloser
+	// hangUp ends the request of body, and begun is set once body has given a byte.
+	hangUp context.CancelCauseFunc
+	begun  bool
 	// failures counts those since the last new byte.
 	failures int
 	watchdog *time.Timer
@@ -91,7 +98,11 @@ func (d *download) attempt(ctx context.Context, p []byte) (int, error) {
 }
 
 func (d *download) receive(p []byte) (int, error) {
+	if hangUp := d.hangUp; d.begun {
+		defer time.AfterFunc(stallTimeout, func() { hangUp(os.ErrDeadlineExceeded) }).Stop()
+	}
 	n, err := d.body.Read(p)
+	d.begun = d.begun || n > 0
 	if d.position/minProgress != (d.position+int64(n))/minProgress {
 		d.watchdog.Reset(progressTimeout)
 	}
@@ -100,11 +111,12 @@ func (d *download) receive(p []byte) (int, error) {
 }
 
 func (d *download) connect(ctx context.Context) error {
+	ctx, d.hangUp = context.WithCancelCause(ctx)
 	res, err := d.repo.get(ctx, "blobs/"+string(d.blob.Digest), "*/*", d.offset) //nolint:bodyclose // disconnect closes it
 	if err != nil {
 		return err
 	}
-	d.body, d.position = res.Body, 0
+	d.body, d.position, d.begun = res.Body, 0, false
 	part := res.Header.Get("Content-Range")
 	switch {
 	case part != "":
@@ -123,5 +135,8 @@ func (d *download) disconnect() {
 	if d.body != nil {
 		_ = d.body.Close()
 		d.body = nil
+	}
+	if d.hangUp != nil {
+		d.hangUp(nil)
 	}
 }

@@ -1,7 +1,6 @@
 package imagestore
 
 import (
-	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -13,20 +12,15 @@ import (
 )
 
 const (
-	// stallTimeout ends a connection that carries nothing.
-	stallTimeout = time.Minute
-	dialTimeout  = 10 * time.Second
+	dialTimeout      = 10 * time.Second
+	handshakeTimeout = time.Minute
 )
 
+// newTransport sets no limit on the wait for a response, because a caching registry may send nothing
+// until it has the whole layer. Each request has progressTimeout instead.
 func newTransport(caFile string) (*http.Transport, error) {
-	t := &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: concurrentLayers, DisableCompression: true, ReadBufferSize: 64 << 10}
-	t.DialContext = func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, network, address)
-		if err != nil {
-			return nil, err
-		}
-		return stallingConn{conn}, nil
-	}
+	t := &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: concurrentLayers, DisableCompression: true, ReadBufferSize: 64 << 10,
+		DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, TLSHandshakeTimeout: handshakeTimeout}
 	if caFile == "" {
 		return t, nil
 	}
@@ -40,12 +34,4 @@ func newTransport(caFile string) (*http.Transport, error) {
 	}
 	t.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
 	return t, nil
-}
-
-// stallingConn fails a read that waits for stallTimeout.
-type stallingConn struct{ net.Conn }
-
-func (c stallingConn) Read(p []byte) (int, error) {
-	_ = c.SetReadDeadline(time.Now().Add(stallTimeout)) // Read reports a closed connection
-	return c.Conn.Read(p)
 }

@@ -2,7 +2,6 @@ package imagestore
 
 import (
 	"archive/tar"
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -294,9 +293,9 @@ func (a *archive) docker() (c contents, names []string, err error) {
 func (a *archive) checkLayers(c contents) error {
 	for i, l := range c.manifest.Layers {
 		if want := c.config.RootFS.DiffIDs[i]; l.Digest != want {
-			magic := make([]byte, len(zstdMagic))
+			magic := make([]byte, magicSize)
 			_, _ = io.ReadFull(a.open(a.blobs[l.Digest]), magic) // a short layer is not compressed
-			if !bytes.HasPrefix(magic, []byte(gzipMagic)) && !isZstd(magic) {
+			if !isCompressed(magic) {
 				return invalidf("the layer %.100q has the digest %s", want, l.Digest)
 			}
 		}
