@@ -108,7 +108,7 @@ type UIDs struct {
 // for queues, uploads and what each execution has a limit of at any rate: there
 // 0 of processes, open_files, tmp_bytes and shm_bytes is the default.
 type Limits struct {
-	// Default memory limit per execution, enforced by cgroups (v1, v2 or both; "runnerd doctor" shows which limits work). With 0,
+	// Default memory limit per execution, enforced by cgroups, or without them by measuring. With 0,
 	// only resources.memory applies.
 	Memory config.Bytes `yaml:"memory"`
 	// Maximum number of processes and threads per execution or instance. 0 means 128 for each CPU of the host, and at least 4096.

@@ -34,7 +34,7 @@ type Sandbox struct {
 	ReadOnly []string `yaml:"read_only"`
 	// Block ptrace and process_vm_readv/writev among a command's own processes. Debuggers, profilers and some MPI libraries then fail.
 	DenyPtrace bool `yaml:"deny_ptrace"`
-	// Stay in the cgroup that the daemon was started in, and create none. Memory limits are then rlimits, and CPU limits affinities.
+	// Stay in the cgroup that the daemon was started in, and create none. Memory limits are then enforced by measuring, and CPU limits are affinities.
 	NoCgroups bool `yaml:"no_cgroups"`
 }
 

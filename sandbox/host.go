@@ -32,7 +32,7 @@ type Config struct {
 	// take an unused one of the agents' range. Zero means 65533.
 	ProbeUID uint32
 	ProbeGID uint32
-	// NoCgroups leaves control groups alone: limits are then rlimits.
+	// NoCgroups leaves control groups alone: limits are then rlimits, or measured.
 	NoCgroups bool
 	// QuotaDir is where workspaces lie; empty: project quotas are not wanted.
 	QuotaDir string

@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 //
 //skerry:test slow
 func TestAsOrdinaryUser(t *testing.T) {
-	sandboxtest.AsOrdinaryUser(t, shimBinary, "Conformance|PoolRuns|I7Sealed|I7Escape|SystemCalls|F15|F16|F21|F22|Granted|Probe|ProcessLimit|OldBwrap|WritablePrefix|GrantedDevices|Try|NeverRoot|Rootfs|Allowlist|HostNetwork")
+	sandboxtest.AsOrdinaryUser(t, shimBinary, "Conformance|PoolRuns|I7Sealed|I7Escape|SystemCalls|F15|F16|F21|F22|Granted|Probe|ProcessLimit|MeasuredLimitCounts|OldBwrap|WritablePrefix|GrantedDevices|Try|NeverRoot|Rootfs|Allowlist|HostNetwork")
 }
 
 const (

@@ -89,12 +89,13 @@ func TestCheckFindsBrokenRunners(t *testing.T) {
 	}
 }
 
-// ignoreMemoryLimits runs a program for which setting RLIMIT_DATA succeeds without effect.
+// ignoreMemoryLimits runs a program whose supervisors see no process to measure. Only they list a
+// directory into a buffer of 4,096 bytes.
 const ignoreMemoryLimits = `
 import ctypes, os, struct, sys
-prlimit = {"x86_64": 302, "aarch64": 261}[os.uname().machine]
+getdents = {"x86_64": 217, "aarch64": 61}[os.uname().machine]
 LOAD, EQUALS, RETURN, SUCCEED, ALLOW = 0x20, 0x15, 6, 0x50000, 0x7FFF0000
-steps = [(LOAD, 0, 0, 0), (EQUALS, 0, 5, prlimit), (LOAD, 0, 0, 24), (EQUALS, 0, 3, 2), (LOAD, 0, 0, 32), (EQUALS, 1, 0, 0), (RETURN, 0, 0, SUCCEED), (RETURN, 0, 0, ALLOW)]
+steps = [(LOAD, 0, 0, 0), (EQUALS, 0, 3, getdents), (LOAD, 0, 0, 32), (EQUALS, 0, 1, 4096), (RETURN, 0, 0, SUCCEED), (RETURN, 0, 0, ALLOW)]
 code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
 prctl = ctypes.CDLL(None).prctl
 assert prctl(38, 1, 0, 0, 0) == 0 and prctl(22, 2, struct.pack("HP", len(steps), ctypes.addressof(code))) == 0

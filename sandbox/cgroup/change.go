@@ -80,7 +80,7 @@ func (c Change) steps() (steps []changeStep) {
 	return steps
 }
 
-// canLimit reports whether only this cgroup limits a resource. Without one, each process has a limit of its own.
+// canLimit reports whether only this cgroup limits a resource. Without one, the supervisor has the limit.
 func canLimit(dir supervisor.CgroupDir, controller string) bool {
 	switch {
 	case controller == Memory:

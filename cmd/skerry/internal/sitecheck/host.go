@@ -136,8 +136,10 @@ func (t *trial) doctor(ctx context.Context) (string, error) {
 
 const (
 	// allocate takes a buffer of a size, and fills it.
-	allocate   = "exec dd if=/dev/zero of=/dev/null count=1 iflag=fullblock bs="
-	showLimits = `echo "$(env -u OMP_NUM_THREADS nproc) CPU, $(($(stat -fc '%b*%S' /dev/shm) >> 20)) MiB of /dev/shm"; `
+	allocate = "exec dd if=/dev/zero of=/dev/null count=1 iflag=fullblock bs="
+	// keepFilling holds the buffer for long enough that a runner without cgroups measures it.
+	keepFilling = " count=40"
+	showLimits  = `echo "$(env -u OMP_NUM_THREADS nproc) CPU, $(($(stat -fc '%b*%S' /dev/shm) >> 20)) MiB of /dev/shm"; `
 )
 
 func (t *trial) limits(ctx context.Context) (string, error) {
@@ -147,7 +149,7 @@ func (t *trial) limits(ctx context.Context) (string, error) {
 	if err := t.expect(ctx, showLimits+allocate+"16M", limited(), "1 CPU, 8 MiB of /dev/shm"); err != nil {
 		return "", err
 	}
-	e, err := t.try(ctx, "export LC_ALL=C; "+allocate+"256M", limited())
+	e, err := t.try(ctx, "export LC_ALL=C; "+allocate+"256M"+keepFilling, limited())
 	if err != nil {
 		return "", err
 	}

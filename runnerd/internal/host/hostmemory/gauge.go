@@ -127,3 +127,6 @@ func (g *Gauge) scan() map[int]int64 {
 
 // HostKills counts the kills for memory on the whole host, at any limit.
 func (g *Gauge) HostKills() int64 { return read(g.allocation.system.proc("vmstat")).sum("oom_kill") }
+
+// HostFree is Allocation.Free.
+func (g *Gauge) HostFree() int64 { return g.allocation.Free() }

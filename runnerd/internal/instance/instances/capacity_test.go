@@ -37,6 +37,8 @@ func (m memory) Sizes([]int) map[int]int64 {
 
 func (memory) HostKills() int64 { return 0 }
 
+func (memory) HostFree() int64 { return 0 }
+
 func TestStartsAndResumesNeedMemory(t *testing.T) {
 	simulate(t, func(h *host) {
 		h.limits.MemoryPercent = 95

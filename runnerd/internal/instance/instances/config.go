@@ -93,6 +93,7 @@ type Memory interface {
 	Room() (total, free int64)
 	Sizes(inits []int) map[int]int64
 	HostKills() int64
+	HostFree() int64
 }
 
 // Records is journal.Instances.

@@ -75,6 +75,7 @@ func (m *Manager) Watch() {
 	m.tasks.spawn(func() { m.layers.Watch(ctx) })
 	m.tasks.spawn(func() { watchSizes(ctx, m) })
 	m.tasks.spawn(func() { watchKills(ctx, m) })
+	m.tasks.spawn(func() { watchGrowth(ctx, m) })
 	m.tasks.spawn(func() { watchFiles(ctx, m) })
 	m.tasks.spawn(func() {
 		for pause.For(ctx, tickEvery) {

@@ -72,6 +72,26 @@ func watchKills(ctx context.Context, m *Manager) {
 	}
 }
 
+// watchGrowth wakes the supervisors whenever a quarter of the host's free memory has gone. Without a cgroup,
+// each enforces its instance's limit by polling, and those of idle instances poll seldom.
+func watchGrowth(ctx context.Context, m *Manager) {
+	const every = 100 * time.Millisecond
+	var most int64
+	for !m.cfg.Cgroups.Memory && pause.For(ctx, every) {
+		free := m.cfg.Memory.HostFree()
+		most = max(most, free)
+		if free >= most-most/4 {
+			continue
+		}
+		most = free
+		for _, x := range m.where(func(r *instancestate.Record) bool { return r.Run.Accepting }) {
+			if record, r := x.current(); record.Run.Accepting {
+				_ = r.checkKills(ctx) // any request for the status wakes the supervisor
+			}
+		}
+	}
+}
+
 func (r *Run) checkKills(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()

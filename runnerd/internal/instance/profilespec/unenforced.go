@@ -12,7 +12,7 @@ type Cgroups struct{ Memory, CPU, Pids bool }
 func (c Cgroups) Unenforced(in *skerryv1.Instance) map[string]string {
 	spec, found := in.GetSpec(), map[string]string{}
 	if spec.GetMemory() != "" && !c.Memory {
-		found["memory"] = "the runner has no memory cgroup, so the limit applies to each process"
+		found["memory"] = "the runner has no memory cgroup, so use can exceed the limit for a moment before a process is killed"
 	}
 	if spec.GetCpus() > 0 && !c.CPU {
 		found["cpus"] = "the runner has no CPU cgroup, so nothing limits the CPU time"

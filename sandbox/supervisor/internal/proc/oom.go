@@ -14,7 +14,7 @@ import (
 // killLag is how long after a cgroup has run out of memory a kill still belongs to that event.
 const killLag = 5 * time.Second
 
-// OOMKills counts the processes that the kernel has killed for memory.
+// OOMKills counts the processes that were killed for memory.
 type OOMKills struct {
 	All int64
 	// Host is the part for which the host or an enclosing cgroup ran out, and not the sandbox.
@@ -56,6 +56,13 @@ func (g Cgroups) CountOOM() *OOMCounter {
 		}
 	}
 	return c
+}
+
+// Add counts a kill at the limit of a sandbox that has no memory cgroup.
+func (c *OOMCounter) Add() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.kills.All++
 }
 
 // Read accepts a nil counter.

@@ -1,6 +1,7 @@
 package sandboxinit
 
 import (
+	"encoding/binary"
 	"errors"
 	"os"
 	"runtime"
@@ -110,6 +111,8 @@ func (in *instance) obey() {
 			if file >= 0 {
 				in.sessions.Go(func() { in.runSession(file) })
 			}
+		case wire.MsgKillOne:
+			_ = unix.Kill(int(binary.LittleEndian.Uint32(buf[1:])), unix.SIGKILL) // it may have ended
 		case wire.MsgTerm, wire.MsgKill:
 			in.mu.Lock()
 			if !in.stopping {

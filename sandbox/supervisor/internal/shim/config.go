@@ -37,8 +37,8 @@ func configFor(s *wire.Spec) wire.InitConfig {
 	return c
 }
 
-// rlimits of the leader. Processes and memory are limited here only where no
-// control group does it, since these limits count per user and per process.
+// rlimits of the leader. Processes are limited here only where no cgroup
+// does it, since that limit counts per user.
 func rlimits(s *wire.Spec) []wire.Rlimit {
 	limits := []wire.Rlimit{{Resource: unix.RLIMIT_CORE, Value: s.Limits.Core}}
 	add := func(resource int, v uint64) {
@@ -50,9 +50,6 @@ func rlimits(s *wire.Spec) []wire.Rlimit {
 	add(unix.RLIMIT_FSIZE, s.Limits.FileSize)
 	if !limitedByCgroup(s, "pids") {
 		add(unix.RLIMIT_NPROC, max(processLimit(s), s.SharedProcs))
-	}
-	if !limitedByCgroup(s, "memory") {
-		add(unix.RLIMIT_DATA, s.Limits.MemoryBytes)
 	}
 	return limits
 }

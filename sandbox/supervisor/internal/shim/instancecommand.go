@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/memwatch"
 	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
@@ -27,6 +28,7 @@ type instanceCommand struct {
 	limits      wire.Limits
 	oom         *proc.OOMCounter
 	oomKills    proc.OOMKills
+	memory      *memwatch.Watch
 
 	// refusedForks is the instance's count when the command started.
 	refusedForks int64
@@ -138,6 +140,7 @@ func (c *instanceCommand) noteInstanceStop() {
 
 func (c *instanceCommand) serve(_ int, request []byte, _ int) (reply []byte, handled bool) {
 	if string(request) != wire.AskStatus {
+		c.memory.Expect() // it may be input
 		return nil, false
 	}
 	status := c.p.status()

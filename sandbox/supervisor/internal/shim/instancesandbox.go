@@ -55,9 +55,13 @@ func (s *instanceSandbox) serve(conn int, request []byte, file int) (reply []byt
 	if nanos, ok := strings.CutPrefix(string(request), wire.AskRenew); ok {
 		return s.renew(nanos), true
 	}
+	if string(request) != wire.AskStatus {
+		s.memory.Expect()
+	}
 	var err error
 	switch string(request) {
 	case wire.AskStatus:
+		s.memory.Check()
 		status := s.p.status()
 		status.HostMemory = s.oom.Read().Host > 0
 		return encode(status), true
@@ -139,7 +143,7 @@ func (s *instanceSandbox) startCommand(conn, file int) error {
 	}
 	p := newProcess("/proc/self/fd/" + strconv.Itoa(dir))
 	p.served, p.identity, p.leader, p.child.control = true, s.p.identity, s.p.leader, session
-	c := &instanceCommand{p: p, in: &s.shared, instanceDir: s.p.dir, conn: conn, cgroups: s.cgroups, oom: s.oom, forward: s.p.spec.Forward, limits: s.p.spec.Limits, stopping: -1}
+	c := &instanceCommand{p: p, in: &s.shared, instanceDir: s.p.dir, conn: conn, cgroups: s.cgroups, oom: s.oom, memory: s.memory, forward: s.p.spec.Forward, limits: s.p.spec.Limits, stopping: -1}
 	s.commands.Go(func() {
 		if err := p.supervise(c.mode); err != nil {
 			_ = wire.Send(conn, encode(wire.ConnectReply{Refusal: err.Error()}))

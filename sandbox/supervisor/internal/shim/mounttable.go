@@ -14,7 +14,9 @@ import (
 type mountEntry struct {
 	id, parent string
 	point      string
-	options    []string // of the mount, not of its file system
+	// device and kind are those of its file system.
+	device, kind string
+	options      []string // of the mount, not of its file system
 	// propagated is set if mounts made in another namespace appear here.
 	propagated bool
 	// inReadOnly, which only visible sets, says that it is below a read-only bind. The read-only
@@ -41,12 +43,12 @@ func parseMountTable(text string) (mountTable, error) {
 	for line := range strings.Lines(text) {
 		fields := strings.Split(line, " ")
 		end := slices.Index(fields, "-")
-		if end < 6 {
+		if end < 6 || end == len(fields)-1 {
 			return nil, fmt.Errorf("malformed mountinfo line %q", line)
 		}
 		table = append(table, mountEntry{
 			id: fields[0], parent: fields[1], point: proc.UnescapeMountPoint(fields[4]),
-			options: strings.Split(fields[5], ","), propagated: end > 6,
+			options: strings.Split(fields[5], ","), propagated: end > 6, device: fields[2], kind: fields[end+1],
 		})
 	}
 	return table, nil

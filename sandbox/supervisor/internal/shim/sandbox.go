@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/sandbox/supervisor/internal/execdir"
+	"skerry.internal/sandbox/supervisor/internal/memwatch"
 	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
@@ -18,6 +19,7 @@ type sandbox struct {
 	p       *process
 	cgroups proc.Cgroups
 	oom     *proc.OOMCounter // nil until the leader is confined
+	memory  *memwatch.Watch  // nil unless it enforces the memory limit
 	// shimFile becomes the identity.
 	shimFile *execdir.PendingFile
 	reaper   *reaper
@@ -134,6 +136,9 @@ func (s *sandbox) confine(pid int) bool {
 	if err == nil && p.spec.SealMounts {
 		err = sealMounts(pid, p.deadline)
 	}
+	if err == nil {
+		err = s.openMemoryWatch()
+	}
 	if err != nil {
 		p.breakOff(err.Error())
 	}
@@ -171,6 +176,7 @@ func (s *sandbox) letGo(pid int) {
 		return
 	}
 	p.leader = pid
+	s.memory.Start()
 	if p.hungUp {
 		p.hangUp()
 	}
@@ -223,6 +229,7 @@ func (s *sandbox) endedInSetup() bool {
 
 // measure is called when the command's processes are dead and the cgroups still exist.
 func (s *sandbox) measure() (u wire.Usage) {
+	s.memory.Stop()
 	s.p.out.oomKills = s.oom.Read()
 	s.p.quota.noteFullProject()
 	s.p.noteRefusedForks(s.cgroups, 0)

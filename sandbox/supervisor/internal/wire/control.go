@@ -40,6 +40,7 @@ const (
 	MsgConnected = 'D'
 	MsgLeftovers = 'L' // init -> shim, how many processes outlived the drain time
 	MsgTermMain  = 'M' // shim -> init, instead of MsgTerm; see Spec.MainFirst
+	MsgKillOne   = 'O' // shim -> an instance's init, with the id of a process
 	MsgTooMany   = 'Q' // init -> shim, it killed the command; see Spec.SharedProcs
 )
 
@@ -47,6 +48,11 @@ const (
 	ControlName   = "control"
 	MaxControlMsg = 4096
 )
+
+// EncodeKillOne gives MsgKillOne.
+func EncodeKillOne(pid int) []byte {
+	return binary.LittleEndian.AppendUint32([]byte{MsgKillOne}, uint32(pid))
+}
 
 // LeaderEnd is the payload of MsgEnd.
 type LeaderEnd struct {

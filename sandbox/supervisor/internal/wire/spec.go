@@ -191,9 +191,9 @@ type LogLimits struct {
 	WaitForReader bool `json:"waitForReader,omitempty"`
 }
 
-// Limits of the command and all it starts; zero means none. MaxProcs and
-// MemoryBytes become resource limits of each process only where no control
-// group of the spec carries them.
+// Limits of the command and all it starts; zero means none. Where no cgroup of the
+// spec carries them, MaxProcs becomes a resource limit, and the shim measures
+// the sandbox against MemoryBytes.
 type Limits struct {
 	MaxProcs    uint64  `json:"maxProcs,omitempty"`
 	MemoryBytes uint64  `json:"memoryBytes,omitempty"`

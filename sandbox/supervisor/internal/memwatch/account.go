@@ -1,0 +1,115 @@
+package memwatch
+
+import "time"
+
+const (
+	// tick is the unit of CPU times in /proc.
+	tick = 10 * time.Millisecond
+	// growthStep is the least growth that counts as activity.
+	growthStep = 1 << 20
+	// A search for memfds follows the last after searchEvery, plus searchPause for each descriptor that it read.
+	searchEvery, searchPause = 250 * time.Millisecond, 200 * time.Microsecond
+)
+
+// account follows a sandbox's use from check to check, and chooses the victims.
+type account struct {
+	limit int64
+	proc  *procDir
+	files *files
+
+	// processes leaves out init and the victims. dying has the time at which each of those was chosen.
+	processes map[identity]process
+	dying     map[identity]time.Time
+	checked   time.Time
+	// nextSearch is when to search for memfds, if a process has run since the last time.
+	nextSearch time.Time
+	searchDue  bool
+	// inProcesses is an upper limit of their use, and inFiles is the rest.
+	inProcesses, inFiles int64
+	// excused is the part of inFiles that the kernel would have refused.
+	excused int64
+}
+
+// check returns a process to kill if the sandbox is over its limit. active says that it computes or grows.
+func (a *account) check(now time.Time) (victim string, active bool) {
+	grown, ran := a.update()
+	active = grown >= growthStep || ran > 0 && ran >= now.Sub(a.checked)/10
+	a.checked, a.searchDue = now, a.searchDue || grown > 0 || ran > 0
+	if a.searchDue && now.After(a.nextSearch) {
+		a.findMemfds(now)
+	}
+	before := a.inFiles
+	a.inFiles = a.files.used()
+	a.excused = max(a.excused-max(before-a.inFiles, 0), 0)
+	if a.free() >= 0 {
+		return "", active || a.inFiles-before >= growthStep
+	}
+	largest := a.largest()
+	over := a.measure(now, largest)
+	if over <= 0 {
+		return "", active
+	}
+	a.excused += min(over, max(a.inFiles-before, 0))
+	if largest.size > 0 {
+		a.dying[largest.identity] = now
+	}
+	return largest.pid, true
+}
+
+// free is a lower limit of the bytes that the sandbox can still take.
+func (a *account) free() int64 { return a.limit + a.excused - a.inProcesses - a.inFiles }
+
+// update reads the processes. It returns how much they may have grown, and their CPU time since the last check.
+func (a *account) update() (grown int64, ran time.Duration) {
+	known, dying := a.processes, a.dying
+	a.processes, a.dying = make(map[identity]process, len(known)), map[identity]time.Time{}
+	var sum int64
+	for _, pid := range a.proc.list(".") {
+		if pid == "1" {
+			continue
+		}
+		p, alive := a.proc.process(pid, known)
+		if !alive || p.size == 0 {
+			continue
+		}
+		if chosen, found := dying[p.identity]; found {
+			a.dying[p.identity] = chosen
+			continue
+		}
+		old, found := known[p.identity]
+		growth := p.size - old.size
+		if found { // a write to a page that it shares is a fault, and leaves its size unchanged
+			growth = max(growth, (p.faults-old.faults)*pageSize)
+		}
+		grown, ran, sum = grown+growth, ran+time.Duration(p.ticks-old.ticks)*tick, sum+p.size
+		a.processes[p.identity] = p
+	}
+	a.inProcesses = min(a.inProcesses+grown, sum)
+	return grown, ran
+}
+
+func (a *account) findMemfds(now time.Time) {
+	descriptors := a.files.findMemfds(a.proc, a.processes)
+	a.nextSearch, a.searchDue = now.Add(searchEvery+time.Duration(descriptors)*searchPause), false
+}
+
+func (a *account) largest() (largest process) {
+	for _, p := range a.processes {
+		if p.size > largest.size {
+			largest = p
+		}
+	}
+	return largest
+}
+
+// measure returns the bytes by which the sandbox is over its limit for certain.
+func (a *account) measure(now time.Time, largest process) int64 {
+	a.findMemfds(now)
+	a.inFiles = a.files.used()
+	if over := largest.anonymous + a.inFiles - a.limit - a.excused; over > 0 { // the walk would only delay the kill
+		return over
+	}
+	a.inProcesses = sumShares(a.proc, a.files, a.processes)
+	a.inFiles = min(a.inFiles, a.files.used())
+	return -a.free()
+}
