@@ -22,6 +22,9 @@ var unmappedCases = map[string][]string{
 		fails docker exec $c touch /models/new; docker rm -f $c >/dev/null
 		docker run --rm -v $PWD/models/f:/f:ro debian sh -c 'cat /f; stat -c owner=%u /f'`,
 		"18253611008\none\ntwo\none\n", "Read-only file system", "one\nowner=65534\n"},
+	"with chips": {`mkdir models; truncate -s 17G models/weights; options=(--gpus 1 -v $PWD/models:/models:ro); docker run --rm "${options[@]}" debian ls /models
+		c=$(docker run -d "${options[@]}" debian sleep 1000); docker exec $c ls /models; fails docker exec $c touch /models/new; docker rm -f $c >/dev/null`,
+		"weights\nweights\n", "Read-only file system"},
 	"a refusal names the kernel": {`mkdir models; truncate -s 17G models/weights; fails docker run --rm -v $PWD/models:/models debian true
 		install -D -m 600 /dev/null models/sub/token; fails docker run --rm -v $PWD/models:/models:ro debian true`,
 		"it is writable", "needs Linux 5.12", "16 GiB", `"sub/token" in it is not open to all`, "needs Linux 5.12", "chmod -R o+rX"},
@@ -73,7 +76,7 @@ func TestBindsOnOldKernels(t *testing.T) {
 				inside -u $UID <<<'id -u; touch g' | sed s/$UID/me/; foreign`, "me\nme\nforeign .\n"}}},
 	} {
 		t.Run(fmt.Sprint(site.linux, "-", site.users), func(t *testing.T) {
-			s := dockertest.Config{Users: site.users, Wrapper: []string{"env", path, oldkernel, "-linux", site.linux}}.Start(t)
+			s := dockertest.Config{Users: site.users, DevArgs: []string{"--fake-npus", "1"}, Wrapper: []string{"env", path, oldkernel, "-linux", site.linux}}.Start(t)
 			s.Load("debian:latest", image)
 			for name, c := range site.cases {
 				t.Run(name, func(t *testing.T) { s.In(t).Expect(ownerPrelude+c[0], c[1:]...) })
