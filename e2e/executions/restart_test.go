@@ -72,6 +72,26 @@ func TestI2LimitsSurviveKill9(t *testing.T) {
 	}
 }
 
+func TestI2AMeasuredMemoryLimitNeedsNoDaemon(t *testing.T) {
+	t.Parallel()
+	d := devtest.New(t, "SKERRY_RUNNERD_LIMITS_MEMORY=64MiB", "SKERRY_RUNNERD_SANDBOX_NO_CGROUPS=true")
+	c := d.Admin()
+	e := c.Start(t, `echo up; until [ -e go ]; do sleep 0.05; done; exec python3 -c 'import time; x = b"x" * (128 << 20); time.sleep(3600)'`, nil)
+	d.Eventually("it runs", func() bool { return c.Log(t, e.Id, "") == "up\n" })
+	d.Kill()
+	d.Signal("go")
+	d.Eventually("it has ended", func() bool {
+		_, err := os.Stat(filepath.Join(d.Dir, "data", "runner", "executions", e.Id, "exit.json"))
+		return err == nil
+	})
+	d.Start()
+	end := d.Admin().Wait(t, e.Id)
+	devtest.WantState(t, end, "failed", "oom_killed")
+	if end.Usage.GetPeakMemoryBytes() != 0 {
+		t.Errorf("it had a cgroup: %v", end.Usage)
+	}
+}
+
 // An execution ends while no daemon lives; queued ones wait. All is taken up again.
 func TestI2EndWhileTheDaemonIsDown(t *testing.T) {
 	t.Parallel()

@@ -76,6 +76,8 @@ func offerEpisodes(t *testing.T, name, config string, concurrency, episodes int)
 }
 
 func TestMeasureMemory(t *testing.T) {
+	t.Run("overshoot", measureOvershoot)
+	t.Run("idle", measureIdle)
 	const unchecked = "instances: {memory_percent: 0}"
 	for _, c := range [][2]string{{"cgroups", "{}"}, {"job", noCgroups}} {
 		t.Run(c[0], func(t *testing.T) {

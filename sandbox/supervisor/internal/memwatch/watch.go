@@ -1,13 +1,13 @@
 package memwatch
 
 import (
-	"bytes"
 	"strconv"
 	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/sandbox/supervisor/internal/proc"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -17,9 +17,6 @@ const (
 	fastestGrowth = 16 << 20
 	// pausePerProcess keeps the checks of a large sandbox to about a tenth of a CPU.
 	pausePerProcess = 200 * time.Microsecond
-	// An idle instance pauses for restPerThread times the host's threads, up to maxRest. Each instance
-	// has about ten threads, so all idle watches of a host together cost the same for any number.
-	restPerThread, maxRest = 600 * time.Microsecond, 8 * time.Second
 )
 
 // Config describes a sandbox. The Watch owns the descriptors.
@@ -141,21 +138,14 @@ func (w *Watch) enforce(now time.Time) (active bool) {
 const dyingTime = 5 * wire.KillPatience
 
 // pause returns the time until the next check. It is shorter than a fast allocation needs to reach the
-// limit, within minPause and maxPause. While the sandbox is idle, it grows to a quarter of the idle time.
+// limit, within minPause and maxPause. It grows while the sandbox is idle; see proc.Rest.
 func (w *Watch) pause(idle time.Duration) time.Duration {
 	toLimit := time.Duration(min(w.account.free()/fastestGrowth, maxPause.Milliseconds())) * time.Millisecond
-	longest := maxPause
-	if w.config.MayRest && idle/4 > maxPause {
-		longest = min(max(time.Duration(w.hostThreads())*restPerThread, maxPause), maxRest)
+	rest := min(idle/4, maxPause)
+	if w.config.MayRest && rest == maxPause {
+		rest = max(rest, proc.Rest(idle, w.account.proc.read("loadavg")))
 	}
-	return max(minPause, toLimit, min(idle/4, longest), time.Duration(len(w.account.processes))*pausePerProcess)
-}
-
-// hostThreads reads the number after the slash in loadavg, which is the host's in every PID namespace.
-func (w *Watch) hostThreads() int64 {
-	_, rest, _ := bytes.Cut(w.account.proc.read("loadavg"), []byte("/"))
-	total, _, _ := bytes.Cut(rest, []byte(" "))
-	return number(total)
+	return max(minPause, toLimit, rest, time.Duration(len(w.account.processes))*pausePerProcess)
 }
 
 // close releases the tmpfs mounts, whose files otherwise stay in memory.

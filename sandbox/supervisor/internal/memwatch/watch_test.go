@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/sandbox/supervisor/internal/proc"
 )
 
 // crowded returns a watch of an instance on a host with 20,000 threads. grow gives it a process over its limit.
@@ -44,7 +46,7 @@ func TestHowLongAnExcessLasts(t *testing.T) {
 		"a new command":                   {most: minPause},
 		"an idle command":                 {idle: time.Hour, most: maxPause},
 		"an instance after a short pause": {instance: true, idle: 2 * time.Second, most: time.Second / 2},
-		"an idle instance":                {instance: true, idle: time.Hour, least: maxPause, most: maxRest},
+		"an idle instance":                {instance: true, idle: time.Hour, least: maxPause, most: proc.MaxRest},
 		"its next command":                {instance: true, idle: time.Hour, wake: (*Watch).Expect, most: minPause},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -13,15 +13,25 @@ import (
 const censusInterval = time.Second
 
 // watchThreads calls exceeded with the threads of each process when their sum is over limit.
-// It counts only if the sandbox has created a process or thread.
-func watchThreads(limit int, exceeded func(threads map[int]int)) {
+// It counts only if the sandbox has created a process or thread. An instance passes started, which
+// reports each new command, and is polled less often while it creates none.
+func watchThreads(limit int, started <-chan struct{}, exceeded func(threads map[int]int)) {
 	var counted []byte
-	for range time.Tick(censusInterval) {
-		last := lastPID()
+	for pause, changed := censusInterval, time.Now(); ; {
+		select {
+		case <-time.After(max(pause, censusInterval)):
+		case <-started:
+			time.Sleep(censusInterval)
+		}
+		loadavg, _ := os.ReadFile("/proc/loadavg")
+		last := lastPID(loadavg)
 		if last != nil && bytes.Equal(last, counted) {
+			if started != nil {
+				pause = proc.Rest(time.Since(changed), loadavg)
+			}
 			continue
 		}
-		counted = last
+		counted, pause, changed = last, censusInterval, time.Now()
 		if threads, sum := countThreads(); sum > limit {
 			exceeded(threads)
 			counted = nil
@@ -30,9 +40,8 @@ func watchThreads(limit int, exceeded func(threads map[int]int)) {
 }
 
 // lastPID returns the id that the namespace gave out last, or nil.
-func lastPID() []byte {
-	text, _ := os.ReadFile("/proc/loadavg")
-	if fields := bytes.Fields(text); len(fields) == 5 {
+func lastPID(loadavg []byte) []byte {
+	if fields := bytes.Fields(loadavg); len(fields) == 5 {
 		return fields[4]
 	}
 	return nil

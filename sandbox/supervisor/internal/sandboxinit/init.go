@@ -56,7 +56,7 @@ func Init(args []string) error {
 	}
 	go c.obey()
 	if config.Threads > 0 {
-		go watchThreads(config.Threads, func(map[int]int) {
+		go watchThreads(config.Threads, nil, func(map[int]int) {
 			_ = wire.Send(control, []byte{wire.MsgTooMany}) // obey notices a shim that is gone
 			endRest()
 		})

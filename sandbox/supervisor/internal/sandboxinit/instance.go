@@ -25,6 +25,8 @@ type instance struct {
 	sessions sync.WaitGroup
 	// changed wakes the reaper while it has no child to wait for.
 	changed chan struct{}
+	// started wakes watchThreads.
+	started chan struct{}
 	freezer freezer
 	score   oomScore
 	aliases *aliases
@@ -55,7 +57,7 @@ const spareThreads = 5
 // serve takes the place of a leader: it enters the cgroups, and its children inherit them.
 func (m *meeting) serve() error {
 	in := &instance{control: m.control, config: m.config, defaults: *m.command, changed: make(chan struct{}, 1),
-		leaders: map[int]chan ending{}, marks: newMarks(), score: m.score, aliases: newAliases(), nest: m.nest, proxy: m.proxy, stopped: make(chan struct{})}
+		leaders: map[int]chan ending{}, started: make(chan struct{}, 1), marks: newMarks(), score: m.score, aliases: newAliases(), nest: m.nest, proxy: m.proxy, stopped: make(chan struct{})}
 	if in.defaults.Profile.MaxProcesses > 0 { // the shim adds init's threads to that limit, so no more may follow
 		reserveThreads(2 * spareThreads)
 	}
@@ -69,7 +71,7 @@ func (m *meeting) serve() error {
 	}
 	go in.obey()
 	if in.config.Threads > 0 {
-		go watchThreads(in.config.Threads, in.killLargest)
+		go watchThreads(in.config.Threads, in.started, in.killLargest)
 	}
 	usage := in.reap()
 	time.AfterFunc(wire.KillPatience/2, func() { os.Exit(0) })
@@ -128,9 +130,11 @@ func (in *instance) obey() {
 	}
 }
 
-func (in *instance) wake() {
+func (in *instance) wake() { notify(in.changed) }
+
+func notify(c chan<- struct{}) {
 	select {
-	case in.changed <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -186,5 +190,6 @@ func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err er
 	waiter := make(chan ending, 1)
 	in.leaders[pid] = waiter
 	in.wake()
+	notify(in.started)
 	return pid, waiter, nil
 }
