@@ -164,7 +164,7 @@ quick: $(if $(DRY),build-testrun,build-tests bin/tools/golangci-lint) ## Lint an
 	@GOFLAGS="$$(go env GOFLAGS) -trimpath" $(RUN_SAMPLE) -plan quick $(CHANGE) -lint deploy/scripts/lint-files.sh ./...
 
 # The suite NAME is the target test-NAME.
-LONG_SUITES := install hosts fresh sample load newest harness services docker docker-tools campaign slurm slurm-vm kubernetes stack model vm old-kernel density nfs packages
+LONG_SUITES := install hosts fresh sample load newest harness services docker docker-tools campaign slurm slurm-vm kubernetes stack model vm old-kernel density nfs packages site-calls site
 RELEASE_STEPS := check-generated lint compat cross test test-all race $(addprefix test-,$(LONG_SUITES))
 SUITES := $(LONG_SUITES) slow tools podman
 UNKNOWN_SUITES = $(filter-out $(SUITES),$(SUITE))
@@ -264,6 +264,15 @@ GUESTS := debian11 arm64
 test-packages: #: Install, use and upgrade the .deb in a Debian 11 VM and an arm64 VM (as root; GUESTS=arm64 for one)
 	@deploy/scripts/setup.sh vmtest-arm64
 	@for guest in $(GUESTS); do VMTEST_GUEST=$$guest deploy/vmtest/vmtest run || exit 1; done
+
+test-site: GUESTS = site site-16k
+test-site: test-site-calls #: Run a journey for each feature in arm64 VMs with Linux 5.10 and with 16 KiB pages, and site-calls (as root; GUESTS=site for one)
+	@deploy/scripts/setup.sh site
+	@for guest in $(GUESTS); do VMTEST_GUEST=$$guest deploy/vmtest/vmtest run $(CASES) || exit 1; done
+
+test-site-calls: build #: Run the journeys of site on this host, with Linux 4.19's system calls (as root; ARGS='user binds' for one)
+	@deploy/scripts/setup.sh site-calls
+	@deploy/scripts/test-site-calls.sh $(ARGS)
 
 test-install: setup-demo #: Install into a temporary prefix and run the demo from there
 	@deploy/package/check.sh

@@ -157,6 +157,16 @@ for_vmtest-arm64() {
 	later+=(emulators)
 }
 
+for_hosts() { for_test; for_bootstrap; later+=(old_bubblewrap new_bubblewrap); }
+for_site() { for_vmtest-arm64; command -v xz >/dev/null || need+=(xz-utils); later+=(qemu docker_arm64); }
+
+for_site-calls() {
+	for_test
+	for_bootstrap
+	/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || need+=(python3-venv)
+	later+=(old_bubblewrap docker_clients)
+}
+
 for_image() {
 	for_bootstrap
 	command -v jq >/dev/null || need+=(jq)
@@ -282,6 +292,10 @@ emulators() {
 		unpack busybox-$arch busybox-static:$arch
 	done
 }
+
+old_bubblewrap() { unpack bubblewrap-debian11 bubblewrap bullseye; }
+new_bubblewrap() { conda_tool bubblewrap-conda bin/bwrap bubblewrap=0.11; }
+docker_arm64() { unpack docker-arm64 docker.io:arm64 bullseye; }
 
 foreign_python() {
 	local to=$tools/python-$foreign.tar

@@ -17,27 +17,6 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 chmod 755 "$work"
 
-# install_debian uses apt's mirror, but leaves apt's sources and lists unchanged.
-install_debian() {
-	local mirror apt=(apt-get -qq -o Dir::Etc::SourceList="$work/sources.list" -o Dir::Etc::SourceParts=-
-		-o Dir::State::Lists="$work/lists" -o Dir::Cache="$work" -o Acquire::Retries=3 -o APT::Sandbox::User=root)
-	# shellcheck disable=SC2016 # apt expands this
-	mirror=${DEBIAN_MIRROR:-$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | awk '/\/debian\/?$/ && !n++')}
-	[ -n "$mirror" ] || die "apt has no Debian source; set DEBIAN_MIRROR"
-	echo "test-hosts: installing Debian 11's bubblewrap in $debian"
-	echo "deb [target=Packages signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror bullseye main" >"$work/sources.list"
-	mkdir -p "$work/lists/partial" $debian
-	"${apt[@]}" update
-	(cd "$work" && "${apt[@]}" download bubblewrap/bullseye)
-	dpkg -x "$work"/bubblewrap_0.4.1*.deb $debian
-}
-
-install_conda() {
-	command -v micromamba >/dev/null || die "install micromamba, which fetches conda-forge's bubblewrap"
-	echo "test-hosts: installing conda-forge's bubblewrap in $conda"
-	micromamba create --quiet --yes --prefix $conda --channel conda-forge bubblewrap=0.11
-}
-
 # check NOTE DIR COMMAND... runs a test program with DIR/bwrap.
 check() {
 	local name began=$SECONDS
@@ -66,8 +45,7 @@ if [ $# -gt 0 ]; then
 	for dir; do check_bubblewrap "$(realpath "$dir")"; done
 	exit
 fi
-[ -x $debian/usr/bin/bwrap ] || install_debian
-[ -x $conda/bin/bwrap ] || install_conda
+"$scripts/setup.sh" hosts
 check_bubblewrap $debian/usr/bin
 check_bubblewrap $conda/bin
 SKERRY_SAMPLE=${SAMPLE-1} check "as a user with subuid" $debian/usr/bin ./sandbox.test -test.run InstancesAsAnOrdinaryUser

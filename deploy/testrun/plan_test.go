@@ -75,7 +75,8 @@ func TestSelectionForAChange(t *testing.T) {
 		{script: "mkdir docs; touch docs/other.md"},
 		{script: "printf '\\nfunc TestNew() { _ = 1 }\\n' >>store/a_test.go", want: "Crash New Unit", raced: "Crash New Unit"},
 		{script: "mkdir deploy/units; touch deploy/units/a.service", want: "Units"},
-		{script: "sed -i 's/{}/{ return }/' sandbox/a.go", want: "Conda", first: "Conda", suites: "test-hosts vmtest", printed: "run: make vmtest\n"},
+		{script: "sed -i 's/{}/{ return }/' sandbox/a.go", want: "Conda", first: "Conda", suites: "test-hosts vmtest test-site-calls", printed: "run: make vmtest\n"},
+		{script: "mkdir e2e/site; touch e2e/site/run.sh", suites: "test-site-calls"},
 		{script: "sed -i 's/{}/{ return }/' envmgr/a.go", want: "Conda"},
 		{script: "mkdir -p internal/adapter/slurm; touch internal/adapter/slurm/job.sh", suites: "cross test-slurm"},
 	} {

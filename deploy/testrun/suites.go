@@ -21,6 +21,7 @@ var suites = []suite{
 	{"test-install", time.Minute, []string{"deploy/package/", "deploy/systemd/", "deploy/demo/", "docs/operate/", "Makefile"}},
 	{"test-hosts", 4 * time.Minute, []string{"sandbox/", "internal/linux/", "cmd/runnerd-shim/", "deploy/scripts/test-hosts.sh"}},
 	{"vmtest", 8 * time.Minute, []string{"sandbox/", "internal/linux/", "cmd/runnerd-shim/", "deploy/vmtest/", "deploy/apparmor/"}},
+	{"test-site-calls", 2 * time.Minute, []string{"sandbox/", "internal/linux/", "cmd/runnerd-shim/", "e2e/site/", "deploy/scripts/test-site-calls.sh"}},
 	{"test-slurm", 15 * time.Minute, []string{"internal/adapter/slurm/", "internal/adapter/provision/"}},
 	{"test-packages", 15 * time.Minute, []string{"deploy/package/", "deploy/systemd/"}},
 }
@@ -34,7 +35,8 @@ var (
 // touches reports whether the edits include a file below one of the paths, other than a test.
 func (e edits) touches(paths []string) bool {
 	return slices.ContainsFunc(e.files, func(file string) bool {
-		isTest := isTestCode(file) && !strings.HasPrefix(file, "deploy/vmtest/")
+		isSuite := strings.HasPrefix(file, "deploy/vmtest/") || strings.HasPrefix(file, "e2e/site/")
+		isTest := isTestCode(file) && !isSuite
 		return !isTest && slices.ContainsFunc(paths, func(prefix string) bool { return strings.HasPrefix(file, prefix) })
 	})
 }
