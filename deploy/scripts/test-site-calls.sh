@@ -9,15 +9,25 @@ prefix=$(mktemp -d /var/tmp/skerry-site.XXXXXX)
 trap 'rm -rf "$prefix"' EXIT
 chmod 755 "$prefix"
 deploy/package/install.sh bin "$prefix"
-CGO_ENABLED=0 go build -trimpath -buildvcs=false -tags grpcnotrace -o "$prefix/" ./sandbox/internal/oldkernel
+export CGO_ENABLED=0
+flags=(-trimpath -buildvcs=false -tags=grpcnotrace '-ldflags=-s -w' -o "$prefix/")
+go build "${flags[@]}" ./sandbox/internal/oldkernel
+[ $# -gt 0 ] || go test -c -vet=off "${flags[@]}" ./e2e/devices
 # Debian's bubblewrap 0.12 needs newer calls.
 export PATH=$prefix/bin:/opt/skerry-tools/bubblewrap-debian11/usr/bin:/opt/skerry-tools/docker/bin:/usr/sbin:/usr/bin:/sbin:/bin
 export SITE_LINUX=${SITE_LINUX:-4.19}
 
-accounts=(root user subuid)
-[ $# -eq 0 ] || accounts=("$1")
+on_old_kernel() { deploy/scripts/isolate.sh "$prefix/oldkernel" -linux "$SITE_LINUX" "$@"; }
+
+if [ $# -gt 0 ]; then
+	on_old_kernel e2e/site/run.sh "$@"
+	exit
+fi
 status=0
-for account in "${accounts[@]}"; do
-	deploy/scripts/isolate.sh "$prefix/oldkernel" -linux "$SITE_LINUX" e2e/site/run.sh "$account" "${@:2}" || status=1
+for account in root user subuid; do
+	on_old_kernel e2e/site/run.sh $account || status=1
 done
+SKERRY_BIN=$prefix/bin SKERRY_REQUIRE_PROBES=1 on_old_kernel "$prefix/devices.test" -test.v -test.run '^TestFrameworksStartOnLeasedChips$' >"$prefix/log" 2>&1 || status=1
+grep -v '^=== ' "$prefix/log"
+grep -qe '^--- PASS' "$prefix/log" || status=1
 exit $status

@@ -31,7 +31,7 @@ has() {
 }
 
 # eventually COMMAND... repeats a command until it succeeds. The journey's time limit ends it.
-eventually() { until "$@"; do sleep 0.2; done; }
+eventually() { until "$@"; do sleep 1; done; }
 
 # shell is skerry sh without its limit on the wait, which an emulated host can exceed.
 shell() { skerry sh --wait 1h "$@"; }
@@ -55,7 +55,7 @@ finish() {
 trap finish EXIT
 until [ -s ready.json ]; do
 	kill -0 "$SITE_DAEMON"
-	sleep 0.2
+	sleep 1
 done
 
 mkdir box
