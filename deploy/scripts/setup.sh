@@ -160,12 +160,7 @@ for_vmtest-arm64() {
 for_hosts() { for_test; for_bootstrap; later+=(old_bubblewrap new_bubblewrap); }
 for_site() { for_vmtest-arm64; command -v xz >/dev/null || need+=(xz-utils); later+=(qemu docker_arm64); }
 
-for_site-calls() {
-	for_test
-	for_bootstrap
-	/usr/bin/python3 -c 'import ensurepip' 2>/dev/null || need+=(python3-venv)
-	later+=(old_bubblewrap docker_clients)
-}
+for_site-calls() { for_test; for_bootstrap; later+=(old_bubblewrap docker_clients); }
 
 for_image() {
 	for_bootstrap
