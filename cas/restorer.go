@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // restorer is one restore in progress. Directories and batches of files are
@@ -70,7 +72,7 @@ func (r *restorer) run(temp, dest string) error {
 	if err := r.setDir(fd, r.root); err != nil {
 		return err
 	}
-	if err := unix.Syncfs(fd); err != nil {
+	if err := atomicfile.SyncTrees(f); err != nil {
 		return fmt.Errorf("sync: %w", err)
 	}
 	r.opt.Pool.add(fd, r.unpooled)

@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/api/rootmode"
+	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/internal/linux/bindowner"
 	"skerry.internal/internal/linux/hostprobe"
 	"skerry.internal/internal/linux/layer"
@@ -35,10 +36,9 @@ func probeKernel() kernelFeatures {
 	_, openErr := unix.Openat2(-1, "", &unix.OpenHow{})
 	landlock, _, errno := unix.Syscall(unix.SYS_LANDLOCK_CREATE_RULESET, 0, 0, unix.LANDLOCK_CREATE_RULESET_VERSION)
 	return kernelFeatures{
-		listeners: bindowner.CanReport(),
-		openat2:   exists(openErr),
-		// No probe can show whether syncfs reports errors. faccessat2 came with the same release.
-		syncErrors:   exists(unix.Faccessat2(-1, "", 0, 0)),
+		listeners:    bindowner.CanReport(),
+		openat2:      exists(openErr),
+		syncErrors:   atomicfile.SyncfsReportsErrors(),
 		mappedMounts: exists(unix.MountSetattr(-1, "", 0, &unix.MountAttr{})),
 		socketScopes: errno == 0 && landlock >= scopesABI,
 	}
@@ -60,7 +60,7 @@ func (k kernelFeatures) shortcomings(isRoot bool, report sandbox.Report, in *Ins
 	add(oneID, "let a program in a container switch users or change owners (the calls succeed and change nothing; use --user)", "a range of subordinate IDs")
 	add(mapsOwner && !k.listeners, "give a bind's files to your UID, or write to them after a program has switched to it (use --user)", "Linux 5.0")
 	add(!k.openat2, "share large files between a workspace and its fork (they are copied)", "Linux 5.6")
-	add(!k.syncErrors, "notice a disk's write error while it restores a workspace or copies an image or volume", "Linux 5.8")
+	add(mapsOwner && !isRoot && !k.syncErrors, "notice a disk's write error in the private files of an image's or a volume's other users", "Linux 5.8")
 	add(copiesImages && !isRoot, "start an instance without a copy of its image", "Linux 5.11 or fuse-overlayfs, and data_dir on a local file system")
 	add(hasInstances && isRoot && !k.mappedMounts, "mount a bind that is writable, or that not all users can read (it is copied, up to 16 GiB)", "Linux 5.12, or the user's own runner")
 	add(!report.Has(sandbox.ProcessLimit), "refuse a fork exactly at a sandbox's process limit", "Linux 5.14 or the pids cgroup")

@@ -26,9 +26,9 @@ func TestDoctorListsWhatAHostCannotDo(t *testing.T) {
 	}{
 		"newest":                  {newest, true, limited, best, ""},
 		"newest, one id":          {newest, false, limited, &InstanceDiagnosis{RootMode: "single", Layer: "overlay"}, "subordinate"},
-		"4.19, root":              {kernelFeatures{}, true, limited, best, "5.6 5.8 5.12 6.12"},
+		"4.19, root":              {kernelFeatures{}, true, limited, best, "5.6 5.12 6.12"},
 		"4.19, a user":            {kernelFeatures{}, false, limited, best, "5.0 5.6 5.8 6.12"},
-		"4.19, without instances": {kernelFeatures{}, true, limited, &InstanceDiagnosis{Problem: "none"}, "5.6 5.8 6.12"},
+		"4.19, without instances": {kernelFeatures{}, true, limited, &InstanceDiagnosis{Problem: "none"}, "5.6 6.12"},
 		"5.10, a user":            {linux510, false, sandbox.Report{}, &InstanceDiagnosis{RootMode: "range", Layer: "copy"}, "5.11 5.14 6.12"},
 		"5.10, a running daemon":  {linux510, true, limited, nil, "5.12 6.12"},
 	} {

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"os"
 
-	"golang.org/x/sys/unix"
+	"skerry.internal/internal/base/atomicfile"
 )
 
 // syncLayout makes what was written durable.
@@ -13,5 +13,5 @@ func syncLayout(dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(unix.Syncfs(int(f.Fd())), f.Close())
+	return errors.Join(atomicfile.SyncTrees(f), f.Close())
 }

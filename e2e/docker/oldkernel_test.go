@@ -86,8 +86,8 @@ func TestBindsOnOldKernels(t *testing.T) {
 				doctor := exec.CommandContext(t.Context(), "env", path, oldkernel, "-linux", site.linux, devtest.BinDir+"/skerry", "doctor")
 				out, err := doctor.CombinedOutput()
 				devtest.WantInOrder(t, fmt.Sprint("doctor: ", err), string(out), "kernel: Linux", "CANNOT  mount a bind that is writable", "Linux 5.12", "Linux 6.12")
-				for _, version := range []string{"Linux 5.6", "Linux 5.8"} {
-					if strings.Contains(string(out), "needs "+version) != (site.linux == "4.19") {
+				for version, lacking := range map[string]bool{"Linux 5.6": site.linux == "4.19", "Linux 5.8": false} {
+					if strings.Contains(string(out), "needs "+version) != lacking {
 						t.Errorf("doctor is wrong about %s:\n%s", version, out)
 					}
 				}

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,6 +18,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/runnerd/internal/disk/cleaners"
 	"skerry.internal/runnerd/internal/image/filepool"
@@ -373,7 +375,7 @@ func (t *trees) sync() error {
 		return err
 	}
 	defer top.Close()
-	if err := unix.Syncfs(int(top.Fd())); err != nil {
+	if err := atomicfile.SyncTrees(top, slices.Collect(maps.Keys(fresh))...); err != nil {
 		return err
 	}
 	t.mu.Lock()

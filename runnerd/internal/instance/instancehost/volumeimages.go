@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 
 	"connectrpc.com/connect"
-	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/proto/problem"
@@ -118,5 +117,5 @@ func (v Volumes) unpack(ctx context.Context, dir string, stored storedVolume) er
 		return err
 	}
 	defer parent.Close()
-	return unix.Syncfs(int(parent.Fd())) // the other copy is deleted next
+	return atomicfile.SyncTrees(parent, filepath.Base(dir)) // the other copy is deleted next
 }

@@ -13,8 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"skerry.internal/internal/base/atomicfile"
 	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/internal/format/skillpack"
 )
@@ -82,7 +81,7 @@ func seal(dir string) error {
 		}
 		return os.Chmod(name, 0o755)
 	})
-	return errors.Join(err, unix.Syncfs(int(root.Fd())))
+	return errors.Join(err, atomicfile.SyncTrees(root))
 }
 
 // Trim removes the least recently used sets of set's project. It must not overlap with Build.
