@@ -224,8 +224,8 @@ func (p *prober) cgroups() {
 		default:
 			g.Why = p.host.layout.Why[c.controller]
 			g.Remedy = choose(os.Getenv("SLURM_JOB_ID") != "",
-				"Slurm delegates no cgroup to a job, so only its own limits cover a whole command; use a permanent runner if commands must not affect each other",
-				"run the daemon as root or as a systemd unit with Delegate=yes; until then limits hold for single processes only")
+				"Slurm delegates no cgroup to a job, so memory is measured and CPU time is not limited; use a permanent runner if commands must not affect each other",
+				"run the daemon as root or as a systemd unit with Delegate=yes; until then memory is measured and CPU time is not limited")
 		}
 		p.add(g)
 	}

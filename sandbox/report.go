@@ -15,11 +15,10 @@ import (
 //	none                          no sandbox can be made: nothing runs here
 //	bwrap-userns+seccomp          separate user, pid, mount, ipc, uts and network
 //	                              name spaces, no capabilities, the system call
-//	                              filter; limits of memory and processes hold for
-//	                              single processes or the user (rlimits)
+//	                              filter; memory is measured against its limit,
+//	                              and processes are limited by an rlimit
 //	bwrap-userns+seccomp+cgroup   memory, processes and CPU time of an execution
-//	                              are limited as a whole, and an end by lack of
-//	                              memory is recognized
+//	                              are limited as a whole by the kernel
 //	bwrap-userns+seccomp+cgroup+uid
 //	                              and each agent has a host uid of its own
 //
