@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"path"
+	"slices"
 	"strconv"
 
 	"connectrpc.com/connect"
@@ -79,12 +80,18 @@ func restart(b *box, w http.ResponseWriter, r *http.Request) error {
 	return changed(w, true, nil)
 }
 
+// ignoredByDefault has the signals that end no process, and so no start. Some releases of
+// docker run forward the SIGURG of their own Go runtime.
+var ignoredByDefault = []int{linuxsignal.Number("CHLD"), linuxsignal.Number("CONT"), linuxsignal.Number("URG"), linuxsignal.Number("WINCH")}
+
 func kill(b *box, w http.ResponseWriter, r *http.Request) (err error) {
 	const sigkill = 9
 	name, now := cmp.Or(r.URL.Query().Get("signal"), "SIGKILL"), b.get()
 	switch number := linuxsignal.Number(name); {
 	case number == 0:
 		return invalid("invalid signal: %.64s", name)
+	case !now.live() && slices.Contains(ignoredByDefault, number):
+		return now.notRunning()
 	case number == sigkill || !now.live(): // Ctrl-C also ends a docker run that waits for its start
 		var stopped bool
 		if stopped, err = (lifecycle{b}).kill(b.ctx); !stopped && err == nil {
