@@ -186,7 +186,7 @@ func bwrapRemedy(failure error) string {
 	case strings.Contains(failure.Error(), "Unknown option"):
 		return "install bubblewrap 0.4.0 or newer"
 	case strings.Contains(failure.Error(), "Function not implemented"):
-		return "this build needs a newer kernel; set sandbox.bwrap to the distribution's own package or to a version before 0.12"
+		return "this build needs a newer kernel; set sandbox.bwrap to a version before 0.12"
 	}
 	return ""
 }

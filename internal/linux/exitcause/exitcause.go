@@ -78,3 +78,6 @@ func OfReleased(kind, detail string) (cause Cause, cancelReason string) {
 	}
 	return Other, cancelReason
 }
+
+// MemoryLimitReached is in the detail of each command that ran when its sandbox lost a process at its own memory limit.
+const MemoryLimitReached = "the memory limit was reached"

@@ -3,6 +3,8 @@ package sysfs
 import (
 	"fmt"
 	"io/fs"
+	"math"
+	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -155,6 +157,9 @@ func Limits(memoryBytes, cpuQuota, cpuPeriod int64) Tree {
 	if memoryBytes > 0 {
 		set("memory.max", memoryBytes)
 		set("memory/memory.limit_in_bytes", memoryBytes)
+		// Node ignores the limit unless it finds the soft one too. These values mean that there is none.
+		set("memory.high", "max")
+		set("memory/memory.soft_limit_in_bytes", int64(math.MaxInt64)&^int64(os.Getpagesize()-1))
 		set("memory.current", 0)
 		set("memory.stat", "anon 0\nfile 0\ninactive_file 0\nactive_file 0")
 		set("memory/memory.usage_in_bytes", 0)

@@ -35,6 +35,8 @@ func (e Ending) SandboxHint() (string, bool) {
 		return "files of its image came late or not at all; run it again, and if that fails too, check that a runner with the whole image is up", true
 	case kind == skerryv1.VerdictOOMKilled:
 		return "the command reached its memory limit; set memory to a larger size, if the runner allows it", true
+	case strings.Contains(e.Verdict.Detail, exitcause.MemoryLimitReached):
+		return "a process was killed at the memory limit while the command ran, so its result may be incomplete; set memory to a larger size", true
 	case kind == skerryv1.VerdictTimedOut:
 		return "the command reached its time limit; set timeout_s to a larger value, if the runner allows it", true
 	case kind == skerryv1.VerdictStartFailed && e.Cause == exitcause.ChdirFailed:

@@ -44,6 +44,9 @@ func decompress(r io.Reader) (plain io.Reader, done func(), err error) {
 		} else if err == nil || errors.Is(err, io.EOF) {
 			return err
 		}
+		if errors.Is(err, io.ErrUnexpectedEOF) {
+			return invalid("it cannot be decompressed, because its end is missing")
+		}
 		return invalidf("it cannot be decompressed: %v%s", err, advice)
 	}
 	var decoder io.Reader = buffered

@@ -43,7 +43,7 @@ func TestArchivesAndLayersLoadInEachCompression(t *testing.T) {
 			}
 		}
 		_, err := f.Upload(t.Context(), "ann", "cut", bytes.NewReader(whole[:len(whole)/2]))
-		f.wantProblem(err, problem.InvalidArgument, "cannot be decompressed")
+		f.wantProblem(err, problem.InvalidArgument, "its end is missing")
 	}
 }
 

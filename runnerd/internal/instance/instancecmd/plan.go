@@ -80,7 +80,7 @@ func (h hints) of(_ context.Context, end live.Ending) string {
 
 func (h hints) ofServed(ctx context.Context, end live.Ending) string {
 	if end.Verdict.Kind == skerryv1.VerdictOOMKilled && end.Verdict.Cause != ending.HostMemory {
-		return "the instance reached its memory limit; end some of its processes, or start one with more memory"
+		return "the instance reached its memory limit; end some of its processes, remove files from /dev/shm, or start one with more memory"
 	}
 	return h.of(ctx, end)
 }

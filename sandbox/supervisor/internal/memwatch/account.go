@@ -7,6 +7,8 @@ const (
 	tick = 10 * time.Millisecond
 	// growthStep is the least growth that counts as activity.
 	growthStep = 1 << 20
+	// cleanupBytes is left to the processes of a sandbox that its files have filled, so that they can remove those.
+	cleanupBytes = 16 << 20
 	// A search for memfds follows the last after searchEvery, plus searchPause for each descriptor that it read.
 	searchEvery, searchPause = 250 * time.Millisecond, 200 * time.Microsecond
 )
@@ -46,7 +48,8 @@ func (a *account) check(now time.Time) (victim string, active bool) {
 	}
 	largest := a.largest()
 	over := a.measure(now, largest)
-	if over <= 0 {
+	mayCleanUp := a.inFiles > a.limit/2 && a.inFiles <= before && a.inProcesses <= cleanupBytes
+	if over <= 0 || mayCleanUp {
 		return "", active
 	}
 	a.excused += min(over, max(a.inFiles-before, 0))
@@ -106,6 +109,7 @@ func (a *account) largest() (largest process) {
 func (a *account) measure(now time.Time, largest process) int64 {
 	a.findMemfds(now)
 	a.inFiles = a.files.used()
+	a.excused = min(a.excused, a.inFiles)
 	if over := largest.anonymous + a.inFiles - a.limit - a.excused; over > 0 { // the walk would only delay the kill
 		return over
 	}

@@ -21,4 +21,5 @@
 //
 // The victim is the largest process, as with the kernel. Memory that was written to a tmpfs between two
 // checks stays after a kill. The kernel would have refused those writes, so they cost no further process.
+// A sandbox that is full of files can still run a small command, such as rm.
 package memwatch

@@ -113,7 +113,7 @@ func oomKilled(kills proc.OOMKills) wire.Exit {
 	if kills.Host > 0 {
 		return wire.Exit{Kind: wire.KindOOMKilled, Limit: "memory", Detail: wire.HostMemoryDetail}
 	}
-	return wire.Exit{Kind: wire.KindOOMKilled, Limit: "memory", Detail: fmt.Sprintf("the memory limit was reached, and %d process(es) were killed for it", kills.All)}
+	return wire.Exit{Kind: wire.KindOOMKilled, Limit: "memory", Detail: fmt.Sprintf("%s, and %d process(es) were killed for it", exitcause.MemoryLimitReached, kills.All)}
 }
 
 // failedStart gives the codes that a shell uses: 127 not found, 126 not executable.
