@@ -247,7 +247,8 @@ var supervisorParts = map[string][]string{
 	"proc":        {"wire"},
 	"execdir":     {"wire", "proc", "exitcause"},
 	"execlog":     {"wire", "execdir"},
-	"shim":        {"wire", "proc", "execdir", "execlog", "fdwait", "binfmt", "exitcause", "diskquota", "layer", "outage", "ondemand", "sandboxnet", "userns"},
+	"memwatch":    {"wire", "proc"},
+	"shim":        {"wire", "proc", "memwatch", "execdir", "execlog", "fdwait", "binfmt", "exitcause", "diskquota", "layer", "outage", "ondemand", "sandboxnet", "userns"},
 	"sandboxinit": {"wire", "proc", "bindowner", "exitcause", "fdwait", "layer", "lease", "outage", "passwd", "ondemand", "sandboxnet", "sudo", "userns"},
 }
 

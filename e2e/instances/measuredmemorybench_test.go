@@ -48,7 +48,7 @@ func measureOvershoot(t *testing.T) {
 // measureIdle prints the CPU time of an ordinary user's daemon with idle instances. The kernel reports an
 // old version, so each init also counts its threads, as it does before Linux 5.14.
 func measureIdle(t *testing.T) {
-	const settle, span, workers = 45 * time.Second, 40 * time.Second, 4
+	const settle, span, workers = 45 * time.Second, time.Minute, 4
 	for name, memory := range map[string]string{"limited": "512M", "unlimited": ""} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("SKERRY_RUNNERD_INSTANCES_MEMORY_PERCENT", "0")

@@ -13,7 +13,7 @@ import (
 	"skerry.internal/sandbox/supervisor"
 )
 
-// Sizes are measured every busySizes while starts arrive, and otherwise every idleSizes.
+// Sizes are measured every busySizes while starts arrive, and otherwise every idleSizes, or as scanPause allows.
 const busySizes, idleSizes = 250 * time.Millisecond, 15 * time.Second
 
 // size is what a run's memory has been.
@@ -24,16 +24,16 @@ type size struct {
 
 // watchSizes measures the live instances, less often if that is slow.
 func watchSizes(ctx context.Context, m *Manager) {
-	var last time.Time
+	var nextIdle time.Time
 	for delay := busySizes; pause.For(ctx, delay); {
 		if awaitsMemory(m) {
 			checkEased(m)
-		} else if time.Since(last) < idleSizes && time.Since(time.Unix(m.capacity.asked.Load(), 0)) > idleSizes {
+		} else if time.Now().Before(nextIdle) && time.Since(time.Unix(m.capacity.asked.Load(), 0)) > idleSizes {
 			continue
 		}
 		inits := accepting(ctx, m)
 		now := time.Now()
-		last = now
+		nextIdle = now.Add(max(idleSizes, time.Duration(len(inits))*scanPause))
 		if len(inits) == 0 {
 			continue
 		}
@@ -75,7 +75,7 @@ func watchKills(ctx context.Context, m *Manager) {
 // watchGrowth wakes the supervisors whenever a quarter of the host's free memory has gone. Without a cgroup,
 // each enforces its instance's limit by polling, and those of idle instances poll seldom.
 func watchGrowth(ctx context.Context, m *Manager) {
-	const every = 100 * time.Millisecond
+	const every = 200 * time.Millisecond
 	var most int64
 	for !m.cfg.Cgroups.Memory && pause.For(ctx, every) {
 		free := m.cfg.Memory.HostFree()

@@ -15,15 +15,17 @@ import (
 const (
 	// sampleEvery limits how often /proc is read for running instances.
 	sampleEvery = 10 * time.Second
+	// scanPause, for each instance, makes the periodic scans of /proc rarer on a crowded runner.
+	scanPause = 60 * time.Millisecond
 	// statusWait limits the time for asking the supervisors of new instances.
 	statusWait = 3 * time.Second
 )
 
 // usage measures whole instances, because their background processes belong to no command.
 type usage struct {
-	mu       sync.Mutex
-	accounts meter.Accounts
-	sampled  time.Time
+	mu         sync.Mutex
+	accounts   meter.Accounts
+	nextSample time.Time
 }
 
 // measured is what has been counted of a run. The usage's lock guards it.
@@ -38,9 +40,10 @@ func (m *Manager) ReportUsage(ctx context.Context, from *skerryv1.UsageCursor, r
 	u := &m.usage
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if time.Since(u.sampled) >= sampleEvery {
-		u.sampled = time.Now()
-		u.sample(ctx, m.where((*instancestate.Record).Live))
+	if time.Now().After(u.nextSample) {
+		live := m.where((*instancestate.Record).Live)
+		u.nextSample = time.Now().Add(max(sampleEvery, time.Duration(len(live))*scanPause))
+		u.sample(ctx, live)
 	}
 	u.accounts.Report(from, report, time.Now())
 }
