@@ -21,18 +21,30 @@ func fork(plan *leaderPlan) (pid int, errno syscall.Errno) {
 	all, old := ^uint64(0), uint64(0)
 	syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK,
 		uintptr(unsafe.Pointer(&all)), uintptr(unsafe.Pointer(&old)), 8, 0, 0)
+	if plan.loan != nil {
+		pid, errno = forkOnLoan(plan)
+	} else {
+		pid, errno = forkOnCopy(plan)
+	}
+	syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK,
+		uintptr(unsafe.Pointer(&old)), 0, 8, 0, 0)
+	return pid, errno
+}
+
+// forkOnCopy needs all signals blocked. It returns only in init.
+//
+//go:norace
+//go:nosplit
+func forkOnCopy(plan *leaderPlan) (int, syscall.Errno) {
 	flags := uintptr(unix.SIGCHLD)
 	if plan.ownParent {
 		flags |= unix.CLONE_FILES
 	}
-	child, _, errno := syscall.RawSyscall6(unix.SYS_CLONE, flags, 0, 0, 0, 0, 0)
-	if child == 0 && errno == 0 {
-		takePlaceInTree(plan)
-		becomeLeader(plan)
+	pid, _, errno := syscall.RawSyscall6(unix.SYS_CLONE, flags, 0, 0, 0, 0, 0)
+	if pid == 0 && errno == 0 {
+		becomeChild(plan)
 	}
-	syscall.RawSyscall6(unix.SYS_RT_SIGPROCMASK, unix.SIG_SETMASK,
-		uintptr(unsafe.Pointer(&old)), 0, 8, 0, 0)
-	return int(child), errno
+	return int(pid), errno
 }
 
 // becomeLeader runs in the child and never returns. It inherits the default action of every signal; see ignoreSignals.

@@ -38,10 +38,12 @@ type instance struct {
 	// overLimit is the mark of the last command that was killed for its number of threads.
 	overLimit atomic.Uint64
 
-	mu       sync.Mutex
-	leaders  map[int]chan ending
-	marks    marks
-	stopping bool
+	mu      sync.Mutex
+	leaders map[int]chan ending
+	// borrowers keeps the plans with a loan, by the id of the leader's parent, until that is reaped.
+	borrowers map[int]*leaderPlan
+	marks     marks
+	stopping  bool
 }
 
 // ending is how a leader ended.
@@ -57,7 +59,7 @@ const spareThreads = 5
 // serve takes the place of a leader: it enters the cgroups, and its children inherit them.
 func (m *meeting) serve() error {
 	in := &instance{control: m.control, config: m.config, defaults: *m.command, changed: make(chan struct{}, 1),
-		leaders: map[int]chan ending{}, started: make(chan struct{}, 1), marks: newMarks(), score: m.score, aliases: newAliases(), nest: m.nest, proxy: m.proxy, stopped: make(chan struct{})}
+		leaders: map[int]chan ending{}, borrowers: map[int]*leaderPlan{}, started: make(chan struct{}, 1), marks: newMarks(), score: m.score, aliases: newAliases(), nest: m.nest, proxy: m.proxy, stopped: make(chan struct{})}
 	if in.defaults.Profile.MaxProcesses > 0 { // the shim adds init's threads to that limit, so no more may follow
 		reserveThreads(2 * spareThreads)
 	}
@@ -148,6 +150,7 @@ func (in *instance) reap() (sum wire.Usage) {
 		stopping := in.stopping
 		if err == nil && !end.status.Stopped() {
 			wire.AddUsage(&sum, &end.usage)
+			delete(in.borrowers, pid)
 			if waiter := in.leaders[pid]; waiter != nil {
 				delete(in.leaders, pid)
 				waiter <- end
@@ -180,7 +183,18 @@ func (in *instance) fork(plan *leaderPlan) (pid int, ended <-chan ending, err er
 	}
 	plan.mark, plan.startsPaused = in.marks.next(), in.freezer.paused
 	plan.limits = append(plan.limits, rlimitArg{unix.RLIMIT_LOCKS, [2]uint64{plan.mark, plan.mark}})
-	in.score.raiseDuring(in.defaults.OOMScores, func() { pid, err = plan.start() })
+	if in.aliases.config.Owner == nil { // otherwise the ids that the leader sets are translated
+		plan.borrowMemory()
+	}
+	in.score.raiseDuring(in.defaults.OOMScores, func() {
+		pid, err = plan.start()
+		if err == nil && plan.loan != nil {
+			plan.awaitOwnMemory()
+		}
+	})
+	if plan.loan != nil && plan.loan.parent != 0 {
+		in.borrowers[plan.loan.parent] = plan
+	}
 	if err != nil {
 		return 0, nil, err
 	}

@@ -12,7 +12,7 @@ import (
 // died. Outside a nest, the leader therefore gets a parent that only waits. That process has all
 // signals blocked and shares init's descriptors, so it holds no pipe open. It exits without
 // reaping, and init then reaps the leader. It lends its memory to the leader until that one's
-// exec, so a command costs one copy of init's address space.
+// exec, so a command costs at most one copy of init's address space; see loan.
 //
 //go:norace
 //go:nosplit

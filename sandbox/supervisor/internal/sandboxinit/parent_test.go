@@ -2,11 +2,14 @@ package sandboxinit
 
 import (
 	"errors"
+	"os"
+	"runtime"
 	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/passwd"
 	"skerry.internal/sandbox/supervisor/internal/wire"
 )
 
@@ -17,12 +20,14 @@ func TestLeadersParentWaitsAndLeavesTheStatus(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0) })
 	for _, c := range []struct {
-		name, program string
-		paused        bool
-		code          int
-		errno         syscall.Errno
+		name, program   string
+		paused, borrows bool
+		code            int
+		errno           syscall.Errno
 	}{
 		{name: "lent memory", program: "/bin/sh", code: 7},
+		{name: "init's memory", program: "/bin/sh", borrows: true, code: 7},
+		{name: "a failed exec in init's memory", program: "/missing", borrows: true, code: codeNotFound, errno: unix.ENOENT},
 		{name: "copied memory", program: "/bin/sh", paused: true, code: 7},
 		{name: "a failed exec", program: "/missing", code: codeNotFound, errno: unix.ENOENT},
 	} {
@@ -33,6 +38,10 @@ func TestLeadersParentWaitsAndLeavesTheStatus(t *testing.T) {
 			}
 			plan.ownParent, plan.reportsPlace = true, true
 			plan.startsPaused, plan.caps.needed = c.paused, false
+			if c.borrows {
+				plan.borrowMemory()
+			}
+			defer runtime.KeepAlive(plan)
 			leader, err := plan.start()
 			if err != nil {
 				t.Fatal(err)
@@ -58,5 +67,26 @@ func TestLeadersParentWaitsAndLeavesTheStatus(t *testing.T) {
 				t.Errorf("errno %d and exit codes %v, want %d and %d", errno, codes, c.errno, c.code)
 			}
 		})
+	}
+}
+
+func TestI7OnlyALeaderThatKeepsInitsUserBorrowsItsMemory(t *testing.T) {
+	uid, gid := uint32(os.Geteuid()), uint32(os.Getegid())
+	for name, c := range map[string]struct {
+		plan    *leaderPlan
+		borrows bool
+	}{
+		"no user":          {&leaderPlan{ownParent: true}, true},
+		"init's user":      {&leaderPlan{ownParent: true, user: &passwd.Account{UID: uid, GID: gid}}, true},
+		"another user":     {&leaderPlan{ownParent: true, user: &passwd.Account{UID: uid + 1, GID: gid}}, false},
+		"another group":    {&leaderPlan{ownParent: true, user: &passwd.Account{UID: uid, GID: gid + 1}}, false},
+		"a user namespace": {&leaderPlan{ownParent: true, alias: os.Stdin}, false},
+		"a pause":          {&leaderPlan{ownParent: true, startsPaused: true}, false},
+		"no parent":        {&leaderPlan{}, false},
+	} {
+		c.plan.borrowMemory()
+		if borrows := c.plan.loan != nil; borrows != (c.borrows && canLend) {
+			t.Errorf("%s: borrows is %v", name, borrows)
+		}
 	}
 }
