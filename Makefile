@@ -335,7 +335,7 @@ bench-chips: setup build ## Measure how busy four runners keep their chips, besi
 	@SKERRY_BIN='$(or $(SKERRY_BIN),$(CURDIR)/bin)' go test $(GOFLAGS_BUILD) -vet=off -tags grpcnotrace,bench -count=1 -timeout 2h -v ./e2e/slurm -run '^TestMeasureChips$$/$(value RUN)' $(ARGS)
 
 .PHONY: bench-memory
-bench-memory: build ## Offer four times the episodes that fit in memory, beside the best fixed concurrency (as root; RUN=cgroups or RUN=job for one half)
+bench-memory: build ## Offer four times the episodes that fit in memory, beside the best fixed concurrency (as root; RUN=cgroups or RUN=job for one half; RUN=overshoot or RUN=idle for limits without cgroups)
 	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/instances -run '^TestMeasureMemory$$/$(value RUN)' $(ARGS)
 
 .PHONY: bench-host-ports
