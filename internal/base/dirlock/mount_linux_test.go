@@ -32,7 +32,7 @@ func TestAnUnknownFileSystemHasOneOwner(t *testing.T) {
 	owner := must(Acquire(first))
 	defer owner.Close()
 	other, err := Acquire(second)
-	defer other.Close()
+	_ = other.Close()
 	if _, held := errors.AsType[*HeldError](err); !held {
 		t.Fatalf("the second owner got %v", err)
 	}
