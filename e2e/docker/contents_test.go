@@ -32,8 +32,9 @@ func TestDockerClientsUpdateAndListProcessesWithOneID(t *testing.T) {
 	s := dockertest.Config{Users: dockertest.OneID}.Start(t)
 	s.Expect(`docker run -dt --name box $IMAGE sleep 1000; docker top box -o pid,ppid,user,tty,args | xargs
 		fails docker update -m 64m box; docker inspect -f 'has {{.HostConfig.Memory}}' box
-		docker stop box; docker update -m 64m box; docker start box; docker exec box sh -c 'ulimit -d'`,
-		"COMMAND 1 0 root pts/0 sleep 1000\n", "stop it first", "has 0\n", "\n65536\n")
+		docker stop box; docker update -m 64m box; docker start box; docker exec box cat /sys/fs/cgroup/memory.max
+		fails docker exec box dd if=/dev/zero of=/dev/null bs=128M count=1000`,
+		"COMMAND 1 0 root pts/0 sleep 1000\n", "stop it first", "has 0\n", "\n67108864\n137")
 	s.Expect(`docker run $IMAGE dd if=/dev/urandom of=/f bs=1M count=3; docker container prune -f`, "reclaimed space: 3.", "MB")
 }
 
