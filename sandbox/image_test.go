@@ -48,7 +48,7 @@ for f in /marker /usr/x /etc/x /tmp/x; do touch $f 2>/dev/null && echo wrote $f;
 	limited := w.policy
 	limited.Limits.MemoryBytes = 1 << 30
 	w.expect(t, limited, "cat /sys/fs/cgroup/memory.max; grep -c . /sys/devices/system/cpu/possible", "1073741824\n1\n")
-	w.expect(t, limited, "cat /sys/fs/cgroup/memory.high; cut -c1-13 /sys/fs/cgroup/memory/memory.soft_limit_in_bytes", "max\n9223372036854\n")
+	w.expect(t, limited, "cd /sys/fs/cgroup; cat memory.high; echo $(($(<memory/memory.soft_limit_in_bytes) / 1000000))", "max\n9223372036854\n")
 	w.expect(t, limited, "cd /sys/fs/cgroup; cat memory.current memory/memory.usage_in_bytes; grep -c active_file memory.stat memory/memory.stat", "0\n0\nmemory.stat:2\nmemory/memory.stat:2\n")
 	if _, err := os.Stat(w.workspace + "/x"); err != nil {
 		t.Error(err)
