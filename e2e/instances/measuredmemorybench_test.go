@@ -65,9 +65,9 @@ func measureIdle(t *testing.T) {
 				})
 			}
 			starts.Wait()
-			time.Sleep(settle)
+			time.Sleep(settle) // the pauses between polls grow with the idle time
 			before := cpuOfOrdinaryUser(t)
-			time.Sleep(span)
+			time.Sleep(span) // the time that is measured
 			var all, daemon time.Duration
 			for pid, after := range cpuOfOrdinaryUser(t) {
 				all += after - before[pid]
