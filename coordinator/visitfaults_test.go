@@ -100,3 +100,24 @@ func TestARunnerCannotHoldACommandForAnothersWorkspace(t *testing.T) {
 		}
 	})
 }
+
+// A command at the home makes a move fail, and ends during the pause before the next attempt.
+// A leader that plans without end in that pause stops the virtual clock, so this test then times out.
+func TestTheLeaderRestsAfterAFailedMove(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		const moveWaits, pause = time.Second, time.Second
+		s := startVisitSite(t, 1, 1)
+		ann := s.space("ann", "a", true, true)
+		first := s.do(ann, &lineOp{chips: 1, rack: "y", length: time.Second})
+		s.do(ann, &lineOp{chips: 1, rack: "y", length: time.Second})
+		time.Sleep(largeCopy - time.Second)
+		s.do(ann, &lineOp{concurrent: true, length: time.Second + moveWaits + pause/2})
+		s.lock.Lock()
+		s.await(t.Context(), time.Minute, func() bool { return s.adoptions > 0 })
+		s.lock.Unlock()
+		if took, want := time.Since(first.sent), largeCopy+moveWaits+pause; took < want || took > want+time.Second {
+			t.Errorf("the workspace arrived after %s, want about %s", took, want)
+		}
+		s.checkEnd()
+	})
+}

@@ -3,6 +3,7 @@ package coordinator
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -87,15 +88,16 @@ func startVisitSite(t *testing.T, members int, seed uint64) *visitSite {
 
 func (s *visitSite) host(name string) *chipHost { return s.hosts[name[0]-'a'] }
 
+// logf omits the file and line, so that CI's report selects only the errors from a long log.
 func (s *visitSite) logf(format string, args ...any) {
-	s.t.Helper()
-	s.t.Logf(time.Now().UTC().Format("04:05.000 ")+format, args...)
+	_, _ = fmt.Fprintf(s.t.Output(), stamp()+format+"\n", args...)
 }
+
+func stamp() string { return time.Now().UTC().Format("04:05.000 ") }
 
 func (s *visitSite) errorf(format string, args ...any) {
 	s.t.Helper()
-	s.logf("FAILED: "+format, args...)
-	s.t.Fail()
+	s.t.Errorf(stamp()+"FAILED: "+format, args...)
 }
 
 // notify needs the lock.

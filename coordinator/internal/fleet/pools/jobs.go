@@ -33,11 +33,10 @@ type job struct {
 // start runs do unless a job of that id is running or has just failed. It needs mu,
 // and returns the job if it started.
 func (s *jobs) start(ctx context.Context, id string, do func() error) *job {
-	last := s.byID[id]
-	if last != nil && (last.ended.IsZero() || time.Since(last.ended) < jobRetry) {
+	if !s.mayStart(id) {
 		return nil
 	}
-	j := &job{}
+	last, j := s.byID[id], &job{}
 	s.byID[id] = j
 	s.running.Go(func() {
 		err := do()
@@ -51,6 +50,12 @@ func (s *jobs) start(ctx context.Context, id string, do func() error) *job {
 		})
 	})
 	return j
+}
+
+// mayStart reports whether start would run a job. It needs mu.
+func (s *jobs) mayStart(id string) bool {
+	last := s.byID[id]
+	return last == nil || !last.ended.IsZero() && time.Since(last.ended) >= jobRetry
 }
 
 // active reports whether a job is running. It needs mu.

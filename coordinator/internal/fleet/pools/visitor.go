@@ -307,12 +307,11 @@ func (v *visitor) begin(ctx context.Context, l *visitLine, e *entry, r *schedule
 			return false
 		}
 	}
-	if r.Chips > 0 && v.chips.Take(e.GetId()).Runners == nil {
+	// The grant is kept during the pause after a failed job. A withdrawn one would be made again, and wake this round without end.
+	if !v.jobs.mayStart(ws.GetId()) || r.Chips > 0 && v.chips.Take(e.GetId()).Runners == nil {
 		return false
 	}
-	if v.jobs.start(ctx, ws.GetId(), func() error { return v.run(ctx, ws, s, e, to, r.Chips > 0) }) == nil {
-		v.chips.Withdraw(e.GetId()) // its last job has just failed
-	}
+	v.jobs.start(ctx, ws.GetId(), func() error { return v.run(ctx, ws, s, e, to, r.Chips > 0) })
 	return true
 }
 
