@@ -275,3 +275,35 @@ func TestResumeWithAnotherBackend(t *testing.T) {
 		t.Errorf("%+v", r.Exit)
 	}
 }
+
+// A test can end while its daemon makes a container, such as one for a device's probe.
+//
+//skerry:test slow
+func TestUnstartedContainerEndsWithItsTest(t *testing.T) {
+	var process string
+	t.Run("test", func(t *testing.T) {
+		c := sandboxtest.StartContainerd(t)
+		w := onContainerd(c)(t, nil)
+		id, died := fmt.Sprintf("ex_%d_u", os.Getpid()), errors.New("the daemon died")
+		w.policy.Args = []string{"true"}
+		spec, err := w.host.Command(id, w.policy)
+		mustWork(t, err)
+		doc, err := w.host.document(w.policy)
+		mustWork(t, err)
+		h, err := supervisor.Start(t.Context(), shimBinary, privateDir(t), spec)
+		mustWork(t, err)
+		made := w.host.backend.Begin(t.Context(), id, h.Dir(), doc, func(context.Context) error { return died })
+		mustWork(t, h.Cancel(t.Context(), "the test is over"))
+		if _, err := h.Wait(t.Context()); err != nil || !errors.Is(made, died) {
+			t.Fatal(err, made)
+		}
+		_, task, _ := strings.Cut(c.Ctr(containerd.DefaultNamespace, "tasks", "list"), id)
+		process = "/proc/" + strings.Fields(task)[0] + "/cmdline"
+		if line, err := os.ReadFile(process); !strings.HasSuffix(string(line), "\x00init\x00") {
+			t.Fatalf("the container's process is %q (%v), want runc init", line, err)
+		}
+	})
+	if line, _ := os.ReadFile(process); len(line) > 0 { // that of a zombie is empty
+		t.Errorf("%q still runs", line)
+	}
+}

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/prometheus/procfs"
+
 	"skerry.internal/internal/testkit/waittest"
 )
 
@@ -26,7 +28,7 @@ type Containerd struct {
 	Path string
 }
 
-// StartContainerd starts one and ends it, with all of its shims, after the test.
+// StartContainerd starts one and ends it, with its shims and containers, after the test.
 // It needs root, containerd and runc; without root the test is skipped even if
 // probes are required, as only root can use containerd.
 func StartContainerd(t testing.TB) *Containerd {
@@ -139,7 +141,11 @@ func (c *Containerd) ctr(ctx context.Context, args ...string) (string, error) {
 func (c *Containerd) cleanup() {
 	c.Kill()
 	for _, pid := range c.Shims() {
-		_ = syscall.Kill(pid, syscall.SIGKILL)
+		namespace, id := optionOf(pid, "-namespace"), optionOf(pid, "-id")
+		endShim(c.t, pid)
+		if runc, err := lookPath("runc"); err == nil && id != "" { // its state and cgroups are outside the directory
+			_ = exec.Command(runc, "--root", filepath.Join("/run/containerd/runc", namespace), "delete", "--force", id).Run()
+		}
 	}
 	for _, point := range c.Mounts() {
 		_ = syscall.Unmount(point, syscall.MNT_DETACH)
@@ -147,6 +153,31 @@ func (c *Containerd) cleanup() {
 	if err := os.RemoveAll(c.dir); err != nil {
 		c.t.Errorf("containerd's directory: %v", err)
 	}
+}
+
+// optionOf returns the value of an option in a process's command line, or "".
+func optionOf(pid int, option string) string {
+	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // it may have ended
+	_, rest, _ := strings.Cut(string(line), "\x00"+option+"\x00")
+	value, _, _ := strings.Cut(rest, "\x00")
+	return value
+}
+
+// endShim first ends the shim's children, because a container that was created but not started
+// would wait for ever. A frozen shim starts no more, and still adopts their orphans.
+func endShim(t testing.TB, shim int) {
+	defer func() { _ = syscall.Kill(shim, syscall.SIGKILL) }()
+	waittest.Freeze(t, shim)
+	waittest.For(t, "the children of containerd's shim end", func() error {
+		all, err := procfs.AllProcs()
+		for _, p := range all {
+			if stat, gone := p.Stat(); gone == nil && stat.PPID == shim && (stat.State != "Z" || stat.NumThreads > 1) {
+				_ = syscall.Kill(p.PID, syscall.SIGKILL)
+				err = fmt.Errorf("process %d (%s) remains", p.PID, stat.Comm)
+			}
+		}
+		return err
+	})
 }
 
 // Shims are the processes of containerd-shim that serve this containerd.
