@@ -64,6 +64,9 @@ func mountDuringCommand(t *testing.T, backend string, uid uint32) {
 	}
 }
 
+// No test may run on the main thread: that one never ends, so /proc/self would keep the namespace of sharedMounts.
+func init() { runtime.LockOSThread() }
+
 // sharedMounts moves the test's thread into a mount namespace of its own, in
 // which every mount is shared, as under systemd.
 func sharedMounts(t *testing.T) string {
