@@ -110,7 +110,7 @@ func TestTheLeaderRestsAfterAFailedMove(t *testing.T) {
 		ann := s.space("ann", "a", true, true)
 		first := s.do(ann, &lineOp{chips: 1, rack: "y", length: time.Second})
 		s.do(ann, &lineOp{chips: 1, rack: "y", length: time.Second})
-		time.Sleep(largeCopy - time.Second)
+		time.Sleep(largeCopy - time.Second) // virtual time: the next command must begin during the copy
 		s.do(ann, &lineOp{concurrent: true, length: time.Second + moveWaits + pause/2})
 		s.lock.Lock()
 		s.await(t.Context(), time.Minute, func() bool { return s.adoptions > 0 })
