@@ -85,7 +85,7 @@ func TestMembersJoinLeaveAndComeBack(t *testing.T) {
 		f.awaitVoters(2)
 		// Autopilot may have decided to promote it before it was removed.
 		leads := f.leader()
-		if err := (membership.Promoter{Raft: leads.node.Raft, Membership: &leads.node.Membership, Tenure: t.Context()}).AddVoter(raft.ServerID(gone.name), raft.ServerAddress(gone.cfg.Cluster.RaftAddress()), 0, time.Second).Error(); err == nil {
+		if err := (membership.Promoter{Raft: leads.node.Raft, Node: leads.node, Tenure: t.Context()}).AddVoter(raft.ServerID(gone.name), raft.ServerAddress(gone.cfg.Cluster.RaftAddress()), 0, time.Second).Error(); err == nil {
 			t.Error("the removed one was given a vote")
 		}
 		f.awaitVoters(2)

@@ -10,7 +10,6 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/config"
-	"skerry.internal/coordinator/internal/cluster/consensus"
 	"skerry.internal/coordinator/internal/cluster/snapshots"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -57,7 +56,7 @@ func (p *parts) setLimits(l Limits) {
 // Probe returns once Raft's main loop and the table of links have responded. It blocks
 // if one is stuck. A lost quorum does not block it, because a restart would not help.
 func (c *Coordinator) Probe(ctx context.Context) {
-	_ = consensus.Wait(ctx, c.node.Raft.VerifyLeader())
+	_ = c.node.Wait(ctx, c.node.Raft.VerifyLeader())
 	c.links.Count()
 }
 

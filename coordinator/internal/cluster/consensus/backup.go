@@ -84,7 +84,7 @@ func (b *Backups) takeSnapshot(ctx context.Context) (string, error) {
 	if err := b.settle(ctx); err != nil {
 		return "", err
 	}
-	err := Wait(ctx, b.Node.Raft.Snapshot())
+	err := b.Node.Wait(ctx, b.Node.Raft.Snapshot())
 	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
 		return "", problem.New(connect.CodeUnavailable, problem.StoreFailed, "repeat the call; if it persists, look at the coordinator's disk",
 			"no snapshot could be taken").Retry().Because(err)
@@ -100,7 +100,7 @@ func (b *Backups) takeSnapshot(ctx context.Context) (string, error) {
 // neither takes nor restores a snapshot while a change of its configuration is
 // under way.
 func (b *Backups) settle(ctx context.Context) error {
-	if err := Wait(ctx, b.Node.Raft.Barrier(recoveryTimeout)); err != nil {
+	if err := b.Node.Wait(ctx, b.Node.Raft.Barrier(recoveryTimeout)); err != nil {
 		return rpcerr.NotLeader("this coordinator could not commit its pending log entries").Because(err)
 	}
 	return nil

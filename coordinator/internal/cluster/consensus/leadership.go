@@ -140,7 +140,7 @@ func (l *Leadership) serveTenure(ctx context.Context) {
 // takeOffice applies what was committed before, so that reads see every
 // acknowledged change (I9), and puts the cluster's records right.
 func (l *Leadership) takeOffice(ctx context.Context) error {
-	if err := Wait(ctx, l.Node.Raft.Barrier(recoveryTimeout)); err != nil {
+	if err := l.Node.Wait(ctx, l.Node.Raft.Barrier(recoveryTimeout)); err != nil {
 		return fmt.Errorf("apply what was committed: %w", err)
 	}
 	for _, step := range l.Prepare {
@@ -161,19 +161,6 @@ func (l *Leadership) SayLineage(ctx context.Context) error {
 	return err
 }
 
-// Wait gives a Raft future's end or that of ctx, whichever is first: some futures
-// are never answered.
-func Wait(ctx context.Context, future raft.Future) error {
-	done := make(chan error, 1)
-	go func() { done <- future.Error() }()
-	select {
-	case err := <-done:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
 // HandOver lets another coordinator lead before this one stops, so that nobody
 // has to notice its absence.
 func (l *Leadership) HandOver(ctx context.Context) {
@@ -182,7 +169,7 @@ func (l *Leadership) HandOver(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, handOverWait)
 	defer cancel()
-	if err := Wait(ctx, l.Node.Raft.LeadershipTransfer()); err != nil {
+	if err := l.Node.Wait(ctx, l.Node.Raft.LeadershipTransfer()); err != nil {
 		l.Logger.WarnContext(ctx, "hand leadership over", "error", err)
 	}
 }

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -92,8 +93,8 @@ type Node struct {
 
 	mu      sync.Mutex
 	closing bool
-	// Applies under way. They end before Raft shuts down, since Raft leaves
-	// some of them without an answer.
+	// Requests that Raft has not answered yet. Raft shuts down only after them,
+	// because it drops what is still in its queues without an answer.
 	pending sync.WaitGroup
 }
 
@@ -288,7 +289,7 @@ func (n *Node) Server(id raft.ServerID) (raft.Server, bool) {
 	return raft.Server{}, false
 }
 
-// begin registers one apply; false: the node is closing.
+// begin registers one pending request; false: the node is closing.
 func (n *Node) begin() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -299,7 +300,26 @@ func (n *Node) begin() bool {
 	return true
 }
 
-// Close lets applies end, stops Raft and closes the log.
+// Wait returns Raft's answer to a request, or the cause of ctx if that ends first.
+// The request then stays pending until Raft answers it.
+func (n *Node) Wait(ctx context.Context, future raft.Future) error {
+	if !n.begin() {
+		return raft.ErrRaftShutdown
+	}
+	done := make(chan error, 1)
+	go func() {
+		defer n.pending.Done()
+		done <- future.Error()
+	}()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Close lets pending requests end, stops Raft and closes the log.
 func (n *Node) Close() error {
 	drained := make(chan struct{})
 	go n.drain(drained)

@@ -70,6 +70,6 @@ func (n *Node) SetAddress(ctx context.Context, id raft.ServerID, address raft.Se
 	change := n.Raft.AddNonvoter(id, address, 0, timeout)
 	// Raft answers this after it has rewritten the record, and needs only heartbeats
 	// for it. The commit may need the replies that wait. change reports any failure.
-	_ = Wait(ctx, n.Raft.VerifyLeader())
+	_ = n.Wait(ctx, n.Raft.VerifyLeader())
 	return change
 }

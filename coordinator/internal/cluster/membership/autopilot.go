@@ -28,7 +28,7 @@ func (c *Members) RunAutopilot(ctx context.Context) {
 	}
 	stable := max(c.Stabilization, 100*time.Millisecond)
 	pilot := &pilot{c: c, tenure: ctx, since: time.Now(), heard: make(map[string]time.Time)}
-	ap := autopilot.New(Promoter{Raft: c.Node.Raft, Membership: &c.Node.Membership, Tenure: ctx}, pilot, autopilot.WithLogger(consensus.RaftLogger(c.Logger)),
+	ap := autopilot.New(Promoter{Raft: c.Node.Raft, Node: c.Node, Tenure: ctx}, pilot, autopilot.WithLogger(consensus.RaftLogger(c.Logger)),
 		autopilot.WithUpdateInterval(min(max(stable/4, 50*time.Millisecond), 2*time.Second)),
 		autopilot.WithReconcileInterval(min(max(stable/4, 50*time.Millisecond), 10*time.Second)))
 	ap.Start(ctx)

@@ -118,7 +118,7 @@ func (c *Members) ReconcileMembers(ctx context.Context) error {
 	}
 	for _, s := range c.Node.Servers() {
 		if view.Member(string(s.ID)).GetRemoved() != nil {
-			if err := consensus.Wait(ctx, c.Node.Raft.RemoveServer(s.ID, 0, configTimeout)); err != nil {
+			if err := c.Node.Wait(ctx, c.Node.Raft.RemoveServer(s.ID, 0, configTimeout)); err != nil {
 				return fmt.Errorf("remove coordinator %s: %w", s.ID, err)
 			}
 		}
@@ -133,7 +133,7 @@ func (c *Members) configure(ctx context.Context, m *raftlogv1.Member) error {
 	if known, found := c.Node.Server(id); found && known.Address == address {
 		return nil
 	}
-	if err := consensus.Wait(ctx, c.Node.SetAddress(ctx, id, address, configTimeout)); err != nil {
+	if err := c.Node.Wait(ctx, c.Node.SetAddress(ctx, id, address, configTimeout)); err != nil {
 		return fmt.Errorf("configure coordinator %s: %w", id, err)
 	}
 	c.Logger.InfoContext(ctx, "coordinator configured", "name", id, "address", address)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"skerry.internal/coordinator/internal/base/task"
 	"skerry.internal/coordinator/internal/cluster/consensus"
 )
 
@@ -16,14 +15,14 @@ import (
 // was removed meanwhile would be a voter again, for ever away.
 type Promoter struct {
 	*raft.Raft
-	Membership *task.KeyLock
-	Tenure     context.Context //nolint:containedctx // Raft's methods take none
+	Node   *consensus.Node
+	Tenure context.Context //nolint:containedctx // Raft's methods take none
 }
 
 // AddVoter gives a vote to a coordinator that is in the configuration. It waits
 // for the change under the lock that removals hold, too.
 func (p Promoter) AddVoter(id raft.ServerID, address raft.ServerAddress, _ uint64, timeout time.Duration) raft.IndexFuture {
-	unlock, err := p.Membership.Lock(p.Tenure, "")
+	unlock, err := p.Node.Membership.Lock(p.Tenure, "")
 	if err != nil {
 		return failedFuture{err}
 	}
@@ -35,7 +34,7 @@ func (p Promoter) AddVoter(id raft.ServerID, address raft.ServerAddress, _ uint6
 	for _, s := range current.Configuration().Servers {
 		if s.ID == id && s.Address == address {
 			added := p.Raft.AddVoter(id, address, 0, timeout)
-			if err := consensus.Wait(p.Tenure, added); err != nil {
+			if err := p.Node.Wait(p.Tenure, added); err != nil {
 				return failedFuture{err}
 			}
 			return added

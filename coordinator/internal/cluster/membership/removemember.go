@@ -38,7 +38,7 @@ func (c *Members) removeMember(ctx context.Context, name string) error {
 			return err
 		}
 	}
-	if err := raftFailure(consensus.Wait(ctx, c.Node.Raft.RemoveServer(raft.ServerID(name), 0, configTimeout))); err != nil {
+	if err := raftFailure(c.Node.Wait(ctx, c.Node.Raft.RemoveServer(raft.ServerID(name), 0, configTimeout))); err != nil {
 		return err
 	}
 	_, err = c.Node.Apply(ctx, &raftlogv1.Command{Op: &raftlogv1.Command_DenyMember{DenyMember: &raftlogv1.DenyMember{Role: pki.RoleCoordinator, Name: name}}})
@@ -88,7 +88,7 @@ func (c *Members) transfer(ctx context.Context, name string) (leader string, err
 	default:
 		future = c.Node.Raft.LeadershipTransferToServer(s.ID, s.Address)
 	}
-	if err := consensus.Wait(ctx, future); err != nil {
+	if err := c.Node.Wait(ctx, future); err != nil {
 		return "", rpcerr.NotLeader("the leadership transfer failed").Because(err)
 	}
 	for ctx.Err() == nil {
