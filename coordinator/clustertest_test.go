@@ -17,6 +17,7 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/hashicorp/raft"
+	"golang.org/x/sys/unix"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"skerry.internal/config"
@@ -390,12 +391,15 @@ func (c *fleetConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// slowDisk is a log store that can be made to hang.
+// slowDisk is a log store that can be made to hang or to refuse entries.
 type slowDisk struct {
 	mu   sync.Mutex
 	gate chan struct{}
 	// held counts the writes that had to wait.
 	held atomic.Int32
+	// While full is set, writes of entries fail, and refused counts them.
+	full    atomic.Bool
+	refused atomic.Int32
 	// store is the log that it wrapped last.
 	store raft.LogStore
 }
@@ -438,6 +442,10 @@ func (l hangingLog) StoreLogs(entries []*raft.Log) error {
 	if gate != nil {
 		l.disk.held.Add(1)
 		<-gate
+	}
+	if l.disk.full.Load() {
+		l.disk.refused.Add(1)
+		return unix.ENOSPC
 	}
 	return l.LogStore.StoreLogs(entries)
 }

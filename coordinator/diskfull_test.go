@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"connectrpc.com/connect"
 	"golang.org/x/sys/unix"
@@ -78,6 +79,31 @@ func TestVoterWithFullDiskIsUnhealthy(t *testing.T) {
 			waittest.Until(f.t, "a healthy cluster again", func() bool { return f.reportsFull(status, "") })
 		})
 	}
+}
+
+// A deposed leader deletes its uncommitted entries, and then has no space for the new leader's.
+func TestVoterCatchesUpAfterAFailedReplacementOfEntries(t *testing.T) {
+	virtual(t, func(t *testing.T) {
+		f := startFleet(t, 3)
+		old := f.leader()
+		f.isolate(old.name)
+		before := old.node.Raft.LastIndex()
+		if err := old.node.Raft.Barrier(0).Error(); err == nil || old.node.Raft.LastIndex() == before {
+			t.Fatalf("the old leader has no uncommitted entry: %v", err)
+		}
+		secret := f.mustToken("agent", "ann")
+		old.disk.full.Store(true)
+		t.Cleanup(func() { old.disk.full.Store(false) })
+		f.rejoin(old.name)
+		waittest.Until(t, "the disk refuses the entries", func() bool { return old.disk.refused.Load() > 0 })
+		time.Sleep(10 * time.Second) // virtual time, longer than raft.stall_timeout
+		if got, want := old.node.DiskProblem(), "cannot write the Raft log: no space left on device"; got != want {
+			t.Errorf("the problem is %q, want %q", got, want)
+		}
+		old.disk.full.Store(false)
+		waittest.Until(t, "it catches up", func() bool { return old.issuer.Valid(secret, "agent", "ann") })
+		waittest.Until(t, "a healthy cluster again", func() bool { return f.reportsFull(old.clusterAPI(), "") })
+	})
 }
 
 func TestLoneCoordinatorReportsFullDisk(t *testing.T) {

@@ -178,8 +178,12 @@ func (n *Node) start(cfg Config, logger *slog.Logger) error {
 	if cfg.WrapLog != nil {
 		entries = cfg.WrapLog(entries)
 	}
+	// The watchdog times each attempt by itself, so a full disk is not reported as a stalled one.
+	if entries, err = n.Disk.FinishReplacements(watchedLog{n.Disk.Log(entries), n.Stall}); err != nil {
+		return err
+	}
 	n.versionChanged = make(chan struct{}, 1)
-	n.Raft, err = raft.NewRaft(conf, versionedFSM{fsm{n.state, n.Diverged}, n.versionChanged}, watchedLog{n.Disk.Log(entries), n.Stall}, n.Disk.Stable(n.Store), n.snapshots, n.transport)
+	n.Raft, err = raft.NewRaft(conf, versionedFSM{fsm{n.state, n.Diverged}, n.versionChanged}, entries, n.Disk.Stable(n.Store), n.snapshots, n.transport)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}

@@ -16,8 +16,8 @@ const (
 	// minFree is the free space in bytes below which a disk counts as full. File
 	// systems refuse writes before they report zero.
 	minFree = 4 << 20
-	// termRetry is the pause between attempts to store a term.
-	termRetry = 100 * time.Millisecond
+	// writeRetry is the pause between attempts at a write that must not fail.
+	writeRetry = 100 * time.Millisecond
 )
 
 // Monitor watches one data directory. File system statistics reveal a full disk
@@ -104,15 +104,21 @@ type stableStore struct {
 
 // SetUint64 implements raft.StableStore.
 func (s stableStore) SetUint64(key []byte, value uint64) error {
+	s.monitor.awaitDisk("cannot store the Raft term; waiting for the disk", &s.monitor.term, func() error { return s.StableStore.SetUint64(key, value) })
+	return nil
+}
+
+// awaitDisk repeats write until it succeeds. It keeps each result in latest, and logs message at the first failure.
+func (m *Monitor) awaitDisk(message string, latest *atomic.Pointer[error], write func() error) {
 	for first := true; ; first = false {
-		err := s.StableStore.SetUint64(key, value)
-		s.monitor.term.Store(&err)
+		err := write()
+		latest.Store(&err)
 		if err == nil {
-			return nil
+			return
 		}
 		if first {
-			s.monitor.logger.Error("cannot store the Raft term; waiting for the disk", "error", err)
+			m.logger.Error(message, "error", err)
 		}
-		time.Sleep(termRetry)
+		time.Sleep(writeRetry)
 	}
 }
