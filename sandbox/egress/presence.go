@@ -49,6 +49,14 @@ func (p *presence) attends() bool {
 	return p.to != nil
 }
 
+func (p *presence) end() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.to != nil {
+		_ = p.to.Close()
+	}
+}
+
 func (s *session) attend(supervisor Supervisor) []outage.Request {
 	if s.presence.attends() {
 		return nil

@@ -74,6 +74,7 @@ func newSession(g *Gateway, execution string, p *Policy, dir string, l *net.Unix
 }
 
 func (s *session) close() {
+	s.presence.end() // first, because a program may exit as soon as its connection breaks
 	s.cancel()
 	s.names.close()
 	_ = s.listener.Close()

@@ -11,6 +11,13 @@
 // ends first. A request for a host that the policy denies would have failed anyway. A connection that
 // was open when the daemon stopped counts too, because nobody outside it can tell whether it was idle.
 //
+// A program can see its connection break, and exit, long before the daemon's connection to the supervisor
+// ends, because the kernel closes a killed process's descriptors one by one. So:
+//   - At the sandbox's end, the supervisor checks whether the daemon is exiting.
+//   - The failure of open connections dates from when the sandbox last had none. It does not change the
+//     commands whose end the daemon has recorded.
+//   - A daemon that stops in order tells the supervisor or records the failure before it closes a connection.
+//
 // A resolver sends nothing when it gives up, but closes its socket. The sandbox's table of sockets shows that.
 //
 // The record is a file in the supervisor's directory, so it outlasts the sandbox.

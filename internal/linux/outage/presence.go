@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // sendLimit keeps a supervisor that is stopped from blocking the daemon.
@@ -87,4 +89,9 @@ func (p *Presence) SetBusy(busy bool) error {
 }
 
 // Close leaves the sandbox to its supervisor.
-func (p *Presence) Close() error { return p.conn.Close() }
+func (p *Presence) Close() error {
+	if raw, err := p.conn.SyscallConn(); err == nil { // a new child has a copy of the descriptor until its exec
+		_ = raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RDWR) }) // Close reports a closed file
+	}
+	return p.conn.Close()
+}

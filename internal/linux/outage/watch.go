@@ -30,6 +30,8 @@ type Watch struct {
 	// daemon is nil unless one attends, and standIn is nil unless one has left.
 	daemon  *os.File
 	standIn *standIn
+	// heard is closed when the latest daemon has left, and its open connections are recorded.
+	heard chan struct{}
 }
 
 // brief is what a daemon has said.
@@ -37,7 +39,8 @@ type brief struct {
 	// listener is of the kind Proxy or Lease. It is -1 until the daemon has sent it.
 	listener listener
 	hosts    hosts
-	busy     bool
+	// busySince is zero while the sandbox has no open connection.
+	busySince time.Time
 }
 
 // Attend takes over a daemon's connection, and passes it the requests that wait.
@@ -46,18 +49,18 @@ func (w *Watch) Attend(conn int, s Sandbox) {
 	daemon := os.NewFile(uintptr(conn), "daemon")
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.sandbox, w.daemon = s, daemon
+	w.sandbox, w.daemon, w.heard = s, daemon, make(chan struct{})
 	_ = daemon.SetWriteDeadline(time.Now().Add(proxyPatience))
 	if w.standIn != nil {
 		w.standIn.handOver(daemon)
 		w.standIn = nil
 	}
 	_ = send(daemon, message{kind: msgDone, file: -1}) // follow notices a daemon that has left
-	go w.follow(daemon)
+	go w.follow(daemon, w.heard)
 }
 
 // follow begins to stand in when the daemon has left.
-func (w *Watch) follow(daemon *os.File) {
+func (w *Watch) follow(daemon *os.File, heard chan<- struct{}) {
 	defer daemon.Close()
 	b := brief{listener: listener{fd: -1}, hosts: hosts{"*"}}
 	for buf := make([]byte, maxMessage); ; {
@@ -67,10 +70,10 @@ func (w *Watch) follow(daemon *os.File) {
 		}
 		b.note(m)
 	}
-	if s := w.begin(daemon, b); s != nil {
-		for w.step(s) {
-			s.wait()
-		}
+	s := w.begin(daemon, b)
+	close(heard)
+	for s != nil && w.step(s) {
+		s.wait()
 	}
 }
 
@@ -81,8 +84,10 @@ func (b *brief) note(m message) {
 		b.listener = listener{m.kind, m.file}
 	case m.kind == msgHosts:
 		b.hosts = strings.Fields(string(m.data))
+	case m.kind == msgBusy:
+		b.busySince = time.Now()
 	default:
-		b.busy = m.kind == msgBusy
+		b.busySince = time.Time{}
 	}
 }
 
@@ -90,8 +95,8 @@ func (b *brief) note(m message) {
 func (w *Watch) begin(left *os.File, b brief) *standIn {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if b.busy && w.daemon != nil {
-		w.sandbox.Log.add(time.Now().Add(-promptly), "an open connection") // its program may have noticed first
+	if !b.busySince.IsZero() && w.daemon != nil {
+		w.sandbox.Log.add(b.busySince.Add(-promptly), "an open connection") // the message may have waited
 		w.sandbox.Log.save()
 	}
 	if w.daemon != left {
@@ -135,8 +140,14 @@ func (w *Watch) abandon() {
 	}
 }
 
-// Close is Abandon for a sandbox that has ended.
+// Close is Abandon for a sandbox that has ended. It first records the connections of a daemon that is leaving.
 func (w *Watch) Close() {
+	w.mu.Lock()
+	daemon, heard := w.daemon, w.heard
+	w.mu.Unlock()
+	if daemon != nil && endIfLeft(daemon) {
+		<-heard
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.daemon = nil
