@@ -149,8 +149,11 @@ func TestAFirstGangGetsARunnerWithItsNetwork(t *testing.T) {
 		{&skerryv1.RunOptions{Nodes: 4}, "fabric"},
 		{&skerryv1.RunOptions{Nodes: 4, Network: "fabric", Npu: 3}, "3 devices"},
 	} {
-		if _, err := ada.TryShell(t, "true", tt.options); err == nil || !strings.Contains(err.Error(), tt.want) {
-			t.Errorf("%v: %v", tt.options, err)
+		for _, key := range []string{"", "key"} {
+			tt.options.IdempotencyKey = key
+			if _, err := ada.TryShell(t, "true", tt.options); err == nil || !strings.Contains(err.Error(), tt.want) {
+				t.Errorf("%v: %v", tt.options, err)
+			}
 		}
 	}
 }

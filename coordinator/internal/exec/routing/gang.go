@@ -33,8 +33,11 @@ func (l launch) checkGang(ctx context.Context, check CheckGang, to Target, ask f
 	if refusal == nil {
 		return nil, nil
 	}
-	if res, err := knownAt(to, ask); res != nil || err != nil { // an invalid request gets the runner's error
+	if res, err := knownAt(to, ask); res != nil || err != nil {
 		return res, err
+	}
+	if err := l.checkAt(ctx, to); err != nil { // the refusal assumes that this runner can serve rank 0
+		return nil, err
 	}
 	return nil, moveField(refusal, l.prefix+"nodes")
 }

@@ -116,6 +116,11 @@ func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, che
 			return err
 		}
 	}
+	return l.checkAt(ctx, to)
+}
+
+// checkAt returns the error for which a runner would refuse a launch. It starts nothing.
+func (l launch) checkAt(ctx context.Context, to Target) error {
 	l.body = proto.CloneOf(l.body)
 	if opts := l.options(); opts != nil {
 		defaults.Apply(auth.Caller(ctx).Agent, opts)
@@ -126,7 +131,7 @@ func (x runnerExecutor) refuseHeld(ctx context.Context, l launch, to Target, che
 	} else {
 		l.body.GetJob().IdempotencyKey = ""
 	}
-	_, err = knownAt(to, func(at Target) (*started, error) { return l.send(ctx, at, Reads) }) // without a key, it only checks
+	_, err := knownAt(to, func(at Target) (*started, error) { return l.send(ctx, at, Reads) }) // without a key, it only checks
 	return err
 }
 
