@@ -112,7 +112,7 @@ func (o options) build(jobs []*job) error {
 			_ = share(b.cached, b.file)
 		}
 	}
-	if err := withProgress(binaries, func() error { return link(o.buildFlags(race), binaries) }); err != nil {
+	if err := withProgress(binaries, func() error { return o.link(race, binaries) }); err != nil {
 		return err
 	}
 	for _, b := range binaries {
@@ -123,10 +123,21 @@ func (o options) build(jobs []*job) error {
 	return nil
 }
 
-func link(flags []string, binaries []binary) error {
+func (o options) link(race bool, binaries []binary) error {
 	// go tool would compile the standard library again, without -trimpath.
 	if err := goCommand(slices.Concat([]string{"build", "-o", binaries[0].test2json}, linkFlags, []string{"cmd/test2json"})...).Run(); err != nil {
 		return fmt.Errorf("build test2json: %w", err)
+	}
+	compile := compiler(goCommand)
+	if race {
+		dir, err := os.MkdirTemp("", "skerry-race-")
+		if err != nil {
+			return err
+		}
+		defer os.RemoveAll(dir)
+		if compile, err = raceCompiler(dir); err != nil {
+			return err
+		}
 	}
 	groups := map[string][]string{}
 	for _, b := range binaries {
@@ -135,7 +146,7 @@ func link(flags []string, binaries []binary) error {
 	}
 	for _, dir := range slices.Sorted(maps.Keys(groups)) {
 		args := []string{"test", "-c", "-vet=off", "-o", dir + "/"} // make lint vets
-		if err := goCommand(slices.Concat(args, linkFlags, flags, groups[dir])...).Run(); err != nil {
+		if err := compile(slices.Concat(args, linkFlags, o.buildFlags(race), groups[dir])...).Run(); err != nil {
 			return fmt.Errorf("build tests: %w", err)
 		}
 	}

@@ -95,7 +95,7 @@ func runTests(t *testing.T, o options, all []*goPackage, pattern string) (summar
 	t.Helper()
 	tests, err := selectNamed(all, pattern)
 	check(t, err)
-	b, err := o.prepare(jobsOf(tests, false, newCoverage()))
+	b, err := o.prepare(jobsOf(tests, o.race, newCoverage()))
 	check(t, err)
 	results, err := b.run()
 	var out strings.Builder
