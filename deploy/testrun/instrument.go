@@ -2,13 +2,11 @@ package main
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"go/ast"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -55,7 +53,7 @@ type instrumentation struct {
 
 // instrument writes the copy to dir.
 func instrument(all []*goPackage, dir string) (*instrumentation, error) {
-	in := &instrumentation{overlay: filepath.Join(dir, "overlay.json")}
+	in := &instrumentation{}
 	root := all[0].Module.Dir
 	module := strings.TrimSuffix(all[0].ImportPath, "/"+all[0].path)
 	sources := map[string][]byte{hitsPackage + "/hits.go": fmt.Appendf(nil, hitsSource, hitsFile, hitsSize)}
@@ -76,19 +74,9 @@ func instrument(all []*goPackage, dir string) (*instrumentation, error) {
 	if len(in.functions) > hitsSize {
 		return nil, fmt.Errorf("the module has %d functions; raise hitsSize in deploy/testrun", len(in.functions))
 	}
-	replace := map[string]string{}
-	for name, text := range sources {
-		file := filepath.Join(dir, fmt.Sprint(len(replace), ".txt"))
-		if err := os.WriteFile(file, text, 0o644); err != nil {
-			return nil, err
-		}
-		replace[filepath.Join(root, name)] = file
-	}
-	overlay, err := json.Marshal(map[string]any{"Replace": replace})
-	if err != nil {
-		return nil, err
-	}
-	return in, os.WriteFile(in.overlay, overlay, 0o644)
+	var err error
+	in.overlay, err = writeOverlay(dir, root, sources)
+	return in, err
 }
 
 // rewrite keeps the line numbers.

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -35,20 +33,17 @@ func raceCompiler(dir string) (compiler, error) {
 	if err := os.Symlink(strings.TrimSpace(string(installed)), root); err != nil {
 		return nil, err
 	}
-	original, edited := filepath.Join(root, timerSource), filepath.Join(dir, "time.go")
-	source, err := os.ReadFile(original)
+	source, err := os.ReadFile(filepath.Join(root, timerSource))
 	if err != nil {
 		return nil, err
 	}
-	replace, err := json.Marshal(map[string]any{"Replace": map[string]string{original: edited}})
+	overlay, err := writeOverlay(dir, root, map[string][]byte{timerSource: []byte(timerEdits.Replace(string(source)))})
 	if err != nil {
 		return nil, err
 	}
-	overlay := filepath.Join(dir, "overlay.json")
-	err = errors.Join(os.WriteFile(edited, []byte(timerEdits.Replace(string(source))), 0o644), os.WriteFile(overlay, replace, 0o644))
 	return func(args ...string) *exec.Cmd {
 		cmd := goCommand(append([]string{args[0], "-overlay=" + overlay}, args[1:]...)...)
 		cmd.Path, cmd.Env = filepath.Join(root, "bin", "go"), append(cmd.Env, "GOROOT="+root)
 		return cmd
-	}, err
+	}, nil
 }
