@@ -30,12 +30,13 @@ func superPodCluster(t *testing.T, pods map[string]int, labelled bool) *devtest.
 }
 
 // showSuperPod prints a rank's number, its host name, its first chip's rank_id, and the SuperPoD that the table and npu-smi give it.
-const showSuperPod = `python3 -c 'import json, os, socket
+// It writes the line at once, because another rank's output can split a line that pauses.
+const showSuperPod = `python3 -c 'import json, os, socket, sys
 table, rank = json.load(open(os.environ["RANK_TABLE_FILE"])), int(os.environ["SKERRY_NODE_RANK"])
 server = table["server_list"][rank]
 pod, = [p["super_pod_id"] for p in table["super_pod_list"] if {"server_id": server["server_id"]} in p["server_list"]]
-print(rank, socket.gethostname(), server["device"][0]["rank_id"], pod, end=" ")'
-npu-smi info -t spod-info -i 0 -c 0 | sed -n 's/.*Super Pod ID *: //p'`
+print(rank, socket.gethostname(), server["device"][0]["rank_id"], pod, sys.argv[1])' \
+	"$(npu-smi info -t spod-info -i 0 -c 0 | sed -n 's/.*Super Pod ID *: //p')"`
 
 // wantSuperPods runs a gang with rank 0 on the runner a, and takes the SuperPoD of each rank.
 func wantSuperPods(a *devtest.Apart, c *devtest.Client, pods map[string]int, want ...int) {
