@@ -60,13 +60,16 @@ const spareThreads = 5
 func (m *meeting) serve() error {
 	in := &instance{control: m.control, config: m.config, defaults: *m.command, changed: make(chan struct{}, 1),
 		leaders: map[int]chan ending{}, borrowers: map[int]*leaderPlan{}, started: make(chan struct{}, 1), marks: newMarks(), score: m.score, aliases: newAliases(), nest: m.nest, proxy: m.proxy, stopped: make(chan struct{})}
-	if in.defaults.Profile.MaxProcesses > 0 { // the shim adds init's threads to that limit, so no more may follow
-		reserveThreads(2 * spareThreads)
+	limited := in.defaults.Profile.MaxProcesses > 0
+	if limited { // the shim adds init's threads to that limit, so no more may follow
+		reserveThreads(2 * spareThreads).Wait()
 	}
 	if err := wire.Send(m.control, []byte{wire.MsgReady}); err != nil {
 		return err
 	}
-	reserveThreads(spareThreads)
+	if !limited {
+		reserveThreads(spareThreads)
+	}
 	answer := make([]byte, 1)
 	if n, err := read(m.control, answer); n != 1 || answer[0] != wire.MsgGo {
 		return errors.Join(errors.New("the supervisor did not start the instance"), err)
@@ -85,19 +88,21 @@ func (m *meeting) serve() error {
 	return nil
 }
 
-// reserveThreads leaves n idle threads, which the runtime never ends.
-func reserveThreads(n int) {
-	var locked sync.WaitGroup
+// reserveThreads leaves n idle threads, which the runtime never ends. Until the returned group
+// is done, they are still locked, and the runtime starts new threads for other work.
+func reserveThreads(n int) *sync.WaitGroup {
+	var locked, released sync.WaitGroup
 	locked.Add(n)
 	for range n {
-		go func() {
+		released.Go(func() {
 			runtime.LockOSThread()
 			defer runtime.UnlockOSThread()
 			locked.Done()
 			locked.Wait()
-		}()
+		})
 	}
 	locked.Wait()
+	return &released
 }
 
 // obey ends when the shim does, and init with it.
