@@ -539,7 +539,7 @@ type UploadImageRequest struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Empty: one is chosen.
 	Runner string `protobuf:"bytes,2,opt,name=runner,proto3" json:"runner,omitempty"`
-	// Part of a tar archive, which may be compressed with gzip or zstd. At most 1 MiB.
+	// Part of a tar archive, which may be compressed with gzip, zstd, xz or bzip2. At most 1 MiB.
 	Data []byte `protobuf:"bytes,3,opt,name=data,proto3" json:"data,omitempty"`
 	// The variant to take from the archive, as in InstanceSpec.
 	Platform      string `protobuf:"bytes,60,opt,name=platform,proto3" json:"platform,omitempty"`
@@ -606,8 +606,10 @@ func (x *UploadImageRequest) GetPlatform() string {
 }
 
 type UploadImageResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Image         *Image                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Image *Image                 `protobuf:"bytes,1,opt,name=image,proto3" json:"image,omitempty"`
+	// Those of the image's names that the upload did not give, because it had them before.
+	EarlierNames  []string `protobuf:"bytes,2,rep,name=earlier_names,json=earlierNames,proto3" json:"earlier_names,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -645,6 +647,13 @@ func (*UploadImageResponse) Descriptor() ([]byte, []int) {
 func (x *UploadImageResponse) GetImage() *Image {
 	if x != nil {
 		return x.Image
+	}
+	return nil
+}
+
+func (x *UploadImageResponse) GetEarlierNames() []string {
+	if x != nil {
+		return x.EarlierNames
 	}
 	return nil
 }
@@ -756,8 +765,12 @@ type ListImagesResponse struct {
 	Truncated bool `protobuf:"varint,3,opt,name=truncated,proto3" json:"truncated,omitempty"`
 	// Why a pull of the requested image waits for its registry, if one does.
 	PullWaitingFor string `protobuf:"bytes,4,opt,name=pull_waiting_for,json=pullWaitingFor,proto3" json:"pull_waiting_for,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The ID that the requested name means, if no runner that was asked has that image.
+	MissingId string `protobuf:"bytes,5,opt,name=missing_id,json=missingId,proto3" json:"missing_id,omitempty"`
+	// With missing_id: a runner that may have the image, and is not connected.
+	UnreachableHolder string `protobuf:"bytes,6,opt,name=unreachable_holder,json=unreachableHolder,proto3" json:"unreachable_holder,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ListImagesResponse) Reset() {
@@ -814,6 +827,20 @@ func (x *ListImagesResponse) GetTruncated() bool {
 func (x *ListImagesResponse) GetPullWaitingFor() string {
 	if x != nil {
 		return x.PullWaitingFor
+	}
+	return ""
+}
+
+func (x *ListImagesResponse) GetMissingId() string {
+	if x != nil {
+		return x.MissingId
+	}
+	return ""
+}
+
+func (x *ListImagesResponse) GetUnreachableHolder() string {
+	if x != nil {
+		return x.UnreachableHolder
 	}
 	return ""
 }
@@ -1144,9 +1171,10 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x12\n" +
 	"\x04data\x18\x03 \x01(\fR\x04data\x12\"\n" +
-	"\bplatform\x18< \x01(\tB\x06\xea\x84\x1c\x02\b\aR\bplatform\"=\n" +
+	"\bplatform\x18< \x01(\tB\x06\xea\x84\x1c\x02\b\aR\bplatform\"b\n" +
 	"\x13UploadImageResponse\x12&\n" +
-	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\"\xdb\x01\n" +
+	"\x05image\x18\x01 \x01(\v2\x10.skerry.v1.ImageR\x05image\x12#\n" +
+	"\rearlier_names\x18\x02 \x03(\tR\fearlierNames\"\xdb\x01\n" +
 	"\x11ListImagesRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12\x1c\n" +
@@ -1155,12 +1183,15 @@ const file_skerry_v1_image_proto_rawDesc = "" +
 	"\vname_prefix\x18\x05 \x01(\tR\n" +
 	"namePrefix\x12!\n" +
 	"\tid_prefix\x18\x06 \x01(\tB\x04\xea\x84\x1c\x00R\bidPrefix\x12 \n" +
-	"\bplatform\x18< \x01(\tB\x04\xea\x84\x1c\x00R\bplatform\"\xb7\x01\n" +
+	"\bplatform\x18< \x01(\tB\x04\xea\x84\x1c\x00R\bplatform\"\x85\x02\n" +
 	"\x12ListImagesResponse\x12(\n" +
 	"\x06images\x18\x01 \x03(\v2\x10.skerry.v1.ImageR\x06images\x12/\n" +
 	"\x13unreachable_runners\x18\x02 \x03(\tR\x12unreachableRunners\x12\x1c\n" +
 	"\ttruncated\x18\x03 \x01(\bR\ttruncated\x12(\n" +
-	"\x10pull_waiting_for\x18\x04 \x01(\tR\x0epullWaitingFor\"\x81\x01\n" +
+	"\x10pull_waiting_for\x18\x04 \x01(\tR\x0epullWaitingFor\x12\x1d\n" +
+	"\n" +
+	"missing_id\x18\x05 \x01(\tR\tmissingId\x12-\n" +
+	"\x12unreachable_holder\x18\x06 \x01(\tR\x11unreachableHolder\"\x81\x01\n" +
 	"\x0fTagImageRequest\x12\x14\n" +
 	"\x05image\x18\x01 \x01(\tR\x05image\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12.\n" +

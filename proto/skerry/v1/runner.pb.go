@@ -1124,7 +1124,9 @@ type RunnerInstances struct {
 	// Instances that are stopped or failed.
 	Stopped uint32 `protobuf:"varint,7,opt,name=stopped,proto3" json:"stopped,omitempty"`
 	// Other architectures whose images it runs by emulation, the preferred one first.
-	Emulates      []string `protobuf:"bytes,60,rep,name=emulates,proto3" json:"emulates,omitempty"`
+	Emulates []string `protobuf:"bytes,60,rep,name=emulates,proto3" json:"emulates,omitempty"`
+	// Its images.max_bytes. 0 for an older runner.
+	MaxImageBytes uint64 `protobuf:"varint,61,opt,name=max_image_bytes,json=maxImageBytes,proto3" json:"max_image_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1220,6 +1222,13 @@ func (x *RunnerInstances) GetEmulates() []string {
 		return x.Emulates
 	}
 	return nil
+}
+
+func (x *RunnerInstances) GetMaxImageBytes() uint64 {
+	if x != nil {
+		return x.MaxImageBytes
+	}
+	return 0
 }
 
 // InstanceReport is what a runner reports to its coordinator about instances.
@@ -3230,7 +3239,7 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x11instance_networks\x18\" \x03(\tR\x10instanceNetworks\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf8\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x02\n" +
 	"\x0fRunnerInstances\x12\x18\n" +
 	"\aproblem\x18\x01 \x01(\tR\aproblem\x12\"\n" +
 	"\farchitecture\x18\x02 \x01(\tR\farchitecture\x12\x1b\n" +
@@ -3240,7 +3249,8 @@ const file_skerry_v1_runner_proto_rawDesc = "" +
 	"\x03max\x18\x06 \x01(\rR\x03max\x12\x18\n" +
 	"\areserve\x18\x14 \x01(\rR\areserve\x12\x18\n" +
 	"\astopped\x18\a \x01(\rR\astopped\x12\x1a\n" +
-	"\bemulates\x18< \x03(\tR\bemulates\"\xb4\x02\n" +
+	"\bemulates\x18< \x03(\tR\bemulates\x12&\n" +
+	"\x0fmax_image_bytes\x18= \x01(\x04R\rmaxImageBytes\"\xb4\x02\n" +
 	"\x0eInstanceReport\x124\n" +
 	"\asummary\x18\x01 \x01(\v2\x1a.skerry.v1.RunnerInstancesR\asummary\x121\n" +
 	"\x06agents\x18\x02 \x03(\v2\x19.skerry.v1.AgentInstancesR\x06agents\x12\x1a\n" +

@@ -296,8 +296,14 @@ func (x *PortableInstance) GetPreviousMain() string {
 }
 
 type ExportInstanceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	InstanceId    string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	InstanceId string                 `protobuf:"bytes,1,opt,name=instance_id,json=instanceId,proto3" json:"instance_id,omitempty"`
+	// If the instance's image is incomplete here, the tree of the files can leave out its layers.
+	// A runner that lacks them refuses that tree with SNAPSHOT_INCOMPLETE.
+	Partial bool `protobuf:"varint,2,opt,name=partial,proto3" json:"partial,omitempty"`
+	// Export such a tree as a snapshot, in any state of the instance, and without a record. The runner keeps nothing.
+	// It returns no files if it needs an ordinary snapshot.
+	Snapshot      *PartialSnapshot `protobuf:"bytes,3,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -339,6 +345,66 @@ func (x *ExportInstanceRequest) GetInstanceId() string {
 	return ""
 }
 
+func (x *ExportInstanceRequest) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+func (x *ExportInstanceRequest) GetSnapshot() *PartialSnapshot {
+	if x != nil {
+		return x.Snapshot
+	}
+	return nil
+}
+
+// PartialSnapshot is a snapshot without a name.
+type PartialSnapshot struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// As in SnapshotInstanceRequest.
+	Config        *ImageConfig `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PartialSnapshot) Reset() {
+	*x = PartialSnapshot{}
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PartialSnapshot) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PartialSnapshot) ProtoMessage() {}
+
+func (x *PartialSnapshot) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PartialSnapshot.ProtoReflect.Descriptor instead.
+func (*PartialSnapshot) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *PartialSnapshot) GetConfig() *ImageConfig {
+	if x != nil {
+		return x.Config
+	}
+	return nil
+}
+
 type ExportInstanceResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Record *PortableInstance      `protobuf:"bytes,1,opt,name=record,proto3" json:"record,omitempty"`
@@ -352,7 +418,7 @@ type ExportInstanceResponse struct {
 
 func (x *ExportInstanceResponse) Reset() {
 	*x = ExportInstanceResponse{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[6]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -364,7 +430,7 @@ func (x *ExportInstanceResponse) String() string {
 func (*ExportInstanceResponse) ProtoMessage() {}
 
 func (x *ExportInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[6]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -377,7 +443,7 @@ func (x *ExportInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExportInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ExportInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ExportInstanceResponse) GetRecord() *PortableInstance {
@@ -422,7 +488,7 @@ type ImportInstanceRequest struct {
 
 func (x *ImportInstanceRequest) Reset() {
 	*x = ImportInstanceRequest{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[7]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -434,7 +500,7 @@ func (x *ImportInstanceRequest) String() string {
 func (*ImportInstanceRequest) ProtoMessage() {}
 
 func (x *ImportInstanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[7]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -447,7 +513,7 @@ func (x *ImportInstanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportInstanceRequest.ProtoReflect.Descriptor instead.
 func (*ImportInstanceRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ImportInstanceRequest) GetRecord() *PortableInstance {
@@ -486,7 +552,7 @@ type ImportInstanceResponse struct {
 
 func (x *ImportInstanceResponse) Reset() {
 	*x = ImportInstanceResponse{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[8]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -498,7 +564,7 @@ func (x *ImportInstanceResponse) String() string {
 func (*ImportInstanceResponse) ProtoMessage() {}
 
 func (x *ImportInstanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[8]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -511,7 +577,7 @@ func (x *ImportInstanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportInstanceResponse.ProtoReflect.Descriptor instead.
 func (*ImportInstanceResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{9}
 }
 
 // ImageName is a name that an agent has given to an image.
@@ -528,7 +594,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[9]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -540,7 +606,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[9]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -553,7 +619,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ImageName) GetAgent() string {
@@ -600,7 +666,7 @@ type DropImageNameRequest struct {
 
 func (x *DropImageNameRequest) Reset() {
 	*x = DropImageNameRequest{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[10]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -612,7 +678,7 @@ func (x *DropImageNameRequest) String() string {
 func (*DropImageNameRequest) ProtoMessage() {}
 
 func (x *DropImageNameRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[10]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -625,7 +691,7 @@ func (x *DropImageNameRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropImageNameRequest.ProtoReflect.Descriptor instead.
 func (*DropImageNameRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DropImageNameRequest) GetName() *ImageName {
@@ -643,7 +709,7 @@ type DropImageNameResponse struct {
 
 func (x *DropImageNameResponse) Reset() {
 	*x = DropImageNameResponse{}
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[11]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -655,7 +721,7 @@ func (x *DropImageNameResponse) String() string {
 func (*DropImageNameResponse) ProtoMessage() {}
 
 func (x *DropImageNameResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[11]
+	mi := &file_skerry_v1_runnerinstance_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -668,14 +734,14 @@ func (x *DropImageNameResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropImageNameResponse.ProtoReflect.Descriptor instead.
 func (*DropImageNameResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_runnerinstance_proto_rawDescGZIP(), []int{12}
 }
 
 var File_skerry_v1_runnerinstance_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerinstance_proto_rawDesc = "" +
 	"\n" +
-	"\x1eskerry/v1/runnerinstance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/instance.proto\x1a\x14skerry/v1/rule.proto\x1a\x1bskerry/v1/runnerimage.proto\x1a\x1eskerry/v1/runnertransfer.proto\"1\n" +
+	"\x1eskerry/v1/runnerinstance.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15skerry/v1/image.proto\x1a\x18skerry/v1/instance.proto\x1a\x14skerry/v1/rule.proto\x1a\x1bskerry/v1/runnerimage.proto\x1a\x1eskerry/v1/runnertransfer.proto\"1\n" +
 	"\x13ExportVolumeRequest\x12\x1a\n" +
 	"\x04name\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\x04name\"\x8f\x01\n" +
 	"\x14ExportVolumeResponse\x12,\n" +
@@ -693,10 +759,14 @@ const file_skerry_v1_runnerinstance_proto_rawDesc = "" +
 	"\binstance\x18\x01 \x01(\v2\x13.skerry.v1.InstanceR\binstance\x12\x18\n" +
 	"\arequest\x18\x02 \x01(\fR\arequest\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\tR\brevision\x12+\n" +
-	"\rprevious_main\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\fpreviousMain\"8\n" +
+	"\rprevious_main\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x06R\fpreviousMain\"\x9a\x01\n" +
 	"\x15ExportInstanceRequest\x12\x1f\n" +
 	"\vinstance_id\x18\x01 \x01(\tR\n" +
-	"instanceId\"\xd9\x01\n" +
+	"instanceId\x12 \n" +
+	"\apartial\x18\x02 \x01(\bB\x06\xea\x84\x1c\x02\b\bR\apartial\x12>\n" +
+	"\bsnapshot\x18\x03 \x01(\v2\x1a.skerry.v1.PartialSnapshotB\x06\xea\x84\x1c\x02\b\bR\bsnapshot\"I\n" +
+	"\x0fPartialSnapshot\x126\n" +
+	"\x06config\x18\x01 \x01(\v2\x16.skerry.v1.ImageConfigB\x06\xea\x84\x1c\x02\b\bR\x06config\"\xd9\x01\n" +
 	"\x16ExportInstanceResponse\x123\n" +
 	"\x06record\x18\x01 \x01(\v2\x1b.skerry.v1.PortableInstanceR\x06record\x12,\n" +
 	"\x05files\x18\x02 \x01(\v2\x16.skerry.v1.StoredImageR\x05files\x12*\n" +
@@ -737,7 +807,7 @@ func file_skerry_v1_runnerinstance_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runnerinstance_proto_rawDescData
 }
 
-var file_skerry_v1_runnerinstance_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
+var file_skerry_v1_runnerinstance_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_skerry_v1_runnerinstance_proto_goTypes = []any{
 	(*ExportVolumeRequest)(nil),    // 0: skerry.v1.ExportVolumeRequest
 	(*ExportVolumeResponse)(nil),   // 1: skerry.v1.ExportVolumeResponse
@@ -745,47 +815,51 @@ var file_skerry_v1_runnerinstance_proto_goTypes = []any{
 	(*ImportVolumeResponse)(nil),   // 3: skerry.v1.ImportVolumeResponse
 	(*PortableInstance)(nil),       // 4: skerry.v1.PortableInstance
 	(*ExportInstanceRequest)(nil),  // 5: skerry.v1.ExportInstanceRequest
-	(*ExportInstanceResponse)(nil), // 6: skerry.v1.ExportInstanceResponse
-	(*ImportInstanceRequest)(nil),  // 7: skerry.v1.ImportInstanceRequest
-	(*ImportInstanceResponse)(nil), // 8: skerry.v1.ImportInstanceResponse
-	(*ImageName)(nil),              // 9: skerry.v1.ImageName
-	(*DropImageNameRequest)(nil),   // 10: skerry.v1.DropImageNameRequest
-	(*DropImageNameResponse)(nil),  // 11: skerry.v1.DropImageNameResponse
-	(*StoredImage)(nil),            // 12: skerry.v1.StoredImage
-	(*PeerAddress)(nil),            // 13: skerry.v1.PeerAddress
-	(*CopyImageRequest)(nil),       // 14: skerry.v1.CopyImageRequest
-	(*Instance)(nil),               // 15: skerry.v1.Instance
-	(*timestamppb.Timestamp)(nil),  // 16: google.protobuf.Timestamp
+	(*PartialSnapshot)(nil),        // 6: skerry.v1.PartialSnapshot
+	(*ExportInstanceResponse)(nil), // 7: skerry.v1.ExportInstanceResponse
+	(*ImportInstanceRequest)(nil),  // 8: skerry.v1.ImportInstanceRequest
+	(*ImportInstanceResponse)(nil), // 9: skerry.v1.ImportInstanceResponse
+	(*ImageName)(nil),              // 10: skerry.v1.ImageName
+	(*DropImageNameRequest)(nil),   // 11: skerry.v1.DropImageNameRequest
+	(*DropImageNameResponse)(nil),  // 12: skerry.v1.DropImageNameResponse
+	(*StoredImage)(nil),            // 13: skerry.v1.StoredImage
+	(*PeerAddress)(nil),            // 14: skerry.v1.PeerAddress
+	(*CopyImageRequest)(nil),       // 15: skerry.v1.CopyImageRequest
+	(*Instance)(nil),               // 16: skerry.v1.Instance
+	(*ImageConfig)(nil),            // 17: skerry.v1.ImageConfig
+	(*timestamppb.Timestamp)(nil),  // 18: google.protobuf.Timestamp
 }
 var file_skerry_v1_runnerinstance_proto_depIdxs = []int32{
-	12, // 0: skerry.v1.ExportVolumeResponse.files:type_name -> skerry.v1.StoredImage
-	13, // 1: skerry.v1.ExportVolumeResponse.peer:type_name -> skerry.v1.PeerAddress
-	14, // 2: skerry.v1.ImportVolumeRequest.files:type_name -> skerry.v1.CopyImageRequest
-	15, // 3: skerry.v1.PortableInstance.instance:type_name -> skerry.v1.Instance
-	4,  // 4: skerry.v1.ExportInstanceResponse.record:type_name -> skerry.v1.PortableInstance
-	12, // 5: skerry.v1.ExportInstanceResponse.files:type_name -> skerry.v1.StoredImage
-	13, // 6: skerry.v1.ExportInstanceResponse.peer:type_name -> skerry.v1.PeerAddress
-	12, // 7: skerry.v1.ExportInstanceResponse.mounted:type_name -> skerry.v1.StoredImage
-	4,  // 8: skerry.v1.ImportInstanceRequest.record:type_name -> skerry.v1.PortableInstance
-	14, // 9: skerry.v1.ImportInstanceRequest.files:type_name -> skerry.v1.CopyImageRequest
-	14, // 10: skerry.v1.ImportInstanceRequest.mounted:type_name -> skerry.v1.CopyImageRequest
-	16, // 11: skerry.v1.ImageName.given:type_name -> google.protobuf.Timestamp
-	9,  // 12: skerry.v1.DropImageNameRequest.name:type_name -> skerry.v1.ImageName
-	5,  // 13: skerry.v1.InstanceControlService.ExportInstance:input_type -> skerry.v1.ExportInstanceRequest
-	7,  // 14: skerry.v1.InstanceControlService.ImportInstance:input_type -> skerry.v1.ImportInstanceRequest
-	10, // 15: skerry.v1.InstanceControlService.DropImageName:input_type -> skerry.v1.DropImageNameRequest
-	0,  // 16: skerry.v1.VolumeMoveService.ExportVolume:input_type -> skerry.v1.ExportVolumeRequest
-	2,  // 17: skerry.v1.VolumeMoveService.ImportVolume:input_type -> skerry.v1.ImportVolumeRequest
-	6,  // 18: skerry.v1.InstanceControlService.ExportInstance:output_type -> skerry.v1.ExportInstanceResponse
-	8,  // 19: skerry.v1.InstanceControlService.ImportInstance:output_type -> skerry.v1.ImportInstanceResponse
-	11, // 20: skerry.v1.InstanceControlService.DropImageName:output_type -> skerry.v1.DropImageNameResponse
-	1,  // 21: skerry.v1.VolumeMoveService.ExportVolume:output_type -> skerry.v1.ExportVolumeResponse
-	3,  // 22: skerry.v1.VolumeMoveService.ImportVolume:output_type -> skerry.v1.ImportVolumeResponse
-	18, // [18:23] is the sub-list for method output_type
-	13, // [13:18] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	13, // 0: skerry.v1.ExportVolumeResponse.files:type_name -> skerry.v1.StoredImage
+	14, // 1: skerry.v1.ExportVolumeResponse.peer:type_name -> skerry.v1.PeerAddress
+	15, // 2: skerry.v1.ImportVolumeRequest.files:type_name -> skerry.v1.CopyImageRequest
+	16, // 3: skerry.v1.PortableInstance.instance:type_name -> skerry.v1.Instance
+	6,  // 4: skerry.v1.ExportInstanceRequest.snapshot:type_name -> skerry.v1.PartialSnapshot
+	17, // 5: skerry.v1.PartialSnapshot.config:type_name -> skerry.v1.ImageConfig
+	4,  // 6: skerry.v1.ExportInstanceResponse.record:type_name -> skerry.v1.PortableInstance
+	13, // 7: skerry.v1.ExportInstanceResponse.files:type_name -> skerry.v1.StoredImage
+	14, // 8: skerry.v1.ExportInstanceResponse.peer:type_name -> skerry.v1.PeerAddress
+	13, // 9: skerry.v1.ExportInstanceResponse.mounted:type_name -> skerry.v1.StoredImage
+	4,  // 10: skerry.v1.ImportInstanceRequest.record:type_name -> skerry.v1.PortableInstance
+	15, // 11: skerry.v1.ImportInstanceRequest.files:type_name -> skerry.v1.CopyImageRequest
+	15, // 12: skerry.v1.ImportInstanceRequest.mounted:type_name -> skerry.v1.CopyImageRequest
+	18, // 13: skerry.v1.ImageName.given:type_name -> google.protobuf.Timestamp
+	10, // 14: skerry.v1.DropImageNameRequest.name:type_name -> skerry.v1.ImageName
+	5,  // 15: skerry.v1.InstanceControlService.ExportInstance:input_type -> skerry.v1.ExportInstanceRequest
+	8,  // 16: skerry.v1.InstanceControlService.ImportInstance:input_type -> skerry.v1.ImportInstanceRequest
+	11, // 17: skerry.v1.InstanceControlService.DropImageName:input_type -> skerry.v1.DropImageNameRequest
+	0,  // 18: skerry.v1.VolumeMoveService.ExportVolume:input_type -> skerry.v1.ExportVolumeRequest
+	2,  // 19: skerry.v1.VolumeMoveService.ImportVolume:input_type -> skerry.v1.ImportVolumeRequest
+	7,  // 20: skerry.v1.InstanceControlService.ExportInstance:output_type -> skerry.v1.ExportInstanceResponse
+	9,  // 21: skerry.v1.InstanceControlService.ImportInstance:output_type -> skerry.v1.ImportInstanceResponse
+	12, // 22: skerry.v1.InstanceControlService.DropImageName:output_type -> skerry.v1.DropImageNameResponse
+	1,  // 23: skerry.v1.VolumeMoveService.ExportVolume:output_type -> skerry.v1.ExportVolumeResponse
+	3,  // 24: skerry.v1.VolumeMoveService.ImportVolume:output_type -> skerry.v1.ImportVolumeResponse
+	20, // [20:25] is the sub-list for method output_type
+	15, // [15:20] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerinstance_proto_init() }
@@ -793,6 +867,7 @@ func file_skerry_v1_runnerinstance_proto_init() {
 	if File_skerry_v1_runnerinstance_proto != nil {
 		return
 	}
+	file_skerry_v1_image_proto_init()
 	file_skerry_v1_instance_proto_init()
 	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_runnerimage_proto_init()
@@ -803,7 +878,7 @@ func file_skerry_v1_runnerinstance_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runnerinstance_proto_rawDesc), len(file_skerry_v1_runnerinstance_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   12,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

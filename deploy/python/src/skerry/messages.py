@@ -2343,6 +2343,9 @@ class UploadImageResponse(Message):
 
     image: Image = unset(Image)
 
+    earlier_names: Sequence[str] = ()
+    """Those of the image's names that the upload did not give, because it had them before."""
+
 
 class ListImagesResponse(Message):
     """ListImagesResponse."""
@@ -2356,6 +2359,12 @@ class ListImagesResponse(Message):
 
     pull_waiting_for: str = ""
     """Why a pull of the requested image waits for its registry, if one does."""
+
+    missing_id: str = ""
+    """The ID that the requested name means, if no runner that was asked has that image."""
+
+    unreachable_holder: str = ""
+    """With missing_id: a runner that may have the image, and is not connected."""
 
 
 class TagImageResponse(Message):
@@ -3816,6 +3825,9 @@ class RunnerInstances(Message):
 
     emulates: Sequence[str] = ()
     """Other architectures whose images it runs by emulation, the preferred one first."""
+
+    max_image_bytes: int = 0
+    """Its images.max_bytes. 0 for an older runner."""
 
 
 class Runner(Message):

@@ -92,6 +92,7 @@ type Command struct {
 	//	*Command_DropBranch
 	//	*Command_MoveInstance
 	//	*Command_ChangeRecipe
+	//	*Command_ChangeImageNames
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -668,6 +669,15 @@ func (x *Command) GetChangeRecipe() *ChangeRecipe {
 	return nil
 }
 
+func (x *Command) GetChangeImageNames() *ChangeImageNames {
+	if x != nil {
+		if x, ok := x.Op.(*Command_ChangeImageNames); ok {
+			return x.ChangeImageNames
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -900,6 +910,10 @@ type Command_ChangeRecipe struct {
 	ChangeRecipe *ChangeRecipe `protobuf:"bytes,63,opt,name=change_recipe,json=changeRecipe,proto3,oneof"`
 }
 
+type Command_ChangeImageNames struct {
+	ChangeImageNames *ChangeImageNames `protobuf:"bytes,281,opt,name=change_image_names,json=changeImageNames,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Op() {}
 
 func (*Command_RegisterRunner) isCommand_Op() {}
@@ -1013,6 +1027,8 @@ func (*Command_DropBranch) isCommand_Op() {}
 func (*Command_MoveInstance) isCommand_Op() {}
 
 func (*Command_ChangeRecipe) isCommand_Op() {}
+
+func (*Command_ChangeImageNames) isCommand_Op() {}
 
 // PutMember stores what a coordinator announced of itself.
 type PutMember struct {
@@ -7994,6 +8010,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Pilot
 	//	*SnapshotRecord_Deletion
 	//	*SnapshotRecord_MovedInstance
+	//	*SnapshotRecord_ImageName
 	Record        isSnapshotRecord_Record `protobuf_oneof:"record"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -8252,6 +8269,15 @@ func (x *SnapshotRecord) GetMovedInstance() *MovedInstance {
 	return nil
 }
 
+func (x *SnapshotRecord) GetImageName() *ImageName {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_ImageName); ok {
+			return x.ImageName
+		}
+	}
+	return nil
+}
+
 type isSnapshotRecord_Record interface {
 	isSnapshotRecord_Record()
 }
@@ -8352,6 +8378,10 @@ type SnapshotRecord_MovedInstance struct {
 	MovedInstance *MovedInstance `protobuf:"bytes,280,opt,name=moved_instance,json=movedInstance,proto3,oneof"`
 }
 
+type SnapshotRecord_ImageName struct {
+	ImageName *ImageName `protobuf:"bytes,281,opt,name=image_name,json=imageName,proto3,oneof"`
+}
+
 func (*SnapshotRecord_Header) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Runner) isSnapshotRecord_Record() {}
@@ -8399,6 +8429,8 @@ func (*SnapshotRecord_Pilot) isSnapshotRecord_Record() {}
 func (*SnapshotRecord_Deletion) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_MovedInstance) isSnapshotRecord_Record() {}
+
+func (*SnapshotRecord_ImageName) isSnapshotRecord_Record() {}
 
 type SnapshotHeader struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -8968,6 +9000,177 @@ func (x *MovedInstance) GetRunner() uint32 {
 	return 0
 }
 
+// ImageName says which image an agent's name means, or what a registry's tag meant at its last pull. Since version 11.
+type ImageName struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Empty for a registry's tag, which has one record for each architecture.
+	Agent string `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	// With the default registry and tag, and as it was written.
+	Name string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Text string `protobuf:"bytes,3,opt,name=text,proto3" json:"text,omitempty"`
+	// Empty for a deleted name. Its record stays while a runner may still have the name.
+	ImageId      string `protobuf:"bytes,4,opt,name=image_id,json=imageId,proto3" json:"image_id,omitempty"`
+	Architecture string `protobuf:"bytes,5,opt,name=architecture,proto3" json:"architecture,omitempty"`
+	// When the name was given, deleted or pulled.
+	Changed *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=changed,proto3" json:"changed,omitempty"`
+	// Set if the name was imported from a runner. Another runner's image then takes the name, if it
+	// got the name after changed and before this time.
+	ImportsUntil  *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=imports_until,json=importsUntil,proto3" json:"imports_until,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImageName) Reset() {
+	*x = ImageName{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImageName) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImageName) ProtoMessage() {}
+
+func (x *ImageName) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
+func (*ImageName) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{93}
+}
+
+func (x *ImageName) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *ImageName) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ImageName) GetText() string {
+	if x != nil {
+		return x.Text
+	}
+	return ""
+}
+
+func (x *ImageName) GetImageId() string {
+	if x != nil {
+		return x.ImageId
+	}
+	return ""
+}
+
+func (x *ImageName) GetArchitecture() string {
+	if x != nil {
+		return x.Architecture
+	}
+	return ""
+}
+
+func (x *ImageName) GetChanged() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Changed
+	}
+	return nil
+}
+
+func (x *ImageName) GetImportsUntil() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ImportsUntil
+	}
+	return nil
+}
+
+// ChangeImageNames changes the records of image names.
+type ChangeImageNames struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Given []*ImageName           `protobuf:"bytes,1,rep,name=given,proto3" json:"given,omitempty"`
+	// A name that no longer has the image_id is left alone. An empty image_id matches any.
+	Deleted []*ImageName `protobuf:"bytes,2,rep,name=deleted,proto3" json:"deleted,omitempty"`
+	// Names that runners have reported, with the runners' times in changed.
+	Imported []*ImageName `protobuf:"bytes,3,rep,name=imported,proto3" json:"imported,omitempty"`
+	// Records to remove, unless they have changed.
+	Expired       []*ImageName `protobuf:"bytes,4,rep,name=expired,proto3" json:"expired,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChangeImageNames) Reset() {
+	*x = ChangeImageNames{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChangeImageNames) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChangeImageNames) ProtoMessage() {}
+
+func (x *ChangeImageNames) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChangeImageNames.ProtoReflect.Descriptor instead.
+func (*ChangeImageNames) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{94}
+}
+
+func (x *ChangeImageNames) GetGiven() []*ImageName {
+	if x != nil {
+		return x.Given
+	}
+	return nil
+}
+
+func (x *ChangeImageNames) GetDeleted() []*ImageName {
+	if x != nil {
+		return x.Deleted
+	}
+	return nil
+}
+
+func (x *ChangeImageNames) GetImported() []*ImageName {
+	if x != nil {
+		return x.Imported
+	}
+	return nil
+}
+
+func (x *ChangeImageNames) GetExpired() []*ImageName {
+	if x != nil {
+		return x.Expired
+	}
+	return nil
+}
+
 // Holdings are the instances and named images that only one runner has.
 type Holdings struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -8978,7 +9181,7 @@ type Holdings struct {
 
 func (x *Holdings) Reset() {
 	*x = Holdings{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8990,7 +9193,7 @@ func (x *Holdings) String() string {
 func (*Holdings) ProtoMessage() {}
 
 func (x *Holdings) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9003,7 +9206,7 @@ func (x *Holdings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holdings.ProtoReflect.Descriptor instead.
 func (*Holdings) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{93}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Holdings) GetAgents() []*Holding {
@@ -9030,7 +9233,7 @@ type Holding struct {
 
 func (x *Holding) Reset() {
 	*x = Holding{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9042,7 +9245,7 @@ func (x *Holding) String() string {
 func (*Holding) ProtoMessage() {}
 
 func (x *Holding) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9055,7 +9258,7 @@ func (x *Holding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holding.ProtoReflect.Descriptor instead.
 func (*Holding) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{94}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Holding) GetAgent() string {
@@ -9111,7 +9314,7 @@ var File_skerry_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9f!\n" +
+	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf5!\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1d\n" +
@@ -9185,7 +9388,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\vdrop_branch\x18\x89\x02 \x01(\v2\x19.skerry.raftlog.v1.BranchH\x00R\n" +
 	"dropBranch\x12H\n" +
 	"\rmove_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\fmoveInstance\x12F\n" +
-	"\rchange_recipe\x18? \x01(\v2\x1f.skerry.raftlog.v1.ChangeRecipeH\x00R\fchangeRecipeB\x04\n" +
+	"\rchange_recipe\x18? \x01(\v2\x1f.skerry.raftlog.v1.ChangeRecipeH\x00R\fchangeRecipe\x12T\n" +
+	"\x12change_image_names\x18\x99\x02 \x01(\v2#.skerry.raftlog.v1.ChangeImageNamesH\x00R\x10changeImageNamesB\x04\n" +
 	"\x02opB\n" +
 	"\n" +
 	"\b_lineage\">\n" +
@@ -9773,7 +9977,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\bexpected\x18\x04 \x01(\tR\bexpected\"B\n" +
 	"\fHeadsUpdated\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\rR\achanged\x12\x18\n" +
-	"\aignored\x18\x02 \x01(\rR\aignored\"\xa8\v\n" +
+	"\aignored\x18\x02 \x01(\rR\aignored\"\xe8\v\n" +
 	"\x0eSnapshotRecord\x12;\n" +
 	"\x06header\x18\x01 \x01(\v2!.skerry.raftlog.v1.SnapshotHeaderH\x00R\x06header\x123\n" +
 	"\x06runner\x18\x02 \x01(\v2\x19.skerry.raftlog.v1.RunnerH\x00R\x06runner\x120\n" +
@@ -9802,7 +10006,9 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x04pool\x18\x84\x02 \x01(\v2\x17.skerry.raftlog.v1.PoolH\x00R\x04pool\x121\n" +
 	"\x05pilot\x18\x85\x02 \x01(\v2\x18.skerry.raftlog.v1.PilotH\x00R\x05pilot\x12:\n" +
 	"\bdeletion\x18\xc8\x01 \x01(\v2\x1b.skerry.raftlog.v1.DeletionH\x00R\bdeletion\x12J\n" +
-	"\x0emoved_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\rmovedInstanceB\b\n" +
+	"\x0emoved_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\rmovedInstance\x12>\n" +
+	"\n" +
+	"image_name\x18\x99\x02 \x01(\v2\x1c.skerry.raftlog.v1.ImageNameH\x00R\timageNameB\b\n" +
 	"\x06record\"\xd1\x02\n" +
 	"\x0eSnapshotHeader\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x1d\n" +
@@ -9853,7 +10059,20 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x06others\x18\x03 \x03(\v2\x1e.skerry.raftlog.v1.CreatePilotR\x06others\"7\n" +
 	"\rMovedInstance\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06runner\x18\x02 \x01(\rR\x06runner\">\n" +
+	"\x06runner\x18\x02 \x01(\rR\x06runner\"\xff\x01\n" +
+	"\tImageName\x12\x14\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04text\x18\x03 \x01(\tR\x04text\x12\x19\n" +
+	"\bimage_id\x18\x04 \x01(\tR\aimageId\x12\"\n" +
+	"\farchitecture\x18\x05 \x01(\tR\farchitecture\x124\n" +
+	"\achanged\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\achanged\x12?\n" +
+	"\rimports_until\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\fimportsUntil\"\xf0\x01\n" +
+	"\x10ChangeImageNames\x122\n" +
+	"\x05given\x18\x01 \x03(\v2\x1c.skerry.raftlog.v1.ImageNameR\x05given\x126\n" +
+	"\adeleted\x18\x02 \x03(\v2\x1c.skerry.raftlog.v1.ImageNameR\adeleted\x128\n" +
+	"\bimported\x18\x03 \x03(\v2\x1c.skerry.raftlog.v1.ImageNameR\bimported\x126\n" +
+	"\aexpired\x18\x04 \x03(\v2\x1c.skerry.raftlog.v1.ImageNameR\aexpired\">\n" +
 	"\bHoldings\x122\n" +
 	"\x06agents\x18\x01 \x03(\v2\x1a.skerry.raftlog.v1.HoldingR\x06agents\"\xd6\x01\n" +
 	"\aHolding\x12\x14\n" +
@@ -9878,7 +10097,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 102)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -9973,17 +10192,19 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Pilot)(nil),                 // 90: skerry.raftlog.v1.Pilot
 	(*CreatePilot)(nil),           // 91: skerry.raftlog.v1.CreatePilot
 	(*MovedInstance)(nil),         // 92: skerry.raftlog.v1.MovedInstance
-	(*Holdings)(nil),              // 93: skerry.raftlog.v1.Holdings
-	(*Holding)(nil),               // 94: skerry.raftlog.v1.Holding
-	nil,                           // 95: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 96: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	nil,                           // 97: skerry.raftlog.v1.Rerun.UnfixedEntry
-	nil,                           // 98: skerry.raftlog.v1.Runner.LabelsEntry
-	nil,                           // 99: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	(*timestamppb.Timestamp)(nil), // 100: google.protobuf.Timestamp
+	(*ImageName)(nil),             // 93: skerry.raftlog.v1.ImageName
+	(*ChangeImageNames)(nil),      // 94: skerry.raftlog.v1.ChangeImageNames
+	(*Holdings)(nil),              // 95: skerry.raftlog.v1.Holdings
+	(*Holding)(nil),               // 96: skerry.raftlog.v1.Holding
+	nil,                           // 97: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 98: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	nil,                           // 99: skerry.raftlog.v1.Rerun.UnfixedEntry
+	nil,                           // 100: skerry.raftlog.v1.Runner.LabelsEntry
+	nil,                           // 101: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	(*timestamppb.Timestamp)(nil), // 102: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	100, // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	102, // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
@@ -10041,149 +10262,157 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	74,  // 55: skerry.raftlog.v1.Command.drop_branch:type_name -> skerry.raftlog.v1.Branch
 	92,  // 56: skerry.raftlog.v1.Command.move_instance:type_name -> skerry.raftlog.v1.MovedInstance
 	47,  // 57: skerry.raftlog.v1.Command.change_recipe:type_name -> skerry.raftlog.v1.ChangeRecipe
-	4,   // 58: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	100, // 59: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	100, // 60: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	95,  // 61: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	93,  // 62: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
-	70,  // 63: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 64: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	53,  // 65: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	53,  // 66: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	55,  // 67: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	56,  // 68: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	70,  // 69: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	100, // 70: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	19,  // 71: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
-	71,  // 72: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
-	96,  // 73: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	51,  // 74: skerry.raftlog.v1.ForkAgent.rerun:type_name -> skerry.raftlog.v1.Rerun
-	60,  // 75: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	67,  // 76: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	30,  // 77: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	76,  // 78: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	78,  // 79: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	75,  // 80: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	73,  // 81: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	12,  // 82: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 83: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	42,  // 84: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	73,  // 85: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	49,  // 86: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	49,  // 87: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
-	100, // 88: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	100, // 89: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	50,  // 90: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
-	97,  // 91: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
-	53,  // 92: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	100, // 93: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	100, // 94: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	100, // 95: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	100, // 96: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	100, // 97: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	100, // 98: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	100, // 99: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	100, // 100: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	98,  // 101: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	100, // 102: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	60,  // 103: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	93,  // 104: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
-	59,  // 105: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
-	100, // 106: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	100, // 107: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	100, // 108: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	62,  // 109: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
-	100, // 110: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	100, // 111: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	99,  // 112: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	51,  // 113: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
-	63,  // 114: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
-	100, // 115: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
-	65,  // 116: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
-	100, // 117: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	100, // 118: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	100, // 119: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	100, // 120: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	100, // 121: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	100, // 122: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 123: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	100, // 124: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	73,  // 125: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	73,  // 126: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	72,  // 127: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	73,  // 128: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	73,  // 129: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	100, // 130: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	100, // 131: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	100, // 132: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	77,  // 133: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	78,  // 134: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	100, // 135: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	100, // 136: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	100, // 137: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	100, // 138: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	83,  // 139: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	57,  // 140: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	70,  // 141: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	71,  // 142: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	86,  // 143: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	84,  // 144: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 145: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	56,  // 146: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	54,  // 147: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	55,  // 148: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	61,  // 149: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	67,  // 150: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	82,  // 151: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	76,  // 152: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	74,  // 153: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	81,  // 154: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	48,  // 155: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	64,  // 156: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
-	48,  // 157: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	49,  // 158: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	86,  // 159: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	57,  // 160: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	61,  // 161: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	70,  // 162: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	71,  // 163: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	79,  // 164: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 165: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	56,  // 166: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	54,  // 167: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	55,  // 168: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	67,  // 169: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	68,  // 170: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	69,  // 171: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	76,  // 172: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	74,  // 173: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	48,  // 174: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	49,  // 175: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	52,  // 176: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	59,  // 177: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
-	87,  // 178: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
-	89,  // 179: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
-	90,  // 180: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
-	64,  // 181: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
-	92,  // 182: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
-	75,  // 183: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	100, // 184: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
-	100, // 185: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
-	100, // 186: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
-	100, // 187: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
-	87,  // 188: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
-	90,  // 189: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
-	100, // 190: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
-	100, // 191: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
-	90,  // 192: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
-	55,  // 193: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
-	91,  // 194: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
-	94,  // 195: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
-	196, // [196:196] is the sub-list for method output_type
-	196, // [196:196] is the sub-list for method input_type
-	196, // [196:196] is the sub-list for extension type_name
-	196, // [196:196] is the sub-list for extension extendee
-	0,   // [0:196] is the sub-list for field type_name
+	94,  // 58: skerry.raftlog.v1.Command.change_image_names:type_name -> skerry.raftlog.v1.ChangeImageNames
+	4,   // 59: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
+	102, // 60: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	102, // 61: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	97,  // 62: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	95,  // 63: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
+	70,  // 64: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	12,  // 65: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	53,  // 66: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	53,  // 67: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	55,  // 68: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	56,  // 69: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	70,  // 70: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	102, // 71: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	19,  // 72: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
+	71,  // 73: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
+	98,  // 74: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	51,  // 75: skerry.raftlog.v1.ForkAgent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	60,  // 76: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	67,  // 77: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	30,  // 78: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	76,  // 79: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	78,  // 80: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	75,  // 81: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	73,  // 82: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	12,  // 83: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 84: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	42,  // 85: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	73,  // 86: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	49,  // 87: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	49,  // 88: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
+	102, // 89: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	102, // 90: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	50,  // 91: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
+	99,  // 92: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
+	53,  // 93: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	102, // 94: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	102, // 95: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	102, // 96: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	102, // 97: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	102, // 98: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	102, // 99: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	102, // 100: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	102, // 101: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	100, // 102: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	102, // 103: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	60,  // 104: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	95,  // 105: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
+	59,  // 106: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
+	102, // 107: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	102, // 108: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	102, // 109: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	62,  // 110: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
+	102, // 111: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	102, // 112: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	101, // 113: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	51,  // 114: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	63,  // 115: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
+	102, // 116: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
+	65,  // 117: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
+	102, // 118: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	102, // 119: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	102, // 120: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	102, // 121: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	102, // 122: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	102, // 123: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 124: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	102, // 125: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	73,  // 126: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	73,  // 127: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	72,  // 128: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	73,  // 129: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	73,  // 130: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	102, // 131: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	102, // 132: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	102, // 133: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	77,  // 134: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	78,  // 135: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	102, // 136: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	102, // 137: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	102, // 138: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	102, // 139: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	83,  // 140: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	57,  // 141: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	70,  // 142: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	71,  // 143: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	86,  // 144: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	84,  // 145: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 146: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	56,  // 147: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	54,  // 148: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	55,  // 149: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	61,  // 150: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	67,  // 151: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	82,  // 152: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	76,  // 153: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	74,  // 154: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	81,  // 155: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	48,  // 156: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	64,  // 157: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
+	48,  // 158: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	49,  // 159: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	86,  // 160: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	57,  // 161: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	61,  // 162: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	70,  // 163: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	71,  // 164: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	79,  // 165: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 166: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	56,  // 167: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	54,  // 168: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	55,  // 169: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	67,  // 170: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	68,  // 171: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	69,  // 172: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	76,  // 173: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	74,  // 174: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	48,  // 175: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	49,  // 176: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	52,  // 177: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	59,  // 178: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
+	87,  // 179: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	89,  // 180: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
+	90,  // 181: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
+	64,  // 182: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
+	92,  // 183: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	93,  // 184: skerry.raftlog.v1.SnapshotRecord.image_name:type_name -> skerry.raftlog.v1.ImageName
+	75,  // 185: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	102, // 186: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
+	102, // 187: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
+	102, // 188: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
+	102, // 189: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
+	87,  // 190: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
+	90,  // 191: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
+	102, // 192: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
+	102, // 193: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
+	90,  // 194: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
+	55,  // 195: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
+	91,  // 196: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
+	102, // 197: skerry.raftlog.v1.ImageName.changed:type_name -> google.protobuf.Timestamp
+	102, // 198: skerry.raftlog.v1.ImageName.imports_until:type_name -> google.protobuf.Timestamp
+	93,  // 199: skerry.raftlog.v1.ChangeImageNames.given:type_name -> skerry.raftlog.v1.ImageName
+	93,  // 200: skerry.raftlog.v1.ChangeImageNames.deleted:type_name -> skerry.raftlog.v1.ImageName
+	93,  // 201: skerry.raftlog.v1.ChangeImageNames.imported:type_name -> skerry.raftlog.v1.ImageName
+	93,  // 202: skerry.raftlog.v1.ChangeImageNames.expired:type_name -> skerry.raftlog.v1.ImageName
+	96,  // 203: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
+	204, // [204:204] is the sub-list for method output_type
+	204, // [204:204] is the sub-list for method input_type
+	204, // [204:204] is the sub-list for extension type_name
+	204, // [204:204] is the sub-list for extension extendee
+	0,   // [0:204] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -10249,6 +10478,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_DropBranch)(nil),
 		(*Command_MoveInstance)(nil),
 		(*Command_ChangeRecipe)(nil),
+		(*Command_ChangeImageNames)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[47].OneofWrappers = []any{
 		(*ChangeRecipe_Keep)(nil),
@@ -10302,6 +10532,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_Pilot)(nil),
 		(*SnapshotRecord_Deletion)(nil),
 		(*SnapshotRecord_MovedInstance)(nil),
+		(*SnapshotRecord_ImageName)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[88].OneofWrappers = []any{}
 	type x struct{}
@@ -10310,7 +10541,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   100,
+			NumMessages:   102,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
