@@ -36,6 +36,8 @@ type host struct {
 
 	// images, if set before run, serves the calls about images.
 	images *imagesim.Store
+	// names, if set before run, serves them instead.
+	names *namedStore
 	// latency delays the response to a start, so that a fault can come between. It is set before run.
 	latency time.Duration
 	// broken has the procedures that fail with an internal error.
@@ -114,6 +116,9 @@ func (h *host) run(ctx context.Context, cfg link.RunConfig) error {
 	var handler http.Handler = mux
 	if h.images != nil {
 		handler = h.images.Handler(mux)
+	}
+	if h.names != nil {
+		handler = h.names.handler(mux)
 	}
 	return link.Run(ctx, cfg, h.withFaults(handler), slog.New(slog.DiscardHandler))
 }

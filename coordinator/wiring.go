@@ -195,8 +195,9 @@ func wireImages(c *Coordinator) {
 	finder := images.Finder{Links: c.links, Router: router, Index: index}
 	copier := images.NewCopier(c.node, finder, c.grants, c.logger)
 	c.locator = &instances.Locator{Finder: finder, Index: index, Copier: copier, Supplier: images.NewSupplier(copier)}
+	c.locator.Namer = &images.Namer{Store: c.node, Finder: finder, Supplier: c.locator.Supplier, Logger: c.logger}
 	c.router.Images = c.locator.Ensure
-	c.imageReplicas = &images.Replicas{Store: c.node, Links: c.links, Index: index, Copier: c.locator.Copier, Placer: c.placer, Logger: c.logger,
+	c.imageReplicas = &images.Replicas{Store: c.node, Links: c.links, Index: index, Copier: c.locator.Copier, Namer: c.locator.Namer, Placer: c.placer, Logger: c.logger,
 		Policy: c.cfg.Replication.Policy, Forget: c.locator.Forget, Behind: c.metrics.imagesBehind.Set}
 	mover := &instances.Mover{Store: c.node, Links: c.links, Router: router, Grants: c.grants, Logger: c.logger}
 	c.handover = instances.Handover{Mover: mover,
@@ -240,7 +241,7 @@ func (c *Coordinator) wireLeader() {
 		c.members.WatchVersions, c.members.RunAutopilot, c.authority.KeepAuthority, c.grants.KeepGrantKeys, c.director.DirectTransfers,
 		c.replicator.Replicate, c.replicator.RepairDamage, c.mover.MoveWorkspaces, c.restorer.RestoreWorkspaces, c.copies.KeepArtifacts,
 		c.stopper.StopArchived, c.stopper.StopArchivedInstances, c.eraser.Erase, c.scheduler.Run, c.pools.Run, c.gangs.Run, c.turns.Run, c.turns.RunChips,
-		c.imageReplicas.Run, c.locator.Supplier.Loans.Run, c.holdings.Mover.Sweep, c.handover.Volumes.Run, c.history.collector.Run, c.reruns.RunStarts, c.reruns.Expire,
+		c.imageReplicas.Run, c.locator.Namer.Run, c.locator.Supplier.Loans.Run, c.holdings.Mover.Sweep, c.handover.Volumes.Run, c.history.collector.Run, c.reruns.RunStarts, c.reruns.Expire,
 	}
 }
 
@@ -289,7 +290,8 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewProgressServiceHandler(tools, opts...))
 	calls.Handle(rpc.NewArtifactServiceHandler(c.artifacts, opts...))
 	calls.Handle(rpc.NewSkillServiceHandler(c.skills, opts...))
-	imageCalls := images.Service{Store: c.node, Finder: c.locator.Finder, Copier: c.locator.Copier, Supplier: c.locator.Supplier, Replicas: c.imageReplicas}
+	imageCalls := images.Service{Store: c.node, Finder: c.locator.Finder, Copier: c.locator.Copier, Supplier: c.locator.Supplier, Replicas: c.imageReplicas,
+		Namer: c.locator.Namer}
 	calls.Handle(rpc.NewImageServiceHandler(imageCalls, opts...))
 	calls.Handle(rpc.NewContentServiceHandler(images.Contents{Images: imageCalls}, opts...))
 	calls.Handle(rpc.NewBuildServiceHandler(images.Builds{Store: c.node, Links: c.locator.Finder.Links, Router: c.locator.Finder.Router}, opts...))

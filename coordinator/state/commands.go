@@ -78,6 +78,8 @@ var commands = map[protoreflect.Name]command{
 	"drop_branch":  since(poolVersion, processor.dropBranch),
 
 	"move_instance": since(movedInstanceVersion, processor.moveInstance),
+
+	"change_image_names": since(imageNameVersion, processor.changeImageNames),
 }
 
 // command describes an operation of the Raft log.

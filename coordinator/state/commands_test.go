@@ -65,6 +65,8 @@ var vocabulary = func() map[string][]string {
 		"Record.scope":                         "agent/ann " + QuotaScope,
 		"Record.kind":                          "plan " + QuotaKind,
 		"Record.name":                          "a " + AgentQuota("ann"),
+		"ImageName.agent":                      "- ann ann bob",
+		"ImageName.image_id":                   "- a b",
 		"day":                                  "1970-01-01 1970-01-02 1968-01-01",
 	} {
 		for field := range strings.FieldsSeq(fields) {

@@ -6,8 +6,8 @@
 // # Design
 //
 // The replicated state is small and has no file lists: runners, agents, token hashes,
-// workspaces, transfers, artifacts, timers, inboxes, small tool records and the CA. It is kept
-// in go-memdb, so that a snapshot never blocks. Commands are protobuf messages to which the
+// workspaces, transfers, artifacts, image names, timers, inboxes, small tool records and the CA.
+// It is kept in go-memdb, so that a snapshot never blocks. Commands are protobuf messages to which the
 // leader adds a time and an idempotency id.
 //
 // Liveness, devices and load stay in the leader's memory, because they change constantly. Only

@@ -151,6 +151,9 @@ func (p processor) forgetAgent(a *raftlogv1.Agent) {
 		child.Parent = ""
 		p.put(tableAgents, child)
 	}
+	for _, n := range p.imageNamesOf(name) {
+		p.remove(tableImageNames, n)
+	}
 	p.disown(name)
 	p.remove(tableAgents, a)
 }

@@ -41,6 +41,8 @@ func (s *State) KeepCluster(from Reader, lineage string) error {
 			return err
 		}
 		p.keepRunnerTokens(from)
+	} else {
+		p.reopenImageNames()
 	}
 	p.keepDeletions(from, same)
 	txn.Commit()

@@ -31,6 +31,7 @@ const (
 	tableUsage            = "usage"
 	tableRecords          = "records"
 	tableMovedInstances   = "moved_instances"
+	tableImageNames       = "image_names"
 )
 
 // tables has a descriptor for each field of SnapshotRecord, except the header and the
@@ -134,6 +135,10 @@ var tables = []table{
 	}},
 	{name: tableMovedInstances, record: "moved_instance", keep: inSameCluster, indexes: indexes{
 		byID((*raftlogv1.MovedInstance).GetId),
+	}},
+	{name: tableImageNames, record: "image_name", keep: inSameCluster, indexes: indexes{
+		byID(imageNameScope, (*raftlogv1.ImageName).GetName),
+		some(by(indexImage, (*raftlogv1.ImageName).GetAgent, (*raftlogv1.ImageName).GetImageId)),
 	}},
 }
 

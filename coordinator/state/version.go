@@ -9,7 +9,7 @@ import (
 )
 
 // HighestCommand is the highest command version that this program can apply.
-const HighestCommand = 10
+const HighestCommand = 11
 
 // Versions of the cluster from which on commands mean more than before.
 const (
@@ -49,6 +49,8 @@ const (
 	redeclareVersion = 9
 	// visitVersion has workspaces that visit permanent runners.
 	visitVersion = 10
+	// imageNameVersion has the names of images.
+	imageNameVersion = 11
 )
 
 // CommandVersion is the version of the cluster from which on a command may be

@@ -150,14 +150,20 @@ func (b *Builder) Find(ctx context.Context, name string) (*skerryv1.Image, error
 
 // list returns the images with a name. A registry's name has one for each architecture.
 func (b *Builder) list(ctx context.Context, name string) ([]*skerryv1.Image, error) {
-	res, err := call(ctx, b, b.images().ListImages, &skerryv1.ListImagesRequest{Image: name})
-	if connect.CodeOf(err) == connect.CodeNotFound {
+	res, err := outlast(ctx, b, func() (*skerryv1.ListImagesResponse, error) {
+		res, err := b.images().ListImages(ctx, connect.NewRequest(&skerryv1.ListImagesRequest{Image: name}))
+		if err != nil {
+			return nil, err
+		}
+		return res.Msg, instanceio.Unreachable(name, res.Msg)
+	})
+	switch {
+	case connect.CodeOf(err) == connect.CodeNotFound:
 		return nil, nil
+	case err == nil && res.GetMissingId() != "": // a registry's image of that name is no substitute
+		return nil, fmt.Errorf("no runner that you may use has your image %.200q; build or load it again, or remove the name with skerry image delete", name)
 	}
-	if err != nil {
-		return nil, err
-	}
-	return res.Msg.Images, nil
+	return res.GetImages(), err
 }
 
 // scratch stores an image with one empty layer.

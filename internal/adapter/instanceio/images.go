@@ -10,6 +10,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -24,6 +25,15 @@ func WithoutCache(images []*skerryv1.Image) []*skerryv1.Image {
 		m.Names = slices.DeleteFunc(m.Names, func(name string) bool { return strings.HasPrefix(name, CachePrefix) })
 		return named && len(m.Names) == 0
 	})
+}
+
+// Unreachable returns an error if the image of a name that was looked up may be on a runner that is not connected.
+func Unreachable(name string, res *skerryv1.ListImagesResponse) error {
+	if res.GetUnreachableHolder() == "" {
+		return nil
+	}
+	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "wait until it is up, or build or load the image again",
+		"the image %.200q is on no connected runner; runner %q may have it, and is unreachable", name, res.GetUnreachableHolder()).Retry()
 }
 
 // pullPoll is how often WatchPull asks, which costs a call to every runner.

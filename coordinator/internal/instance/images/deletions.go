@@ -3,17 +3,16 @@ package images
 import (
 	"context"
 	"fmt"
-	"slices"
+	"sync"
 	"time"
 
-	"connectrpc.com/connect"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"skerry.internal/coordinator/internal/base/records"
 	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/internal/base/statestore"
-	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/internal/base/task"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -22,8 +21,8 @@ import (
 // deletionKind is that of the records of pending deletions.
 const deletionKind = "image_deletion"
 
-// deletion is a name that a runner must still drop. Without it, a replica on a runner that
-// returns would bring a deleted image back.
+// deletion is a name that a runner must still drop. It replaces the record of a deleted name while a
+// coordinator of Skerry 0.6 or older is a member.
 type deletion struct {
 	runner uint32
 	name   *skerryv1.ImageName
@@ -50,39 +49,33 @@ func pendingDeletions(store statestore.Store) (all []deletion) {
 	return all
 }
 
-// deletedNames returns a test for the names that have a pending deletion.
+// deletedNames returns a test for the names that have a pending deletion. It reads the state at its first use.
 func deletedNames(store statestore.Store) func(*skerryv1.ImageName) bool {
-	until := map[ownedName]time.Time{}
-	for _, d := range pendingDeletions(store) {
-		if key, given := keyOf(d.name), d.name.GetGiven().AsTime(); given.After(until[key]) {
-			until[key] = given
+	deletedUntil := sync.OnceValue(func() map[ownedName]time.Time {
+		until := map[ownedName]time.Time{}
+		for _, d := range pendingDeletions(store) {
+			until[keyOf(d.name)] = later(until[keyOf(d.name)], d.name.GetGiven().AsTime())
 		}
-	}
+		return until
+	})
 	return func(n *skerryv1.ImageName) bool {
+		until := deletedUntil()
 		return len(until) > 0 && !n.GetGiven().AsTime().After(until[keyOf(n)])
 	}
 }
 
-// Delete calls remove, which deletes an agent's name or image on the reached runners. The other
-// runners with a copy drop it when they are next connected. ref is empty if remove deletes no name of the agent.
-func (r *Replicas) Delete(ctx context.Context, agent, ref string, reached []string, remove func() error) error {
-	unlock, err := r.deleting.Lock(ctx, agent)
+// deferDeletion makes each runner that is not connected drop a name when it returns.
+func (n *Namer) deferDeletion(ctx context.Context, r *raftlogv1.ImageName) error {
+	defer n.Finder.Index.Names.recordsChanged()
+	name := &skerryv1.ImageName{Agent: r.GetAgent(), Name: r.GetName(), ImageId: r.GetImageId(), Given: r.GetChanged()}
+	value, err := proto.Marshal(name)
 	if err != nil {
 		return err
 	}
-	defer unlock()
-	pending := r.missedCopies(ctx, agent, ref, reached)
-	if err := remove(); err != nil {
-		return err
-	}
-	for _, d := range pending {
-		value, err := proto.Marshal(d.name)
-		if err != nil {
-			return err
-		}
-		err = d.put(context.WithoutCancel(ctx), r.Store, value)
+	for _, runner := range n.Finder.Index.absent() {
+		err := deletion{n.Store.Read().Runner(runner).GetNumber(), name}.put(context.WithoutCancel(ctx), n.Store, value)
 		if err != nil && rpcerr.From(err).Reason == problem.LimitExceeded {
-			r.Logger.WarnContext(ctx, "too many pending deletions; a runner that is down keeps its copy", "agent", agent, "image", ref)
+			n.Logger.WarnContext(ctx, "too many pending deletions; a runner that is down keeps its copy", "agent", r.GetAgent(), "image", r.GetName())
 			return nil
 		}
 		if err != nil {
@@ -92,45 +85,21 @@ func (r *Replicas) Delete(ctx context.Context, agent, ref string, reached []stri
 	return nil
 }
 
-func (r *Replicas) missedCopies(ctx context.Context, agent, ref string, reached []string) (pending []deletion) {
-	missed := slices.DeleteFunc(r.Store.Read().Runners(), func(runner *raftlogv1.Runner) bool {
-		return runner.GetVersion() == "" || slices.Contains(reached, runner.GetName())
-	})
-	if len(missed) == 0 || ref == "" {
-		return nil
-	}
-	r.Index.ReadAll(ctx)
-	name := normalized(ref)
-	for _, n := range r.Index.Names.All() {
-		if n.GetAgent() != agent || n.GetImageId() != ref && n.key.name != name {
+// completeDeletions drops each name on its runner, unless that was removed, and then the record.
+func (n *Namer) completeDeletions(ctx context.Context, calls *task.Pool) {
+	for _, d := range pendingDeletions(n.Store) {
+		runner := n.Store.Read().RunnerByNumber(d.runner)
+		l := n.Finder.Links.Get(runner.GetName())
+		if runner != nil && (l == nil || !l.MovesInstances()) {
 			continue
 		}
-		for _, runner := range missed {
-			// The last list of a runner that has disconnected can lack its newest copies.
-			if r.Index.Names.has(runner.GetName(), n.key) || r.Links.Get(runner.GetName()) == nil {
-				pending = append(pending, deletion{runner.GetNumber(), n.ImageName})
+		calls.Go(d.key(), func() error {
+			if l != nil {
+				if err := n.dropName(ctx, l, d.name); err != nil {
+					return err
+				}
 			}
-		}
+			return d.put(ctx, n.Store, nil)
+		})
 	}
-	return pending
-}
-
-// complete drops the name on a runner, and then the record. l is nil for a runner that was removed.
-func (r *Replicas) complete(ctx context.Context, d deletion, l *links.Link) error {
-	if l != nil {
-		if err := r.drop(ctx, l, d.name); err != nil {
-			return err
-		}
-	}
-	return d.put(ctx, r.Store, nil)
-}
-
-func (r *Replicas) drop(ctx context.Context, l *links.Link, n *skerryv1.ImageName) error {
-	ctx, cancel := context.WithTimeout(ctx, links.AskTimeout)
-	defer cancel()
-	if _, err := l.InstanceMoves.DropImageName(ctx, connect.NewRequest(&skerryv1.DropImageNameRequest{Name: n})); err != nil {
-		return err
-	}
-	r.Forget(n.GetAgent())
-	return r.Index.Read(ctx, l)
 }

@@ -1,5 +1,5 @@
-// Package images serves ImageService and copies images between runners. Runners keep the images
-// and their names; the state has only the deletions that a runner has missed.
+// Package images serves ImageService and copies images between runners. Runners keep the images,
+// and the replicated state says which one each of an agent's names means.
 //
 // # Design
 //
@@ -8,8 +8,17 @@
 // list. A call that changes images waits for the runner's next revision. Lookups return samples,
 // so they cost the same in any cluster. Runners before API level 5 are asked instead.
 //
-// Replicas, drains and removals follow from the agents' names. A deletion that misses a runner is
-// a record until that runner has applied it.
+// A name is resolved to an ID in the state, and the image is then found by that ID. The order of the
+// Raft log decides between two calls, not the runners' clocks. A runner's copy of a name only keeps the
+// image from eviction and lets work refer to it, so the leader corrects that copy before it sends work.
+// That writes nothing to Raft. Replicas, drains and removals follow from the copies.
+//
+// A name that only runners have, as after an upgrade, means the image that got it last, and is imported.
+// No image is ever deleted because the state lacks its name. A deleted name therefore keeps a record,
+// until every runner has dropped it.
+//
+// The names of a build's cache have no records, because each is a digest of its step. A registry's tag
+// has one only after a pull that may have left an older image on some runner.
 //
 // The leader directs pulls, and holds no layer data. One runner fetches the manifest. For each
 // layer, the first runner that needs it downloads it, and the others copy it from any runner that

@@ -26,7 +26,7 @@ type Contents struct {
 func (c Contents) DownloadImage(ctx context.Context, req *connect.Request[skerryv1.DownloadImageRequest], out *connect.ServerStream[skerryv1.DownloadImageResponse]) error {
 	s, agent, name := c.Images, auth.Caller(ctx).Subject, req.Msg.GetImage()
 	if err := s.Finder.Index.CheckReachable(agent, name); err != nil {
-		return err
+		return inField("image", err)
 	}
 	knowsCall := func(runner string) bool {
 		l := s.Finder.Links.Get(runner)
@@ -39,6 +39,9 @@ func (c Contents) DownloadImage(ctx context.Context, req *connect.Request[skerry
 	}
 	if at.Image != nil && !in(at.Holders)(to.Link.Name) { // the name may mean an older image there
 		return problem.Missing("image", "the image %.200q is on no runner that the token may use", name)
+	}
+	if err := s.Namer.Align(ctx, to, name, ""); err != nil {
+		return err
 	}
 	api := rpc.NewContentServiceClient(to.Link.Conn, link.BaseURL, wire.ClientOptions()...)
 	return routing.Download(ctx, to, req.Msg, out, api.DownloadImage)

@@ -26,6 +26,8 @@ type listing struct {
 	*skerryv1.ListStoredImagesResponse
 }
 
+func (l listing) hasImages() bool { return len(l.GetImages()) > 0 }
+
 func (f Finder) list(ctx context.Context, runner string, req *skerryv1.ListStoredImagesRequest) (listing, error) {
 	to, err := f.Router.Reach(req.GetAgent(), runner, "runner")
 	if err != nil {
@@ -51,6 +53,7 @@ func (r Responses) Found() bool { return len(r.seen) > 0 }
 // Ask asks the runners that are not indexed for an image of the agent or a registry. It ignores
 // those that fail, so the runner that gets the work reports a bad name.
 func (f Finder) Ask(ctx context.Context, agent, ref string) Responses {
+	ref = f.Index.Resolve(agent, ref)
 	var asked []*raftlogv1.Workspace
 	for _, runner := range f.Index.unindexedRunners() {
 		asked = append(asked, &raftlogv1.Workspace{Runner: runner})
@@ -83,10 +86,6 @@ func responsesOf(ref string, listings []listing) Responses {
 		}
 	}
 	return r
-}
-
-func locationOf(ref string, listings []listing) Location {
-	return newest(normalized(ref), responsesOf(ref, listings).seen)
 }
 
 // normalized returns the form in which runners compare names.

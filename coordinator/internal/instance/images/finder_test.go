@@ -32,7 +32,7 @@ func TestANameMeansTheImageThatGotItLast(t *testing.T) {
 		"ID":      {"sha256:1", []listing{has("a", "sha256:1", "", "amd64", 1)}, "sha256:1 false [a] []"},
 		"unknown": {"base", []listing{{runner: "a"}}, " true [] []"},
 	} {
-		at := locationOf(c.ref, c.listings)
+		at := newest(normalized(c.ref), responsesOf(c.ref, c.listings).seen)
 		if got := fmt.Sprint(at.Image.GetId(), " ", at.Pullable, slices.Sorted(maps.Keys(at.Holders)), at.outdated); got != c.want {
 			t.Errorf("%s: got %s, want %s", name, got, c.want)
 		}

@@ -37,6 +37,13 @@ func (s Service) ListImages(ctx context.Context, req *connect.Request[skerryv1.L
 	}
 	ask := &skerryv1.ListStoredImagesRequest{Agent: caller.Subject, Everybody: m.GetEverybody(), Image: m.GetImage(), Limit: cmp.Or(m.GetLimit(), defaultPage),
 		NamePrefix: m.GetNamePrefix(), IdPrefix: m.GetIdPrefix(), Architecture: architecture}
+	index, name := s.Finder.Index, normalized(m.GetImage())
+	lookup := m.GetImage() != "" && !m.GetEverybody()
+	if record := index.resolve(caller.Subject, name); lookup && record.GetImageId() != "" {
+		ask.Image = record.GetImageId()
+	} else if lookup && record != nil { // a runner may still have the deleted name
+		ask.Agent = ""
+	}
 	listings, missing, err := routing.FanOut(ctx, asked, m.GetRunner() == "", func(ctx context.Context, at *raftlogv1.Workspace) (listing, error) {
 		return s.Finder.list(ctx, at.GetRunner(), ask)
 	})
@@ -47,23 +54,44 @@ func (s Service) ListImages(ctx context.Context, req *connect.Request[skerryv1.L
 	for _, l := range listings {
 		waiting = cmp.Or(waiting, l.GetPullWaitingFor())
 	}
-	if m.GetImage() != "" && !m.GetEverybody() {
-		dropOutdated(listings, locationOf(m.GetImage(), listings))
+	if lookup {
+		asked := normalized(ask.GetImage())
+		dropOutdated(listings, newest(asked, index.withoutSuperseded(asked, responsesOf(asked, listings).seen)))
 	}
-	images := merge(listings, func(image *skerryv1.Image, name indexedName) bool {
-		return m.GetRunner() == "" && s.Finder.Index.hasMoved(image, name, caller.Allows)
-	})
+	counts := func(runner string) bool { return m.GetRunner() == "" && caller.Allows(runner) }
+	images := merge(listings, func(image *skerryv1.Image, name indexedName) bool { return index.hasMoved(image, name, counts) })
 	images = slices.DeleteFunc(images, func(image *skerryv1.Image) bool {
 		return !strings.HasPrefix(image.GetId(), m.GetIdPrefix()) || architecture != "" && architecture != image.GetArchitecture()
 	})
 	out := &skerryv1.ListImagesResponse{Images: images[:min(len(images), int(ask.GetLimit()))], UnreachableRunners: missing, PullWaitingFor: waiting,
 		Truncated: len(images) > int(ask.GetLimit()) || slices.ContainsFunc(listings, listing.GetTruncated)}
+	if isNamed := lookup && ask.GetImage() != m.GetImage(); isNamed && !slices.ContainsFunc(listings, listing.hasImages) {
+		out.MissingId = ask.GetImage()
+		if whole, _ := index.copiesOf(caller.Subject, out.MissingId); whole == "" {
+			out.UnreachableHolder = index.absentHolder(caller.Subject, out.MissingId)
+		}
+	}
 	for _, image := range out.Images {
+		s.addRecordedNames(image)
 		if image.GetAgent() != "" && image.GetAgent() != caller.Subject {
 			image.Config = nil // its variables can be secrets
 		}
 	}
 	return connect.NewResponse(out), nil
+}
+
+// addRecordedNames adds the names that the listed copies of an image lack.
+func (s Service) addRecordedNames(image *skerryv1.Image) {
+	listed := map[string]bool{}
+	for _, text := range image.GetNames() {
+		listed[normalized(text)] = true
+	}
+	for _, r := range s.Store.Read().NamesOfImage(image.GetAgent(), image.GetId()) {
+		if !listed[r.GetName()] && s.Finder.Index.resolve(r.GetAgent(), r.GetName()).GetImageId() == image.GetId() {
+			image.Names = append(image.Names, r.GetText())
+		}
+	}
+	slices.Sort(image.Names)
 }
 
 // dropOutdated leaves only the images that a name means now.
@@ -101,8 +129,8 @@ func runnersToList(view state.Reader, connected links.Directory, caller auth.Ide
 	return asked
 }
 
-// merge joins the copies of each image, newest first. A name stays with the image that got it last.
-// moved reports whether that is one outside the listings.
+// merge joins the copies of each image, newest first. A name stays with the image that got it last,
+// unless moved reports that it means another.
 func merge(listings []listing, moved func(*skerryv1.Image, indexedName) bool) (images []*skerryv1.Image) {
 	type imageKey struct{ agent, id string }
 	type nameKey struct{ agent, name, architecture string }
@@ -143,9 +171,6 @@ func merge(listings []listing, moved func(*skerryv1.Image, indexedName) bool) (i
 		if !moved(c.image, indexedName{name: key.name, given: c.given}) {
 			c.image.Names = append(c.image.Names, c.text)
 		}
-	}
-	for _, image := range images {
-		slices.Sort(image.Names)
 	}
 	slices.SortFunc(images, func(a, b *skerryv1.Image) int {
 		return cmp.Or(b.GetCreated().AsTime().Compare(a.GetCreated().AsTime()), strings.Compare(a.GetId(), b.GetId()))

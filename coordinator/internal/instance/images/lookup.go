@@ -5,9 +5,6 @@ import (
 	"iter"
 	"slices"
 
-	"connectrpc.com/connect"
-
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -36,7 +33,12 @@ func sample[K comparable, V any](m map[K]V, n int) iter.Seq2[K, V] {
 // Locate finds an image of the agent or a registry. The result covers the given runners, those of
 // older, and a sample of the others, so its cost does not depend on the size of the cluster.
 func (x *Index) Locate(agent, ref string, older Responses, runners ...string) Location {
-	name := normalized(ref)
+	written := normalized(ref)
+	record := x.resolve(agent, written)
+	name := cmp.Or(record.GetImageId(), written)
+	if record != nil && record.GetImageId() == "" { // a runner may still have the deleted name
+		agent = ""
+	}
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	meanings := x.catalog.meaningsOf(agent, name)
@@ -44,7 +46,8 @@ func (x *Index) Locate(agent, ref string, older Responses, runners ...string) Lo
 	see := func(inv *inventory) {
 		for _, m := range meanings {
 			found, ok := m.copies[inv]
-			if !ok {
+			// An incomplete copy gets a further name by borrowing again, because a tag would complete it.
+			if !ok || found.image.incomplete && !found.image.hasName(written) {
 				continue
 			}
 			seen = append(seen, sighting{inv.link.Name, found.image, m.given})
@@ -67,17 +70,28 @@ func (x *Index) Locate(agent, ref string, older Responses, runners ...string) Lo
 		see(x.runners[runner])
 	}
 	for _, s := range older.seen {
-		if x.unindexed[s.runner] != nil {
+		if x.unindexed[s.runner] != nil && (s.image.agent == "" || s.image.agent == agent) {
 			seen = append(seen, s)
 		}
 	}
-	at := newest(name, seen)
+	at := newest(name, x.withoutSuperseded(name, seen))
 	at.older = older
 	return at
 }
 
-// hasMoved reports whether a runner that passes a test has since given an image's name to another.
+func (img *indexedImage) hasName(name string) bool {
+	return slices.ContainsFunc(img.names, func(n indexedName) bool { return n.name == name })
+}
+
+// hasMoved reports whether a name now means another image. Without a record, as for a build's cache, a runner
+// that passes the test must have given it to another.
 func (x *Index) hasMoved(from *skerryv1.Image, n indexedName, test func(runner string) bool) bool {
+	if record := x.resolve(from.GetAgent(), n.name); record != nil {
+		return record.GetImageId() != from.GetId()
+	}
+	if from.GetAgent() == "" && x.superseded(n.name, from.GetArchitecture(), from.GetId(), n.given) {
+		return true
+	}
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	for id, m := range x.catalog.meanings[ownedName{from.GetAgent(), n.name}] {
@@ -92,28 +106,6 @@ func (x *Index) hasMoved(from *skerryv1.Image, n indexedName, test func(runner s
 		}
 	}
 	return false
-}
-
-// CheckReachable refuses an agent's name whose image is only on disconnected runners. The name
-// would otherwise mean an older image, or a registry's.
-func (x *Index) CheckReachable(agent, name string) error {
-	key := ownedName{agent, normalized(name)}
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	n := x.Names.unreachable(key)
-	if len(n.Holders) == 0 {
-		return nil
-	}
-	for _, m := range x.catalog.meanings[key] {
-		if len(m.whole) > 0 && !m.given.Before(n.GetGiven().AsTime()) {
-			return nil
-		}
-	}
-	if deletedNames(x.Names.store)(n.ImageName) {
-		return nil
-	}
-	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "repeat the call when it is up again, or give the name to another image",
-		"the image %.200q is only on runner %q, which is not connected", name, slices.Min(n.Holders)).Retry()
 }
 
 // Near returns some runners that have the image or one of its largest layers.

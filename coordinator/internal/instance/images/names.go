@@ -2,37 +2,27 @@ package images
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
 
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/coordinator/state"
+	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// Named is the image that got a name last, and the runners on which the name means that image.
+// Named is the image that a name means, and the runners that keep it under that name. A deleted name has no image ID.
 type Named struct {
 	*skerryv1.ImageName
 	// Holders have all of it.
 	Holders []string
 	key     ownedName
-	// outdated are the runners on which it means an older image, or an incomplete one.
+	// outdated are the runners on which it means another image, or an incomplete one.
 	outdated []string
-}
-
-// with adds what the name means on one more runner.
-func (n Named) with(runner string, key ownedName, there *skerryv1.ImageName) Named {
-	switch order := there.GetGiven().AsTime().Compare(n.GetGiven().AsTime()); {
-	case n.ImageName == nil || order > 0:
-		return Named{ImageName: there, key: key, Holders: []string{runner}, outdated: append(n.outdated, n.Holders...)}
-	case order == 0:
-		n.Holders = append(n.Holders, runner)
-	default:
-		n.outdated = append(n.outdated, runner)
-	}
-	return n
+	// unrecorded is the record that the state still lacks, or nil.
+	unrecorded *raftlogv1.ImageName
 }
 
 // ownedName is a normalized name of one agent.
@@ -43,25 +33,68 @@ func keyOf(n *skerryv1.ImageName) ownedName { return ownedName{n.GetAgent(), nor
 // runnerNames is one runner's list.
 type runnerNames struct {
 	number uint32
-	names  map[ownedName]*skerryv1.ImageName
-	// byImage has the keys of names, by owner and image ID.
+	// byImage has the names of each image, by owner and ID.
 	byImage map[ownedName][]ownedName
-	// incomplete has the keys of byImage whose image is borrowed.
-	incomplete map[ownedName]bool
 	// expired: the leader's term has ended, so the list ends with its link.
 	connected, expired bool
 }
 
-// update reports whether a name was affected.
-func (r *runnerNames) update(images []*skerryv1.IndexedImage) (changed bool) {
+// nameCopy is a name on one runner, where it keeps the image from eviction.
+type nameCopy struct {
+	*skerryv1.ImageName
+	incomplete bool
+	// report is the number of the report in which the image got the name.
+	report uint64
+}
+
+// Names resolves agents' names, and knows which runners keep an image under each. It keeps the last list
+// of a runner that has disconnected.
+type Names struct {
+	store  statestore.Store
+	damage *links.Damage
+
+	mu       sync.Mutex
+	byRunner map[string]*runnerNames
+	// copies is keyed by name and runner.
+	copies  map[ownedName]map[string]nameCopy
+	reports uint64
+	// all caches All, and is nil after a change. lineage is that of the state from which it was made.
+	all     []Named
+	lineage string
+}
+
+func newNames(store statestore.Store, damage *links.Damage) *Names {
+	return &Names{store: store, damage: damage, byRunner: map[string]*runnerNames{}, copies: map[ownedName]map[string]nameCopy{}}
+}
+
+func (x *Names) connect(l *links.Link, images []*skerryv1.IndexedImage) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.remove(l.Name)
+	x.byRunner[l.Name] = &runnerNames{number: l.Number, connected: true, byImage: map[ownedName][]ownedName{}}
+	x.apply(l.Name, images)
+}
+
+func (x *Names) update(runner string, images []*skerryv1.IndexedImage) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.byRunner[runner] != nil {
+		x.apply(runner, images)
+	}
+}
+
+// apply needs mu.
+func (x *Names) apply(runner string, images []*skerryv1.IndexedImage) {
+	list, before := x.byRunner[runner], map[ownedName]nameCopy{}
+	x.reports++
 	for _, m := range images { // first, because a name can move between them
 		image := ownedName{m.GetAgent(), m.GetId()}
-		for _, key := range r.byImage[image] {
-			delete(r.names, key)
-			changed = true
+		for _, key := range list.byImage[image] {
+			before[key] = x.copies[key][runner]
+			drop(x.copies, key, runner)
+			x.all = nil
 		}
-		delete(r.byImage, image)
-		delete(r.incomplete, image)
+		delete(list.byImage, image)
 	}
 	for _, m := range images {
 		for _, n := range m.GetNames() {
@@ -69,54 +102,15 @@ func (r *runnerNames) update(images []*skerryv1.IndexedImage) (changed bool) {
 				continue
 			}
 			image, key := ownedName{m.GetAgent(), m.GetId()}, ownedName{m.GetAgent(), n.GetNormalized()}
-			r.names[key] = &skerryv1.ImageName{Agent: m.GetAgent(), Name: n.GetText(), ImageId: m.GetId(), Architecture: m.GetArchitecture(), Given: n.GetGiven()}
-			r.byImage[image] = append(r.byImage[image], key)
-			if m.GetLoan() != nil {
-				r.incomplete[image] = true
+			name := &skerryv1.ImageName{Agent: m.GetAgent(), Name: n.GetText(), ImageId: m.GetId(), Architecture: m.GetArchitecture(), Given: n.GetGiven()}
+			report := x.reports
+			if old := before[key]; old.GetImageId() == m.GetId() && old.GetGiven().AsTime().Equal(n.GetGiven().AsTime()) {
+				report = old.report
 			}
-			changed = true
+			put(x.copies, key, runner, nameCopy{name, m.GetLoan() != nil, report})
+			list.byImage[image] = append(list.byImage[image], key)
+			x.all = nil
 		}
-	}
-	return changed
-}
-
-func (r *runnerNames) borrows(n *skerryv1.ImageName) bool {
-	return r.incomplete[ownedName{n.GetAgent(), n.GetImageId()}]
-}
-
-// Names has the names that keep agents' images from eviction. It keeps the last list of a runner
-// that has disconnected.
-type Names struct {
-	store  statestore.Store
-	damage *links.Damage
-
-	mu       sync.Mutex
-	byRunner map[string]*runnerNames
-	// absent has the names on disconnected runners, by name and runner.
-	absent map[ownedName]map[string]*skerryv1.ImageName
-	// merged caches All. It is nil after a change.
-	merged []Named
-}
-
-func newNames(store statestore.Store, damage *links.Damage) *Names {
-	return &Names{store: store, damage: damage, byRunner: map[string]*runnerNames{}, absent: map[ownedName]map[string]*skerryv1.ImageName{}}
-}
-
-func (x *Names) connect(l *links.Link, images []*skerryv1.IndexedImage) {
-	list := &runnerNames{number: l.Number, connected: true, names: map[ownedName]*skerryv1.ImageName{}, byImage: map[ownedName][]ownedName{},
-		incomplete: map[ownedName]bool{}}
-	list.update(images)
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.remove(l.Name)
-	x.byRunner[l.Name] = list
-}
-
-func (x *Names) update(runner string, images []*skerryv1.IndexedImage) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if list := x.byRunner[runner]; list != nil && list.update(images) {
-		x.merged = nil
 	}
 }
 
@@ -129,11 +123,6 @@ func (x *Names) disconnect(runner string) {
 		return
 	}
 	list.connected = false
-	for key, n := range list.names {
-		if !list.borrows(n) {
-			put(x.absent, key, runner, n)
-		}
-	}
 }
 
 func (x *Names) forget(runner string) {
@@ -145,24 +134,34 @@ func (x *Names) forget(runner string) {
 // remove needs mu.
 func (x *Names) remove(runner string) {
 	if list := x.byRunner[runner]; list != nil {
-		for key := range list.names {
-			drop(x.absent, key, runner)
+		for _, keys := range list.byImage {
+			for _, key := range keys {
+				drop(x.copies, key, runner)
+			}
 		}
 	}
 	delete(x.byRunner, runner)
-	x.merged = nil
+	x.all = nil
 }
 
 // endTerm forgets the lists, which would be outdated in a later term.
 func (x *Names) endTerm() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.all = nil
 	for runner, list := range x.byRunner {
 		list.expired = true
 		if !list.connected {
 			x.remove(runner)
 		}
 	}
+}
+
+// recordsChanged must follow a change of the state's names.
+func (x *Names) recordsChanged() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.all = nil
 }
 
 // of needs mu. It returns nil for a runner that has sent no list, or was removed since.
@@ -180,23 +179,72 @@ func (x *Names) Knows(runner string) bool {
 	return x.of(runner) != nil
 }
 
-func (x *Names) has(runner string, key ownedName) bool {
+// on returns a runner's copy of a name. It is zero if the runner has none.
+func (x *Names) on(runner string, key ownedName) nameCopy {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.of(runner) == nil {
+		return nameCopy{}
+	}
+	return x.copies[key][runner]
+}
+
+func (x *Names) lastReport() uint64 {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return x.reports
+}
+
+// keeps reports whether a runner's list has an agent's image under any name.
+func (x *Names) keeps(runner, agent, id string) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	list := x.of(runner)
-	return list != nil && list.names[key] != nil
+	return list != nil && len(list.byImage[ownedName{agent, id}]) > 0
 }
 
-// ofImage returns the names of an agent's image on a runner.
-func (x *Names) ofImage(runner, agent, id string) (names []*skerryv1.ImageName) {
+// namesOfImage returns the normalized names that an agent's image has in the state or on any runner.
+func (x *Names) namesOfImage(agent, id string) (names []string) {
+	for _, r := range x.store.Read().NamesOfImage(agent, id) {
+		names = append(names, r.GetName())
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if list := x.of(runner); list != nil {
+	for _, list := range x.byRunner {
 		for _, key := range list.byImage[ownedName{agent, id}] {
-			names = append(names, list.names[key])
+			names = append(names, key.name)
 		}
 	}
-	return names
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// resolve returns the record of a name, or nil. The caller must not change it.
+func (x *Names) resolve(key ownedName) *raftlogv1.ImageName {
+	if key.agent == "" || isID(key.name) {
+		return nil
+	}
+	record := x.store.Read().ImageName(key.agent, key.name, "")
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return cmp.Or(x.toImport(key, record, deletedNames(x.store)), record)
+}
+
+// toImport needs mu. It returns the latest of the runners' copies of a name if that must replace the record, which may be nil.
+func (x *Names) toImport(key ownedName, record *raftlogv1.ImageName, deleted func(*skerryv1.ImageName) bool) (latest *raftlogv1.ImageName) {
+	until := record.GetImportsUntil()
+	if record != nil && until == nil {
+		return nil
+	}
+	for runner, n := range x.copies[key] {
+		given := n.GetGiven().AsTime()
+		later := given.After(cmp.Or(latest, record).GetChanged().AsTime())
+		inTime := until == nil || given.Before(until.AsTime())
+		if later && inTime && x.of(runner) != nil && !deleted(n.ImageName) {
+			latest = &raftlogv1.ImageName{Agent: key.agent, Name: key.name, Text: n.GetName(), ImageId: n.GetImageId(), Architecture: n.GetArchitecture(), Changed: n.GetGiven()}
+		}
+	}
+	return latest
 }
 
 // All returns the names in order. The caller must not change the result.
@@ -208,36 +256,45 @@ func (x *Names) All() []Named {
 			x.remove(runner)
 		}
 	}
-	if x.merged == nil {
-		x.merged = mergeNames(x.byRunner)
+	view := x.store.Read()
+	if lineage := view.Cluster().GetLineage(); x.all == nil || lineage != x.lineage {
+		x.all, x.lineage = x.list(view), lineage
 	}
-	return x.merged
+	return x.all
 }
 
-// unreachable returns what a name means on the disconnected runners.
-func (x *Names) unreachable(key ownedName) (named Named) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for runner, n := range x.absent[key] {
-		if x.of(runner) != nil {
-			named = named.with(runner, key, n)
+// list needs mu.
+func (x *Names) list(view state.Reader) []Named {
+	records := make(map[ownedName]*raftlogv1.ImageName, len(x.copies))
+	for key := range x.copies {
+		records[key] = nil
+	}
+	for _, r := range view.ImageNames() {
+		if r.GetAgent() != "" {
+			records[ownedName{r.GetAgent(), r.GetName()}] = r
 		}
 	}
-	return named
-}
-
-func mergeNames(byRunner map[string]*runnerNames) []Named {
-	latest := map[ownedName]Named{}
-	for _, runner := range slices.Sorted(maps.Keys(byRunner)) {
-		for key, n := range byRunner[runner].names {
-			named := latest[key].with(runner, key, n)
-			if last := len(named.Holders) - 1; last >= 0 && named.Holders[last] == runner && byRunner[runner].borrows(n) {
-				named.Holders, named.outdated = named.Holders[:last], append(named.outdated, runner)
+	all, deleted := make([]Named, 0, len(records)), deletedNames(x.store)
+	for key, record := range records {
+		unrecorded := x.toImport(key, record, deleted)
+		r := cmp.Or(unrecorded, record)
+		if r == nil {
+			continue
+		}
+		named := Named{key: key, unrecorded: unrecorded,
+			ImageName: &skerryv1.ImageName{Agent: key.agent, Name: r.GetText(), ImageId: r.GetImageId(), Architecture: r.GetArchitecture(), Given: r.GetChanged()}}
+		for runner, n := range x.copies[key] {
+			if n.GetImageId() == r.GetImageId() && !n.incomplete {
+				named.Holders = append(named.Holders, runner)
+			} else {
+				named.outdated = append(named.outdated, runner)
 			}
-			latest[key] = named
 		}
+		slices.Sort(named.Holders)
+		all = append(all, named)
 	}
-	return slices.SortedFunc(maps.Values(latest), byKey)
+	slices.SortFunc(all, byKey)
+	return all
 }
 
 func byKey(a, b Named) int {
@@ -252,10 +309,9 @@ func (x *Names) durable(n Named, runner string) bool {
 
 // OnlyOn returns the names that a runner has, and no other for which keeps is true.
 func (x *Names) OnlyOn(runner string, keeps func(other string) bool) (only []*skerryv1.ImageName) {
-	deleted := deletedNames(x.store)
 	for _, n := range x.All() {
 		elsewhere := func(other string) bool { return other != runner && x.durable(n, other) && keeps(other) }
-		if slices.Contains(n.Holders, runner) && !slices.ContainsFunc(n.Holders, elsewhere) && !deleted(n.ImageName) {
+		if slices.Contains(n.Holders, runner) && !slices.ContainsFunc(n.Holders, elsewhere) {
 			only = append(only, n.ImageName)
 		}
 	}

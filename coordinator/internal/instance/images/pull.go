@@ -37,7 +37,9 @@ func (s Service) PullImage(ctx context.Context, req *connect.Request[skerryv1.Pu
 		out.AlreadyStored = out.Image != nil && at.hasWhole(to.Link.Name)
 	}
 	if out.Image == nil && err == nil {
-		out.Image, err = s.Supplier.Pull(ctx, to, m.GetReference(), at.wanted)
+		if out.Image, err = s.Supplier.Pull(ctx, to, m.GetReference(), at.wanted); err == nil {
+			err = s.Namer.notePull(ctx, m.GetReference(), out.Image)
+		}
 	}
 	if err != nil {
 		return nil, err

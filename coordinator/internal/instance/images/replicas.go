@@ -28,6 +28,7 @@ type Replicas struct {
 	Links  links.Directory
 	Index  *Index
 	Copier *Copier
+	Namer  *Namer
 	Placer *routing.Placer
 	Logger *slog.Logger
 	// Policy is the cluster's default for workspaces.
@@ -36,25 +37,12 @@ type Replicas struct {
 	Forget func(agent string)
 	// Behind reports the number of names that lack their replica.
 	Behind func(float64)
-
-	deleting task.KeyLock // by agent
 }
 
-// Run is a leader's task. It also completes deletions.
+// Run is a leader's task.
 func (r *Replicas) Run(ctx context.Context) {
-	calls := &task.Pool{Size: 8 * links.MaxConcurrent, Retry: time.Second}
 	copies := &task.Pool{Size: concurrentReplicas, Retry: links.ReplicaRetry, MaxRetry: 10 * time.Minute}
-	task.Every(ctx, time.Second, func() {
-		view := r.Store.Read()
-		for _, d := range pendingDeletions(r.Store) {
-			runner := view.RunnerByNumber(d.runner)
-			if l := r.Links.Get(runner.GetName()); runner == nil || l != nil && l.MovesInstances() {
-				calls.Go(d.key(), func() error { return r.complete(ctx, d, l) })
-			}
-		}
-		r.replicate(ctx, view, copies)
-	})
-	calls.Wait()
+	task.Every(ctx, time.Second, func() { r.replicate(ctx, r.Store.Read(), copies) })
 	copies.Wait()
 	r.Index.Names.endTerm()
 	r.Behind(0)
@@ -80,13 +68,13 @@ func (r *Replicas) awaited(runner *raftlogv1.Runner) bool {
 }
 
 func (r *Replicas) unreplicated(view state.Reader) (single []Named) {
-	deleted, wanted := deletedNames(r.Store), map[string]bool{}
+	wanted := map[string]bool{}
 	isPilot := func(runner string) bool { return view.Pilot(runner) != nil }
 	for _, n := range r.Index.Names.All() {
 		if _, known := wanted[n.GetAgent()]; !known {
 			wanted[n.GetAgent()] = r.replicates(view, n.GetAgent())
 		}
-		if wanted[n.GetAgent()] && len(n.Holders) > 0 && len(slices.DeleteFunc(slices.Clone(n.Holders), isPilot)) < 2 && !deleted(n.ImageName) {
+		if wanted[n.GetAgent()] && len(n.Holders) > 0 && len(slices.DeleteFunc(slices.Clone(n.Holders), isPilot)) < 2 {
 			single = append(single, n)
 		}
 	}
@@ -139,34 +127,16 @@ func (r *Replicas) Fits(n *skerryv1.ImageName, runner string) bool {
 func (r *Replicas) CopyTo(ctx context.Context, n *skerryv1.ImageName, from, runner string) error {
 	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
-	source := r.Links.Get(from)
-	if source == nil {
+	if r.Links.Get(from) == nil {
 		return rpcerr.Unreachable(from)
 	}
 	to, err := r.Copier.finder.Router.Reach(n.GetAgent(), runner, "")
 	if err != nil {
 		return err
 	}
-	before := r.Index.Names.ofImage(from, n.GetAgent(), n.GetImageId())
 	if _, err := r.Copier.copy(ctx, from, to, n.GetAgent(), n.GetImageId(), ""); err != nil {
 		return err
 	}
 	r.Forget(n.GetAgent())
-	// A deletion during the copy has not reached it.
-	unlock, err := r.deleting.Lock(ctx, n.GetAgent())
-	if err != nil {
-		return err
-	}
-	defer unlock()
-	if err := r.Index.Read(ctx, source); err != nil {
-		return err
-	}
-	for _, old := range before {
-		if !r.Index.Names.has(from, keyOf(old)) {
-			if err := r.drop(ctx, to.Link, old); err != nil {
-				return err
-			}
-		}
-	}
-	return r.Index.Read(ctx, to.Link)
+	return r.Namer.Align(ctx, to, n.GetName(), "") // the runner may have had the name on an image with a later time
 }

@@ -3,6 +3,7 @@ package images
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"connectrpc.com/connect"
@@ -26,6 +27,7 @@ type Service struct {
 	Copier   *Copier
 	Supplier *Supplier
 	Replicas *Replicas
+	Namer    *Namer
 }
 
 // connected returns the caller's runners that can store images now, the preferred one first.
@@ -104,17 +106,28 @@ func (s Service) UploadImage(ctx context.Context, stream *connect.ClientStream[s
 	if asked == architectureOf(to) && !s.Finder.Index.pullsForOthers(to.Link) {
 		stream.Msg().Platform = "" // an older runner takes no other
 	}
-	res, err := routing.Upload(ctx, to, stream, to.Link.Images.UploadImage, routing.Repeatable)
+	var res *connect.Response[skerryv1.UploadImageResponse]
+	earlier, err := s.Namer.Give(ctx, to, stream.Msg().GetName(), func() (_ *skerryv1.Image, err error) {
+		if res, err = routing.Upload(ctx, to, stream, to.Link.Images.UploadImage, routing.Repeatable); err != nil {
+			return nil, err
+		}
+		return res.Msg.GetImage(), nil
+	})
 	if err != nil {
 		return nil, err
 	}
-	s.Finder.Index.Changed(ctx, to.Link)
+	res.Msg.EarlierNames = earlier
 	return res, s.Copier.Keep(ctx, to, res.Msg.GetImage())
 }
 
 // TagImage implements ImageServiceHandler.
 func (s Service) TagImage(ctx context.Context, req *connect.Request[skerryv1.TagImageRequest]) (*connect.Response[skerryv1.TagImageResponse], error) {
-	at := s.locate(ctx, auth.Caller(ctx).Subject, req.Msg.GetImage())
+	index, agent := s.Finder.Index, auth.Caller(ctx).Subject
+	if err := index.CheckReachable(agent, req.Msg.GetImage()); err != nil {
+		return nil, inField("image", err)
+	}
+	req.Msg.Image = index.Resolve(agent, req.Msg.GetImage())
+	at := s.locate(ctx, agent, req.Msg.GetImage())
 	to, err := s.choose(ctx, "", in(at.Holders), s.healthy, at.hasWhole)
 	if err == nil && len(at.Variants) > 1 { // somebody's pull of a foreign variant must not decide what gets the name
 		at = at.For(s.wantedBy(ctx, to, "", ""))
@@ -126,18 +139,39 @@ func (s Service) TagImage(ctx context.Context, req *connect.Request[skerryv1.Tag
 		req.Msg.Image = at.Image.GetId()
 		to, err = s.choose(ctx, "", in(at.Holders), s.healthy, at.hasWhole)
 	}
+	if err == nil {
+		err = s.Namer.Align(ctx, to, req.Msg.GetImage(), "")
+	}
 	if err != nil {
 		return nil, err
 	}
-	res, err := routing.Forward(ctx, to, req.Msg, to.Link.Images.TagImage, routing.Repeatable)
-	if err != nil {
-		return nil, err
+	if index.resolve(agent, normalized(req.Msg.GetName())) != nil { // a cache's name has no record, so it could not replace this one
+		req.Msg.Cache = false
 	}
-	s.Finder.Index.Changed(ctx, to.Link)
+	var res *connect.Response[skerryv1.TagImageResponse]
+	tag := func() (_ *skerryv1.Image, err error) {
+		if res, err = routing.Forward(ctx, to, req.Msg, to.Link.Images.TagImage, routing.Repeatable); err != nil {
+			return nil, err
+		}
+		return res.Msg.GetImage(), nil
+	}
 	if req.Msg.GetCache() || req.Msg.GetName() == "" {
-		return res, nil
+		_, err := tag()
+		index.Changed(ctx, to.Link)
+		return res, err
+	}
+	if _, err := s.Namer.Give(ctx, to, req.Msg.GetName(), tag); err != nil {
+		return nil, err
 	}
 	return res, s.Copier.Keep(ctx, to, res.Msg.GetImage())
+}
+
+// inField moves a new error that names a field to another.
+func inField(field string, err error) error {
+	if e, ok := errors.AsType[*problem.Error](err); ok && e.Field != "" {
+		e.Field = field
+	}
+	return err
 }
 
 // DeleteImage implements ImageServiceHandler.
@@ -155,12 +189,16 @@ func (s Service) DeleteImage(ctx context.Context, req *connect.Request[skerryv1.
 	if m.GetShared() || m.GetRelease() {
 		own = ""
 	}
-	var out *skerryv1.DeleteImageResponse
-	err := s.Replicas.Delete(ctx, owner, own, runners, func() (err error) {
-		out, err = s.deleteCopies(ctx, owner, runners,
-			&skerryv1.DeleteImageRequest{Image: m.GetImage(), Shared: m.GetShared(), Unnamed: m.GetUnnamed(), Release: m.GetRelease(), Reclaim: m.GetReclaim()})
-		return err
-	})
+	names := s.Namer.namesOf(owner, own)
+	if m.GetUnnamed() {
+		names = s.Namer.lost(owner)
+	}
+	out, err := s.deleteCopies(ctx, owner, runners,
+		&skerryv1.DeleteImageRequest{Image: m.GetImage(), Shared: m.GetShared(), Unnamed: m.GetUnnamed(), Release: m.GetRelease(), Reclaim: m.GetReclaim()})
+	noOwnCopy := connect.CodeOf(err) == connect.CodeNotFound || connect.CodeOf(err) == connect.CodePermissionDenied
+	if err == nil || noOwnCopy && len(names) > 0 {
+		err = s.Namer.delete(ctx, names)
+	}
 	if err != nil {
 		return nil, err
 	}

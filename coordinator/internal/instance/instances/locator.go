@@ -33,6 +33,7 @@ type Locator struct {
 	Copier   *images.Copier
 	Supplier *images.Supplier
 	Index    *images.Index
+	Namer    *images.Namer
 
 	asking  task.KeyLock
 	known   cache[images.Responses]
@@ -89,6 +90,21 @@ func (l *Locator) ensureVariant(ctx context.Context, to routing.Target, image, a
 		return nil
 	}
 	agent := to.Workspace.GetAgent()
+	for {
+		ref := l.Index.Resolve(agent, image)
+		err := l.bring(ctx, to, image, ref, architecture)
+		if err == nil {
+			err = l.Namer.Align(ctx, to, image, architecture)
+		}
+		if hasMoved := l.Index.Resolve(agent, image) != ref; err == nil || !hasMoved || ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+// bring copies an image to a runner that lacks it. ref is its ID if image is an agent's name.
+func (l *Locator) bring(ctx context.Context, to routing.Target, image, ref, architecture string) error {
+	agent := to.Workspace.GetAgent()
 	if err := l.Index.CheckReachable(agent, image); err != nil {
 		return err
 	}
@@ -99,7 +115,7 @@ func (l *Locator) ensureVariant(ctx context.Context, to routing.Target, image, a
 	if err != nil {
 		return err
 	}
-	changed, err := l.Supplier.Ensure(ctx, to, image, at.For(images.Wanted(to, architecture)))
+	changed, err := l.Supplier.Ensure(ctx, to, ref, at.For(images.Wanted(to, architecture)))
 	if changed {
 		l.Forget(agent)
 	}

@@ -187,17 +187,24 @@ func (s *Service) SnapshotInstance(ctx context.Context, req *connect.Request[ske
 	if err != nil {
 		return nil, err
 	}
-	res, err := routing.Forward(ctx, to, req.Msg, to.Link.Instances.SnapshotInstance, routing.Unrepeatable)
-	if err == nil {
-		s.Images.Index.Changed(ctx, to.Link)
-	}
-	if req.Msg.GetName() != "" {
-		if err == nil {
-			err = s.Images.Copier.Keep(ctx, to, res.Msg.GetImage())
+	var res *connect.Response[skerryv1.SnapshotInstanceResponse]
+	snapshot := func() (_ *skerryv1.Image, err error) {
+		if res, err = routing.Forward(ctx, to, req.Msg, to.Link.Instances.SnapshotInstance, routing.Unrepeatable); err != nil {
+			return nil, err
 		}
-		s.Images.Forget(auth.Caller(ctx).Subject)
+		return res.Msg.GetImage(), nil
 	}
-	return res, err
+	if req.Msg.GetName() == "" {
+		if _, err = snapshot(); err == nil {
+			s.Images.Index.Changed(ctx, to.Link)
+		}
+		return res, err
+	}
+	defer s.Images.Forget(auth.Caller(ctx).Subject)
+	if _, err := s.Images.Namer.Give(ctx, to, req.Msg.GetName(), snapshot); err != nil {
+		return nil, err
+	}
+	return res, s.Images.Copier.Keep(ctx, to, res.Msg.GetImage())
 }
 
 // UploadInstanceFile implements InstanceFileServiceHandler. The header routes the stream.

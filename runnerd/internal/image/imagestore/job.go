@@ -60,7 +60,7 @@ func (s *Store) working(ctx context.Context, agent string, f func(*job) error) e
 func (s *Store) storing(ctx context.Context, agent, field string, f func(*job) (*image, error)) (img *image, _ error) {
 	err := s.working(ctx, agent, func(j *job) (err error) {
 		if img, err = f(j); err == nil {
-			img, err = s.catalog.add(ctx, img)
+			img, err = s.catalog.add(ctx, s.catalog.withWinningNames(img))
 		}
 		return err
 	})

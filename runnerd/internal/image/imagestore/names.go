@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -106,20 +107,37 @@ func (s *Store) Tag(ctx context.Context, agent string, req *skerryv1.TagImageReq
 // Adopt adds the image with that ID from a tree that another runner sent. The caller keeps the
 // tree in the CAS meanwhile. agent is the owner, or "" for an image from a registry.
 func (s *Store) Adopt(ctx context.Context, agent, id string, tree cas.Digest) (*skerryv1.Image, error) {
-	img, err := s.storing(ctx, agent, fieldImage, func(*job) (*image, error) {
-		img, err := readImage(ctx, s.cas, tree)
+	var img *image
+	err := s.working(ctx, agent, func(*job) (err error) {
+		img, err = readImage(ctx, s.cas, tree)
 		switch {
 		case err != nil:
-			return nil, err
 		case img.id != id || img.Agent != agent || img.Loan != nil:
-			return nil, errOtherImage
+			err = errOtherImage
 		case agent != "": // any runner keeps a registry's image for others
-			return img, Variant{Store: s}.checkRuns(img)
+			err = Variant{Store: s}.checkRuns(img)
 		}
-		return img, nil
+		if err == nil {
+			img, err = s.catalog.add(ctx, img)
+		}
+		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, explain(fieldImage, err)
 	}
 	return img.message(), nil
+}
+
+// withWinningNames dates names that are given now after those that they replace, which can come from a runner with a faster clock.
+func (c *catalog) withWinningNames(img *image) *image {
+	next := img.edited()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for text, n := range next.Names {
+		if other := c.names[img.nameKey(text)]; other != nil && !n.Given.After(other.Names[text].Given) {
+			n.Given = other.Names[text].Given.Add(time.Nanosecond)
+			next.Names[text] = n
+		}
+	}
+	return next
 }

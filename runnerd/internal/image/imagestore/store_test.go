@@ -184,6 +184,22 @@ func TestNamesMoveAndSurviveARestart(t *testing.T) {
 	}
 }
 
+func TestANameThatIsGivenNowWinsOverOneFromAFastClock(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	copied := f.catalog.owned("ann", ref{id: f.upload("ann", "app", small(t, "1")).Id}).edited()
+	for text, n := range copied.Names {
+		n.Given = n.Given.Add(time.Hour)
+		copied.Names[text] = n
+	}
+	_, err := f.catalog.add(t.Context(), copied)
+	must(t, err)
+	f.upload("ann", "app", small(t, "2"))
+	if got := f.read("ann", "app", "file"); got != "2" {
+		t.Errorf("the name means image %s", got)
+	}
+}
+
 func TestDeletedImageServesItsInstanceAfterARestart(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)

@@ -57,7 +57,7 @@ func (c *catalog) list(ctx context.Context, req *skerryv1.ListImagesRequest) (*s
 			if err != nil {
 				return nil, err
 			}
-			return res.Msg, c.outages.checkLookup(req.Image, res.Msg)
+			return res.Msg, cmp.Or(instanceio.Unreachable(req.Image, res.Msg), c.outages.checkLookup(req.Image, res.Msg))
 		})
 		if err != nil {
 			return nil, err
@@ -79,6 +79,9 @@ func (c *catalog) page(ctx context.Context, name, prefix string) (found []*skerr
 	}
 	for _, runner := range res.UnreachableRunners {
 		c.cluster.Warn("images that only the runner " + runner + " has are missing while it is unreachable")
+	}
+	if res.MissingId != "" {
+		c.cluster.Warn("no runner that you may use has the image " + name + "; build or load it again, or remove the name with skerry image delete")
 	}
 	for _, m := range res.Images {
 		named := len(m.Names) > 0

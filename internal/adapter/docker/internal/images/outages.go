@@ -3,6 +3,7 @@ package images
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -19,7 +20,7 @@ const reconnectTime = 45 * time.Second
 type outages struct {
 	mu    sync.Mutex
 	since map[string]time.Time
-	// holders has the runners on which each of the agent's own images was last found.
+	// holders has the runners on which each ID of the agent's own images was last found.
 	holders map[string][]string
 }
 
@@ -36,7 +37,8 @@ func (o *outages) anyNew(runners []string) (found bool) {
 	return found
 }
 
-// checkLookup returns an error if an image that cannot be pulled is missing because its runners are unreachable.
+// checkLookup returns an error if an image that was asked for by its ID, and that cannot be pulled, is missing
+// because its runners are unreachable. The coordinator reports that only for names.
 func (o *outages) checkLookup(name string, res *skerryv1.ListImagesResponse) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -51,7 +53,7 @@ func (o *outages) checkLookup(name string, res *skerryv1.ListImagesResponse) err
 	}
 	delete(o.holders, name)
 	for _, m := range res.Images {
-		if name != "" && m.Agent != "" {
+		if strings.HasPrefix(name, idPrefix) && m.Agent != "" {
 			o.holders[name] = append(o.holders[name], m.Runners...)
 		}
 	}

@@ -31,8 +31,8 @@ func TestAnOwnImageOnAnUnreachableRunnerIsNotMissing(t *testing.T) {
 		waits       bool
 	}{{"ann", "a", true}, {"ann", "b", false}, {"", "a", false}} {
 		var o outages
-		o.checkLookup("own", &skerryv1.ListImagesResponse{Images: []*skerryv1.Image{{Agent: c.agent, Runners: []string{"a"}}}})
-		if err := o.checkLookup("own", &skerryv1.ListImagesResponse{UnreachableRunners: []string{c.down}}); instanceio.IsOutage(err) != c.waits {
+		o.checkLookup("sha256:own", &skerryv1.ListImagesResponse{Images: []*skerryv1.Image{{Agent: c.agent, Runners: []string{"a"}}}})
+		if err := o.checkLookup("sha256:own", &skerryv1.ListImagesResponse{UnreachableRunners: []string{c.down}}); instanceio.IsOutage(err) != c.waits {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
