@@ -94,7 +94,7 @@ func (s *nameSite) load(runner, name string, archive ...string) *skerryv1.Upload
 
 // run returns the ID of the image from which an instance starts.
 func (s *nameSite) run(runner, name string) (string, error) {
-	i, err := s.ann.try(&startRequest{Runner: runner, WaitMs: new(uint32(0)), Spec: &skerryv1.InstanceSpec{Image: name}})
+	i, err := s.ann.try(&startRequest{Runner: runner, Spec: &skerryv1.InstanceSpec{Image: name}})
 	return i.GetImageId(), err
 }
 
@@ -165,7 +165,7 @@ func (m nameModel) step() {
 	case "wait":
 		time.Sleep(3 * time.Second) // virtual, and enough for replicas and repairs
 	case "run":
-		m.checkRun(choose(m.random, []string{runner, ""}), name)
+		m.checkRun(runner, name)
 	}
 }
 
@@ -180,9 +180,9 @@ func (m nameModel) remove(ref string) {
 func (m nameModel) checkRun(runner, name string) {
 	switch {
 	case m.reachable(name):
-		m.wantRun(runner, name, m.meaning[name])
+		m.wantRun(choose(m.random, []string{runner, ""}), name, m.meaning[name])
 	case m.meaning[name] != "":
-		m.wantRefusal(runner, name, problem.RunnerUnreachable, "is on no connected runner")
+		m.wantRefusal(runner, name, problem.RunnerUnreachable, "only on runner")
 	default:
 		m.wantRefusal(runner, name, problem.NotFound, "no image")
 	}
@@ -242,9 +242,9 @@ func TestANameNeverFallsBackOnAnOlderImage(t *testing.T) {
 		s.load("a", taskName, imageID(1))
 		s.load("b", taskName, imageID(2))
 		s.toggle("b")
-		s.wantRefusal("a", taskName, problem.RunnerUnreachable, `"b" may have it`)
+		s.wantRefusal("a", taskName, problem.RunnerUnreachable, `only on runner "b"`)
 		s.elect()
-		s.wantRefusal("a", taskName, problem.RunnerUnreachable, `"b" may have it`)
+		s.wantRefusal("a", taskName, problem.RunnerUnreachable, `only on runner "b"`)
 		s.load("a", "own.example/other:1", imageID(2))
 		s.wantRun("a", taskName, imageID(2))
 
@@ -300,7 +300,7 @@ func TestTheLatestOfTheRunnersNamesIsImported(t *testing.T) {
 		imported(imageID(2))
 		s.toggle("newest")
 		s.elect()
-		s.wantRefusal("oldest", taskName, problem.RunnerUnreachable, `"newest" may have it`)
+		s.wantRefusal("oldest", taskName, problem.RunnerUnreachable, `may be only on runner "newest"`)
 	})
 }
 
@@ -316,7 +316,7 @@ func TestNamesWorkUntilTheLastCoordinatorIsUpgraded(t *testing.T) {
 		time.Sleep(time.Second) // virtual
 		s.load("b", "", imageID(2), taskName, deleted)
 		s.toggle("b")
-		s.wantRefusal("a", taskName, problem.RunnerUnreachable, `"b" may have it`)
+		s.wantRefusal("a", taskName, problem.RunnerUnreachable, `only on runner "b"`)
 		call(t, s.images.DeleteImage, &skerryv1.DeleteImageRequest{Image: deleted})
 		if records := old.state.Read().ImageNames(); len(records) > 0 {
 			t.Fatalf("the state has %v", records)
@@ -379,7 +379,7 @@ func TestATagThatWasPulledAgainNeverMeansItsOlderImage(t *testing.T) {
 		old.Names[0].Text, old.Names[0].Normalized = tag, tag
 		time.Sleep(time.Second) // virtual
 		world.Add("", tag)
-		for _, name := range []string{"a", "b"} {
+		for _, name := range []string{"a", "b", "c"} {
 			h := newHost(name, 10)
 			h.images = world.Store(name, "", true)
 			if name == "a" {

@@ -33,7 +33,7 @@ func Unreachable(name string, res *skerryv1.ListImagesResponse) error {
 		return nil
 	}
 	return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "wait until it is up, or build or load the image again",
-		"the image %.200q is on no connected runner; runner %q may have it, and is unreachable", name, res.GetUnreachableHolder()).Retry()
+		"the image %.200q may be only on runner %q, which is unreachable", name, res.GetUnreachableHolder()).Retry()
 }
 
 // pullPoll is how often WatchPull asks, which costs a call to every runner.

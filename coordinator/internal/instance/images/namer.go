@@ -1,6 +1,7 @@
 package images
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -167,7 +168,8 @@ func (n *Namer) refreshTag(ctx context.Context, to routing.Target, ref string, w
 // copyOn returns what an agent's name means on a runner, or nil.
 func (n *Namer) copyOn(ctx context.Context, to routing.Target, key ownedName) *skerryv1.ImageName {
 	if !n.Finder.Index.follows(to.Link) {
-		if image := n.Finder.Describe(ctx, key.agent, key.name, to.Link.Name); image.GetAgent() != "" {
+		text := cmp.Or(n.Finder.Index.resolve(key.agent, key.name).GetText(), key.name)
+		if image := n.Finder.Describe(ctx, key.agent, text, to.Link.Name); image.GetAgent() != "" {
 			return &skerryv1.ImageName{Agent: key.agent, Name: key.name, ImageId: image.GetId()}
 		}
 	}

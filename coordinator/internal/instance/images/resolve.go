@@ -38,8 +38,12 @@ func (x *Index) CheckReachable(agent, name string) error {
 		return nil
 	}
 	if runner := x.absentHolder(agent, id); runner != "" {
+		verb := "may be"
+		if x.Names.keeps(runner, agent, id) {
+			verb = "is"
+		}
 		return problem.New(connect.CodeUnavailable, problem.RunnerUnreachable, "repeat the call when it is up again, or give the name to another image",
-			"the image %.200q is on no connected runner; runner %q may have it, and is not connected", name, runner).Retry()
+			"the image %.200q %s only on runner %q, which is not connected", name, verb, runner).Retry()
 	}
 	if copies > 0 { // its loan decides
 		return nil
