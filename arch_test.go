@@ -249,7 +249,7 @@ var supervisorParts = map[string][]string{
 	"execlog":     {"wire", "execdir"},
 	"memwatch":    {"wire", "proc"},
 	"shim":        {"wire", "proc", "memwatch", "execdir", "execlog", "fdwait", "binfmt", "exitcause", "diskquota", "layer", "outage", "ondemand", "sandboxnet", "userns"},
-	"sandboxinit": {"wire", "proc", "bindowner", "exitcause", "fdwait", "layer", "lease", "outage", "passwd", "ondemand", "sandboxnet", "sudo", "userns"},
+	"sandboxinit": {"wire", "proc", "bindowner", "exitcause", "fdwait", "layer", "lease", "outage", "passwd", "ondemand", "safelink", "sandboxnet", "sudo", "userns"},
 }
 
 func TestSupervisorProcessesStayApart(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/safelink"
 	"skerry.internal/internal/linux/userns"
 )
 
@@ -153,9 +154,9 @@ func Names(table string) map[uint32]string {
 // MaxText limits a file of the sandbox that is read whole.
 const MaxText = 4 << 20
 
-// ReadText returns "" for anything but a readable regular file.
+// ReadText returns "" for anything but a regular file that package safelink opens.
 func ReadText(name string) string {
-	fd, err := unix.Open(name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY|unix.O_CLOEXEC, 0)
+	fd, err := safelink.Open(name)
 	if err != nil {
 		return ""
 	}

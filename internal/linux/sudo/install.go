@@ -10,6 +10,7 @@ import (
 
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/passwd"
+	"skerry.internal/internal/linux/safelink"
 )
 
 // The files that a sandbox with a root user has. Its root cannot change them.
@@ -61,11 +62,16 @@ func SetLink(link, program string, wanted bool) {
 	if wanted && target == program || !wanted && target == "" || !layer.SameMount("/", path.Dir(link)) {
 		return
 	}
-	if strings.HasPrefix(target, ownDir) {
-		_ = unix.Unlink(link)
+	dir, err := safelink.OpenDir(path.Dir(link), 0o755)
+	if err != nil {
+		return
 	}
-	if wanted && os.MkdirAll(path.Dir(link), 0o755) == nil {
-		_ = os.Symlink(program, link)
+	defer unix.Close(dir)
+	if strings.HasPrefix(target, ownDir) {
+		_ = unix.Unlinkat(dir, path.Base(link), 0)
+	}
+	if wanted {
+		_ = unix.Symlinkat(program, dir, path.Base(link))
 	}
 }
 

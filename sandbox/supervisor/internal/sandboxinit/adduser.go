@@ -2,7 +2,6 @@ package sandboxinit
 
 import (
 	"fmt"
-	"os"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -33,9 +32,10 @@ func addUser(name string) {
 	if unix.Access(shell, unix.X_OK) != nil {
 		shell = "/bin/sh"
 	}
-	if os.MkdirAll(home, 0o755) == nil {
-		_ = os.Lchown(home, int(uid), int(gid)) // it fails where there is one id
-	}
+	_ = inDirOf(home, 0o755, func(dir int, base string) error {
+		_ = unix.Mkdirat(dir, base, 0o755)                                            // it may exist
+		return unix.Fchownat(dir, base, int(uid), int(gid), unix.AT_SYMLINK_NOFOLLOW) // it fails where there is one id
+	})
 	replaceFile("/etc/passwd", withLines(users, fmt.Sprintf("%s:*:%d:%d::%s:%s", name, uid, gid, home, shell)))
 }
 

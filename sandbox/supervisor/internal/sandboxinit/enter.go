@@ -129,7 +129,7 @@ func changeRoot(e *wire.Entry, own string) error {
 		return err
 	}
 	addDirectories(e)
-	for _, m := range e.Mounts {
+	for _, m := range procLast(e.Mounts) {
 		if err := mountInto(m); err != nil {
 			return fmt.Errorf("mount %s in the image: %w", m.Path, err)
 		}
@@ -148,6 +148,19 @@ func changeRoot(e *wire.Entry, own string) error {
 		err = errors.Join(unix.PivotRoot(".", "."), unix.Unmount(".", unix.MNT_DETACH), programs.Chdir())
 	}
 	return os.NewSyscallError("pivot_root", err)
+}
+
+// procLast keeps the image's links from leading through /proc, to the old root or a descriptor, while mount points are made.
+func procLast(mounts []wire.EntryMount) []wire.EntryMount {
+	var others, inProc []wire.EntryMount
+	for _, m := range mounts {
+		if strings.HasPrefix(m.Path+"/", "/proc/") {
+			inProc = append(inProc, m)
+		} else {
+			others = append(others, m)
+		}
+	}
+	return append(others, inProc...)
 }
 
 func mountInto(m wire.EntryMount) error {
@@ -203,14 +216,14 @@ func addDirectories(e *wire.Entry) {
 // adjustFiles ignores failures: an instance must start with a full disk or an odd /etc.
 func adjustFiles(e *wire.Entry) {
 	// Docker adds these two. Scripts look for the second to tell that there is no systemd.
-	_ = os.Symlink("/proc/mounts", "/etc/mtab")
+	_ = inDirOf("/etc/mtab", 0, func(dir int, base string) error { return unix.Symlinkat("/proc/mounts", dir, base) })
 	_ = unix.Mknod("/.dockerenv", unix.S_IFREG|0o755, 0)
-	if os.Mkdir("/tmp", 0o777) == nil {
-		_ = unix.Chmod("/tmp", 0o1777)
-	}
+	umask := unix.Umask(0) // a chmod would follow a link
+	_ = unix.Mkdir("/tmp", 0o1777)
+	unix.Umask(umask)
 	for name, text := range e.Files {
 		if text == "" {
-			_ = unix.Unlink(name)
+			_ = inDirOf(name, 0, func(dir int, base string) error { return unix.Unlinkat(dir, base, 0) })
 		} else if passwd.ReadText(name) != text {
 			replaceFile(name, text)
 		}
@@ -244,18 +257,6 @@ func markHosts(lines []string) (marked []string) {
 func withoutOwnHosts(text string) string {
 	own := func(line string) bool { return strings.HasSuffix(line, ownHostsMark+"\n") }
 	return strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(text)), own), "")
-}
-
-func replaceFile(name, text string) {
-	_ = os.MkdirAll(path.Dir(name), 0o755)
-	_ = unix.Unlink(name + ".new")
-	mode := os.FileMode(0o644)
-	if path.Dir(name) == "/etc/sudoers.d" { // visudo -c accepts no other
-		mode = 0o440
-	}
-	if os.WriteFile(name+".new", []byte(text), mode) != nil || os.Rename(name+".new", name) != nil {
-		_ = unix.Unlink(name + ".new")
-	}
 }
 
 // keepCapabilities removes all others from every set of the calling thread. CAP_SYS_ADMIN stays

@@ -242,7 +242,7 @@ func (s scratch) mountTmpfs() error {
 	}
 	defer target.Close()
 	if missing != nil && layer.SameMount("/", s.Path) { // the next start takes this mode
-		_ = unix.Chmod(s.Path, 0o1777)
+		_ = unix.Chmod(descriptorPath(target), 0o1777)
 	}
 	return unix.Mount("tmpfs", descriptorPath(target), "tmpfs", flags, options.Data())
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
@@ -60,16 +59,8 @@ func applySecret(b []byte) error {
 }
 
 func writeSecret(path string, value []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return fmt.Errorf("secret: %w", err)
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o400)
-	if err != nil {
-		return fmt.Errorf("secret: %w", err)
-	}
-	_, err = f.Write(value)
-	if err := errors.Join(err, f.Close()); err != nil {
-		return fmt.Errorf("secret: %w", err)
+	if err := inDirOf(path, 0o700, func(dir int, base string) error { return writeNew(dir, base, value, 0o400) }); err != nil {
+		return fmt.Errorf("secret: write %s: %w", path, err)
 	}
 	return nil
 }
