@@ -38,6 +38,8 @@ type Config struct {
 	LeaseNPU uint32
 	// HostPorts are those that containers reach as host.docker.internal.
 	HostPorts reverse.Ports
+	// KeepHostPorts opens them also to containers without an outside network.
+	KeepHostPorts bool
 	// Run is the value of the label ending.LabelRun, or "".
 	Run string
 	// Binds is auto, mount or copy. Empty means auto.
@@ -116,7 +118,10 @@ func (l *Listener) serve(ctx context.Context, cfg Config) (err error) {
 	}
 	parts := containers.Config{Cluster: cluster, Dir: filepath.Join(l.state.dir, "containers"), Lease: cfg.Lease, Binds: &l.binds,
 		Images: images.New(cluster, l.table.ImageUsers), Volumes: volumes.New(cluster, l.state.volumeDir(), l.table.VolumeUsers)}
-	parts.IgnorePrivileged = cfg.IgnorePrivileged
+	parts.IgnorePrivileged, parts.KeepHostPorts = cfg.IgnorePrivileged, cfg.KeepHostPorts
+	if cfg.KeepHostPorts && len(cfg.HostPorts) == 0 {
+		return errors.New("--keep-host-ports: there is no port to keep; add --host-port PORT")
+	}
 	if parts.Chips, err = containers.ParseChipMode(cfg.Chips); err != nil {
 		return fmt.Errorf("--chips: %w", err)
 	}

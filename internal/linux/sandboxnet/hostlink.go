@@ -13,7 +13,7 @@ import (
 // socketBuffer limits what the kernel holds for each direction of a connection to a host port.
 const socketBuffer = 128 << 10
 
-// HostLink leads from a sandbox to a namespace that has only HostAddress. It lasts until the process ends.
+// HostLink leads from a sandbox to a namespace that has only its host ports. It lasts until the process ends.
 type HostLink struct {
 	netlink Netlink
 	// Knocks is for WatchKnocks. It is -1 on a host without packet sockets.
@@ -50,12 +50,26 @@ func (l *HostLink) connect(inside Netlink, deadline time.Time) error {
 		}
 		address = address.Next()
 	}
+	_ = l.addGateway(theirs) // HostAddress also works on a kernel without routing rules
 	return ours.awaitRunning(deadline)
 }
 
-// Listen returns a listener at HostAddress.
+// addGateway sends TCP for the Resolver's address through the link, because Docker's clients take a
+// network's gateway for the host. DNS uses only UDP, and still goes to the router.
+func (l *HostLink) addGateway(theirs pairEnd) error {
+	gateway := single(Resolver)
+	if err := l.netlink.addAddress(insideIndex, gateway, unix.RT_SCOPE_UNIVERSE); err != nil {
+		return err
+	}
+	if err := theirs.netlink.addRoute(hostRoute, gateway, theirs.index); err != nil {
+		return err
+	}
+	return theirs.netlink.addTCPRule(gateway, hostTable)
+}
+
+// Listen returns a listener at HostAddress, which also gets the connections to the gateway.
 func (l *HostLink) Listen(port uint16) (int, error) {
-	return l.netlink.Listen(netip.AddrPortFrom(HostAddress, port))
+	return l.netlink.Listen(netip.AddrPortFrom(netip.IPv4Unspecified(), port))
 }
 
 // Listen returns a listener in the socket's namespace. Closing one of its connections resets that.

@@ -91,7 +91,18 @@ var (
 	localRoute   = routeKind{unix.RT_TABLE_LOCAL, unix.RTPROT_STATIC, unix.RT_SCOPE_HOST, unix.RTN_LOCAL}
 	linkRoute    = routeKind{unix.RT_TABLE_MAIN, unix.RTPROT_STATIC, unix.RT_SCOPE_LINK, unix.RTN_UNICAST}
 	gatewayRoute = routeKind{unix.RT_TABLE_MAIN, unix.RTPROT_STATIC, unix.RT_SCOPE_UNIVERSE, unix.RTN_UNICAST}
+	hostRoute    = routeKind{hostTable, unix.RTPROT_STATIC, unix.RT_SCOPE_LINK, unix.RTN_UNICAST}
 )
+
+// hostTable is a routing table for a HostLink.
+const hostTable = 84
+
+// addTCPRule makes TCP to some addresses use a routing table before the main one.
+func (n Netlink) addTCPRule(to netip.Prefix, table byte) error {
+	header := []byte{unix.AF_INET, byte(to.Bits()), 0, 0, table, 0, 0, unix.FR_ACT_TO_TBL}
+	return n.change(unix.RTM_NEWRULE, unix.NLM_F_CREATE, header, u32(0),
+		attribute(unix.FRA_DST, to.Addr().AsSlice()), attribute(unix.FRA_IP_PROTO, []byte{unix.IPPROTO_TCP}))
+}
 
 func (n Netlink) addRoute(kind routeKind, to netip.Prefix, index int, attributes ...[]byte) error {
 	return n.ensure(unix.RTM_NEWROUTE, []byte{unix.AF_INET, byte(to.Bits()), 0, 0}, kind[:], u32(0),

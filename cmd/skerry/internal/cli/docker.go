@@ -57,6 +57,7 @@ func dockerCommand(a *app) *cobra.Command {
 	flags.SetInterspersed(false)
 	w.summaryFlag(c)
 	hostPortFlag(c, &cfg.HostPorts, "containers")
+	flags.BoolVar(&cfg.KeepHostPorts, "keep-host-ports", false, "let containers reach the ports of --host-port even if they are disconnected, or have no outside network")
 	flags.StringVar(&cfg.Runner, "runner", "", "runner or pool for the containers (default: each is placed on any runner)")
 	flags.StringVar(&cfg.Network, "network", "", "network policy of containers and builds (default: the runner's)")
 	flags.StringVar(&cfg.Name, "name", "", "name of the listener, by which a later one finds its containers (default: none with a command, otherwise \"default\")")

@@ -110,6 +110,9 @@ func (r *run) adopt(held []outage.Request) {
 			continue
 		}
 		at, _ := netip.ParseAddrPort(conn.LocalAddr().String()) // no listener has the zero value
+		if at.Addr() == sandboxnet.Resolver {                   // the gateway has the same listeners
+			at = netip.AddrPortFrom(sandboxnet.HostAddress, at.Port())
+		}
 		if l := r.listeners[at]; l != nil {
 			r.admit(l.ctx, conn.(*net.TCPConn), at.Port())
 		} else {

@@ -64,12 +64,16 @@ func (d *draft) changeNetwork(action events.Action, of network.Network, endpoint
 	case d.Requested && (d.onHost() || of.Name == network.NetworkHost):
 		return invalid("container cannot be disconnected from host network or connected to host network")
 	}
+	reachedHost := d.t.cfg.Host != nil && reachesHost(d.t, &d.record)
 	d.Networks = maps.Clone(d.Networks)
 	delete(d.Networks, of.Name)
 	if action == events.ActionConnect {
 		if err := d.connect(of.Name, endpoint); err != nil {
 			return err
 		}
+	}
+	if reachedHost && !reachesHost(d.t, &d.record) {
+		d.warn("A container that leaves its last outside network loses the ports of --host-port; to keep them, add --keep-host-ports")
 	}
 	group, _, err := d.t.placeOf(&d.record)
 	if action == events.ActionDisconnect && group != "" && group == d.t.cfg.Networks.Group(of) {

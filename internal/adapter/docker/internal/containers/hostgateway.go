@@ -3,8 +3,11 @@ package containers
 // hostGateway stands for the client's host in ExtraHosts.
 const hostGateway = "host-gateway"
 
-// reachesHost follows Docker, where a container needs a network that is not internal.
+// reachesHost needs a network that is not internal, as host.docker.internal does in Docker, unless the listener keeps the ports.
 func reachesHost(t *Table, r *record) bool {
+	if t.cfg.KeepHostPorts {
+		return !r.onHost()
+	}
 	for name := range r.Networks {
 		if found, err := t.cfg.Networks.Find(name); err == nil && !found.Internal {
 			return !r.onHost()

@@ -44,6 +44,8 @@ type Config struct {
 	Chips     ChipMode
 	// IgnorePrivileged runs a privileged container or exec as an ordinary one.
 	IgnorePrivileged bool
+	// KeepHostPorts opens the host ports whatever networks a container has.
+	KeepHostPorts bool
 }
 
 // Table has a listener's containers. It is safe for concurrent use after Open.
