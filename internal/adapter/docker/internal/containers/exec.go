@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"connectrpc.com/connect"
+	"github.com/moby/moby/api/pkg/stdcopy"
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/events"
 
@@ -108,7 +109,7 @@ func (e *exec) start(w http.ResponseWriter, r *http.Request) error {
 	if r.Context().Err() != nil && time.Since(began) > slowStart {
 		faults{e.b}.report(&instanceio.Fault{Cause: ending.Unreachable, Detail: "the client left while its command waited to start"})
 	}
-	if refusal != nil && (q.Detach || before.Status != container.StateRunning || protocol.FromPython(r)) {
+	if refusal != nil && (q.Detach || before.Status != container.StateRunning || protocol.FromPython(r) && !overLimit(refusal)) {
 		e.end(codeCannotRun)
 		return refusal
 	}
@@ -125,13 +126,22 @@ func (e *exec) start(w http.ResponseWriter, r *http.Request) error {
 	defer conn.Close()
 	out.To, conn.Keys = lenient{conn}, e.keys
 	if refusal != nil {
-		e.b.warn("exec refused", refusal)
-		out.Fail(refusal)
-		e.end(codeCannotRun)
+		e.refuse(refusal, out)
 		return nil
 	}
 	e.end(e.finish(before, conn, out))
 	return nil
+}
+
+// refuse reports a command that is too large as a failed one, because its harness can continue.
+func (e *exec) refuse(refusal error, out *streams.Output) {
+	e.b.warn("exec refused", refusal)
+	if overLimit(refusal) {
+		_ = out.Send(stdcopy.Stdout, []byte(notStartedText+protocol.Message(refusal)+"\r\n")) // out is lenient
+	} else {
+		out.Fail(refusal)
+	}
+	e.end(codeCannotRun)
 }
 
 // lenient discards the output of an exec whose client has left. Its command continues.
@@ -151,7 +161,7 @@ func (e *exec) submit(r *record, q container.ExecStartRequest) error {
 	if err := (copies{e.b}).push(ctx); err != nil {
 		return err
 	}
-	env := variables(c.Env)
+	argv, env := runnable(c.Cmd, variables(c.Env))
 	o := &skerryv1.RunOptions{Instance: r.Instance, User: c.User, Cwd: c.WorkingDir, Env: env, TimeoutS: math.MaxUint32, IdempotencyKey: "docker:" + e.id,
 		WaitMs: new(uint32(0)), WaitForReader: !q.Detach, Interactive: interactive(c.Tty, c.AttachStdin && !q.Detach, cmp.Or(q.ConsoleSize, c.ConsoleSize), merged(r.Env, env))}
 	if r.leasesPerExec() {
@@ -159,7 +169,7 @@ func (e *exec) submit(r *record, q container.ExecStartRequest) error {
 	}
 	res, err := instanceio.Retry(ctx, func(first bool) (*connect.Response[skerryv1.RunCommandResponse], error) {
 		o.FirstUse = first
-		return e.b.t.cfg.API.Executions.RunCommand(ctx, connect.NewRequest(&skerryv1.RunCommandRequest{Program: c.Cmd[0], Args: c.Cmd[1:], Options: o}))
+		return e.b.t.cfg.API.Executions.RunCommand(ctx, connect.NewRequest(&skerryv1.RunCommandRequest{Program: argv[0], Args: argv[1:], Options: o}))
 	})
 	if err == nil {
 		e.execution = res.Msg.Execution.Id
@@ -177,7 +187,9 @@ func (e *exec) finish(before *record, conn *streams.Conn, out *streams.Output) i
 		e.pid = int(ended.Pid)
 		err = faults{e.b}.ofExec(before, ended)
 	}
-	if err == nil {
+	if err == nil && e.failedAsTooLong(ended.Verdict) {
+		code, err = codeExecFailed, out.Send(stdcopy.Stderr, fmt.Appendf(nil, "exec %.4096s: %s\n", e.config.Cmd[0], tooLongText))
+	} else if err == nil {
 		code, err = report(ended.Verdict, e.config.Cmd[0], out)
 	}
 	if err == nil {

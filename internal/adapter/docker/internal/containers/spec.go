@@ -23,10 +23,11 @@ import (
 // spec describes a container's instance.
 func (t *Table) spec(r *record) (*skerryv1.InstanceSpec, error) {
 	c, h := r.Config, r.HostConfig
+	argv, env := runnable(r.argv(), r.Env)
 	s := &skerryv1.InstanceSpec{Image: r.ImageID, Labels: t.labels(r),
-		TimeoutS: uint32(t.cfg.Lease.Seconds()), OnTimeout: t.cfg.OnTimeout, Env: r.Env, User: c.User, Workdir: path.Join("/", c.WorkingDir),
+		TimeoutS: uint32(t.cfg.Lease.Seconds()), OnTimeout: t.cfg.OnTimeout, Env: env, User: c.User, Workdir: path.Join("/", c.WorkingDir),
 		Cpus: cpusOf(&h), Memory: size(h.Memory), Shm: size(h.ShmSize), Mounts: r.Mounted, HealthCheck: healthCheck(c.Healthcheck),
-		Main: &skerryv1.MainProcess{Entrypoint: r.argv(), StopSignal: c.StopSignal, StopTimeoutS: stopTimeout(c.StopTimeout),
+		Main: &skerryv1.MainProcess{Entrypoint: argv, StopSignal: c.StopSignal, StopTimeoutS: stopTimeout(c.StopTimeout),
 			Interactive: interactive(c.Tty, c.OpenStdin, &h.ConsoleSize, r.Env), WaitForReader: r.attached > 0}}
 	addProfile(s, &h)
 	if r.firstHostPath() != "" {

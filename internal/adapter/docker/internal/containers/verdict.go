@@ -22,6 +22,8 @@ const (
 	codeKilled    = codeSignaled + 9
 )
 
+const notStartedText = "OCI runtime exec failed: exec failed: unable to start container process: "
+
 // report returns an exec's exit code, and writes why it has none of its own.
 func report(v *skerryv1.Verdict, program string, out *streams.Output) (int, error) {
 	switch v.GetKind() {
@@ -49,7 +51,7 @@ func execFailure(v *skerryv1.Verdict, program string) string {
 	if v.GetExitCode() == codeNotFound {
 		cause = fmt.Sprintf("exec: %q: executable file not found in $PATH", program)
 	}
-	return "OCI runtime exec failed: exec failed: unable to start container process: " + cause
+	return notStartedText + cause
 }
 
 func unknownAccount(v *skerryv1.Verdict) exitcause.UnknownAccount {
