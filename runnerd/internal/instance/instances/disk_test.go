@@ -77,6 +77,50 @@ func TestOnlyLayersThatMayHaveChangedAreWalked(t *testing.T) {
 	})
 }
 
+// crowded returns an instance of a runner on which a scan of all processes is slow, and has just ended.
+func crowded(h *host) *instances.Instance {
+	req := request(&skerryv1.InstanceSpec{})
+	req.DiskLimit = 10 * mib
+	x := h.start(req)
+	h.locked(func() { h.scanTime = 150 * time.Millisecond })
+	h.write(x, "journal", 4096)
+	h.pass(2 * time.Second)
+	h.locked(func() { h.scans = 0 })
+	return x
+}
+
+func TestTheCostOfMeasuringFollowsWhatIsWritten(t *testing.T) {
+	for _, c := range []struct {
+		perSecond   int64
+		least, most int
+	}{{0, 0, 0}, {4096, 3, 4}, {15 * mib, 10, 15}, {160 * mib, 80, 120}} {
+		simulate(t, func(h *host) {
+			x := crowded(h)
+			for i := range int64(120) { // the instance runs, but only others write and delete
+				h.write(x, "journal", c.perSecond*(1-i%2*2))
+				h.pass(time.Second)
+			}
+			h.locked(func() {
+				if h.scans < c.least || h.scans > c.most {
+					h.t.Errorf("%d bytes a second caused %d scans, want %d to %d", c.perSecond, h.scans, c.least, c.most)
+				}
+			})
+		})
+	}
+}
+
+func TestI10ALimitDoesNotWaitForARefresh(t *testing.T) {
+	for freedByOthers, within := range map[int64]time.Duration{0: 2 * time.Second, 12*mib - 4096: time.Minute} {
+		simulate(t, func(h *host) {
+			x := crowded(h)
+			h.write(x, x.ID(), 12*mib)
+			h.write(x, "journal", -freedByOthers)
+			h.pass(within)
+			h.want(x, "stopped: its files took")
+		})
+	}
+}
+
 func TestI12FullDiskSparesIdleInstances(t *testing.T) {
 	simulate(t, func(h *host) {
 		idle, busy := h.start(request(&skerryv1.InstanceSpec{})), h.start(request(&skerryv1.InstanceSpec{}))

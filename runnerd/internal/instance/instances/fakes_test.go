@@ -252,8 +252,11 @@ func (d disk) Walk(_ context.Context, r *instancestate.Record, _ int) (size inst
 }
 
 func (d disk) Activity() func(int) time.Duration {
-	cpu := map[int]time.Duration{}
+	cpu, takes := map[int]time.Duration{}, time.Duration(0)
+	defer func() { time.Sleep(takes) }() // on the virtual clock
 	d.h.locked(func() {
+		d.h.scans++
+		takes = d.h.scanTime
 		for _, p := range d.h.supervisors {
 			cpu[p.pid] = p.cpu
 		}

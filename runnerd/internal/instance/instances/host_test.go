@@ -47,6 +47,9 @@ type host struct {
 	files map[string]int64
 	mains []string
 	walks int
+	// Each of the scans of all processes takes scanTime.
+	scans    int
+	scanTime time.Duration
 	// check is the exit code of health checks, which take a second.
 	check int
 	// The change with the number crashAt, and all later ones of that daemon, do not happen.

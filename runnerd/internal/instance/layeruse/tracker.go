@@ -1,8 +1,9 @@
 // Package layeruse knows the sizes of the instances' writable layers, and keeps each within its limit.
 //
 // A layer is measured after its instance's processes have run, which their CPU clocks show, and
-// only while the free space changes. Idle instances therefore cost no CPU time. The runner's one
-// meter and one brake use these sizes, as they use those of workspaces.
+// only while the free space changes. Idle instances therefore cost no CPU time, and busy ones little
+// while little is written; see pace. The runner's one meter and one brake use these sizes, as they
+// use those of workspaces.
 package layeruse
 
 import (

@@ -11,32 +11,33 @@ import (
 
 const (
 	watchEvery = time.Second
-	// Measuring the layers that have changed takes about refreshFor, and is followed by a pause
-	// that is refreshPause times as long as it took.
-	refreshFor, refreshPause = 200 * time.Millisecond, 5
+	// refreshFor is about how long one refresh measures the layers that may have changed.
+	refreshFor = 200 * time.Millisecond
 	// recountAfter limits how long space that others free can hide a layer's growth.
 	recountAfter = 10 * time.Minute
 )
 
-// Watch keeps the sizes current and within their limits until ctx ends.
+// Watch keeps the sizes current and within their limits until ctx ends. The limits do not wait for a
+// refresh: enforce measures a layer as soon as the fall in free space could have brought it to its limit.
 func (t *Tracker) Watch(ctx context.Context) {
 	last, changed := t.cfg.Disk.Free(), false
-	var nextRefresh time.Time
+	var refreshes pace
 	for pause.For(ctx, watchEvery) {
 		free := t.cfg.Disk.Free()
 		t.mu.Lock()
 		t.written.Bytes += max(last.Bytes-free.Bytes, 0)
 		t.written.Entries += max(last.Entries-free.Entries, 0)
 		t.mu.Unlock()
+		refreshes.earn(last, free)
 		changed = changed || free != last
 		last = free
-		if began := time.Now(); began.After(nextRefresh) {
+		if began := time.Now(); refreshes.due(began) {
 			if changed {
 				t.noteWork(ctx)
 			}
 			t.measureChanged(ctx, refreshFor, nil)
 			changed = false
-			nextRefresh = time.Now().Add(refreshPause * time.Since(began))
+			refreshes = pace{ended: time.Now(), took: time.Since(began)}
 		}
 		t.enforce(ctx)
 	}
