@@ -14,7 +14,7 @@ import (
 type causes interface {
 	CountEmulated(id string, v *skerryv1.Verdict, main bool)
 	StopWhere(match func(agent, workspace string) bool, cause, reason string) int
-	Attribute(ctx context.Context, instance string, exit supervisor.Exit, reads ondemand.Report, v *skerryv1.Verdict)
+	Attribute(ctx context.Context, instance string, exit supervisor.Exit, reads ondemand.Report, v *skerryv1.Verdict, main bool)
 }
 
 func (w *InstanceWork) stopWhere(match func(agent, workspace string) bool, cause, reason string) int {
@@ -27,8 +27,9 @@ func (w *InstanceWork) stopWhere(match func(agent, workspace string) bool, cause
 // attribute gives a result its owner. One that the cluster owns is never a success (I12).
 func (w *InstanceWork) attribute(ctx context.Context, x *live.Execution, end finished, result *skerryv1.Execution) {
 	if all, ok := w.Instances.(causes); ok && x.Plan.RunsIn != "" {
-		all.Attribute(ctx, x.Plan.RunsIn, end.Exit, end.reads, result.Verdict)
-		if in := x.Launch.Instance; in.Emulated != "" {
+		in := x.Launch.Instance
+		all.Attribute(ctx, x.Plan.RunsIn, end.Exit, end.reads, result.Verdict, in.Main != nil)
+		if in.Emulated != "" {
 			all.CountEmulated(x.Plan.RunsIn, result.Verdict, in.Main != nil)
 		}
 	}

@@ -86,7 +86,7 @@ func TestTheSumSurvivesJoinedWaitsAndAFullLog(t *testing.T) {
 }
 
 func TestI12WhichResultsAreTheClustersFault(t *testing.T) {
-	const run, never = 100 * time.Second, TimedOut + 1
+	const run, never = 100 * time.Second, Unsuccessful + 1
 	for name, c := range map[string]struct {
 		event func(logged)
 		// from is the first End with a fault.
@@ -96,7 +96,7 @@ func TestI12WhichResultsAreTheClustersFault(t *testing.T) {
 	}{
 		"nothing":     {func(logged) {}, never, false},
 		"short wait":  {func(l logged) { l.wait(4999 * time.Millisecond) }, never, false},
-		"5% of waits": {func(l logged) { l.wait(5001 * time.Millisecond) }, TimedOut, false},
+		"5% of waits": {func(l logged) { l.wait(5001 * time.Millisecond) }, Unsuccessful, false},
 		"stall":       {func(l logged) { l.wait(10 * time.Second) }, Unsuccessful, false},
 		"failure":     {func(l logged) { l.Fail() }, Succeeded, false},
 		"end": {func(l logged) {
@@ -117,8 +117,8 @@ func TestI12WhichResultsAreTheClustersFault(t *testing.T) {
 					t.Errorf("%s: end %d has the fault %q", name, end, fault)
 				}
 			}
-			earlier := Examine(l.dir, l.began, l.began.Add(time.Second)).Fault(TimedOut)
-			later := l.since(time.Now().Add(-time.Second)).Fault(TimedOut)
+			earlier := Examine(l.dir, l.began, l.began.Add(time.Second)).Fault(Unsuccessful)
+			later := l.since(time.Now().Add(-time.Second)).Fault(Unsuccessful)
 			if earlier != "" || (later != "") != c.lasts {
 				t.Errorf("%s: an earlier command has the fault %q, and a later one %q", name, earlier, later)
 			}
@@ -126,9 +126,9 @@ func TestI12WhichResultsAreTheClustersFault(t *testing.T) {
 	}
 }
 
-func TestI12FirstReadsDoNotExplainAShortTimeout(t *testing.T) {
-	for waited, want := range map[time.Duration]bool{300 * time.Millisecond: false, time.Second: true} {
-		if fault := (Report{Waited: waited, period: 2 * time.Second}).Fault(TimedOut); (fault != "") != want {
+func TestI12FirstReadsDoNotExplainAShortFailure(t *testing.T) {
+	for waited, want := range map[time.Duration]bool{300 * time.Millisecond: false, 899 * time.Millisecond: false, 900 * time.Millisecond: true} {
+		if fault := (Report{Waited: waited, period: 2 * time.Second}).Fault(Unsuccessful); (fault != "") != want {
 			t.Errorf("a wait of %v gives the fault %q", waited, fault)
 		}
 	}

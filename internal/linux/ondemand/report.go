@@ -11,10 +11,11 @@ import (
 const (
 	// stall is the wait for one read that can trip a timeout inside the task or in its client.
 	stall = 10 * time.Second
-	// timeoutShare divides a run's time into the wait from which its timeout is the cluster's fault.
-	timeoutShare = 20
-	// minWait keeps the ordinary first reads from explaining a short timeout.
-	minWait = time.Second
+	// waitShare divides a task's time into the wait from which its failure is the cluster's fault.
+	waitShare = 20
+	// minWait keeps the ordinary first reads from explaining the failure of a short task. It is a little
+	// less than the shortest usual timeout, which is a second.
+	minWait = 900 * time.Millisecond
 )
 
 // Report is what loading an image on demand has cost a sandbox in a period. The zero value is nothing.
@@ -73,20 +74,23 @@ type End int
 const (
 	// Succeeded also stands for a task that still runs.
 	Succeeded End = iota
+	// Unsuccessful is for a task that has failed or was stopped. Any such end can come from a timeout in the task or in its client.
 	Unsuccessful
-	TimedOut
 )
 
 // Fault says why the result is the cluster's fault, or returns "".
 func (r Report) Fault(end End) string {
+	waitedLong := r.Waited >= max(minWait, r.period/waitShare)
 	switch {
 	case r.ended:
 		return "the process that served its image's files has ended on the runner"
 	case r.failed:
 		return "a file of its image could not be loaded from any runner or registry"
-	case r.stopped && end != Succeeded:
+	case end == Succeeded:
+		return ""
+	case r.stopped:
 		return "the process that serves its image's files was suspended on the runner"
-	case r.stalled && end != Succeeded, end == TimedOut && r.Waited >= max(minWait, r.period/timeoutShare):
+	case r.stalled, waitedLong:
 		return fmt.Sprintf("it waited %.1f s of its %.1f s for files of its image", r.Waited.Seconds(), r.period.Seconds())
 	}
 	return ""

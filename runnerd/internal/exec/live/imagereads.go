@@ -18,14 +18,13 @@ func ReadsOf(m Mounts, x *Execution, exit supervisor.Exit, since time.Time) onde
 }
 
 // MarkReads marks a verdict that waiting for the files of an image, or their loss, can explain.
-func MarkReads(reads ondemand.Report, v *skerryv1.Verdict) {
-	end := ondemand.Unsuccessful
-	switch owner, cause := ending.OfVerdict(v); {
-	case owner == ending.Cluster:
+// stopped says that the command was asked to end, so that even exit code 0 is no success.
+func MarkReads(reads ondemand.Report, v *skerryv1.Verdict, stopped bool) {
+	if owner, _ := ending.OfVerdict(v); owner == ending.Cluster {
 		return
-	case cause == ending.Timeout:
-		end = ondemand.TimedOut
-	case v.Kind == skerryv1.VerdictExited && v.GetExitCode() == 0:
+	}
+	end := ondemand.Unsuccessful
+	if v.Kind == skerryv1.VerdictExited && v.GetExitCode() == 0 && !stopped {
 		end = ondemand.Succeeded
 	}
 	if detail := reads.Fault(end); detail != "" {

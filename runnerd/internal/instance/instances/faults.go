@@ -29,7 +29,7 @@ func (x *Instance) publish(before, r *instancestate.Record) {
 
 // Attribute gives a command that its instance's end has cut off the cause of that end. It marks the
 // instance if the cluster owns the verdict.
-func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit, reads ondemand.Report, v *skerryv1.Verdict) {
+func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit, reads ondemand.Report, v *skerryv1.Verdict, main bool) {
 	x := m.get(id)
 	if x == nil {
 		return
@@ -44,7 +44,7 @@ func (m *Manager) Attribute(ctx context.Context, id string, exit supervisor.Exit
 			live.Fault{Cause: fault.Cause, Detail: fault.Detail}.Mark(v)
 		}
 	}
-	live.MarkReads(reads, v)
+	x.markReads(exit, reads, v, main)
 	noteReads(x)
 	if owner, cause := ending.OfVerdict(v); owner == ending.Cluster {
 		x.Note(instancestate.Fault{Cause: cause, Detail: v.Detail})
@@ -82,7 +82,8 @@ func (r *Run) awaitVerdicts(ctx context.Context, cause string) *skerryv1.Verdict
 	if id := x.Record().Status.MainExecution; id != "" {
 		main = instancecmd.Final(ctx, cfg.Executions, cfg.Journal, id).GetVerdict()
 	}
-	if cause != ending.Requested || x.Record().Status.Emulated != "" {
+	canBeMarked := cause != ending.Requested || x.Record().Root().OnDemand != nil
+	if canBeMarked || x.Record().Status.Emulated != "" {
 		for _, command := range instancecmd.Of(cfg.Executions, x.id) {
 			instancecmd.Final(ctx, cfg.Executions, cfg.Journal, command.ID)
 		}
