@@ -3,14 +3,13 @@ package layer
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
-	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/linux/ondemand"
 )
 
 // copier writes a view into the helper's root directory.
@@ -187,40 +186,5 @@ func (j job) flatten() error {
 	if _, err := j.copyTo(j.Root.Dir, true); err != nil {
 		return err
 	}
-	for _, dir := range j.Dirs {
-		if err := mountPoint(dir, true); err != nil {
-			return fmt.Errorf("create the mount point %w", at(dir, err))
-		}
-	}
-	for _, file := range j.Files {
-		if err := mountPoint(file, false); err != nil {
-			return fmt.Errorf("create the mount point %w", at(file, err))
-		}
-	}
-	return nil
-}
-
-// mountPoint makes name a directory or a regular file. It replaces whatever is in the way,
-// except a relative link to a parent directory, such as /lib.
-func mountPoint(name string, dir bool) error {
-	if parent := path.Dir(name); parent != name {
-		target, _ := os.Readlink(parent)
-		if target == "" || path.IsAbs(target) || strings.Contains(target, "..") || !isDir(path.Join(path.Dir(parent), target)) {
-			if err := mountPoint(parent, true); err != nil {
-				return err
-			}
-		}
-	}
-	if info, err := os.Lstat(name); err == nil && (dir && info.IsDir() || !dir && info.Mode().IsRegular()) {
-		return nil
-	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := os.RemoveAll(name); err != nil {
-		return err
-	}
-	if dir {
-		return unix.Mkdir(name, 0o755)
-	}
-	return unix.Mknod(name, unix.S_IFREG|0o644, 0)
+	return AddMountPoints(helperRoot{}, ondemand.MountPoints{Dirs: j.Dirs, Files: j.Files})
 }

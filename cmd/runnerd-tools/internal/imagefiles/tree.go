@@ -37,12 +37,7 @@ type entry struct {
 func newTree(spec *ondemand.Spec, index *ondemand.Index, made time.Time) *tree {
 	t := &tree{spec: spec, index: index, made: made, edited: map[ondemand.ID][]entry{}}
 	if spec.Flat != nil {
-		for _, name := range spec.Flat.Dirs {
-			t.mountPoint(path.Clean(name), unix.S_IFDIR|0o755)
-		}
-		for _, name := range spec.Flat.Files {
-			t.mountPoint(path.Clean(name), unix.S_IFREG|0o644)
-		}
+		_ = layer.AddMountPoints(t, *spec.Flat) // the sandbox then fails to mount there
 	}
 	return t
 }
@@ -154,45 +149,40 @@ func (t *tree) lstat(name string) ondemand.ID {
 	return t.find(ondemand.RootID, name, &links)
 }
 
-// mountPoint follows the rule of layer.Host.Flatten. It replaces whatever is in the way, except a
-// relative link to a parent directory, such as /lib.
-func (t *tree) mountPoint(name string, mode uint32) {
-	parent := path.Dir(name)
-	if parent == name {
-		return
-	}
-	if !t.isLinkedDir(parent) {
-		t.mountPoint(parent, unix.S_IFDIR|0o755)
-	}
-	if t.kind(t.lstat(name)) != mode&unix.S_IFMT {
-		t.replace(t.lstat(parent+"/."), path.Base(name), mode)
-	}
-}
-
-func (t *tree) isLinkedDir(name string) bool {
+// Lstat implements layer.FlatTree.
+func (t *tree) Lstat(name string) (kind uint32, target string) {
 	id := t.lstat(name)
-	if t.kind(id) != unix.S_IFLNK {
-		return false
+	if t.kind(id) == unix.S_IFLNK {
+		target = t.index.Attributes(id).Target
 	}
-	target := t.index.Attributes(id).Target
-	return !path.IsAbs(target) && !strings.Contains(target, "..") && t.kind(t.lstat(path.Join(path.Dir(name), target))) == unix.S_IFDIR
+	return t.kind(id), target
 }
 
-// replace makes a name an empty file or directory. Without dir, the sandbox's mount there fails.
-func (t *tree) replace(dir ondemand.ID, name string, mode uint32) {
+// Remove implements layer.FlatTree.
+func (t *tree) Remove(name string) error {
+	dir := t.lstat(path.Dir(name) + "/.")
+	t.edited[dir] = slices.DeleteFunc(t.entries(dir), func(e entry) bool { return e.name == path.Base(name) })
+	return nil
+}
+
+// Create implements layer.FlatTree.
+func (t *tree) Create(name string, mode uint32) error {
+	dir := t.lstat(path.Dir(name) + "/.")
 	if dir == 0 {
-		return
+		return unix.ENOENT
 	}
 	t.added = append(t.added, addedNode{mode, dir})
 	id := t.index.Last() + ondemand.ID(len(t.added))
 	if t.kind(id) == unix.S_IFDIR {
 		t.edited[id] = nil
 	}
-	entries := []entry{{name, id}}
+	t.edited[dir] = append([]entry{{path.Base(name), id}}, t.entries(dir)...)
+	return nil
+}
+
+func (t *tree) entries(dir ondemand.ID) (all []entry) {
 	for i := 0; t.child(dir, i).id != 0; i++ {
-		if e := t.child(dir, i); e.name != name {
-			entries = append(entries, e)
-		}
+		all = append(all, t.child(dir, i))
 	}
-	t.edited[dir] = entries
+	return all
 }

@@ -167,9 +167,6 @@ func (s site) compareFlat(g generator, spec ondemand.Spec, lower []string) {
 	_, err := s.Merge(s.t.Context(), s.path("merged"), lower)
 	must(s.t, err)
 	err = s.Flatten(s.t.Context(), s.path("flat"), []string{s.path("merged")}, spec.Flat.Dirs, spec.Flat.Files)
-	if errors.Is(err, unix.ENOENT) && strings.Contains(err.Error(), "create the mount point") {
-		return // it has replaced a link in its own path, so no command starts
-	}
 	must(s.t, err)
 	want, got := s.see(order{Flat: s.path("flat")}), s.see(order{Flat: spec.Dir, Root: layer.Root{OnDemand: &spec}})
 	for _, p := range want.Before {
