@@ -46,13 +46,18 @@ func (c converter) run(ctx context.Context) error {
 	return nil
 }
 
-func (j *job) convert(ctx context.Context, old blob) error {
-	file, err := j.store.cas.OpenFile(ctx, old.entry)
+// treeOf stores an archive as a tree too.
+func (j *job) treeOf(ctx context.Context, archive blob) (blob, error) {
+	file, err := j.store.cas.OpenFile(ctx, archive.entry)
 	if err != nil {
-		return err
+		return blob{}, err
 	}
 	defer file.Close()
-	tree, err := j.split(ctx, file, old.digest, layertree.Discard{}, io.Discard)
+	return j.split(ctx, file, archive.digest, layertree.Discard{}, io.Discard)
+}
+
+func (j *job) convert(ctx context.Context, old blob) error {
+	tree, err := j.treeOf(ctx, old)
 	if err != nil {
 		return err
 	}

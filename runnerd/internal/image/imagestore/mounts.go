@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -145,20 +146,43 @@ func (m *mounts) awaitsOutcome(id string) bool {
 }
 
 // verify compares what sandboxes were shown with a complete image, which may be from another lender.
+// It returns cas.ErrCorrupt if they differ, and another error if it cannot compare them now.
 func (m *mounts) verify(ctx context.Context, img *image) error {
-	want, err := readIndex(ctx, m.store.cas, img)
-	if errors.Is(err, errArchive) {
-		return nil
-	} else if err != nil && !errors.Is(err, layer.ErrNeedsUnpacking) {
+	want, err := m.trueIndex(ctx, img)
+	if err != nil && !errors.Is(err, layer.ErrNeedsUnpacking) { // then no index is the right one
 		return err
 	}
 	for _, dir := range m.dirs(img.id) {
 		shown, err := os.ReadFile(filepath.Join(dir, ondemand.IndexFile))
-		if err == nil && !bytes.Equal(shown, want) { // Guard.Lost reports a missing one
+		if err != nil {
+			if _, intact := m.store.trees.intact(filepath.Dir(dir)); intact {
+				return err
+			}
+			continue // the tree is retired, so Guard.Lost marks its sandboxes
+		}
+		if !bytes.Equal(shown, want) {
 			return fmt.Errorf("its first lender had other files: %w", cas.ErrCorrupt)
 		}
 	}
 	return nil
+}
+
+// trueIndex builds the index of a complete image. A layer that is stored as an archive gets a temporary tree.
+func (m *mounts) trueIndex(ctx context.Context, img *image) (index []byte, err error) {
+	err = m.store.working(ctx, "", func(j *job) (err error) {
+		split := img.edited()
+		split.blobs = maps.Clone(img.blobs)
+		for _, d := range img.layers {
+			if !img.blobs[d].isTree() {
+				if split.blobs[d], err = j.treeOf(ctx, img.blobs[d]); err != nil {
+					return err
+				}
+			}
+		}
+		index, err = readIndex(ctx, m.store.cas, split)
+		return err
+	})
+	return index, err
 }
 
 // conclude tells the servers of an image how its unpacking has ended. New sandboxes then need none.
