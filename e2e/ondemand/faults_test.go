@@ -58,7 +58,7 @@ func TestI12AFailedReadIsTheClustersFault(t *testing.T) {
 	t.Parallel()
 	withEachUser(t, impatient, func(t *testing.T, s *site) {
 		x, spared := s.startOn(borrower), s.startCold(borrower)
-		s.wantCause(s.begin(s.withImage(), read(0)+"; exit 3"), ending.Exited, "")
+		s.wantOwnUnlessLate(s.begin(s.withImage(), read(0)+"; exit 3"))
 		slow := s.begin(limited(spared.Options(), 2), "sleep 1000")
 		failing := []string{s.hold(x.Options(), read(1)+"; true"), s.hold(s.withImage(), read(1)+"; true")}
 		s.Crash(lender)

@@ -1,6 +1,7 @@
 package ondemand
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"fmt"
 	"math/rand/v2"
@@ -14,6 +15,7 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/testkit/imagetest"
+	"skerry.internal/internal/testkit/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -180,4 +182,10 @@ func (s *site) hasFile(dir, name string) bool {
 		}
 	}
 	return false
+}
+
+// damage changes a runner's chunks of a data file. Random data is stored as it is.
+func (s *site) damage(runner string, n int) {
+	start := content(n)[:64]
+	suitetest.DamageStore(s.T, filepath.Join(s.Dir, runner, "cas"), func(stored []byte) bool { return bytes.Contains(stored, start) })
 }

@@ -3,7 +3,6 @@
 package ondemand
 
 import (
-	"bytes"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,19 +11,12 @@ import (
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/testkit/imagetest"
-	"skerry.internal/internal/testkit/suitetest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
 func (s *site) addLender(name string) {
 	s.Join(name, coldtest.Root, "images: {on_demand: false}")
 	s.owner.Upload(name, s.image, dataImage(s.T))
-}
-
-// damage changes a runner's chunks of a data file. Random data is stored as it is.
-func (s *site) damage(runner string, n int) {
-	start := content(n)[:64]
-	suitetest.DamageStore(s.T, filepath.Join(s.Dir, runner, "cas"), func(stored []byte) bool { return bytes.Contains(stored, start) })
 }
 
 func TestReadsTryAnotherLenderAndThenTheRegistry(t *testing.T) {
