@@ -24,7 +24,7 @@ func TestDockerClientsGetDockersResultsOnColdRunners(t *testing.T) {
 			owner := site.Owner(site.Ready.Token)
 			shell := dockertest.ListenAs(t, users.UID(), []string{"SKERRY_ENDPOINT=" + site.Ready.Endpoint, "SKERRY_TOKEN=" + site.Ready.Token, "SKERRY_DOCKER_BINDS=copy", full})
 			for _, s := range slices.Concat(fixedScripts(t, users, "copy"), generatedScripts(users, "copy")) {
-				if !coldtest.Incomplete(owner, "box:latest", coldtest.Borrower) { // a commit or build completes it
+				if !coldtest.Incomplete(owner, "box:latest", coldtest.Borrower) { // an export or a diff completes it
 					another := image(t).With(t, imagetest.Text("etc/first-script", 0o644, s.name))
 					owner.Upload(coldtest.Lender, "box:latest", another)
 					shell.Run("docker", "run", "--rm", "box", "true")

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	allColdRows  = "print,torch,extra,run,complete,whole,crowd"
+	allColdRows  = "print,build,torch,extra,run,complete,whole,crowd"
 	allColdLinks = "loopback,gigabit"
 )
 

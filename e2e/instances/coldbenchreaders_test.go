@@ -5,6 +5,7 @@ package instances
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -23,6 +24,7 @@ type coldJob struct {
 	name, tag  string
 	task       coldTask
 	noInstance bool
+	step       string // if set, the task runs in an image that is first built with this RUN
 	images     string // keys of the runner's configuration
 }
 
@@ -79,8 +81,15 @@ func (r coldReaders) together(job coldJob, token string) []coldResult {
 }
 
 func (r coldReaders) run(runner string, job coldJob, token string) (result coldResult, err error) {
-	where := []string{"--runner", runner, "--image", r.reference(job.tag)}
+	image := r.reference(job.tag)
 	result.began = time.Now()
+	if job.step != "" {
+		if image, err = r.build(runner, image, job.step, token); err != nil {
+			return result, err
+		}
+		r.t.Logf("the image is built after %.2f s", time.Since(result.began).Seconds())
+	}
+	where := []string{"--runner", runner, "--image", image}
 	if !job.noInstance {
 		id, err := r.site.skerry(token, append([]string{"instance", "start"}, where...)...)
 		if err != nil {
@@ -101,6 +110,15 @@ func (r coldReaders) run(runner string, job coldJob, token string) (result coldR
 	result.waitMs, err = r.lastWait(runner, token)
 	r.t.Logf("the result is there after %.2f s, image_wait_ms %d", result.seconds, result.waitMs)
 	return result, err
+}
+
+func (r coldReaders) build(runner, base, step, token string) (image string, _ error) {
+	dir := r.t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "Dockerfile"), fmt.Appendf(nil, "FROM %s\nRUN %s\n", base, step), 0o644); err != nil {
+		return "", err
+	}
+	_, err := r.site.skerry(token, "image", "build", "--runner", runner, "--tag", "task", dir)
+	return "task", err
 }
 
 // lastWait reads the record of an agent's latest execution on a runner.

@@ -25,6 +25,9 @@ func (c coldTable) rows() {
 	if coldWanted("print") {
 		c.besideApptainer("print(42)", coldJob{name: "print", tag: torch.tag, task: printTask}, c.peer.print, 2)
 	}
+	if coldWanted("build") {
+		c.build()
+	}
 	if coldWanted("torch", "extra") {
 		first, later := c.besideApptainer("import torch", torch, c.peer.torch, 1)
 		if coldWanted("extra") {
@@ -96,6 +99,18 @@ func (c coldTable) extra(smallFirst, smallLater coldResult) {
 	what := fmt.Sprintf("import torch with %d GiB more", *extraGiB)
 	c.report(what+", first start ever", first, "without", smallFirst.seconds, 1.2)
 	c.report(what+", later start", later, "without", smallLater.seconds, 1.2)
+}
+
+// build compares a build and its first command with a plain start. It uses only the CLI, so SKERRY_BIN can have an earlier release.
+func (c coldTable) build() {
+	plain := coldJob{name: "plain", tag: imagefamily.Torch(0), task: printTask}
+	built := coldJob{name: "built", tag: plain.tag, step: "echo 42 >/answer", task: coldTask{[]string{"python", "-c", "print(open('/answer').read())"}, "42"}}
+	var plains, builts []coldResult
+	for range *pullRounds {
+		plains = append(plains, c.once("first", plain, c.site.newAgent(c.t), 0))
+		builts = append(builts, c.once("first", built, c.site.newAgent(c.t), 0))
+	}
+	c.report("build with one RUN, and print(42)", medianResult(builts), "plain start", medianResult(plains).seconds, 2)
 }
 
 func (c coldTable) complete(job coldJob) {

@@ -3,6 +3,7 @@
 package ondemand
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 
@@ -34,7 +35,11 @@ func TestI11APilotHandsOverAnInstanceWithAnIncompleteImage(t *testing.T) {
 	x := s.startCold("cpu")
 	x.Prints("echo more >>/etc/os-release", "")
 	x.Halt()
+	daemon := pool.Nodes[first]
 	pool.Retire(first)
+	if strings.Contains(daemon.Log.String(), "image no longer loads on demand") {
+		t.Error("the pilot has copied the whole image")
+	}
 	pool.Pilot("cpu", coldtest.Config(""))
 	s.running(devtest.Succeed(t, s.ann.API().ResumeInstance, &skerryv1.ResumeInstanceRequest{InstanceId: x.ID}).Instance)
 	x.Prints("tail -1 /etc/os-release", "more\n")

@@ -113,6 +113,7 @@ func checkDescriptors(s *site) {
 	}
 }
 
+// The token may not store anything on the lender.
 func TestSnapshotsAndForksOfAnIncompleteImageAreWhole(t *testing.T) {
 	t.Parallel()
 	const change, show = "echo more >>/etc/os-release; rm /bin/vi; chmod 600 /data/1", "cat /etc/os-release; ls /bin/vi; stat -c %a /data/1"
@@ -128,9 +129,11 @@ func TestSnapshotsAndForksOfAnIncompleteImageAreWhole(t *testing.T) {
 		}
 		x.Prints(show, changed)
 		coldtest.WantIncomplete(s.owner, s.image, borrower)
-		fork := s.running(devtest.Succeed(t, s.ann.API().ForkInstance, &skerryv1.ForkInstanceRequest{InstanceId: x.ID}).Instances[0])
+		token := devtest.OperateJSON[skerryv1.CreateTokenResponse](s.Apart, "token", "create", "--agent", "ann", "--runner-scope", borrower).Secret
+		restricted := s.Machines(t, token).API()
+		fork := s.running(devtest.Succeed(t, restricted.ForkInstance, &skerryv1.ForkInstanceRequest{InstanceId: x.ID}).Instances[0])
 		s.image = "kept"
-		devtest.Succeed(t, s.ann.API().SnapshotInstance, &skerryv1.SnapshotInstanceRequest{InstanceId: x.ID, Name: s.image})
+		devtest.Succeed(t, restricted.SnapshotInstance, &skerryv1.SnapshotInstanceRequest{InstanceId: x.ID, Name: s.image})
 		s.Crash(lender)
 		for _, each := range []devtest.Machine{x, fork, s.startOn(borrower)} {
 			each.Prints(show, changed)

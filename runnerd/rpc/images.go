@@ -153,6 +153,9 @@ func (s imageCalls) CopyImage(ctx context.Context, req *connect.Request[skerryv1
 		return nil, err
 	}
 	defer release()
+	if tree, err = s.images.Join(ctx, req.Msg.GetAgent(), tree); err != nil {
+		return nil, err
+	}
 	image, err := s.images.Adopt(ctx, req.Msg.GetAgent(), req.Msg.GetId(), tree)
 	return answer(&skerryv1.CopyImageResponse{Image: s.here(image), Route: route}, err)
 }

@@ -23,7 +23,10 @@ type instanceControl struct {
 
 // ExportInstance implements InstanceControlService.
 func (s instanceControl) ExportInstance(ctx context.Context, req *connect.Request[skerryv1.ExportInstanceRequest]) (*connect.Response[skerryv1.ExportInstanceResponse], error) {
-	record, files, err := s.instances.submitter.instances.Export(ctx, req.Header().Get(skerryv1.HeaderAgent), req.Msg.GetInstanceId())
+	if req.Msg.GetSnapshot() != nil {
+		return s.exportSnapshot(ctx, req)
+	}
+	record, files, err := s.instances.submitter.instances.Export(ctx, req.Header().Get(skerryv1.HeaderAgent), req.Msg.GetInstanceId(), req.Msg.GetPartial())
 	if err != nil {
 		return nil, err
 	}
@@ -36,6 +39,17 @@ func (s instanceControl) ExportInstance(ctx context.Context, req *connect.Reques
 		out.Mounted = append(out.Mounted, image)
 	}
 	return connect.NewResponse(out), nil
+}
+
+func (s instanceControl) exportSnapshot(ctx context.Context, req *connect.Request[skerryv1.ExportInstanceRequest]) (*connect.Response[skerryv1.ExportInstanceResponse], error) {
+	out := &skerryv1.ExportInstanceResponse{Peer: s.images.transfers.Address()}
+	_, err := s.instances.change(req.Header(), req.Msg.GetInstanceId(), func(x *instances.Instance) (err error) {
+		if err = s.instances.workspaces.Admit(ctx, req.Header().Get(skerryv1.HeaderAgent)); err == nil {
+			out.Files, err = x.SnapshotPartial(ctx, req.Msg.GetSnapshot().GetConfig())
+		}
+		return err
+	})
+	return answer(out, err)
 }
 
 // ImportInstance implements InstanceControlService. It checks the record before it copies the files.

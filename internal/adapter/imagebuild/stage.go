@@ -152,6 +152,9 @@ func (s *Stage) apply(ctx context.Context, t step) (err error) {
 		defer b.Shared.enter(ctx, name)()
 		image, err = b.Find(ctx, name)
 	}
+	if n := len(image.GetIncompleteOn()); n > 0 && n == len(image.GetRunners()) { // its only whole copy was evicted
+		image = nil
+	}
 	if image != nil && t.inputs != nil {
 		b.Report(Cached)
 	} else if image == nil && err == nil {

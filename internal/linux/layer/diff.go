@@ -47,6 +47,13 @@ func (j job) openDiffer() (d differ, current view, err error) {
 }
 
 func (j job) diff() error {
+	if j.Root.OnDemand != nil {
+		stop, err := j.Root.serveImage()
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
 	d, current, err := j.openDiffer()
 	if err != nil {
 		return err

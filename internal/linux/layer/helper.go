@@ -78,7 +78,7 @@ func (j job) run(ctx context.Context, stdin io.Reader, stdout io.Writer) (Size, 
 	if stdout != nil {
 		cmd.Stdout = out
 	}
-	if j.Op == opProbe {
+	if j.Op == opProbe || j.Op == opDiff && j.Root.OnDemand != nil {
 		cmd.SysProcAttr.Cloneflags = syscall.CLONE_NEWNS
 	}
 	if privileged {

@@ -109,9 +109,9 @@ func (h Host) mkdir(dir string, mode fs.FileMode) error {
 // Sockets, devices, /.skerry and names that start with ".wh." are left out.
 func (r Root) Diff(ctx context.Context, w io.Writer) error { return r.Squash(ctx, w, 0) }
 
-// Squash is Diff for a layer that also replaces the top n directories of Lower.
+// Squash is Diff for a layer that also replaces the top n directories of Lower. With OnDemand, n must be 0.
 func (r Root) Squash(ctx context.Context, w io.Writer, n int) error {
-	if r.OnDemand != nil {
+	if r.OnDemand != nil && n > 0 {
 		return ErrNeedsUnpacking
 	}
 	_, err := job{Op: opDiff, Root: r, Squash: n}.run(ctx, nil, w)

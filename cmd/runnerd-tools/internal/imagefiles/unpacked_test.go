@@ -145,6 +145,8 @@ func (s site) compareWritable(seed int, spec *ondemand.Spec, lower []string) {
 	s.compare("calls", got.Calls, want.Calls)
 	s.compare("after changes", got.After, want.After)
 
+	s.compare("in a snapshot of the served image", s.diff(served), s.diff(full))
+
 	served.OnDemand, served.Lower = nil, lower
 	s.compare("after a restart", s.see(order{Root: served}).Before, s.see(order{Root: full}).Before)
 	s.compare("in a snapshot", s.diff(served), s.diff(full))

@@ -120,7 +120,7 @@ func (j *loanJobs) tokensAllow(agent, runner string) (allowed bool) {
 	return allowed
 }
 
-// handsOver reports whether a runner will soon move instances to another, which needs their whole images.
+// handsOver reports whether a runner will soon move instances to another.
 func handsOver(view state.Reader, l *links.Link) bool {
 	if !routing.Migrating(view.Runner(l.Name)) && view.Pilot(l.Name).GetReason() == "" {
 		return false

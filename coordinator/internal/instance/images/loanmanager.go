@@ -123,7 +123,8 @@ func (m *loanManager) supply(ctx context.Context, now loanStatus) {
 	}
 	stranded := slices.ContainsFunc(lenders, leaves)
 	source := m.loans.index.links.Get(now.source)
-	urgent := stranded || source != nil && leaving(view, source) || handsOver(view, now.link)
+	handsOverWhole := handsOver(view, now.link) && !m.loans.storageJoins(view, now.link, m.loan.id, now.owners)
+	urgent := stranded || source != nil && leaving(view, source) || handsOverWhole
 	if err := m.send(ctx, terms{now.link, lenders, urgent, time.Now()}); err != nil {
 		m.loans.copier.logger.DebugContext(ctx, "image loan not renewed", "image", m.loan.id, "borrower", m.loan.borrower, "error", err)
 		return

@@ -14,6 +14,7 @@ import (
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/apiretry"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -64,7 +65,13 @@ func (m *Mover) move(ctx context.Context, i *skerryv1.Instance, runner string, p
 	if ws := m.Store.Read().Workspace(i.GetWorkspace()); ws.GetRunner() == runner {
 		to.Workspace = ws
 	}
-	copied, err := m.copy(ctx, i.GetId(), from, to, prepare)
+	export := &skerryv1.ExportInstanceRequest{InstanceId: i.GetId(), Partial: from.Link.JoinsLayers() && to.Link.JoinsLayers()}
+	copied, err := m.copy(ctx, export, from, to, prepare)
+	wholeMayWork := err != nil && !apiretry.Repeatable(err) && connect.CodeOf(err) != connect.CodeResourceExhausted
+	if export.Partial && wholeMayWork { // as when the new runner lacks the instance's image too
+		export.Partial = false
+		copied, err = m.copy(ctx, export, from, to, prepare)
+	}
 	if err != nil {
 		return err
 	}
@@ -77,13 +84,13 @@ func (m *Mover) move(ctx context.Context, i *skerryv1.Instance, runner string, p
 }
 
 // copy returns the record that it copied.
-func (m *Mover) copy(ctx context.Context, id string, from, to routing.Target, prepare func(*skerryv1.ImportInstanceRequest) error) (*skerryv1.Instance, error) {
-	res, err := routing.Forward(ctx, from, &skerryv1.ExportInstanceRequest{InstanceId: id}, from.Link.InstanceMoves.ExportInstance, routing.Reads)
+func (m *Mover) copy(ctx context.Context, export *skerryv1.ExportInstanceRequest, from, to routing.Target, prepare func(*skerryv1.ImportInstanceRequest) error) (*skerryv1.Instance, error) {
+	res, err := routing.Forward(ctx, from, export, from.Link.InstanceMoves.ExportInstance, routing.Reads)
 	if err != nil {
 		return nil, err
 	}
 	record, files := res.Msg.GetRecord(), res.Msg.GetFiles()
-	if record.GetInstance().GetId() != id {
+	if record.GetInstance().GetId() != export.GetInstanceId() {
 		return nil, problem.Missing("instanceId", "the runner sent another instance")
 	}
 	source, err := m.source(files, res.Msg.GetPeer(), from, to)

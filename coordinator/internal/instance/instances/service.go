@@ -187,12 +187,15 @@ func (s *Service) SnapshotInstance(ctx context.Context, req *connect.Request[ske
 	if err != nil {
 		return nil, err
 	}
-	var res *connect.Response[skerryv1.SnapshotInstanceResponse]
+	prepared, err := s.Images.Supplier.PrepareSnapshot(ctx, to, req.Msg)
+	if err != nil {
+		return nil, err
+	}
+	to = prepared.To
+	res := connect.NewResponse(&skerryv1.SnapshotInstanceResponse{})
 	snapshot := func() (_ *skerryv1.Image, err error) {
-		if res, err = routing.Forward(ctx, to, req.Msg, to.Link.Instances.SnapshotInstance, routing.Unrepeatable); err != nil {
-			return nil, err
-		}
-		return res.Msg.GetImage(), nil
+		res.Msg.Image, err = prepared.Finish(ctx)
+		return res.Msg.GetImage(), err
 	}
 	if req.Msg.GetName() == "" {
 		if _, err = snapshot(); err == nil {

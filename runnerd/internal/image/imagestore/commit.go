@@ -85,16 +85,25 @@ func checkNewConfig(c *skerryv1.ImageConfig) error {
 
 // diff stores and unpacks a root's changes as they are read.
 func (j *job) diff(ctx context.Context, root layer.Root, squash int) (b blob, err error) {
+	err = readChanges(ctx, root, squash, func(archive io.Reader) error {
+		_, err := j.store.trees.create(ctx, j.splitAndExtract(ctx, archive, "", &b))
+		return err
+	})
+	return b, err
+}
+
+// readChanges passes the result of root.Squash to use.
+func readChanges(ctx context.Context, root layer.Root, squash int, use func(archive io.Reader) error) error {
 	out, in := io.Pipe()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		in.CloseWithError(root.Squash(ctx, in, squash))
 	}()
-	_, err = j.store.trees.create(ctx, j.splitAndExtract(ctx, bufio.NewReaderSize(out, 32<<10), "", &b))
+	err := use(bufio.NewReaderSize(out, 32<<10))
 	_ = out.Close()
 	<-done
-	return b, err
+	return err
 }
 
 // draft is an image that is being derived from another. Its layers have no repeats.

@@ -17,8 +17,12 @@
 // shares nothing with other images but chunks, which match their own digests.
 //
 // Such an incomplete image has an index (package ondemand) in the place of its layers, so its pin
-// is whole (I5). It has names, holds and an owner like any other. Whatever derives from it or
-// passes it on completes it first. Sandboxes mount it from a tree that has only the index.
+// is whole (I5). It has names, holds and an owner like any other. Sandboxes mount it from a tree
+// that has only the index.
+//
+// An incomplete image never has the only copy of a layer. A snapshot of it is a tree with the new layer
+// alone, which a runner with the other layers joins to a whole image (I11). If that image is then borrowed,
+// its index extends that of its base. Whatever else derives from an incomplete image completes it first.
 //
 // A name carries the time when it was given, and the latest wins, on a runner and between
 // runners. Moving one therefore needs no transaction.

@@ -165,7 +165,7 @@ func (img *image) putTree(ctx context.Context, store *cas.Store) error {
 			dir.Entries = append(dir.Entries, b.inImage())
 		}
 	}
-	if img.Loan != nil {
+	if img.Loan != nil && !img.Loan.index.Digest.IsZero() { // the tree of CommitPartial has none
 		index := img.Loan.index
 		index.Name, index.Mode = indexName, 0o444
 		dir.Entries = append(dir.Entries, index)

@@ -106,6 +106,7 @@ type Records interface {
 // Images is a part of imagestore.Store.
 type Images interface {
 	Commit(ctx context.Context, agent, parentID string, root layer.Root, name string, config *skerryv1.ImageConfig) (*skerryv1.Image, error)
+	CommitPartial(ctx context.Context, agent, parentID string, root layer.Root, config *skerryv1.ImageConfig) (*skerryv1.StoredImage, error)
 	Finish(ctx context.Context, id string) error
 	Hide(ctx context.Context, agent, id, holder string) (*skerryv1.StoredImage, error)
 	Release(holder string)

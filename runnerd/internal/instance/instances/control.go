@@ -94,8 +94,39 @@ func (x *Instance) Snapshot(ctx context.Context, name string, config *skerryv1.I
 	return x.snapshot(ctx, name, config)
 }
 
+// SnapshotPartial is Snapshot with Images.CommitPartial. It returns nil if the instance needs Snapshot instead.
+func (x *Instance) SnapshotPartial(ctx context.Context, config *skerryv1.ImageConfig) (*skerryv1.StoredImage, error) {
+	unlock, err := x.lock(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	return x.snapshotPartial(ctx, config)
+}
+
 // snapshot needs the instance's lock.
-func (x *Instance) snapshot(ctx context.Context, name string, config *skerryv1.ImageConfig) (_ *skerryv1.Image, err error) {
+func (x *Instance) snapshot(ctx context.Context, name string, config *skerryv1.ImageConfig) (image *skerryv1.Image, err error) {
+	err = x.whileFrozen(ctx, func(r *instancestate.Record) (err error) {
+		image, err = x.m.cfg.Images.Commit(ctx, x.agent, r.ImageID(), r.Root(), name, config)
+		return err
+	})
+	return image, err
+}
+
+// snapshotPartial needs the instance's lock.
+func (x *Instance) snapshotPartial(ctx context.Context, config *skerryv1.ImageConfig) (files *skerryv1.StoredImage, err error) {
+	if x.Record().Root().OnDemand == nil {
+		return nil, nil
+	}
+	err = x.whileFrozen(ctx, func(r *instancestate.Record) (err error) {
+		files, err = x.m.cfg.Images.CommitPartial(ctx, x.agent, r.ImageID(), r.Root(), config)
+		return err
+	})
+	return files, err
+}
+
+// whileFrozen calls read while no process can change the instance's files.
+func (x *Instance) whileFrozen(ctx context.Context, read func(*instancestate.Record) error) (err error) {
 	switch r := x.Record(); r.Status.State {
 	case skerryv1.InstanceStopped:
 		err = x.reopen(ctx)
@@ -110,8 +141,7 @@ func (x *Instance) snapshot(ctx context.Context, name string, config *skerryv1.I
 		err = problem.New(connect.CodeDataLoss, problem.InstanceNotRunning, "start another instance", "instance %s: %v", x.id, err)
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
-	r := x.Record()
-	return x.m.cfg.Images.Commit(ctx, x.agent, r.ImageID(), r.Root(), name, config)
+	return read(x.Record())
 }

@@ -158,7 +158,7 @@ func TestI11AnExportWaitsForAFileCall(t *testing.T) {
 		x := h.start(request(&skerryv1.InstanceSpec{Main: &skerryv1.MainProcess{}}))
 		h.must(stop(x, h.t.Context()))
 		h.must(instances.Resume{FilesOnly: true}.Apply(h.t.Context(), x))
-		if _, _, err := h.Export(h.t.Context(), "ann", x.ID()); !apiretry.Repeatable(err) {
+		if _, _, err := h.Export(h.t.Context(), "ann", x.ID(), false); !apiretry.Repeatable(err) {
 			h.t.Errorf("a handover would give up after %v", err)
 		}
 	})

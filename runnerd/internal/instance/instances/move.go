@@ -22,8 +22,9 @@ import (
 const exportSuffix = "/export"
 
 // Export returns a stopped instance's record, and its files as a hidden image. The image is kept
-// until the instance is resumed or deleted.
-func (m *Manager) Export(ctx context.Context, agent, id string) (*skerryv1.PortableInstance, *skerryv1.StoredImage, error) {
+// until the instance is resumed or deleted. With partial, the files can instead be the result of
+// Images.CommitPartial.
+func (m *Manager) Export(ctx context.Context, agent, id string, partial bool) (*skerryv1.PortableInstance, *skerryv1.StoredImage, error) {
 	x, err := m.Find(agent, id)
 	if err != nil {
 		return nil, nil, err
@@ -50,6 +51,12 @@ func (m *Manager) Export(ctx context.Context, agent, id string) (*skerryv1.Porta
 	}
 	if err := x.awaitCopiesSaved(ctx); err != nil {
 		return nil, nil, err
+	}
+	if x.exported == "" && partial {
+		files, err := x.snapshotPartial(ctx, nil)
+		if files != nil || err != nil {
+			return out, files, err
+		}
 	}
 	if x.exported == "" {
 		image, err := x.snapshot(ctx, "", nil)
