@@ -158,7 +158,12 @@ for_vmtest-arm64() {
 }
 
 for_hosts() { for_test; for_bootstrap; later+=(old_bubblewrap new_bubblewrap); }
-for_site() { for_vmtest-arm64; command -v xz >/dev/null || need+=(xz-utils); later+=(qemu docker_arm64); }
+for_site() {
+	for_vmtest-arm64
+	command -v xz >/dev/null || need+=(xz-utils)
+	compgen -G '/usr/share/python-wheels/pip-*.whl' >/dev/null || need+=(python3-pip-whl)
+	later+=(qemu docker_arm64)
+}
 
 for_site-calls() { for_test; for_bootstrap; later+=(old_bubblewrap docker_clients); }
 
