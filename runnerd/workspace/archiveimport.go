@@ -42,7 +42,7 @@ type Import struct {
 	dirs           map[string]bool
 	entries, names int
 	bytes          int64
-	reserved       []*decodelimit.Reservation
+	reserved       *decodelimit.Reservation
 }
 
 // Import reads an archive to the end of r. It does not change the workspace.
@@ -57,7 +57,11 @@ func ImportArchive(ctx context.Context, w *Workspace, r io.Reader, sensitive boo
 		return nil, err
 	}
 	im := &Import{w: w, session: session, sensitive: sensitive, summary: &skerryv1.ArchiveSummary{}, refused: map[string]bool{}, dirs: map[string]bool{".": true}}
-	if err := im.read(ctx, r); err != nil {
+	im.reserved, err = archiveMemory.Reserve(ctx, decodelimit.Caller(ctx), 0)
+	if err == nil {
+		err = im.read(ctx, r)
+	}
+	if err != nil {
 		im.Close()
 		return nil, noRoom(err)
 	}
@@ -67,10 +71,7 @@ func ImportArchive(ctx context.Context, w *Workspace, r io.Reader, sensitive boo
 // Close releases the content for garbage collection, unless it was committed.
 func (im *Import) Close() {
 	im.session.End()
-	for _, r := range im.reserved {
-		r.Release()
-	}
-	im.reserved = nil
+	im.reserved.Release()
 }
 
 func (im *Import) read(ctx context.Context, r io.Reader) error {
@@ -97,7 +98,7 @@ func (im *Import) add(ctx context.Context, h *tar.Header, content io.Reader) err
 	if err != nil || p == "" || h.Typeflag == tar.TypeXGlobalHeader {
 		return err
 	}
-	if err := im.count(ctx, p, h); err != nil {
+	if err := im.count(p, h); err != nil {
 		return err
 	}
 	var x cas.Entry
@@ -131,7 +132,7 @@ func (im *Import) add(ctx context.Context, h *tar.Header, content io.Reader) err
 }
 
 // count enforces the archive's limits. Parents that it only implies count too.
-func (im *Import) count(ctx context.Context, p string, h *tar.Header) error {
+func (im *Import) count(p string, h *tar.Header) error {
 	im.entries, im.names = im.entries+1, im.names+len(p)+len(h.Linkname)
 	if h.Typeflag == tar.TypeDir {
 		im.dirs[p] = true
@@ -142,12 +143,9 @@ func (im *Import) count(ctx context.Context, p string, h *tar.Header) error {
 	if im.entries > maxArchiveEntries || im.names > maxArchiveNames {
 		return problem.Limit("data", fmt.Sprintf("%d entries and %d bytes of names per archive", maxArchiveEntries, maxArchiveNames), "upload the subdirectories separately")
 	}
-	for im.names+im.entries*entryMemory > (len(im.reserved)+1)*archiveStep {
-		r, err := archiveMemory.Reserve(ctx, decodelimit.Caller(ctx), archiveStep)
-		if err != nil {
-			return problem.Limit("data", fmt.Sprintf("%d bytes of entries in concurrent archives", maxArchiveMemory), "retry after other uploads have finished").Retry()
-		}
-		im.reserved = append(im.reserved, r)
+	steps := (im.names + im.entries*entryMemory) / archiveStep
+	if !im.reserved.Grow(int64(steps) * archiveStep) {
+		return problem.Limit("data", fmt.Sprintf("%d bytes of entries in concurrent archives", maxArchiveMemory), "retry after other uploads have finished").Retry()
 	}
 	return nil
 }

@@ -3,8 +3,16 @@
 // Decoders allocate for each item and recurse for each level, so a size limit alone
 // allows gigabytes. The methods of Limits measure input before a decoder sees it.
 // They do not validate: malformed input is left for the decoder to report.
-// Gate and Budget limit concurrent decoding.
+// The scanners are fuzzed against the libraries that decode.
 //
-// A size limit does not limit memory, so untrusted input passes this package before a library
-// decodes it. Its scanners are fuzzed against those libraries.
+// # Budgets
+//
+// A Budget limits whatever else an agent makes a daemon hold: memory, descriptors, goroutines, temporary
+// files or time in a parser. A Gate is a Budget of turns. docs/reference/input-limits.md lists them all.
+// These rules hold for each:
+//
+//   - The caller is the agent's family, because an agent can create children at will.
+//   - Work reserves before it takes, and releases when it ends or its caller leaves.
+//   - Work that holds a reservation does not wait for another one of the same Budget.
+//   - Only a Gate makes one family wait for another, so nothing inside it waits for a client or the network.
 package decodelimit

@@ -20,8 +20,8 @@ func Caller(ctx context.Context) string {
 	return caller
 }
 
-// Gate admits a few decoders at a time, and one of each caller. Callers take turns, so a call
-// waits for at most one call of each other caller. Nothing inside may wait for a client.
+// Gate admits a few decoders at a time, and leaves a caller half of the places, or one. Callers take turns,
+// so a call waits for only that many calls of each other caller. Nothing inside may wait for a client.
 type Gate struct {
 	callers *Budget
 	inside  *semaphore.Weighted
@@ -30,9 +30,9 @@ type Gate struct {
 // NewGate returns an open Gate for one decoder.
 func NewGate() *Gate { return NewWideGate(1) }
 
-// NewWideGate returns an open Gate for the decoders of width callers.
+// NewWideGate returns an open Gate for width decoders.
 func NewWideGate(width int64) *Gate {
-	return &Gate{NewBudget(1, math.MaxInt), semaphore.NewWeighted(width)}
+	return &Gate{NewBudget(max(width/2, 1), math.MaxInt), semaphore.NewWeighted(width)}
 }
 
 // Enter waits for the turn of ctx's caller. On success, leave must be called once.

@@ -6,8 +6,7 @@ import (
 	"math"
 	"sync"
 
-	"golang.org/x/sys/unix"
-
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/telemetry/waitreason"
 	"skerry.internal/runnerd/internal/exec/admission"
 )
@@ -45,9 +44,7 @@ func NewSlots(n int, capacity Resources) *Slots {
 // servedSlots is how many commands may run in all instances together.
 func servedSlots() int {
 	const most, descriptorsEach = 16384, 4
-	files := unix.Rlimit{Cur: most * descriptorsEach}
-	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // it cannot fail
-	return int(min(files.Cur/descriptorsEach, most))
+	return int(decodelimit.Descriptors(descriptorsEach, most))
 }
 
 func (s *Slots) queueOf(x *Execution) *admission.Queue {
