@@ -17,7 +17,12 @@ type poetryGraph struct {
 	selected poetrySelection
 	// unlocked are the names that need no package in the lock. Those that are reached are set.
 	unlocked map[string]bool
+	// constraints has those that were parsed. An invalid one allows nothing.
+	constraints map[string]constraint
 }
+
+// The work for one byte of a constraint, which can have a version in every second byte. One on Python also becomes a marker.
+const constraintCost, pythonCost = 50, 500
 
 type poetryVersion struct {
 	*poetryPackage
@@ -25,16 +30,18 @@ type poetryVersion struct {
 	// edges has the dependencies of each extra, and the required ones under "".
 	edges map[string][]*poetryEdge
 	// fits is where the package supports the Python, and excluded where a dependency rules it out.
-	fits     condition
-	excluded ranges
+	fits, excluded ranges
+	// supports gives fits once all markers are parsed.
+	supports condition
 }
 
 // poetryEdge is a dependency.
 type poetryEdge struct {
 	name, at string
 	// spec is a constraint, or a table with one.
-	spec   any
-	extras []string
+	spec     any
+	versions constraint
+	extras   []string
 	// extra is the value of "extra" in holds, unless the edge is a root.
 	extra string
 	root  bool
@@ -48,7 +55,7 @@ type poetryNode struct {
 }
 
 func newPoetryGraph(file *File, m *markers, s poetrySelection) *poetryGraph {
-	return &poetryGraph{file: file, markers: m, versions: map[string][]*poetryVersion{}, selected: s, unlocked: map[string]bool{}}
+	return &poetryGraph{file: file, markers: m, versions: map[string][]*poetryVersion{}, selected: s, unlocked: map[string]bool{}, constraints: map[string]constraint{}}
 }
 
 // solve returns the ranges in which each package is installed. supported is the project's marker for Python.
@@ -68,6 +75,11 @@ func (g *poetryGraph) solve(lock *poetryLock, project *poetryProject, supported 
 	}
 	starts := g.markers.starts()
 	within := wanted(scope{starts: starts}).and(allRanges(starts))
+	for _, versions := range g.versions {
+		for _, v := range versions {
+			v.fits = v.supports(scope{starts: starts})
+		}
+	}
 	for {
 		reached, settled, err := g.walk(starts, within)
 		if err != nil {
@@ -97,7 +109,7 @@ func installedIn(reached map[poetryNode]ranges, supported, all ranges) map[*poet
 func (g *poetryGraph) addVersions(lock *poetryLock) error {
 	for _, pkg := range lock.Package {
 		version, _ := parsePipVersion(pkg.Version) // an invalid one matters only among several
-		v := &poetryVersion{poetryPackage: pkg, version: version, fits: constant(true), edges: map[string][]*poetryEdge{}}
+		v := &poetryVersion{poetryPackage: pkg, version: version, supports: constant(true), edges: map[string][]*poetryEdge{}}
 		if err := g.addEdges(v); err != nil {
 			return err
 		}
@@ -118,11 +130,14 @@ func (g *poetryGraph) rank(versions []*poetryVersion) error {
 	}
 	slices.SortStableFunc(versions, func(a, b *poetryVersion) int { return b.version.compare(a.version) })
 	for _, v := range versions {
+		if err := g.markers.budget.spend(pythonCost * len(v.Python)); err != nil {
+			return err
+		}
 		marker, err := pythonMarker(v.at, v.Python)
 		if err != nil {
 			return err
 		}
-		if v.fits, err = g.markers.parse(v.at, marker); err != nil {
+		if v.supports, err = g.markers.parse(v.at, marker); err != nil {
 			return err
 		}
 	}
@@ -222,7 +237,11 @@ func (g *poetryGraph) edge(name string, spec any, at string) (*poetryEdge, error
 	for _, key := range []string{"markers", "python", "platform", "source", "url"} {
 		e.cost += len(field(spec, key))
 	}
-	if err := g.markers.budget.spend(e.cost); err != nil {
+	if err := g.markers.budget.spend(e.cost + pythonCost*len(field(spec, "python"))); err != nil {
+		return nil, err
+	}
+	var err error
+	if e.versions, err = g.constraint(textOr(spec, "version")); err != nil {
 		return nil, err
 	}
 	marker, err := poetryMarker(at, spec)
@@ -232,6 +251,19 @@ func (g *poetryGraph) edge(name string, spec any, at string) (*poetryEdge, error
 	e.name = normalKey(name)
 	e.holds, err = g.markers.parse(at, marker)
 	return e, err
+}
+
+// constraint parses each text once.
+func (g *poetryGraph) constraint(text string) (constraint, error) {
+	c, known := g.constraints[text]
+	if known {
+		return c, nil
+	}
+	if err := g.markers.budget.spend(constraintCost * len(text)); err != nil {
+		return nil, err
+	}
+	g.constraints[text], _ = parseConstraint(text)
+	return g.constraints[text], nil
 }
 
 // walk returns what the roots need. It is not settled if it excluded a version, which it may have followed before.
@@ -246,7 +278,7 @@ func (g *poetryGraph) walk(starts []python, within ranges) (reached map[poetryNo
 		}
 		in = in.and(e.holds(g.scope(e, starts)))
 		for _, v := range g.versions[e.name] {
-			chosen := in.and(v.fits(scope{starts: starts})).without(v.excluded)
+			chosen := in.and(v.fits).without(v.excluded)
 			if chosen.empty() {
 				continue
 			}
@@ -312,6 +344,5 @@ func (e *poetryEdge) allows(v *poetryVersion) bool {
 	case source != "" && !strings.EqualFold(source, "pypi") && !strings.EqualFold(source, s.Reference):
 		return false
 	}
-	constraint, ok := parseConstraint(textOr(e.spec, "version"))
-	return ok && constraint.allows(v.version)
+	return e.versions.allows(v.version)
 }
