@@ -319,7 +319,7 @@ func TestNothingIsLeftBySandboxes(t *testing.T) {
 	for i := range suitetest.Size(20, 200) {
 		one(i + 1)
 	}
-	waittest.Until(t, "no connection is open", func() bool { return f.conns.Load() == 0 })
+	waittest.Until(t, "no connection is open", func() bool { return f.conns.Held() == 0 })
 	waittest.Until(t, "descriptors are as before", func() bool { return open(t) <= descriptors })
 	entries, err := os.ReadDir(f.cfg.Dir)
 	if err != nil || len(entries) != 1 {

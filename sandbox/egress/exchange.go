@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"skerry.internal/internal/format/decodelimit"
 )
 
 // Methods in logs and metrics. A direct connection that carries TLS counts as a tunnel.
@@ -28,6 +30,8 @@ type exchange struct {
 	// mute says that the client would not understand an HTTP response.
 	mute  bool
 	early *dialled // nil unless the server may speak first
+	// reserved is its place among the gateway's connections.
+	reserved *decodelimit.Reservation
 
 	method   string
 	target   string // HOST:PORT

@@ -10,10 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"skerry.internal/internal/format/decodelimit"
 )
 
 // DefaultMaxConnections of all executions together.
@@ -49,7 +50,7 @@ type Gateway struct {
 	cfg       Config
 	log       *slog.Logger
 	metrics   *metrics
-	conns     atomic.Int64
+	conns     *decodelimit.Budget
 	authority authority
 
 	ctx  context.Context //nolint:containedctx // lifetime of the goroutines below
@@ -87,6 +88,7 @@ func New(cfg Config, log *slog.Logger, reg prometheus.Registerer) (*Gateway, err
 	}
 	cfg.Policies = policies
 	g := &Gateway{cfg: cfg, log: log, authority: authority{path: filepath.Join(cfg.Dir, keyFile)}, sessions: map[string]*session{}}
+	g.conns = decodelimit.NewSharedBudget(int64(cfg.MaxConnections))
 	g.ctx, g.stop = context.WithCancel(context.Background())
 	g.metrics = newMetrics(reg, g)
 	return g, nil

@@ -39,7 +39,7 @@ func TestConnectionLimits(t *testing.T) {
 	for _, c := range held {
 		c.Close()
 	}
-	waittest.Until(t, "room again", func() bool { return f.conns.Load() == 1 })
+	waittest.Until(t, "room again", func() bool { return f.conns.Held() == 1 })
 	wantRefused(t, f.get(t, "http://a.example/"), http.StatusForbidden, reasonRemoved)
 }
 
@@ -237,7 +237,7 @@ func TestNothingIsLeft(t *testing.T) {
 		half.Close()
 		c.Close()
 	}
-	waittest.Until(t, "no connection is open", func() bool { return f.conns.Load() == 0 })
+	waittest.Until(t, "no connection is open", func() bool { return f.conns.Held() == 0 })
 	waittest.Until(t, "goroutines and descriptors are as before", func() bool { return open(t) <= descriptors && runtime.NumGoroutine() <= goroutines })
 	entries, err := os.ReadDir(f.cfg.Dir)
 	if err != nil || len(entries) != 1 {

@@ -29,7 +29,7 @@ func newMetrics(reg prometheus.Registerer, g *Gateway) *metrics {
 	}
 	reg.MustRegister(m.requests, m.bytes, m.seconds, m.suppressed,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_egress_connections", Help: "Open network connections from sandboxes."},
-			func() float64 { return float64(g.conns.Load()) }),
+			func() float64 { return float64(g.conns.Held()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "skerry_egress_sockets", Help: "Executions that have a socket to the gateway."},
 			func() float64 { return float64(g.openSessions()) }))
 	for _, direction := range []string{"up", "down"} {

@@ -20,9 +20,13 @@ type Supervisor interface {
 
 // Serve lets the supervisor of an open execution stand in for the gateway after its Close, and serves the requests
 // that have waited since an earlier one. Unless peers is nil, it includes ServeRouter. It works in the
-// background, and can be repeated for a new router.
+// background, and can be repeated for a new router. If supervisor has a method Family that returns a name,
+// the executions with that name share one part of Config.MaxConnections.
 func (g *Gateway) Serve(execution string, supervisor Supervisor, peers func() []sandboxnet.Peer) {
 	g.inSession(execution, func(s *session) {
+		if of, ok := supervisor.(interface{ Family() string }); ok && of.Family() != "" {
+			s.family.Store(new(of.Family()))
+		}
 		s.linking.Lock()
 		defer s.linking.Unlock()
 		waiting := s.attend(supervisor)

@@ -36,14 +36,16 @@ const (
 type session struct {
 	g         *Gateway
 	execution string
-	policy    atomic.Pointer[Policy]
-	ca        atomic.Pointer[x509.Certificate] // nil: the sandbox trusts none
-	dir       string
-	listener  *net.UnixListener
-	names     *nameTable
-	pace      *rate.Limiter   // of connections and lookups
-	ctx       context.Context //nolint:containedctx // the execution's lifetime
-	cancel    context.CancelFunc
+	// family is charged for its connections. It is the execution until Serve names another.
+	family   atomic.Pointer[string]
+	policy   atomic.Pointer[Policy]
+	ca       atomic.Pointer[x509.Certificate] // nil: the sandbox trusts none
+	dir      string
+	listener *net.UnixListener
+	names    *nameTable
+	pace     *rate.Limiter   // of connections and lookups
+	ctx      context.Context //nolint:containedctx // the execution's lifetime
+	cancel   context.CancelFunc
 
 	conns      atomic.Int64
 	up, down   atomic.Int64
@@ -64,6 +66,7 @@ type session struct {
 
 func newSession(g *Gateway, execution string, p *Policy, dir string, l *net.UnixListener) *session {
 	s := &session{g: g, execution: execution, dir: dir, listener: l, names: loadNames(dir), pace: rate.NewLimiter(acceptRate, acceptBurst), counted: time.Now()}
+	s.family.Store(&execution)
 	s.policy.Store(p)
 	s.loadCA()
 	for i := range s.audits {
@@ -117,7 +120,7 @@ func (s *session) accept(l net.Listener, e entrance) {
 func (s *session) take(conn net.Conn, e entrance) {
 	x := s.newExchange()
 	x.mute = e.direct
-	if r := s.admit(); r != nil {
+	if r := s.admit(x); r != nil {
 		x.turnAway(conn, r)
 		return
 	}
@@ -130,21 +133,22 @@ func (s *session) newExchange() *exchange {
 }
 
 // admit counts a connection in, unless there are too many.
-func (s *session) admit() *refusal {
-	if n := s.g.conns.Add(1); n > int64(s.g.cfg.MaxConnections) {
-		s.g.conns.Add(-1)
-		return &refusal{http.StatusServiceUnavailable, limited, reasonGateway, "the runner's gateway has as many connections as it may have (network.max_connections)"}
-	}
+func (s *session) admit(x *exchange) *refusal {
 	if n := s.conns.Add(1); n > int64(s.policy.Load().MaxConnections) {
-		s.leave()
+		s.leave(x)
 		return &refusal{http.StatusTooManyRequests, limited, reasonConns, "this execution has as many connections as the policy allows at once (max_connections)"}
+	}
+	var err error
+	if x.reserved, err = s.g.conns.Reserve(s.ctx, *s.family.Load(), 1); err != nil {
+		s.leave(x)
+		return &refusal{http.StatusServiceUnavailable, limited, reasonGateway, "the runner's gateway has no more connections for this agent's family (network.max_connections)"}
 	}
 	return nil
 }
 
-func (s *session) leave() {
+func (s *session) leave(x *exchange) {
 	s.conns.Add(-1)
-	s.g.conns.Add(-1)
+	x.reserved.Release()
 	s.reportConnections()
 }
 
@@ -162,7 +166,7 @@ func (s *session) handle(x *exchange, conn net.Conn, e entrance) {
 	if e.direct { // init does this for the proxy
 		defer linger(conn)
 	}
-	defer s.leave()
+	defer s.leave(x)
 	defer s.recoverPanic()
 	e.serve(x, bufferedConn{conn, bufio.NewReaderSize(conn, 4096)})
 }

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -22,6 +24,8 @@ const (
 
 	queuedFrames = 256
 	batchBytes   = 256 << 10
+	// queuedBytes limits the data that waits for a peer that does not read. It outlasts its connections.
+	queuedBytes = 2 * batchBytes
 	// pace is the shortest time between two messages that have only the events of streams.
 	pace = 4 * time.Millisecond
 )
@@ -41,9 +45,11 @@ type Frame = skerryv1.TunnelFrame
 
 // Mux is one side of a tunnel. One goroutine calls Next, and one Receive.
 type Mux struct {
-	ctx           context.Context //nolint:containedctx // its lifetime
-	end           context.CancelCauseFunc
-	out           chan *Frame
+	ctx context.Context //nolint:containedctx // its lifetime
+	end context.CancelCauseFunc
+	out chan *Frame
+	// space counts the data in out.
+	space         *semaphore.Weighted
 	silence, beat *time.Timer
 	// flush ends the wait for the time at which the next message is due.
 	flush chan struct{}
@@ -57,6 +63,7 @@ type Mux struct {
 // New returns a side that ends with ctx.
 func New(ctx context.Context) *Mux {
 	m := &Mux{out: make(chan *Frame, queuedFrames), flush: make(chan struct{}, 1), conns: map[uint64]*Conn{}, beat: time.NewTimer(Heartbeat)}
+	m.space = semaphore.NewWeighted(queuedBytes)
 	m.ctx, m.end = context.WithCancelCause(ctx)
 	m.silence = time.AfterFunc(4*Heartbeat, func() { m.end(ErrSilent) })
 	return m
@@ -75,6 +82,9 @@ func (m *Mux) Close(cause error) {
 func (m *Mux) Send(f *Frame) { m.enqueue(f, false) }
 
 func (m *Mux) enqueue(f *Frame, paced bool) {
+	if len(f.Data) > 0 && m.space.Acquire(m.ctx, int64(len(f.Data))) != nil {
+		return
+	}
 	select {
 	case m.out <- f:
 	case <-m.ctx.Done():
@@ -111,6 +121,7 @@ func (m *Mux) Next() (batch []*Frame, _ error) {
 	case <-m.beat.C:
 		return nil, nil
 	case f := <-m.out:
+		m.space.Release(int64(len(f.Data)))
 		batch = append(batch, f)
 	}
 	m.awaitDue()
@@ -120,6 +131,7 @@ func (m *Mux) Next() (batch []*Frame, _ error) {
 			break
 		}
 		f := <-m.out
+		m.space.Release(int64(len(f.Data)))
 		batch = append(batch, f)
 		size += len(f.Data)
 	}

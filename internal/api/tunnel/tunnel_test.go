@@ -203,3 +203,24 @@ func TestOnlyTheEventsOfStreamsWaitForEachOther(t *testing.T) {
 		expect("the next response", 0, 100)
 	})
 }
+
+func TestI10DataForAPeerThatDoesNotReadIsLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := New(t.Context())
+		defer m.Close(io.EOF)
+		for range queuedFrames {
+			go m.Send(&Frame{Data: make([]byte, readSize)})
+		}
+		synctest.Wait()
+		if queued := len(m.out) * readSize; queued != queuedBytes {
+			t.Errorf("%d bytes are queued", queued)
+		}
+		for got := 0; got < queuedFrames; {
+			batch, err := m.Next()
+			if err != nil {
+				t.Fatalf("after %d frames: %v", got, err)
+			}
+			got += len(batch)
+		}
+	})
+}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/lease"
 )
 
@@ -28,9 +29,36 @@ const (
 	patience = 5 * time.Second
 )
 
+// ownConnections is how many unread connections, and how many callers that want the turn, each instance gets regardless.
+// Its submitted leases can so continue while its family has no more.
+const ownConnections = 4
+
+// connections counts the others, of all instances.
+var connections = decodelimit.NewSharedBudget(decodelimit.Descriptors(8, 4096))
+
+// occupy counts a connection until leave. It returns errCrowded if ctx's caller can have no more.
+func occupy(ctx context.Context, count *atomic.Int32, most int32) (leave func(), err error) {
+	var reserved *decodelimit.Reservation
+	nth := count.Add(1)
+	leave = func() {
+		reserved.Release()
+		count.Add(-1)
+	}
+	if nth > ownConnections {
+		reserved, err = connections.Reserve(ctx, decodelimit.Caller(ctx), 1)
+	}
+	if err != nil || nth > most {
+		leave()
+		return nil, errCrowded
+	}
+	return leave, nil
+}
+
 // channel serves one instance's socket.
 type channel struct {
 	commands Commands
+	// unread counts the connections whose request has not arrived.
+	unread atomic.Int32
 	// waiting counts the callers that want the turn. Only the one that has it may submit.
 	waiting atomic.Int32
 	turn    chan struct{}
@@ -62,9 +90,14 @@ func (c *channel) accept(ctx context.Context, listener *net.UnixListener) {
 }
 
 func (c *channel) serve(ctx context.Context, conn *net.UnixConn) {
+	leave, err := occupy(ctx, &c.unread, maxConnections)
+	if err != nil {
+		return // the other side repeats its request
+	}
 	message := make([]byte, lease.MaxMessage)
 	_ = conn.SetReadDeadline(time.Now().Add(patience)) // Read reports a closed connection
 	n, err := conn.Read(message)
+	leave()
 	if err != nil {
 		return
 	}
@@ -102,10 +135,11 @@ func (c *channel) submit(ctx context.Context, q lease.Request, waits func(what s
 	if !fits() {
 		waits(fmt.Sprintf("other leases of this instance, which may have %d at a time", granted))
 	}
-	defer c.waiting.Add(-1)
-	if c.waiting.Add(1) > maxWaiting {
-		return "", errCrowded
+	leave, err := occupy(ctx, &c.waiting, maxWaiting)
+	if err != nil {
+		return "", err
 	}
+	defer leave()
 	select {
 	case c.turn <- struct{}{}:
 		defer func() { <-c.turn }()

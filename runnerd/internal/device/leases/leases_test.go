@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/lease"
 	"skerry.internal/internal/testkit/waittest"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -89,12 +90,40 @@ func TestCallersStayWithinTheGrantAndKeepTheirOrder(t *testing.T) {
 	})
 }
 
+func TestI10AFamilyCannotTakeAllLeaseConnections(t *testing.T) {
+	defer func(all *decodelimit.Budget) { connections = all }(connections)
+	connections = decodelimit.NewSharedBudget(16)
+	synctest.Test(t, func(t *testing.T) {
+		commands := &counter{t: t}
+		commands.held.Store(3)
+		ctx, leave := context.WithCancel(t.Context())
+		for _, want := range []struct {
+			family  string
+			charged int32
+		}{{"ann", 14}, {"ann", 0}, {"bob", 1}} {
+			c := newChannel(commands)
+			for range maxWaiting {
+				go c.submit(decodelimit.WithCaller(ctx, want.family), lease.Request{Count: 1}, func(string) {})
+				synctest.Wait()
+			}
+			if got := c.waiting.Load(); got != ownConnections+want.charged {
+				t.Errorf("%d callers wait in an instance of %s", got, want.family)
+			}
+		}
+		leave()
+		synctest.Wait()
+		if held := connections.Held(); held != 0 {
+			t.Errorf("%d are held after the callers have left", held)
+		}
+	})
+}
+
 func TestI7TheDaemonKeepsNothingOfAMalformedRequest(t *testing.T) {
 	t.Chdir(t.TempDir())
 	s := New()
 	defer s.Close()
 	s.Start(func(string) (Commands, error) { return &counter{}, nil })
-	if err := s.Open("in", "."); err != nil {
+	if err := s.Open("in", "ann", "."); err != nil {
 		t.Fatal(err)
 	}
 	for message, want := range map[string]string{

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/dirsocket"
 	"skerry.internal/internal/linux/lease"
 	"skerry.internal/internal/linux/outage"
@@ -51,13 +52,13 @@ func (s *Server) Start(find func(instance string) (Commands, error)) {
 	close(s.started)
 }
 
-// Open serves an instance's socket in dir until Release.
-func (s *Server) Open(instance, dir string) error {
+// Open serves an instance's socket in dir until Release. Its connections are charged to family.
+func (s *Server) Open(instance, family, dir string) error {
 	s.Release(instance)
 	if err := makeFiles(dir); err != nil {
 		return err
 	}
-	ctx, stop := context.WithCancel(context.Background())
+	ctx, stop := context.WithCancel(decodelimit.WithCaller(context.Background(), family))
 	listener := listen(ctx, dir)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -24,7 +24,7 @@ func leaseSocketHook(server *leases.Server) hook {
 		if !r.Instance.Sandbox.Leases {
 			return nil
 		}
-		return server.Open(r.id, leaseDir(r))
+		return server.Open(r.id, r.Resources.Family, leaseDir(r))
 	}
 	return hook{prepare: func(_ context.Context, r *request) error { return open(r) }, resume: open, release: server.Release}
 }

@@ -59,11 +59,20 @@ func (l *Launcher) serveNetwork(id string, launch execution.Launch, h *superviso
 	if l.direct(launch, p) {
 		peers = p.peersOf(id)
 	}
-	l.cfg.Gateway.Serve(id, h, peers)
+	l.cfg.Gateway.Serve(id, familyHandle{h, launch.Resources.Family}, peers)
 	if in := launch.Instance; in != nil && in.Sandbox.Leases && l.cfg.Leases != nil {
 		l.cfg.Leases.Attend(id, h)
 	}
 }
+
+// familyHandle names the family that the gateway charges for a sandbox's connections.
+type familyHandle struct {
+	*supervisor.Handle
+	family string
+}
+
+// Family is called by egress.Gateway.Serve.
+func (h familyHandle) Family() string { return h.family }
 
 func (p plan) peersOf(id string) func() []sandboxnet.Peer {
 	return func() []sandboxnet.Peer {

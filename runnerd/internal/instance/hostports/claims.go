@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/api/tunnel"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/problem"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -96,6 +97,9 @@ func (h *Hub) withClaim(x *instance, own claim, ports []uint32) (map[uint16]clai
 func (h *Hub) explain(id string, err error) error {
 	if h.ctx.Err() != nil {
 		return shuttingDown()
+	}
+	if errors.Is(err, decodelimit.ErrBusy) {
+		return problem.Limit("hostPorts", "the host ports that your family can have on this runner", "use fewer, or close those of other instances")
 	}
 	e := problem.New(connect.CodeFailedPrecondition, problem.Unsupported, "stop and resume the instance", "an older version of the runner has started the instance")
 	if !errors.Is(err, supervisor.ErrFixedLink) {

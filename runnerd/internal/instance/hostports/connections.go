@@ -1,6 +1,7 @@
 package hostports
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,16 +10,31 @@ import (
 
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/tunnel"
+	"skerry.internal/internal/format/decodelimit"
 )
 
-// runnerConnections limits all instances together. Each gets its first ownConnections regardless.
-const runnerConnections, ownConnections = 8192, 4
+const (
+	// runnerConnections and runnerListeners limit all instances together, if the daemon has enough descriptors.
+	runnerConnections, runnerListeners = 8192, 4096
+	// ownSockets is how many connections, and how many listeners, each instance gets regardless.
+	ownSockets = 4
+)
+
+// reserve charges an instance's nth socket to its family. It returns nil for one that needs no reservation.
+func (r *run) reserve(from *decodelimit.Budget, nth int) (reserved *decodelimit.Reservation, err error) {
+	if nth > ownSockets {
+		reserved, err = from.Reserve(r.ctx, cmp.Or(r.Family, r.Agent), 1)
+	}
+	return reserved, err
+}
 
 // admit takes over a connection.
 func (r *run) admit(ctx context.Context, conn *net.TCPConn, port uint16) {
 	_ = conn.SetLinger(0) // a read reports a closed socket
-	own, all := r.count(1)
+	own := r.count(1)
+	reserved, err := r.reserve(r.h.connections, own)
 	end := func() {
+		reserved.Release()
 		r.count(-1)
 		_ = conn.Close()
 	}
@@ -26,8 +42,8 @@ func (r *run) admit(ctx context.Context, conn *net.TCPConn, port uint16) {
 	case own > tunnel.MaxConnections:
 		r.refused.Do(func() { go r.h.notify(r.ctx, r.x, tunnel.TooMany, port) })
 		end()
-	case own > ownConnections && all > runnerConnections:
-		r.fail(ending.NoCapacity, time.Now(), fmt.Sprintf("a connection to host port %d was refused, because the runner's instances have %d", port, runnerConnections))
+	case err != nil:
+		r.fail(ending.NoCapacity, time.Now(), fmt.Sprintf("a connection to host port %d was refused, because the runner has no more for this agent's family", port))
 		end()
 	default:
 		go func() {
@@ -38,7 +54,7 @@ func (r *run) admit(ctx context.Context, conn *net.TCPConn, port uint16) {
 }
 
 // count tells the supervisor whether any connection is open. It records those that a stopping daemon closes.
-func (r *run) count(change int) (own int, all int64) {
+func (r *run) count(change int) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	wasBusy := r.open > 0
@@ -46,7 +62,7 @@ func (r *run) count(change int) (own int, all int64) {
 	if busy := r.open > 0; busy != wasBusy && r.presence != nil && r.h.ctx.Err() == nil {
 		_ = r.presence.SetBusy(busy) // the sandbox may have ended
 	}
-	return r.open, r.h.connections.Add(int64(change))
+	return r.open
 }
 
 func (r *run) forward(ctx context.Context, conn *net.TCPConn, port uint16) {

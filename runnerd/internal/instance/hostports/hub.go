@@ -7,11 +7,11 @@ import (
 	"net/netip"
 	"os"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/tunnel"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/outage"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -31,8 +31,8 @@ type Supervisor interface {
 
 // Run describes an instance whose sandbox has started.
 type Run struct {
-	ID, Agent  string
-	Supervisor Supervisor
+	ID, Agent, Family string
+	Supervisor        Supervisor
 	// Ports are open until a client claims or closes them. With Adopted, so are those that an earlier daemon has opened.
 	Ports   []uint32
 	Adopted bool
@@ -42,9 +42,10 @@ type Run struct {
 
 // Hub has a runner's host ports. It is safe for concurrent use.
 type Hub struct {
-	ctx         context.Context //nolint:containedctx // the daemon's lifetime
-	log         *slog.Logger
-	connections atomic.Int64
+	ctx context.Context //nolint:containedctx // the daemon's lifetime
+	log *slog.Logger
+	// connections and listeners count the sockets of all instances, by family.
+	connections, listeners *decodelimit.Budget
 
 	mu        sync.Mutex
 	instances map[string]*instance
@@ -64,7 +65,9 @@ type instance struct {
 
 // New returns a Hub that leaves the instances to their supervisors when ctx ends.
 func New(ctx context.Context, log *slog.Logger) *Hub {
-	return &Hub{ctx: ctx, log: log, instances: map[string]*instance{}, tunnels: map[Client]*Tunnel{}, changed: make(chan struct{})}
+	return &Hub{ctx: ctx, log: log, instances: map[string]*instance{}, tunnels: map[Client]*Tunnel{}, changed: make(chan struct{}),
+		connections: decodelimit.NewSharedBudget(decodelimit.Descriptors(4, runnerConnections)),
+		listeners:   decodelimit.NewSharedBudget(decodelimit.Descriptors(8, runnerListeners))}
 }
 
 // change runs f under the lock, and wakes what waits for a client.
@@ -109,7 +112,10 @@ func (h *Hub) Begin(r Run) {
 	}
 	x.run = newRun(h, x, r)
 	h.mu.Unlock()
-	if err := h.reconcile(x); err != nil && h.ctx.Err() == nil && !errors.Is(err, supervisor.ErrNotRunning) {
+	switch err := h.reconcile(x); {
+	case errors.Is(err, decodelimit.ErrBusy):
+		r.Fail(ending.NoCapacity, "some of its host ports are closed, because the runner has no more for this agent's family", time.Now())
+	case err != nil && h.ctx.Err() == nil && !errors.Is(err, supervisor.ErrNotRunning):
 		h.log.Error("host ports not opened", "instance", r.ID, "err", err)
 		r.Fail(ending.RunnerError, "the runner could not open its host ports; the runner's log has the cause", time.Now())
 	}

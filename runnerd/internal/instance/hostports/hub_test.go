@@ -17,6 +17,7 @@ import (
 
 	"skerry.internal/internal/api/ending"
 	"skerry.internal/internal/api/tunnel"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/outage"
 	"skerry.internal/internal/linux/sandboxnet"
 	"skerry.internal/internal/testkit/waittest"
@@ -186,9 +187,9 @@ func TestAProgramThatGivesUpOnAClientIsMarked(t *testing.T) {
 }
 
 func TestConnectionsHaveLimits(t *testing.T) {
-	for others, allowed := range map[int64]int{0: tunnel.MaxConnections, runnerConnections: ownConnections} {
+	for capacity, allowed := range map[int64]int{runnerConnections: tunnel.MaxConnections, 0: ownSockets} {
 		b, client := newBed(t), Client{"ann", "a"}
-		b.connections.Store(others)
+		b.connections = decodelimit.NewSharedBudget(capacity)
 		b.Claim("in", client, []uint32{80}, false)
 		through := b.tunnel(client)
 		for range allowed {
@@ -200,10 +201,10 @@ func TestConnectionsHaveLimits(t *testing.T) {
 			_, err = io.ReadAll(conn)
 			conn.Close()
 		}
-		if !errors.Is(err, syscall.ECONNRESET) || (len(b.faults) > 0) != (others > 0) {
-			t.Errorf("with %d others: %v and %d faults", others, err, len(b.faults))
+		if !errors.Is(err, syscall.ECONNRESET) || (len(b.faults) > 0) != (capacity == 0) {
+			t.Errorf("with a capacity of %d: %v and %d faults", capacity, err, len(b.faults))
 		}
-		if others == 0 {
+		if capacity > 0 {
 			b.await(through, func(f *tunnel.Frame) bool { return f.Notice == tunnel.TooMany })
 		}
 	}

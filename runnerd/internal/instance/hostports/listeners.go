@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"skerry.internal/internal/base/pause"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/outage"
 	"skerry.internal/internal/linux/sandboxnet"
 )
@@ -47,6 +48,8 @@ type listener struct {
 	socket net.Listener
 	ctx    context.Context //nolint:containedctx // a lifetime
 	cancel context.CancelFunc
+	// reserved may be nil.
+	reserved *decodelimit.Reservation
 }
 
 func newRun(h *Hub, x *instance, of Run) *run {
@@ -66,6 +69,7 @@ func (r *run) listenFor(claims map[uint16]claim) (failure error) {
 		if c, wanted := claims[at.Port()]; !wanted || at.Addr() == loopback && !c.loopback {
 			l.cancel()
 			_ = l.socket.Close()
+			l.reserved.Release()
 			delete(r.listeners, at)
 			failure = cmp.Or(failure, r.Supervisor.Close(r.ctx, at))
 		}
@@ -121,21 +125,32 @@ func (r *run) adopt(held []outage.Request) {
 	}
 }
 
-func (r *run) listen(at netip.AddrPort) error {
+func (r *run) listen(at netip.AddrPort) (err error) {
 	if r.listeners[at] != nil {
 		return nil
 	}
+	l := &listener{}
+	if l.reserved, err = r.reserve(r.h.listeners, len(r.listeners)+1); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			l.reserved.Release()
+		}
+	}()
 	file, err := r.Supervisor.Listen(r.ctx, at)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	l := &listener{}
 	if l.socket, err = net.FileListener(file); err != nil {
 		return err
 	}
 	l.ctx, l.cancel = context.WithCancel(r.ctx)
-	context.AfterFunc(l.ctx, func() { _ = l.socket.Close() })
+	context.AfterFunc(l.ctx, func() {
+		_ = l.socket.Close()
+		l.reserved.Release()
+	})
 	r.listeners[at] = l
 	go r.accept(l, at.Port())
 	return nil

@@ -50,7 +50,7 @@ func checkHostPorts(m *Manager, spec *skerryv1.InstanceSpec, field string, ports
 // openHostPorts precedes the run's first command.
 func (r *Run) openHostPorts(adopted bool) {
 	x, record := r.Instance, r.Instance.Record()
-	run := hostports.Run{ID: x.id, Agent: x.agent, Supervisor: r.sandbox.HostPorts(), Adopted: adopted}
+	run := hostports.Run{ID: x.id, Agent: x.agent, Family: record.Launch.Resources.Family, Supervisor: r.sandbox.HostPorts(), Adopted: adopted}
 	if record.Is(skerryv1.InstanceStarting) && !record.Main.FilesOnly {
 		run.Ports = record.Status.Spec.HostPorts
 	}
