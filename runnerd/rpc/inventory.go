@@ -10,6 +10,7 @@ import (
 	"skerry.internal/runnerd/devices"
 	"skerry.internal/runnerd/execution"
 	"skerry.internal/runnerd/internal/disk/damage"
+	"skerry.internal/runnerd/internal/image/imagestore"
 	"skerry.internal/runnerd/internal/tools/toolhost"
 )
 
@@ -76,6 +77,7 @@ func (s inventory) instances() *skerryv1.InstanceReport {
 	}
 	if s.submitter.images != nil {
 		report.Summary.Emulates = s.submitter.images.Emulators.Offered()
+		report.Summary.MaxImageBytes = uint64(imagestore.MaxUpload(s.submitter.images))
 	}
 	if n := s.current().Networks; n.Missing == nil {
 		report.Networks, report.PublicNetworks = n.withoutHost(n.All), n.withoutHost(n.Public)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -22,6 +23,8 @@ type Site struct {
 	Runner, Pool string
 	// Native has the architectures of those that are up.
 	Native []string
+	// MaxImageBytes is the highest images.max_bytes of the runners that may store an image. It is the highest int64 if one does not say.
+	MaxImageBytes int64
 	// other is the architecture of any runner.
 	other    string
 	hasPools bool
@@ -41,6 +44,9 @@ func (b *Builder) Site(ctx context.Context) (Site, error) {
 		}
 	}
 	for _, r := range res.Msg.Runners {
+		if r.State == skerryv1.RunnerUp && (s.Runner == "" || s.Runner == r.Name) {
+			s.MaxImageBytes = max(s.MaxImageBytes, cmp.Or(int64(r.GetInstances().GetMaxImageBytes()), math.MaxInt64))
+		}
 		architecture := r.GetInstances().GetArchitecture()
 		if r.State != skerryv1.RunnerUp || architecture == "" {
 			continue
@@ -51,6 +57,7 @@ func (b *Builder) Site(ctx context.Context) (Site, error) {
 			s.Native = append(s.Native, architecture)
 		}
 	}
+	s.MaxImageBytes = cmp.Or(s.MaxImageBytes, math.MaxInt64)
 	return s, nil
 }
 

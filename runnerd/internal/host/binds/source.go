@@ -3,12 +3,14 @@ package binds
 import (
 	"context"
 	"errors"
+	"math"
 	"os"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
 
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/hostbind"
 	"skerry.internal/internal/linux/userns"
 	"skerry.internal/proto/problem"
@@ -16,6 +18,9 @@ import (
 )
 
 const useSharedDirectory = "use a directory on a file system that the runner shares"
+
+// walks counts the walks through sources. Each holds a thread, and two descriptors for each level.
+var walks = decodelimit.NewBudget(2, math.MaxInt)
 
 // source is one mount while it is checked.
 type source struct {
@@ -73,6 +78,11 @@ func (s source) resolveUnmapped(ctx context.Context, f *os.File, cause error) er
 	if err := s.checkRights(f); err != nil {
 		return err
 	}
+	turn, err := walks.Reserve(ctx, decodelimit.Caller(ctx), 1)
+	if err != nil {
+		return err
+	}
+	defer turn.Release()
 	if err := s.user.do(func() error { return checkOpenToAll(ctx, f, ".", 0) }); err != nil {
 		return s.refuseUnmapped(err, cause)
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -16,6 +17,8 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/format/decodelimit"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -24,7 +27,15 @@ const (
 	maxArchivePath    = 512
 	// containerdNameKey has the whole name in Docker's and containerd's archives.
 	containerdNameKey = "io.containerd.image.name"
+	// concurrentUploads limits a family's uploads, which each hold a temporary file and decompressors.
+	// A waiting one holds a part of its connection's window, so waitingUploads limits those.
+	concurrentUploads, waitingUploads = 4, 64
 )
+
+var uploads = decodelimit.NewBudget(concurrentUploads, waitingUploads)
+
+// MaxUpload returns images.max_bytes.
+func MaxUpload(s *Store) int64 { return s.cfg.Settings().MaxBytes }
 
 // Upload is Variant.Upload without an architecture.
 func (s *Store) Upload(ctx context.Context, agent, name string, data io.Reader) (*skerryv1.Image, error) {
@@ -38,6 +49,14 @@ func (v Variant) Upload(ctx context.Context, agent, name string, data io.Reader)
 	if err != nil {
 		return nil, err
 	}
+	turn, err := uploads.Reserve(ctx, decodelimit.Caller(ctx), 1)
+	if errors.Is(err, decodelimit.ErrBusy) {
+		limit := fmt.Sprintf("%d uploads of images in flight for one family on a runner", concurrentUploads+waitingUploads)
+		return nil, problem.Limit("data", limit, "retry after other uploads have finished").Retry()
+	} else if err != nil {
+		return nil, err
+	}
+	defer turn.Release()
 	img, err := s.storing(ctx, agent, "data", func(j *job) (*image, error) {
 		temp, err := tempFile(ctx, s.cas)
 		if err != nil {
@@ -136,6 +155,9 @@ func (j *job) readArchive(ctx context.Context, data io.Reader, temp *os.File) (*
 		}
 		switch name := path.Clean("/" + h.Name); h.Typeflag {
 		case tar.TypeReg:
+			if h.Size > j.limits.MaxBytes-end {
+				return nil, tooLarge(j.limits.MaxBytes, "bytes", "max_bytes")
+			}
 			sum := newTally()
 			if _, err := io.CopyBuffer(io.MultiWriter(j.meter(ctx), sum, temp), content, buf); err != nil {
 				return nil, err

@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"os"
 	"time"
@@ -17,10 +19,12 @@ import (
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
 	"skerry.internal/internal/adapter/docker/internal/protocol"
+	"skerry.internal/internal/adapter/imagebuild"
 	"skerry.internal/internal/adapter/imagebuild/dockerfile"
 	"skerry.internal/internal/adapter/instanceio"
 	"skerry.internal/internal/api/platform"
 	"skerry.internal/internal/format/imagearchive"
+	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -30,8 +34,14 @@ type plainFile struct {
 	layer ocispec.Descriptor
 }
 
-// withPlainFile removes the file when use returns.
-func withPlainFile(body io.Reader, use func(plainFile) error) error {
+// withPlainFile removes the file when use returns. It writes no more than the runners accept for a number of images.
+func (u uploader) withPlainFile(ctx context.Context, body io.Reader, images int64, use func(plainFile) error) error {
+	b := imagebuild.Builder{API: u.cluster.API, Runner: u.runner}
+	site, err := instanceio.Retry(ctx, func(bool) (imagebuild.Site, error) { return b.Site(ctx) })
+	if err != nil {
+		return err
+	}
+	limit := min(site.MaxImageBytes, (math.MaxInt64-1)/images) * images
 	file, err := os.CreateTemp("", "skerry-archive-")
 	if err != nil {
 		return err
@@ -42,11 +52,14 @@ func withPlainFile(body io.Reader, use func(plainFile) error) error {
 	layer := ocispec.Descriptor{MediaType: ocispec.MediaTypeImageLayer}
 	sum := digest.SHA256.Digester()
 	err = dockerfile.Decompress(body, func(plain io.Reader) (err error) {
-		layer.Size, err = io.Copy(io.MultiWriter(file, sum.Hash()), plain)
+		layer.Size, err = io.Copy(io.MultiWriter(file, sum.Hash()), io.LimitReader(plain, limit+1))
 		return err
 	})
 	if err != nil {
 		return protocol.Errorf(http.StatusBadRequest, "the archive was not received: %v; check the file, and the free space in the listener's TMPDIR", err)
+	}
+	if layer.Size > limit {
+		return problem.Limit("", fmt.Sprintf("%d bytes (images.max_bytes)", site.MaxImageBytes), "use a smaller image, or ask the operator to raise the limit")
 	}
 	layer.Digest = sum.Digest()
 	return use(plainFile{file, layer})
@@ -95,7 +108,7 @@ func (u uploader) load(ctx context.Context, body io.Reader) (loaded []*skerryv1.
 		}
 		return []*skerryv1.Image{m}, nil
 	}
-	err := withPlainFile(body, func(f plainFile) error {
+	err := u.withPlainFile(ctx, body, int64(len(index)), func(f plainFile) error {
 		for _, image := range index {
 			m, err := u.produce(ctx, "", func(to io.Writer) error { return f.extractImage(to, image) })
 			if err != nil {
@@ -173,8 +186,9 @@ func (s fetcher) importFiles(w http.ResponseWriter, r *http.Request) (err error)
 	now := new(time.Now().UTC())
 	config := importedConfig{ocispec.Image{Created: now, Platform: ocispec.Platform{OS: "linux", Architecture: architecture},
 		History: []ocispec.History{{Created: now, Comment: query.Get("message")}}}, Config(settings)}
-	return withPlainFile(r.Body, func(f plainFile) error {
-		m, err := uploader{s.catalog.cluster, runner, architecture}.produce(ctx, name, func(to io.Writer) error { return f.writeAsLayer(to, config) })
+	u := uploader{s.catalog.cluster, runner, architecture}
+	return u.withPlainFile(ctx, r.Body, 1, func(f plainFile) error {
+		m, err := u.produce(ctx, name, func(to io.Writer) error { return f.writeAsLayer(to, config) })
 		if err != nil {
 			return err
 		}
