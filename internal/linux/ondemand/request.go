@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"strings"
 )
 
 // MaxRead is the highest Request.Length.
@@ -21,6 +22,8 @@ const requestVersion = 1
 // Request asks the daemon for a part of a file. A connection carries one at a time.
 type Request struct {
 	Image, Agent string
+	// Family is empty for a sandbox that Skerry 0.6 has started.
+	Family string
 	Range
 }
 
@@ -32,6 +35,9 @@ type Range struct {
 	Offset, Length int64
 }
 
+// familyMark separates the family from the agent. A daemon of Skerry 0.6 takes both for the agent, and serves the request.
+const familyMark = "\x00"
+
 // requestHeader precedes the names of the image and the agent.
 type requestHeader struct {
 	Version, ImageBytes, AgentBytes uint16
@@ -40,6 +46,9 @@ type requestHeader struct {
 
 // Encode returns the request's bytes.
 func (r Request) Encode() []byte {
+	if r.Family != "" {
+		r.Agent += familyMark + r.Family
+	}
 	h := requestHeader{requestVersion, uint16(len(r.Image)), uint16(len(r.Agent)), r.Range}
 	out, _ := binary.Append(nil, binary.LittleEndian, h) // all fields have a fixed size
 	return append(out, r.Image+r.Agent...)
@@ -57,5 +66,6 @@ func ReadRequest(from io.Reader) (Request, error) {
 	}
 	names := make([]byte, int(h.ImageBytes)+int(h.AgentBytes))
 	_, err := io.ReadFull(from, names)
-	return Request{Image: string(names[:h.ImageBytes]), Agent: string(names[h.ImageBytes:]), Range: r}, err
+	agent, family, _ := strings.Cut(string(names[h.ImageBytes:]), familyMark)
+	return Request{Image: string(names[:h.ImageBytes]), Agent: agent, Family: family, Range: r}, err
 }

@@ -17,6 +17,9 @@ import (
 // checkEvery is how often a read that waits looks at its caller and for a new daemon.
 const checkEvery = 100 * time.Millisecond
 
+// maxAsking limits a sandbox's reads at the daemon. It is twice the kernel's limit on reading ahead.
+const maxAsking = 64
+
 var (
 	errUnavailable = errors.New("the file cannot be loaded")
 	errNotUnpacked = errors.New("the unpacked layers lack the file")
@@ -30,6 +33,8 @@ type content struct {
 	log   *ondemand.Log
 	// idle has connections to the daemon.
 	idle chan int
+	// asking has an element for each read that is at the daemon, or pauses before it tries again.
+	asking chan struct{}
 
 	mu sync.Mutex
 	// settled is set once outcome and unpacked are.
@@ -39,7 +44,7 @@ type content struct {
 }
 
 func newContent(spec *ondemand.Spec, index *ondemand.Index, log *ondemand.Log) *content {
-	return &content{spec: spec, index: index, log: log, idle: make(chan int, 4)}
+	return &content{spec: spec, index: index, log: log, idle: make(chan int, 4), asking: make(chan struct{}, maxAsking)}
 }
 
 // read fills to. It waits for a daemon that is down, until giveUp returns true.
@@ -88,6 +93,10 @@ func (c *content) ask(to []byte, id ondemand.ID, part ondemand.Range, giveUp fun
 		c.log.StillWaiting(began)
 		return !giveUp()
 	}
+	if !c.awaitTurn(wanted) {
+		return errAbandoned
+	}
+	defer func() { <-c.asking }()
 	request := ondemand.Request{Image: c.spec.Image, Agent: c.spec.Agent, Range: part}.Encode()
 	for {
 		err := c.exchange(request, to, wanted)
@@ -100,6 +109,20 @@ func (c *content) ask(to []byte, id ondemand.ID, part ondemand.Range, giveUp fun
 		time.Sleep(checkEvery)
 		if err := c.readUnpacked(to, id, part); !errors.Is(err, errNotUnpacked) {
 			return err
+		}
+	}
+}
+
+// awaitTurn adds an element to asking, unless the read is no longer wanted.
+func (c *content) awaitTurn(wanted func() bool) bool {
+	for {
+		select {
+		case c.asking <- struct{}{}:
+			return true
+		case <-time.After(checkEvery):
+			if !wanted() {
+				return false
+			}
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/opencontainers/go-digest"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/layer"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/image/layertree"
@@ -71,6 +72,7 @@ func (j *job) borrow(ctx context.Context, l *borrowed, req *skerryv1.BorrowImage
 	}
 	j.store.Borrower.mounts.forgetOutcome(img.id)
 	j.store.log.InfoContext(ctx, "image loads on demand", "image", img.id, "lenders", img.Loan.Lenders)
+	l.ChargeTo(decodelimit.Caller(ctx))
 	l.setIndex(index)
 	l.background(func() { l.Prefetch(req.GetPrefetch()) })
 	_, err = j.store.Borrower.mounts.indexTree(ctx, img.id, func() ([]byte, error) { return index, nil })

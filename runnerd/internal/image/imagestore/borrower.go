@@ -29,7 +29,7 @@ func newBorrower(s *Store) *Borrower {
 		RetryFor: func() time.Duration { return s.cfg.Settings().RetryFor },
 		HasSpace: func(ctx context.Context) bool { return !s.cfg.LowOnSpace(ctx) },
 		Fetched:  func(bytes int) { s.metrics.borrowedBytes.Add(float64(bytes)) }}
-	b.mounts = &mounts{store: s, socket: loan.Socket{Dir: s.cfg.Probe.Dir, Read: b.read}}
+	b.mounts = &mounts{store: s, socket: loan.Socket{Dir: s.cfg.Probe.Dir, Read: b.read, Stored: b.cfg.Read}}
 	return b
 }
 

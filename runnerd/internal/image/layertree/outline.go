@@ -1,136 +1,137 @@
 package layertree
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"slices"
+	"math"
+	"runtime"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/ondemand"
 )
 
-// Objects returns the contents of some objects, in their order. They may come from another runner.
-type Objects func(ctx context.Context, refs []cas.Ref) ([][]byte, error)
+// The limits of one image, for all of its layers together.
+const (
+	// maxHeaders counts compressed bytes.
+	maxHeaders, maxGroups = 128 << 20, 1 << 15
+	// maxOutlines is the memory for its merged files, which is enough for about a million. No more than maxFiles fit.
+	maxOutlines = 320 << 20
+	maxFiles    = maxOutlines / 200
+)
 
-// maxMetadata limits the compressed headers that ReadMetadata keeps in memory, and maxGroups the lists of files.
-const maxMetadata, maxGroups = 64 << 20, 1 << 15
+// The memory of an image's metadata, in bytes.
+const (
+	// listingMemory is reserved before the size is known.
+	listingMemory = 8 << 20
+	// groupMemory is for a full group, as an object and as a list. maxFiles and groupsPerRequest keep all within maxGroupMemory.
+	groupMemory, maxGroupMemory = maxGroup * 220, 384 << 20
+	familyMemory                = 1 << 30
+)
 
-// Metadata is all of a layer but the content of its files.
-type Metadata struct {
-	// Files are in the order of the archive.
-	Files []ondemand.Content
-
-	headers []byte
-}
-
-// ReadMetadata needs at most three calls of get.
-func ReadMetadata(ctx context.Context, get Objects, tree cas.Digest) (m Metadata, _ error) {
-	refs, err := get.References(ctx, cas.Ref{Kind: cas.KindDirectory, Digest: tree, Size: -1})
-	if err != nil {
-		return m, err
-	}
-	last := len(refs) - 1
-	if last < 0 || slices.IndexFunc(refs, func(r cas.Ref) bool { return r.Kind != cas.KindDirectory }) != last {
-		return m, errMalformed
-	}
-	if refs[last].Size > maxMetadata || last > maxGroups {
-		return m, fmt.Errorf("%w: its metadata is too large", layer.ErrNeedsUnpacking)
-	}
-	objects, err := get(ctx, refs)
-	if err != nil {
-		return m, err
-	}
-	for _, group := range objects[:last] {
-		files, err := cas.References(cas.KindDirectory, group)
-		if err != nil {
-			return m, err
-		}
-		for _, f := range files {
-			if f.Size <= 0 || (f.Kind == cas.KindChunkList) != (f.Size >= cas.ChunkedFrom) {
-				return m, errMalformed
-			}
-			m.Files = append(m.Files, ondemand.Content{Digest: [32]byte(f.Digest.Bytes()), Size: f.Size})
-		}
-	}
-	m.headers, err = get.File(ctx, refs[last], objects[last])
-	return m, err
-}
-
-// References returns what a directory or a chunk list names.
-func (get Objects) References(ctx context.Context, ref cas.Ref) ([]cas.Ref, error) {
-	objects, err := get(ctx, []cas.Ref{ref})
-	if err != nil {
-		return nil, err
-	}
-	return cas.References(ref.Kind, objects[0])
-}
-
-// File returns the content of a file, given the object that its reference names.
-func (get Objects) File(ctx context.Context, ref cas.Ref, object []byte) ([]byte, error) {
-	if ref.Kind == cas.KindBlob {
-		return object, nil
-	}
-	if size, _, err := cas.ChunkedFile(object); err != nil || size != ref.Size {
-		return nil, errMalformed
-	}
-	refs, _ := cas.References(ref.Kind, object) // it was just parsed
-	chunks, err := get(ctx, refs)
-	return bytes.Join(chunks, nil), err
-}
-
-// Send sends the archive with numbers in the place of its files. They start after before.
-func (m Metadata) Send(to layer.Stream, before int) error {
-	sent := 0
-	return readHeaders(bytes.NewReader(m.headers), func(piece []byte) error {
-		if len(piece) > 0 {
-			_, err := to.Write(piece)
-			return err
-		}
-		if sent == len(m.Files) {
-			return errMalformed
-		}
-		sent++
-		return to.Pooled(uint64(before+sent), m.Files[sent-1].Size)
-	})
-}
-
-// maxOutlines is the memory for the files of one image, which is enough for about a million.
-const maxOutlines = 320 << 20
+var (
+	metadataMemory = decodelimit.NewBudget(familyMemory, math.MaxInt)
+	// outlining admits the work that needs maxOutlines, and no other runner.
+	outlining = decodelimit.NewWideGate(int64(min(max(runtime.GOMAXPROCS(0)/4, 2), 8)))
+)
 
 // BuildIndex returns the index of some layers, the top one first, and the size that each has when it is unpacked.
+// It waits while ctx's caller builds many others.
 func BuildIndex(ctx context.Context, get Objects, trees []cas.Digest) ([]byte, []layer.Size, error) {
-	metadata, outlines, sizes := make([]Metadata, len(trees)), make([]*layer.Outline, len(trees)), make([]layer.Size, len(trees))
-	var group errgroup.Group
-	group.SetLimit(8)
-	for i, tree := range trees {
-		group.Go(func() (err error) {
-			metadata[i], err = ReadMetadata(ctx, get, tree)
-			return err
-		})
-	}
-	if err := group.Wait(); err != nil {
+	listings, reserved, err := reserveMetadata(ctx, get, trees)
+	if err != nil {
 		return nil, nil, err
 	}
-	var files []ondemand.Content
-	var budget atomic.Int64
-	budget.Store(maxOutlines)
-	for i, m := range metadata {
-		before := len(files)
-		files = append(files, m.Files...)
-		group.Go(func() (err error) {
-			outlines[i], err = layer.ReadOutline(i, &budget, func(s layer.Stream) error { return m.Send(s, before) })
-			if err == nil {
-				sizes[i] = outlines[i].Size
+	defer reserved.Release()
+	layers := make([]metadata, len(trees))
+	var files atomic.Int64
+	err = eachLayer(ctx, len(trees), func(ctx context.Context, i int) (err error) {
+		layers[i], err = listings[i].read(ctx, get, &files)
+		return err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	leave, err := outlining.Enter(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer leave()
+	return outline(ctx, layers)
+}
+
+// eachLayer starts no further call after a failure.
+func eachLayer(ctx context.Context, layers int, work func(ctx context.Context, i int) error) error {
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(8)
+	for i := range layers {
+		group.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
 			}
-			return err
+			return work(ctx, i)
 		})
 	}
-	if err := group.Wait(); err != nil {
+	return group.Wait()
+}
+
+// reserveMetadata returns the layers' listings with the memory to read them. If it must wait for that, it holds nothing meanwhile.
+func reserveMetadata(ctx context.Context, get Objects, trees []cas.Digest) ([]listing, *decodelimit.Reservation, error) {
+	for need := int64(listingMemory); ; {
+		reserved, err := metadataMemory.Reserve(ctx, decodelimit.Caller(ctx), need)
+		if err != nil {
+			return nil, nil, err
+		}
+		var listings []listing
+		listings, need, err = readListings(ctx, get, trees)
+		if err == nil && reserved.Grow(need) {
+			return listings, reserved, nil
+		}
+		reserved.Release()
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+}
+
+func readListings(ctx context.Context, get Objects, trees []cas.Digest) (_ []listing, memory int64, _ error) {
+	listings := make([]listing, len(trees))
+	var groups, headers atomic.Int64
+	err := eachLayer(ctx, len(trees), func(ctx context.Context, i int) error {
+		l, err := readListing(ctx, get, trees[i])
+		if err != nil {
+			return err
+		}
+		if groups.Add(l.groups()) > maxGroups || headers.Add(min(l.headers().Size, maxHeaders+1)) > maxHeaders {
+			return errTooLarge
+		}
+		listings[i] = l
+		return nil
+	})
+	// The headers arrive in chunks, and are then joined.
+	return listings, listingMemory + 2*headers.Load() + min(groups.Load()*groupMemory, maxGroupMemory), err
+}
+
+func outline(ctx context.Context, layers []metadata) ([]byte, []layer.Size, error) {
+	outlines, sizes, before := make([]*layer.Outline, len(layers)), make([]layer.Size, len(layers)), make([]int, len(layers))
+	var files []ondemand.Content
+	for i, m := range layers {
+		before[i] = len(files)
+		files = append(files, m.files...)
+	}
+	var budget atomic.Int64
+	budget.Store(maxOutlines)
+	err := eachLayer(ctx, len(layers), func(ctx context.Context, i int) (err error) {
+		outlines[i], err = layer.ReadOutline(i, &budget, func(s layer.Stream) error { return layers[i].send(ctx, s, before[i]) })
+		if err == nil {
+			sizes[i] = outlines[i].Size
+		}
+		return err
+	})
+	if err != nil {
 		return nil, nil, err
 	}
 	return ondemand.Encode(layer.MergeOutlines(outlines), files), sizes, nil

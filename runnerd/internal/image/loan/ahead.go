@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/ondemand"
 )
 
@@ -22,12 +23,26 @@ type layout struct {
 	files ondemand.Files
 	// dirs has the directory of each file by its number, or 0 if a higher layer hides the file.
 	dirs []ondemand.ID
+	// reserved is nil if it is empty.
+	reserved *decodelimit.Reservation
 }
 
-// SetIndex lets it fetch other files than the one that is read. nil frees that memory.
+// layoutBytes is the memory of a layout for each file.
+const layoutBytes = 44
+
+var layouts = decodelimit.NewSharedBudget(512 << 20)
+
+// ChargeTo names the family that pays for the next SetIndex.
+func (m *Image) ChargeTo(family string) { m.family.Store(&family) }
+
+// SetIndex lets it fetch other files than the one that is read. nil frees that memory. An index
+// that is over its family's budget counts as nil.
 func (m *Image) SetIndex(index *ondemand.Index) {
 	l := &layout{}
 	if index != nil {
+		l.reserved, _ = layouts.Reserve(m.fetcher.life, *m.family.Load(), layoutBytes*int64(index.Files.Count()))
+	}
+	if l.reserved != nil {
 		l.files, l.dirs = slices.Clone(index.Files), make([]ondemand.ID, index.Files.Count()+1)
 		for id := ondemand.RootID; id <= index.Last(); id++ {
 			if file := index.Attributes(id).File; file != 0 && int(file) < len(l.dirs) {
@@ -35,7 +50,9 @@ func (m *Image) SetIndex(index *ondemand.Index) {
 			}
 		}
 	}
-	m.layout.Store(l)
+	if old := m.layout.Swap(l); old != nil {
+		old.reserved.Release()
+	}
 	m.expected.Store(&map[cas.Digest]cas.Ref{})
 }
 

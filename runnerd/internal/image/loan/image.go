@@ -31,6 +31,7 @@ type Image struct {
 
 	fetcher fetcher
 	stop    context.CancelFunc
+	family  atomic.Pointer[string]
 	layout  atomic.Pointer[layout]
 	// expected has the chunks of the last Prefetch.
 	expected  atomic.Pointer[map[cas.Digest]cas.Ref]
@@ -45,6 +46,7 @@ func NewImage(ctx context.Context, cfg *Config) *Image {
 	ctx, m.stop = context.WithCancel(ctx)
 	m.fetcher = fetcher{cfg: cfg, lenders: &m.Lenders, life: ctx, flying: map[key]*flight{},
 		wanted: make(chan struct{}, wantedRequests), ahead: make(chan struct{}, aheadRequests)}
+	m.ChargeTo("")
 	m.SetIndex(nil)
 	m.fetcher.tasks.Go(func() { m.runGuesses(ctx) })
 	return m
@@ -57,6 +59,7 @@ func (m *Image) Close() {
 	m.fetcher.mu.Unlock()
 	m.fetcher.tasks.Wait()
 	m.Lenders.Set(nil)
+	m.SetIndex(nil)
 }
 
 // Read serves a request. It fails only when its patience has ended.
