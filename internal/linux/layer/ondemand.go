@@ -41,30 +41,29 @@ func AsUnpacked(a *ondemand.Attributes, spec *ondemand.Spec, mounted ondemand.Mo
 	}
 }
 
-// Files reads unpacked layers. It is safe for concurrent use, and stays open until the process ends.
+// Files implements ondemand.Layers. The layers stay open until the process ends.
 type Files struct{ layers view }
 
-// OpenFiles opens the directories of some layers.
-func OpenFiles(dirs []string) (Files, error) {
-	layers, err := openLower(dirs)
-	return Files{layers}, err
+// Open implements ondemand.Layers.
+func (f *Files) Open(dirs []string) (err error) {
+	f.layers, err = openLower(dirs)
+	return err
 }
 
-// ReadAt fills p from the regular file of that size which one layer has at a relative path. It follows no link.
-func (f Files) ReadAt(p []byte, layer int, name string, size, offset int64) error {
-	if layer >= len(f.layers) {
-		return fs.ErrNotExist
+// File implements ondemand.Layers. It follows no link.
+func (f *Files) File(layer int, name string) (*os.File, error) {
+	if layer < 0 || layer >= len(f.layers) || !filepath.IsLocal(name) {
+		return nil, fs.ErrNotExist
 	}
 	n, err := f.layers[layer : layer+1].file(name)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer n.close()
-	if n.stat.Size != size {
-		return errors.New("the file has another size")
+	if n.stat.Mode&unix.S_IFMT != unix.S_IFREG {
+		n.close()
+		return nil, fs.ErrNotExist
 	}
-	_, err = n.content.ReadAt(p, offset)
-	return err
+	return n.content, nil
 }
 
 // withEmptyLayer prepares an overlay whose lower layer is another file system. Without xino, its files
@@ -114,7 +113,7 @@ func (r Root) probeOnDemand() error {
 	if err := os.WriteFile(filepath.Join(dir, ondemand.IndexFile), ondemand.Encode(image, nil), 0o600); err != nil {
 		return err
 	}
-	server, err := ondemand.Start(r.OnDemand, r.Dir)
+	server, err := ondemand.Start(r.OnDemand, r.Dir, &Files{})
 	if err != nil {
 		return err
 	}

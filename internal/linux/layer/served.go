@@ -26,7 +26,7 @@ func (r Root) serveImage() (stop func(), _ error) {
 		return nil, err
 	}
 	defer os.RemoveAll(logDir) // a read that fails also fails the helper
-	server, err := ondemand.Start(r.OnDemand, logDir)
+	server, err := ondemand.Start(r.OnDemand, logDir, &Files{})
 	if err != nil {
 		return nil, err
 	}

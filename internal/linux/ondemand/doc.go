@@ -12,4 +12,7 @@
 //
 // The kernel wants /dev/fuse opened in the user namespace of the mount. The process that builds the
 // sandbox therefore mounts, and sends the descriptor to the server, which stays outside.
+//
+// A server decodes what a sandbox's calls make the kernel send, so it has no privilege, and a seccomp
+// filter that lets it open nothing. Its supervisor opens the connections and the unpacked files for it.
 package ondemand

@@ -2,7 +2,6 @@ package ondemand
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -20,6 +19,9 @@ const (
 	SocketFD = 3 + iota
 	LogFD
 	IndexFD
+	// SupervisorFD is for Supervisor.
+	SupervisorFD
+	programFD
 )
 
 // Device is the kernel's end of FUSE.
@@ -30,27 +32,31 @@ type Server struct {
 	PID int
 	// Socket is for Mount. The caller closes it.
 	Socket *os.File
+	// Asked has a value after the server has needed its supervisor, as for any burst of reads. It is closed at the server's end.
+	Asked <-chan struct{}
 
 	log *os.File
 }
 
 // Start starts a server whose log is in dir. It is killed when the calling thread, which must be locked, ends.
-func Start(spec *Spec, dir string, env ...string) (*Server, error) {
+func Start(spec *Spec, dir string, layers Layers, env ...string) (*Server, error) {
 	own, theirs, err := createLog(dir)
 	if err != nil {
 		return nil, fmt.Errorf("create the log of the image's reads: %w", err)
 	}
 	defer theirs.Close()
 	s := &Server{log: own}
-	if err := s.spawn(spec, theirs, env); err != nil {
+	if err := s.spawn(spec, theirs, layers, env); err != nil {
 		_ = own.Close()
 		return nil, fmt.Errorf("start the image's file server: %w", err)
 	}
 	return s, nil
 }
 
-func (s *Server) spawn(spec *Spec, log *os.File, env []string) error {
-	argument, err := json.Marshal(spec)
+func (s *Server) spawn(spec *Spec, log *os.File, layers Layers, env []string) error {
+	own := *spec
+	own.Privileged = os.Geteuid() == 0
+	argument, err := json.Marshal(own)
 	if err != nil {
 		return err
 	}
@@ -64,25 +70,54 @@ func (s *Server) spawn(spec *Spec, log *os.File, env []string) error {
 		return err
 	}
 	defer null.Close()
+	program, err := os.OpenFile(spec.Program, unix.O_PATH, 0)
+	if err != nil {
+		return err
+	}
+	defer program.Close()
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(pair[1])
-	// The server inherits this. Its runtime's monitor would otherwise wake every 20 µs, and use a third of its CPU time.
-	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(time.Millisecond), 0, 0, 0)
-	defer unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0) //nolint:errcheck // 0 restores the default
-	s.PID, err = syscall.ForkExec(spec.Program, []string{spec.Program, Command, string(argument)}, &syscall.ProcAttr{
-		Dir: "/", Env: append([]string{"GOMAXPROCS=8"}, env...),
-		Files: []uintptr{null.Fd(), null.Fd(), null.Fd(), SocketFD: uintptr(pair[1]), LogFD: log.Fd(), IndexFD: index.Fd()},
-		Sys:   &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true},
-	})
+	questions, err := s.assist(spec, layers)
+	if err == nil {
+		defer unix.Close(questions)
+		s.PID, err = forkServer(spec, string(argument), env, []uintptr{null.Fd(), null.Fd(), null.Fd(),
+			SocketFD: uintptr(pair[1]), LogFD: log.Fd(), IndexFD: index.Fd(), SupervisorFD: uintptr(questions), programFD: program.Fd()})
+	}
 	if err != nil {
 		_ = unix.Close(pair[0])
 		return err
 	}
 	s.Socket = os.NewFile(uintptr(pair[0]), "file server")
 	return nil
+}
+
+// assist answers the questions on the socket that it returns, until all copies of that are closed.
+func (s *Server) assist(spec *Spec, layers Layers) (int, error) {
+	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return -1, err
+	}
+	asked := make(chan struct{}, 1)
+	s.Asked = asked
+	go (&assistant{spec: spec, layers: layers}).run(pair[0], asked)
+	return pair[1], nil
+}
+
+// forkServer gives root's server the ids that the image's root has on the host, and so no capability.
+func forkServer(spec *Spec, argument string, env []string, files []uintptr) (pid int, err error) {
+	program, sys := spec.Program, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
+	if os.Geteuid() == 0 && spec.Owners.UID != 0 {
+		sys.Credential = &syscall.Credential{Uid: uint32(spec.Owners.UID), Gid: uint32(spec.Owners.GID)}
+		program = fmt.Sprint("/proc/self/fd/", programFD) // its directory may be closed to that user
+	}
+	// The server inherits this. Its runtime's monitor would otherwise wake every 20 µs, and use a third of its CPU time.
+	_ = unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(time.Millisecond), 0, 0, 0)
+	defer unix.Prctl(unix.PR_SET_TIMERSLACK, 0, 0, 0, 0) //nolint:errcheck // 0 restores the default
+	return syscall.ForkExec(program, []string{spec.Program, Command, argument}, &syscall.ProcAttr{
+		Dir: "/", Env: append([]string{"GOMAXPROCS=8"}, env...), Files: files, Sys: sys})
 }
 
 // Check records it in the log if the server has ended. It does nothing for nil, or after Dismiss.
@@ -150,18 +185,7 @@ type Mounted struct {
 // AwaitMount is the server's end of Mount.
 func AwaitMount() (Mounted, error) {
 	defer unix.Close(SocketFD)
-	ids, control := make([]byte, 2*wordSize), make([]byte, unix.CmsgSpace(wordSize))
-	_, n, _, _, err := unix.Recvmsg(SocketFD, ids, control, unix.MSG_CMSG_CLOEXEC)
-	if err != nil {
-		return Mounted{}, err
-	}
-	messages, err := unix.ParseSocketControlMessage(control[:n])
-	if err != nil || len(messages) == 0 {
-		return Mounted{}, errors.New("the image was not mounted")
-	}
-	fds, err := unix.ParseUnixRights(&messages[0])
-	if err != nil {
-		return Mounted{}, err
-	}
-	return Mounted{Device: fds[0], UID: word(ids, 0), GID: word(ids, 1)}, nil
+	ids := make([]byte, 2*wordSize)
+	device, err := receiveFile(SocketFD, ids)
+	return Mounted{Device: device, UID: word(ids, 0), GID: word(ids, 1)}, err
 }

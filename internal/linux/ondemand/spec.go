@@ -25,6 +25,8 @@ type Spec struct {
 	Image  string `json:"image"`
 	Agent  string `json:"agent"`
 	Owners Owners `json:"owners"`
+	// Privileged tells a server that its supervisor is root. Start sets it.
+	Privileged bool `json:"privileged,omitempty"`
 	// Flat is set for a command's read-only root, and nil for the lower layer of a writable one.
 	Flat *MountPoints `json:"flat,omitempty"`
 }

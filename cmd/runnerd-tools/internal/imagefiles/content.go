@@ -3,19 +3,17 @@ package imagefiles
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"io"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
 
-	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/ondemand"
 )
 
 // checkEvery is how often a read that waits looks at its caller and for a new daemon.
-const checkEvery = 100 * time.Millisecond
+const checkEvery = ondemand.DaemonTimeout
 
 // maxAsking limits a sandbox's reads at the daemon. It is twice the kernel's limit on reading ahead.
 const maxAsking = 64
@@ -36,11 +34,9 @@ type content struct {
 	// asking has an element for each read that is at the daemon, or pauses before it tries again.
 	asking chan struct{}
 
-	mu sync.Mutex
-	// settled is set once outcome and unpacked are.
-	settled  bool
-	outcome  ondemand.Outcome
-	unpacked layer.Files
+	supervisor ondemand.Supervisor
+	// incompleteAt is when the supervisor last said that the image is not unpacked, or nil.
+	incompleteAt atomic.Pointer[time.Time]
 }
 
 func newContent(spec *ondemand.Spec, index *ondemand.Index, log *ondemand.Log) *content {
@@ -62,27 +58,28 @@ func (c *content) read(to []byte, id ondemand.ID, offset int64, giveUp func() bo
 }
 
 func (c *content) readUnpacked(to []byte, id ondemand.ID, part ondemand.Range) error {
-	if !c.settle() {
+	if at := c.incompleteAt.Load(); at != nil && time.Since(*at) < checkEvery { // a question would slow each read down
 		return errNotUnpacked
 	}
-	if c.outcome.Wrong {
+	answer, fd := c.supervisor.File(c.index.Attributes(id).Layer, c.index.Path(id))
+	if answer == ondemand.WrongImage {
 		return errUnavailable
 	}
-	if err := c.unpacked.ReadAt(to, int(c.index.Attributes(id).Layer), c.index.Path(id), part.Size, part.Offset); err != nil {
-		return errNotUnpacked // an ordinary user cannot open all unpacked files, and a cleaner can delete them
+	if answer == ondemand.Incomplete {
+		c.incompleteAt.Store(new(time.Now()))
+	}
+	if fd < 0 {
+		return errNotUnpacked
+	}
+	defer unix.Close(fd)
+	var st unix.Stat_t
+	if unix.Fstat(fd, &st) != nil || st.Size != part.Size {
+		return errNotUnpacked
+	}
+	if n, _ := unix.Pread(fd, to, part.Offset); n != len(to) {
+		return errNotUnpacked
 	}
 	return nil
-}
-
-// settle reports whether the daemon has unpacked the image.
-func (c *content) settle() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if !c.settled {
-		c.outcome, c.settled = ondemand.ReadOutcome(c.spec.Dir)
-		c.unpacked, _ = layer.OpenFiles(c.outcome.Layers) // without them, the daemon serves its store
-	}
-	return c.settled
 }
 
 func (c *content) ask(to []byte, id ondemand.ID, part ondemand.Range, giveUp func() bool) error {
@@ -174,22 +171,5 @@ func (c *content) connect() (int, error) {
 		return conn, nil
 	default:
 	}
-	dir, err := unix.Open(c.spec.Daemon, unix.O_PATH|unix.O_CLOEXEC, 0) // its path may be too long for an address
-	if err != nil {
-		return 0, err
-	}
-	defer unix.Close(dir)
-	conn, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return 0, err
-	}
-	limit := unix.NsecToTimeval(int64(checkEvery))
-	err = errors.Join(unix.SetsockoptTimeval(conn, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &limit), unix.SetsockoptTimeval(conn, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &limit))
-	if err == nil {
-		err = unix.Connect(conn, &unix.SockaddrUnix{Name: fmt.Sprintf("/proc/self/fd/%d/%s", dir, ondemand.SocketFile)})
-	}
-	if err != nil {
-		_ = unix.Close(conn)
-	}
-	return conn, err
+	return c.supervisor.Connect()
 }

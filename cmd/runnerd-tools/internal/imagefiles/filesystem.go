@@ -29,7 +29,8 @@ type fileSystem struct {
 	// kernel has its capabilities.
 	kernel uint64
 	// slow gets a value whenever a read continues to wait.
-	slow chan struct{}
+	slow  chan struct{}
+	reads burst
 }
 
 // Init implements fuse.RawFileSystem.
@@ -164,6 +165,8 @@ func (f *fileSystem) Read(interrupted <-chan struct{}, in *fuse.ReadIn, to []byt
 	if in.Offset >= size || in.Size == 0 {
 		return fuse.ReadResultData(nil), fuse.OK
 	}
+	f.reads.begin()
+	defer f.reads.end()
 	to = to[:min(uint64(in.Size), size-in.Offset)]
 	giveUp := func() bool {
 		select {
@@ -171,7 +174,7 @@ func (f *fileSystem) Read(interrupted <-chan struct{}, in *fuse.ReadIn, to []byt
 		default:
 		}
 		// A flat image can have been mounted in another PID namespace. Its supervisor kills the server instead.
-		return f.tree.spec.Flat == nil && abandoned(interrupted, in.Pid)
+		return f.tree.spec.Flat == nil && f.abandoned(interrupted, in.Pid)
 	}
 	if err := f.content.read(to, id, int64(in.Offset), giveUp); err != nil {
 		return nil, fuse.EIO
@@ -181,11 +184,11 @@ func (f *fileSystem) Read(interrupted <-chan struct{}, in *fuse.ReadIn, to []byt
 
 // abandoned reports whether the thread that waits for a request is being killed, which needs a response.
 // Any other signal interrupts a request too, but an error would then reach the program, or become its SIGBUS.
-func abandoned(interrupted <-chan struct{}, thread uint32) bool {
+func (f *fileSystem) abandoned(interrupted <-chan struct{}, thread uint32) bool {
 	select {
 	case <-interrupted:
 	default:
 		return false
 	}
-	return ondemand.IsBeingKilled(int(thread))
+	return f.content.supervisor.IsBeingKilled(thread)
 }

@@ -22,6 +22,7 @@ import (
 func Main(args []string) error {
 	// A scheduler signals all processes of a job, and the sandbox still needs its files to stop.
 	signal.Ignore(unix.SIGTERM, unix.SIGINT, unix.SIGHUP, unix.SIGQUIT)
+	_ = os.WriteFile("/proc/self/comm", []byte("runnerd-tools"), 0) // it may have been started by a descriptor's number
 	var spec ondemand.Spec
 	if len(args) != 1 || json.Unmarshal([]byte(args[0]), &spec) != nil {
 		return errors.New("the file server is started by runnerd-shim, not by hand")
@@ -68,13 +69,16 @@ func serve(t *tree, log *ondemand.Log) error {
 	server, err := fuse.NewServer(files, fmt.Sprint("/dev/fd/", t.mounted.Device), &fuse.MountOptions{
 		MaxBackground: 32, EnableSymlinkCaching: true, ExplicitDataCacheControl: true, DisableReadDirPlus: true, DisableSplice: true,
 		ExtraCapabilities: fuse.CAP_ABORT_ERROR,
-		EnableAcl:         os.Geteuid() != 0, // a user namespace would report that ACLs are not supported, instead of absent
+		EnableAcl:         !t.spec.Privileged, // a user namespace would report that ACLs are not supported, instead of absent
 		PanicHandler: func(any) fuse.Status {
 			log.Fail()
 			return fuse.EIO
 		},
 	})
 	if err == nil {
+		if err := confine(); err != nil { // the library has read what it needs from /proc
+			return err
+		}
 		serveWhileConnected(server, device, files.slow)
 	}
 	if err := unix.SetNonblock(device, true); err != nil {

@@ -21,7 +21,7 @@ const firstID, ordinaryUser = 1 << 30, 4321
 // TestMain lets the test binary stand in for runnerd-tools, the shim and a sandbox's processes.
 func TestMain(m *testing.M) {
 	roles := map[string]func([]string) error{ondemand.Command: Main, "layer": layer.Main,
-		"mount": mountAndVisit, "visit": visit, "user": becomeUser, "read": readAsTask}
+		"mount": mountAndVisit, "visit": visit, "user": becomeUser, "read": readAsTask, "confined": callConfined}
 	if len(os.Args) < 2 || roles[os.Args[1]] == nil {
 		os.Exit(m.Run())
 	}

@@ -78,8 +78,9 @@ func serveFile(t *testing.T) *served {
 	must(t, err)
 	s := &served{loan: l, t: t, dir: t.TempDir()}
 	s.spec = newSpec(t, s.dir, l.index)
+	s.spec.Owners = ondemand.Owners{UID: firstID, GID: firstID}
 	s.file = filepath.Join(s.spec.Dir, "file")
-	s.server, err = ondemand.Start(s.spec, s.dir)
+	s.server, err = ondemand.Start(s.spec, s.dir, &layer.Files{})
 	must(t, err)
 	t.Cleanup(s.server.Kill)
 	must(t, ondemand.Mount(s.server.Socket, ondemand.Device, s.spec.Dir))

@@ -84,7 +84,7 @@ func (s site) see(o order) (seen sight) {
 	if o.Root.OnDemand != nil {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
-		server, err := ondemand.Start(o.Root.OnDemand, s.dir)
+		server, err := ondemand.Start(o.Root.OnDemand, s.dir, &layer.Files{})
 		must(t, err)
 		defer server.Kill()
 		defer server.Socket.Close()

@@ -30,6 +30,8 @@ type account struct {
 	inProcesses, inFiles int64
 	// excused is the part of inFiles that the kernel would have refused.
 	excused int64
+	// outside is what other processes hold for the sandbox.
+	outside int64
 }
 
 // check returns a process to kill if the sandbox is over its limit. active says that it computes or grows.
@@ -60,7 +62,7 @@ func (a *account) check(now time.Time) (victim string, active bool) {
 }
 
 // free is a lower limit of the bytes that the sandbox can still take.
-func (a *account) free() int64 { return a.limit + a.excused - a.inProcesses - a.inFiles }
+func (a *account) free() int64 { return a.limit + a.excused - a.inProcesses - a.inFiles - a.outside }
 
 // update reads the processes. It returns how much they may have grown, and their CPU time since the last check.
 func (a *account) update() (grown int64, ran time.Duration) {

@@ -42,6 +42,8 @@ type Watch struct {
 	resting atomic.Bool
 	// expected is set if work was handed to the sandbox since the last check.
 	expected atomic.Bool
+	// outside is what Charge has set.
+	outside atomic.Int64
 }
 
 // New returns a Watch that has not started.
@@ -65,6 +67,13 @@ func (w *Watch) Expect() {
 	if w != nil {
 		w.expected.Store(true)
 		w.Check()
+	}
+}
+
+// Charge sets how much memory the sandbox makes a process outside it hold.
+func (w *Watch) Charge(bytes int64) {
+	if w != nil && w.outside.Swap(bytes) != bytes {
+		w.Expect()
 	}
 }
 
@@ -116,6 +125,7 @@ func (w *Watch) run() {
 
 // enforce kills processes until the others are within the limit.
 func (w *Watch) enforce(now time.Time) (active bool) {
+	w.account.outside = w.outside.Load()
 	for {
 		victim, busy := w.account.check(now)
 		active = active || busy

@@ -1,6 +1,7 @@
 package memwatch
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"testing"
@@ -22,7 +23,7 @@ func crowded(t *testing.T, c Config) (_ *Watch, grow func()) {
 		}
 	}
 	write("loadavg", "0.00 0.00 0.00 1/20000 7\n")
-	c.Limit = 64 * mib
+	c.Limit = cmp.Or(c.Limit, 64*mib)
 	c.Proc, _ = unix.Open(dir, unix.O_PATH|unix.O_CLOEXEC, 0)
 	w, err := New(c)
 	if err != nil {
@@ -32,6 +33,7 @@ func crowded(t *testing.T, c Config) (_ *Watch, grow func()) {
 	t.Cleanup(w.Stop)
 	return w, func() {
 		write("7/status", "Name:\ta\nRssAnon:\t100000 kB\n")
+		write("7/smaps", "10-20 rw-p 00 00:00 0\nRss: 100000 kB\nPss: 100000 kB\nAnonymous: 100000 kB\nVmFlags: rd\n")
 		write("7/stat", "7 (a) S 1 0 0 0 0 0 1 0 0 0 0 0 0 0 0 0 1 0 5 0 1 0")
 	}
 }
@@ -66,6 +68,24 @@ func TestHowLongAnExcessLasts(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestMemoryOutsideTheSandboxCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		killed := make(chan int, 1)
+		w, grow := crowded(t, Config{Limit: 128 * mib, Kill: func(pid int) { killed <- pid }})
+		grow()
+		for _, c := range []struct {
+			outside int64
+			kills   int
+		}{{0, 0}, {20 * mib, 0}, {40 * mib, 1}} {
+			w.Charge(c.outside)
+			time.Sleep(time.Second) // on the virtual clock
+			if len(killed) != c.kills {
+				t.Errorf("%d kills with %d MiB outside", len(killed), c.outside/mib)
+			}
+		}
+	})
 }
 
 func TestASandboxEndsIfItsInitKillsNothing(t *testing.T) {

@@ -72,6 +72,45 @@ func (g Cgroups) Enter(pid int) error {
 	return nil
 }
 
+// EnterBeside moves a process under the memory limit that all sandboxes share, but not under the sandbox's own.
+func (g Cgroups) EnterBeside(pid int) error {
+	dir, found := g.memory()
+	if !found {
+		return nil
+	}
+	shared := filepath.Dir(dir.Path)
+	if dir.V2 { // only a leaf can have processes
+		shared = filepath.Join(shared, "image-servers")
+		_ = os.Mkdir(shared, 0o755) // it stays for the next one
+	}
+	return writeCgroup(shared, "cgroup.procs", strconv.Itoa(pid))
+}
+
+// MemoryLeft returns the current limit less the anonymous and shared memory, which the kernel cannot reclaim.
+func (g Cgroups) MemoryLeft() (bytes int64, limited bool) {
+	dir, found := g.memory()
+	if !found {
+		return 0, false
+	}
+	limitFile, key := "memory.limit_in_bytes", "rss"
+	if dir.V2 {
+		limitFile, key = "memory.max", "anon"
+	}
+	limit, limited := cgroupNumber(dir.Path, limitFile)
+	anonymous, _ := cgroupKey(dir.Path, "memory.stat", key)
+	shared, _ := cgroupKey(dir.Path, "memory.stat", "shmem")
+	return limit - anonymous - shared, limited
+}
+
+func (g Cgroups) memory() (wire.CgroupDir, bool) {
+	for _, dir := range g {
+		if slices.Contains(dir.Controllers, "memory") {
+			return dir, true
+		}
+	}
+	return wire.CgroupDir{}, false
+}
+
 // LimitProcesses replaces the limit of the group that has one.
 func (g Cgroups) LimitProcesses(limit uint64) error {
 	for _, dir := range g {

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/ondemand"
 	"skerry.internal/sandbox/supervisor/internal/execdir"
 	"skerry.internal/sandbox/supervisor/internal/wire"
@@ -21,7 +22,7 @@ func startImageServer(dir string, spec *wire.Spec) (*ondemand.Server, error) {
 	if spec.OnDemand == nil || spec.Root != nil && sharesRoot(spec) {
 		return nil, nil
 	}
-	server, err := ondemand.Start(spec.OnDemand, dir, execdir.Mark(dir))
+	server, err := ondemand.Start(spec.OnDemand, dir, &layer.Files{}, execdir.Mark(dir))
 	return server, notMounted(err)
 }
 

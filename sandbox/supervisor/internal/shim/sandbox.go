@@ -177,6 +177,9 @@ func (s *sandbox) letGo(pid int) {
 	}
 	p.leader = pid
 	s.memory.Start()
+	if server := s.reaper.imageServer; server != nil {
+		go s.countImageServer(server)
+	}
 	if p.hungUp {
 		p.hangUp()
 	}
