@@ -103,19 +103,20 @@ func TestI12HostPortsOutliveTheDaemon(t *testing.T) {
 	type outcome struct{ output, cause string }
 	started := map[*skerryv1.Execution]outcome{}
 	for command, want := range map[string]outcome{
-		down + "curl -s $URL & touch waits.asked; wait":           {"hello\n", ending.Exited},
-		down + "curl -s -m 1 $URL; echo $?; touch gives-up.asked": {"28\n", ending.DaemonDown},
-		"curl -sN $URL/stream >/dev/null; echo $?":                {"56\n", ending.DaemonDown},
-		"curl -sN --noproxy '*' $URL/stream >/dev/null; echo $?":  {"56\n", ending.DaemonDown},
+		down + "curl -s $URL & touch waits.asked; wait":                             {"hello\n", ending.Exited},
+		down + "curl -s --noproxy '*' 172.27.83.1:8000 & touch gateway.asked; wait": {"hello\n", ending.Exited},
+		down + "curl -s -m 1 $URL; echo $?; touch gives-up.asked":                   {"28\n", ending.DaemonDown},
+		"curl -sN $URL/stream >/dev/null; echo $?":                                  {"56\n", ending.DaemonDown},
+		"curl -sN --noproxy '*' $URL/stream >/dev/null; echo $?":                    {"56\n", ending.DaemonDown},
 	} {
 		x := m.Start(&skerryv1.InstanceSpec{Network: "web", Workspace: true, Env: map[string]string{"URL": gatewayURL}})
 		m.D.ForwardTo(x.ID, g.Port+":8000", "--reverse")
 		started[m.Client().Start(t, command, x.Options())] = want
 	}
 	await := func(step string) {
-		m.D.Eventually("two commands are "+step, func() bool {
+		m.D.Eventually("three commands are "+step, func() bool {
 			found, _ := filepath.Glob(filepath.Join(m.D.Dir, "data/runner/workspaces/*/tree/*."+step))
-			return len(found) == 2
+			return len(found) == 3
 		})
 	}
 	await("ready")
