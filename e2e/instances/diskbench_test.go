@@ -24,7 +24,7 @@ var (
 )
 
 // TestMeasureDiskAccounting has instances that run but write nothing, while the test writes to their disk.
-// The daemons do nothing else for those writes, so the difference from the first row is the cost of accounting.
+// The daemons do nothing else for those writes. The first row has only the writes of the host and the daemons.
 func TestMeasureDiskAccounting(t *testing.T) {
 	commit, err := exec.Command("git", "rev-parse", "--verify", *against+"^{commit}").Output()
 	if err != nil {
