@@ -25,7 +25,8 @@ type merger struct{ opaque map[*ondemand.Node]bool }
 // merge joins one directory of several layers.
 func (m merger) merge(dirs []*ondemand.Node, a ondemand.Attributes) *ondemand.Node {
 	out := &ondemand.Node{Attributes: a, Children: map[string]*ondemand.Node{}}
-	out.Links, out.Merged = 2, len(dirs) > 1
+	out.Links = 2
+	out.Merged = len(dirs) > 1 || len(dirs) == 1 && dirs[0].Merged // the directory of an index can stand for several
 	for _, dir := range slices.Backward(dirs) {
 		maps.Copy(out.Children, dir.Children)
 	}
@@ -59,6 +60,6 @@ func (m merger) subdirectory(parents []*ondemand.Node, name string) *ondemand.No
 		dirs = dirs[:last+1]
 	}
 	out := m.merge(dirs, listed.Attributes)
-	out.Inherited = listed != dirs[0]
+	out.Inherited = listed != dirs[0] || listed.Inherited
 	return out
 }

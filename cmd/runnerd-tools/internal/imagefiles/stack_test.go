@@ -88,7 +88,10 @@ type loan struct {
 	sizes    []layer.Size
 }
 
-func (s stack) borrow() (l loan, _ error) {
+func (s stack) borrow() (loan, error) { return s.borrowOn(nil) }
+
+// borrowOn puts the stack on top of an index, which may be nil.
+func (s stack) borrowOn(base *ondemand.Index) (l loan, _ error) {
 	var budget atomic.Int64
 	budget.Store(1 << 30)
 	var outlines []*layer.Outline
@@ -105,6 +108,16 @@ func (s stack) borrow() (l loan, _ error) {
 			return l, err
 		}
 		outlines, l.sizes = append(outlines, o), append(l.sizes, o.Size)
+	}
+	if base != nil {
+		o, err := layer.OutlineOfIndex(base, uint32(len(s)), uint32(len(files)), &budget)
+		if err != nil {
+			return l, err
+		}
+		outlines = append(outlines, o)
+		for n := range base.Files.Count() {
+			files = append(files, base.Files.At(n+1))
+		}
 	}
 	l.index = ondemand.Encode(layer.MergeOutlines(outlines), files)
 	return l, nil

@@ -50,7 +50,7 @@ func (j *job) borrow(ctx context.Context, l *borrowed, req *skerryv1.BorrowImage
 	var img *image
 	var index []byte
 	err := l.Lenders.AnySlow(ctx, func(from *loan.Lender) (err error) {
-		img, index, err = j.readLent(ctx, from, req)
+		img, index, err = j.readLent(ctx, l, from, req)
 		return err
 	})
 	if err != nil {
@@ -80,7 +80,7 @@ func (j *job) borrow(ctx context.Context, l *borrowed, req *skerryv1.BorrowImage
 }
 
 // readLent stores an image's documents, and builds its index.
-func (j *job) readLent(ctx context.Context, from *loan.Lender, req *skerryv1.BorrowImageRequest) (*image, []byte, error) {
+func (j *job) readLent(ctx context.Context, l *borrowed, from *loan.Lender, req *skerryv1.BorrowImageRequest) (*image, []byte, error) {
 	img, trees, err := readLentDocuments(ctx, j.store.cas, from)
 	switch {
 	case err != nil:
@@ -94,7 +94,7 @@ func (j *job) readLent(ctx context.Context, from *loan.Lender, req *skerryv1.Bor
 	for _, d := range img.layers {
 		stack = append(stack, trees[img.blobs[d].entry.Name])
 	}
-	index, sizes, err := layertree.BuildIndex(ctx, from.Objects, stack)
+	index, sizes, err := l.buildIndex(ctx, from, img, stack)
 	var total int64
 	for _, size := range sizes {
 		total += size.Bytes

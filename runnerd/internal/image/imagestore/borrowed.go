@@ -40,6 +40,8 @@ type borrowed struct {
 	leaving atomic.Bool
 	// flat is set if commands use the image, which then need its flat tree.
 	flat atomic.Bool
+	// base is set by follow.
+	base atomic.Pointer[borrowed]
 	// working has an element during a copy or an unpacking.
 	working chan struct{}
 
@@ -85,10 +87,14 @@ func (l *borrowed) tend(ctx context.Context) {
 	}
 }
 
+func (l *borrowed) isActive(img *image) bool {
+	used := l.store.holds.has(l.id) || time.Since(img.lastUsed()) < grace
+	return used || len(l.working) > 0
+}
+
 func (l *borrowed) state(img *image) *skerryv1.ImageLoan {
 	state := &skerryv1.ImageLoan{Lenders: l.Lenders.Names(), Reference: img.Loan.Reference}
-	used := l.store.holds.has(l.id) || time.Since(img.lastUsed()) < grace
-	state.Active = used || len(l.working) > 0
+	state.Active = l.isActive(img)
 	if len(state.Lenders) > 0 || !state.Active {
 		l.hadLenders = time.Now()
 	}
@@ -96,7 +102,7 @@ func (l *borrowed) state(img *image) *skerryv1.ImageLoan {
 		state.Lenders = cmp.Or(l.reported, &skerryv1.ImageLoan{Lenders: img.Loan.Lenders}).GetLenders()
 	}
 	due := l.reported.GetWantsCopy() || l.users.Load() == 0 && l.Pacer.Quiet() || time.Since(l.began) > copyAtLatest
-	state.WantsCopy = state.Active && due && l.store.cfg.Settings().BackgroundCopy
+	state.WantsCopy = state.Active && due && !l.awaitsBase() && l.store.cfg.Settings().BackgroundCopy
 	stuck := time.Since(l.hadLenders) > aloneFor || l.failedCopies.Load() >= maxFailedCopies
 	state.Starved = l.Patience.Starved() || state.WantsCopy && stuck
 	return state

@@ -119,6 +119,9 @@ func (b *Borrower) read(ctx context.Context, r ondemand.Request) (pieces [][]byt
 		l = b.ensure(r.Image)
 	}
 	if l != nil {
+		if base := l.base.Load(); base != nil {
+			base.Pacer.NoteRead()
+		}
 		pieces, err = l.Read(ctx, r)
 	} else {
 		pieces, err = b.cfg.Read(ctx, r)

@@ -1,7 +1,6 @@
 package imagestore
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -160,7 +159,7 @@ func (m *mounts) verify(ctx context.Context, img *image) error {
 			}
 			continue // the tree is retired, so Guard.Lost marks its sandboxes
 		}
-		if !bytes.Equal(shown, want) {
+		if !ondemand.SameFiles(shown, want) {
 			return fmt.Errorf("its first lender had other files: %w", cas.ErrCorrupt)
 		}
 	}

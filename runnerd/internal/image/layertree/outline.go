@@ -41,6 +41,11 @@ var (
 // BuildIndex returns the index of some layers, the top one first, and the size that each has when it is unpacked.
 // It waits while ctx's caller builds many others.
 func BuildIndex(ctx context.Context, get Objects, trees []cas.Digest) ([]byte, []layer.Size, error) {
+	return ExtendIndex(ctx, get, trees, nil)
+}
+
+// ExtendIndex is BuildIndex for layers on top of those of an index, which may be nil. The last size is then that of the index.
+func ExtendIndex(ctx context.Context, get Objects, trees []cas.Digest, base *ondemand.Index) ([]byte, []layer.Size, error) {
 	listings, reserved, err := reserveMetadata(ctx, get, trees)
 	if err != nil {
 		return nil, nil, err
@@ -60,7 +65,7 @@ func BuildIndex(ctx context.Context, get Objects, trees []cas.Digest) ([]byte, [
 		return nil, nil, err
 	}
 	defer leave()
-	return outline(ctx, layers)
+	return outline(ctx, layers, base)
 }
 
 // eachLayer starts no further call after a failure.
@@ -115,7 +120,7 @@ func readListings(ctx context.Context, get Objects, trees []cas.Digest) (_ []lis
 	return listings, listingMemory + 2*headers.Load() + min(groups.Load()*groupMemory, maxGroupMemory), err
 }
 
-func outline(ctx context.Context, layers []metadata) ([]byte, []layer.Size, error) {
+func outline(ctx context.Context, layers []metadata, base *ondemand.Index) ([]byte, []layer.Size, error) {
 	outlines, sizes, before := make([]*layer.Outline, len(layers)), make([]layer.Size, len(layers)), make([]int, len(layers))
 	var files []ondemand.Content
 	for i, m := range layers {
@@ -124,6 +129,18 @@ func outline(ctx context.Context, layers []metadata) ([]byte, []layer.Size, erro
 	}
 	var budget atomic.Int64
 	budget.Store(maxOutlines)
+	if base != nil {
+		// Its layers need more than their merged files, and must fit when the whole index is built to verify this one.
+		budget.Store(maxOutlines/2 - maxOutlines/maxFiles*int64(base.Files.Count()))
+		lowest, err := layer.OutlineOfIndex(base, uint32(len(layers)), uint32(len(files)), &budget)
+		if err != nil {
+			return nil, nil, err
+		}
+		outlines, sizes = append(outlines, lowest), append(sizes, lowest.Size)
+		for n := range base.Files.Count() {
+			files = append(files, base.Files.At(n+1))
+		}
+	}
 	err := eachLayer(ctx, len(layers), func(ctx context.Context, i int) (err error) {
 		outlines[i], err = layer.ReadOutline(i, &budget, func(s layer.Stream) error { return layers[i].send(ctx, s, before[i]) })
 		if err == nil {
