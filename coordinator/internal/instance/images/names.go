@@ -225,17 +225,25 @@ func (x *Names) resolve(key ownedName) *raftlogv1.ImageName {
 		return nil
 	}
 	record := x.store.Read().ImageName(key.agent, key.name, "")
+	if isFinal(record) { // most starts need no lock
+		return record
+	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return cmp.Or(x.toImport(key, record, deletedNames(x.store)), record)
 }
 
+// isFinal reports whether a record exists, and no runner's copy can replace it.
+func isFinal(record *raftlogv1.ImageName) bool {
+	return record != nil && record.GetImportsUntil() == nil
+}
+
 // toImport needs mu. It returns the latest of the runners' copies of a name if that must replace the record, which may be nil.
 func (x *Names) toImport(key ownedName, record *raftlogv1.ImageName, deleted func(*skerryv1.ImageName) bool) (latest *raftlogv1.ImageName) {
-	until := record.GetImportsUntil()
-	if record != nil && until == nil {
+	if isFinal(record) {
 		return nil
 	}
+	until := record.GetImportsUntil()
 	for runner, n := range x.copies[key] {
 		given := n.GetGiven().AsTime()
 		later := given.After(cmp.Or(latest, record).GetChanged().AsTime())

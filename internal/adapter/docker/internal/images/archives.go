@@ -10,6 +10,7 @@ import (
 	"math"
 	"net/http"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/moby/moby/api/types/container"
@@ -75,10 +76,15 @@ type uploader struct {
 	architecture string
 }
 
+// send returns the image with only the names that the upload has given it.
 func (u uploader) send(ctx context.Context, name string, archive io.Reader) (*skerryv1.Image, error) {
 	res, err := instanceio.Send(ctx, u.cluster.API.Images.UploadImage, &skerryv1.UploadImageRequest{Runner: u.runner, Name: name, Platform: platform.Name(u.architecture)}, archive,
 		func(data []byte) *skerryv1.UploadImageRequest { return &skerryv1.UploadImageRequest{Data: data} })
-	return res.GetImage(), err
+	if err != nil {
+		return nil, err
+	}
+	res.Image.Names = slices.DeleteFunc(res.Image.Names, func(name string) bool { return slices.Contains(res.EarlierNames, name) })
+	return res.Image, nil
 }
 
 // produce uploads what write writes, and repeats that during an outage.
