@@ -18,7 +18,7 @@ func TestDockerClientsNeverRunANamesOlderImage(t *testing.T) {
 	l.Shell(`skerry image load --runner one $OLD; skerry image load --runner two $NEW`)
 	a.Crash("two")
 	l.Expect(`timeout -s KILL 3 docker run --rm task cat /version || echo waits
-		echo "built: $(echo 'FROM task' | skerry image build -f - . 2>&1)"`, "waits\n", "built:", `only on runner "two"`)
+		mkdir context; echo 'FROM task' >context/Dockerfile; fails skerry image build context`, "waits\n", `only on runner "two"`)
 	a.Nodes["two"].Start()
 	l.Expect(`docker run --rm task cat /version`, "new\n")
 
