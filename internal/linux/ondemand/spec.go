@@ -24,6 +24,7 @@ type Spec struct {
 	Daemon string `json:"daemon"`
 	Image  string `json:"image"`
 	Agent  string `json:"agent"`
+	Family string `json:"family,omitempty"`
 	Owners Owners `json:"owners"`
 	// Privileged tells a server that its supervisor is root. Start sets it.
 	Privileged bool `json:"privileged,omitempty"`
@@ -44,12 +45,12 @@ type Owners struct {
 type MountPoints struct{ Dirs, Files []string }
 
 // For returns a copy for an agent's sandbox. It returns nil for nil.
-func (s *Spec) For(agent string) *Spec {
+func (s *Spec) For(agent, family string) *Spec {
 	if s == nil {
 		return nil
 	}
 	own := *s
-	own.Agent = agent
+	own.Agent, own.Family = agent, family
 	return &own
 }
 

@@ -94,7 +94,7 @@ func (c *content) ask(to []byte, id ondemand.ID, part ondemand.Range, giveUp fun
 		return errAbandoned
 	}
 	defer func() { <-c.asking }()
-	request := ondemand.Request{Image: c.spec.Image, Agent: c.spec.Agent, Range: part}.Encode()
+	request := ondemand.Request{Image: c.spec.Image, Agent: c.spec.Agent, Family: c.spec.Family, Range: part}.Encode()
 	for {
 		err := c.exchange(request, to, wanted)
 		if err == nil || errors.Is(err, errUnavailable) {

@@ -54,7 +54,7 @@ func storedImageHook(store *imagestore.Store) hook {
 				return refuseImage(err)
 			}
 			p.Root.Dir, p.Root.Env = flat.Lower[0], flat.Image.GetConfig().GetEnv()
-			p.Root.OnDemand = flat.OnDemand.For(r.workspace.Agent)
+			p.Root.OnDemand = flat.OnDemand.For(r.workspace.Agent, r.Resources.Family)
 			if p.Root.Emulator, err = store.Emulators.Handler(flat.Image.Architecture); err != nil {
 				return refuseImage(err)
 			}

@@ -9,6 +9,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -52,7 +53,7 @@ func (j *job) partialImage(ctx context.Context, parent *image, root layer.Root, 
 	if err != nil {
 		return nil, err
 	}
-	root.Lower, root.OnDemand = []string{spec.Dir}, spec.For(j.agent)
+	root.Lower, root.OnDemand = []string{spec.Dir}, spec.For(j.agent, decodelimit.Caller(ctx))
 	var changes blob
 	err = readChanges(ctx, root, 0, func(archive io.Reader) (err error) {
 		changes, err = j.split(ctx, archive, "", layertree.Discard{}, io.Discard)

@@ -61,7 +61,7 @@ func (s Roots) Plan(ctx context.Context, r *instancestate.Record, w *workspace.W
 	if err != nil {
 		return p, err
 	}
-	own.Root, own.ImageEnv = layer.Root{Host: host, Dir: dir, Lower: image.Lower, OnDemand: image.OnDemand.For(r.Status.Agent), Canary: true}, config.GetEnv()
+	own.Root, own.ImageEnv = layer.Root{Host: host, Dir: dir, Lower: image.Lower, OnDemand: image.OnDemand.For(r.Status.Agent, r.Launch.Resources.Family), Canary: true}, config.GetEnv()
 	in.User = cmp.Or(spec.User, config.GetUser())
 	if spec.Workspace && host.IDs.Ranged() { // no other user can enter it
 		in.User = spec.User

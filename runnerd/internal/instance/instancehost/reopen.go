@@ -35,7 +35,7 @@ func (s Roots) Reopen(ctx context.Context, r *instancestate.Record) (layer.Root,
 		if err != nil {
 			return root, err
 		}
-		root.Lower, root.OnDemand = image.Lower, image.OnDemand.For(r.Status.Agent)
+		root.Lower, root.OnDemand = image.Lower, image.OnDemand.For(r.Status.Agent, r.Launch.Resources.Family)
 	}
 	if r.Launch.Instance.HostSystem {
 		return root, nil
