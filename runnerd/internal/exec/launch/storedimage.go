@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -29,7 +30,7 @@ func storedImageHook(store *imagestore.Store) hook {
 			}
 			pulling.Store(record.Id, l.Image)
 			defer pulling.Delete(record.Id)
-			_, err := store.Flat(ctx, record.Agent, l.Image, record.Id, nil, nil)
+			_, err := store.Flat(decodelimit.WithCaller(ctx, l.Resources.Family), record.Agent, l.Image, record.Id, nil, nil)
 			return refuseImage(err)
 		},
 		waitingFor: func(id string) string {

@@ -3,9 +3,13 @@ package imagestore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"sync/atomic"
+
+	"skerry.internal/internal/format/decodelimit"
+	"skerry.internal/proto/problem"
 )
 
 const (
@@ -29,6 +33,16 @@ type job struct {
 
 func (s *Store) newJob(agent, holder string) *job {
 	return &job{store: s, agent: agent, holder: holder, limits: s.cfg.Settings()}
+}
+
+// awaitTurn reserves one unit of the family's budget. most and what describe that budget in a refusal.
+func awaitTurn(ctx context.Context, budget *decodelimit.Budget, field string, most int, what string) (*decodelimit.Reservation, error) {
+	turn, err := budget.Reserve(ctx, decodelimit.Caller(ctx), 1)
+	if errors.Is(err, decodelimit.ErrBusy) {
+		limit := fmt.Sprintf("%d %s in flight for one family on a runner", most, what)
+		return nil, problem.Limit(field, limit, "retry after others have finished").Retry()
+	}
+	return turn, err
 }
 
 // working runs f as a job whose blobs and trees are kept until it returns.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/opencontainers/go-digest"
 
+	"skerry.internal/internal/format/decodelimit"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -44,9 +45,10 @@ func (s *Store) pull(ctx context.Context, agent string, r ref, field string, res
 		if resolved != nil { // its layers came beforehand
 			began = began.Add(-s.spools.slowest(resolved.layerList()))
 		}
-		img, err := s.storing(s.life, agent, field, func(j *job) (img *image, err error) {
-			err = j.eachSource(s.life, r, func(repo *repository) (err error) {
-				img, err = j.pullFrom(s.life, repo, r, resolved)
+		life := decodelimit.WithCaller(s.life, decodelimit.Caller(ctx))
+		img, err := s.storing(life, agent, field, func(j *job) (img *image, err error) {
+			err = j.eachSource(life, r, func(repo *repository) (err error) {
+				img, err = j.pullFrom(life, repo, r, resolved)
 				return err
 			})
 			return img, err

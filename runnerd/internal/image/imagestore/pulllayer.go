@@ -8,13 +8,25 @@ import (
 	"syscall"
 	"time"
 
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/proto/problem"
 )
 
+// concurrentDownloads limits a family's layers in flight, which each hold a connection, buffers and a helper.
+// A pull outlasts its caller, so waitingDownloads limits what stays behind.
+const concurrentDownloads, waitingDownloads = 32, 4096
+
+var downloads = decodelimit.NewBudget(concurrentDownloads, waitingDownloads)
+
 // pullLayer stores and unpacks a layer. Pulls that share it take turns, and each continues
 // where the last one ended.
 func (j *job) pullLayer(ctx context.Context, repo *repository, l Layer) (blob, error) {
+	turn, err := awaitTurn(ctx, downloads, fieldReference, concurrentDownloads+waitingDownloads, "downloads of layers")
+	if err != nil {
+		return blob{}, err
+	}
+	defer turn.Release()
 	s := j.store
 	sp, err := s.spools.acquire(ctx, l.spool())
 	if err != nil {

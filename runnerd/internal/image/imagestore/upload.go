@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -18,7 +17,6 @@ import (
 
 	"skerry.internal/cas"
 	"skerry.internal/internal/format/decodelimit"
-	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -49,11 +47,8 @@ func (v Variant) Upload(ctx context.Context, agent, name string, data io.Reader)
 	if err != nil {
 		return nil, err
 	}
-	turn, err := uploads.Reserve(ctx, decodelimit.Caller(ctx), 1)
-	if errors.Is(err, decodelimit.ErrBusy) {
-		limit := fmt.Sprintf("%d uploads of images in flight for one family on a runner", concurrentUploads+waitingUploads)
-		return nil, problem.Limit("data", limit, "retry after other uploads have finished").Retry()
-	} else if err != nil {
+	turn, err := awaitTurn(ctx, uploads, "data", concurrentUploads+waitingUploads, "uploads of images")
+	if err != nil {
 		return nil, err
 	}
 	defer turn.Release()

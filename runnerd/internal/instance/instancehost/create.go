@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/api/platform"
+	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/layer"
 	"skerry.internal/internal/linux/userns"
 	"skerry.internal/proto/problem"
@@ -39,6 +40,7 @@ type Roots struct {
 
 // Plan implements instances.Roots.
 func (s Roots) Plan(ctx context.Context, r *instancestate.Record, w *workspace.Workspace, dir string) (p instancestate.Planned, err error) {
+	ctx = decodelimit.WithCaller(ctx, r.Launch.Resources.Family)
 	spec := r.Status.Spec
 	var image imagestore.Unpacked
 	if ref := cmp.Or(r.Base, spec.Image); ref != "" {

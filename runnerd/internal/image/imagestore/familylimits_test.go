@@ -5,7 +5,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"net/http"
+	"sync"
 	"testing"
 	"testing/iotest"
 
@@ -57,4 +60,44 @@ func TestI10StalledUploadsOfImagesDelayOnlyTheirFamily(t *testing.T) {
 	}
 	_, err := f.Upload(decodelimit.WithCaller(t.Context(), "stalled"), "ann", "app", bytes.NewReader(small(t, "y").Archive(t, "")))
 	must(t, err)
+}
+
+func TestI10StalledPullsDelayOnlyTheirFamily(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const pulls = concurrentDownloads + 1
+	ctx, leave := context.WithCancel(decodelimit.WithCaller(t.Context(), "stalled"))
+	defer leave()
+	resolved, asked, goOn := make(chan bool, pulls), make(chan bool, pulls), make(chan struct{})
+	release := sync.OnceFunc(func() { close(goOn) })
+	defer release()
+	var refs []string
+	for i := range pulls {
+		image := small(t, fmt.Sprint(i))
+		top, blobs := image.Blobs(t)
+		resolve := sync.OnceFunc(func() { resolved <- true })
+		refs = append(refs, f.serve(fakeRegistry(top, blobs, func(_ http.ResponseWriter, r *http.Request) bool {
+			if resolve(); asksFor(r, image.Layers[0]) {
+				asked <- true
+				<-goOn
+			}
+			return false
+		}))+"/app")
+	}
+	top, blobs := small(t, "other").Blobs(t)
+	other := f.serve(fakeRegistry(top, blobs, nil)) + "/app"
+	for _, ref := range refs {
+		go func() { _, _ = f.Pull(ctx, "ann", ref) }()
+		waittest.Receive(t, "the start of a pull", resolved)
+	}
+	leave() // the pulls continue, and still count for the family
+	for range concurrentDownloads {
+		waittest.Receive(t, "a download", asked)
+	}
+	_, err := f.Pull(t.Context(), "bob", other)
+	if must(t, err); len(asked) > 0 {
+		t.Errorf("the family has more than %d downloads", concurrentDownloads)
+	}
+	release()
+	waittest.Receive(t, "the download that waited", asked)
 }
