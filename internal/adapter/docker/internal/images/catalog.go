@@ -49,15 +49,19 @@ func (c *catalog) isHidden(name string) bool {
 }
 
 // list reports an image as missing only when the runners that are reconnecting have had their time.
+// A short ID is first asked for as a name, and only its search as an ID waits.
 func (c *catalog) list(ctx context.Context, req *skerryv1.ListImagesRequest) (*skerryv1.ListImagesResponse, error) {
-	isLookup := req.Image != "" || len(req.IdPrefix) > len(idPrefix)+maxSplits
+	isLookup := req.Image != "" && !isShortID(repository(req.Image)) || len(req.IdPrefix) > len(idPrefix)+maxSplits
 	for {
 		res, err := instanceio.Retry(ctx, func(bool) (*skerryv1.ListImagesResponse, error) {
 			res, err := c.cluster.API.Images.ListImages(ctx, connect.NewRequest(req))
 			if err != nil {
 				return nil, err
 			}
-			return res.Msg, cmp.Or(instanceio.Unreachable(req.Image, res.Msg), c.outages.checkLookup(req.Image, res.Msg))
+			if err = cmp.Or(instanceio.Unreachable(req.Image, res.Msg), c.outages.checkLookup(req.Image, res.Msg)); err != nil {
+				c.cluster.Warn("calls wait for up to --lease: " + err.Error())
+			}
+			return res.Msg, err
 		})
 		if err != nil {
 			return nil, err
@@ -81,7 +85,7 @@ func (c *catalog) page(ctx context.Context, name, prefix string) (found []*skerr
 		c.cluster.Warn("images that only the runner " + runner + " has are missing while it is unreachable")
 	}
 	if res.MissingId != "" {
-		c.cluster.Warn("no runner that you may use has the image " + name + "; build or load it again, or remove the name with skerry image delete")
+		c.cluster.Warn("no runner that you may use has the image " + name + "; build or load it again, or remove the name with docker rmi")
 	}
 	for _, m := range res.Images {
 		named := len(m.Names) > 0

@@ -42,6 +42,14 @@ func (s editor) addName(ctx context.Context, id, name string) error {
 
 func (s editor) remove(w http.ResponseWriter, r *http.Request) error {
 	ctx, text, force := r.Context(), r.PathValue("name"), protocol.Bool(r, "force")
+	name, _ := familiar(text) // an ID need not be a name
+	absent, err := s.absentID(ctx, name)
+	if err != nil {
+		return err
+	}
+	if absent != "" && (force || s.catalog.inUse(absent) == "") {
+		return s.removeAbsent(w, r, absent, name)
+	}
 	m, err := s.catalog.whole(ctx, text)
 	if err != nil {
 		return err
@@ -50,7 +58,6 @@ func (s editor) remove(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	names := ownNames(m)
-	name, _ := familiar(text) // an ID need not be a name
 	byName := slices.Contains(names, name)
 	if byName {
 		names = []string{name}
@@ -75,6 +82,25 @@ func (s editor) remove(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	return protocol.JSON(w, http.StatusOK, out)
+}
+
+// absentID returns the ID that a name means if no connected runner has that image, and otherwise "".
+func (s editor) absentID(ctx context.Context, name string) (string, error) {
+	if name == "" {
+		return "", nil
+	}
+	res, err := protocol.Call(ctx, s.catalog.cluster.API.Images.ListImages, &skerryv1.ListImagesRequest{Image: name, Limit: 1})
+	return res.GetMissingId(), err
+}
+
+// removeAbsent removes the name of such an image. Its runner drops the name when it returns.
+func (s editor) removeAbsent(w http.ResponseWriter, r *http.Request, id, name string) error {
+	if err := s.delete(r.Context(), &skerryv1.DeleteImageRequest{Image: name}, new(uint64)); err != nil {
+		return err
+	}
+	s.catalog.hidden.Store(name, true)
+	s.catalog.event(events.ActionUnTag, id, name)
+	return protocol.JSON(w, http.StatusOK, []image.DeleteResponse{{Untagged: name}})
 }
 
 // drop removes names of an image, among which its ID stands for all. It adds to freed.

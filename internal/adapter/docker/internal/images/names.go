@@ -12,11 +12,18 @@ import (
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-const idPrefix = "sha256:"
+const (
+	idPrefix      = "sha256:"
+	shortIDLength = 12
+)
 
 func shortID(id string) string {
 	id = strings.TrimPrefix(id, idPrefix)
-	return id[:min(len(id), 12)]
+	return id[:min(len(id), shortIDLength)]
+}
+
+func isShortID(text string) bool {
+	return len(text) >= shortIDLength && strings.Trim(text, hexDigits) == ""
 }
 
 // familiar returns a name as Docker shows it: with a tag or a digest, and without the default registry.
