@@ -285,7 +285,7 @@ func TestTheLatestOfTheRunnersNamesIsImported(t *testing.T) {
 		for n, name := range []string{"oldest", "older", "newest"} {
 			hosts = append(hosts, s.newHost(name, 0))
 			hosts[n].names.give(imageID(n), taskName)
-			time.Sleep(time.Second) // virtual
+			time.Sleep(time.Second) // virtual, so that the next name is later
 		}
 		hosts[0].names.give(imageID(1))
 		imported := func(id string) {
@@ -313,7 +313,7 @@ func TestNamesWorkUntilTheLastCoordinatorIsUpgraded(t *testing.T) {
 		s := newNameSite(&site{fleet: f, t: t, hosts: map[string]*host{}}, "a", "b")
 		deleted := modelNames[0]
 		s.load("a", taskName, imageID(1))
-		time.Sleep(time.Second) // virtual
+		time.Sleep(time.Second) // virtual, so that the next name is later
 		s.load("b", "", imageID(2), taskName, deleted)
 		s.toggle("b")
 		s.wantRefusal("a", taskName, problem.RunnerUnreachable, `only on runner "b"`)
@@ -344,7 +344,7 @@ func TestADeletedNameIsRememberedUntilNoRunnerHasIt(t *testing.T) {
 			t.Fatal("the deletion was forgotten")
 		}
 		s.toggle("b")
-		time.Sleep(3 * time.Minute) // virtual
+		time.Sleep(3 * time.Minute) // virtual; the leader looks again
 		if left := s.hosts["b"].names.lookUp(imageID(1)); left != "" || s.record(taskName) != nil {
 			t.Errorf("b has %q, and the state %v", left, s.record(taskName))
 		}
@@ -377,7 +377,7 @@ func TestATagThatWasPulledAgainNeverMeansItsOlderImage(t *testing.T) {
 		const tag = "registry.example/task:latest"
 		old := world.Add("", tag+"-old")
 		old.Names[0].Text, old.Names[0].Normalized = tag, tag
-		time.Sleep(time.Second) // virtual
+		time.Sleep(time.Second) // virtual, so that the next name is later
 		world.Add("", tag)
 		for _, name := range []string{"a", "b", "c"} {
 			h := newHost(name, 10)
