@@ -21,6 +21,7 @@ var toolWording = action.Wording{
 	action.ListEnvironments.Name: "environment_list",
 	action.ListRevisions.Name:    "environment_history",
 	action.ListImages.Name:       "image_list",
+	action.DeleteImage.Name:      "image_delete",
 	action.ListInstances.Name:    "instance_list",
 	action.WaitForInstance.Name:  "instance_list",
 	action.GetExecution.Name:     "execution_status",

@@ -18,6 +18,7 @@ var (
 	ListEnvironments = problem.Action{Name: "list_environments", Text: "skerry env list"}
 	ListRevisions    = problem.Action{Name: "list_revisions", Text: "skerry env history"}
 	ListImages       = problem.Action{Name: "list_images", Text: "skerry image list"}
+	DeleteImage      = problem.Action{Name: "delete_image", Text: "skerry image delete"}
 	ListInstances    = problem.Action{Name: "list_instances", Text: "skerry instance list"}
 	WaitForInstance  = problem.Action{Name: "wait_for_instance", Text: "GetInstance"}
 	GetExecution     = problem.Action{Name: "get_execution", Text: "GetExecution"}

@@ -15,6 +15,7 @@ import (
 	"skerry.internal/coordinator/internal/base/task"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/fleet/links"
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -84,7 +85,8 @@ func (n *Namer) checkLimit(agent, name string) error {
 	if exists || view.FamilyImageNames(view.Root(agent)) < maxFamilyNames {
 		return nil
 	}
-	return problem.Limit("name", fmt.Sprint(maxFamilyNames, " image names of an agent and its children"), "delete a name with skerry image delete, or reuse one")
+	e := problem.Limit("name", fmt.Sprint(maxFamilyNames, " image names of an agent and its children"), "")
+	return e.Suggest("delete a name with %s, or reuse one", action.DeleteImage)
 }
 
 func (n *Namer) beginGiving(key agentRunner) (end func()) {

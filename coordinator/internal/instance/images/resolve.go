@@ -8,6 +8,7 @@ import (
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/api/action"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -49,8 +50,7 @@ func (x *Index) CheckReachable(agent, name string) error {
 		return nil
 	}
 	e := problem.Missing("options.image", "the image %.200q was lost: no runner has %s any longer", name, id)
-	e.Remedy = "build or load it again, or remove the name with skerry image delete"
-	return e
+	return e.Suggest("build or load it again, or remove the name with %s", action.DeleteImage)
 }
 
 // copiesOf counts the copies of an image that an agent can use on connected runners, and returns one runner that has all of it.
