@@ -89,8 +89,9 @@ func (s *loans) use() {
 	s.wantFile(s.startInstance(), "new")
 	s.expect(`"incompleteOn"`, s.agent, "image", "list", "--json")
 
-	// A snapshot completes the image. The runner then builds the index again, and compares it with the release's.
-	s.skerry(s.agent, "instance", "snapshot", s.instance, "--name", "whole")
+	// A snapshot that may not use the lender completes the image. The runner then builds the index again, and compares it with the release's.
+	confined := s.skerry(s.admin, "token", "create", "--agent", "ola", "--runner-scope", "borrower")
+	s.skerry(confined, "instance", "snapshot", s.instance, "--name", "whole")
 	waittest.Until(s.t, "the image is unpacked", func() bool {
 		found, _ := filepath.Glob(s.dir + "/borrower/images/*/*.index/outcome.json")
 		return len(found) > 0

@@ -30,6 +30,9 @@ func poetryShapes() map[string]string {
 }
 
 // A parse allocates for each clause, so its memory stands for its time on any machine.
+// The race detector empties the pools of regexp, which then allocates far more.
+//
+//skerry:test norace
 func TestI10LongPoetryConstraintsArePaidFor(t *testing.T) {
 	const left = maxWork / 10
 	for name, packages := range poetryShapes() {
