@@ -52,6 +52,16 @@ func TestInstanceCopy(t *testing.T) {
 		"--user root", "125 skerry: instance in_")
 }
 
+func TestInstanceCopyRenewsTimesInOrder(t *testing.T) {
+	t.Parallel()
+	devtest.NewImageUser(t).Expect(`id=$(skerry instance start --image busybox:1)
+		mkdir src; touch -d 2001-01-01 src/out; touch -d 2002-01-01 src/in; touch -d 2020-01-01 built
+		skerry instance cp src $id:/src
+		skerry sh --instance $id 'cd /src; test $(stat -c %Y out) -gt 1600000000 && ls -t | xargs echo there; touch -t 200101010000 out'
+		skerry instance cp $id:/src back; ls -t built back/* | xargs echo here`,
+		"there in out\n", "here back/in back/out built\n")
+}
+
 func TestInstanceTerminalAndPort(t *testing.T) {
 	t.Parallel()
 	u := devtest.NewImageUser(t)

@@ -1,6 +1,7 @@
 package workspaces
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io/fs"
@@ -60,11 +61,16 @@ type copyModel struct {
 	earlier map[string][]string
 	edits   int
 	log     []string
+	// killAt, if set, kills the next run of the CLI during its copy; see killingProxy.
+	killAt float64
+	// killed is set if the last run was killed.
+	killed bool
 }
 
 func pick[T any](m *copyModel, from ...T) T { return from[m.random.IntN(len(from))] }
 
-// TestNoCopyLosesAnEdit lets two laptops, an agent and its fork edit one project between random copies.
+// TestNoCopyLosesAnEdit lets two laptops, an agent and its fork edit one project between random copies,
+// some of which are killed.
 func TestNoCopyLosesAnEdit(t *testing.T) {
 	t.Parallel()
 	for seed := range suitetest.Size[uint64](2, 8) {
@@ -128,13 +134,22 @@ func (m *copyModel) require(ok bool, format string, args ...any) {
 }
 
 func (m *copyModel) skerry(laptop, workspace *site, args ...string) (output string, ok bool) {
-	cmd := exec.CommandContext(m.t.Context(), filepath.Join(devtest.BinDir, "skerry"), args...)
+	ctx, kill := context.WithCancel(m.t.Context())
+	defer kill()
+	cmd := exec.CommandContext(ctx, filepath.Join(devtest.BinDir, "skerry"), args...)
 	cmd.Dir = laptop.dir
 	cmd.Env = append(m.d.Env(), "SKERRY_TOKEN="+workspace.token, "SKERRY_ENDPOINT="+m.d.Ready.Endpoint, "XDG_CACHE_HOME="+laptop.dir+"/cache",
 		"XDG_STATE_HOME="+laptop.dir+"/state", "XDG_CONFIG_HOME="+laptop.dir, "GIT_CONFIG_GLOBAL="+os.DevNull, "GIT_CONFIG_NOSYSTEM=1")
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
+	if m.killAt > 0 {
+		proxy := m.killingProxy(m.killAt, kill)
+		defer proxy.Close()
+		cmd.Env = append(cmd.Env, "SKERRY_ENDPOINT="+proxy.URL)
+		m.killAt = 0
+	}
 	out, err := cmd.Output()
+	m.killed = ctx.Err() != nil
 	return string(out) + stderr.String(), err == nil
 }
 
@@ -223,6 +238,36 @@ func (m *copyModel) copy(laptop, workspace *site) {
 	for tries := 0; !ok && tries < 20; tries++ {
 		c, from, to, ok = m.choose(laptop, workspace)
 	}
+	if ok && m.random.IntN(4) == 0 {
+		m.killAt = 1 - m.random.Float64()
+	}
+	m.run(c, laptop, workspace, from, to, ok)
+	if ok && m.killed { // the agent works on, and the user copies in either direction
+		m.log = append(m.log, "killed")
+		m.rewrite(workspace, c.top)
+		next := modelCopy{top: c.top, mcp: c.mcp, upload: m.random.IntN(3) > 0}
+		next.overwrites = next.upload && !next.mcp
+		from, to = workspace, laptop
+		if next.upload {
+			from, to = to, from
+		}
+		m.run(next, laptop, workspace, from, to, from.now[c.top] != "")
+	}
+}
+
+// rewrite gives new content to some of the files at or below top.
+func (m *copyModel) rewrite(s *site, top string) {
+	for _, p := range pathsOf(s.now.below(top)) {
+		if strings.HasPrefix(s.now[p], "file") && m.random.IntN(3) > 0 {
+			m.edits++
+			script := fmt.Sprintf("echo v%d >%s", m.edits, p)
+			s.pending += script + "\n"
+			m.log = append(m.log, s.name+": "+script)
+		}
+	}
+}
+
+func (m *copyModel) run(c modelCopy, laptop, workspace, from, to *site, ok bool) {
 	for _, s := range []*site{laptop, workspace} {
 		if s.pending != "" {
 			s.read()
@@ -242,7 +287,11 @@ func (m *copyModel) copy(laptop, workspace *site) {
 		m.require(!succeeded && maps.Equal(c.dest, c.destAfter), "this copy must change nothing:\n%s%v", output, c)
 		return
 	}
-	m.check(c, laptop, workspace, output, succeeded)
+	if m.killed {
+		m.checkKilled(c)
+	} else {
+		m.check(c, laptop, workspace, output, succeeded)
+	}
 	c.remember()
 	m.shared[pair] = c.shared
 }

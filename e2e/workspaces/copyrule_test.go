@@ -94,6 +94,8 @@ func (c modelCopy) expect(p string) verdict {
 		}
 	case to == "" && sourceChanged:
 		destChanged = false // nothing can be lost
+	case from == "" && c.upload && c.shared[p] != "":
+		sourceChanged = false // a deletion yields to an edit
 	case from == "" && !c.recorded(p):
 		sourceChanged = true
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"log/slog"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -161,6 +162,7 @@ func (s artifacts) PlaceArtifact(ctx context.Context, req *connect.Request[skerr
 		if err := w.CatchUp(ctx); err != nil {
 			return err
 		}
+		entry.MTime = time.Now() // see package filetime
 		errs, err := w.Place(ctx, []workspace.Placement{{Path: path, Entry: entry}}, req.Msg.GetIfExists() == workspace.IfExistsOverwrite)
 		if err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/base/filetime"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/journal"
@@ -35,6 +36,7 @@ const busyPause = time.Second
 // apply puts what has no outcome yet into the workspace, a batch at a time.
 func (j *job) apply(root cas.Digest) error {
 	tree := newTreeReader(j.m.store, root)
+	defer func() { j.times = fileTimes{} }()
 	for after := int64(0); ; {
 		batch, err := j.next(after)
 		if err != nil || len(batch) == 0 || j.stopped() {
@@ -170,13 +172,21 @@ func (j *job) write(tree *treeReader, files []journal.TransferFile) error {
 		return err
 	}
 	j.setBatch(b, len(files))
+	j.times.renew(w, items)
 	errs, err := w.Place(ctx, items, j.spec.GetConflict() == skerryv1.ConflictOverwrite)
 	if err != nil {
 		errs = slices.Repeat([]error{err}, len(items))
 	}
+	counts := j.recorded().GetCounts()
+	isLast := int(counts.GetPending()) == len(files)
+	failed := counts.GetFailed() > 0 || slices.ContainsFunc(errs, func(err error) bool { return err != nil })
+	if isLast && !failed { // a file that failed may be a newer source of the unchanged ones
+		j.times.schedule.Touch(w.Tree(), filetime.Overtaken(j.times.files))
+	}
 	if err := j.commit(w, errs); err != nil {
 		return err // the next start finds out
 	}
+	j.times.head = w.Head()
 	return j.outcomes(w, tree, files, errs)
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/base/filetime"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/journal"
@@ -26,7 +27,7 @@ func (j *job) expand(root cas.Digest) error {
 	}
 	x := &expansion{job: j, counts: &skerryv1.TransferCounts{}}
 	x.target, x.head = j.idleTarget()
-	j.entries = map[int64]cas.Entry{}
+	j.entries, j.times = map[int64]cas.Entry{}, fileTimes{}
 	for _, f := range j.failedMappings() {
 		x.add(f)
 	}
@@ -122,7 +123,11 @@ func (x *expansion) visit(p string, e cas.Entry) error {
 	if e.Type == cas.TypeFile {
 		f.Size = e.Size
 	}
-	if x.has(f, e) {
+	unchanged := x.has(f, e)
+	if e.Type == cas.TypeFile {
+		x.job.times.files = append(x.job.times.files, filetime.File{Path: target, Time: e.MTime, Changed: !unchanged})
+	}
+	if unchanged {
 		x.addUnchanged(f, e.Type)
 	} else {
 		x.add(f)

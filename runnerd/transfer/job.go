@@ -44,6 +44,7 @@ type job struct {
 	renewed chan struct{} // closed and renewed when the source or grant is told anew
 
 	expanded bool
+	times    fileTimes
 	entries  map[int64]cas.Entry // of the first pending files by Seq, to save reading their directories again
 	left     journal.Batch       // what was under way when the daemon stopped; To 0: nothing
 }

@@ -25,7 +25,14 @@ func (im *Import) Delete(ctx context.Context, paths [][]byte) error {
 		return fmt.Errorf("open workspace: %w", err)
 	}
 	defer func() { _ = root.Close() }()
+	if err := im.w.CatchUp(ctx); err != nil {
+		return err
+	}
+	head := im.w.headView(ctx)
 	for _, p := range paths {
+		if clean, err := CleanPath("deletePaths", string(p)); err == nil && im.conflicts(head, Placement{Path: clean}) {
+			continue
+		}
 		if err := unlinkBeneath(root, string(p)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			skip(im.summary, string(p), "other", "could not be deleted: "+placeProblem(err).Error())
 		}

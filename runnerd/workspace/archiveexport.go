@@ -52,7 +52,11 @@ func (ex *Export) Write(ctx context.Context, w io.Writer) error {
 			return err
 		}
 		defer func() { _ = file.Close() }()
-		if err := archive.WriteHeader(exportHeader(name, x)); err != nil {
+		h := exportHeader(name, x)
+		if ex.selected == nil { // the receiver has no manifest, and needs fractions of seconds to order the files
+			h.Format = tar.FormatPAX
+		}
+		if err := archive.WriteHeader(h); err != nil {
 			return err
 		}
 		_, err = io.Copy(archive, file)

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strings"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/base/filetime"
 	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -38,6 +40,9 @@ type Import struct {
 	refused map[string]bool // directories whose contents are skipped with them
 	// sensitive allows the entries that the floor refuses.
 	sensitive bool
+	// expected and touched come from the archive's notes; see package uploadnote.
+	expected map[string]string
+	touched  []filetime.File
 
 	dirs           map[string]bool
 	entries, names int
@@ -56,7 +61,7 @@ func ImportArchive(ctx context.Context, w *Workspace, r io.Reader, sensitive boo
 	if err != nil {
 		return nil, err
 	}
-	im := &Import{w: w, session: session, sensitive: sensitive, summary: &skerryv1.ArchiveSummary{}, refused: map[string]bool{}, dirs: map[string]bool{".": true}}
+	im := &Import{w: w, session: session, sensitive: sensitive, summary: &skerryv1.ArchiveSummary{}, refused: map[string]bool{}, expected: map[string]string{}, dirs: map[string]bool{".": true}}
 	im.reserved, err = archiveMemory.Reserve(ctx, decodelimit.Caller(ctx), 0)
 	if err == nil {
 		err = im.read(ctx, r)
@@ -92,10 +97,13 @@ func (im *Import) read(ctx context.Context, r io.Reader) error {
 }
 
 func (im *Import) add(ctx context.Context, h *tar.Header, content io.Reader) error {
+	if h.Typeflag == tar.TypeXGlobalHeader {
+		return im.addNote(h)
+	}
 	// A name can be a slice of a 1 MiB extended header, which it would keep in memory.
 	p, err := CleanPath("path", h.Name)
 	p, h.Linkname = strings.Clone(p), strings.Clone(h.Linkname)
-	if err != nil || p == "" || h.Typeflag == tar.TypeXGlobalHeader {
+	if err != nil || p == "" {
 		return err
 	}
 	if err := im.count(p, h); err != nil {
@@ -192,8 +200,9 @@ func (im *Import) Install(ctx context.Context, overwrite bool) (*skerryv1.Archiv
 	if err := im.w.CatchUp(ctx); err != nil {
 		return nil, err
 	}
-	renewTimes(im.items)
-	errs, err := im.w.Place(ctx, im.items, overwrite)
+	head := im.w.headView(ctx)
+	im.items = slices.DeleteFunc(im.items, func(item Placement) bool { return im.conflicts(head, item) })
+	errs, err := im.placeInOrder(ctx, overwrite)
 	if err != nil {
 		return nil, err
 	}

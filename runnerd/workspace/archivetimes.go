@@ -1,26 +1,35 @@
 package workspace
 
 import (
+	"context"
 	"slices"
-	"time"
+
+	"skerry.internal/cas"
+	"skerry.internal/internal/base/filetime"
 )
 
-// timeStep separates the times of uploaded files. Programs that hold a time in a float64 still see it.
-const timeStep = time.Microsecond
-
-// renewTimes makes the entries newer than all that the workspace has, and keeps their order in time, for
-// programs such as make. It returns when none of them is in the future, so later writes are newer still.
-func renewTimes(items []Placement) {
-	times := make([]time.Time, len(items))
-	for i := range items {
-		times[i] = items[i].Entry.MTime
+// placeInOrder is Place with the times that package filetime chooses.
+func (im *Import) placeInOrder(ctx context.Context, overwrite bool) ([]error, error) {
+	head := im.w.headView(ctx)
+	var files []filetime.File
+	for _, item := range im.items {
+		if item.Entry.Type == cas.TypeFile {
+			have, _ := head.entry(item.Path)
+			files = append(files, filetime.File{Path: item.Path, Time: item.Entry.MTime, Changed: !same(have, item.Entry, overwrite)})
+		}
 	}
-	slices.SortFunc(times, time.Time.Compare)
-	times = slices.CompactFunc(times, time.Time.Equal)
-	now := time.Now()
-	for i := range items {
-		rank, _ := slices.BinarySearchFunc(times, items[i].Entry.MTime, time.Time.Compare)
-		items[i].Entry.MTime = now.Add(time.Duration(rank) * timeStep)
+	schedule := filetime.NewSchedule(slices.Concat(files, im.touched))
+	for i := range im.items {
+		im.items[i].Entry.MTime = schedule.At(im.items[i].Entry.MTime)
 	}
-	time.Sleep(time.Until(now.Add(time.Duration(len(times)) * timeStep)))
+	errs, err := im.w.Place(ctx, im.items, overwrite)
+	if err != nil {
+		return nil, err
+	}
+	schedule.Touch(im.w.Tree(), im.touched)
+	// A file that was refused may be a newer source of the unchanged ones.
+	if refused := slices.ContainsFunc(errs, func(err error) bool { return err != nil }); !refused {
+		schedule.Touch(im.w.Tree(), filetime.Overtaken(files))
+	}
+	return errs, nil
 }

@@ -39,6 +39,19 @@ func (d *dirView) add(name string, x cas.Entry) {
 	d.added[name] = x
 }
 
+func (w *Workspace) headView(ctx context.Context) *treeView {
+	return &treeView{ctx: ctx, store: w.manager.store, tree: w.Head().Tree, dirs: map[string]*dirView{}}
+}
+
+// entry returns what the tree has at a clean path.
+func (v *treeView) entry(p string) (cas.Entry, bool) {
+	parent, _, err := v.dir(path.Dir(p))
+	if err != nil {
+		return cas.Entry{}, false
+	}
+	return parent.find(path.Base(p))
+}
+
 // dir gives what a directory has, and how many of it and its parents are missing.
 func (v *treeView) dir(p string) (*dirView, int64, error) {
 	if p == "." || p == "" {

@@ -110,8 +110,14 @@ func (w *Workspace) restorePath(ctx context.Context, v *View, asked string) erro
 	if err := w.meter.roomForPath(ctx, v.Tree, p); err != nil {
 		return err
 	}
-	if x, err := w.manager.store.Lookup(ctx, v.Tree, p); err == nil && x.Type == cas.TypeDir && w.restoreChanges(ctx, v.Tree, p) {
-		return nil
+	x, err := w.manager.store.Lookup(ctx, v.Tree, p)
+	if onlyChanges := err == nil && x.Type == cas.TypeDir && w.restoreChanges(ctx, v.Tree, p); !onlyChanges {
+		if err := w.writer.restore(ctx, v.Tree, p); err != nil {
+			return err
+		}
 	}
-	return w.writer.restore(ctx, v.Tree, p)
+	if err := w.renewRestored(context.WithoutCancel(ctx), v.Tree, p); err != nil { // the files must still be committed
+		w.manager.log.Warn("restored files may have their old times", "workspace", w.ID, "err", err)
+	}
+	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"time"
 
 	"connectrpc.com/connect"
 	"golang.org/x/sys/unix"
@@ -260,13 +261,14 @@ func openSame(dir int, name string, flags int, want *unix.Stat_t) (*os.File, err
 	return file, nil
 }
 
-// finish sets owner and mode and flushes the content.
+// finish sets owner, mode and time, and flushes the content. The file may have been staged before
+// a command that it waited for, and must be newer than that command's outputs.
 func (s *Staged) finish(mode fs.FileMode) error {
 	var err error
 	if s.w.dir.uid >= 0 {
 		err = s.file.Chown(s.w.dir.owner())
 	}
-	if err := cmp.Or(err, s.file.Chmod(mode), s.file.Sync()); err != nil {
+	if err := cmp.Or(err, s.file.Chmod(mode), os.Chtimes(s.name, time.Time{}, time.Now()), s.file.Sync()); err != nil {
 		return fmt.Errorf("stage write: %w", err)
 	}
 	return nil

@@ -9,7 +9,8 @@
 //
 // One rule (Options.decide) settles each difference, in both directions and for single files too. It
 // compares both sides with the record of what these two places last had in common. Local files have no
-// history, so Backups keeps what any download replaces or deletes.
+// history, so Backups keeps what any download replaces or deletes. A copy records its intent
+// before each change, so the record survives a kill. planner.planTimes orders the files' new times for make.
 //
 // What a workspace sends is hostile, and so are the paths that a model names. Every access to local
 // files goes through an os.Root, and a file appears under its name only when it is complete.

@@ -14,6 +14,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"skerry.internal/internal/api/uploadnote"
+	"skerry.internal/internal/base/filetime"
 )
 
 // Packer collects local files and writes them as an archive.
@@ -23,7 +26,8 @@ type Packer struct {
 	// SkipGit leaves out each .git below an added directory, and lists it in Repositories.
 	SkipGit      bool
 	Repositories []string
-	// Times keeps modification times. Otherwise the archive has only their order.
+	// Times is for a receiver that keeps the archive's times: they are then renewed by this machine's
+	// clock. Otherwise the archive has only their order.
 	Times bool
 	// Bytes is the total size of the files added.
 	Bytes uint64
@@ -34,7 +38,11 @@ type Packer struct {
 	// root, if set, contains the entries' local names.
 	root *os.Root
 	// sent, if set, gets the content of each packed file, by its local name.
-	sent   versions
+	sent versions
+	// notes precede the entries.
+	notes []uploadnote.Note
+	// packed, if set, is called when the archive is complete, before the runner can commit it.
+	packed func()
 	buffer []byte
 }
 
@@ -103,8 +111,19 @@ func (p *Packer) excluded(e fs.DirEntry) bool {
 // Pack writes the archive to w, and the files' content to progress as well.
 func (p *Packer) Pack(w, progress io.Writer) error {
 	archive, timeOf := tar.NewWriter(w), p.timeScale()
+	for _, note := range p.notes {
+		if !note.Touch.IsZero() {
+			note.Touch = timeOf(note.Touch)
+		}
+		if err := archive.WriteHeader(note.Header()); err != nil {
+			return err
+		}
+	}
 	for _, e := range p.entries {
 		h := &tar.Header{Typeflag: tar.TypeDir, Name: e.name, Mode: int64(e.mode.Perm()), Linkname: e.target, ModTime: timeOf(e.modified), Format: tar.FormatGNU}
+		if p.Times {
+			h.Format = tar.FormatPAX
+		}
 		if e.target != "" {
 			h.Typeflag = tar.TypeSymlink
 		}
@@ -118,17 +137,27 @@ func (p *Packer) Pack(w, progress io.Writer) error {
 			return err
 		}
 	}
+	if p.packed != nil {
+		p.packed()
+	}
 	return archive.Close()
 }
 
 // timeScale maps the entries' times to whole seconds in the same order. Fractions would cost 1 KiB for each entry.
 func (p *Packer) timeScale() func(time.Time) time.Time {
 	if p.Times {
-		return func(t time.Time) time.Time { return t }
+		files := make([]filetime.File, len(p.entries))
+		for i, e := range p.entries {
+			files[i].Time = e.modified
+		}
+		return filetime.NewSchedule(files).At
 	}
 	times := make([]time.Time, len(p.entries))
 	for i, e := range p.entries {
 		times[i] = e.modified
+	}
+	for _, note := range p.notes {
+		times = append(times, note.Touch)
 	}
 	slices.SortFunc(times, time.Time.Compare)
 	return func(t time.Time) time.Time {

@@ -9,6 +9,7 @@ import (
 	"path"
 	"runtime"
 	"slices"
+	"time"
 )
 
 // step copies from to path, where to is now, or deletes to if from is nil.
@@ -17,6 +18,8 @@ type step struct {
 	from, to *node
 	// keepsMode is set if the source has not changed the executable bit.
 	keepsMode bool
+	// order decides the file's new time, relative to the other steps.
+	order time.Time
 }
 
 const hasExecutableBit = runtime.GOOS != "windows"
@@ -25,11 +28,17 @@ const hasExecutableBit = runtime.GOOS != "windows"
 type planner struct {
 	Options
 	source, dest side
+	upload       bool
 	report       *Report
 	record       *record
 	// deletions has children before their parents, and copies has parents first. They have
 	// every candidate until settle has applied the rule.
 	deletions, copies []step
+	// unchanged and kept are the files of both sides that are not copied, because they are equal or because
+	// the destination has changed them. touches are those of them that get a new time.
+	unchanged, kept, touches []step
+	// resumed has the files that an interrupted copy in the same direction has already written.
+	resumed []rankedTime
 	// ways has what is in the way of a copy, by its path.
 	ways map[string]way
 	// overwrites has the paths at which a step removes the destination's own change.

@@ -13,6 +13,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -28,6 +29,8 @@ type receiver struct {
 	backups  *Backups
 	// readable has the local files whose content the workspace still has.
 	readable map[string]bool
+	// timeOf returns a file's new time for a step's order.
+	timeOf func(order time.Time) time.Time
 }
 
 // pull first deletes only what is in the way, and the rest once everything has arrived. A broken
@@ -38,12 +41,17 @@ func (s Sync) pull(ctx context.Context, p *planner, local *Local, from *remote) 
 	}
 	r := receiver{root: local.dir, report: p.report, progress: s.progress(p.copies), record: p.record, snapshot: from.snapshot, backups: s.Backups, readable: p.readable(ctx, from)}
 	p.record.agree(".", p.source.top.version())
+	r.timeOf = p.touchLocal(local)
+	for _, c := range slices.Concat(p.deletions, p.copies) {
+		p.intend(c, r.received(c))
+	}
+	_ = p.record.save(ctx) // finish tries again, and warns
 	failed := len(r.report.Failures)
 	early, late := inTheWay(p.deletions, p.copies)
 	if err := r.remove(ctx, early); err != nil {
 		return err
 	}
-	for copies := p.copies; len(copies) > 0; {
+	for copies := oldestFirst(p.copies); len(copies) > 0; {
 		var some []step
 		some, copies = batch(copies, 4, batchNames)
 		if err := r.download(ctx, from, some); err != nil {
@@ -173,15 +181,22 @@ func (r receiver) unpack(data io.Reader, copies []step) error {
 		} else if err := r.write(c, archive); err != nil {
 			r.report.fail(c.path, err)
 		} else {
-			v := c.from.version()
-			v.Snapshot = r.snapshot
-			r.record.agree(c.path, v)
+			r.record.agree(c.path, r.received(c))
 		}
 	}
 	if _, err := archive.Next(); !errors.Is(err, io.EOF) { // the last file may be cut short
 		return cmp.Or(err, errors.New("the download has entries that were not requested"))
 	}
 	return nil
+}
+
+// received returns what both sides have in common after a step.
+func (r receiver) received(c step) version {
+	v := c.from.version().since(r.timeOf(c.order))
+	if v.exists() {
+		v.Snapshot = r.snapshot
+	}
+	return v
 }
 
 // write refuses a new name that exists, which may be another spelling of a protected one.
@@ -223,8 +238,8 @@ func (r receiver) writeFile(name string, c step, content io.Reader) error {
 	if !bytes.Equal(sum.Sum(nil), c.from.sum[:]) {
 		return errors.New("the download is damaged; repeat it")
 	}
-	_ = r.root.Chtimes(name, time.Time{}, c.from.modified) // some file systems refuse it
-	if c.to != nil && c.to.mode.IsRegular() {              // the umask applies only to new files
+	_ = r.root.Chtimes(name, time.Time{}, r.timeOf(c.order)) // some file systems refuse it
+	if c.to != nil && c.to.mode.IsRegular() {                // the umask applies only to new files
 		return r.root.Chmod(name, c.mode())
 	}
 	return nil

@@ -1,6 +1,7 @@
 package filecopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"skerry.internal/internal/api/uploadnote"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -28,7 +30,16 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 		if len(deletions) == 0 {
 			u.copies, copies = batch(copies, len(to.path), archiveNames)
 		}
-		packer := u.packer(local, to)
+		if len(deletions)+len(copies) == 0 {
+			u.touches = p.touches
+		}
+		packer := u.packer(local, to, !s.Overwrite)
+		packer.packed = func() {
+			for _, c := range slices.Concat(u.deletions, u.copies) {
+				p.intend(c, c.uploaded(packer.sent))
+			}
+			_ = p.record.save(ctx) // finish tries again, and warns
+		}
 		res, err := packer.Upload(ctx, s.API, u.header(s, to), progress)
 		if err == nil {
 			p.report.refused(packer.Skipped, res.Archive, to.path)
@@ -46,19 +57,19 @@ func (s Sync) push(ctx context.Context, p *planner, local *Local, to *remote) er
 	return nil
 }
 
-// oldestFirst keeps the order of the files' times across several archives. Directories come before them.
+// oldestFirst keeps the order of the files' times across several archives, and if a copy is interrupted. Directories come before them.
 func oldestFirst(copies []step) []step {
 	age := func(s step) time.Time {
 		if s.from.isDir() {
 			return time.Time{}
 		}
-		return s.from.modified
+		return s.order
 	}
 	return slices.SortedStableFunc(slices.Values(copies), func(a, b step) int { return age(a).Compare(age(b)) })
 }
 
 // upload is the part of a push that one call makes.
-type upload struct{ deletions, copies []step }
+type upload struct{ deletions, copies, touches []step }
 
 func (u upload) header(s Sync, to *remote) *skerryv1.UploadHeader {
 	h := &skerryv1.UploadHeader{Workspace: s.Workspace, Concurrent: s.Concurrent, Archive: true}
@@ -71,24 +82,39 @@ func (u upload) header(s Sync, to *remote) *skerryv1.UploadHeader {
 	return h
 }
 
-func (u upload) packer(local *Local, to *remote) *Packer {
+// packer returns the archive. If it is guarded, the runner replaces only what the comparison has seen.
+func (u upload) packer(local *Local, to *remote, guarded bool) *Packer {
 	p := &Packer{root: local.dir, sent: versions{}}
 	for _, c := range u.copies {
-		p.entries = append(p.entries, entry{local: c.path, name: path.Join(to.path, c.path), mode: c.from.mode.Type() | c.mode(), target: c.from.target, modified: c.from.modified})
+		p.entries = append(p.entries, entry{local: c.path, name: path.Join(to.path, c.path), mode: c.from.mode.Type() | c.mode(), target: c.from.target, modified: c.order})
+	}
+	for _, c := range slices.Concat(u.deletions, u.copies) {
+		if guarded && c.to != nil && !c.to.isDir() {
+			p.notes = append(p.notes, uploadnote.Note{Path: path.Join(to.path, c.path), Expect: cmp.Or(c.to.target, fmt.Sprintf("sha256:%x", c.to.sum))})
+		}
+	}
+	for _, c := range u.touches {
+		p.notes = append(p.notes, uploadnote.Note{Path: path.Join(to.path, c.path), Touch: c.order})
 	}
 	return p
 }
 
 func (p *planner) recordUpload(u upload, sent versions) {
 	for _, s := range slices.Concat(u.deletions, u.copies) {
-		v := s.from.version()
-		if v.Kind == "file" { // it may have changed since the scan
-			v.Size, v.Content = sent[s.path].Size, sent[s.path].Content
-		}
 		if !p.report.failedAt(s.path) {
-			p.record.agree(s.path, v)
+			p.record.agree(s.path, s.uploaded(sent))
 		}
 	}
+}
+
+// uploaded returns what both sides have in common after a step. A file may have changed since the scan.
+func (s step) uploaded(sent versions) version {
+	v := s.from.version()
+	if v.Kind == "file" {
+		v = v.since(s.from.modified)
+		v.Size, v.Content = sent[s.path].Size, sent[s.path].Content
+	}
+	return v
 }
 
 // nameOverwritten reports the steps that remove the workspace's own changes.
@@ -138,7 +164,11 @@ func (r *Report) refused(unopened []error, s *skerryv1.ArchiveSummary, top strin
 		r.fail(at.Path, err)
 	}
 	for _, x := range s.GetSkipped() {
-		r.fail(strings.TrimPrefix(x.Path, top+"/"), errors.New(strings.TrimPrefix(x.Reason, "path: ")))
+		reason := errors.New(strings.TrimPrefix(x.Reason, "path: "))
+		if x.Reason == uploadnote.Conflict {
+			reason = ErrConflict
+		}
+		r.fail(strings.TrimPrefix(x.Path, top+"/"), reason)
 		r.failed["."] = r.failed["."] || x.Path == top
 	}
 	if listed := uint64(len(s.GetSkipped())); s.GetSkippedCount() > listed {

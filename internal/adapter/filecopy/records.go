@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -29,6 +30,11 @@ type version struct {
 	Executable bool
 	// Snapshot is the one from which it was downloaded. The user's own work has none, and so always gets a backup.
 	Snapshot string
+	// Since is the local modification time, in Unix nanoseconds, that the path had when the two sides
+	// first had a file there in common. It is 0 in the records of earlier releases.
+	Since int64
+	// Pending is set from before a copy changes the entry until its result is recorded.
+	Pending *intent
 }
 
 func (n *node) version() version {
@@ -161,7 +167,10 @@ func (r *record) agree(p string, v version) {
 	if old.same(v) && v.Snapshot == "" {
 		v.Snapshot = old.Snapshot
 	}
-	if _, pending := r.changes[key]; pending || v != old {
+	if old.Since != 0 && v.Kind == "file" {
+		v.Since = old.Since
+	}
+	if _, changed := r.changes[key]; changed || v != old {
 		r.changes[key] = v
 	}
 }
@@ -174,14 +183,14 @@ func (r *record) adopt(p string, v version) {
 }
 
 func put(all versions, key string, v version) {
-	if v.exists() {
+	if v.exists() || v.Pending != nil {
 		all[key] = v
 	} else {
 		delete(all, key)
 	}
 }
 
-// save merges the changes into the file, which other copies may have written meanwhile. It ends the record's use.
+// save merges the changes into the file, which other copies may have written meanwhile.
 func (r *record) save(ctx context.Context) (err error) {
 	if r.cacheDir == "" || len(r.changes) == 0 {
 		return nil
@@ -196,8 +205,10 @@ func (r *record) save(ctx context.Context) (err error) {
 		return fmt.Errorf("wait for another copy: %w", err)
 	}
 	defer func() { err = errors.Join(err, lock.Close()) }()
-	all := r.stored
-	if data := r.read(); !bytes.Equal(data, r.data) {
+	var all versions
+	if data := r.read(); bytes.Equal(data, r.data) {
+		all = maps.Clone(r.stored)
+	} else {
 		all = decodeVersions(data)
 	}
 	for key, v := range r.changes {

@@ -128,7 +128,11 @@ func (p *planner) settleContent(s step) (_ step, goes bool) {
 	from, to, shared := s.from.version(), s.to.version(), p.record.shared(s.path)
 	s.keepsMode = !p.Revert && shared.Kind == "file" && from.Executable == shared.Executable
 	if !from.same(to) {
-		return s, p.allows(s.path, change{source: !from.same(shared), dest: !to.same(shared)})
+		goes = p.allows(s.path, change{source: !from.same(shared), dest: !to.same(shared)})
+		if !goes {
+			p.kept = append(p.kept, s)
+		}
+		return s, goes
 	}
 	sameMode := from.Kind != "file" || s.mode() == s.to.mode.Perm()
 	if !sameMode && (p.Overwrite || shared.Kind == "file") {
@@ -139,7 +143,8 @@ func (p *planner) settleContent(s step) (_ step, goes bool) {
 	} else {
 		p.report.Unchanged++
 	}
-	p.record.agree(s.path, from)
+	p.unchanged = append(p.unchanged, s)
+	p.record.agree(s.path, from.since(p.local(s).modified))
 	return s, false
 }
 
@@ -153,6 +158,9 @@ func (p *planner) settleDeletions() {
 			stays[s.path] = true
 		case !filled[s.path]:
 			c := change{source: p.record.shared(s.path).exists() || !p.record.covers(s.path), dest: p.changed(s.path, s.to)}
+			if p.upload && p.record.shared(s.path).exists() { // Overwrite may replace an edit, but not delete it
+				c.source = false
+			}
 			stays[s.path] = !p.allows(s.path, c)
 		}
 		dir := path.Dir(s.path)

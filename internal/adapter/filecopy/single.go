@@ -6,10 +6,12 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"path"
 	"strings"
+	"time"
 
 	"skerry.internal/internal/api/wspath"
 	"skerry.internal/proto/problem"
@@ -24,10 +26,13 @@ func (s Sync) PullFile(ctx context.Context, d *Download, dest *Local) (*Report, 
 		return nil, err
 	}
 	for _, c := range p.copies {
+		received := c.from.version().since(time.Now())
+		p.intend(c, received)
+		_ = p.record.save(ctx) // finish tries again, and warns
 		if err := dest.save(ctx, c.mode(), c.to != nil, s.Backups, d.CopyTo); err != nil {
 			return nil, err
 		}
-		p.record.agree(".", c.from.version())
+		p.record.agree(".", received)
 	}
 	return p.finish(ctx, there), nil
 }
@@ -49,16 +54,56 @@ func (s Sync) PushFile(ctx context.Context, source *Local, dest string) (*Report
 	}
 	var res *skerryv1.UploadFileResponse
 	for _, c := range p.copies {
+		if c.to != nil && !s.Overwrite {
+			res, err = s.replaceFile(ctx, p, source, there)
+			return p.finish(ctx, there), res, err
+		}
+		p.intend(c, c.from.version().since(c.from.modified))
+		_ = p.record.save(ctx) // finish tries again, and warns
 		var sent version
 		if res, sent, err = s.sendFile(ctx, source, dest, c); err != nil {
 			return nil, nil, err
 		}
 		p.record.agree(".", sent)
-		if before := res.Snapshot.GetParent(); before != "" && (c.to != nil || s.Overwrite) {
+		if before := res.Snapshot.GetParent(); before != "" && s.Overwrite {
 			p.nameReplacedFile(ctx, there, before, sent)
 		}
 	}
 	return p.finish(ctx, there), res, nil
+}
+
+// replaceFile sends the planned file as an archive, because only that can name what it may replace.
+// The response is nil if the report has a failure.
+func (s Sync) replaceFile(ctx context.Context, p *planner, source *Local, there *remote) (*skerryv1.UploadFileResponse, error) {
+	u := upload{copies: p.copies}
+	packer := u.packer(source, there, true)
+	packer.root, packer.entries[0].local = source.root, source.name
+	sent := func() version { return u.copies[0].uploaded(versions{".": packer.sent[source.name]}) }
+	packer.packed = func() {
+		p.intend(u.copies[0], sent())
+		_ = p.record.save(ctx) // finish tries again, and warns
+	}
+	res, err := packer.Upload(ctx, s.API, u.header(s, there), io.Discard)
+	if err := errors.Join(append(packer.Skipped, err)...); err != nil {
+		return nil, err
+	}
+	p.report.refused(nil, res.Archive, there.path)
+	if len(p.report.Failures) > 0 {
+		return nil, nil //nolint:nilnil // the report has the reason
+	}
+	v := sent()
+	p.record.agree(".", v)
+	p.nameReplacedFile(ctx, there, res.Snapshot.GetParent(), v) // an older runner replaces anything
+	res.File = &skerryv1.FileInfo{Path: there.path, Type: "file", Size: uint64(v.Size), Mode: uint32(u.copies[0].mode()), Digest: fmt.Sprintf("sha256:%x", v.Content)}
+	res.Archive = nil
+	return res, nil
+}
+
+// Shares reports whether a local path and a workspace's path have been copied to each other.
+func (s Sync) Shares(ctx context.Context, local *Local, at string) bool {
+	there := &remote{api: s.API, workspace: s.Workspace, path: at}
+	_, _ = there.file(ctx) // even an error identifies the workspace
+	return openRecord(s.CacheDir, pair{local.Path, at}, there.id, s.Workspace.GetBranch()).shared(".").exists()
 }
 
 func (s Sync) planFile(ctx context.Context, local *Local, there *remote, far *node, push bool) (*planner, error) {
@@ -85,12 +130,12 @@ func (s Sync) sendFile(ctx context.Context, source *Local, dest string, c step) 
 	}
 	defer func() { _ = f.Close() }()
 	header := &skerryv1.UploadHeader{Workspace: s.Workspace, Path: dest, Concurrent: s.Concurrent, Mode: uint32(c.mode()), SizeHint: uint64(info.Size())}
-	if c.to != nil || s.Overwrite {
+	if s.Overwrite {
 		header.IfExists = "overwrite"
 	}
 	sum := sha256.New()
 	res, err := Upload(ctx, s.API, header, io.TeeReader(Steady(f, source.Path), sum))
-	sent := c.from.version()
+	sent := c.from.version().since(c.from.modified)
 	sent.Size, sent.Content = int64(res.GetBytesWritten()), string(sum.Sum(nil))
 	return res, sent, err
 }
@@ -131,7 +176,7 @@ func pathOf(info *skerryv1.FileInfo) string {
 }
 
 func fileNode(info *skerryv1.FileInfo) *node {
-	n := &node{mode: fs.FileMode(info.Mode & 0o777), size: int64(info.Size)}
+	n := &node{mode: fs.FileMode(info.Mode & 0o777), size: int64(info.Size), modified: info.Mtime.AsTime()}
 	sum, _ := hex.DecodeString(strings.TrimPrefix(info.Digest, "sha256:")) // Download.CopyTo refuses a wrong one
 	copy(n.sum[:], sum)
 	return n
@@ -148,7 +193,7 @@ func (l *Local) fileNode(ctx context.Context) (*node, error) {
 	case !info.Mode().IsRegular():
 		return nil, l.notAFile()
 	}
-	n := &node{mode: info.Mode(), size: info.Size()}
+	n := &node{mode: info.Mode(), size: info.Size(), modified: info.ModTime()}
 	n.sum, err = digestOf(ctx, l.root, l.name)
 	return n, l.explain(err)
 }

@@ -100,7 +100,7 @@ func (p *planner) finish(ctx context.Context, there *remote) *Report {
 
 // newPlanner takes the local side, and then the workspace's.
 func (s Sync) newPlanner(ctx context.Context, local *Local, there *remote, near, far side, push bool) (_ *planner, err error) {
-	p := &planner{Options: s.Options, source: far, dest: near, report: &Report{Changes: []Change{}, failed: map[string]bool{}}}
+	p := &planner{Options: s.Options, source: far, dest: near, upload: push, report: &Report{Changes: []Change{}, failed: map[string]bool{}}}
 	if push {
 		p.source, p.dest = near, far
 	}
@@ -108,6 +108,9 @@ func (s Sync) newPlanner(ctx context.Context, local *Local, there *remote, near,
 		return nil, local.explain(fs.ErrNotExist)
 	}
 	if p.record, err = s.loadRecord(ctx, local, there, near, far); err != nil {
+		return nil, err
+	}
+	if err := p.resolveIntents(ctx, local, there, near, far); err != nil {
 		return nil, err
 	}
 	p.alignRecord()
@@ -144,6 +147,7 @@ func (s Sync) plan(ctx context.Context, local *Local, there *remote, push bool) 
 		return nil, err
 	}
 	p.settle()
+	p.planTimes()
 	if err := p.checkRules(unknownRules(near.above.repository, near.top)); err != nil {
 		return nil, err
 	}
@@ -182,7 +186,7 @@ func (p *planner) checkSource(push bool) error {
 func (p *planner) sourceIsNew() bool {
 	lost := 0
 	for at, v := range p.record.entries() {
-		if v.Kind == "dir" {
+		if v.Kind == "dir" || !v.exists() {
 			continue
 		}
 		if p.source.top.at(at) != nil {

@@ -10,6 +10,8 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+
+	"skerry.internal/internal/base/filetime"
 )
 
 // Unpack extracts an untrusted archive, whose first entry is ".", as name in the
@@ -38,6 +40,7 @@ func (u *unpacker) all(r io.Reader, parent string, progress io.Writer) (err erro
 			return fmt.Errorf("%s: %w", filepath.Join(parent, u.top), err)
 		}
 	}
+	defer func() { filetime.NewSchedule(u.written).Touch(parent, u.written) }()
 	u.watch.top = filepath.Join(parent, u.top)
 	archive := tar.NewReader(r)
 	for {
@@ -67,6 +70,8 @@ type unpacker struct {
 	// files are the names that a hard link may refer to. Only UnpackContents sets it.
 	files   map[string]bool
 	skipped []error
+	// written has the regular files, which get their times at the end.
+	written []filetime.File
 }
 
 func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
@@ -102,12 +107,16 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		u.files[h.Name] = h.Typeflag != tar.TypeSymlink
 	}
 	u.watch.Note(filepath.Join(u.root.Name(), to))
-	return install(u.root, to, true, func(tmp string) error {
+	err := install(u.root, to, true, func(tmp string) error {
 		if err := write(tmp); err != nil {
 			return err
 		}
 		return u.backups.keepOther(u.root, to, tmp)
 	})
+	if err == nil && h.Typeflag == tar.TypeReg {
+		u.written = append(u.written, filetime.File{Path: to, Time: h.ModTime})
+	}
+	return err
 }
 
 func (u *unpacker) mkdir(name string, mode fs.FileMode) error {

@@ -43,7 +43,9 @@ func (s Sync) loadRecord(ctx context.Context, local *Local, there *remote, near,
 	if there.id == "" {
 		r.stored, r.data = versions{}, nil
 	}
-	maps.DeleteFunc(claims, func(p string, v version) bool { return v.Kind == "dir" || r.covers(p) || r.shared(p).exists() })
+	maps.DeleteFunc(claims, func(p string, v version) bool {
+		return v.Kind == "dir" || !v.exists() || r.covers(p) || r.shared(p).exists()
+	})
 	proven, err := there.prove(ctx, claims, far)
 	for p, v := range proven {
 		v.Snapshot = ""
@@ -118,7 +120,7 @@ func (r *remote) prove(ctx context.Context, claims versions, far side) (versions
 	g.SetLimit(8)
 	for p, v := range doubtful {
 		g.Go(func() error {
-			had, err := r.hasHad(ctx, p, v)
+			had, err := r.hasHad(ctx, p, v, nil)
 			mu.Lock()
 			defer mu.Unlock()
 			if had {
@@ -131,7 +133,8 @@ func (r *remote) prove(ctx context.Context, claims versions, far side) (versions
 	return proven, err
 }
 
-func (r *remote) hasHad(ctx context.Context, p string, v version) (bool, error) {
+// hasHad searches the history of p for v. If until is set, it stops at the revision that left a file with that time.
+func (r *remote) hasHad(ctx context.Context, p string, v version, until *time.Time) (bool, error) {
 	digest := fmt.Sprintf("sha256:%x", v.Content)
 	req := &skerryv1.FileHistoryRequest{Workspace: r.workspace, Path: literal(path.Join(r.path, p)), Limit: 1000}
 	for {
@@ -142,6 +145,9 @@ func (r *remote) hasHad(ctx context.Context, p string, v version) (bool, error) 
 			return false, err
 		}
 		for _, change := range res.Msg.Revisions {
+			if until != nil && change.File.GetMtime().AsTime().Equal(*until) {
+				return false, nil
+			}
 			if change.PreviousDigest == digest || change.File.GetDigest() == digest || v.Kind == "symlink" && change.File.GetSymlinkTarget() == v.Content {
 				return true, nil
 			}

@@ -33,7 +33,7 @@ type downloadArgs struct {
 	Name        string `json:"name,omitempty" jsonschema:"Artifact name within the project, to download an artifact instead."`
 	ID          string `json:"artifact_id,omitempty" jsonschema:"Artifact ID, instead of name. local_path must then name a file."`
 	Version     uint32 `json:"version,omitempty" min:"1" max:"2147483648" jsonschema:"Version of the artifact. Default: the latest."`
-	LocalPath   string `json:"local_path,omitempty" bytes:"4096" jsonschema:"Path of the copy: absolute, or relative to the first allowed directory. A directory's contents go directly into it. Default: the same name, in that directory."`
+	LocalPath   string `json:"local_path,omitempty" bytes:"4096" jsonschema:"Path of the copy: absolute, or relative to the first allowed directory. A directory's contents go directly into it. Default: where an upload of that whole directory took it from, or else the same name, in that directory."`
 	SkipIgnored bool   `json:"skip_ignored,omitempty" jsonschema:"For a directory: leave out what its .gitignore files exclude."`
 	IfExists    string `json:"if_exists,omitempty" enum:"error,overwrite" jsonschema:"overwrite also replaces the person's own edits, and keeps a backup. Ask them first. Default: error, if both sides have changed a file."`
 }
@@ -130,6 +130,9 @@ func (l localFiles) download(ctx context.Context, c Clients, a downloadArgs) (*r
 		return nil, problem.Invalid("version", "remove it, or use name instead of path", "applies only to an artifact")
 	}
 	s := l.sync(c, filecopy.Options{Overwrite: a.overwrite(), Revert: a.overwrite(), IncludeIgnored: !a.SkipIgnored, SkipSymlinks: true})
+	if a.LocalPath == "" {
+		a.LocalPath = l.origin(ctx, s, a.Path)
+	}
 	d, err := filecopy.OpenDownload(ctx, s.API, &skerryv1.DownloadFileRequest{Path: a.Path, Live: new(false)})
 	if err == nil {
 		defer d.Close()
@@ -146,8 +149,31 @@ func (l localFiles) download(ctx context.Context, c Clients, a downloadArgs) (*r
 		return nil, err
 	}
 	defer local.Close()
+	existed := local.IsDir()
 	report, err := s.Pull(ctx, a.Path, local)
+	if err == nil && a.LocalPath == "" && !existed {
+		report.Warnings = append(report.Warnings, local.Path+" is a new directory; to update the one that was uploaded instead, repeat the call with that as local_path")
+	}
 	return copied{direction: downloading, local: local.Path, remote: a.Path, report: report, backups: s.Backups.Finish()}.result(err)
+}
+
+// origin returns the local path of a workspace's path that came from an upload of the whole first
+// directory under its own name. Otherwise it returns "".
+func (l localFiles) origin(ctx context.Context, s filecopy.Sync, asked string) string {
+	at, err := wspath.Clean("path", asked)
+	if err != nil {
+		return ""
+	}
+	top, rest, _ := strings.Cut(at, "/")
+	local, err := l.dirs.Open(rest)
+	if err != nil {
+		return ""
+	}
+	defer local.Close()
+	if top == "" || !s.Shares(ctx, local, at) {
+		return ""
+	}
+	return "./" + rest
 }
 
 func (l localFiles) downloadArtifact(ctx context.Context, c Clients, a downloadArgs) (*result, error) {

@@ -1,0 +1,46 @@
+// Package uploadnote carries a sync's instructions about single paths in an uploaded archive.
+// Each note is a global PAX header, which runners that do not know it ignore.
+package uploadnote
+
+import (
+	"archive/tar"
+	"strconv"
+	"time"
+)
+
+const (
+	pathKey   = "SKERRY.path"
+	expectKey = "SKERRY.expect"
+	timeKey   = "SKERRY.time"
+)
+
+// Conflict is the reason for which a runner skips an entry that it does not find as expected.
+const Conflict = "was changed in the workspace during the upload"
+
+// Note is about one workspace-relative path.
+type Note struct {
+	Path string
+	// Expect is the digest of the file, or the target of the symlink, that the upload may replace or
+	// delete. If one note has it, the archive replaces and deletes no other file or symlink.
+	Expect string
+	// Touch, if set, gives an existing file a new time, as if the archive had it with this time.
+	Touch time.Time
+}
+
+// Header encodes the note.
+func (n Note) Header() *tar.Header {
+	records := map[string]string{pathKey: n.Path, expectKey: n.Expect}
+	if !n.Touch.IsZero() {
+		records[timeKey] = strconv.FormatInt(n.Touch.Unix(), 10)
+	}
+	return &tar.Header{Typeflag: tar.TypeXGlobalHeader, PAXRecords: records}
+}
+
+// Parse decodes a global header. The path is empty if that is no note.
+func Parse(h *tar.Header) Note {
+	n := Note{Path: h.PAXRecords[pathKey], Expect: h.PAXRecords[expectKey]}
+	if seconds, err := strconv.ParseInt(h.PAXRecords[timeKey], 10, 64); err == nil {
+		n.Touch = time.Unix(seconds, 0)
+	}
+	return n
+}

@@ -1,0 +1,42 @@
+package transfer
+
+import (
+	"os"
+	"testing"
+	"time"
+
+	skerryv1 "skerry.internal/proto/skerry/v1"
+)
+
+func TestTransferredFilesAreNewestAndKeepTheirOrder(t *testing.T) {
+	c := newCluster(t)
+	b := c.runner("r1")
+	b.cfg.Batch.Files = 1
+	target := b.workspace(map[string]string{"d/a": "same", "d/b": "old", "d/built": "here"})
+	source := b.workspace(map[string]string{"d/a": "same", "d/b": "new", "d/c": "new", "d/e": "new"})
+	oldestFirst := []string{"e", "c", "b", "a"}
+	for i, name := range oldestFirst {
+		if err := os.Chtimes(source.Tree()+"/d/"+name, time.Time{}, time.Unix(int64(1000+i), 0)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := source.Commit(t.Context(), "execution:2"); err != nil {
+		t.Fatal(err)
+	}
+	spec := c.spec(b, b, source, target, mapping("d", "d"))
+	spec.Conflict = skerryv1.ConflictOverwrite
+	if status := b.finish(spec); status.State != skerryv1.StateCompleted {
+		t.Fatal(status)
+	}
+	var previous time.Time
+	for _, name := range append([]string{"built"}, oldestFirst...) {
+		info, err := os.Stat(target.Tree() + "/d/" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !info.ModTime().After(previous) {
+			t.Errorf("%s has the time %v, which is not after %v", name, info.ModTime(), previous)
+		}
+		previous = info.ModTime()
+	}
+}
