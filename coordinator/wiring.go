@@ -177,7 +177,7 @@ func (c *Coordinator) wireRunners() {
 	c.launcher = &routing.Launcher{Router: c.router, Executions: c.executions, Pools: c.pools.Submitter, Seen: c.seen}
 	c.artifacts.Recipes = artifact.Recipes{Artifacts: c.artifacts, Execution: c.executions.Read, StorageLeft: c.guard.StorageLeft}
 	c.commands = &routing.ExecutionService{Store: c.node, Router: c.router, Executions: c.executions, Launcher: c.launcher, Seen: c.seen}
-	c.reruns = recipes.NewReruns(c.node, c.commands, c.logger)
+	c.reruns = recipes.NewReruns(c.node, c.commands, c.artifacts.Recipes, c.guard.Check, c.logger)
 	c.timers = &inbox.TimerService{Store: c.node, Quota: c.quota, Router: c.executions, Logger: c.logger}
 	c.stopper = &reclaim.Stopper{Store: c.node, Links: c.links, Logger: c.logger, CancelHeld: c.pools.Executions.CancelAgents}
 	c.eraser = &reclaim.Eraser{Store: c.node, Links: c.links, Logger: c.logger, CollectUsage: c.collector.Collect}
@@ -257,7 +257,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	workspaces := &replication.WorkspaceService{Storage: storage, Store: c.node, Links: c.links, Mover: c.mover, Replicator: c.replicator, Router: c.router}
 	forks := &replication.ForkService{Store: c.node, Links: c.links, Issuer: c.issuer, Router: c.router, Restorer: c.restorer, Workspaces: workspaces}
 	calls.Handle(rpc.NewForkServiceHandler(forks, opts...))
-	calls.Handle(rpc.NewRecipeServiceHandler(recipes.Service{Recipes: c.artifacts.Recipes, Forks: forks, Reruns: c.reruns, CheckQuota: c.guard.Check}, opts...))
+	calls.Handle(rpc.NewRecipeServiceHandler(recipes.Service{Recipes: c.artifacts.Recipes, Forks: forks, Reruns: c.reruns}, opts...))
 	audits := &audit.Service{Store: c.node, Logs: c.auditLogs, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name}
 	calls.Handle(rpc.NewAuditServiceHandler(audits, opts...))
 	calls.Handle(rpc.NewMemberAuditServiceHandler(audits, opts...))

@@ -51,6 +51,7 @@ var commands = map[protoreflect.Name]command{
 
 	"declare_artifact":       since(artifactVersion, processor.declareArtifact),
 	"change_recipe":          since(recipeVersion, processor.changeRecipe),
+	"advance_rerun":          since(chainVersion, processor.advanceRerun),
 	"delete_artifact":        since(artifactVersion, processor.deleteArtifact),
 	"update_artifact_copies": since(artifactVersion, processor.updateCopies),
 

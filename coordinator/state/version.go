@@ -9,7 +9,7 @@ import (
 )
 
 // HighestCommand is the highest command version that this program can apply.
-const HighestCommand = 11
+const HighestCommand = 12
 
 // Versions of the cluster from which on commands mean more than before.
 const (
@@ -51,6 +51,8 @@ const (
 	visitVersion = 10
 	// imageNameVersion has the names of images.
 	imageNameVersion = 11
+	// chainVersion has reruns from the sources, and shared chains.
+	chainVersion = 12
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -58,6 +60,9 @@ const (
 // whoever is a member of one knows them: they are needed to raise the version.
 func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	// These fields are newer than their commands.
+	if cmd.GetChangeRecipe().GetWithChain() || len(cmd.GetForkAgent().GetRerun().GetProgress()) > 0 {
+		return chainVersion
+	}
 	if cmd.GetReassignWorkspace().GetVisit() || cmd.GetForkAgent().GetWorkspace().GetStays() {
 		return visitVersion
 	}

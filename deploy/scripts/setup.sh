@@ -72,6 +72,7 @@ for_qemu() { for_bootstrap; later+=(emulation); }
 for_r() { [ -x /usr/bin/R ] || need+=(r-base-core); }
 for_rattler() { later+=(rattler); }
 for_renv() { later+=(renv); }
+for_snakemake() { [ -x /usr/bin/snakemake ] || need+=(snakemake); }
 for_sshd() { [ -x /usr/sbin/sshd ] || programs+=(openssh-server); }
 for_tcsh() { command -v tcsh >/dev/null || need+=(tcsh); }
 for_torch() { later+=(torch); }
@@ -104,7 +105,7 @@ for_bootstrap() {
 
 for_tools() {
 	for tool in test acl chromium clients debian docker dockerd e2b helm ipykernel irkernel mcp1 micromamba nginx old-bwrap packages \
-		python-dev python3.6 qemu r rattler renv slurm sshd tcsh torch uv; do
+		python-dev python3.6 qemu r rattler renv slurm snakemake sshd tcsh torch uv; do
 		for_$tool
 	done
 }

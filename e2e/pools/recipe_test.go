@@ -35,4 +35,6 @@ func TestRecipeOutlivesItsPilot(t *testing.T) {
 	c.Sh(t, "rm data")
 	want("private", "artifact", "declare", "late")
 	want("the bytes are the same", "artifact", "rerun", "late")
+	want("the bytes are the same\ncompared: late\nchecked: from the sources; steps: 2, commands run: 2\nnot fixed", "artifact", "rerun", "late", "--from-sources")
+	want("reused: data", "artifact", "rerun", "late", "--from-sources", "--skip", "1")
 }

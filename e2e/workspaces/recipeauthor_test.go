@@ -61,6 +61,7 @@ func TestRecipeFollowsContent(t *testing.T) {
 		noise, steady := "noise-"+name, "steady-"+name
 		d.Prints(ann, "final/noise was made by "+made.Id+", as run1/noise: mkdir run1", "artifact", "declare", "final/noise", "--name", noise)
 		d.Prints(ann, "the bytes differ\ncommand: mkdir run1.*\ncompared: run1/noise", "artifact", "rerun", noise)
+		d.Prints(ann, `(?s)the bytes differ; .* is step 2 \(mkdir run1.*compared: final/noise`, "artifact", "rerun", noise, "--from-sources")
 		s := d.MCPOverHTTP(t, ann)
 		s.Shows("declare_artifact", `{"path":"final/steady","name":"`+steady+`"}`, "made by "+made.Id)
 		rerun := captured(t, d.Prints(ann, "the bytes are the same", "artifact", "rerun", steady, "--keep"), `--id (\S+) --delete`)
@@ -72,19 +73,27 @@ func TestRerunOfACopyIsNeverTheSame(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)
 	const stash = "git -c user.name=a -c user.email=a@example.org stash -q -u"
-	for name, test := range map[string]struct{ hide, restore, holder string }{
-		"file":   {"mv out kept", "dd if=kept of=out", "kept"},
-		"loose":  {stash, "env git stash pop", ".git/objects"},
-		"packed": {stash + "; git gc -q", "env git stash pop", ".git/objects"},
+	const oneStep = "checked: one step; it reused input files that earlier commands made: "
+	for name, test := range map[string]struct{ hide, restore, plain string }{
+		"file":           {"mv out kept", "dd if=kept of=out", "the input already had these bytes in kept"},
+		"tar":            {"tar cf kept.tar out; rm out", "tar xf kept.tar", "only moves or copies"},
+		"stash":          {stash, "git stash pop", "only moves or copies"},
+		"scripted tar":   {"tar cf kept.tar out; rm out", "env tar xf kept.tar", oneStep + "kept.tar"},
+		"scripted stash": {stash + "; git gc -q", "env git stash pop", oneStep + ".git/"},
 	} {
+		name = strings.ReplaceAll(name, " ", "-")
 		c, ann := d.Agent(name)
 		c.Sh(t, "git init -q; git -c user.name=a -c user.email=a@example.org commit -q --allow-empty -m first")
 		c.Sh(t, "head -c 64 /dev/urandom > out; "+test.hide)
 		copier := c.Sh(t, test.restore).Id
 		declare := []string{"artifact", "declare", "out", "--name", "copy-" + name}
-		d.Prints(ann, "(?s)none: .*--execution "+copier, declare...)
-		d.Prints(ann, "private", append(declare, "--execution", copier)...)
-		d.Prints(ann, "the input already had these bytes in "+test.holder, "artifact", "rerun", "copy-"+name)
+		if name == "file" {
+			d.Prints(ann, "(?s)none: .*--execution "+copier, declare...)
+			declare = append(declare, "--execution", copier)
+		}
+		d.Prints(ann, "(?s)private.*made by "+copier, declare...)
+		d.Prints(ann, test.plain, "artifact", "rerun", "copy-"+name)
+		d.Prints(ann, "the bytes differ; the first step whose output differs", "artifact", "rerun", "copy-"+name, "--from-sources")
 	}
 }
 
@@ -97,7 +106,7 @@ func TestRepeatedCommandReplacesItsRecipe(t *testing.T) {
 	d.Prints(ann, "was made by "+c.Sh(t, "seq 5 > repeated").Id, "artifact", "declare", "repeated")
 	c.Sh(t, "seq 6 > unpacked; gzip unpacked")
 	c.Sh(t, "gunzip unpacked.gz")
-	d.Prints(ann, "none: a command only copied or unpacked it", "artifact", "declare", "unpacked")
+	d.Prints(ann, "was made by .*: gunzip", "artifact", "declare", "unpacked")
 }
 
 func TestPruneWarnsOfUndeclaredResults(t *testing.T) {

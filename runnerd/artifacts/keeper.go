@@ -47,7 +47,7 @@ func Pin(version string) (string, error) {
 	return pinPrefix + version, nil
 }
 
-// Keep keeps committed regular files of a workspace as versions. What is wrong
+// Keep keeps committed files and directories of a workspace as versions. What is wrong
 // with one of them is told of that one.
 func (k *Keeper) Keep(ctx context.Context, req *skerryv1.KeepArtifactsRequest) (*skerryv1.KeepArtifactsResponse, error) {
 	if len(req.GetFiles()) > maxKept {
@@ -69,7 +69,7 @@ func (k *Keeper) Keep(ctx context.Context, req *skerryv1.KeepArtifactsRequest) (
 	defer session.End()
 	out := &skerryv1.KeepArtifactsResponse{Snapshot: v.Digest(), RunningExecutions: running}
 	for _, f := range req.GetFiles() {
-		kept, err := k.keep(ctx, v, f)
+		kept, err := k.keep(ctx, v, f, req.GetDirectories())
 		var typed *problem.Error
 		switch {
 		case errors.As(err, &typed):
@@ -82,7 +82,7 @@ func (k *Keeper) Keep(ctx context.Context, req *skerryv1.KeepArtifactsRequest) (
 	return out, nil
 }
 
-func (k *Keeper) keep(ctx context.Context, v *workspace.View, f *skerryv1.ArtifactToKeep) (*skerryv1.KeptArtifact, error) {
+func (k *Keeper) keep(ctx context.Context, v *workspace.View, f *skerryv1.ArtifactToKeep, directories bool) (*skerryv1.KeptArtifact, error) {
 	pin, err := Pin(f.GetVersionId())
 	if err != nil {
 		return nil, err
@@ -90,6 +90,9 @@ func (k *Keeper) keep(ctx context.Context, v *workspace.View, f *skerryv1.Artifa
 	entry, resolved, err := v.Lookup(ctx, f.GetPath(), false)
 	if err != nil {
 		return nil, err
+	}
+	if entry.Type == cas.TypeDir && directories {
+		return k.keepDirectory(ctx, pin, resolved, entry)
 	}
 	if entry.Type != cas.TypeFile {
 		return nil, notRegular(resolved, entry)
@@ -108,7 +111,11 @@ func (k *Keeper) keep(ctx context.Context, v *workspace.View, f *skerryv1.Artifa
 }
 
 func notRegular(path string, entry cas.Entry) error {
-	e := problem.Invalid("paths", "name a regular file; pack a directory into an archive, and name a symlink's target", "%s is a %s, not a regular file", workspace.Display(path), entry.Type)
+	remedy := "name the symlink's target"
+	if entry.Type == cas.TypeDir {
+		remedy = "upgrade the coordinators to declare a directory, or pack it into an archive"
+	}
+	e := problem.Invalid("paths", remedy, "%s is a %s, not a regular file", workspace.Display(path), entry.Type)
 	e.Reason = problem.NotAFile
 	return e
 }

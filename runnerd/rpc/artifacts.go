@@ -1,9 +1,11 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"time"
@@ -14,6 +16,9 @@ import (
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	keeper "skerry.internal/runnerd/artifacts"
+	"skerry.internal/runnerd/internal/files/artifactdir"
+	"skerry.internal/runnerd/internal/files/filelist"
+	"skerry.internal/runnerd/internal/files/recipe"
 	"skerry.internal/runnerd/transfer"
 	"skerry.internal/runnerd/workspace"
 )
@@ -72,28 +77,56 @@ func (s artifacts) ReadKeptArtifact(ctx context.Context, req *connect.Request[sk
 	if err != nil {
 		return nil, err
 	}
-	file, info, err := s.kept.Open(ctx, req.Msg.GetVersionId())
+	tree, entry, err := s.version(ctx, req.Msg.GetVersionId())
+	if err == nil && entry.Type == cas.TypeDir {
+		entry, err = s.store.Lookup(ctx, tree, artifactdir.ListingName)
+	}
+	if err != nil {
+		return nil, err
+	}
+	file, err := s.store.OpenFile(ctx, entry)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = file.Close() }()
-	page, err := workspace.ReadContent(ctx, file, info, &skerryv1.ReadFileRequest{Offset: req.Msg.GetOffset(), Limit: uint32(limit), Encoding: req.Msg.GetEncoding(), Media: req.Msg.GetMedia()})
+	page, err := workspace.ReadContent(ctx, file, workspace.FileInfo("", entry), &skerryv1.ReadFileRequest{Offset: req.Msg.GetOffset(), Limit: uint32(limit), Encoding: req.Msg.GetEncoding(), Media: req.Msg.GetMedia()})
 	return answer(&skerryv1.ReadKeptArtifactResponse{Page: page}, err)
 }
 
 // DownloadKeptArtifact implements ArtifactControlService.
 func (s artifacts) DownloadKeptArtifact(ctx context.Context, req *connect.Request[skerryv1.DownloadKeptArtifactRequest], stream *connect.ServerStream[skerryv1.DownloadKeptArtifactResponse]) error {
-	file, info, err := s.kept.Open(ctx, req.Msg.GetVersionId())
+	tree, entry, err := s.version(ctx, req.Msg.GetVersionId())
+	if err == nil && req.Msg.GetChain() {
+		entry, err = s.store.Lookup(ctx, tree, recipe.ChainName)
+	}
+	if err != nil {
+		return err
+	}
+	send := func(data []byte) error { return stream.Send(&skerryv1.DownloadKeptArtifactResponse{Data: data}) }
+	if entry.Type == cas.TypeDir {
+		return artifactdir.Send(ctx, s.store, entry, req.Msg.GetOffset(), send)
+	}
+	if err := checkOffset(workspace.FileInfo("", entry), req.Msg.GetOffset()); err != nil {
+		return err
+	}
+	file, err := s.store.OpenFile(ctx, entry)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = file.Close() }()
-	if err := checkOffset(info, req.Msg.GetOffset()); err != nil {
-		return err
+	return sendFrom(file, req.Msg.GetOffset(), send)
+}
+
+// version returns the tree of a version that is kept here, and its file or directory.
+func (s artifacts) version(ctx context.Context, id string) (tree cas.Digest, entry cas.Entry, err error) {
+	if err = s.kept.Check(ctx, id); err != nil {
+		return tree, entry, err
 	}
-	return sendFrom(file, req.Msg.GetOffset(), func(data []byte) error {
-		return stream.Send(&skerryv1.DownloadKeptArtifactResponse{Data: data})
-	})
+	pin, _ := keeper.Pin(id) // Check has parsed the id
+	if tree, err = s.store.PinnedTree(ctx, pin); err == nil {
+		entry, err = s.kept.Entry(ctx, tree)
+	}
+	return tree, entry, err
 }
 
 func checkOffset(info *skerryv1.FileInfo, offset uint64) error {
@@ -158,18 +191,40 @@ func (s artifacts) PlaceArtifact(ctx context.Context, req *connect.Request[skerr
 	if err != nil {
 		return nil, err
 	}
+	items, err := artifactdir.Placements(ctx, s.store, path, entry)
+	if err != nil {
+		return nil, err
+	}
+	var failure error
 	file, snapshot, err := changeFile(ctx, w, req.Msg.GetConcurrent(), path, "artifact:"+req.Msg.GetVersionId(), func() error {
 		if err := w.CatchUp(ctx); err != nil {
 			return err
 		}
-		entry.MTime = time.Now() // see package filetime
-		errs, err := w.Place(ctx, []workspace.Placement{{Path: path, Entry: entry}}, req.Msg.GetIfExists() == workspace.IfExistsOverwrite)
+		now := time.Now() // see package filetime
+		for i := range items {
+			items[i].Entry.MTime = now
+		}
+		errs, err := w.Place(ctx, items, req.Msg.GetIfExists() == workspace.IfExistsOverwrite)
 		if err != nil {
 			return err
 		}
-		return asked(errs[0])
+		failure = firstFailure(items, errs)
+		return asked(errs[0]) // if only entries of a directory fail, the others must be committed
 	})
-	return answer(&skerryv1.PlaceArtifactResponse{File: file, Snapshot: snapshot}, err)
+	return answer(&skerryv1.PlaceArtifactResponse{File: file, Snapshot: snapshot}, cmp.Or(err, failure))
+}
+
+// firstFailure names the first entry of a directory that was not copied, or returns nil.
+func firstFailure(items []workspace.Placement, errs []error) error {
+	for i, err := range errs {
+		if e, ok := errors.AsType[*problem.Error](err); ok && i > 0 {
+			e.Message = fmt.Sprintf("%s: %s; the directory was copied only in part", filelist.Name(items[i].Path), e.Message)
+		}
+		if err != nil {
+			return asked(err)
+		}
+	}
+	return nil
 }
 
 // asked words a conflict by the parameter that settles it here.

@@ -33,6 +33,7 @@ import (
 	"skerry.internal/runnerd/internal/files/erase"
 	"skerry.internal/runnerd/internal/files/move"
 	"skerry.internal/runnerd/internal/files/recipe"
+	"skerry.internal/runnerd/internal/files/replay"
 	"skerry.internal/runnerd/internal/host/health"
 	"skerry.internal/runnerd/internal/image/imagestore"
 	"skerry.internal/runnerd/internal/instance/instances"
@@ -176,6 +177,7 @@ func (s *Services) Handler() http.Handler {
 	recipes := recipe.Keeper{Store: s.store, Workspaces: s.workspaces, Executions: s.engine.Queries, Environments: c.Environments, Images: c.Images}
 	mux.Handle(skerryv1connect.NewRecipeControlServiceHandler(recipes, options...))
 	mux.Handle(skerryv1connect.NewRerunControlServiceHandler(recipes, options...))
+	mux.Handle(skerryv1connect.NewReplayControlServiceHandler(replay.Service{Store: s.store, Workspaces: s.workspaces, Borrow: c.Transfers.Borrow, Lease: lease}, options...))
 	mux.Handle(skerryv1connect.NewSkillControlServiceHandler(&skills{kept, s.store, c.Transfers, submit.skillSets, s.engine.Queries}, options...))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceServiceHandler(instanceCalls{submitter: submit, workspaces: s.workspaces}, options...)))
 	mux.Handle(forAgents(skerryv1connect.NewInstanceFileServiceHandler(instanceFiles{submitter: submit}, options...)))

@@ -46,15 +46,16 @@ func (a versionArgs) selector() (*skerryv1.ArtifactSelector, error) {
 
 var artifactTools = []tool{{
 	name: "declare_artifact", title: "Declare an artifact", toolset: "artifacts", permission: skerryv1.PermissionFiles, effect: idempotent,
-	description: "Publish committed files as artifacts, which all agents in the project can read and which outlive the workspace. " +
+	description: "Publish committed files or directories as artifacts, which all agents in the project can read and which outlive the workspace. " +
 		"Versions are immutable: declaring a file again adds a version if its content changed. A version keeps the command and inputs that made it. Each file succeeds or fails independently.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
-		Path        *string  `json:"path,omitempty" jsonschema:"File path, relative to the workspace. Set exactly one of path and paths."`
+		Path        *string  `json:"path,omitempty" jsonschema:"File or directory, relative to the workspace. Set exactly one of path and paths."`
 		Paths       []string `json:"paths,omitempty" max:"50" jsonschema:"1 to 50 file paths."`
 		Name        string   `json:"name,omitempty" bytes:"255" jsonschema:"Artifact name, for a single file, such as tables/d.csv. Default: the file's name, or its path if two files share a name."`
 		Description string   `json:"description,omitempty" bytes:"1000" jsonschema:"Description, at most 1000 bytes."`
 		Base        string   `json:"base_version_id,omitempty" jsonschema:"For a single file: ID of the artifact's latest version. Required if that version came from another workspace or path."`
 		NoRecipe    bool     `json:"no_recipe,omitempty" jsonschema:"Do not keep the command and its inputs, which count toward the quota."`
+		NoChain     bool     `json:"no_chain,omitempty" jsonschema:"Keep only the last command, without the earlier steps and their files."`
 		Execution   string   `json:"execution_id,omitempty" jsonschema:"The candidate that made the file, if an earlier call listed candidates."`
 	}) (*result, error) {
 		if (a.Path == nil) == (a.Paths == nil) {
@@ -63,7 +64,7 @@ var artifactTools = []tool{{
 		if a.Path != nil {
 			a.Paths = []string{*a.Path}
 		}
-		res, err := invoke(ctx, c.Artifacts.DeclareArtifacts, &skerryv1.DeclareArtifactsRequest{Paths: a.Paths, Name: a.Name, Description: a.Description, BaseVersionId: a.Base, NoRecipe: a.NoRecipe, ExecutionId: a.Execution})
+		res, err := invoke(ctx, c.Artifacts.DeclareArtifacts, &skerryv1.DeclareArtifactsRequest{Paths: a.Paths, Name: a.Name, Description: a.Description, BaseVersionId: a.Base, NoRecipe: a.NoRecipe, NoChain: a.NoChain, ExecutionId: a.Execution})
 		if err != nil {
 			return nil, err
 		}
@@ -98,7 +99,7 @@ var artifactTools = []tool{{
 	}),
 }, {
 	name: "read_artifact", title: "Read an artifact", toolset: "artifacts", permission: skerryv1.PermissionFiles, effect: readOnly,
-	description: "Read up to 2000 lines or 40 KiB of a text artifact. The first text block has the next offset; the second is the content. " +
+	description: "Read up to 2000 lines or 40 KiB of a text artifact, or of a directory's list of files. The first text block has the next offset; the second is the content. " +
 		"For a binary artifact, returns only the media type, size and SHA-256; use copy_artifact to work with it.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		versionArgs
@@ -124,7 +125,7 @@ var artifactTools = []tool{{
 	description: "Copy an artifact from anywhere in the project into your workspace and commit it.",
 	handler: typed(func(ctx context.Context, c Clients, a struct {
 		versionArgs
-		Path     string `json:"path" jsonschema:"Destination file, relative to the workspace."`
+		Path     string `json:"path" jsonschema:"Destination file or directory, relative to the workspace."`
 		IfExists string `json:"if_exists,omitempty" enum:"error,overwrite" jsonschema:"What to do if a different file exists at path. Default: error."`
 		concurrentArgs
 	}) (*result, error) {
@@ -167,6 +168,10 @@ func declaredResult(ctx context.Context, m *skerryv1.DeclareArtifactsResponse) (
 			status.Reason = toolWording.Reword(status.GetReason(), action.ReleaseRecipe)
 			fmt.Fprintf(&out, "  recipe: %s\n", pathText(outcome.Recipe(status)))
 		}
+		if len(d.LeftOut) > 0 {
+			fmt.Fprintf(&out, "  without its sensitive paths, such as %s\n", pathText(d.LeftOut[0]))
+			d.LeftOut = d.LeftOut[:1]
+		}
 		out.WriteString(authorText(ctx, d, len(m.GetResults())))
 	}
 	return message(m, out.String())
@@ -178,6 +183,10 @@ func authorText(ctx context.Context, d *skerryv1.DeclaredArtifact, files int) st
 	line := func(a *skerryv1.ResultAuthor, room int) string {
 		a.Command, a.Path = clipText(a.Command, max(room, shortAuthor)), clipText(a.Path, shownPath)
 		return pathText(outcome.Author(a, declared)) + "\n"
+	}
+	if d.Author != nil && d.RewrittenBy != nil {
+		advice := explain(ctx, "a later command wrote the same bytes; to record it, release the recipe and declare with its execution_id:")
+		return "  made by " + line(d.Author, room/2) + "  " + advice + " " + line(d.RewrittenBy, room/2)
 	}
 	if d.Author != nil {
 		return "  made by " + line(d.Author, room)

@@ -3,8 +3,11 @@ package mcp
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
+	"skerry.internal/internal/api/action"
+	"skerry.internal/internal/api/chain"
 	"skerry.internal/internal/api/outcome"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -15,6 +18,7 @@ const (
 	shownRecipeCommand = 8000
 	// shownRerunOutput limits the end of each stream, for a rerun whose command failed.
 	shownRerunOutput = 2000
+	shownRerunReport = 12_000
 	rerunWaitMS      = 10_000
 )
 
@@ -24,22 +28,18 @@ func recipesOf(c Clients) skerryv1connect.RecipeServiceClient {
 
 var recipeTools = []tool{{
 	name: "get_recipe", title: "Show an artifact's recipe", toolset: "artifacts", permission: skerryv1.PermissionFiles, effect: readOnly,
-	description: "Show the command, variables, input snapshot, environment and image that made an artifact version, and what a rerun could not hold fixed.",
-	handler: typed(func(ctx context.Context, c Clients, a versionArgs) (*result, error) {
-		sel, err := a.selector()
-		if err != nil {
-			return nil, err
-		}
-		return forward(ctx, recipesOf(c).GetRecipe, &skerryv1.GetRecipeRequest{Artifact: sel}, recipeText)
-	}),
+	description: "Show the command, variables, input snapshot, environment and image that made an artifact version, what a rerun could not hold fixed, " +
+		"and the numbered steps that lead to it from the sources.",
+	handler: typed(getRecipe),
 }, {
 	name: "change_recipe", title: "Share or release a recipe", toolset: "artifacts", permission: skerryv1.PermissionFiles, effect: destructive,
 	description: "Share the recipe of your artifact version with the project, make it private again, or release (delete) it to free its space. " +
-		"Sharing exposes the command and the whole workspace as it was then, except sensitive paths.",
+		"Sharing exposes the command and the whole workspace as it was then, except sensitive paths. share_with_chain also exposes the earlier steps and their files.",
 	handler: typed(changeRecipe),
 }, {
 	name: "rerun_artifact", title: "Rerun an artifact's recipe", toolset: "artifacts", permission: skerryv1.PermissionShell, effect: destructive,
 	description: "Run the command that made an artifact version in a new fork of its input files, and report whether the bytes are the same. Your workspace is not changed. " +
+		"That checks one step; from_sources runs all steps that get_recipe lists, and names the first whose output differs. " +
 		"If it has not finished after wait_ms, call again with only rerun_id. The fork is deleted if the bytes are the same, and otherwise after a day.",
 	handler: typed(rerunArtifact),
 }}
@@ -54,12 +54,48 @@ func recipeText(r *skerryv1.GetRecipeResponse) string {
 		rows(outcome.RecipeFacts(r.Recipe), func(f outcome.Fact) string { return f.Label + ": " + pathText(f.Value) + "\n" }) + unfixedText(r.Unfixed)
 }
 
+func getRecipe(ctx context.Context, c Clients, a struct {
+	versionArgs
+	FirstStep uint32 `json:"first_step,omitempty" min:"1" jsonschema:"First step to list. Default: 1."`
+}) (*result, error) {
+	sel, err := a.selector()
+	if err != nil {
+		return nil, err
+	}
+	return forward(ctx, recipesOf(c).GetRecipe, &skerryv1.GetRecipeRequest{Artifact: sel}, func(r *skerryv1.GetRecipeResponse) string {
+		return recipeText(r) + stepsText(ctx, r, max(a.FirstStep, 1))
+	})
+}
+
+// stepsText lists one page of a chain. It removes the chain from r, because that would not fit in a result.
+func stepsText(ctx context.Context, r *skerryv1.GetRecipeResponse, first uint32) string {
+	const shownTitle, shownFiles, pageBytes = 200, 3, 12_000
+	steps := r.GetChain().GetSteps()
+	if r.Chain = nil; r.NoChain != "" {
+		r.NoChain = toolWording.Reword(r.NoChain, action.ReleaseRecipe)
+		return "steps: " + pathText(r.NoChain) + "\n"
+	}
+	var out strings.Builder
+	for _, step := range steps[min(int(first)-1, len(steps)):] {
+		if out.Len() > pageBytes {
+			return out.String() + explain(ctx, fmt.Sprintf("%d steps in all; continue with first_step %d", len(steps), step.Number)) + "\n"
+		}
+		facts := []string{step.Kind, stamp(step.Started), chain.Took(step), chain.Note(step)}
+		if n := chain.Chips(step); n > 0 {
+			facts = append(facts, fmt.Sprintf("%d chips", n))
+		}
+		facts = slices.DeleteFunc(facts, func(fact string) bool { return fact == "" })
+		fmt.Fprintf(&out, "step %d (%s): %s\n  files: %s\n", step.Number, strings.Join(facts, ", "), pathText(chain.Title(step, shownTitle)), pathText(chain.Files(step.Files, shownFiles)))
+	}
+	return out.String()
+}
+
 func unfixedText(list []*skerryv1.Unfixed) string {
 	return rows(list, func(u *skerryv1.Unfixed) string { return "not fixed: " + pathText(u.Detail) + "\n" })
 }
 
 func changeRecipe(ctx context.Context, c Clients, a struct {
-	Operation string `json:"operation" enum:"share,unshare,release" jsonschema:"What to do."`
+	Operation string `json:"operation" enum:"share,unshare,release,share_with_chain" jsonschema:"What to do."`
 	versionArgs
 }) (*result, error) {
 	sel, err := a.selector()
@@ -71,13 +107,16 @@ func changeRecipe(ctx context.Context, c Clients, a struct {
 			return recipeStatusText(r.Artifact, r.Status)
 		})
 	}
-	return forward(ctx, recipesOf(c).ShareRecipe, &skerryv1.ShareRecipeRequest{Artifact: sel, Shared: a.Operation == "share"}, func(r *skerryv1.ShareRecipeResponse) string {
+	req := &skerryv1.ShareRecipeRequest{Artifact: sel, Shared: a.Operation != "unshare", WithChain: a.Operation == "share_with_chain"}
+	return forward(ctx, recipesOf(c).ShareRecipe, req, func(r *skerryv1.ShareRecipeResponse) string {
 		return recipeStatusText(r.Artifact, r.Status)
 	})
 }
 
 type rerunArgs struct {
 	versionArgs
+	Sources  bool     `json:"from_sources,omitempty" jsonschema:"Run every step of the recipe. Read them with get_recipe first."`
+	Skip     []uint32 `json:"skip_steps,omitempty" max:"1000" jsonschema:"With from_sources: numbers of steps to leave out. Their original files are reused."`
 	Runner   string   `json:"runner_id,omitempty" jsonschema:"Runner to use. Default: the original's."`
 	Env      []string `json:"env,omitempty" max:"100" pairs:"true" jsonschema:"Variables whose values were not recorded, each as NAME=value."`
 	Network  string   `json:"network,omitempty" jsonschema:"Network policy. Default: the original's."`
@@ -104,6 +143,7 @@ func rerunArtifact(ctx context.Context, c Clients, a rerunArgs) (*result, error)
 	if r.Outcome == skerryv1.RerunSame && !a.Keep { // if this fails, the fork expires
 		_, _ = invoke(ctx, recipes.DeleteRerun, &skerryv1.DeleteRerunRequest{RerunId: r.Id})
 	}
+	r.StepResults, r.StepDifferences, r.Differences = nil, nil, nil // the text has them
 	if e := r.Execution; e != nil {
 		r.Execution = &skerryv1.Execution{Id: e.Id, State: e.State, Verdict: e.Verdict}
 	}
@@ -127,16 +167,27 @@ func (a rerunArgs) startOrRead(ctx context.Context, recipes skerryv1connect.Reci
 	if err != nil {
 		return nil, err
 	}
-	res, err := invoke(ctx, recipes.RerunArtifact, &skerryv1.RerunArtifactRequest{Artifact: sel, Runner: a.Runner, Env: env, Network: a.Network, WaitMs: wait, WritableVolumes: a.Writable})
+	if a.Sources {
+		known, err := invoke(ctx, recipes.GetRecipe, &skerryv1.GetRecipeRequest{Artifact: sel})
+		if err == nil && known.Chain == nil && known.NoChain == "" {
+			err = problem.Invalid("from_sources", "ask an admin to upgrade them", "the coordinators are too old, and would run only the last step")
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	res, err := invoke(ctx, recipes.RerunArtifact, &skerryv1.RerunArtifactRequest{Artifact: sel, Runner: a.Runner, Env: env, Network: a.Network, WaitMs: wait, WritableVolumes: a.Writable,
+		FromSources: a.Sources, Skip: a.Skip})
 	return res.GetRerun(), err
 }
 
 func rerunText(ctx context.Context, r *skerryv1.Rerun) string {
 	var out strings.Builder
 	fmt.Fprintf(&out, "%s of %s, version %d, on %s: %s\n", r.Id, pathText(r.GetArtifact().GetName()), r.GetArtifact().GetVersion(), r.Runner, pathText(r.Detail))
-	if c := r.GetExecution().GetCommand(); c != nil {
+	if c := r.GetExecution().GetCommand(); c != nil && !r.FromSources {
 		fmt.Fprintf(&out, "command: %s\ncompared: %s\n", clipText(asked(c), shownRecipeCommand), pathText(r.Path))
 	}
+	out.WriteString(clipText(rows(chain.Report(r), func(line string) string { return pathText(line) + "\n" }), shownRerunReport))
 	out.WriteString(unfixedText(r.Unfixed))
 	switch e := r.Execution; r.Outcome {
 	case "":

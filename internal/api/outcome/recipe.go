@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"skerry.internal/internal/api/chain"
 	"skerry.internal/internal/api/platform"
 	"skerry.internal/internal/format/units"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -22,6 +23,9 @@ func Recipe(s *skerryv1.RecipeStatus) string {
 	text := "private"
 	if s.GetShared() {
 		text = "shared"
+	}
+	if s.GetChainShared() {
+		text += " with its chain"
 	}
 	text += ", " + units.FormatSize(s.GetBytes())
 	if s.GetCountedBytes() != s.GetBytes() {
@@ -67,6 +71,9 @@ func PruneWarning(keep uint32, preview *skerryv1.GetStorageResponse) string {
 	return text + " (" + strings.Join(names, ", ") + ")"
 }
 
+// shownInputs limits the input files that a recipe's facts name.
+const shownInputs = 10
+
 // Fact is one labelled line. Its value may contain any text of a user.
 type Fact struct{ Label, Value string }
 
@@ -82,6 +89,7 @@ func RecipeFacts(r *skerryv1.Recipe) (facts []Fact) {
 	add(len(c.GetEnvNames()) > 0, "variables", Variables(c))
 	add(true, "output", r.GetPath())
 	add(r.GetInputSnapshot() != "", "input", "snapshot "+r.GetInputSnapshot())
+	add(r.GetComputedInputs().GetTotal() > 0, "computed input", chain.Files(r.GetComputedInputs(), shownInputs))
 	add(use != nil, "environment", fmt.Sprintf("%s, revision %d", use.GetName(), use.GetRevision()))
 	add(r.GetEmulated() != "", "emulated", platform.Name(r.GetEmulated()))
 	add(c.GetImage() != "", "image", strings.TrimSpace(c.GetImage()+" "+strings.TrimPrefix(r.GetImageId(), c.GetImage())))
@@ -90,6 +98,7 @@ func RecipeFacts(r *skerryv1.Recipe) (facts []Fact) {
 	add(c.GetNodes() > 1, "nodes", fmt.Sprint(c.GetNodes()))
 	add(true, "original", fmt.Sprintf("execution %s on %s, %s", r.GetExecutionId(), r.GetRunner(), Verdict(r.GetVerdict(), "exit", r.GetVerdict().GetKind())))
 	add(r.GetIdentifiedBy() == "choice", "identified", "by the choice of the agent that declared it; the history allowed other sources")
+	add(r.GetChainBytes() > 0, "chain", units.FormatSize(r.GetChainBytes())+" of the recipe is needed only by its chain")
 	return facts
 }
 

@@ -46,6 +46,7 @@ var Files = map[string][]string{
 	"rattler":    {Dir + "/rattler"},
 	"renv":       {Dir + "/renv"},
 	"slurm":      {"/usr/sbin/slurmctld", "/usr/sbin/slurmd", "/usr/sbin/munged", "/usr/bin/sbatch"},
+	"snakemake":  {"/usr/bin/snakemake"},
 	"sshd":       {"/usr/sbin/sshd", "ssh"},
 	"tcsh":       {"tcsh"},
 	"torch":      {Dir + "/torch"},

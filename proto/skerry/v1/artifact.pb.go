@@ -145,7 +145,8 @@ type ArtifactVersion struct {
 	Size      uint64 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`
 	MediaType string `protobuf:"bytes,5,opt,name=media_type,json=mediaType,proto3" json:"media_type,omitempty"`
 	// How to show it: "text", "markdown", "table", "image", "pdf", "notebook",
-	// "structure" (of a molecule) or "binary".
+	// "structure" (of a molecule), "binary" or "directory". The bytes of a directory are a tar
+	// archive without times or owners, and ReadArtifact lists its files.
 	Preview string                 `protobuf:"bytes,6,opt,name=preview,proto3" json:"preview,omitempty"`
 	Created *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=created,proto3" json:"created,omitempty"`
 	// Where it came from.
@@ -297,8 +298,10 @@ type RecipeStatus struct {
 	// Size of its input files, environment and image.
 	Bytes uint64 `protobuf:"varint,4,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// The part that counts toward quotas. The rest is in an earlier recipe of the agent.
-	CountedBytes  uint64   `protobuf:"varint,5,opt,name=counted_bytes,json=countedBytes,proto3" json:"counted_bytes,omitempty"`
-	Runners       []string `protobuf:"bytes,6,rep,name=runners,proto3" json:"runners,omitempty"`
+	CountedBytes uint64   `protobuf:"varint,5,opt,name=counted_bytes,json=countedBytes,proto3" json:"counted_bytes,omitempty"`
+	Runners      []string `protobuf:"bytes,6,rep,name=runners,proto3" json:"runners,omitempty"`
+	// With shared: so is its chain.
+	ChainShared   bool `protobuf:"varint,7,opt,name=chain_shared,json=chainShared,proto3" json:"chain_shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -373,6 +376,13 @@ func (x *RecipeStatus) GetRunners() []string {
 		return x.Runners
 	}
 	return nil
+}
+
+func (x *RecipeStatus) GetChainShared() bool {
+	if x != nil {
+		return x.ChainShared
+	}
+	return false
 }
 
 // ArtifactOrigin is the committed file that a version was made of.
@@ -597,7 +607,7 @@ func (x *ArtifactSelector) GetVersion() uint32 {
 type DeclareArtifactsRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Workspace *WorkspaceSelector     `protobuf:"bytes,1,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	// 1..50 regular files of the workspace's last snapshot.
+	// 1..50 regular files or directories of the workspace's last snapshot.
 	Paths []string `protobuf:"bytes,2,rep,name=paths,proto3" json:"paths,omitempty"`
 	// Of one path alone: the artifact's name; empty: the file's own.
 	Name string `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
@@ -609,7 +619,9 @@ type DeclareArtifactsRequest struct {
 	// Do not keep the files' recipes.
 	NoRecipe bool `protobuf:"varint,6,opt,name=no_recipe,json=noRecipe,proto3" json:"no_recipe,omitempty"`
 	// The execution that made the files: one of the candidates that an earlier call returned.
-	ExecutionId   string `protobuf:"bytes,7,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	ExecutionId string `protobuf:"bytes,7,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
+	// Keep only the last step of each recipe, without the chain from its sources.
+	NoChain       bool `protobuf:"varint,8,opt,name=no_chain,json=noChain,proto3" json:"no_chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -693,6 +705,13 @@ func (x *DeclareArtifactsRequest) GetExecutionId() string {
 	return ""
 }
 
+func (x *DeclareArtifactsRequest) GetNoChain() bool {
+	if x != nil {
+		return x.NoChain
+	}
+	return false
+}
+
 type DeclareArtifactsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// In the order of the paths.
@@ -762,7 +781,11 @@ type DeclaredArtifact struct {
 	Author *ResultAuthor `protobuf:"bytes,6,opt,name=author,proto3" json:"author,omitempty"`
 	// Set if it has no recipe because its author is not known: up to 100 executions that may
 	// have made it. To choose one, declare the file again with execution_id.
-	Candidates    []*ResultAuthor `protobuf:"bytes,7,rep,name=candidates,proto3" json:"candidates,omitempty"`
+	Candidates []*ResultAuthor `protobuf:"bytes,7,rep,name=candidates,proto3" json:"candidates,omitempty"`
+	// Of a directory: the first sensitive paths, which the version lacks.
+	LeftOut []string `protobuf:"bytes,8,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
+	// A later execution that wrote the same bytes again. It can be chosen instead of the author.
+	RewrittenBy   *ResultAuthor `protobuf:"bytes,9,opt,name=rewritten_by,json=rewrittenBy,proto3" json:"rewritten_by,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -842,6 +865,20 @@ func (x *DeclaredArtifact) GetAuthor() *ResultAuthor {
 func (x *DeclaredArtifact) GetCandidates() []*ResultAuthor {
 	if x != nil {
 		return x.Candidates
+	}
+	return nil
+}
+
+func (x *DeclaredArtifact) GetLeftOut() []string {
+	if x != nil {
+		return x.LeftOut
+	}
+	return nil
+}
+
+func (x *DeclaredArtifact) GetRewrittenBy() *ResultAuthor {
+	if x != nil {
+		return x.RewrittenBy
 	}
 	return nil
 }
@@ -1797,14 +1834,15 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	" \x03(\tR\arunners\x12\x14\n" +
 	"\x05state\x18\v \x01(\tR\x05state\x12'\n" +
 	"\x0fdamaged_runners\x18\f \x03(\tR\x0edamagedRunners\x12/\n" +
-	"\x06recipe\x18\r \x01(\v2\x17.skerry.v1.RecipeStatusR\x06recipe\"\xa9\x01\n" +
+	"\x06recipe\x18\r \x01(\v2\x17.skerry.v1.RecipeStatusR\x06recipe\"\xcc\x01\n" +
 	"\fRecipeStatus\x12\x14\n" +
 	"\x05state\x18\x01 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
 	"\x06shared\x18\x03 \x01(\bR\x06shared\x12\x14\n" +
 	"\x05bytes\x18\x04 \x01(\x04R\x05bytes\x12#\n" +
 	"\rcounted_bytes\x18\x05 \x01(\x04R\fcountedBytes\x12\x18\n" +
-	"\arunners\x18\x06 \x03(\tR\arunners\"\x8c\x01\n" +
+	"\arunners\x18\x06 \x03(\tR\arunners\x12!\n" +
+	"\fchain_shared\x18\a \x01(\bR\vchainShared\"\x8c\x01\n" +
 	"\x0eArtifactOrigin\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x16\n" +
@@ -1823,7 +1861,7 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\x10ArtifactSelector\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
-	"\aversion\x18\x03 \x01(\rR\aversion\"\x95\x02\n" +
+	"\aversion\x18\x03 \x01(\rR\aversion\"\xb6\x02\n" +
 	"\x17DeclareArtifactsRequest\x12:\n" +
 	"\tworkspace\x18\x01 \x01(\v2\x1c.skerry.v1.WorkspaceSelectorR\tworkspace\x12\x14\n" +
 	"\x05paths\x18\x02 \x03(\tR\x05paths\x12\x12\n" +
@@ -1831,10 +1869,11 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\vdescription\x18\x04 \x01(\tR\vdescription\x12&\n" +
 	"\x0fbase_version_id\x18\x05 \x01(\tR\rbaseVersionId\x12!\n" +
 	"\tno_recipe\x18\x06 \x01(\bB\x04\xea\x84\x1c\x00R\bnoRecipe\x12'\n" +
-	"\fexecution_id\x18\a \x01(\tB\x04\xea\x84\x1c\x00R\vexecutionId\"\x80\x01\n" +
+	"\fexecution_id\x18\a \x01(\tB\x04\xea\x84\x1c\x00R\vexecutionId\x12\x1f\n" +
+	"\bno_chain\x18\b \x01(\bB\x04\xea\x84\x1c\x00R\anoChain\"\x80\x01\n" +
 	"\x18DeclareArtifactsResponse\x125\n" +
 	"\aresults\x18\x01 \x03(\v2\x1b.skerry.v1.DeclaredArtifactR\aresults\x12-\n" +
-	"\x12running_executions\x18\x02 \x03(\tR\x11runningExecutions\"\xa7\x02\n" +
+	"\x12running_executions\x18\x02 \x03(\tR\x11runningExecutions\"\xfe\x02\n" +
 	"\x10DeclaredArtifact\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12/\n" +
 	"\bartifact\x18\x02 \x01(\v2\x13.skerry.v1.ArtifactR\bartifact\x12\x1c\n" +
@@ -1844,7 +1883,9 @@ const file_skerry_v1_artifact_proto_rawDesc = "" +
 	"\x06author\x18\x06 \x01(\v2\x17.skerry.v1.ResultAuthorR\x06author\x127\n" +
 	"\n" +
 	"candidates\x18\a \x03(\v2\x17.skerry.v1.ResultAuthorR\n" +
-	"candidates\"_\n" +
+	"candidates\x12\x19\n" +
+	"\bleft_out\x18\b \x03(\tR\aleftOut\x12:\n" +
+	"\frewritten_by\x18\t \x01(\v2\x17.skerry.v1.ResultAuthorR\vrewrittenBy\"_\n" +
 	"\fResultAuthor\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12\x18\n" +
 	"\acommand\x18\x02 \x01(\tR\acommand\x12\x12\n" +
@@ -1984,40 +2025,41 @@ var file_skerry_v1_artifact_proto_depIdxs = []int32{
 	24, // 8: skerry.v1.DeclaredArtifact.problem:type_name -> skerry.v1.Problem
 	9,  // 9: skerry.v1.DeclaredArtifact.author:type_name -> skerry.v1.ResultAuthor
 	9,  // 10: skerry.v1.DeclaredArtifact.candidates:type_name -> skerry.v1.ResultAuthor
-	0,  // 11: skerry.v1.ListArtifactsResponse.artifacts:type_name -> skerry.v1.Artifact
-	5,  // 12: skerry.v1.GetArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	0,  // 13: skerry.v1.GetArtifactResponse.artifact:type_name -> skerry.v1.Artifact
-	1,  // 14: skerry.v1.GetArtifactResponse.versions:type_name -> skerry.v1.ArtifactVersion
-	5,  // 15: skerry.v1.ReadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	4,  // 16: skerry.v1.ReadArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
-	1,  // 17: skerry.v1.ReadArtifactResponse.version:type_name -> skerry.v1.ArtifactVersion
-	25, // 18: skerry.v1.ReadArtifactResponse.media:type_name -> skerry.v1.Media
-	5,  // 19: skerry.v1.DownloadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	1,  // 20: skerry.v1.DownloadArtifactResponse.header:type_name -> skerry.v1.ArtifactVersion
-	5,  // 21: skerry.v1.CopyArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	23, // 22: skerry.v1.CopyArtifactRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
-	4,  // 23: skerry.v1.CopyArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
-	5,  // 24: skerry.v1.DeleteArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	0,  // 25: skerry.v1.DeleteArtifactResponse.artifact:type_name -> skerry.v1.Artifact
-	6,  // 26: skerry.v1.ArtifactService.DeclareArtifacts:input_type -> skerry.v1.DeclareArtifactsRequest
-	10, // 27: skerry.v1.ArtifactService.ListArtifacts:input_type -> skerry.v1.ListArtifactsRequest
-	12, // 28: skerry.v1.ArtifactService.GetArtifact:input_type -> skerry.v1.GetArtifactRequest
-	14, // 29: skerry.v1.ArtifactService.ReadArtifact:input_type -> skerry.v1.ReadArtifactRequest
-	16, // 30: skerry.v1.ArtifactService.DownloadArtifact:input_type -> skerry.v1.DownloadArtifactRequest
-	18, // 31: skerry.v1.ArtifactService.CopyArtifact:input_type -> skerry.v1.CopyArtifactRequest
-	20, // 32: skerry.v1.ArtifactService.DeleteArtifact:input_type -> skerry.v1.DeleteArtifactRequest
-	7,  // 33: skerry.v1.ArtifactService.DeclareArtifacts:output_type -> skerry.v1.DeclareArtifactsResponse
-	11, // 34: skerry.v1.ArtifactService.ListArtifacts:output_type -> skerry.v1.ListArtifactsResponse
-	13, // 35: skerry.v1.ArtifactService.GetArtifact:output_type -> skerry.v1.GetArtifactResponse
-	15, // 36: skerry.v1.ArtifactService.ReadArtifact:output_type -> skerry.v1.ReadArtifactResponse
-	17, // 37: skerry.v1.ArtifactService.DownloadArtifact:output_type -> skerry.v1.DownloadArtifactResponse
-	19, // 38: skerry.v1.ArtifactService.CopyArtifact:output_type -> skerry.v1.CopyArtifactResponse
-	21, // 39: skerry.v1.ArtifactService.DeleteArtifact:output_type -> skerry.v1.DeleteArtifactResponse
-	33, // [33:40] is the sub-list for method output_type
-	26, // [26:33] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	9,  // 11: skerry.v1.DeclaredArtifact.rewritten_by:type_name -> skerry.v1.ResultAuthor
+	0,  // 12: skerry.v1.ListArtifactsResponse.artifacts:type_name -> skerry.v1.Artifact
+	5,  // 13: skerry.v1.GetArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	0,  // 14: skerry.v1.GetArtifactResponse.artifact:type_name -> skerry.v1.Artifact
+	1,  // 15: skerry.v1.GetArtifactResponse.versions:type_name -> skerry.v1.ArtifactVersion
+	5,  // 16: skerry.v1.ReadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	4,  // 17: skerry.v1.ReadArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
+	1,  // 18: skerry.v1.ReadArtifactResponse.version:type_name -> skerry.v1.ArtifactVersion
+	25, // 19: skerry.v1.ReadArtifactResponse.media:type_name -> skerry.v1.Media
+	5,  // 20: skerry.v1.DownloadArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	1,  // 21: skerry.v1.DownloadArtifactResponse.header:type_name -> skerry.v1.ArtifactVersion
+	5,  // 22: skerry.v1.CopyArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	23, // 23: skerry.v1.CopyArtifactRequest.workspace:type_name -> skerry.v1.WorkspaceSelector
+	4,  // 24: skerry.v1.CopyArtifactResponse.artifact:type_name -> skerry.v1.ArtifactReference
+	5,  // 25: skerry.v1.DeleteArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	0,  // 26: skerry.v1.DeleteArtifactResponse.artifact:type_name -> skerry.v1.Artifact
+	6,  // 27: skerry.v1.ArtifactService.DeclareArtifacts:input_type -> skerry.v1.DeclareArtifactsRequest
+	10, // 28: skerry.v1.ArtifactService.ListArtifacts:input_type -> skerry.v1.ListArtifactsRequest
+	12, // 29: skerry.v1.ArtifactService.GetArtifact:input_type -> skerry.v1.GetArtifactRequest
+	14, // 30: skerry.v1.ArtifactService.ReadArtifact:input_type -> skerry.v1.ReadArtifactRequest
+	16, // 31: skerry.v1.ArtifactService.DownloadArtifact:input_type -> skerry.v1.DownloadArtifactRequest
+	18, // 32: skerry.v1.ArtifactService.CopyArtifact:input_type -> skerry.v1.CopyArtifactRequest
+	20, // 33: skerry.v1.ArtifactService.DeleteArtifact:input_type -> skerry.v1.DeleteArtifactRequest
+	7,  // 34: skerry.v1.ArtifactService.DeclareArtifacts:output_type -> skerry.v1.DeclareArtifactsResponse
+	11, // 35: skerry.v1.ArtifactService.ListArtifacts:output_type -> skerry.v1.ListArtifactsResponse
+	13, // 36: skerry.v1.ArtifactService.GetArtifact:output_type -> skerry.v1.GetArtifactResponse
+	15, // 37: skerry.v1.ArtifactService.ReadArtifact:output_type -> skerry.v1.ReadArtifactResponse
+	17, // 38: skerry.v1.ArtifactService.DownloadArtifact:output_type -> skerry.v1.DownloadArtifactResponse
+	19, // 39: skerry.v1.ArtifactService.CopyArtifact:output_type -> skerry.v1.CopyArtifactResponse
+	21, // 40: skerry.v1.ArtifactService.DeleteArtifact:output_type -> skerry.v1.DeleteArtifactResponse
+	34, // [34:41] is the sub-list for method output_type
+	27, // [27:34] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_artifact_proto_init() }

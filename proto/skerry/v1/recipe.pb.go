@@ -48,6 +48,13 @@ type Recipe struct {
 	// How the execution was identified: "history" if the workspace's history shows it, or
 	// "choice" if the caller chose it among candidates. Empty in a recipe from an older runner.
 	IdentifiedBy string `protobuf:"bytes,14,opt,name=identified_by,json=identifiedBy,proto3" json:"identified_by,omitempty"`
+	// The input files that earlier commands wrote. Unset if the runner did not record them.
+	ComputedInputs *FileList `protobuf:"bytes,15,opt,name=computed_inputs,json=computedInputs,proto3" json:"computed_inputs,omitempty"`
+	// The number of steps in the recipe's chain. Without a chain it is 0, and no_chain says why.
+	Steps   uint32 `protobuf:"varint,16,opt,name=steps,proto3" json:"steps,omitempty"`
+	NoChain string `protobuf:"bytes,17,opt,name=no_chain,json=noChain,proto3" json:"no_chain,omitempty"`
+	// The part of bytes that only the chain needs.
+	ChainBytes uint64 `protobuf:"varint,18,opt,name=chain_bytes,json=chainBytes,proto3" json:"chain_bytes,omitempty"`
 	// As in Execution.
 	Emulated      string `protobuf:"bytes,60,opt,name=emulated,proto3" json:"emulated,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -182,11 +189,469 @@ func (x *Recipe) GetIdentifiedBy() string {
 	return ""
 }
 
+func (x *Recipe) GetComputedInputs() *FileList {
+	if x != nil {
+		return x.ComputedInputs
+	}
+	return nil
+}
+
+func (x *Recipe) GetSteps() uint32 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
+}
+
+func (x *Recipe) GetNoChain() string {
+	if x != nil {
+		return x.NoChain
+	}
+	return ""
+}
+
+func (x *Recipe) GetChainBytes() uint64 {
+	if x != nil {
+		return x.ChainBytes
+	}
+	return 0
+}
+
 func (x *Recipe) GetEmulated() string {
 	if x != nil {
 		return x.Emulated
 	}
 	return ""
+}
+
+// FileList names the first files of a set.
+type FileList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Paths         []string               `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
+	Total         uint32                 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileList) Reset() {
+	*x = FileList{}
+	mi := &file_skerry_v1_recipe_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileList) ProtoMessage() {}
+
+func (x *FileList) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_recipe_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileList.ProtoReflect.Descriptor instead.
+func (*FileList) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *FileList) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+func (x *FileList) GetTotal() uint32 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+// Chain is what happened in a workspace from its sources to a result.
+type Chain struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// In the order of their starts.
+	Steps []*ChainStep `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
+	// Where the result is after the last step.
+	Path          string `protobuf:"bytes,2,opt,name=path,proto3" json:"path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Chain) Reset() {
+	*x = Chain{}
+	mi := &file_skerry_v1_recipe_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Chain) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Chain) ProtoMessage() {}
+
+func (x *Chain) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_recipe_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Chain.ProtoReflect.Descriptor instead.
+func (*Chain) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Chain) GetSteps() []*ChainStep {
+	if x != nil {
+		return x.Steps
+	}
+	return nil
+}
+
+func (x *Chain) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+// ChainStep is a command, or a change of files that no command made.
+type ChainStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// From 1.
+	Number uint32 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	// "command"; "source" for an upload, edit, transfer or restore; "delete"; "clear" for
+	// emptying the result before its command writes it again; or "unknown".
+	Kind string `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	// What it was, in words. Empty for a command whose record is kept.
+	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
+	// The command and what it ran with, if its record is kept.
+	Run        *Recipe                `protobuf:"bytes,4,opt,name=run,proto3" json:"run,omitempty"`
+	Started    *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=started,proto3" json:"started,omitempty"`
+	DurationMs uint64                 `protobuf:"varint,6,opt,name=duration_ms,json=durationMs,proto3" json:"duration_ms,omitempty"`
+	// The files that it wrote or deleted.
+	Files *FileList `protobuf:"bytes,7,opt,name=files,proto3" json:"files,omitempty"`
+	// Why it cannot be repeated. A rerun then reuses its files.
+	Unrepeatable string `protobuf:"bytes,8,opt,name=unrepeatable,proto3" json:"unrepeatable,omitempty"`
+	// Commands ran at the same time, so some of its files may be theirs.
+	Concurrent bool `protobuf:"varint,9,opt,name=concurrent,proto3" json:"concurrent,omitempty"`
+	// The last step that started before this one ended.
+	LastOverlapping uint32 `protobuf:"varint,10,opt,name=last_overlapping,json=lastOverlapping,proto3" json:"last_overlapping,omitempty"`
+	// Digests of the workspace's files before and after it.
+	Before string `protobuf:"bytes,11,opt,name=before,proto3" json:"before,omitempty"`
+	After  string `protobuf:"bytes,12,opt,name=after,proto3" json:"after,omitempty"`
+	// Set if a concurrent step is known to have changed only this path.
+	OnlyPath string `protobuf:"bytes,13,opt,name=only_path,json=onlyPath,proto3" json:"only_path,omitempty"`
+	// Files that it brought from outside, but whose bytes an earlier command had made.
+	Returned      *FileList `protobuf:"bytes,14,opt,name=returned,proto3" json:"returned,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ChainStep) Reset() {
+	*x = ChainStep{}
+	mi := &file_skerry_v1_recipe_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ChainStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ChainStep) ProtoMessage() {}
+
+func (x *ChainStep) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_recipe_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ChainStep.ProtoReflect.Descriptor instead.
+func (*ChainStep) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ChainStep) GetNumber() uint32 {
+	if x != nil {
+		return x.Number
+	}
+	return 0
+}
+
+func (x *ChainStep) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *ChainStep) GetDescription() string {
+	if x != nil {
+		return x.Description
+	}
+	return ""
+}
+
+func (x *ChainStep) GetRun() *Recipe {
+	if x != nil {
+		return x.Run
+	}
+	return nil
+}
+
+func (x *ChainStep) GetStarted() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Started
+	}
+	return nil
+}
+
+func (x *ChainStep) GetDurationMs() uint64 {
+	if x != nil {
+		return x.DurationMs
+	}
+	return 0
+}
+
+func (x *ChainStep) GetFiles() *FileList {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *ChainStep) GetUnrepeatable() string {
+	if x != nil {
+		return x.Unrepeatable
+	}
+	return ""
+}
+
+func (x *ChainStep) GetConcurrent() bool {
+	if x != nil {
+		return x.Concurrent
+	}
+	return false
+}
+
+func (x *ChainStep) GetLastOverlapping() uint32 {
+	if x != nil {
+		return x.LastOverlapping
+	}
+	return 0
+}
+
+func (x *ChainStep) GetBefore() string {
+	if x != nil {
+		return x.Before
+	}
+	return ""
+}
+
+func (x *ChainStep) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+func (x *ChainStep) GetOnlyPath() string {
+	if x != nil {
+		return x.OnlyPath
+	}
+	return ""
+}
+
+func (x *ChainStep) GetReturned() *FileList {
+	if x != nil {
+		return x.Returned
+	}
+	return nil
+}
+
+// StepResult reports a step whose files are not those that the sources give.
+type StepResult struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Step  uint32                 `protobuf:"varint,1,opt,name=step,proto3" json:"step,omitempty"`
+	// "differs" if the step ran and left other files than the original. "skipped" if the caller
+	// left it out, or "reused" if it could not be repeated: the original's files were used.
+	Kind  string    `protobuf:"bytes,2,opt,name=kind,proto3" json:"kind,omitempty"`
+	Files *FileList `protobuf:"bytes,3,opt,name=files,proto3" json:"files,omitempty"`
+	// The step's command or description, shortened.
+	Title string `protobuf:"bytes,4,opt,name=title,proto3" json:"title,omitempty"`
+	// With "reused": why.
+	Reason string `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`
+	// With "differs": digests of the fork's files before and after the step.
+	Before        string `protobuf:"bytes,6,opt,name=before,proto3" json:"before,omitempty"`
+	After         string `protobuf:"bytes,7,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepResult) Reset() {
+	*x = StepResult{}
+	mi := &file_skerry_v1_recipe_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepResult) ProtoMessage() {}
+
+func (x *StepResult) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_recipe_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepResult.ProtoReflect.Descriptor instead.
+func (*StepResult) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *StepResult) GetStep() uint32 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
+func (x *StepResult) GetKind() string {
+	if x != nil {
+		return x.Kind
+	}
+	return ""
+}
+
+func (x *StepResult) GetFiles() *FileList {
+	if x != nil {
+		return x.Files
+	}
+	return nil
+}
+
+func (x *StepResult) GetTitle() string {
+	if x != nil {
+		return x.Title
+	}
+	return ""
+}
+
+func (x *StepResult) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *StepResult) GetBefore() string {
+	if x != nil {
+		return x.Before
+	}
+	return ""
+}
+
+func (x *StepResult) GetAfter() string {
+	if x != nil {
+		return x.After
+	}
+	return ""
+}
+
+// Difference says how a file of a rerun differs from the original.
+type Difference struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Path    string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Summary string                 `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
+	// The first lines of a text that differ. Each starts with "-" for the original, or "+"
+	// for the rerun, and its line number.
+	Lines         []string `protobuf:"bytes,3,rep,name=lines,proto3" json:"lines,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Difference) Reset() {
+	*x = Difference{}
+	mi := &file_skerry_v1_recipe_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Difference) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Difference) ProtoMessage() {}
+
+func (x *Difference) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_recipe_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Difference.ProtoReflect.Descriptor instead.
+func (*Difference) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Difference) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Difference) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+func (x *Difference) GetLines() []string {
+	if x != nil {
+		return x.Lines
+	}
+	return nil
 }
 
 // Unfixed is something that a rerun cannot hold fixed.
@@ -202,7 +667,7 @@ type Unfixed struct {
 
 func (x *Unfixed) Reset() {
 	*x = Unfixed{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[1]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -214,7 +679,7 @@ func (x *Unfixed) String() string {
 func (*Unfixed) ProtoMessage() {}
 
 func (x *Unfixed) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[1]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -227,7 +692,7 @@ func (x *Unfixed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unfixed.ProtoReflect.Descriptor instead.
 func (*Unfixed) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{1}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Unfixed) GetKind() string {
@@ -264,16 +729,26 @@ type Rerun struct {
 	ExpectedDigest string `protobuf:"bytes,8,opt,name=expected_digest,json=expectedDigest,proto3" json:"expected_digest,omitempty"`
 	// Of the new file, if there is one.
 	Digest string `protobuf:"bytes,9,opt,name=digest,proto3" json:"digest,omitempty"`
-	// Unset until the files are restored.
-	Execution     *Execution `protobuf:"bytes,10,opt,name=execution,proto3" json:"execution,omitempty"`
-	Unfixed       []*Unfixed `protobuf:"bytes,11,rep,name=unfixed,proto3" json:"unfixed,omitempty"`
+	// Unset until the files are restored. From the sources: that of the latest step.
+	Execution *Execution `protobuf:"bytes,10,opt,name=execution,proto3" json:"execution,omitempty"`
+	Unfixed   []*Unfixed `protobuf:"bytes,11,rep,name=unfixed,proto3" json:"unfixed,omitempty"`
+	// Which steps it checks, in words.
+	Checked string `protobuf:"bytes,12,opt,name=checked,proto3" json:"checked,omitempty"`
+	// From the sources: the first steps that differ or were not repeated, in order.
+	StepResults []*StepResult `protobuf:"bytes,13,rep,name=step_results,json=stepResults,proto3" json:"step_results,omitempty"`
+	// From the sources: the first step whose output differs, or 0, and how its first files differ.
+	FirstDifferingStep uint32        `protobuf:"varint,14,opt,name=first_differing_step,json=firstDifferingStep,proto3" json:"first_differing_step,omitempty"`
+	StepDifferences    []*Difference `protobuf:"bytes,15,rep,name=step_differences,json=stepDifferences,proto3" json:"step_differences,omitempty"`
+	// With "different": how the result differs, for up to 20 files of a directory.
+	Differences   []*Difference `protobuf:"bytes,16,rep,name=differences,proto3" json:"differences,omitempty"`
+	FromSources   bool          `protobuf:"varint,17,opt,name=from_sources,json=fromSources,proto3" json:"from_sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[2]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -285,7 +760,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[2]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -298,7 +773,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{2}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Rerun) GetId() string {
@@ -378,6 +853,48 @@ func (x *Rerun) GetUnfixed() []*Unfixed {
 	return nil
 }
 
+func (x *Rerun) GetChecked() string {
+	if x != nil {
+		return x.Checked
+	}
+	return ""
+}
+
+func (x *Rerun) GetStepResults() []*StepResult {
+	if x != nil {
+		return x.StepResults
+	}
+	return nil
+}
+
+func (x *Rerun) GetFirstDifferingStep() uint32 {
+	if x != nil {
+		return x.FirstDifferingStep
+	}
+	return 0
+}
+
+func (x *Rerun) GetStepDifferences() []*Difference {
+	if x != nil {
+		return x.StepDifferences
+	}
+	return nil
+}
+
+func (x *Rerun) GetDifferences() []*Difference {
+	if x != nil {
+		return x.Differences
+	}
+	return nil
+}
+
+func (x *Rerun) GetFromSources() bool {
+	if x != nil {
+		return x.FromSources
+	}
+	return false
+}
+
 type GetRecipeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Artifact      *ArtifactSelector      `protobuf:"bytes,1,opt,name=artifact,proto3" json:"artifact,omitempty"`
@@ -387,7 +904,7 @@ type GetRecipeRequest struct {
 
 func (x *GetRecipeRequest) Reset() {
 	*x = GetRecipeRequest{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[3]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -399,7 +916,7 @@ func (x *GetRecipeRequest) String() string {
 func (*GetRecipeRequest) ProtoMessage() {}
 
 func (x *GetRecipeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[3]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -412,7 +929,7 @@ func (x *GetRecipeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRecipeRequest.ProtoReflect.Descriptor instead.
 func (*GetRecipeRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{3}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetRecipeRequest) GetArtifact() *ArtifactSelector {
@@ -428,14 +945,17 @@ type GetRecipeResponse struct {
 	Status   *RecipeStatus          `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
 	Recipe   *Recipe                `protobuf:"bytes,3,opt,name=recipe,proto3" json:"recipe,omitempty"`
 	// What a rerun by the caller could not hold fixed.
-	Unfixed       []*Unfixed `protobuf:"bytes,4,rep,name=unfixed,proto3" json:"unfixed,omitempty"`
+	Unfixed []*Unfixed `protobuf:"bytes,4,rep,name=unfixed,proto3" json:"unfixed,omitempty"`
+	// Unset if the recipe has none, or the caller may not see it. no_chain then says why.
+	Chain         *Chain `protobuf:"bytes,5,opt,name=chain,proto3" json:"chain,omitempty"`
+	NoChain       string `protobuf:"bytes,6,opt,name=no_chain,json=noChain,proto3" json:"no_chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetRecipeResponse) Reset() {
 	*x = GetRecipeResponse{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[4]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -447,7 +967,7 @@ func (x *GetRecipeResponse) String() string {
 func (*GetRecipeResponse) ProtoMessage() {}
 
 func (x *GetRecipeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[4]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -460,7 +980,7 @@ func (x *GetRecipeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRecipeResponse.ProtoReflect.Descriptor instead.
 func (*GetRecipeResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{4}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetRecipeResponse) GetArtifact() *ArtifactReference {
@@ -491,18 +1011,34 @@ func (x *GetRecipeResponse) GetUnfixed() []*Unfixed {
 	return nil
 }
 
+func (x *GetRecipeResponse) GetChain() *Chain {
+	if x != nil {
+		return x.Chain
+	}
+	return nil
+}
+
+func (x *GetRecipeResponse) GetNoChain() string {
+	if x != nil {
+		return x.NoChain
+	}
+	return ""
+}
+
 type ShareRecipeRequest struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Artifact *ArtifactSelector      `protobuf:"bytes,1,opt,name=artifact,proto3" json:"artifact,omitempty"`
 	// False makes it private again.
-	Shared        bool `protobuf:"varint,2,opt,name=shared,proto3" json:"shared,omitempty"`
+	Shared bool `protobuf:"varint,2,opt,name=shared,proto3" json:"shared,omitempty"`
+	// With shared: also share its chain, which has the earlier commands and versions of files.
+	WithChain     bool `protobuf:"varint,3,opt,name=with_chain,json=withChain,proto3" json:"with_chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ShareRecipeRequest) Reset() {
 	*x = ShareRecipeRequest{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[5]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -514,7 +1050,7 @@ func (x *ShareRecipeRequest) String() string {
 func (*ShareRecipeRequest) ProtoMessage() {}
 
 func (x *ShareRecipeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[5]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -527,7 +1063,7 @@ func (x *ShareRecipeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareRecipeRequest.ProtoReflect.Descriptor instead.
 func (*ShareRecipeRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{5}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ShareRecipeRequest) GetArtifact() *ArtifactSelector {
@@ -544,6 +1080,13 @@ func (x *ShareRecipeRequest) GetShared() bool {
 	return false
 }
 
+func (x *ShareRecipeRequest) GetWithChain() bool {
+	if x != nil {
+		return x.WithChain
+	}
+	return false
+}
+
 type ShareRecipeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Artifact      *ArtifactReference     `protobuf:"bytes,1,opt,name=artifact,proto3" json:"artifact,omitempty"`
@@ -554,7 +1097,7 @@ type ShareRecipeResponse struct {
 
 func (x *ShareRecipeResponse) Reset() {
 	*x = ShareRecipeResponse{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[6]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -566,7 +1109,7 @@ func (x *ShareRecipeResponse) String() string {
 func (*ShareRecipeResponse) ProtoMessage() {}
 
 func (x *ShareRecipeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[6]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -579,7 +1122,7 @@ func (x *ShareRecipeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareRecipeResponse.ProtoReflect.Descriptor instead.
 func (*ShareRecipeResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{6}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ShareRecipeResponse) GetArtifact() *ArtifactReference {
@@ -605,7 +1148,7 @@ type ReleaseRecipeRequest struct {
 
 func (x *ReleaseRecipeRequest) Reset() {
 	*x = ReleaseRecipeRequest{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[7]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -617,7 +1160,7 @@ func (x *ReleaseRecipeRequest) String() string {
 func (*ReleaseRecipeRequest) ProtoMessage() {}
 
 func (x *ReleaseRecipeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[7]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -630,7 +1173,7 @@ func (x *ReleaseRecipeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRecipeRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRecipeRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{7}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReleaseRecipeRequest) GetArtifact() *ArtifactSelector {
@@ -650,7 +1193,7 @@ type ReleaseRecipeResponse struct {
 
 func (x *ReleaseRecipeResponse) Reset() {
 	*x = ReleaseRecipeResponse{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[8]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -662,7 +1205,7 @@ func (x *ReleaseRecipeResponse) String() string {
 func (*ReleaseRecipeResponse) ProtoMessage() {}
 
 func (x *ReleaseRecipeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[8]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -675,7 +1218,7 @@ func (x *ReleaseRecipeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRecipeResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseRecipeResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{8}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ReleaseRecipeResponse) GetArtifact() *ArtifactReference {
@@ -707,13 +1250,17 @@ type RerunArtifactRequest struct {
 	WritableVolumes bool `protobuf:"varint,6,opt,name=writable_volumes,json=writableVolumes,proto3" json:"writable_volumes,omitempty"`
 	// Wait only until the command is submitted or refused, to learn the rerun's id early.
 	ReturnWhenStarted bool `protobuf:"varint,7,opt,name=return_when_started,json=returnWhenStarted,proto3" json:"return_when_started,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Run every step of the recipe's chain, starting from its sources.
+	FromSources bool `protobuf:"varint,8,opt,name=from_sources,json=fromSources,proto3" json:"from_sources,omitempty"`
+	// With from_sources: the numbers of steps to leave out. Their original files are reused.
+	Skip          []uint32 `protobuf:"varint,9,rep,packed,name=skip,proto3" json:"skip,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RerunArtifactRequest) Reset() {
 	*x = RerunArtifactRequest{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[9]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -725,7 +1272,7 @@ func (x *RerunArtifactRequest) String() string {
 func (*RerunArtifactRequest) ProtoMessage() {}
 
 func (x *RerunArtifactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[9]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -738,7 +1285,7 @@ func (x *RerunArtifactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunArtifactRequest.ProtoReflect.Descriptor instead.
 func (*RerunArtifactRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{9}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RerunArtifactRequest) GetArtifact() *ArtifactSelector {
@@ -790,6 +1337,20 @@ func (x *RerunArtifactRequest) GetReturnWhenStarted() bool {
 	return false
 }
 
+func (x *RerunArtifactRequest) GetFromSources() bool {
+	if x != nil {
+		return x.FromSources
+	}
+	return false
+}
+
+func (x *RerunArtifactRequest) GetSkip() []uint32 {
+	if x != nil {
+		return x.Skip
+	}
+	return nil
+}
+
 type RerunArtifactResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Rerun         *Rerun                 `protobuf:"bytes,1,opt,name=rerun,proto3" json:"rerun,omitempty"`
@@ -799,7 +1360,7 @@ type RerunArtifactResponse struct {
 
 func (x *RerunArtifactResponse) Reset() {
 	*x = RerunArtifactResponse{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[10]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -811,7 +1372,7 @@ func (x *RerunArtifactResponse) String() string {
 func (*RerunArtifactResponse) ProtoMessage() {}
 
 func (x *RerunArtifactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[10]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -824,7 +1385,7 @@ func (x *RerunArtifactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RerunArtifactResponse.ProtoReflect.Descriptor instead.
 func (*RerunArtifactResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{10}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RerunArtifactResponse) GetRerun() *Rerun {
@@ -845,7 +1406,7 @@ type GetRerunRequest struct {
 
 func (x *GetRerunRequest) Reset() {
 	*x = GetRerunRequest{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[11]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -857,7 +1418,7 @@ func (x *GetRerunRequest) String() string {
 func (*GetRerunRequest) ProtoMessage() {}
 
 func (x *GetRerunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[11]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -870,7 +1431,7 @@ func (x *GetRerunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRerunRequest.ProtoReflect.Descriptor instead.
 func (*GetRerunRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{11}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetRerunRequest) GetRerunId() string {
@@ -896,7 +1457,7 @@ type GetRerunResponse struct {
 
 func (x *GetRerunResponse) Reset() {
 	*x = GetRerunResponse{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[12]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -908,7 +1469,7 @@ func (x *GetRerunResponse) String() string {
 func (*GetRerunResponse) ProtoMessage() {}
 
 func (x *GetRerunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[12]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -921,7 +1482,7 @@ func (x *GetRerunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetRerunResponse.ProtoReflect.Descriptor instead.
 func (*GetRerunResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{12}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetRerunResponse) GetRerun() *Rerun {
@@ -940,7 +1501,7 @@ type DeleteRerunRequest struct {
 
 func (x *DeleteRerunRequest) Reset() {
 	*x = DeleteRerunRequest{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[13]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -952,7 +1513,7 @@ func (x *DeleteRerunRequest) String() string {
 func (*DeleteRerunRequest) ProtoMessage() {}
 
 func (x *DeleteRerunRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[13]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -965,7 +1526,7 @@ func (x *DeleteRerunRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRerunRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRerunRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{13}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DeleteRerunRequest) GetRerunId() string {
@@ -983,7 +1544,7 @@ type DeleteRerunResponse struct {
 
 func (x *DeleteRerunResponse) Reset() {
 	*x = DeleteRerunResponse{}
-	mi := &file_skerry_v1_recipe_proto_msgTypes[14]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1556,7 @@ func (x *DeleteRerunResponse) String() string {
 func (*DeleteRerunResponse) ProtoMessage() {}
 
 func (x *DeleteRerunResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_recipe_proto_msgTypes[14]
+	mi := &file_skerry_v1_recipe_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,14 +1569,14 @@ func (x *DeleteRerunResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRerunResponse.ProtoReflect.Descriptor instead.
 func (*DeleteRerunResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{14}
+	return file_skerry_v1_recipe_proto_rawDescGZIP(), []int{19}
 }
 
 var File_skerry_v1_recipe_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_recipe_proto_rawDesc = "" +
 	"\n" +
-	"\x16skerry/v1/recipe.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\"\xc1\x04\n" +
+	"\x16skerry/v1/recipe.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x1bskerry/v1/environment.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\"\xd1\x05\n" +
 	"\x06Recipe\x12!\n" +
 	"\fexecution_id\x18\x01 \x01(\tR\vexecutionId\x12,\n" +
 	"\acommand\x18\x02 \x01(\v2\x12.skerry.v1.CommandR\acommand\x12\x12\n" +
@@ -1031,11 +1592,55 @@ const file_skerry_v1_recipe_proto_rawDesc = "" +
 	"\voverlapping\x18\v \x03(\tR\voverlapping\x12\x14\n" +
 	"\x05bytes\x18\f \x01(\x04R\x05bytes\x12.\n" +
 	"\x13environment_by_name\x18\r \x01(\bR\x11environmentByName\x12#\n" +
-	"\ridentified_by\x18\x0e \x01(\tR\fidentifiedBy\x12\x1a\n" +
-	"\bemulated\x18< \x01(\tR\bemulated\"5\n" +
+	"\ridentified_by\x18\x0e \x01(\tR\fidentifiedBy\x12<\n" +
+	"\x0fcomputed_inputs\x18\x0f \x01(\v2\x13.skerry.v1.FileListR\x0ecomputedInputs\x12\x14\n" +
+	"\x05steps\x18\x10 \x01(\rR\x05steps\x12\x19\n" +
+	"\bno_chain\x18\x11 \x01(\tR\anoChain\x12\x1f\n" +
+	"\vchain_bytes\x18\x12 \x01(\x04R\n" +
+	"chainBytes\x12\x1a\n" +
+	"\bemulated\x18< \x01(\tR\bemulated\"6\n" +
+	"\bFileList\x12\x14\n" +
+	"\x05paths\x18\x01 \x03(\tR\x05paths\x12\x14\n" +
+	"\x05total\x18\x02 \x01(\rR\x05total\"G\n" +
+	"\x05Chain\x12*\n" +
+	"\x05steps\x18\x01 \x03(\v2\x14.skerry.v1.ChainStepR\x05steps\x12\x12\n" +
+	"\x04path\x18\x02 \x01(\tR\x04path\"\xeb\x03\n" +
+	"\tChainStep\x12\x16\n" +
+	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12 \n" +
+	"\vdescription\x18\x03 \x01(\tR\vdescription\x12#\n" +
+	"\x03run\x18\x04 \x01(\v2\x11.skerry.v1.RecipeR\x03run\x124\n" +
+	"\astarted\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\astarted\x12\x1f\n" +
+	"\vduration_ms\x18\x06 \x01(\x04R\n" +
+	"durationMs\x12)\n" +
+	"\x05files\x18\a \x01(\v2\x13.skerry.v1.FileListR\x05files\x12\"\n" +
+	"\funrepeatable\x18\b \x01(\tR\funrepeatable\x12\x1e\n" +
+	"\n" +
+	"concurrent\x18\t \x01(\bR\n" +
+	"concurrent\x12)\n" +
+	"\x10last_overlapping\x18\n" +
+	" \x01(\rR\x0flastOverlapping\x12\x16\n" +
+	"\x06before\x18\v \x01(\tR\x06before\x12\x14\n" +
+	"\x05after\x18\f \x01(\tR\x05after\x12\x1b\n" +
+	"\tonly_path\x18\r \x01(\tR\bonlyPath\x12/\n" +
+	"\breturned\x18\x0e \x01(\v2\x13.skerry.v1.FileListR\breturned\"\xbb\x01\n" +
+	"\n" +
+	"StepResult\x12\x12\n" +
+	"\x04step\x18\x01 \x01(\rR\x04step\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\tR\x04kind\x12)\n" +
+	"\x05files\x18\x03 \x01(\v2\x13.skerry.v1.FileListR\x05files\x12\x14\n" +
+	"\x05title\x18\x04 \x01(\tR\x05title\x12\x16\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\x12\x16\n" +
+	"\x06before\x18\x06 \x01(\tR\x06before\x12\x14\n" +
+	"\x05after\x18\a \x01(\tR\x05after\"P\n" +
+	"\n" +
+	"Difference\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
+	"\asummary\x18\x02 \x01(\tR\asummary\x12\x14\n" +
+	"\x05lines\x18\x03 \x03(\tR\x05lines\"5\n" +
 	"\aUnfixed\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x16\n" +
-	"\x06detail\x18\x02 \x01(\tR\x06detail\"\xf0\x02\n" +
+	"\x06detail\x18\x02 \x01(\tR\x06detail\"\x94\x05\n" +
 	"\x05Rerun\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x128\n" +
 	"\bartifact\x18\x02 \x01(\v2\x1c.skerry.v1.ArtifactReferenceR\bartifact\x12\x1c\n" +
@@ -1048,17 +1653,27 @@ const file_skerry_v1_recipe_proto_rawDesc = "" +
 	"\x06digest\x18\t \x01(\tR\x06digest\x122\n" +
 	"\texecution\x18\n" +
 	" \x01(\v2\x14.skerry.v1.ExecutionR\texecution\x12,\n" +
-	"\aunfixed\x18\v \x03(\v2\x12.skerry.v1.UnfixedR\aunfixed\"K\n" +
+	"\aunfixed\x18\v \x03(\v2\x12.skerry.v1.UnfixedR\aunfixed\x12\x18\n" +
+	"\achecked\x18\f \x01(\tR\achecked\x128\n" +
+	"\fstep_results\x18\r \x03(\v2\x15.skerry.v1.StepResultR\vstepResults\x120\n" +
+	"\x14first_differing_step\x18\x0e \x01(\rR\x12firstDifferingStep\x12@\n" +
+	"\x10step_differences\x18\x0f \x03(\v2\x15.skerry.v1.DifferenceR\x0fstepDifferences\x127\n" +
+	"\vdifferences\x18\x10 \x03(\v2\x15.skerry.v1.DifferenceR\vdifferences\x12!\n" +
+	"\ffrom_sources\x18\x11 \x01(\bR\vfromSources\"K\n" +
 	"\x10GetRecipeRequest\x127\n" +
-	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\"\xd7\x01\n" +
+	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\"\x9a\x02\n" +
 	"\x11GetRecipeResponse\x128\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1c.skerry.v1.ArtifactReferenceR\bartifact\x12/\n" +
 	"\x06status\x18\x02 \x01(\v2\x17.skerry.v1.RecipeStatusR\x06status\x12)\n" +
 	"\x06recipe\x18\x03 \x01(\v2\x11.skerry.v1.RecipeR\x06recipe\x12,\n" +
-	"\aunfixed\x18\x04 \x03(\v2\x12.skerry.v1.UnfixedR\aunfixed\"e\n" +
+	"\aunfixed\x18\x04 \x03(\v2\x12.skerry.v1.UnfixedR\aunfixed\x12&\n" +
+	"\x05chain\x18\x05 \x01(\v2\x10.skerry.v1.ChainR\x05chain\x12\x19\n" +
+	"\bno_chain\x18\x06 \x01(\tR\anoChain\"\x8a\x01\n" +
 	"\x12ShareRecipeRequest\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\x12\x16\n" +
-	"\x06shared\x18\x02 \x01(\bR\x06shared\"\x80\x01\n" +
+	"\x06shared\x18\x02 \x01(\bR\x06shared\x12#\n" +
+	"\n" +
+	"with_chain\x18\x03 \x01(\bB\x04\xea\x84\x1c\x00R\twithChain\"\x80\x01\n" +
 	"\x13ShareRecipeResponse\x128\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1c.skerry.v1.ArtifactReferenceR\bartifact\x12/\n" +
 	"\x06status\x18\x02 \x01(\v2\x17.skerry.v1.RecipeStatusR\x06status\"O\n" +
@@ -1066,7 +1681,7 @@ const file_skerry_v1_recipe_proto_rawDesc = "" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\"\x82\x01\n" +
 	"\x15ReleaseRecipeResponse\x128\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1c.skerry.v1.ArtifactReferenceR\bartifact\x12/\n" +
-	"\x06status\x18\x02 \x01(\v2\x17.skerry.v1.RecipeStatusR\x06status\"\xef\x02\n" +
+	"\x06status\x18\x02 \x01(\v2\x17.skerry.v1.RecipeStatusR\x06status\"\xb2\x03\n" +
 	"\x14RerunArtifactRequest\x127\n" +
 	"\bartifact\x18\x01 \x01(\v2\x1b.skerry.v1.ArtifactSelectorR\bartifact\x12\x16\n" +
 	"\x06runner\x18\x02 \x01(\tR\x06runner\x12:\n" +
@@ -1074,7 +1689,9 @@ const file_skerry_v1_recipe_proto_rawDesc = "" +
 	"\anetwork\x18\x04 \x01(\tR\anetwork\x12\x17\n" +
 	"\await_ms\x18\x05 \x01(\rR\x06waitMs\x12)\n" +
 	"\x10writable_volumes\x18\x06 \x01(\bR\x0fwritableVolumes\x124\n" +
-	"\x13return_when_started\x18\a \x01(\bB\x04\xea\x84\x1c\x00R\x11returnWhenStarted\x1a6\n" +
+	"\x13return_when_started\x18\a \x01(\bB\x04\xea\x84\x1c\x00R\x11returnWhenStarted\x12'\n" +
+	"\ffrom_sources\x18\b \x01(\bB\x04\xea\x84\x1c\x00R\vfromSources\x12\x18\n" +
+	"\x04skip\x18\t \x03(\rB\x04\xea\x84\x1c\x00R\x04skip\x1a6\n" +
 	"\bEnvEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"?\n" +
@@ -1111,75 +1728,91 @@ func file_skerry_v1_recipe_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_recipe_proto_rawDescData
 }
 
-var file_skerry_v1_recipe_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_skerry_v1_recipe_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_skerry_v1_recipe_proto_goTypes = []any{
 	(*Recipe)(nil),                // 0: skerry.v1.Recipe
-	(*Unfixed)(nil),               // 1: skerry.v1.Unfixed
-	(*Rerun)(nil),                 // 2: skerry.v1.Rerun
-	(*GetRecipeRequest)(nil),      // 3: skerry.v1.GetRecipeRequest
-	(*GetRecipeResponse)(nil),     // 4: skerry.v1.GetRecipeResponse
-	(*ShareRecipeRequest)(nil),    // 5: skerry.v1.ShareRecipeRequest
-	(*ShareRecipeResponse)(nil),   // 6: skerry.v1.ShareRecipeResponse
-	(*ReleaseRecipeRequest)(nil),  // 7: skerry.v1.ReleaseRecipeRequest
-	(*ReleaseRecipeResponse)(nil), // 8: skerry.v1.ReleaseRecipeResponse
-	(*RerunArtifactRequest)(nil),  // 9: skerry.v1.RerunArtifactRequest
-	(*RerunArtifactResponse)(nil), // 10: skerry.v1.RerunArtifactResponse
-	(*GetRerunRequest)(nil),       // 11: skerry.v1.GetRerunRequest
-	(*GetRerunResponse)(nil),      // 12: skerry.v1.GetRerunResponse
-	(*DeleteRerunRequest)(nil),    // 13: skerry.v1.DeleteRerunRequest
-	(*DeleteRerunResponse)(nil),   // 14: skerry.v1.DeleteRerunResponse
-	nil,                           // 15: skerry.v1.RerunArtifactRequest.EnvEntry
-	(*Command)(nil),               // 16: skerry.v1.Command
-	(*EnvironmentUse)(nil),        // 17: skerry.v1.EnvironmentUse
-	(*DeviceUse)(nil),             // 18: skerry.v1.DeviceUse
-	(*Verdict)(nil),               // 19: skerry.v1.Verdict
-	(*timestamppb.Timestamp)(nil), // 20: google.protobuf.Timestamp
-	(*ArtifactReference)(nil),     // 21: skerry.v1.ArtifactReference
-	(*Execution)(nil),             // 22: skerry.v1.Execution
-	(*ArtifactSelector)(nil),      // 23: skerry.v1.ArtifactSelector
-	(*RecipeStatus)(nil),          // 24: skerry.v1.RecipeStatus
+	(*FileList)(nil),              // 1: skerry.v1.FileList
+	(*Chain)(nil),                 // 2: skerry.v1.Chain
+	(*ChainStep)(nil),             // 3: skerry.v1.ChainStep
+	(*StepResult)(nil),            // 4: skerry.v1.StepResult
+	(*Difference)(nil),            // 5: skerry.v1.Difference
+	(*Unfixed)(nil),               // 6: skerry.v1.Unfixed
+	(*Rerun)(nil),                 // 7: skerry.v1.Rerun
+	(*GetRecipeRequest)(nil),      // 8: skerry.v1.GetRecipeRequest
+	(*GetRecipeResponse)(nil),     // 9: skerry.v1.GetRecipeResponse
+	(*ShareRecipeRequest)(nil),    // 10: skerry.v1.ShareRecipeRequest
+	(*ShareRecipeResponse)(nil),   // 11: skerry.v1.ShareRecipeResponse
+	(*ReleaseRecipeRequest)(nil),  // 12: skerry.v1.ReleaseRecipeRequest
+	(*ReleaseRecipeResponse)(nil), // 13: skerry.v1.ReleaseRecipeResponse
+	(*RerunArtifactRequest)(nil),  // 14: skerry.v1.RerunArtifactRequest
+	(*RerunArtifactResponse)(nil), // 15: skerry.v1.RerunArtifactResponse
+	(*GetRerunRequest)(nil),       // 16: skerry.v1.GetRerunRequest
+	(*GetRerunResponse)(nil),      // 17: skerry.v1.GetRerunResponse
+	(*DeleteRerunRequest)(nil),    // 18: skerry.v1.DeleteRerunRequest
+	(*DeleteRerunResponse)(nil),   // 19: skerry.v1.DeleteRerunResponse
+	nil,                           // 20: skerry.v1.RerunArtifactRequest.EnvEntry
+	(*Command)(nil),               // 21: skerry.v1.Command
+	(*EnvironmentUse)(nil),        // 22: skerry.v1.EnvironmentUse
+	(*DeviceUse)(nil),             // 23: skerry.v1.DeviceUse
+	(*Verdict)(nil),               // 24: skerry.v1.Verdict
+	(*timestamppb.Timestamp)(nil), // 25: google.protobuf.Timestamp
+	(*ArtifactReference)(nil),     // 26: skerry.v1.ArtifactReference
+	(*Execution)(nil),             // 27: skerry.v1.Execution
+	(*ArtifactSelector)(nil),      // 28: skerry.v1.ArtifactSelector
+	(*RecipeStatus)(nil),          // 29: skerry.v1.RecipeStatus
 }
 var file_skerry_v1_recipe_proto_depIdxs = []int32{
-	16, // 0: skerry.v1.Recipe.command:type_name -> skerry.v1.Command
-	17, // 1: skerry.v1.Recipe.environment:type_name -> skerry.v1.EnvironmentUse
-	18, // 2: skerry.v1.Recipe.devices:type_name -> skerry.v1.DeviceUse
-	19, // 3: skerry.v1.Recipe.verdict:type_name -> skerry.v1.Verdict
-	20, // 4: skerry.v1.Recipe.started:type_name -> google.protobuf.Timestamp
-	21, // 5: skerry.v1.Rerun.artifact:type_name -> skerry.v1.ArtifactReference
-	22, // 6: skerry.v1.Rerun.execution:type_name -> skerry.v1.Execution
-	1,  // 7: skerry.v1.Rerun.unfixed:type_name -> skerry.v1.Unfixed
-	23, // 8: skerry.v1.GetRecipeRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	21, // 9: skerry.v1.GetRecipeResponse.artifact:type_name -> skerry.v1.ArtifactReference
-	24, // 10: skerry.v1.GetRecipeResponse.status:type_name -> skerry.v1.RecipeStatus
-	0,  // 11: skerry.v1.GetRecipeResponse.recipe:type_name -> skerry.v1.Recipe
-	1,  // 12: skerry.v1.GetRecipeResponse.unfixed:type_name -> skerry.v1.Unfixed
-	23, // 13: skerry.v1.ShareRecipeRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	21, // 14: skerry.v1.ShareRecipeResponse.artifact:type_name -> skerry.v1.ArtifactReference
-	24, // 15: skerry.v1.ShareRecipeResponse.status:type_name -> skerry.v1.RecipeStatus
-	23, // 16: skerry.v1.ReleaseRecipeRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	21, // 17: skerry.v1.ReleaseRecipeResponse.artifact:type_name -> skerry.v1.ArtifactReference
-	24, // 18: skerry.v1.ReleaseRecipeResponse.status:type_name -> skerry.v1.RecipeStatus
-	23, // 19: skerry.v1.RerunArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
-	15, // 20: skerry.v1.RerunArtifactRequest.env:type_name -> skerry.v1.RerunArtifactRequest.EnvEntry
-	2,  // 21: skerry.v1.RerunArtifactResponse.rerun:type_name -> skerry.v1.Rerun
-	2,  // 22: skerry.v1.GetRerunResponse.rerun:type_name -> skerry.v1.Rerun
-	3,  // 23: skerry.v1.RecipeService.GetRecipe:input_type -> skerry.v1.GetRecipeRequest
-	5,  // 24: skerry.v1.RecipeService.ShareRecipe:input_type -> skerry.v1.ShareRecipeRequest
-	7,  // 25: skerry.v1.RecipeService.ReleaseRecipe:input_type -> skerry.v1.ReleaseRecipeRequest
-	9,  // 26: skerry.v1.RecipeService.RerunArtifact:input_type -> skerry.v1.RerunArtifactRequest
-	11, // 27: skerry.v1.RecipeService.GetRerun:input_type -> skerry.v1.GetRerunRequest
-	13, // 28: skerry.v1.RecipeService.DeleteRerun:input_type -> skerry.v1.DeleteRerunRequest
-	4,  // 29: skerry.v1.RecipeService.GetRecipe:output_type -> skerry.v1.GetRecipeResponse
-	6,  // 30: skerry.v1.RecipeService.ShareRecipe:output_type -> skerry.v1.ShareRecipeResponse
-	8,  // 31: skerry.v1.RecipeService.ReleaseRecipe:output_type -> skerry.v1.ReleaseRecipeResponse
-	10, // 32: skerry.v1.RecipeService.RerunArtifact:output_type -> skerry.v1.RerunArtifactResponse
-	12, // 33: skerry.v1.RecipeService.GetRerun:output_type -> skerry.v1.GetRerunResponse
-	14, // 34: skerry.v1.RecipeService.DeleteRerun:output_type -> skerry.v1.DeleteRerunResponse
-	29, // [29:35] is the sub-list for method output_type
-	23, // [23:29] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	21, // 0: skerry.v1.Recipe.command:type_name -> skerry.v1.Command
+	22, // 1: skerry.v1.Recipe.environment:type_name -> skerry.v1.EnvironmentUse
+	23, // 2: skerry.v1.Recipe.devices:type_name -> skerry.v1.DeviceUse
+	24, // 3: skerry.v1.Recipe.verdict:type_name -> skerry.v1.Verdict
+	25, // 4: skerry.v1.Recipe.started:type_name -> google.protobuf.Timestamp
+	1,  // 5: skerry.v1.Recipe.computed_inputs:type_name -> skerry.v1.FileList
+	3,  // 6: skerry.v1.Chain.steps:type_name -> skerry.v1.ChainStep
+	0,  // 7: skerry.v1.ChainStep.run:type_name -> skerry.v1.Recipe
+	25, // 8: skerry.v1.ChainStep.started:type_name -> google.protobuf.Timestamp
+	1,  // 9: skerry.v1.ChainStep.files:type_name -> skerry.v1.FileList
+	1,  // 10: skerry.v1.ChainStep.returned:type_name -> skerry.v1.FileList
+	1,  // 11: skerry.v1.StepResult.files:type_name -> skerry.v1.FileList
+	26, // 12: skerry.v1.Rerun.artifact:type_name -> skerry.v1.ArtifactReference
+	27, // 13: skerry.v1.Rerun.execution:type_name -> skerry.v1.Execution
+	6,  // 14: skerry.v1.Rerun.unfixed:type_name -> skerry.v1.Unfixed
+	4,  // 15: skerry.v1.Rerun.step_results:type_name -> skerry.v1.StepResult
+	5,  // 16: skerry.v1.Rerun.step_differences:type_name -> skerry.v1.Difference
+	5,  // 17: skerry.v1.Rerun.differences:type_name -> skerry.v1.Difference
+	28, // 18: skerry.v1.GetRecipeRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	26, // 19: skerry.v1.GetRecipeResponse.artifact:type_name -> skerry.v1.ArtifactReference
+	29, // 20: skerry.v1.GetRecipeResponse.status:type_name -> skerry.v1.RecipeStatus
+	0,  // 21: skerry.v1.GetRecipeResponse.recipe:type_name -> skerry.v1.Recipe
+	6,  // 22: skerry.v1.GetRecipeResponse.unfixed:type_name -> skerry.v1.Unfixed
+	2,  // 23: skerry.v1.GetRecipeResponse.chain:type_name -> skerry.v1.Chain
+	28, // 24: skerry.v1.ShareRecipeRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	26, // 25: skerry.v1.ShareRecipeResponse.artifact:type_name -> skerry.v1.ArtifactReference
+	29, // 26: skerry.v1.ShareRecipeResponse.status:type_name -> skerry.v1.RecipeStatus
+	28, // 27: skerry.v1.ReleaseRecipeRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	26, // 28: skerry.v1.ReleaseRecipeResponse.artifact:type_name -> skerry.v1.ArtifactReference
+	29, // 29: skerry.v1.ReleaseRecipeResponse.status:type_name -> skerry.v1.RecipeStatus
+	28, // 30: skerry.v1.RerunArtifactRequest.artifact:type_name -> skerry.v1.ArtifactSelector
+	20, // 31: skerry.v1.RerunArtifactRequest.env:type_name -> skerry.v1.RerunArtifactRequest.EnvEntry
+	7,  // 32: skerry.v1.RerunArtifactResponse.rerun:type_name -> skerry.v1.Rerun
+	7,  // 33: skerry.v1.GetRerunResponse.rerun:type_name -> skerry.v1.Rerun
+	8,  // 34: skerry.v1.RecipeService.GetRecipe:input_type -> skerry.v1.GetRecipeRequest
+	10, // 35: skerry.v1.RecipeService.ShareRecipe:input_type -> skerry.v1.ShareRecipeRequest
+	12, // 36: skerry.v1.RecipeService.ReleaseRecipe:input_type -> skerry.v1.ReleaseRecipeRequest
+	14, // 37: skerry.v1.RecipeService.RerunArtifact:input_type -> skerry.v1.RerunArtifactRequest
+	16, // 38: skerry.v1.RecipeService.GetRerun:input_type -> skerry.v1.GetRerunRequest
+	18, // 39: skerry.v1.RecipeService.DeleteRerun:input_type -> skerry.v1.DeleteRerunRequest
+	9,  // 40: skerry.v1.RecipeService.GetRecipe:output_type -> skerry.v1.GetRecipeResponse
+	11, // 41: skerry.v1.RecipeService.ShareRecipe:output_type -> skerry.v1.ShareRecipeResponse
+	13, // 42: skerry.v1.RecipeService.ReleaseRecipe:output_type -> skerry.v1.ReleaseRecipeResponse
+	15, // 43: skerry.v1.RecipeService.RerunArtifact:output_type -> skerry.v1.RerunArtifactResponse
+	17, // 44: skerry.v1.RecipeService.GetRerun:output_type -> skerry.v1.GetRerunResponse
+	19, // 45: skerry.v1.RecipeService.DeleteRerun:output_type -> skerry.v1.DeleteRerunResponse
+	40, // [40:46] is the sub-list for method output_type
+	34, // [34:40] is the sub-list for method input_type
+	34, // [34:34] is the sub-list for extension type_name
+	34, // [34:34] is the sub-list for extension extendee
+	0,  // [0:34] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_recipe_proto_init() }
@@ -1197,7 +1830,7 @@ func file_skerry_v1_recipe_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_recipe_proto_rawDesc), len(file_skerry_v1_recipe_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -22,11 +22,13 @@ const (
 )
 
 type KeepArtifactsRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Agent         string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
-	Workspace     string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Files         []*ArtifactToKeep      `protobuf:"bytes,4,rep,name=files,proto3" json:"files,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Agent     string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	Workspace string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Epoch     uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Files     []*ArtifactToKeep      `protobuf:"bytes,4,rep,name=files,proto3" json:"files,omitempty"`
+	// The coordinator knows versions that are directories.
+	Directories   bool `protobuf:"varint,5,opt,name=directories,proto3" json:"directories,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -87,6 +89,13 @@ func (x *KeepArtifactsRequest) GetFiles() []*ArtifactToKeep {
 		return x.Files
 	}
 	return nil
+}
+
+func (x *KeepArtifactsRequest) GetDirectories() bool {
+	if x != nil {
+		return x.Directories
+	}
+	return false
 }
 
 type ArtifactToKeep struct {
@@ -209,11 +218,13 @@ type KeptArtifact struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	File  *FileInfo              `protobuf:"bytes,1,opt,name=file,proto3" json:"file,omitempty"`
 	// Digest of a tree whose one entry, "0", is the file.
-	Tree          string   `protobuf:"bytes,2,opt,name=tree,proto3" json:"tree,omitempty"`
-	MediaType     string   `protobuf:"bytes,3,opt,name=media_type,json=mediaType,proto3" json:"media_type,omitempty"`
-	Preview       string   `protobuf:"bytes,4,opt,name=preview,proto3" json:"preview,omitempty"`
-	Message       string   `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
-	Problem       *Problem `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`
+	Tree      string   `protobuf:"bytes,2,opt,name=tree,proto3" json:"tree,omitempty"`
+	MediaType string   `protobuf:"bytes,3,opt,name=media_type,json=mediaType,proto3" json:"media_type,omitempty"`
+	Preview   string   `protobuf:"bytes,4,opt,name=preview,proto3" json:"preview,omitempty"`
+	Message   string   `protobuf:"bytes,5,opt,name=message,proto3" json:"message,omitempty"`
+	Problem   *Problem `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`
+	// As in DeclaredArtifact.
+	LeftOut       []string `protobuf:"bytes,7,rep,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -286,6 +297,13 @@ func (x *KeptArtifact) GetMessage() string {
 func (x *KeptArtifact) GetProblem() *Problem {
 	if x != nil {
 		return x.Problem
+	}
+	return nil
+}
+
+func (x *KeptArtifact) GetLeftOut() []string {
+	if x != nil {
+		return x.LeftOut
 	}
 	return nil
 }
@@ -790,9 +808,11 @@ func (x *ReadKeptArtifactResponse) GetPage() *ReadFileResponse {
 }
 
 type DownloadKeptArtifactRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	VersionId     string                 `protobuf:"bytes,1,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
-	Offset        uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	VersionId string                 `protobuf:"bytes,1,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
+	Offset    uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
+	// For a recipe: send its chain instead.
+	Chain         bool `protobuf:"varint,3,opt,name=chain,proto3" json:"chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -839,6 +859,13 @@ func (x *DownloadKeptArtifactRequest) GetOffset() uint64 {
 		return x.Offset
 	}
 	return 0
+}
+
+func (x *DownloadKeptArtifactRequest) GetChain() bool {
+	if x != nil {
+		return x.Chain
+	}
+	return false
 }
 
 type DownloadKeptArtifactResponse struct {
@@ -1025,12 +1052,13 @@ var File_skerry_v1_runnerartifact_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerartifact_proto_rawDesc = "" +
 	"\n" +
-	"\x1eskerry/v1/runnerartifact.proto\x12\tskerry.v1\x1a\x14skerry/v1/file.proto\x1a\x17skerry/v1/problem.proto\x1a\x14skerry/v1/rule.proto\x1a\x1eskerry/v1/runnertransfer.proto\x1a\x19skerry/v1/workspace.proto\"\x91\x01\n" +
+	"\x1eskerry/v1/runnerartifact.proto\x12\tskerry.v1\x1a\x14skerry/v1/file.proto\x1a\x17skerry/v1/problem.proto\x1a\x14skerry/v1/rule.proto\x1a\x1eskerry/v1/runnertransfer.proto\x1a\x19skerry/v1/workspace.proto\"\xbb\x01\n" +
 	"\x14KeepArtifactsRequest\x12\x14\n" +
 	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
 	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12/\n" +
-	"\x05files\x18\x04 \x03(\v2\x19.skerry.v1.ArtifactToKeepR\x05files\"C\n" +
+	"\x05files\x18\x04 \x03(\v2\x19.skerry.v1.ArtifactToKeepR\x05files\x12(\n" +
+	"\vdirectories\x18\x05 \x01(\bB\x06\xea\x84\x1c\x02\b\bR\vdirectories\"C\n" +
 	"\x0eArtifactToKeep\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x12\n" +
@@ -1038,7 +1066,7 @@ const file_skerry_v1_runnerartifact_proto_rawDesc = "" +
 	"\x15KeepArtifactsResponse\x12\x1a\n" +
 	"\bsnapshot\x18\x01 \x01(\tR\bsnapshot\x12-\n" +
 	"\x05files\x18\x02 \x03(\v2\x17.skerry.v1.KeptArtifactR\x05files\x12-\n" +
-	"\x12running_executions\x18\x03 \x03(\tR\x11runningExecutions\"\xcc\x01\n" +
+	"\x12running_executions\x18\x03 \x03(\tR\x11runningExecutions\"\xe7\x01\n" +
 	"\fKeptArtifact\x12'\n" +
 	"\x04file\x18\x01 \x01(\v2\x13.skerry.v1.FileInfoR\x04file\x12\x12\n" +
 	"\x04tree\x18\x02 \x01(\tR\x04tree\x12\x1d\n" +
@@ -1046,7 +1074,8 @@ const file_skerry_v1_runnerartifact_proto_rawDesc = "" +
 	"media_type\x18\x03 \x01(\tR\tmediaType\x12\x18\n" +
 	"\apreview\x18\x04 \x01(\tR\apreview\x12\x18\n" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x12,\n" +
-	"\aproblem\x18\x06 \x01(\v2\x12.skerry.v1.ProblemR\aproblem\"w\n" +
+	"\aproblem\x18\x06 \x01(\v2\x12.skerry.v1.ProblemR\aproblem\x12\x19\n" +
+	"\bleft_out\x18\a \x03(\tR\aleftOut\"w\n" +
 	"\x13PullArtifactRequest\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x12\n" +
@@ -1078,11 +1107,12 @@ const file_skerry_v1_runnerartifact_proto_rawDesc = "" +
 	"\bencoding\x18\x04 \x01(\tB\x06\xea\x84\x1c\x02\b\x02R\bencoding\x12\x1c\n" +
 	"\x05media\x18\x05 \x01(\bB\x06\xea\x84\x1c\x02\b\x02R\x05media\"K\n" +
 	"\x18ReadKeptArtifactResponse\x12/\n" +
-	"\x04page\x18\x01 \x01(\v2\x1b.skerry.v1.ReadFileResponseR\x04page\"T\n" +
+	"\x04page\x18\x01 \x01(\v2\x1b.skerry.v1.ReadFileResponseR\x04page\"r\n" +
 	"\x1bDownloadKeptArtifactRequest\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x16\n" +
-	"\x06offset\x18\x02 \x01(\x04R\x06offset\"2\n" +
+	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x1c\n" +
+	"\x05chain\x18\x03 \x01(\bB\x06\xea\x84\x1c\x02\b\bR\x05chain\"2\n" +
 	"\x1cDownloadKeptArtifactResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"\xdd\x01\n" +
 	"\x14PlaceArtifactRequest\x12\x1d\n" +

@@ -9,6 +9,7 @@ package skerryv1
 import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -20,6 +21,512 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
+
+// RerunFork names a rerun's workspace, and the recipe or version that a call reads.
+type RerunFork struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Agent     string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	Workspace string                 `protobuf:"bytes,2,opt,name=workspace,proto3" json:"workspace,omitempty"`
+	Epoch     uint64                 `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Tree      string                 `protobuf:"bytes,4,opt,name=tree,proto3" json:"tree,omitempty"`
+	Source    *PullSource            `protobuf:"bytes,5,opt,name=source,proto3" json:"source,omitempty"`
+	// Digest of the fork's files that the call starts from. Empty: it has none yet.
+	Snapshot      string `protobuf:"bytes,6,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RerunFork) Reset() {
+	*x = RerunFork{}
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RerunFork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RerunFork) ProtoMessage() {}
+
+func (x *RerunFork) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RerunFork.ProtoReflect.Descriptor instead.
+func (*RerunFork) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *RerunFork) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *RerunFork) GetWorkspace() string {
+	if x != nil {
+		return x.Workspace
+	}
+	return ""
+}
+
+func (x *RerunFork) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+func (x *RerunFork) GetTree() string {
+	if x != nil {
+		return x.Tree
+	}
+	return ""
+}
+
+func (x *RerunFork) GetSource() *PullSource {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
+func (x *RerunFork) GetSnapshot() string {
+	if x != nil {
+		return x.Snapshot
+	}
+	return ""
+}
+
+type ReplayChangeRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Fork  *RerunFork             `protobuf:"bytes,1,opt,name=fork,proto3" json:"fork,omitempty"`
+	// Its before, after, concurrent and only_path describe the change.
+	Step          *ChainStep `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
+	OmitSensitive bool       `protobuf:"varint,3,opt,name=omit_sensitive,json=omitSensitive,proto3" json:"omit_sensitive,omitempty"`
+	// When the chain starts. A file that is older keeps its time.
+	ChainStarted  *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=chain_started,json=chainStarted,proto3" json:"chain_started,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplayChangeRequest) Reset() {
+	*x = ReplayChangeRequest{}
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplayChangeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplayChangeRequest) ProtoMessage() {}
+
+func (x *ReplayChangeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplayChangeRequest.ProtoReflect.Descriptor instead.
+func (*ReplayChangeRequest) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ReplayChangeRequest) GetFork() *RerunFork {
+	if x != nil {
+		return x.Fork
+	}
+	return nil
+}
+
+func (x *ReplayChangeRequest) GetStep() *ChainStep {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
+func (x *ReplayChangeRequest) GetOmitSensitive() bool {
+	if x != nil {
+		return x.OmitSensitive
+	}
+	return false
+}
+
+func (x *ReplayChangeRequest) GetChainStarted() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ChainStarted
+	}
+	return nil
+}
+
+type ReplayChangeResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Snapshot string                 `protobuf:"bytes,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// The files that got the original's content.
+	Written *FileList `protobuf:"bytes,2,opt,name=written,proto3" json:"written,omitempty"`
+	// Those among them whose content in the fork was not what the original change replaced.
+	Hidden        *FileList `protobuf:"bytes,3,opt,name=hidden,proto3" json:"hidden,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplayChangeResponse) Reset() {
+	*x = ReplayChangeResponse{}
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplayChangeResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplayChangeResponse) ProtoMessage() {}
+
+func (x *ReplayChangeResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplayChangeResponse.ProtoReflect.Descriptor instead.
+func (*ReplayChangeResponse) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ReplayChangeResponse) GetSnapshot() string {
+	if x != nil {
+		return x.Snapshot
+	}
+	return ""
+}
+
+func (x *ReplayChangeResponse) GetWritten() *FileList {
+	if x != nil {
+		return x.Written
+	}
+	return nil
+}
+
+func (x *ReplayChangeResponse) GetHidden() *FileList {
+	if x != nil {
+		return x.Hidden
+	}
+	return nil
+}
+
+type CompareRerunRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Fork  *RerunFork             `protobuf:"bytes,1,opt,name=fork,proto3" json:"fork,omitempty"`
+	// Compare the output of this step, which started from the fork's files in before.
+	Step   *ChainStep `protobuf:"bytes,2,opt,name=step,proto3" json:"step,omitempty"`
+	Before string     `protobuf:"bytes,3,opt,name=before,proto3" json:"before,omitempty"`
+	// Without step: compare this path with the version.
+	Path string `protobuf:"bytes,4,opt,name=path,proto3" json:"path,omitempty"`
+	// Also describe the differences, which reads the files.
+	Describe      bool `protobuf:"varint,5,opt,name=describe,proto3" json:"describe,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompareRerunRequest) Reset() {
+	*x = CompareRerunRequest{}
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompareRerunRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompareRerunRequest) ProtoMessage() {}
+
+func (x *CompareRerunRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompareRerunRequest.ProtoReflect.Descriptor instead.
+func (*CompareRerunRequest) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *CompareRerunRequest) GetFork() *RerunFork {
+	if x != nil {
+		return x.Fork
+	}
+	return nil
+}
+
+func (x *CompareRerunRequest) GetStep() *ChainStep {
+	if x != nil {
+		return x.Step
+	}
+	return nil
+}
+
+func (x *CompareRerunRequest) GetBefore() string {
+	if x != nil {
+		return x.Before
+	}
+	return ""
+}
+
+func (x *CompareRerunRequest) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *CompareRerunRequest) GetDescribe() bool {
+	if x != nil {
+		return x.Describe
+	}
+	return false
+}
+
+type CompareRerunResponse struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Differing   *FileList              `protobuf:"bytes,1,opt,name=differing,proto3" json:"differing,omitempty"`
+	Differences []*Difference          `protobuf:"bytes,2,rep,name=differences,proto3" json:"differences,omitempty"`
+	// Without step: the path is like the version, or else the digest that a version of it would
+	// have. With neither, it is missing.
+	Same          bool   `protobuf:"varint,4,opt,name=same,proto3" json:"same,omitempty"`
+	Digest        string `protobuf:"bytes,3,opt,name=digest,proto3" json:"digest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompareRerunResponse) Reset() {
+	*x = CompareRerunResponse{}
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompareRerunResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompareRerunResponse) ProtoMessage() {}
+
+func (x *CompareRerunResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompareRerunResponse.ProtoReflect.Descriptor instead.
+func (*CompareRerunResponse) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *CompareRerunResponse) GetDiffering() *FileList {
+	if x != nil {
+		return x.Differing
+	}
+	return nil
+}
+
+func (x *CompareRerunResponse) GetDifferences() []*Difference {
+	if x != nil {
+		return x.Differences
+	}
+	return nil
+}
+
+func (x *CompareRerunResponse) GetSame() bool {
+	if x != nil {
+		return x.Same
+	}
+	return false
+}
+
+func (x *CompareRerunResponse) GetDigest() string {
+	if x != nil {
+		return x.Digest
+	}
+	return ""
+}
+
+// RerunProgress is the stored state of a rerun from the sources.
+type RerunProgress struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its network, writable_volumes and skip. Variables may be secret, and are not stored.
+	Request       *RerunArtifactRequest `protobuf:"bytes,1,opt,name=request,proto3" json:"request,omitempty"`
+	HasVariables  bool                  `protobuf:"varint,2,opt,name=has_variables,json=hasVariables,proto3" json:"has_variables,omitempty"`
+	OmitSensitive bool                  `protobuf:"varint,3,opt,name=omit_sensitive,json=omitSensitive,proto3" json:"omit_sensitive,omitempty"`
+	// The id of the recipe, and the number of its steps.
+	Recipe string `protobuf:"bytes,4,opt,name=recipe,proto3" json:"recipe,omitempty"`
+	Steps  uint32 `protobuf:"varint,5,opt,name=steps,proto3" json:"steps,omitempty"`
+	// How many actions of the plan are complete, and the fork's files after them.
+	Done     uint32 `protobuf:"varint,6,opt,name=done,proto3" json:"done,omitempty"`
+	Snapshot string `protobuf:"bytes,7,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// The step of the next action.
+	Step    uint32        `protobuf:"varint,8,opt,name=step,proto3" json:"step,omitempty"`
+	Results []*StepResult `protobuf:"bytes,9,rep,name=results,proto3" json:"results,omitempty"`
+	// Set when all actions are complete, or one has ended the rerun.
+	Ended bool `protobuf:"varint,10,opt,name=ended,proto3" json:"ended,omitempty"`
+	// As in Rerun, if an action has ended it.
+	Outcome       string `protobuf:"bytes,11,opt,name=outcome,proto3" json:"outcome,omitempty"`
+	Detail        string `protobuf:"bytes,12,opt,name=detail,proto3" json:"detail,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RerunProgress) Reset() {
+	*x = RerunProgress{}
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RerunProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RerunProgress) ProtoMessage() {}
+
+func (x *RerunProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RerunProgress.ProtoReflect.Descriptor instead.
+func (*RerunProgress) Descriptor() ([]byte, []int) {
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *RerunProgress) GetRequest() *RerunArtifactRequest {
+	if x != nil {
+		return x.Request
+	}
+	return nil
+}
+
+func (x *RerunProgress) GetHasVariables() bool {
+	if x != nil {
+		return x.HasVariables
+	}
+	return false
+}
+
+func (x *RerunProgress) GetOmitSensitive() bool {
+	if x != nil {
+		return x.OmitSensitive
+	}
+	return false
+}
+
+func (x *RerunProgress) GetRecipe() string {
+	if x != nil {
+		return x.Recipe
+	}
+	return ""
+}
+
+func (x *RerunProgress) GetSteps() uint32 {
+	if x != nil {
+		return x.Steps
+	}
+	return 0
+}
+
+func (x *RerunProgress) GetDone() uint32 {
+	if x != nil {
+		return x.Done
+	}
+	return 0
+}
+
+func (x *RerunProgress) GetSnapshot() string {
+	if x != nil {
+		return x.Snapshot
+	}
+	return ""
+}
+
+func (x *RerunProgress) GetStep() uint32 {
+	if x != nil {
+		return x.Step
+	}
+	return 0
+}
+
+func (x *RerunProgress) GetResults() []*StepResult {
+	if x != nil {
+		return x.Results
+	}
+	return nil
+}
+
+func (x *RerunProgress) GetEnded() bool {
+	if x != nil {
+		return x.Ended
+	}
+	return false
+}
+
+func (x *RerunProgress) GetOutcome() string {
+	if x != nil {
+		return x.Outcome
+	}
+	return ""
+}
+
+func (x *RerunProgress) GetDetail() string {
+	if x != nil {
+		return x.Detail
+	}
+	return ""
+}
 
 type SearchInputRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -36,7 +543,7 @@ type SearchInputRequest struct {
 
 func (x *SearchInputRequest) Reset() {
 	*x = SearchInputRequest{}
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[0]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -48,7 +555,7 @@ func (x *SearchInputRequest) String() string {
 func (*SearchInputRequest) ProtoMessage() {}
 
 func (x *SearchInputRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[0]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -61,7 +568,7 @@ func (x *SearchInputRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchInputRequest.ProtoReflect.Descriptor instead.
 func (*SearchInputRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{0}
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *SearchInputRequest) GetAgent() string {
@@ -108,7 +615,7 @@ func (x *SearchInputRequest) GetPath() string {
 
 type SearchInputResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// A file or a Git repository of the input that has the content. Empty: there is none.
+	// A file of the input that has the content. Empty: there is none.
 	Holder string `protobuf:"bytes,1,opt,name=holder,proto3" json:"holder,omitempty"`
 	// The input is no longer in the history, and was not searched.
 	Expired       bool `protobuf:"varint,2,opt,name=expired,proto3" json:"expired,omitempty"`
@@ -118,7 +625,7 @@ type SearchInputResponse struct {
 
 func (x *SearchInputResponse) Reset() {
 	*x = SearchInputResponse{}
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[1]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -130,7 +637,7 @@ func (x *SearchInputResponse) String() string {
 func (*SearchInputResponse) ProtoMessage() {}
 
 func (x *SearchInputResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[1]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -143,7 +650,7 @@ func (x *SearchInputResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchInputResponse.ProtoReflect.Descriptor instead.
 func (*SearchInputResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{1}
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SearchInputResponse) GetHolder() string {
@@ -175,14 +682,18 @@ type KeepRecipeRequest struct {
 	// The candidate that the caller chose.
 	ExecutionId string `protobuf:"bytes,9,opt,name=execution_id,json=executionId,proto3" json:"execution_id,omitempty"`
 	// The coordinator can rerun a recipe whose path is not the version's.
-	AnyPath       bool `protobuf:"varint,10,opt,name=any_path,json=anyPath,proto3" json:"any_path,omitempty"`
+	AnyPath bool `protobuf:"varint,10,opt,name=any_path,json=anyPath,proto3" json:"any_path,omitempty"`
+	// For a directory: the snapshot that it was declared from.
+	DirectorySnapshot string `protobuf:"bytes,11,opt,name=directory_snapshot,json=directorySnapshot,proto3" json:"directory_snapshot,omitempty"`
+	// Keep no chain, for this reason.
+	NoChain       string `protobuf:"bytes,12,opt,name=no_chain,json=noChain,proto3" json:"no_chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *KeepRecipeRequest) Reset() {
 	*x = KeepRecipeRequest{}
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[2]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -194,7 +705,7 @@ func (x *KeepRecipeRequest) String() string {
 func (*KeepRecipeRequest) ProtoMessage() {}
 
 func (x *KeepRecipeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[2]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -207,7 +718,7 @@ func (x *KeepRecipeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepRecipeRequest.ProtoReflect.Descriptor instead.
 func (*KeepRecipeRequest) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{2}
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *KeepRecipeRequest) GetRecipeId() string {
@@ -280,6 +791,20 @@ func (x *KeepRecipeRequest) GetAnyPath() bool {
 	return false
 }
 
+func (x *KeepRecipeRequest) GetDirectorySnapshot() string {
+	if x != nil {
+		return x.DirectorySnapshot
+	}
+	return ""
+}
+
+func (x *KeepRecipeRequest) GetNoChain() string {
+	if x != nil {
+		return x.NoChain
+	}
+	return ""
+}
+
 // KeepRecipeResponse has either tree or missing.
 type KeepRecipeResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -290,17 +815,19 @@ type KeepRecipeResponse struct {
 	Base       string `protobuf:"bytes,4,opt,name=base,proto3" json:"base,omitempty"`
 	// Why there is no recipe.
 	Missing string `protobuf:"bytes,5,opt,name=missing,proto3" json:"missing,omitempty"`
-	// With missing: executions that ran on another runner. Repeat the call with their records.
+	// Executions that ran on another runner. Repeat the call with their records.
 	UnknownExecutions []string `protobuf:"bytes,6,rep,name=unknown_executions,json=unknownExecutions,proto3" json:"unknown_executions,omitempty"`
-	// With missing: the executions that may have made the content.
-	Candidates    []*ResultAuthor `protobuf:"bytes,7,rep,name=candidates,proto3" json:"candidates,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// With missing: the executions that may have made the content. With tree: one that wrote it again.
+	Candidates []*ResultAuthor `protobuf:"bytes,7,rep,name=candidates,proto3" json:"candidates,omitempty"`
+	// The part of added_bytes that only the chain needs.
+	AddedChainBytes uint64 `protobuf:"varint,8,opt,name=added_chain_bytes,json=addedChainBytes,proto3" json:"added_chain_bytes,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *KeepRecipeResponse) Reset() {
 	*x = KeepRecipeResponse{}
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[3]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -312,7 +839,7 @@ func (x *KeepRecipeResponse) String() string {
 func (*KeepRecipeResponse) ProtoMessage() {}
 
 func (x *KeepRecipeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[3]
+	mi := &file_skerry_v1_runnerrecipe_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -325,7 +852,7 @@ func (x *KeepRecipeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepRecipeResponse.ProtoReflect.Descriptor instead.
 func (*KeepRecipeResponse) Descriptor() ([]byte, []int) {
-	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{3}
+	return file_skerry_v1_runnerrecipe_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *KeepRecipeResponse) GetTree() string {
@@ -377,11 +904,59 @@ func (x *KeepRecipeResponse) GetCandidates() []*ResultAuthor {
 	return nil
 }
 
+func (x *KeepRecipeResponse) GetAddedChainBytes() uint64 {
+	if x != nil {
+		return x.AddedChainBytes
+	}
+	return 0
+}
+
 var File_skerry_v1_runnerrecipe_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnerrecipe_proto_rawDesc = "" +
 	"\n" +
-	"\x1cskerry/v1/runnerrecipe.proto\x12\tskerry.v1\x1a\x18skerry/v1/artifact.proto\x1a\x19skerry/v1/execution.proto\x1a\x14skerry/v1/rule.proto\"\xdd\x01\n" +
+	"\x1cskerry/v1/runnerrecipe.proto\x12\tskerry.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18skerry/v1/artifact.proto\x1a\x19skerry/v1/execution.proto\x1a\x16skerry/v1/recipe.proto\x1a\x14skerry/v1/rule.proto\x1a\x1eskerry/v1/runnertransfer.proto\"\xb4\x01\n" +
+	"\tRerunFork\x12\x14\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1c\n" +
+	"\tworkspace\x18\x02 \x01(\tR\tworkspace\x12\x14\n" +
+	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x12\n" +
+	"\x04tree\x18\x04 \x01(\tR\x04tree\x12-\n" +
+	"\x06source\x18\x05 \x01(\v2\x15.skerry.v1.PullSourceR\x06source\x12\x1a\n" +
+	"\bsnapshot\x18\x06 \x01(\tR\bsnapshot\"\xd1\x01\n" +
+	"\x13ReplayChangeRequest\x12(\n" +
+	"\x04fork\x18\x01 \x01(\v2\x14.skerry.v1.RerunForkR\x04fork\x12(\n" +
+	"\x04step\x18\x02 \x01(\v2\x14.skerry.v1.ChainStepR\x04step\x12%\n" +
+	"\x0eomit_sensitive\x18\x03 \x01(\bR\romitSensitive\x12?\n" +
+	"\rchain_started\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\fchainStarted\"\x8e\x01\n" +
+	"\x14ReplayChangeResponse\x12\x1a\n" +
+	"\bsnapshot\x18\x01 \x01(\tR\bsnapshot\x12-\n" +
+	"\awritten\x18\x02 \x01(\v2\x13.skerry.v1.FileListR\awritten\x12+\n" +
+	"\x06hidden\x18\x03 \x01(\v2\x13.skerry.v1.FileListR\x06hidden\"\xb1\x01\n" +
+	"\x13CompareRerunRequest\x12(\n" +
+	"\x04fork\x18\x01 \x01(\v2\x14.skerry.v1.RerunForkR\x04fork\x12(\n" +
+	"\x04step\x18\x02 \x01(\v2\x14.skerry.v1.ChainStepR\x04step\x12\x16\n" +
+	"\x06before\x18\x03 \x01(\tR\x06before\x12\x12\n" +
+	"\x04path\x18\x04 \x01(\tR\x04path\x12\x1a\n" +
+	"\bdescribe\x18\x05 \x01(\bR\bdescribe\"\xae\x01\n" +
+	"\x14CompareRerunResponse\x121\n" +
+	"\tdiffering\x18\x01 \x01(\v2\x13.skerry.v1.FileListR\tdiffering\x127\n" +
+	"\vdifferences\x18\x02 \x03(\v2\x15.skerry.v1.DifferenceR\vdifferences\x12\x12\n" +
+	"\x04same\x18\x04 \x01(\bR\x04same\x12\x16\n" +
+	"\x06digest\x18\x03 \x01(\tR\x06digest\"\x81\x03\n" +
+	"\rRerunProgress\x129\n" +
+	"\arequest\x18\x01 \x01(\v2\x1f.skerry.v1.RerunArtifactRequestR\arequest\x12#\n" +
+	"\rhas_variables\x18\x02 \x01(\bR\fhasVariables\x12%\n" +
+	"\x0eomit_sensitive\x18\x03 \x01(\bR\romitSensitive\x12\x16\n" +
+	"\x06recipe\x18\x04 \x01(\tR\x06recipe\x12\x14\n" +
+	"\x05steps\x18\x05 \x01(\rR\x05steps\x12\x12\n" +
+	"\x04done\x18\x06 \x01(\rR\x04done\x12\x1a\n" +
+	"\bsnapshot\x18\a \x01(\tR\bsnapshot\x12\x12\n" +
+	"\x04step\x18\b \x01(\rR\x04step\x12/\n" +
+	"\aresults\x18\t \x03(\v2\x15.skerry.v1.StepResultR\aresults\x12\x14\n" +
+	"\x05ended\x18\n" +
+	" \x01(\bR\x05ended\x12\x18\n" +
+	"\aoutcome\x18\v \x01(\tR\aoutcome\x12\x16\n" +
+	"\x06detail\x18\f \x01(\tR\x06detail\"\xdd\x01\n" +
 	"\x12SearchInputRequest\x12\x1c\n" +
 	"\x05agent\x18\x01 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\x05agent\x12$\n" +
 	"\tworkspace\x18\x02 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\tworkspace\x12\x1c\n" +
@@ -391,7 +966,7 @@ const file_skerry_v1_runnerrecipe_proto_rawDesc = "" +
 	"\x04path\x18\x06 \x01(\tB\x06\xea\x84\x1c\x02\b\aR\x04path\"G\n" +
 	"\x13SearchInputResponse\x12\x16\n" +
 	"\x06holder\x18\x01 \x01(\tR\x06holder\x12\x18\n" +
-	"\aexpired\x18\x02 \x01(\bR\aexpired\"\xc0\x02\n" +
+	"\aexpired\x18\x02 \x01(\bR\aexpired\"\x9a\x03\n" +
 	"\x11KeepRecipeRequest\x12\x1b\n" +
 	"\trecipe_id\x18\x01 \x01(\tR\brecipeId\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1c\n" +
@@ -405,7 +980,9 @@ const file_skerry_v1_runnerrecipe_proto_rawDesc = "" +
 	"executions\x12)\n" +
 	"\fexecution_id\x18\t \x01(\tB\x06\xea\x84\x1c\x02\b\aR\vexecutionId\x12!\n" +
 	"\bany_path\x18\n" +
-	" \x01(\bB\x06\xea\x84\x1c\x02\b\aR\aanyPath\"\xf5\x01\n" +
+	" \x01(\bB\x06\xea\x84\x1c\x02\b\aR\aanyPath\x125\n" +
+	"\x12directory_snapshot\x18\v \x01(\tB\x06\xea\x84\x1c\x02\b\bR\x11directorySnapshot\x12!\n" +
+	"\bno_chain\x18\f \x01(\tB\x06\xea\x84\x1c\x02\b\bR\anoChain\"\xa1\x02\n" +
 	"\x12KeepRecipeResponse\x12\x12\n" +
 	"\x04tree\x18\x01 \x01(\tR\x04tree\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1f\n" +
@@ -416,12 +993,16 @@ const file_skerry_v1_runnerrecipe_proto_rawDesc = "" +
 	"\x12unknown_executions\x18\x06 \x03(\tR\x11unknownExecutions\x127\n" +
 	"\n" +
 	"candidates\x18\a \x03(\v2\x17.skerry.v1.ResultAuthorR\n" +
-	"candidates2a\n" +
+	"candidates\x12*\n" +
+	"\x11added_chain_bytes\x18\b \x01(\x04R\x0faddedChainBytes2a\n" +
 	"\x14RecipeControlService\x12I\n" +
 	"\n" +
 	"KeepRecipe\x12\x1c.skerry.v1.KeepRecipeRequest\x1a\x1d.skerry.v1.KeepRecipeResponse2c\n" +
 	"\x13RerunControlService\x12L\n" +
-	"\vSearchInput\x12\x1d.skerry.v1.SearchInputRequest\x1a\x1e.skerry.v1.SearchInputResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
+	"\vSearchInput\x12\x1d.skerry.v1.SearchInputRequest\x1a\x1e.skerry.v1.SearchInputResponse2\xb8\x01\n" +
+	"\x14ReplayControlService\x12O\n" +
+	"\fReplayChange\x12\x1e.skerry.v1.ReplayChangeRequest\x1a\x1f.skerry.v1.ReplayChangeResponse\x12O\n" +
+	"\fCompareRerun\x12\x1e.skerry.v1.CompareRerunRequest\x1a\x1f.skerry.v1.CompareRerunResponseB*Z(skerry.internal/proto/skerry/v1;skerryv1b\x06proto3"
 
 var (
 	file_skerry_v1_runnerrecipe_proto_rawDescOnce sync.Once
@@ -435,27 +1016,56 @@ func file_skerry_v1_runnerrecipe_proto_rawDescGZIP() []byte {
 	return file_skerry_v1_runnerrecipe_proto_rawDescData
 }
 
-var file_skerry_v1_runnerrecipe_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_skerry_v1_runnerrecipe_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
 var file_skerry_v1_runnerrecipe_proto_goTypes = []any{
-	(*SearchInputRequest)(nil),  // 0: skerry.v1.SearchInputRequest
-	(*SearchInputResponse)(nil), // 1: skerry.v1.SearchInputResponse
-	(*KeepRecipeRequest)(nil),   // 2: skerry.v1.KeepRecipeRequest
-	(*KeepRecipeResponse)(nil),  // 3: skerry.v1.KeepRecipeResponse
-	(*Execution)(nil),           // 4: skerry.v1.Execution
-	(*ResultAuthor)(nil),        // 5: skerry.v1.ResultAuthor
+	(*RerunFork)(nil),             // 0: skerry.v1.RerunFork
+	(*ReplayChangeRequest)(nil),   // 1: skerry.v1.ReplayChangeRequest
+	(*ReplayChangeResponse)(nil),  // 2: skerry.v1.ReplayChangeResponse
+	(*CompareRerunRequest)(nil),   // 3: skerry.v1.CompareRerunRequest
+	(*CompareRerunResponse)(nil),  // 4: skerry.v1.CompareRerunResponse
+	(*RerunProgress)(nil),         // 5: skerry.v1.RerunProgress
+	(*SearchInputRequest)(nil),    // 6: skerry.v1.SearchInputRequest
+	(*SearchInputResponse)(nil),   // 7: skerry.v1.SearchInputResponse
+	(*KeepRecipeRequest)(nil),     // 8: skerry.v1.KeepRecipeRequest
+	(*KeepRecipeResponse)(nil),    // 9: skerry.v1.KeepRecipeResponse
+	(*PullSource)(nil),            // 10: skerry.v1.PullSource
+	(*ChainStep)(nil),             // 11: skerry.v1.ChainStep
+	(*timestamppb.Timestamp)(nil), // 12: google.protobuf.Timestamp
+	(*FileList)(nil),              // 13: skerry.v1.FileList
+	(*Difference)(nil),            // 14: skerry.v1.Difference
+	(*RerunArtifactRequest)(nil),  // 15: skerry.v1.RerunArtifactRequest
+	(*StepResult)(nil),            // 16: skerry.v1.StepResult
+	(*Execution)(nil),             // 17: skerry.v1.Execution
+	(*ResultAuthor)(nil),          // 18: skerry.v1.ResultAuthor
 }
 var file_skerry_v1_runnerrecipe_proto_depIdxs = []int32{
-	4, // 0: skerry.v1.KeepRecipeRequest.executions:type_name -> skerry.v1.Execution
-	5, // 1: skerry.v1.KeepRecipeResponse.candidates:type_name -> skerry.v1.ResultAuthor
-	2, // 2: skerry.v1.RecipeControlService.KeepRecipe:input_type -> skerry.v1.KeepRecipeRequest
-	0, // 3: skerry.v1.RerunControlService.SearchInput:input_type -> skerry.v1.SearchInputRequest
-	3, // 4: skerry.v1.RecipeControlService.KeepRecipe:output_type -> skerry.v1.KeepRecipeResponse
-	1, // 5: skerry.v1.RerunControlService.SearchInput:output_type -> skerry.v1.SearchInputResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	10, // 0: skerry.v1.RerunFork.source:type_name -> skerry.v1.PullSource
+	0,  // 1: skerry.v1.ReplayChangeRequest.fork:type_name -> skerry.v1.RerunFork
+	11, // 2: skerry.v1.ReplayChangeRequest.step:type_name -> skerry.v1.ChainStep
+	12, // 3: skerry.v1.ReplayChangeRequest.chain_started:type_name -> google.protobuf.Timestamp
+	13, // 4: skerry.v1.ReplayChangeResponse.written:type_name -> skerry.v1.FileList
+	13, // 5: skerry.v1.ReplayChangeResponse.hidden:type_name -> skerry.v1.FileList
+	0,  // 6: skerry.v1.CompareRerunRequest.fork:type_name -> skerry.v1.RerunFork
+	11, // 7: skerry.v1.CompareRerunRequest.step:type_name -> skerry.v1.ChainStep
+	13, // 8: skerry.v1.CompareRerunResponse.differing:type_name -> skerry.v1.FileList
+	14, // 9: skerry.v1.CompareRerunResponse.differences:type_name -> skerry.v1.Difference
+	15, // 10: skerry.v1.RerunProgress.request:type_name -> skerry.v1.RerunArtifactRequest
+	16, // 11: skerry.v1.RerunProgress.results:type_name -> skerry.v1.StepResult
+	17, // 12: skerry.v1.KeepRecipeRequest.executions:type_name -> skerry.v1.Execution
+	18, // 13: skerry.v1.KeepRecipeResponse.candidates:type_name -> skerry.v1.ResultAuthor
+	8,  // 14: skerry.v1.RecipeControlService.KeepRecipe:input_type -> skerry.v1.KeepRecipeRequest
+	6,  // 15: skerry.v1.RerunControlService.SearchInput:input_type -> skerry.v1.SearchInputRequest
+	1,  // 16: skerry.v1.ReplayControlService.ReplayChange:input_type -> skerry.v1.ReplayChangeRequest
+	3,  // 17: skerry.v1.ReplayControlService.CompareRerun:input_type -> skerry.v1.CompareRerunRequest
+	9,  // 18: skerry.v1.RecipeControlService.KeepRecipe:output_type -> skerry.v1.KeepRecipeResponse
+	7,  // 19: skerry.v1.RerunControlService.SearchInput:output_type -> skerry.v1.SearchInputResponse
+	2,  // 20: skerry.v1.ReplayControlService.ReplayChange:output_type -> skerry.v1.ReplayChangeResponse
+	4,  // 21: skerry.v1.ReplayControlService.CompareRerun:output_type -> skerry.v1.CompareRerunResponse
+	18, // [18:22] is the sub-list for method output_type
+	14, // [14:18] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_skerry_v1_runnerrecipe_proto_init() }
@@ -465,16 +1075,18 @@ func file_skerry_v1_runnerrecipe_proto_init() {
 	}
 	file_skerry_v1_artifact_proto_init()
 	file_skerry_v1_execution_proto_init()
+	file_skerry_v1_recipe_proto_init()
 	file_skerry_v1_rule_proto_init()
+	file_skerry_v1_runnertransfer_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_v1_runnerrecipe_proto_rawDesc), len(file_skerry_v1_runnerrecipe_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   10,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_skerry_v1_runnerrecipe_proto_goTypes,
 		DependencyIndexes: file_skerry_v1_runnerrecipe_proto_depIdxs,

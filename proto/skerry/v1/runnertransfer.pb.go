@@ -1142,6 +1142,8 @@ type ForkOffer struct {
 	Recipe string `protobuf:"bytes,6,opt,name=recipe,proto3" json:"recipe,omitempty"`
 	// With recipe: leave out the paths that may hold credentials.
 	OmitSensitive bool `protobuf:"varint,7,opt,name=omit_sensitive,json=omitSensitive,proto3" json:"omit_sensitive,omitempty"`
+	// With recipe: start without files, and with the environments and images of all its steps.
+	FromSources   bool `protobuf:"varint,8,opt,name=from_sources,json=fromSources,proto3" json:"from_sources,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1221,6 +1223,13 @@ func (x *ForkOffer) GetRecipe() string {
 func (x *ForkOffer) GetOmitSensitive() bool {
 	if x != nil {
 		return x.OmitSensitive
+	}
+	return false
+}
+
+func (x *ForkOffer) GetFromSources() bool {
+	if x != nil {
+		return x.FromSources
 	}
 	return false
 }
@@ -2132,7 +2141,7 @@ var File_skerry_v1_runnertransfer_proto protoreflect.FileDescriptor
 
 const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\n" +
-	"\x1eskerry/v1/runnertransfer.proto\x12\tskerry.v1\x1a\x1bskerry/v1/environment.proto\x1a\x18skerry/v1/transfer.proto\x1a\x19skerry/v1/workspace.proto\")\n" +
+	"\x1eskerry/v1/runnertransfer.proto\x12\tskerry.v1\x1a\x1bskerry/v1/environment.proto\x1a\x14skerry/v1/rule.proto\x1a\x18skerry/v1/transfer.proto\x1a\x19skerry/v1/workspace.proto\")\n" +
 	"\x13SetGrantKeysRequest\x12\x12\n" +
 	"\x04keys\x18\x01 \x03(\fR\x04keys\"\x16\n" +
 	"\x14SetGrantKeysResponse\";\n" +
@@ -2216,7 +2225,7 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x05final\x18\b \x01(\bR\x05final\x12(\n" +
 	"\x04fork\x18\t \x01(\v2\x14.skerry.v1.ForkOfferR\x04fork\x12\x18\n" +
 	"\asalvage\x18\n" +
-	" \x01(\bR\asalvage\"\xcc\x01\n" +
+	" \x01(\bR\asalvage\"\xf7\x01\n" +
 	"\tForkOffer\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05agent\x18\x02 \x01(\tR\x05agent\x12\x1a\n" +
@@ -2224,7 +2233,8 @@ const file_skerry_v1_runnertransfer_proto_rawDesc = "" +
 	"\x06bundle\x18\x04 \x01(\tR\x06bundle\x12\x18\n" +
 	"\arelease\x18\x05 \x01(\bR\arelease\x12\x16\n" +
 	"\x06recipe\x18\x06 \x01(\tR\x06recipe\x12%\n" +
-	"\x0eomit_sensitive\x18\a \x01(\bR\romitSensitive\"\xbf\x03\n" +
+	"\x0eomit_sensitive\x18\a \x01(\bR\romitSensitive\x12)\n" +
+	"\ffrom_sources\x18\b \x01(\bB\x06\xea\x84\x1c\x02\b\bR\vfromSources\"\xbf\x03\n" +
 	"\x14OfferReplicaResponse\x12*\n" +
 	"\x04peer\x18\x01 \x01(\v2\x16.skerry.v1.PeerAddressR\x04peer\x12\x16\n" +
 	"\x06bundle\x18\x02 \x01(\tR\x06bundle\x12/\n" +
@@ -2434,6 +2444,7 @@ func file_skerry_v1_runnertransfer_proto_init() {
 		return
 	}
 	file_skerry_v1_environment_proto_init()
+	file_skerry_v1_rule_proto_init()
 	file_skerry_v1_transfer_proto_init()
 	file_skerry_v1_workspace_proto_init()
 	file_skerry_v1_runnertransfer_proto_msgTypes[30].OneofWrappers = []any{}

@@ -93,6 +93,7 @@ const (
 	PreviewNotebook  = "notebook"
 	PreviewStructure = "structure"
 	PreviewBinary    = "binary"
+	PreviewDirectory = "directory"
 )
 
 // States of a version of an artifact.

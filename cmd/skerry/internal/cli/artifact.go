@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -39,9 +38,9 @@ func versionFlag(c *cobra.Command, version *uint32, usage string) {
 func artifactDeclare(a *app) *cobra.Command {
 	req, runner, workspace := &skerryv1.DeclareArtifactsRequest{}, "", ""
 	c := &cobra.Command{
-		Use: "declare PATH...", Short: "Publish workspace files as artifacts",
-		Long: "Publish the committed content of workspace files as artifacts. Declaring a changed file again adds a version.\n" +
-			"A version keeps its recipe: the command that wrote the file, with its input files, environment and image.\n" +
+		Use: "declare PATH...", Short: "Publish workspace files or directories as artifacts",
+		Long: "Publish the committed content of workspace files or directories as artifacts. Declaring a changed file again adds a version.\n" +
+			"A version keeps its recipe: the command that wrote the file, with its input files, environment and image, and the chain of steps from the sources.\n" +
 			"If it is not known which command wrote a file, the candidates are listed; choose one with --execution.\n" +
 			"The exit code is 0 only if all files were declared.",
 		Example: "  skerry artifact declare results/report.md --description 'what we found'\n  skerry artifact declare new.csv --name table.csv --base av_01...",
@@ -52,7 +51,7 @@ func artifactDeclare(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			warnUnrecorded(cmd.Context(), a, c, res.Msg)
+			warnUnrecorded(cmd.Context(), a, c, res.Msg, req.NoChain)
 			return showDeclared(a, res.Msg)
 		}),
 	}
@@ -60,6 +59,7 @@ func artifactDeclare(a *app) *cobra.Command {
 	c.Flags().StringVar(&req.Description, "description", "", "description of the artifact")
 	c.Flags().StringVar(&req.BaseVersionId, "base", "", "fail unless this version ID is the latest, for a single file")
 	c.Flags().BoolVar(&req.NoRecipe, "no-recipe", false, "do not keep the recipe, which counts toward the storage quota")
+	c.Flags().BoolVar(&req.NoChain, "no-chain", false, "keep only the recipe's last step, without the earlier steps and their files")
 	c.Flags().StringVar(&req.ExecutionId, "execution", "", "ID of the execution that made the file, if it is one of several candidates")
 	c.Flags().StringVar(&runner, "runner", "", "use the workspace on this runner (default: the agent's current runner)")
 	c.Flags().StringVar(&workspace, "workspace", "", "use the workspace with this ID")
@@ -155,12 +155,19 @@ func artifactShow(a *app) *cobra.Command {
 func artifactRead(a *app) *cobra.Command {
 	var version uint32
 	c := &cobra.Command{
-		Use: "read NAME", Short: "Print an artifact", Example: "  skerry artifact read report.md --version 2", Args: cobra.ExactArgs(1),
+		Use: "read NAME", Short: "Print an artifact, or list the files of a directory", Example: "  skerry artifact read report.md --version 2", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			if a.json {
 				return call(cmd, a, c.Artifacts.ReadArtifact, &skerryv1.ReadArtifactRequest{Artifact: artifactNamed(args[0], version)}, silent)
 			}
-			_, err := filecopy.DownloadArtifact(cmd.Context(), c.Artifacts, artifactNamed(args[0], version), a.stdout)
+			sel, v, err := findVersion(cmd.Context(), c, artifactNamed(args[0], version))
+			if err != nil {
+				return err
+			}
+			if v.GetPreview() == skerryv1.PreviewDirectory {
+				return listArtifact(cmd.Context(), a, c, sel)
+			}
+			_, err = filecopy.DownloadArtifact(cmd.Context(), c.Artifacts, sel, a.stdout)
 			return err
 		}),
 	}
@@ -174,13 +181,7 @@ func artifactGet(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use: "get NAME", Short: "Download an artifact", Example: "  skerry artifact get report.md -o /tmp/report.md", Args: cobra.ExactArgs(1),
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			var v *skerryv1.ArtifactVersion
-			backups := a.newBackups()
-			defer func() { a.noteBackups(backups.Finish()) }()
-			err := backups.Write(cmp.Or(local, filepath.Base(args[0])), 0o644, func(f *os.File) (err error) {
-				v, err = filecopy.DownloadArtifact(cmd.Context(), c.Artifacts, artifactNamed(args[0], version), f)
-				return err
-			})
+			v, err := a.getArtifact(cmd.Context(), c, artifactNamed(args[0], version), cmp.Or(local, filepath.Base(args[0])))
 			if err != nil || !a.json {
 				return err
 			}
@@ -188,7 +189,7 @@ func artifactGet(a *app) *cobra.Command {
 		}),
 	}
 	versionFlag(c, &version, "version number (default: the latest)")
-	c.Flags().StringVarP(&local, "output", "o", "", "local file to write (default: the artifact's name)")
+	c.Flags().StringVarP(&local, "output", "o", "", "local file or directory to write (default: the artifact's name)")
 	return c
 }
 

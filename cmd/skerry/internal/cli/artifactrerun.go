@@ -13,6 +13,7 @@ import (
 
 	"skerry.internal/client"
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/api/chain"
 	"skerry.internal/internal/base/pause"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
@@ -36,6 +37,8 @@ type rerunFlags struct {
 	id           string
 	wait         time.Duration
 	keep, delete bool
+	skip         []string
+	yes          bool
 }
 
 func artifactRerun(a *app) *cobra.Command {
@@ -43,9 +46,10 @@ func artifactRerun(a *app) *cobra.Command {
 	c := &cobra.Command{
 		Use: "rerun NAME", Short: "Run an artifact's recipe again, and compare the bytes",
 		Long: "Run the command that made an artifact in a new fork of its input files, with its environment and image. The original is not changed.\n" +
+			"That checks one step. With --from-sources, all steps of the recipe run again, and the result names the first whose output differs.\n" +
 			"The exit code is 0 if the bytes are the same, 1 if they differ or the command failed, 124 if --wait has passed, and 125 if the rerun was inconclusive.\n" +
 			"The fork is deleted if the bytes are the same, and otherwise a day after the command has ended.",
-		Example: "  skerry artifact rerun fit.png\n  skerry artifact rerun fit.png --runner node18 --env API_KEY=$API_KEY\n  skerry artifact rerun --id rerun-4kq7w2m5xa",
+		Example: "  skerry artifact rerun fit.png\n  skerry artifact rerun fit.png --from-sources --skip 3,5-7\n  skerry artifact rerun fit.png --runner node18 --env API_KEY=$API_KEY\n  skerry artifact rerun --id rerun-4kq7w2m5xa",
 		Args:    f.checkArgs,
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			recipes := skerryv1connect.NewRecipeServiceClient(c.Connection())
@@ -60,6 +64,9 @@ func artifactRerun(a *app) *cobra.Command {
 	}
 	versionFlag(c, &f.version, "version number (default: the latest)")
 	flags := c.Flags()
+	flags.BoolVar(&f.request.FromSources, "from-sources", false, "run every step that skerry artifact recipe lists, starting from the sources")
+	flags.StringSliceVar(&f.skip, "skip", nil, "with --from-sources: `steps` to leave out, such as 3,5-7; their original files are reused")
+	flags.BoolVarP(&f.yes, "yes", "y", false, "with --from-sources: do not ask for confirmation")
 	flags.StringVar(&f.request.Runner, "runner", "", "runner to use (default: the original's, if it is available)")
 	flags.StringArrayVar(&f.env, "env", nil, "variable to set, as NAME=VALUE, such as one whose value was not recorded (repeatable)")
 	flags.StringVar(&f.request.Network, "network", "", "name of a network policy, or none (default: the original's)")
@@ -68,7 +75,7 @@ func artifactRerun(a *app) *cobra.Command {
 	flags.BoolVar(&f.keep, "keep", false, "keep the fork for a day, even if the bytes are the same")
 	flags.StringVar(&f.id, "id", "", "wait for this rerun instead of starting one")
 	flags.BoolVar(&f.delete, "delete", false, "with --id: stop the rerun and delete its fork")
-	for _, start := range []string{"version", "runner", "env", "network", "writable-volumes"} {
+	for _, start := range []string{"version", "runner", "env", "network", "writable-volumes", "from-sources", "skip"} {
 		c.MarkFlagsMutuallyExclusive("id", start)
 	}
 	return c
@@ -80,6 +87,8 @@ func (f *rerunFlags) checkArgs(cmd *cobra.Command, args []string) error {
 		return errors.New("give either NAME, to start a rerun, or --id")
 	case f.id != "":
 		return nil
+	case len(f.skip) > 0 && !f.request.FromSources:
+		return errors.New("--skip needs --from-sources")
 	case f.delete:
 		return errors.New("--delete needs --id; to delete an artifact, use skerry artifact delete")
 	}
@@ -87,6 +96,11 @@ func (f *rerunFlags) checkArgs(cmd *cobra.Command, args []string) error {
 }
 
 func (f *rerunFlags) run(ctx context.Context, a *app, recipes skerryv1connect.RecipeServiceClient, args []string) error {
+	if f.request.FromSources {
+		if err := f.confirmChain(ctx, a, recipes, args[0]); err != nil {
+			return err
+		}
+	}
 	deadline := time.Now().Add(f.wait)
 	waitMS := func() uint32 { return uint32(min(max(time.Until(deadline), 0), rerunPoll).Milliseconds()) }
 	r := &skerryv1.Rerun{Id: f.id}
@@ -179,13 +193,18 @@ func showRerun(a *app, r *skerryv1.Rerun, deleted bool) error {
 		out.WriteString(display.OneLine(fmt.Sprintf(format, args...)) + "\n")
 	}
 	line("%s, version %d, on %s: %s", r.GetArtifact().GetName(), r.GetArtifact().GetVersion(), r.Runner, r.Detail)
-	if c := r.GetExecution().GetCommand(); c != nil {
+	if c := r.GetExecution().GetCommand(); c != nil && !r.FromSources {
 		line("command: %s", display.CommandStart(c, shownRerunCommand))
+	}
+	if r.Execution != nil {
 		line("compared: %s", r.Path)
 	}
 	if r.Outcome == skerryv1.RerunDifferent {
 		line("  original  %s", r.ExpectedDigest)
 		line("  rerun     %s", r.Digest)
+	}
+	for _, text := range chain.Report(r) {
+		line("%s", text)
 	}
 	for _, u := range r.Unfixed {
 		line("not fixed: %s", u.Detail)

@@ -13,8 +13,8 @@ import (
 type Fork struct {
 	Name   string
 	Policy *skerryv1.ToolPolicy
-	// Network is a policy that the child of an admin gets, because an admin's token lists none.
-	Network string
+	// Networks are the policies that the child of an admin gets, because an admin's token lists none.
+	Networks []string
 }
 
 // CreateFork commits op with a token for a new child of the caller. The response
@@ -22,8 +22,8 @@ type Fork struct {
 func (i *Issuer) CreateFork(ctx context.Context, child Fork, op *raftlogv1.ForkAgent) (*skerryv1.ForkAgentResponse, error) {
 	id, name := Caller(ctx), child.Name
 	networks := i.Store.Read().Token(id.TokenID).GetNetworkPolicies()
-	if id.Role == skerryv1.RoleAdmin && child.Network != "" && child.Network != skerryv1.NetworkNone {
-		networks = []string{child.Network}
+	if id.Role == skerryv1.RoleAdmin && len(child.Networks) > 0 {
+		networks = child.Networks
 	}
 	token, secret, err := NewToken(&skerryv1.CreateTokenRequest{Subject: name, Description: "fork", NetworkPolicies: networks}, i.Store.Now())
 	if err != nil {

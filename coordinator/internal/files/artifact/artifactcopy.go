@@ -1,6 +1,7 @@
 package artifact
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -35,6 +36,9 @@ func (s *Service) CopyArtifact(ctx context.Context, req *connect.Request[skerryv
 	if err != nil {
 		return nil, err
 	}
+	if v.GetPreview() == skerryv1.PreviewDirectory && !to.Link.KnowsChains() {
+		return nil, routing.TooOld(to.Link, "workspace", "artifacts that are directories")
+	}
 	source, err := s.Copies.artifactSource(ctx, v, to.Link.Name)
 	if err != nil {
 		return nil, err
@@ -45,7 +49,7 @@ func (s *Service) CopyArtifact(ctx context.Context, req *connect.Request[skerryv
 		return nil, withoutArtifacts(err, to.Link.Name)
 	}
 	return connect.NewResponse(&skerryv1.CopyArtifactResponse{Artifact: reference(a, v), Workspace: to.Workspace.GetId(), Runner: to.Link.Name, Path: res.Msg.GetFile().GetPath(),
-		Size: res.Msg.GetFile().GetSize(), Digest: res.Msg.GetFile().GetDigest(), Snapshot: res.Msg.GetSnapshot().GetDigest()}), nil
+		Size: cmp.Or(res.Msg.GetFile().GetSize(), v.GetSize()), Digest: cmp.Or(res.Msg.GetFile().GetDigest(), v.GetDigest()), Snapshot: res.Msg.GetSnapshot().GetDigest()}), nil
 }
 
 // artifactSource finds a runner from which another reads a version; that one

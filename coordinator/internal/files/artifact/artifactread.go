@@ -156,7 +156,7 @@ func (s *Service) ReadArtifact(ctx context.Context, req *connect.Request[skerryv
 		return nil, err
 	}
 	var page *skerryv1.ReadFileResponse
-	err = s.Copies.atCopies(ctx, v, func(to routing.Target) error {
+	err = s.Copies.atReadable(ctx, v, func(to routing.Target) error {
 		res, err := routing.Forward(ctx, to, &skerryv1.ReadKeptArtifactRequest{VersionId: v.GetId(), Offset: req.Msg.GetOffset(), Limit: req.Msg.GetLimit(),
 			Encoding: req.Msg.GetEncoding(), Media: req.Msg.GetMedia()}, to.Link.Artifacts.ReadKeptArtifact, routing.Reads)
 		if err == nil {
@@ -183,25 +183,25 @@ func (s *Service) DownloadArtifact(ctx context.Context, req *connect.Request[ske
 	if offset > v.GetSize() {
 		return problem.Invalid("offset", "use an offset within the file", "%d is past the end of the file (%d bytes)", offset, v.GetSize())
 	}
-	begun := false
-	return s.Copies.atCopies(ctx, v, func(to routing.Target) error {
+	begun, rest := false, &skerryv1.DownloadKeptArtifactRequest{VersionId: v.GetId(), Offset: offset}
+	return s.Copies.atReadable(ctx, v, func(to routing.Target) error {
 		if !begun {
 			if err := out.Send(&skerryv1.DownloadArtifactResponse{Part: &skerryv1.DownloadArtifactResponse_Header{Header: s.apiVersion(v)}}); err != nil {
 				return err
 			}
 			begun = true
 		}
-		return passBytes(ctx, to, v.GetId(), &offset, func(data []byte) error {
+		return passBytes(ctx, to, rest, func(data []byte) error {
 			return out.Send(&skerryv1.DownloadArtifactResponse{Part: &skerryv1.DownloadArtifactResponse_Data{Data: data}})
 		})
 	})
 }
 
-// passBytes passes a version's bytes on from offset, which it moves.
-func passBytes(ctx context.Context, to routing.Target, version string, offset *uint64, send func([]byte) error) error {
+// passBytes passes a version's bytes on from the request's offset, which it moves.
+func passBytes(ctx context.Context, to routing.Target, req *skerryv1.DownloadKeptArtifactRequest, send func([]byte) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	in, err := to.Link.Artifacts.DownloadKeptArtifact(ctx, connect.NewRequest(&skerryv1.DownloadKeptArtifactRequest{VersionId: version, Offset: *offset}))
+	in, err := to.Link.Artifacts.DownloadKeptArtifact(ctx, connect.NewRequest(req))
 	if err != nil {
 		return to.Failure(ctx, err, routing.Reads)
 	}
@@ -211,7 +211,7 @@ func passBytes(ctx context.Context, to routing.Target, version string, offset *u
 		if err := send(data); err != nil {
 			return err
 		}
-		*offset += uint64(len(data))
+		req.Offset += uint64(len(data))
 	}
 	if err := in.Err(); err != nil {
 		return to.Failure(ctx, err, routing.Reads)
@@ -244,6 +244,30 @@ func (s *Copies) atCopies(ctx context.Context, v *raftlogv1.ArtifactVersion, cal
 		return damaged
 	}
 	return withoutCopy(v, away)
+}
+
+// atReadable is atCopies for a call that reads a version's content.
+func (s *Copies) atReadable(ctx context.Context, v *raftlogv1.ArtifactVersion, call func(routing.Target) error) error {
+	if v.GetPreview() == skerryv1.PreviewDirectory {
+		return s.atNewCopies(ctx, v, call)
+	}
+	return s.atCopies(ctx, v, call)
+}
+
+// atNewCopies is atCopies without the runners that can store a chain or a directory, but cannot read it.
+func (s *Copies) atNewCopies(ctx context.Context, v *raftlogv1.ArtifactVersion, call func(routing.Target) error) error {
+	var tooOld error
+	err := s.atCopies(ctx, v, func(at routing.Target) error {
+		if at.Link.KnowsChains() {
+			return call(at)
+		}
+		tooOld = routing.TooOld(at.Link, "artifact", "chains and directories")
+		return problem.Missing("artifact", "ask the next runner")
+	})
+	if problem.Of(err).GetReason() == problem.ArtifactLost {
+		return cmp.Or(tooOld, err)
+	}
+	return err
 }
 
 func (s *Copies) damaged(v *raftlogv1.ArtifactVersion, runner string) bool {

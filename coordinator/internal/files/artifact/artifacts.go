@@ -58,7 +58,7 @@ func (s *Service) DeclareArtifacts(ctx context.Context, req *connect.Request[ske
 	if err != nil {
 		return nil, err
 	}
-	ask := &skerryv1.KeepArtifactsRequest{Agent: to.Workspace.GetAgent(), Workspace: to.Workspace.GetId(), Epoch: to.Workspace.GetEpoch()}
+	ask := &skerryv1.KeepArtifactsRequest{Agent: to.Workspace.GetAgent(), Workspace: to.Workspace.GetId(), Epoch: to.Workspace.GetEpoch(), Directories: to.Link.KnowsChains()}
 	for _, p := range req.Msg.GetPaths() {
 		id := ids.New(ids.ArtifactVersion, to.Link.Number, s.Store.Now()).String()
 		ask.Files = append(ask.Files, &skerryv1.ArtifactToKeep{VersionId: id, Path: p})
@@ -176,7 +176,8 @@ func (s *Service) declare(ctx context.Context, d declaration, kept *skerryv1.Kep
 		out.Message, out.Problem = e.Message, e.Proto()
 		return out
 	}
-	out.Candidates = s.Recipes.add(ctx, d, given.GetVersion())
+	others := s.Recipes.add(ctx, d, given.GetVersion())
+	out.Candidates, out.RewrittenBy, out.LeftOut = others.candidates, others.rewriter, kept.GetLeftOut()
 	version := cmp.Or(s.Store.Read().ArtifactVersion(given.GetVersion().GetId()), given.GetVersion())
 	out.Artifact, out.Unchanged = s.apiArtifact(given.GetArtifact(), version), given.GetVersion().GetId() != d.version
 	if status := out.GetArtifact().GetLatest().GetRecipe(); version.GetAgent() != auth.Caller(ctx).Subject && !status.GetShared() {

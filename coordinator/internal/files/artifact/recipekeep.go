@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"connectrpc.com/connect"
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/input"
@@ -31,15 +32,16 @@ const (
 	maxReason = 300
 	// maxCommandText limits the command in the response to a declaration.
 	maxCommandText = 1000
+	// maxRecordBytes limits the records of executions that are sent to a runner.
+	maxRecordBytes = 3 << 20
 )
 
-// add gives a version that was just declared its recipe, or records why it has none. It returns the
-// candidates if the author is not known. The version exists either way, so a failure here does not
-// fail the declaration.
-func (r Recipes) add(ctx context.Context, d declaration, v *raftlogv1.ArtifactVersion) []*skerryv1.ResultAuthor {
+// add gives a version that was just declared its recipe, or records why it has none. The version
+// exists either way, so a failure here does not fail the declaration.
+func (r Recipes) add(ctx context.Context, d declaration, v *raftlogv1.ArtifactVersion) missing {
 	ours := v.GetAgent() == auth.Caller(ctx).Subject && v.GetWorkspace() == d.to.Workspace.GetId()
 	if v.GetRecipe() != "" || !ours || !r.Artifacts.Store.Read().KeepsRecipes() {
-		return nil
+		return missing{}
 	}
 	none, err := r.keep(ctx, d, v)
 	if err != nil {
@@ -48,18 +50,20 @@ func (r Recipes) add(ctx context.Context, d declaration, v *raftlogv1.ArtifactVe
 	}
 	why := input.Clip(none.why, maxReason)
 	if why == "" || why == v.GetNoRecipe() {
-		return none.candidates
+		return none
 	}
 	if err := r.change(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Missing{Missing: why}}); err != nil {
 		r.Artifacts.Copies.Logger.WarnContext(ctx, "missing recipe not recorded", "version", v.GetId(), "error", err)
 	}
-	return none.candidates
+	return none
 }
 
-// missing says why a version has no recipe. It is zero if the version has one.
+// missing says why a version has no recipe. If the version has one, only rewriter may be set.
 type missing struct {
 	why        string
 	candidates []*skerryv1.ResultAuthor
+	// rewriter is a later execution that the caller could have chosen.
+	rewriter *skerryv1.ResultAuthor
 }
 
 // author returns the command of a version's recipe, or nil if the caller cannot read one.
@@ -96,14 +100,27 @@ func (r Recipes) keep(ctx context.Context, d declaration, v *raftlogv1.ArtifactV
 	id := ids.New(ids.ArtifactVersion, to.Link.Number, r.Artifacts.Store.Now()).String()
 	r.Artifacts.Copies.declaring.begin(id)
 	defer r.Artifacts.Copies.declaring.end(id)
-	kept, err := r.ask(ctx, to, &skerryv1.KeepRecipeRequest{RecipeId: id, Agent: to.Workspace.GetAgent(), Workspace: to.Workspace.GetId(), Epoch: to.Workspace.GetEpoch(),
-		Path: v.GetPath(), Digest: v.GetDigest(), Bases: recipeBases(r.Artifacts.Store.Read(), v, to.Link.Name), ExecutionId: d.req.GetExecutionId(), AnyPath: true})
+	req := &skerryv1.KeepRecipeRequest{RecipeId: id, Agent: to.Workspace.GetAgent(), Workspace: to.Workspace.GetId(), Epoch: to.Workspace.GetEpoch(),
+		Path: v.GetPath(), Digest: v.GetDigest(), Bases: recipeBases(r.Artifacts.Store.Read(), v, to.Link.Name), ExecutionId: d.req.GetExecutionId(), AnyPath: true}
+	if v.GetPreview() == skerryv1.PreviewDirectory {
+		req.DirectorySnapshot = d.snapshot
+	}
+	if d.req.GetNoChain() && to.Link.KnowsChains() {
+		req.NoChain = "it was declared without one"
+	}
+	kept, err := r.ask(ctx, to, req)
+	if err == nil && kept.GetAddedChainBytes() > 0 && !r.fitsTwice(ctx, v, kept.GetAddedBytes()) {
+		req.NoChain = fmt.Sprintf("its %s would take over half of the space that the quotas leave", units.FormatSize(kept.GetAddedChainBytes()))
+		kept, err = r.ask(ctx, to, req)
+	}
 	if err != nil || kept.GetMissing() != "" {
-		return missing{kept.GetMissing(), kept.GetCandidates()}, err
+		return missing{why: kept.GetMissing(), candidates: kept.GetCandidates()}, err
 	}
 	err = r.record(ctx, v, &raftlogv1.ArtifactVersion{Id: id, Runner: to.Link.Name, Tree: input.Clip(kept.GetTree(), input.MaxDigest), Size: kept.GetAddedBytes(),
 		AsRecipe: &raftlogv1.RecipeRecord{Bytes: kept.GetBytes(), SharesWith: input.Clip(kept.GetBase(), input.MaxDigest)}})
 	switch {
+	case err == nil && len(kept.GetCandidates()) > 0:
+		return missing{rewriter: kept.GetCandidates()[0]}, nil
 	case err == nil:
 		return missing{}, nil
 	case isUnknown(err):
@@ -117,6 +134,15 @@ func (r Recipes) keep(ctx context.Context, d declaration, v *raftlogv1.ArtifactV
 	return missing{}, err
 }
 
+// fitsTwice reports whether a recipe leaves as much space in each quota as it takes. A chain is
+// optional, and must not use up the space that commands and later versions need.
+func (r Recipes) fitsTwice(ctx context.Context, v *raftlogv1.ArtifactVersion, size uint64) bool {
+	most, used := r.Artifacts.ProjectBytes.Load(), r.Artifacts.Store.Read().ArtifactUsage(v.GetProject()).GetBytes()
+	twice := &raftlogv1.DeclareArtifact{Version: &raftlogv1.ArtifactVersion{Size: 2 * size, Base: v.GetId()}, MostBytes: most}
+	fitsProject := most == 0 || used+2*size <= most
+	return fitsProject && 2*size <= r.StorageLeft(ctx) && r.Artifacts.artifactShare(auth.Caller(ctx), twice) == nil
+}
+
 // ask supplies the records that the runner lacks, because the workspace has moved since.
 func (r Recipes) ask(ctx context.Context, to routing.Target, req *skerryv1.KeepRecipeRequest) (*skerryv1.KeepRecipeResponse, error) {
 	keep := rpc.NewRecipeControlServiceClient(to.Link.Conn, link.BaseURL, wire.ClientOptions()...).KeepRecipe
@@ -124,15 +150,19 @@ func (r Recipes) ask(ctx context.Context, to routing.Target, req *skerryv1.KeepR
 	if err != nil {
 		return nil, err
 	}
+	given, size := len(req.Executions), proto.Size(req)
 	for _, id := range res.Msg.GetUnknownExecutions() {
 		e, err := r.Execution(ctx, id, 0)
 		if err != nil { // it stays a candidate, without its command
 			continue
 		}
-		e.Stdout, e.Stderr, e.Changes = nil, nil, nil
+		e.Stdout, e.Stderr, e.Changes, e.Snapshot, e.Usage = nil, nil, nil, nil, nil
+		if size += proto.Size(e); size > maxRecordBytes && len(req.Executions) > 0 {
+			break
+		}
 		req.Executions = append(req.Executions, e)
 	}
-	if len(req.Executions) > 0 {
+	if len(req.Executions) > given {
 		if res, err = routing.Forward(ctx, to, req, keep, routing.Repeatable); err != nil {
 			return nil, err
 		}

@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/rpcerr"
@@ -73,18 +74,43 @@ func (r Recipes) AtCopies(ctx context.Context, recipe *Recipe, call func(routing
 }
 
 func readDocument(ctx context.Context, at routing.Target, id string, into *skerryv1.Recipe) error {
-	var text bytes.Buffer
-	var offset uint64
-	err := passBytes(ctx, at, id, &offset, func(data []byte) error {
-		if text.Write(data); text.Len() > maxRecipeBytes {
-			return fmt.Errorf("recipe %s has over %d bytes", id, maxRecipeBytes)
-		}
-		return nil
-	})
+	text, err := readPart(ctx, at, &skerryv1.DownloadKeptArtifactRequest{VersionId: id})
 	if err != nil {
 		return err
 	}
-	return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(text.Bytes(), into)
+	return protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(text, into)
+}
+
+func readPart(ctx context.Context, at routing.Target, req *skerryv1.DownloadKeptArtifactRequest) ([]byte, error) {
+	var text bytes.Buffer
+	err := passBytes(ctx, at, req, func(data []byte) error {
+		if text.Write(data); text.Len() > maxRecipeBytes {
+			return fmt.Errorf("recipe %s has over %d bytes", req.GetVersionId(), maxRecipeBytes)
+		}
+		return nil
+	})
+	return text.Bytes(), err
+}
+
+// Chain reads the chain of a recipe that has one. It does not check the caller's rights.
+func (r Recipes) Chain(ctx context.Context, record *raftlogv1.ArtifactVersion) (*skerryv1.Chain, error) {
+	out := &skerryv1.Chain{}
+	return out, r.Artifacts.Copies.atNewCopies(ctx, record, func(at routing.Target) error {
+		text, err := readPart(ctx, at, &skerryv1.DownloadKeptArtifactRequest{VersionId: record.GetId(), Chain: true})
+		if err != nil {
+			return err
+		}
+		err = proto.Unmarshal(text, out)
+		for i, step := range out.GetSteps() { // callers index by them
+			step.Number = uint32(i + 1)
+		}
+		return err
+	})
+}
+
+// Source says from where a runner gets the tree of a version or recipe.
+func (r Recipes) Source(ctx context.Context, record *raftlogv1.ArtifactVersion, runner string) (*skerryv1.PullSource, error) {
+	return r.Artifacts.Copies.artifactSource(ctx, record, runner)
 }
 
 func noRecipe(v *raftlogv1.ArtifactVersion) error {
@@ -107,10 +133,13 @@ func (r Recipes) ShareRecipe(ctx context.Context, req *connect.Request[skerryv1.
 		return nil, notOwner(v, "ask that agent or one of its ancestors")
 	case req.Msg.GetShared() && !auth.Caller(ctx).RunsAnyCommand(): // it gives others more than the token can read
 		return nil, toolpolicy.Denied("use a token that may call run_shell without limits", "sharing a recipe, because it restricts run_shell")
+	case req.Msg.GetWithChain() && !req.Msg.GetShared():
+		return nil, problem.Invalid("withChain", "share the recipe, or omit it", "applies only to sharing")
 	case v.GetRecipe() == "":
 		return nil, noRecipe(v)
 	}
-	if err := r.change(ctx, &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Share{Share: req.Msg.GetShared()}}); err != nil {
+	op := &raftlogv1.ChangeRecipe{VersionId: v.GetId(), Change: &raftlogv1.ChangeRecipe_Share{Share: req.Msg.GetShared()}, WithChain: req.Msg.GetWithChain()}
+	if err := r.change(ctx, op); err != nil {
 		return nil, err
 	}
 	return connect.NewResponse(&skerryv1.ShareRecipeResponse{Artifact: reference(a, v), Status: r.Artifacts.recipeStatus(v)}), nil
@@ -165,5 +194,6 @@ func (s *Service) recipeStatus(v *raftlogv1.ArtifactVersion) *skerryv1.RecipeSta
 		return &skerryv1.RecipeStatus{State: skerryv1.RecipeNone, Reason: whyNoRecipe(v)}
 	}
 	state, copies, _ := s.stateOf(recipe)
-	return &skerryv1.RecipeStatus{State: state, Runners: copies, Shared: recipe.GetAsRecipe().GetShared(), Bytes: recipe.GetAsRecipe().GetBytes(), CountedBytes: recipe.GetSize()}
+	return &skerryv1.RecipeStatus{State: state, Runners: copies, Shared: recipe.GetAsRecipe().GetShared(), ChainShared: recipe.GetAsRecipe().GetChainShared(),
+		Bytes: recipe.GetAsRecipe().GetBytes(), CountedBytes: recipe.GetSize()}
 }

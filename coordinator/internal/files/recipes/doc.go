@@ -10,4 +10,10 @@
 // any leader can report the outcome. Only the start is in the leader's memory, because it waits
 // for the copy and may have secret variables. A rerun whose leader fails before then is inconclusive.
 // A refused start deletes its fork, so only that leader knows the cause.
+//
+// A rerun from the sources starts with an empty fork, which has every step's environment and image.
+// The leader works through chain.Plan, and stores its progress in the child's record after each
+// action. Commands have idempotency keys, and each copy of files names the snapshot that it starts
+// from, so the next leader repeats the last action and continues. Only the caller's variables are
+// not stored. The rerun continues after a step that differs, because the result may not depend on it.
 package recipes

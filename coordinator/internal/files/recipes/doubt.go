@@ -13,13 +13,13 @@ import (
 	"skerry.internal/proto/wire"
 )
 
-const declareAgain = "; release the recipe, and declare the file again to get the command that made it"
+const useChain = "; rerun it from its sources, or release the recipe and declare the file again"
 
 // doubt says why equal bytes do not show that a rerun's command makes them, or returns "".
 // It relies on nothing in the recipe, which an older runner may have made.
 func (r *Reruns) doubt(ctx context.Context, id, path string, e *skerryv1.Execution) (string, error) {
 	if copycmd.OnlyCopies(e.GetCommand()) {
-		return "the command only moves or copies bytes that it was given, so this rerun confirms nothing" + declareAgain, nil
+		return "the command only moves or copies bytes that it was given, so this rerun confirms nothing" + useChain, nil
 	}
 	ctx, done, err := r.asChild(ctx, id, false)
 	if err != nil {
@@ -43,7 +43,7 @@ func (r *Reruns) doubt(ctx context.Context, id, path string, e *skerryv1.Executi
 		return "the fork's history has expired, so it is not known whether the input already had these bytes; start another rerun", nil
 	case res.Msg.GetHolder() != "":
 		return fmt.Sprintf("the input already had these bytes in %s, so this rerun does not show that the command makes them; "+
-			"release the recipe, run the command without that copy, and declare the file again", input.Clip(res.Msg.GetHolder(), maxList)), nil
+			"rerun it from its sources, or release the recipe, run the command without that copy, and declare the file again", input.Clip(res.Msg.GetHolder(), maxList)), nil
 	}
 	return "", nil
 }

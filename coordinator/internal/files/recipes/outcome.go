@@ -13,6 +13,14 @@ import (
 // judge gives the outcome of an execution that has ended. digest is that of the file it left, or "".
 // A run that was cut off or ended otherwise than the original is never "same", even if the bytes are.
 func judge(want *raftlogv1.Rerun, e *skerryv1.Execution, digest string) (result, detail string) {
+	if result, detail = judgeEnding(want.GetExitCode(), e); result != "" {
+		return result, detail
+	}
+	return judgeResult(want, digest)
+}
+
+// judgeEnding returns no result if the command ended well, or with the original's exit code.
+func judgeEnding(original int32, e *skerryv1.Execution) (result, detail string) {
 	v := e.GetVerdict()
 	how := outcome.Verdict(v, "exit", cmp.Or(v.GetKind(), e.GetState()), v.GetDetail())
 	switch {
@@ -22,8 +30,14 @@ func judge(want *raftlogv1.Rerun, e *skerryv1.Execution, digest string) (result,
 		return skerryv1.RerunInconclusive, "the command did not run to its end: " + how
 	case v.ExitCode == nil:
 		return skerryv1.RerunFailed, "the command was stopped: " + how
-	case v.GetExitCode() != 0 && v.GetExitCode() != want.GetExitCode():
+	case v.GetExitCode() != 0 && v.GetExitCode() != original:
 		return skerryv1.RerunFailed, fmt.Sprintf("the command exited with %d, unlike the original", v.GetExitCode())
+	}
+	return "", ""
+}
+
+func judgeResult(want *raftlogv1.Rerun, digest string) (result, detail string) {
+	switch {
 	case digest == "":
 		return skerryv1.RerunMissing, "the command did not write the file"
 	case digest != want.GetDigest():

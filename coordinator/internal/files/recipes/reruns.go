@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
-	"strings"
 	"sync"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/base/statestore"
 	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/coordinator/internal/files/artifact"
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -22,6 +22,8 @@ import (
 type Reruns struct {
 	store      statestore.Store
 	executions *routing.ExecutionService
+	recipes    artifact.Recipes
+	checkQuota QuotaCheck
 	logger     *slog.Logger
 	begun      chan struct{}
 
@@ -31,9 +33,12 @@ type Reruns struct {
 	refusals []string
 }
 
+// QuotaCheck is the check that a direct request would pass.
+type QuotaCheck func(ctx context.Context, procedure string, req any) *problem.Error
+
 // NewReruns needs RunStarts and Expire as tasks of the leader.
-func NewReruns(store statestore.Store, executions *routing.ExecutionService, logger *slog.Logger) *Reruns {
-	return &Reruns{store: store, executions: executions, logger: logger, begun: make(chan struct{}, 1), starts: map[string]*start{}}
+func NewReruns(store statestore.Store, executions *routing.ExecutionService, recipes artifact.Recipes, checkQuota QuotaCheck, logger *slog.Logger) *Reruns {
+	return &Reruns{store: store, executions: executions, recipes: recipes, checkQuota: checkQuota, logger: logger, begun: make(chan struct{}, 1), starts: map[string]*start{}}
 }
 
 // find returns the fork of a rerun that the caller or a descendant started.
@@ -62,7 +67,7 @@ func (r *Reruns) asChild(ctx context.Context, id string, starts bool) (_ context
 // describe waits until the rerun has ended or the time has come.
 func (r *Reruns) describe(ctx context.Context, child *raftlogv1.Agent, until time.Time) (*skerryv1.Rerun, error) {
 	id, want := child.GetName(), child.GetRerun()
-	out := &skerryv1.Rerun{Id: id, Path: want.GetPath(), ExpectedDigest: want.GetDigest(), Unfixed: apiUnfixed(want.GetUnfixed())}
+	out := &skerryv1.Rerun{Id: id, Path: want.GetPath(), ExpectedDigest: want.GetDigest(), Unfixed: apiUnfixed(want.GetUnfixed()), Checked: want.GetUnfixed()[checkedKey]}
 	s := r.startOf(id)
 	waiting := s != nil && !s.await(ctx, until)
 	var ws *raftlogv1.Workspace
@@ -70,17 +75,21 @@ func (r *Reruns) describe(ctx context.Context, child *raftlogv1.Agent, until tim
 		ws = all[0]
 	}
 	out.Workspace, out.Runner = ws.GetId(), ws.GetRunner()
+	progress := progressOf(r.store.Read().Agent(id))
 	switch {
+	case progress != nil:
 	case waiting:
 		out.Detail = cmp.Or(ws.GetHead().GetDetail(), "its files are being copied")
 		return out, nil
 	case s != nil && s.refused():
 		out.Workspace, out.Runner = "", child.GetDefaultRunner()
-		out.Outcome, out.Detail = skerryv1.RerunInconclusive, strings.TrimSuffix("the command did not start: "+s.err.Message+"; "+s.err.Remedy, "; ")
+		out.Outcome, out.Detail = skerryv1.RerunInconclusive, "the command did not start: "+sentence(s.err)
 		return out, nil
 	}
 	var err error
-	if out.Execution, err = r.execution(ctx, id, s, until); err == nil {
+	if progress != nil {
+		err = r.describeChain(ctx, want, progress, out)
+	} else if out.Execution, err = r.execution(ctx, id, s, until); err == nil {
 		err = r.conclude(ctx, want, out)
 	}
 	if lost(err) {
@@ -120,28 +129,28 @@ func (r *Reruns) execution(ctx context.Context, id string, s *start, until time.
 	return r.executions.Executions.Read(ctx, execution, uint32(max(0, time.Until(until).Milliseconds())))
 }
 
-func (r *Reruns) conclude(ctx context.Context, want *raftlogv1.Rerun, out *skerryv1.Rerun) (err error) {
+func (r *Reruns) conclude(ctx context.Context, want *raftlogv1.Rerun, out *skerryv1.Rerun) error {
 	e := out.GetExecution()
 	switch {
 	case e == nil:
 		out.Outcome, out.Detail = skerryv1.RerunInconclusive, "the coordinators lost track of it in a change of leader or a restore, or its token has ended; start another rerun"
 		return nil
 	case !skerryv1.Terminal(e.GetState()):
-		out.Detail = "the command is " + e.GetState()
-		if e.GetWaitingFor() != "" {
-			out.Detail += ", and waits for " + e.GetWaitingFor()
-		}
+		out.Detail = progressText(e)
 		return nil
 	}
 	out.Runner = e.GetRunner()
 	if result, _ := judge(want, e, ""); result != skerryv1.RerunInconclusive { // otherwise its files may be lost
-		if out.Digest, err = r.digest(ctx, out.GetId(), want.GetPath(), e.GetSnapshot().GetDigest()); err != nil {
+		if err := r.compareResult(ctx, want, e.GetSnapshot().GetDigest(), out); err != nil {
 			return err
 		}
 	}
 	out.Outcome, out.Detail = judge(want, e, out.GetDigest())
 	if out.GetOutcome() == skerryv1.RerunDifferent && r.inherited(ctx, out.GetId(), want.GetPath()) {
 		out.Outcome, out.Detail = skerryv1.RerunMissing, "the command did not change the file, which still has the older content from the input"
+	}
+	if out.GetOutcome() != skerryv1.RerunDifferent {
+		out.Differences = nil
 	}
 	if out.GetOutcome() != skerryv1.RerunSame {
 		return nil
@@ -151,6 +160,13 @@ func (r *Reruns) conclude(ctx context.Context, want *raftlogv1.Rerun, out *skerr
 		out.Outcome, out.Detail = skerryv1.RerunInconclusive, doubt
 	}
 	return err
+}
+
+func progressText(e *skerryv1.Execution) string {
+	if e.GetWaitingFor() != "" {
+		return "the command is " + e.GetState() + ", and waits for " + e.GetWaitingFor()
+	}
+	return "the command is " + e.GetState()
 }
 
 // inherited reports whether a file is known to be as the fork got it.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +19,6 @@ import (
 	"skerry.internal/coordinator/internal/files/replication"
 	"skerry.internal/internal/api/toolpolicy"
 	"skerry.internal/proto/problem"
-	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -28,8 +28,6 @@ type Service struct {
 	artifact.Recipes
 	Forks  *replication.ForkService
 	Reruns *Reruns
-	// CheckQuota is the check that a direct request for the command would pass.
-	CheckQuota func(ctx context.Context, procedure string, req any) *problem.Error
 }
 
 // GetRecipe implements RecipeServiceHandler.
@@ -38,7 +36,11 @@ func (s Service) GetRecipe(ctx context.Context, req *connect.Request[skerryv1.Ge
 	if err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&skerryv1.GetRecipeResponse{Artifact: r.Reference, Status: r.Status, Recipe: r.Document, Unfixed: apiUnfixed(unfixedOf(r.Document, nil, r.Own))}), nil
+	out := &skerryv1.GetRecipeResponse{Artifact: r.Reference, Status: r.Status, Recipe: r.Document, Unfixed: apiUnfixed(unfixedOf(r.Document, nil, r.Own))}
+	if out.Chain, err = s.chainOf(ctx, r); err != nil {
+		out.Chain, out.NoChain = nil, sentence(rpcerr.Relayed(err))
+	}
+	return connect.NewResponse(out), nil
 }
 
 // RerunArtifact implements RecipeServiceHandler.
@@ -55,20 +57,24 @@ func (s Service) RerunArtifact(ctx context.Context, req *connect.Request[skerryv
 		return nil, err
 	}
 	audit.Command(ctx, r.Document.GetCommand())
-	command := requestOf(r.Document, req.Msg)
-	if err := s.admit(ctx, optionsOf(r.Document, req.Msg)); err != nil {
+	scope, err := s.admit(ctx, r, req.Msg)
+	if err != nil {
 		return nil, err
 	}
 	id := "rerun-" + strings.ToLower(rand.Text()[:10])
 	start := s.Reruns.expect(id) // before the fork exists, so that no reader finds it abandoned
-	if err := s.fork(ctx, id, r, req.Msg); err != nil {
+	if err := s.fork(ctx, id, r, req.Msg, scope); err != nil {
 		s.Reruns.forget(id)
 		return nil, err
 	}
-	s.Reruns.begin(start, command)
-	if start.await(ctx, until) && start.refused() {
-		s.Reruns.forget(id)
-		return nil, start.err
+	if req.Msg.GetFromSources() {
+		s.Reruns.begin(start, func(ctx context.Context) { s.Reruns.runChain(ctx, id, req.Msg.GetEnv()) })
+	} else {
+		s.Reruns.begin(start, func(ctx context.Context) { s.Reruns.startCommand(ctx, start, requestOf(r.Document, req.Msg)) })
+		if start.await(ctx, until) && start.refused() {
+			s.Reruns.forget(id)
+			return nil, start.err
+		}
 	}
 	if req.Msg.GetReturnWhenStarted() {
 		until = time.Now()
@@ -85,29 +91,41 @@ func (s Service) started(ctx context.Context, id string, until time.Time) *skerr
 	return out
 }
 
-// admit refuses before the fork what would be refused after it.
-func (s Service) admit(ctx context.Context, o *skerryv1.RunOptions) error {
-	if o.GetNpu() > 0 && !auth.Caller(ctx).May(skerryv1.PermissionNPU) {
-		return auth.NoPermission(skerryv1.PermissionNPU)
+// admit returns what the rerun will run. It refuses before the fork what would be refused after it.
+func (s Service) admit(ctx context.Context, r *artifact.Recipe, ask *skerryv1.RerunArtifactRequest) (out scope, err error) {
+	if ask.GetFromSources() {
+		out, err = s.allSteps(ctx, r, ask)
+	} else {
+		out, err = oneStep(r, ask)
 	}
-	if refusal := s.CheckQuota(ctx, rpc.ExecutionServiceRunShellProcedure, &skerryv1.RunShellRequest{Options: o}); refusal != nil {
-		return refusal
+	for _, command := range out.commands {
+		o := optionsOf(command, ask)
+		if o.GetNpu() > 0 && !auth.Caller(ctx).May(skerryv1.PermissionNPU) {
+			return out, auth.NoPermission(skerryv1.PermissionNPU)
+		}
+		if refusal := s.Reruns.checkQuota(ctx, rpc.ExecutionServiceRunShellProcedure, &skerryv1.RunShellRequest{Options: o}); refusal != nil {
+			return out, refusal
+		}
 	}
-	return nil
+	return out, err
 }
 
-func (s Service) fork(ctx context.Context, id string, r *artifact.Recipe, ask *skerryv1.RerunArtifactRequest) error {
-	fork := replication.RecipeFork{Name: id, Runner: ask.GetRunner(), Version: r.Version, OmitSensitive: !r.Own, Network: networkOf(r.Document, ask), Devices: len(r.Document.GetDevices()),
-		Rerun: &raftlogv1.Rerun{VersionId: r.Version.GetId(), Path: r.Document.GetPath(), Digest: r.Version.GetDigest(),
-			ExitCode: cmp.Or(r.Document.GetVerdict(), &skerryv1.Verdict{}).ExitCode, Unfixed: unfixedOf(r.Document, ask, r.Own)}}
+func (s Service) fork(ctx context.Context, id string, r *artifact.Recipe, ask *skerryv1.RerunArtifactRequest, scope scope) error {
+	fork := replication.RecipeFork{Name: id, Runner: ask.GetRunner(), Version: r.Version, OmitSensitive: !r.Own, Rerun: scope.rerun}
+	for _, command := range scope.commands {
+		fork.Devices = max(fork.Devices, len(command.GetDevices()))
+		if network := networkOf(command, ask); network != skerryv1.NetworkNone && !slices.Contains(fork.Networks, network) {
+			fork.Networks = append(fork.Networks, network)
+		}
+	}
 	var prepared *replication.PreparedFork
 	if err := s.Forks.ChooseRunner(ctx, &fork); err != nil {
 		return err
 	}
 	var tooOld error
 	err := s.AtCopies(ctx, r, func(from routing.Target) (err error) {
-		if !from.Link.KeepsRecipes() {
-			tooOld = routing.TooOld(from.Link, "artifact", "reruns")
+		if !fork.Knows(from.Link) {
+			tooOld = routing.TooOld(from.Link, "artifact", "reruns of this kind")
 			return problem.Missing("artifact", "ask the next runner")
 		}
 		prepared, err = s.Forks.PrepareRecipe(ctx, from, fork)

@@ -13,6 +13,7 @@ import (
 	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 const (
@@ -21,11 +22,12 @@ const (
 	startRetry   = time.Second
 )
 
-// start is the submission of a rerun's command, which waits for its files.
+// start is the submission of a rerun's command, which waits for its files. For a rerun from the
+// sources, it lasts until the last step has ended.
 type start struct {
 	id string
-	// command is set from begin until Run takes it. Reruns.mu guards it.
-	command *skerryv1.HeldRequest
+	// work is set from begin until RunStarts takes it. Reruns.mu guards it.
+	work func(context.Context)
 	// execution and err are set when done is closed.
 	done      chan struct{}
 	execution string
@@ -75,10 +77,10 @@ func (r *Reruns) startOf(id string) *start {
 }
 
 // begin hands a start to the leader's task, so that it does not depend on the caller.
-func (r *Reruns) begin(s *start, command *skerryv1.HeldRequest) {
+func (r *Reruns) begin(s *start, work func(context.Context)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s.command = command
+	s.work = work
 	select {
 	case r.begun <- struct{}{}:
 	default:
@@ -94,6 +96,7 @@ func (r *Reruns) RunStarts(ctx context.Context) {
 		defer r.mu.Unlock()
 		clear(r.starts) // the next leader may delete their forks
 	}()
+	r.resumeChains()
 	for {
 		select {
 		case <-ctx.Done():
@@ -102,13 +105,11 @@ func (r *Reruns) RunStarts(ctx context.Context) {
 		}
 		r.mu.Lock()
 		for _, s := range r.starts {
-			if command := s.command; command != nil {
-				s.command = nil
+			if work := s.work; work != nil {
+				s.work = nil
 				running.Go(func() {
 					defer close(s.done)
-					if s.execution, s.err = r.submit(ctx, s.id, command); s.refused() {
-						r.abandon(ctx, s)
-					}
+					work(ctx)
 				})
 			}
 		}
@@ -116,23 +117,62 @@ func (r *Reruns) RunStarts(ctx context.Context) {
 	}
 }
 
+// resumeChains continues the reruns from the sources that an earlier leader began.
+func (r *Reruns) resumeChains() {
+	for _, child := range r.store.Read().Agents() {
+		id, p := child.GetName(), progressOf(child)
+		if exists(child) && p != nil && !p.GetEnded() && r.startOf(id) == nil {
+			r.begin(r.expect(id), func(ctx context.Context) { r.runChain(ctx, id, nil) })
+		}
+	}
+}
+
+// startCommand submits the command of a plain rerun.
+func (r *Reruns) startCommand(ctx context.Context, s *start, command *skerryv1.HeldRequest) {
+	if s.execution, s.err = r.submit(ctx, s.id, command); s.refused() {
+		r.abandon(ctx, s)
+	}
+}
+
 // submit repeats the request while the fork's files are copied. Its key makes that safe.
-func (r *Reruns) submit(ctx context.Context, id string, command *skerryv1.HeldRequest) (string, *problem.Error) {
+func (r *Reruns) submit(ctx context.Context, id string, command *skerryv1.HeldRequest) (execution string, _ *problem.Error) {
+	failure := r.repeat(ctx, id, func(ctx context.Context) (err error) {
+		execution, err = r.submitOnce(ctx, id, command)
+		return err
+	})
+	return execution, failure
+}
+
+// repeat makes a call for a fork until its workspace is reachable.
+func (r *Reruns) repeat(ctx context.Context, id string, call func(context.Context) error) *problem.Error {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	for {
-		execution, err := r.submitOnce(ctx, id, command)
+		err := call(ctx)
 		if err == nil {
-			return execution, nil
+			return nil
 		}
 		if ctx.Err() != nil {
-			return "", rpcerr.OutcomeUnknown("the coordinator stopped waiting for the fork's files")
+			return rpcerr.OutcomeUnknown("the coordinator stopped waiting for the fork's files")
 		}
 		if e := rpcerr.Relayed(err); !waits(e) {
-			return "", forCaller(e, id, r.store.Read().Agent(id).GetDefaultRunner())
+			return forCaller(e, id, r.store.Read().Agent(id).GetDefaultRunner())
 		}
 		pause.For(ctx, startRetry)
 	}
+}
+
+// checkStart applies the quotas to a step's command. The caller's request has passed them only once, at the start.
+func (r *Reruns) checkStart(ctx context.Context, id string, command *skerryv1.HeldRequest) error {
+	ctx, done, err := r.asChild(ctx, id, true)
+	if err != nil {
+		return err
+	}
+	defer done()
+	if refusal := r.checkQuota(ctx, rpc.ExecutionServiceRunShellProcedure, &skerryv1.RunShellRequest{Options: optionsIn(command)}); refusal != nil {
+		return refusal
+	}
+	return nil
 }
 
 func waits(e *problem.Error) bool {

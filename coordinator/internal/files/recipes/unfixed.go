@@ -90,7 +90,9 @@ func list(names []string) string {
 
 func apiUnfixed(details map[string]string) (out []*skerryv1.Unfixed) {
 	for _, kind := range slices.Sorted(maps.Keys(details)) {
-		out = append(out, &skerryv1.Unfixed{Kind: kind, Detail: details[kind]})
+		if kind != checkedKey {
+			out = append(out, &skerryv1.Unfixed{Kind: kind, Detail: details[kind]})
+		}
 	}
 	return out
 }

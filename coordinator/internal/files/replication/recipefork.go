@@ -20,13 +20,24 @@ type RecipeFork struct {
 	Name, Runner  string
 	Version       *raftlogv1.ArtifactVersion
 	OmitSensitive bool
-	// Network is the policy that the child's command will name.
-	Network string
-	// Devices is the number that the command will ask for.
+	// Networks are the policies that the child's commands will name.
+	Networks []string
+	// Devices is the highest number that a command will ask for.
 	Devices int
 	Rerun   *raftlogv1.Rerun
 
 	to *links.Link
+}
+
+// FromSources reports whether the child will run the recipe's whole chain.
+func (f *RecipeFork) FromSources() bool { return len(f.Rerun.GetProgress()) > 0 }
+
+// Knows reports whether a runner's version can take the fork.
+func (f *RecipeFork) Knows(l *links.Link) bool {
+	if f.FromSources() || f.Version.GetPreview() == skerryv1.PreviewDirectory {
+		return l.KnowsChains()
+	}
+	return l.KeepsRecipes()
 }
 
 // ChooseRunner checks the runner of f. Without one, it prefers a healthy runner with enough devices.
@@ -34,7 +45,7 @@ func (s *ForkService) ChooseRunner(ctx context.Context, f *RecipeFork) (err erro
 	id, view := auth.Caller(ctx), s.Store.Read()
 	fits := func(name string) bool {
 		l := s.Links.Get(name)
-		return l != nil && l.KeepsRecipes() && id.Allows(name) && links.Schedule(view.Runner(name), l) == ""
+		return l != nil && f.Knows(l) && id.Allows(name) && links.Schedule(view.Runner(name), l) == ""
 	}
 	original := view.Workspace(f.Version.GetWorkspace())
 	preferred := []string{original.GetHome(), f.Version.GetRunner(), original.GetRunner(), view.Agent(id.Subject).GetDefaultRunner()}
@@ -50,8 +61,8 @@ func (s *ForkService) ChooseRunner(ctx context.Context, f *RecipeFork) (err erro
 	if f.Runner == "" {
 		return problem.New(connect.CodeUnavailable, problem.NoRunner, "repeat the call when a runner is up", "no runner can take a rerun").Retry()
 	}
-	if f.to, err = s.destination(ctx, original, f.Runner); err == nil && !f.to.KeepsRecipes() {
-		return routing.TooOld(f.to, "runner", "reruns")
+	if f.to, err = s.destination(ctx, original, f.Runner); err == nil && !f.Knows(f.to) {
+		return routing.TooOld(f.to, "runner", "reruns of this kind")
 	}
 	return err
 }
@@ -77,13 +88,13 @@ func canRun(l *links.Link, devices int) bool {
 func (s *ForkService) PrepareRecipe(ctx context.Context, from routing.Target, f RecipeFork) (*PreparedFork, error) {
 	// A rerun can be repeated, so its workspace needs no replica.
 	from.Workspace = &raftlogv1.Workspace{Id: f.Version.GetWorkspace(), Runner: from.Link.Name, ReplicationPolicy: skerryv1.ReplicateNone}
-	return s.prepare(ctx, from, f.to, &skerryv1.ForkOffer{Agent: f.Name, Recipe: f.Version.GetRecipe(), OmitSensitive: f.OmitSensitive})
+	return s.prepare(ctx, from, f.to, &skerryv1.ForkOffer{Agent: f.Name, Recipe: f.Version.GetRecipe(), OmitSensitive: f.OmitSensitive, FromSources: f.FromSources()})
 }
 
 // CreateRerun creates the child.
 func (s *ForkService) CreateRerun(ctx context.Context, p *PreparedFork, f RecipeFork) error {
 	p.op.Rerun = f.Rerun
 	p.op.Workspace.Stays = scheduler.KnowsVisits(s.Store.Read()) // its runner was chosen to be like the original's
-	_, err := s.create(ctx, p, auth.Fork{Name: f.Name, Network: f.Network})
+	_, err := s.create(ctx, p, auth.Fork{Name: f.Name, Networks: f.Networks})
 	return err
 }

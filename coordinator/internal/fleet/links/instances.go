@@ -28,6 +28,8 @@ const (
 	recipeLevel = 6
 	// authorLevel is the one from which it does not guess a recipe's command.
 	authorLevel = 7
+	// chainLevel is the one from which it keeps chains, and artifacts that are directories.
+	chainLevel = 8
 	// endedLevel is the one from which it lists all agents' ended executions.
 	endedLevel = 7
 	// reportLag is how long a runner's report may take to include a new instance.
@@ -51,6 +53,9 @@ func (l *Link) KeepsRecipes() bool { return l.APILevel >= recipeLevel }
 
 // TracesAuthors reports whether the runner follows content to its author, and serves RerunControlService.
 func (l *Link) TracesAuthors() bool { return l.APILevel >= authorLevel }
+
+// KnowsChains reports whether the runner keeps chains and directories, and serves ReplayControlService.
+func (l *Link) KnowsChains() bool { return l.APILevel >= chainLevel }
 
 // ListsEnded reports whether the runner lists all agents' ended executions. An older one returns none.
 func (l *Link) ListsEnded() bool { return l.APILevel >= endedLevel }

@@ -11,6 +11,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"skerry.internal/internal/api/chain"
 	"skerry.internal/internal/api/instancerecord"
 	"skerry.internal/internal/api/outcome"
 	"skerry.internal/internal/api/rootmode"
@@ -26,6 +27,7 @@ var functions = template.FuncMap{
 	"stamp": stamp, "timestamp": timestamppb.New, "ago": ago, "elapsed": elapsed, "verdict": verdict, "reading": reading, "hours": hours, "buildStep": isBuildStep,
 	"agentState": agentState, "tokenState": tokenState, "cause": cause, "labels": labels, "imageName": imageName, "blocker": executionID.FindString,
 	"recipe": outcome.Recipe, "recipeFacts": outcome.RecipeFacts, "variables": outcome.Variables,
+	"stepTitle": chain.Title, "stepTook": chain.Took, "stepChips": chain.Chips, "stepNote": chain.Note, "fileList": chain.Files,
 	"gang": outcome.Gang, "holder": outcome.Holder, "rankChanges": outcome.RankChanges, "rootModeNotice": rootmode.OfPool,
 	"nameOf": instancerecord.Name, "imageOf": instancerecord.Image, "userLabels": instancerecord.UserLabels, "startText": instancerecord.StartText,
 	"percent": func(part float64) string { return fmt.Sprintf("%.0f%%", 100*part) },

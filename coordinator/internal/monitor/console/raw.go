@@ -42,7 +42,11 @@ func rawArtifact(w http.ResponseWriter, v *visit) error {
 		return err
 	}
 	return download(w, stream, func(first *skerryv1.DownloadArtifactResponse) (string, uint64) {
-		return first.GetHeader().GetOrigin().GetPath(), first.GetHeader().GetSize()
+		name := first.GetHeader().GetOrigin().GetPath()
+		if first.GetHeader().GetPreview() == skerryv1.PreviewDirectory {
+			name += ".tar"
+		}
+		return name, first.GetHeader().GetSize()
 	})
 }
 

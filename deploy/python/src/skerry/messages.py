@@ -83,6 +83,9 @@ class RecipeStatus(Message):
 
     runners: Sequence[str] = ()
 
+    chain_shared: bool = False
+    """With shared: so is its chain."""
+
 
 class ArtifactVersion(Message):
     """ArtifactVersion is a file as it was when it was declared."""
@@ -101,7 +104,8 @@ class ArtifactVersion(Message):
 
     preview: str = ""
     """How to show it: "text", "markdown", "table", "image", "pdf", "notebook",
-    "structure" (of a molecule) or "binary"."""
+    "structure" (of a molecule), "binary" or "directory". The bytes of a directory are a tar
+    archive without times or owners, and ReadArtifact lists its files."""
 
     created: datetime.datetime | None = None
 
@@ -241,6 +245,12 @@ class DeclaredArtifact(Message):
     candidates: Sequence[ResultAuthor] = ()
     """Set if it has no recipe because its author is not known: up to 100 executions that may
     have made it. To choose one, declare the file again with execution_id."""
+
+    left_out: Sequence[str] = ()
+    """Of a directory: the first sensitive paths, which the version lacks."""
+
+    rewritten_by: ResultAuthor = unset(ResultAuthor)
+    """A later execution that wrote the same bytes again. It can be chosen instead of the author."""
 
 
 class DeclareArtifactsResponse(Message):
@@ -1850,7 +1860,7 @@ class Revision(Message):
     time: datetime.datetime | None = None
 
     source_kind: str = ""
-    """"execution", "checkpoint", "write", "edit", "upload", "restore", "delete", "repair", "transfer", "artifact" (a copy of one), "fork", "adoption" (by another runner) or "recovery" (what a crash left uncommitted)."""
+    """"execution", "checkpoint", "write", "edit", "upload", "restore", "delete", "repair", "transfer", "artifact" (a copy of one), "fork", "rerun" (a repeated change), "adoption" (by another runner) or "recovery" (what a crash left uncommitted)."""
 
     source: str = ""
     """Id of the execution, the transfer or the artifact's version, the path written, or the snapshot restored and the path."""
@@ -3538,6 +3548,14 @@ class GetProgressResponse(Message):
     """Older plans or runs were left out."""
 
 
+class FileList(Message):
+    """FileList names the first files of a set."""
+
+    paths: Sequence[str] = ()
+
+    total: int = 0
+
+
 class Recipe(Message):
     """Recipe describes the command that wrote an artifact version."""
 
@@ -3578,6 +3596,17 @@ class Recipe(Message):
     """How the execution was identified: "history" if the workspace's history shows it, or
     "choice" if the caller chose it among candidates. Empty in a recipe from an older runner."""
 
+    computed_inputs: FileList = unset(FileList)
+    """The input files that earlier commands wrote. Unset if the runner did not record them."""
+
+    steps: int = 0
+    """The number of steps in the recipe's chain. Without a chain it is 0, and no_chain says why."""
+
+    no_chain: str = ""
+
+    chain_bytes: int = 0
+    """The part of bytes that only the chain needs."""
+
     emulated: str = ""
     """As in Execution."""
 
@@ -3592,6 +3621,60 @@ class Unfixed(Message):
     detail: str = ""
 
 
+class ChainStep(Message):
+    """ChainStep is a command, or a change of files that no command made."""
+
+    number: int = 0
+    """From 1."""
+
+    kind: str = ""
+    """"command"; "source" for an upload, edit, transfer or restore; "delete"; "clear" for
+    emptying the result before its command writes it again; or "unknown"."""
+
+    description: str = ""
+    """What it was, in words. Empty for a command whose record is kept."""
+
+    run: Recipe = unset(Recipe)
+    """The command and what it ran with, if its record is kept."""
+
+    started: datetime.datetime | None = None
+
+    duration_ms: int = 0
+
+    files: FileList = unset(FileList)
+    """The files that it wrote or deleted."""
+
+    unrepeatable: str = ""
+    """Why it cannot be repeated. A rerun then reuses its files."""
+
+    concurrent: bool = False
+    """Commands ran at the same time, so some of its files may be theirs."""
+
+    last_overlapping: int = 0
+    """The last step that started before this one ended."""
+
+    before: str = ""
+    """Digests of the workspace's files before and after it."""
+
+    after: str = ""
+
+    only_path: str = ""
+    """Set if a concurrent step is known to have changed only this path."""
+
+    returned: FileList = unset(FileList)
+    """Files that it brought from outside, but whose bytes an earlier command had made."""
+
+
+class Chain(Message):
+    """Chain is what happened in a workspace from its sources to a result."""
+
+    steps: Sequence[ChainStep] = ()
+    """In the order of their starts."""
+
+    path: str = ""
+    """Where the result is after the last step."""
+
+
 class GetRecipeResponse(Message):
     """GetRecipeResponse."""
 
@@ -3603,6 +3686,11 @@ class GetRecipeResponse(Message):
 
     unfixed: Sequence[Unfixed] = ()
     """What a rerun by the caller could not hold fixed."""
+
+    chain: Chain = unset(Chain)
+    """Unset if the recipe has none, or the caller may not see it. no_chain then says why."""
+
+    no_chain: str = ""
 
 
 class ShareRecipeResponse(Message):
@@ -3619,6 +3707,41 @@ class ReleaseRecipeResponse(Message):
     artifact: ArtifactReference = unset(ArtifactReference)
 
     status: RecipeStatus = unset(RecipeStatus)
+
+
+class StepResult(Message):
+    """StepResult reports a step whose files are not those that the sources give."""
+
+    step: int = 0
+
+    kind: str = ""
+    """"differs" if the step ran and left other files than the original. "skipped" if the caller
+    left it out, or "reused" if it could not be repeated: the original's files were used."""
+
+    files: FileList = unset(FileList)
+
+    title: str = ""
+    """The step's command or description, shortened."""
+
+    reason: str = ""
+    """With "reused": why."""
+
+    before: str = ""
+    """With "differs": digests of the fork's files before and after the step."""
+
+    after: str = ""
+
+
+class Difference(Message):
+    """Difference says how a file of a rerun differs from the original."""
+
+    path: str = ""
+
+    summary: str = ""
+
+    lines: Sequence[str] = ()
+    """The first lines of a text that differ. Each starts with "-" for the original, or "+"
+    for the rerun, and its line number."""
 
 
 class Rerun(Message):
@@ -3651,9 +3774,25 @@ class Rerun(Message):
     """Of the new file, if there is one."""
 
     execution: Execution = unset(Execution)
-    """Unset until the files are restored."""
+    """Unset until the files are restored. From the sources: that of the latest step."""
 
     unfixed: Sequence[Unfixed] = ()
+
+    checked: str = ""
+    """Which steps it checks, in words."""
+
+    step_results: Sequence[StepResult] = ()
+    """From the sources: the first steps that differ or were not repeated, in order."""
+
+    first_differing_step: int = 0
+    """From the sources: the first step whose output differs, or 0, and how its first files differ."""
+
+    step_differences: Sequence[Difference] = ()
+
+    differences: Sequence[Difference] = ()
+    """With "different": how the result differs, for up to 20 files of a directory."""
+
+    from_sources: bool = False
 
 
 class RerunArtifactResponse(Message):

@@ -93,6 +93,7 @@ type Command struct {
 	//	*Command_MoveInstance
 	//	*Command_ChangeRecipe
 	//	*Command_ChangeImageNames
+	//	*Command_AdvanceRerun
 	Op            isCommand_Op `protobuf_oneof:"op"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -678,6 +679,15 @@ func (x *Command) GetChangeImageNames() *ChangeImageNames {
 	return nil
 }
 
+func (x *Command) GetAdvanceRerun() *AdvanceRerun {
+	if x != nil {
+		if x, ok := x.Op.(*Command_AdvanceRerun); ok {
+			return x.AdvanceRerun
+		}
+	}
+	return nil
+}
+
 type isCommand_Op interface {
 	isCommand_Op()
 }
@@ -914,6 +924,10 @@ type Command_ChangeImageNames struct {
 	ChangeImageNames *ChangeImageNames `protobuf:"bytes,281,opt,name=change_image_names,json=changeImageNames,proto3,oneof"`
 }
 
+type Command_AdvanceRerun struct {
+	AdvanceRerun *AdvanceRerun `protobuf:"bytes,282,opt,name=advance_rerun,json=advanceRerun,proto3,oneof"`
+}
+
 func (*Command_InitCluster) isCommand_Op() {}
 
 func (*Command_RegisterRunner) isCommand_Op() {}
@@ -1029,6 +1043,8 @@ func (*Command_MoveInstance) isCommand_Op() {}
 func (*Command_ChangeRecipe) isCommand_Op() {}
 
 func (*Command_ChangeImageNames) isCommand_Op() {}
+
+func (*Command_AdvanceRerun) isCommand_Op() {}
 
 // PutMember stores what a coordinator announced of itself.
 type PutMember struct {
@@ -3913,7 +3929,9 @@ type ChangeRecipe struct {
 	//	*ChangeRecipe_Release
 	Change isChangeRecipe_Change `protobuf_oneof:"change"`
 	// As in DeclareArtifact.
-	MostBytes     uint64 `protobuf:"varint,6,opt,name=most_bytes,json=mostBytes,proto3" json:"most_bytes,omitempty"`
+	MostBytes uint64 `protobuf:"varint,6,opt,name=most_bytes,json=mostBytes,proto3" json:"most_bytes,omitempty"`
+	// Since version 12, with share: share the chain too.
+	WithChain     bool `protobuf:"varint,7,opt,name=with_chain,json=withChain,proto3" json:"with_chain,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4005,6 +4023,13 @@ func (x *ChangeRecipe) GetMostBytes() uint64 {
 	return 0
 }
 
+func (x *ChangeRecipe) GetWithChain() bool {
+	if x != nil {
+		return x.WithChain
+	}
+	return false
+}
+
 type isChangeRecipe_Change interface {
 	isChangeRecipe_Change()
 }
@@ -4036,6 +4061,59 @@ func (*ChangeRecipe_Share) isChangeRecipe_Change() {}
 
 func (*ChangeRecipe_Release) isChangeRecipe_Change() {}
 
+// AdvanceRerun replaces Rerun.progress.
+type AdvanceRerun struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Agent         string                 `protobuf:"bytes,1,opt,name=agent,proto3" json:"agent,omitempty"`
+	Progress      []byte                 `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdvanceRerun) Reset() {
+	*x = AdvanceRerun{}
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdvanceRerun) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdvanceRerun) ProtoMessage() {}
+
+func (x *AdvanceRerun) ProtoReflect() protoreflect.Message {
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdvanceRerun.ProtoReflect.Descriptor instead.
+func (*AdvanceRerun) Descriptor() ([]byte, []int) {
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+}
+
+func (x *AdvanceRerun) GetAgent() string {
+	if x != nil {
+		return x.Agent
+	}
+	return ""
+}
+
+func (x *AdvanceRerun) GetProgress() []byte {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
 type Artifact struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	Id          string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -4056,7 +4134,7 @@ type Artifact struct {
 
 func (x *Artifact) Reset() {
 	*x = Artifact{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4068,7 +4146,7 @@ func (x *Artifact) String() string {
 func (*Artifact) ProtoMessage() {}
 
 func (x *Artifact) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[48]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4081,7 +4159,7 @@ func (x *Artifact) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Artifact.ProtoReflect.Descriptor instead.
 func (*Artifact) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{48}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Artifact) GetId() string {
@@ -4189,7 +4267,7 @@ type ArtifactVersion struct {
 
 func (x *ArtifactVersion) Reset() {
 	*x = ArtifactVersion{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4201,7 +4279,7 @@ func (x *ArtifactVersion) String() string {
 func (*ArtifactVersion) ProtoMessage() {}
 
 func (x *ArtifactVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[49]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4214,7 +4292,7 @@ func (x *ArtifactVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactVersion.ProtoReflect.Descriptor instead.
 func (*ArtifactVersion) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{49}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ArtifactVersion) GetId() string {
@@ -4364,14 +4442,16 @@ type RecipeRecord struct {
 	// Size of all its files.
 	Bytes uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	// The recipe that has the files that this one is not charged for.
-	SharesWith    string `protobuf:"bytes,3,opt,name=shares_with,json=sharesWith,proto3" json:"shares_with,omitempty"`
+	SharesWith string `protobuf:"bytes,3,opt,name=shares_with,json=sharesWith,proto3" json:"shares_with,omitempty"`
+	// Since version 12.
+	ChainShared   bool `protobuf:"varint,4,opt,name=chain_shared,json=chainShared,proto3" json:"chain_shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecipeRecord) Reset() {
 	*x = RecipeRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4383,7 +4463,7 @@ func (x *RecipeRecord) String() string {
 func (*RecipeRecord) ProtoMessage() {}
 
 func (x *RecipeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[50]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4396,7 +4476,7 @@ func (x *RecipeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecipeRecord.ProtoReflect.Descriptor instead.
 func (*RecipeRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{50}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RecipeRecord) GetShared() bool {
@@ -4420,6 +4500,13 @@ func (x *RecipeRecord) GetSharesWith() string {
 	return ""
 }
 
+func (x *RecipeRecord) GetChainShared() bool {
+	if x != nil {
+		return x.ChainShared
+	}
+	return false
+}
+
 // Rerun is what the result of a rerun is compared with.
 type Rerun struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -4429,14 +4516,16 @@ type Rerun struct {
 	// Of the original. Unset if it did not exit by itself.
 	ExitCode *int32 `protobuf:"varint,4,opt,name=exit_code,json=exitCode,proto3,oneof" json:"exit_code,omitempty"`
 	// The details of what is not held fixed, by kind.
-	Unfixed       map[string]string `protobuf:"bytes,5,rep,name=unfixed,proto3" json:"unfixed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Unfixed map[string]string `protobuf:"bytes,5,rep,name=unfixed,proto3" json:"unfixed,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Since version 12, for a rerun from the sources: an encoded skerry.v1.RerunProgress.
+	Progress      []byte `protobuf:"bytes,6,opt,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rerun) Reset() {
 	*x = Rerun{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4448,7 +4537,7 @@ func (x *Rerun) String() string {
 func (*Rerun) ProtoMessage() {}
 
 func (x *Rerun) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[51]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4461,7 +4550,7 @@ func (x *Rerun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rerun.ProtoReflect.Descriptor instead.
 func (*Rerun) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{51}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Rerun) GetVersionId() string {
@@ -4499,6 +4588,13 @@ func (x *Rerun) GetUnfixed() map[string]string {
 	return nil
 }
 
+func (x *Rerun) GetProgress() []byte {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
 // ArtifactUsage is what a project has of artifacts.
 type ArtifactUsage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -4512,7 +4608,7 @@ type ArtifactUsage struct {
 
 func (x *ArtifactUsage) Reset() {
 	*x = ArtifactUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4524,7 +4620,7 @@ func (x *ArtifactUsage) String() string {
 func (*ArtifactUsage) ProtoMessage() {}
 
 func (x *ArtifactUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[52]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4537,7 +4633,7 @@ func (x *ArtifactUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactUsage.ProtoReflect.Descriptor instead.
 func (*ArtifactUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{52}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ArtifactUsage) GetProject() string {
@@ -4583,7 +4679,7 @@ type AuthorityKey struct {
 
 func (x *AuthorityKey) Reset() {
 	*x = AuthorityKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4595,7 +4691,7 @@ func (x *AuthorityKey) String() string {
 func (*AuthorityKey) ProtoMessage() {}
 
 func (x *AuthorityKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[53]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4608,7 +4704,7 @@ func (x *AuthorityKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AuthorityKey.ProtoReflect.Descriptor instead.
 func (*AuthorityKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{53}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *AuthorityKey) GetCertificate() []byte {
@@ -4646,7 +4742,7 @@ type Authority struct {
 
 func (x *Authority) Reset() {
 	*x = Authority{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4658,7 +4754,7 @@ func (x *Authority) String() string {
 func (*Authority) ProtoMessage() {}
 
 func (x *Authority) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[54]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4671,7 +4767,7 @@ func (x *Authority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Authority.ProtoReflect.Descriptor instead.
 func (*Authority) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{54}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Authority) GetGeneration() uint64 {
@@ -4726,7 +4822,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4738,7 +4834,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[55]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4751,7 +4847,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{55}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *JoinToken) GetId() string {
@@ -4863,7 +4959,7 @@ type CertificateHolder struct {
 
 func (x *CertificateHolder) Reset() {
 	*x = CertificateHolder{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4875,7 +4971,7 @@ func (x *CertificateHolder) String() string {
 func (*CertificateHolder) ProtoMessage() {}
 
 func (x *CertificateHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[56]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4888,7 +4984,7 @@ func (x *CertificateHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateHolder.ProtoReflect.Descriptor instead.
 func (*CertificateHolder) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{56}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CertificateHolder) GetRole() string {
@@ -4979,7 +5075,7 @@ type Runner struct {
 
 func (x *Runner) Reset() {
 	*x = Runner{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4991,7 +5087,7 @@ func (x *Runner) String() string {
 func (*Runner) ProtoMessage() {}
 
 func (x *Runner) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[57]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5004,7 +5100,7 @@ func (x *Runner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Runner.ProtoReflect.Descriptor instead.
 func (*Runner) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{57}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Runner) GetName() string {
@@ -5142,7 +5238,7 @@ type RecordUsage struct {
 
 func (x *RecordUsage) Reset() {
 	*x = RecordUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5154,7 +5250,7 @@ func (x *RecordUsage) String() string {
 func (*RecordUsage) ProtoMessage() {}
 
 func (x *RecordUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[58]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5167,7 +5263,7 @@ func (x *RecordUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordUsage.ProtoReflect.Descriptor instead.
 func (*RecordUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{58}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *RecordUsage) GetRunner() string {
@@ -5219,7 +5315,7 @@ type DailyUsage struct {
 
 func (x *DailyUsage) Reset() {
 	*x = DailyUsage{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5231,7 +5327,7 @@ func (x *DailyUsage) String() string {
 func (*DailyUsage) ProtoMessage() {}
 
 func (x *DailyUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[59]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5244,7 +5340,7 @@ func (x *DailyUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DailyUsage.ProtoReflect.Descriptor instead.
 func (*DailyUsage) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{59}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DailyUsage) GetDay() string {
@@ -5331,7 +5427,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5343,7 +5439,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[60]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5356,7 +5452,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{60}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Drain) GetId() string {
@@ -5446,7 +5542,7 @@ type Agent struct {
 
 func (x *Agent) Reset() {
 	*x = Agent{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5458,7 +5554,7 @@ func (x *Agent) String() string {
 func (*Agent) ProtoMessage() {}
 
 func (x *Agent) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[61]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5471,7 +5567,7 @@ func (x *Agent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Agent.ProtoReflect.Descriptor instead.
 func (*Agent) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{61}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Agent) GetName() string {
@@ -5565,7 +5661,7 @@ type Migration struct {
 
 func (x *Migration) Reset() {
 	*x = Migration{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5577,7 +5673,7 @@ func (x *Migration) String() string {
 func (*Migration) ProtoMessage() {}
 
 func (x *Migration) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[62]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5590,7 +5686,7 @@ func (x *Migration) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Migration.ProtoReflect.Descriptor instead.
 func (*Migration) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{62}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Migration) GetTo() []string {
@@ -5662,7 +5758,7 @@ type Obstacle struct {
 
 func (x *Obstacle) Reset() {
 	*x = Obstacle{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5674,7 +5770,7 @@ func (x *Obstacle) String() string {
 func (*Obstacle) ProtoMessage() {}
 
 func (x *Obstacle) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[63]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5687,7 +5783,7 @@ func (x *Obstacle) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Obstacle.ProtoReflect.Descriptor instead.
 func (*Obstacle) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{63}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Obstacle) GetId() string {
@@ -5739,7 +5835,7 @@ type Deletion struct {
 
 func (x *Deletion) Reset() {
 	*x = Deletion{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5751,7 +5847,7 @@ func (x *Deletion) String() string {
 func (*Deletion) ProtoMessage() {}
 
 func (x *Deletion) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[64]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5764,7 +5860,7 @@ func (x *Deletion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deletion.ProtoReflect.Descriptor instead.
 func (*Deletion) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{64}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Deletion) GetId() string {
@@ -5845,7 +5941,7 @@ type Erasure struct {
 
 func (x *Erasure) Reset() {
 	*x = Erasure{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5857,7 +5953,7 @@ func (x *Erasure) String() string {
 func (*Erasure) ProtoMessage() {}
 
 func (x *Erasure) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[65]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5870,7 +5966,7 @@ func (x *Erasure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Erasure.ProtoReflect.Descriptor instead.
 func (*Erasure) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{65}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Erasure) GetRunner() string {
@@ -5915,7 +6011,7 @@ type DeletionStep struct {
 
 func (x *DeletionStep) Reset() {
 	*x = DeletionStep{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5927,7 +6023,7 @@ func (x *DeletionStep) String() string {
 func (*DeletionStep) ProtoMessage() {}
 
 func (x *DeletionStep) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[66]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5940,7 +6036,7 @@ func (x *DeletionStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeletionStep.ProtoReflect.Descriptor instead.
 func (*DeletionStep) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{66}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DeletionStep) GetId() string {
@@ -5980,7 +6076,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5992,7 +6088,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[67]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6005,7 +6101,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{67}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Timer) GetId() string {
@@ -6067,7 +6163,7 @@ type Inbox struct {
 
 func (x *Inbox) Reset() {
 	*x = Inbox{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6079,7 +6175,7 @@ func (x *Inbox) String() string {
 func (*Inbox) ProtoMessage() {}
 
 func (x *Inbox) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[68]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6092,7 +6188,7 @@ func (x *Inbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Inbox.ProtoReflect.Descriptor instead.
 func (*Inbox) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{68}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Inbox) GetAgent() string {
@@ -6146,7 +6242,7 @@ type InboxEntry struct {
 
 func (x *InboxEntry) Reset() {
 	*x = InboxEntry{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6158,7 +6254,7 @@ func (x *InboxEntry) String() string {
 func (*InboxEntry) ProtoMessage() {}
 
 func (x *InboxEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[69]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6171,7 +6267,7 @@ func (x *InboxEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InboxEntry.ProtoReflect.Descriptor instead.
 func (*InboxEntry) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{69}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *InboxEntry) GetAgent() string {
@@ -6246,7 +6342,7 @@ type Token struct {
 
 func (x *Token) Reset() {
 	*x = Token{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6258,7 +6354,7 @@ func (x *Token) String() string {
 func (*Token) ProtoMessage() {}
 
 func (x *Token) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[70]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6271,7 +6367,7 @@ func (x *Token) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Token.ProtoReflect.Descriptor instead.
 func (*Token) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{70}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Token) GetId() string {
@@ -6419,7 +6515,7 @@ type Workspace struct {
 
 func (x *Workspace) Reset() {
 	*x = Workspace{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6431,7 +6527,7 @@ func (x *Workspace) String() string {
 func (*Workspace) ProtoMessage() {}
 
 func (x *Workspace) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[71]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6444,7 +6540,7 @@ func (x *Workspace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Workspace.ProtoReflect.Descriptor instead.
 func (*Workspace) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{71}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Workspace) GetId() string {
@@ -6605,7 +6701,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6617,7 +6713,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[72]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6630,7 +6726,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{72}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Loss) GetFound() *Replica {
@@ -6663,7 +6759,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6675,7 +6771,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[73]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6688,7 +6784,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{73}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Replica) GetRunner() string {
@@ -6789,7 +6885,7 @@ type Branch struct {
 
 func (x *Branch) Reset() {
 	*x = Branch{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6801,7 +6897,7 @@ func (x *Branch) String() string {
 func (*Branch) ProtoMessage() {}
 
 func (x *Branch) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[74]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6814,7 +6910,7 @@ func (x *Branch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Branch.ProtoReflect.Descriptor instead.
 func (*Branch) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{74}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Branch) GetId() string {
@@ -6928,7 +7024,7 @@ type GrantKey struct {
 
 func (x *GrantKey) Reset() {
 	*x = GrantKey{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6940,7 +7036,7 @@ func (x *GrantKey) String() string {
 func (*GrantKey) ProtoMessage() {}
 
 func (x *GrantKey) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[75]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6953,7 +7049,7 @@ func (x *GrantKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantKey.ProtoReflect.Descriptor instead.
 func (*GrantKey) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{75}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *GrantKey) GetSeed() []byte {
@@ -7011,7 +7107,7 @@ type Transfer struct {
 
 func (x *Transfer) Reset() {
 	*x = Transfer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7023,7 +7119,7 @@ func (x *Transfer) String() string {
 func (*Transfer) ProtoMessage() {}
 
 func (x *Transfer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[76]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7036,7 +7132,7 @@ func (x *Transfer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Transfer.ProtoReflect.Descriptor instead.
 func (*Transfer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{76}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Transfer) GetId() string {
@@ -7224,7 +7320,7 @@ type Mapping struct {
 
 func (x *Mapping) Reset() {
 	*x = Mapping{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7236,7 +7332,7 @@ func (x *Mapping) String() string {
 func (*Mapping) ProtoMessage() {}
 
 func (x *Mapping) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[77]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7249,7 +7345,7 @@ func (x *Mapping) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Mapping.ProtoReflect.Descriptor instead.
 func (*Mapping) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{77}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Mapping) GetSource() string {
@@ -7280,7 +7376,7 @@ type Counts struct {
 
 func (x *Counts) Reset() {
 	*x = Counts{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7292,7 +7388,7 @@ func (x *Counts) String() string {
 func (*Counts) ProtoMessage() {}
 
 func (x *Counts) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[78]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7305,7 +7401,7 @@ func (x *Counts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counts.ProtoReflect.Descriptor instead.
 func (*Counts) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{78}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Counts) GetPending() uint64 {
@@ -7363,7 +7459,7 @@ type Applied struct {
 
 func (x *Applied) Reset() {
 	*x = Applied{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7375,7 +7471,7 @@ func (x *Applied) String() string {
 func (*Applied) ProtoMessage() {}
 
 func (x *Applied) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[79]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7388,7 +7484,7 @@ func (x *Applied) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Applied.ProtoReflect.Descriptor instead.
 func (*Applied) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{79}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Applied) GetId() string {
@@ -7449,7 +7545,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7461,7 +7557,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[80]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7474,7 +7570,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{80}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Answer) GetResult() isAnswer_Result {
@@ -7770,7 +7866,7 @@ type ArtifactDeclared struct {
 
 func (x *ArtifactDeclared) Reset() {
 	*x = ArtifactDeclared{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7782,7 +7878,7 @@ func (x *ArtifactDeclared) String() string {
 func (*ArtifactDeclared) ProtoMessage() {}
 
 func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[81]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7795,7 +7891,7 @@ func (x *ArtifactDeclared) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArtifactDeclared.ProtoReflect.Descriptor instead.
 func (*ArtifactDeclared) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{81}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ArtifactDeclared) GetArtifact() *Artifact {
@@ -7822,7 +7918,7 @@ type Counted struct {
 
 func (x *Counted) Reset() {
 	*x = Counted{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7834,7 +7930,7 @@ func (x *Counted) String() string {
 func (*Counted) ProtoMessage() {}
 
 func (x *Counted) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[82]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7847,7 +7943,7 @@ func (x *Counted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counted.ProtoReflect.Descriptor instead.
 func (*Counted) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{82}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Counted) GetChanged() uint32 {
@@ -7872,7 +7968,7 @@ type Failure struct {
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7884,7 +7980,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[83]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7897,7 +7993,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{83}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Failure) GetReason() string {
@@ -7939,7 +8035,7 @@ type HeadsUpdated struct {
 
 func (x *HeadsUpdated) Reset() {
 	*x = HeadsUpdated{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7951,7 +8047,7 @@ func (x *HeadsUpdated) String() string {
 func (*HeadsUpdated) ProtoMessage() {}
 
 func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[84]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7964,7 +8060,7 @@ func (x *HeadsUpdated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeadsUpdated.ProtoReflect.Descriptor instead.
 func (*HeadsUpdated) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{84}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *HeadsUpdated) GetChanged() uint32 {
@@ -8018,7 +8114,7 @@ type SnapshotRecord struct {
 
 func (x *SnapshotRecord) Reset() {
 	*x = SnapshotRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8030,7 +8126,7 @@ func (x *SnapshotRecord) String() string {
 func (*SnapshotRecord) ProtoMessage() {}
 
 func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[85]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8043,7 +8139,7 @@ func (x *SnapshotRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecord.ProtoReflect.Descriptor instead.
 func (*SnapshotRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{85}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SnapshotRecord) GetRecord() isSnapshotRecord_Record {
@@ -8453,7 +8549,7 @@ type SnapshotHeader struct {
 
 func (x *SnapshotHeader) Reset() {
 	*x = SnapshotHeader{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8465,7 +8561,7 @@ func (x *SnapshotHeader) String() string {
 func (*SnapshotHeader) ProtoMessage() {}
 
 func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[86]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8478,7 +8574,7 @@ func (x *SnapshotHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotHeader.ProtoReflect.Descriptor instead.
 func (*SnapshotHeader) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{86}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *SnapshotHeader) GetVersion() uint32 {
@@ -8556,7 +8652,7 @@ type Record struct {
 
 func (x *Record) Reset() {
 	*x = Record{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8568,7 +8664,7 @@ func (x *Record) String() string {
 func (*Record) ProtoMessage() {}
 
 func (x *Record) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[87]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8581,7 +8677,7 @@ func (x *Record) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Record.ProtoReflect.Descriptor instead.
 func (*Record) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{87}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Record) GetScope() string {
@@ -8659,7 +8755,7 @@ type PutRecord struct {
 
 func (x *PutRecord) Reset() {
 	*x = PutRecord{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8671,7 +8767,7 @@ func (x *PutRecord) String() string {
 func (*PutRecord) ProtoMessage() {}
 
 func (x *PutRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[88]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8684,7 +8780,7 @@ func (x *PutRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutRecord.ProtoReflect.Descriptor instead.
 func (*PutRecord) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{88}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *PutRecord) GetRecord() *Record {
@@ -8715,7 +8811,7 @@ type Pool struct {
 
 func (x *Pool) Reset() {
 	*x = Pool{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8727,7 +8823,7 @@ func (x *Pool) String() string {
 func (*Pool) ProtoMessage() {}
 
 func (x *Pool) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[89]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8740,7 +8836,7 @@ func (x *Pool) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pool.ProtoReflect.Descriptor instead.
 func (*Pool) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{89}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Pool) GetName() string {
@@ -8787,7 +8883,7 @@ type Pilot struct {
 
 func (x *Pilot) Reset() {
 	*x = Pilot{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8799,7 +8895,7 @@ func (x *Pilot) String() string {
 func (*Pilot) ProtoMessage() {}
 
 func (x *Pilot) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[90]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8812,7 +8908,7 @@ func (x *Pilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pilot.ProtoReflect.Descriptor instead.
 func (*Pilot) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{90}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Pilot) GetName() string {
@@ -8897,7 +8993,7 @@ type CreatePilot struct {
 
 func (x *CreatePilot) Reset() {
 	*x = CreatePilot{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8909,7 +9005,7 @@ func (x *CreatePilot) String() string {
 func (*CreatePilot) ProtoMessage() {}
 
 func (x *CreatePilot) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[91]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8922,7 +9018,7 @@ func (x *CreatePilot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreatePilot.ProtoReflect.Descriptor instead.
 func (*CreatePilot) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{91}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *CreatePilot) GetPilot() *Pilot {
@@ -8958,7 +9054,7 @@ type MovedInstance struct {
 
 func (x *MovedInstance) Reset() {
 	*x = MovedInstance{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8970,7 +9066,7 @@ func (x *MovedInstance) String() string {
 func (*MovedInstance) ProtoMessage() {}
 
 func (x *MovedInstance) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[92]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8983,7 +9079,7 @@ func (x *MovedInstance) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MovedInstance.ProtoReflect.Descriptor instead.
 func (*MovedInstance) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{92}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *MovedInstance) GetId() string {
@@ -9022,7 +9118,7 @@ type ImageName struct {
 
 func (x *ImageName) Reset() {
 	*x = ImageName{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9034,7 +9130,7 @@ func (x *ImageName) String() string {
 func (*ImageName) ProtoMessage() {}
 
 func (x *ImageName) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[93]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9047,7 +9143,7 @@ func (x *ImageName) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImageName.ProtoReflect.Descriptor instead.
 func (*ImageName) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{93}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ImageName) GetAgent() string {
@@ -9115,7 +9211,7 @@ type ChangeImageNames struct {
 
 func (x *ChangeImageNames) Reset() {
 	*x = ChangeImageNames{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9127,7 +9223,7 @@ func (x *ChangeImageNames) String() string {
 func (*ChangeImageNames) ProtoMessage() {}
 
 func (x *ChangeImageNames) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[94]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9140,7 +9236,7 @@ func (x *ChangeImageNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeImageNames.ProtoReflect.Descriptor instead.
 func (*ChangeImageNames) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{94}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ChangeImageNames) GetGiven() []*ImageName {
@@ -9181,7 +9277,7 @@ type Holdings struct {
 
 func (x *Holdings) Reset() {
 	*x = Holdings{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9193,7 +9289,7 @@ func (x *Holdings) String() string {
 func (*Holdings) ProtoMessage() {}
 
 func (x *Holdings) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[95]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9206,7 +9302,7 @@ func (x *Holdings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holdings.ProtoReflect.Descriptor instead.
 func (*Holdings) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{95}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Holdings) GetAgents() []*Holding {
@@ -9233,7 +9329,7 @@ type Holding struct {
 
 func (x *Holding) Reset() {
 	*x = Holding{}
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9245,7 +9341,7 @@ func (x *Holding) String() string {
 func (*Holding) ProtoMessage() {}
 
 func (x *Holding) ProtoReflect() protoreflect.Message {
-	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[96]
+	mi := &file_skerry_raftlog_v1_raftlog_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9258,7 +9354,7 @@ func (x *Holding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Holding.ProtoReflect.Descriptor instead.
 func (*Holding) Descriptor() ([]byte, []int) {
-	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{96}
+	return file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Holding) GetAgent() string {
@@ -9314,7 +9410,7 @@ var File_skerry_raftlog_v1_raftlog_proto protoreflect.FileDescriptor
 
 const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
-	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf5!\n" +
+	"\x1fskerry/raftlog/v1/raftlog.proto\x12\x11skerry.raftlog.v1\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbe\"\n" +
 	"\aCommand\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12.\n" +
 	"\x04time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x1d\n" +
@@ -9389,7 +9485,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"dropBranch\x12H\n" +
 	"\rmove_instance\x18\x98\x02 \x01(\v2 .skerry.raftlog.v1.MovedInstanceH\x00R\fmoveInstance\x12F\n" +
 	"\rchange_recipe\x18? \x01(\v2\x1f.skerry.raftlog.v1.ChangeRecipeH\x00R\fchangeRecipe\x12T\n" +
-	"\x12change_image_names\x18\x99\x02 \x01(\v2#.skerry.raftlog.v1.ChangeImageNamesH\x00R\x10changeImageNamesB\x04\n" +
+	"\x12change_image_names\x18\x99\x02 \x01(\v2#.skerry.raftlog.v1.ChangeImageNamesH\x00R\x10changeImageNames\x12G\n" +
+	"\radvance_rerun\x18\x9a\x02 \x01(\v2\x1f.skerry.raftlog.v1.AdvanceRerunH\x00R\fadvanceRerunB\x04\n" +
 	"\x02opB\n" +
 	"\n" +
 	"\b_lineage\">\n" +
@@ -9600,7 +9697,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x14UpdateArtifactCopies\x12\x16\n" +
 	"\x06runner\x18\x01 \x01(\tR\x06runner\x12\x12\n" +
 	"\x04held\x18\x02 \x03(\tR\x04held\x12\x12\n" +
-	"\x04gone\x18\x03 \x03(\tR\x04gone\"\xe0\x01\n" +
+	"\x04gone\x18\x03 \x03(\tR\x04gone\"\xff\x01\n" +
 	"\fChangeRecipe\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x128\n" +
@@ -9609,8 +9706,13 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\x05share\x18\x04 \x01(\bH\x00R\x05share\x12\x1a\n" +
 	"\arelease\x18\x05 \x01(\tH\x00R\arelease\x12\x1d\n" +
 	"\n" +
-	"most_bytes\x18\x06 \x01(\x04R\tmostBytesB\b\n" +
-	"\x06change\"\x98\x02\n" +
+	"most_bytes\x18\x06 \x01(\x04R\tmostBytes\x12\x1d\n" +
+	"\n" +
+	"with_chain\x18\a \x01(\bR\twithChainB\b\n" +
+	"\x06change\"@\n" +
+	"\fAdvanceRerun\x12\x14\n" +
+	"\x05agent\x18\x01 \x01(\tR\x05agent\x12\x1a\n" +
+	"\bprogress\x18\x02 \x01(\fR\bprogress\"\x98\x02\n" +
 	"\bArtifact\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aproject\x18\x02 \x01(\tR\aproject\x12\x12\n" +
@@ -9645,19 +9747,21 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\aproject\x18\x11 \x01(\tR\aproject\x12\x16\n" +
 	"\x06recipe\x18\x12 \x01(\tR\x06recipe\x12\x1b\n" +
 	"\tno_recipe\x18\x13 \x01(\tR\bnoRecipe\x12<\n" +
-	"\tas_recipe\x18\x14 \x01(\v2\x1f.skerry.raftlog.v1.RecipeRecordR\basRecipe\"]\n" +
+	"\tas_recipe\x18\x14 \x01(\v2\x1f.skerry.raftlog.v1.RecipeRecordR\basRecipe\"\x80\x01\n" +
 	"\fRecipeRecord\x12\x16\n" +
 	"\x06shared\x18\x01 \x01(\bR\x06shared\x12\x14\n" +
 	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x1f\n" +
 	"\vshares_with\x18\x03 \x01(\tR\n" +
-	"sharesWith\"\xff\x01\n" +
+	"sharesWith\x12!\n" +
+	"\fchain_shared\x18\x04 \x01(\bR\vchainShared\"\x9b\x02\n" +
 	"\x05Rerun\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x16\n" +
 	"\x06digest\x18\x03 \x01(\tR\x06digest\x12 \n" +
 	"\texit_code\x18\x04 \x01(\x05H\x00R\bexitCode\x88\x01\x01\x12?\n" +
-	"\aunfixed\x18\x05 \x03(\v2%.skerry.raftlog.v1.Rerun.UnfixedEntryR\aunfixed\x1a:\n" +
+	"\aunfixed\x18\x05 \x03(\v2%.skerry.raftlog.v1.Rerun.UnfixedEntryR\aunfixed\x12\x1a\n" +
+	"\bprogress\x18\x06 \x01(\fR\bprogress\x1a:\n" +
 	"\fUnfixedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\f\n" +
@@ -10097,7 +10201,7 @@ func file_skerry_raftlog_v1_raftlog_proto_rawDescGZIP() []byte {
 	return file_skerry_raftlog_v1_raftlog_proto_rawDescData
 }
 
-var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 102)
+var file_skerry_raftlog_v1_raftlog_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
 var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*Command)(nil),               // 0: skerry.raftlog.v1.Command
 	(*PutMember)(nil),             // 1: skerry.raftlog.v1.PutMember
@@ -10147,64 +10251,65 @@ var file_skerry_raftlog_v1_raftlog_proto_goTypes = []any{
 	(*DeleteArtifact)(nil),        // 45: skerry.raftlog.v1.DeleteArtifact
 	(*UpdateArtifactCopies)(nil),  // 46: skerry.raftlog.v1.UpdateArtifactCopies
 	(*ChangeRecipe)(nil),          // 47: skerry.raftlog.v1.ChangeRecipe
-	(*Artifact)(nil),              // 48: skerry.raftlog.v1.Artifact
-	(*ArtifactVersion)(nil),       // 49: skerry.raftlog.v1.ArtifactVersion
-	(*RecipeRecord)(nil),          // 50: skerry.raftlog.v1.RecipeRecord
-	(*Rerun)(nil),                 // 51: skerry.raftlog.v1.Rerun
-	(*ArtifactUsage)(nil),         // 52: skerry.raftlog.v1.ArtifactUsage
-	(*AuthorityKey)(nil),          // 53: skerry.raftlog.v1.AuthorityKey
-	(*Authority)(nil),             // 54: skerry.raftlog.v1.Authority
-	(*JoinToken)(nil),             // 55: skerry.raftlog.v1.JoinToken
-	(*CertificateHolder)(nil),     // 56: skerry.raftlog.v1.CertificateHolder
-	(*Runner)(nil),                // 57: skerry.raftlog.v1.Runner
-	(*RecordUsage)(nil),           // 58: skerry.raftlog.v1.RecordUsage
-	(*DailyUsage)(nil),            // 59: skerry.raftlog.v1.DailyUsage
-	(*Drain)(nil),                 // 60: skerry.raftlog.v1.Drain
-	(*Agent)(nil),                 // 61: skerry.raftlog.v1.Agent
-	(*Migration)(nil),             // 62: skerry.raftlog.v1.Migration
-	(*Obstacle)(nil),              // 63: skerry.raftlog.v1.Obstacle
-	(*Deletion)(nil),              // 64: skerry.raftlog.v1.Deletion
-	(*Erasure)(nil),               // 65: skerry.raftlog.v1.Erasure
-	(*DeletionStep)(nil),          // 66: skerry.raftlog.v1.DeletionStep
-	(*Timer)(nil),                 // 67: skerry.raftlog.v1.Timer
-	(*Inbox)(nil),                 // 68: skerry.raftlog.v1.Inbox
-	(*InboxEntry)(nil),            // 69: skerry.raftlog.v1.InboxEntry
-	(*Token)(nil),                 // 70: skerry.raftlog.v1.Token
-	(*Workspace)(nil),             // 71: skerry.raftlog.v1.Workspace
-	(*Loss)(nil),                  // 72: skerry.raftlog.v1.Loss
-	(*Replica)(nil),               // 73: skerry.raftlog.v1.Replica
-	(*Branch)(nil),                // 74: skerry.raftlog.v1.Branch
-	(*GrantKey)(nil),              // 75: skerry.raftlog.v1.GrantKey
-	(*Transfer)(nil),              // 76: skerry.raftlog.v1.Transfer
-	(*Mapping)(nil),               // 77: skerry.raftlog.v1.Mapping
-	(*Counts)(nil),                // 78: skerry.raftlog.v1.Counts
-	(*Applied)(nil),               // 79: skerry.raftlog.v1.Applied
-	(*Answer)(nil),                // 80: skerry.raftlog.v1.Answer
-	(*ArtifactDeclared)(nil),      // 81: skerry.raftlog.v1.ArtifactDeclared
-	(*Counted)(nil),               // 82: skerry.raftlog.v1.Counted
-	(*Failure)(nil),               // 83: skerry.raftlog.v1.Failure
-	(*HeadsUpdated)(nil),          // 84: skerry.raftlog.v1.HeadsUpdated
-	(*SnapshotRecord)(nil),        // 85: skerry.raftlog.v1.SnapshotRecord
-	(*SnapshotHeader)(nil),        // 86: skerry.raftlog.v1.SnapshotHeader
-	(*Record)(nil),                // 87: skerry.raftlog.v1.Record
-	(*PutRecord)(nil),             // 88: skerry.raftlog.v1.PutRecord
-	(*Pool)(nil),                  // 89: skerry.raftlog.v1.Pool
-	(*Pilot)(nil),                 // 90: skerry.raftlog.v1.Pilot
-	(*CreatePilot)(nil),           // 91: skerry.raftlog.v1.CreatePilot
-	(*MovedInstance)(nil),         // 92: skerry.raftlog.v1.MovedInstance
-	(*ImageName)(nil),             // 93: skerry.raftlog.v1.ImageName
-	(*ChangeImageNames)(nil),      // 94: skerry.raftlog.v1.ChangeImageNames
-	(*Holdings)(nil),              // 95: skerry.raftlog.v1.Holdings
-	(*Holding)(nil),               // 96: skerry.raftlog.v1.Holding
-	nil,                           // 97: skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	nil,                           // 98: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	nil,                           // 99: skerry.raftlog.v1.Rerun.UnfixedEntry
-	nil,                           // 100: skerry.raftlog.v1.Runner.LabelsEntry
-	nil,                           // 101: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	(*timestamppb.Timestamp)(nil), // 102: google.protobuf.Timestamp
+	(*AdvanceRerun)(nil),          // 48: skerry.raftlog.v1.AdvanceRerun
+	(*Artifact)(nil),              // 49: skerry.raftlog.v1.Artifact
+	(*ArtifactVersion)(nil),       // 50: skerry.raftlog.v1.ArtifactVersion
+	(*RecipeRecord)(nil),          // 51: skerry.raftlog.v1.RecipeRecord
+	(*Rerun)(nil),                 // 52: skerry.raftlog.v1.Rerun
+	(*ArtifactUsage)(nil),         // 53: skerry.raftlog.v1.ArtifactUsage
+	(*AuthorityKey)(nil),          // 54: skerry.raftlog.v1.AuthorityKey
+	(*Authority)(nil),             // 55: skerry.raftlog.v1.Authority
+	(*JoinToken)(nil),             // 56: skerry.raftlog.v1.JoinToken
+	(*CertificateHolder)(nil),     // 57: skerry.raftlog.v1.CertificateHolder
+	(*Runner)(nil),                // 58: skerry.raftlog.v1.Runner
+	(*RecordUsage)(nil),           // 59: skerry.raftlog.v1.RecordUsage
+	(*DailyUsage)(nil),            // 60: skerry.raftlog.v1.DailyUsage
+	(*Drain)(nil),                 // 61: skerry.raftlog.v1.Drain
+	(*Agent)(nil),                 // 62: skerry.raftlog.v1.Agent
+	(*Migration)(nil),             // 63: skerry.raftlog.v1.Migration
+	(*Obstacle)(nil),              // 64: skerry.raftlog.v1.Obstacle
+	(*Deletion)(nil),              // 65: skerry.raftlog.v1.Deletion
+	(*Erasure)(nil),               // 66: skerry.raftlog.v1.Erasure
+	(*DeletionStep)(nil),          // 67: skerry.raftlog.v1.DeletionStep
+	(*Timer)(nil),                 // 68: skerry.raftlog.v1.Timer
+	(*Inbox)(nil),                 // 69: skerry.raftlog.v1.Inbox
+	(*InboxEntry)(nil),            // 70: skerry.raftlog.v1.InboxEntry
+	(*Token)(nil),                 // 71: skerry.raftlog.v1.Token
+	(*Workspace)(nil),             // 72: skerry.raftlog.v1.Workspace
+	(*Loss)(nil),                  // 73: skerry.raftlog.v1.Loss
+	(*Replica)(nil),               // 74: skerry.raftlog.v1.Replica
+	(*Branch)(nil),                // 75: skerry.raftlog.v1.Branch
+	(*GrantKey)(nil),              // 76: skerry.raftlog.v1.GrantKey
+	(*Transfer)(nil),              // 77: skerry.raftlog.v1.Transfer
+	(*Mapping)(nil),               // 78: skerry.raftlog.v1.Mapping
+	(*Counts)(nil),                // 79: skerry.raftlog.v1.Counts
+	(*Applied)(nil),               // 80: skerry.raftlog.v1.Applied
+	(*Answer)(nil),                // 81: skerry.raftlog.v1.Answer
+	(*ArtifactDeclared)(nil),      // 82: skerry.raftlog.v1.ArtifactDeclared
+	(*Counted)(nil),               // 83: skerry.raftlog.v1.Counted
+	(*Failure)(nil),               // 84: skerry.raftlog.v1.Failure
+	(*HeadsUpdated)(nil),          // 85: skerry.raftlog.v1.HeadsUpdated
+	(*SnapshotRecord)(nil),        // 86: skerry.raftlog.v1.SnapshotRecord
+	(*SnapshotHeader)(nil),        // 87: skerry.raftlog.v1.SnapshotHeader
+	(*Record)(nil),                // 88: skerry.raftlog.v1.Record
+	(*PutRecord)(nil),             // 89: skerry.raftlog.v1.PutRecord
+	(*Pool)(nil),                  // 90: skerry.raftlog.v1.Pool
+	(*Pilot)(nil),                 // 91: skerry.raftlog.v1.Pilot
+	(*CreatePilot)(nil),           // 92: skerry.raftlog.v1.CreatePilot
+	(*MovedInstance)(nil),         // 93: skerry.raftlog.v1.MovedInstance
+	(*ImageName)(nil),             // 94: skerry.raftlog.v1.ImageName
+	(*ChangeImageNames)(nil),      // 95: skerry.raftlog.v1.ChangeImageNames
+	(*Holdings)(nil),              // 96: skerry.raftlog.v1.Holdings
+	(*Holding)(nil),               // 97: skerry.raftlog.v1.Holding
+	nil,                           // 98: skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	nil,                           // 99: skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	nil,                           // 100: skerry.raftlog.v1.Rerun.UnfixedEntry
+	nil,                           // 101: skerry.raftlog.v1.Runner.LabelsEntry
+	nil,                           // 102: skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	(*timestamppb.Timestamp)(nil), // 103: google.protobuf.Timestamp
 }
 var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
-	102, // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
+	103, // 0: skerry.raftlog.v1.Command.time:type_name -> google.protobuf.Timestamp
 	5,   // 1: skerry.raftlog.v1.Command.init_cluster:type_name -> skerry.raftlog.v1.InitCluster
 	6,   // 2: skerry.raftlog.v1.Command.register_runner:type_name -> skerry.raftlog.v1.RegisterRunner
 	7,   // 3: skerry.raftlog.v1.Command.set_runner_state:type_name -> skerry.raftlog.v1.SetRunnerState
@@ -10247,172 +10352,173 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	44,  // 40: skerry.raftlog.v1.Command.declare_artifact:type_name -> skerry.raftlog.v1.DeclareArtifact
 	45,  // 41: skerry.raftlog.v1.Command.delete_artifact:type_name -> skerry.raftlog.v1.DeleteArtifact
 	46,  // 42: skerry.raftlog.v1.Command.update_artifact_copies:type_name -> skerry.raftlog.v1.UpdateArtifactCopies
-	58,  // 43: skerry.raftlog.v1.Command.record_usage:type_name -> skerry.raftlog.v1.RecordUsage
-	88,  // 44: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
-	69,  // 45: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
-	64,  // 46: skerry.raftlog.v1.Command.schedule_deletion:type_name -> skerry.raftlog.v1.Deletion
-	66,  // 47: skerry.raftlog.v1.Command.undo_deletion:type_name -> skerry.raftlog.v1.DeletionStep
-	66,  // 48: skerry.raftlog.v1.Command.execute_deletion:type_name -> skerry.raftlog.v1.DeletionStep
-	66,  // 49: skerry.raftlog.v1.Command.confirm_erasure:type_name -> skerry.raftlog.v1.DeletionStep
-	89,  // 50: skerry.raftlog.v1.Command.put_pool:type_name -> skerry.raftlog.v1.Pool
-	89,  // 51: skerry.raftlog.v1.Command.delete_pool:type_name -> skerry.raftlog.v1.Pool
-	91,  // 52: skerry.raftlog.v1.Command.create_pilot:type_name -> skerry.raftlog.v1.CreatePilot
-	90,  // 53: skerry.raftlog.v1.Command.end_pilot:type_name -> skerry.raftlog.v1.Pilot
-	90,  // 54: skerry.raftlog.v1.Command.remove_pilot:type_name -> skerry.raftlog.v1.Pilot
-	74,  // 55: skerry.raftlog.v1.Command.drop_branch:type_name -> skerry.raftlog.v1.Branch
-	92,  // 56: skerry.raftlog.v1.Command.move_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	59,  // 43: skerry.raftlog.v1.Command.record_usage:type_name -> skerry.raftlog.v1.RecordUsage
+	89,  // 44: skerry.raftlog.v1.Command.put_record:type_name -> skerry.raftlog.v1.PutRecord
+	70,  // 45: skerry.raftlog.v1.Command.post_notice:type_name -> skerry.raftlog.v1.InboxEntry
+	65,  // 46: skerry.raftlog.v1.Command.schedule_deletion:type_name -> skerry.raftlog.v1.Deletion
+	67,  // 47: skerry.raftlog.v1.Command.undo_deletion:type_name -> skerry.raftlog.v1.DeletionStep
+	67,  // 48: skerry.raftlog.v1.Command.execute_deletion:type_name -> skerry.raftlog.v1.DeletionStep
+	67,  // 49: skerry.raftlog.v1.Command.confirm_erasure:type_name -> skerry.raftlog.v1.DeletionStep
+	90,  // 50: skerry.raftlog.v1.Command.put_pool:type_name -> skerry.raftlog.v1.Pool
+	90,  // 51: skerry.raftlog.v1.Command.delete_pool:type_name -> skerry.raftlog.v1.Pool
+	92,  // 52: skerry.raftlog.v1.Command.create_pilot:type_name -> skerry.raftlog.v1.CreatePilot
+	91,  // 53: skerry.raftlog.v1.Command.end_pilot:type_name -> skerry.raftlog.v1.Pilot
+	91,  // 54: skerry.raftlog.v1.Command.remove_pilot:type_name -> skerry.raftlog.v1.Pilot
+	75,  // 55: skerry.raftlog.v1.Command.drop_branch:type_name -> skerry.raftlog.v1.Branch
+	93,  // 56: skerry.raftlog.v1.Command.move_instance:type_name -> skerry.raftlog.v1.MovedInstance
 	47,  // 57: skerry.raftlog.v1.Command.change_recipe:type_name -> skerry.raftlog.v1.ChangeRecipe
-	94,  // 58: skerry.raftlog.v1.Command.change_image_names:type_name -> skerry.raftlog.v1.ChangeImageNames
-	4,   // 59: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
-	102, // 60: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
-	102, // 61: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
-	97,  // 62: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
-	95,  // 63: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
-	70,  // 64: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
-	12,  // 65: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
-	53,  // 66: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	53,  // 67: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
-	55,  // 68: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
-	56,  // 69: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	70,  // 70: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
-	102, // 71: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
-	19,  // 72: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
-	71,  // 73: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
-	98,  // 74: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
-	51,  // 75: skerry.raftlog.v1.ForkAgent.rerun:type_name -> skerry.raftlog.v1.Rerun
-	60,  // 76: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
-	67,  // 77: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
-	30,  // 78: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
-	76,  // 79: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	78,  // 80: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
-	75,  // 81: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
-	73,  // 82: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	12,  // 83: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 84: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	42,  // 85: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	73,  // 86: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	49,  // 87: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	49,  // 88: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
-	102, // 89: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	102, // 90: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	50,  // 91: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
-	99,  // 92: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
-	53,  // 93: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	102, // 94: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	102, // 95: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	102, // 96: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	102, // 97: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	102, // 98: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	102, // 99: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	102, // 100: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	102, // 101: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	100, // 102: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	102, // 103: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	60,  // 104: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	95,  // 105: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
-	59,  // 106: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
-	102, // 107: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	102, // 108: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	102, // 109: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	62,  // 110: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
-	102, // 111: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	102, // 112: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	101, // 113: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	51,  // 114: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
-	63,  // 115: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
-	102, // 116: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
-	65,  // 117: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
-	102, // 118: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	102, // 119: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	102, // 120: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	102, // 121: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	102, // 122: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	102, // 123: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 124: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	102, // 125: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	73,  // 126: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	73,  // 127: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	72,  // 128: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	73,  // 129: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	73,  // 130: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	102, // 131: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	102, // 132: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	102, // 133: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	77,  // 134: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	78,  // 135: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	102, // 136: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	102, // 137: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	102, // 138: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	102, // 139: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	83,  // 140: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	57,  // 141: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	70,  // 142: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	71,  // 143: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	86,  // 144: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	84,  // 145: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 146: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	56,  // 147: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	54,  // 148: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	55,  // 149: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	61,  // 150: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	67,  // 151: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	82,  // 152: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	76,  // 153: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	74,  // 154: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	81,  // 155: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	48,  // 156: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	64,  // 157: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
-	48,  // 158: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	49,  // 159: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	86,  // 160: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	57,  // 161: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	61,  // 162: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	70,  // 163: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	71,  // 164: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	79,  // 165: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 166: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	56,  // 167: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	54,  // 168: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	55,  // 169: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	67,  // 170: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	68,  // 171: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	69,  // 172: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	76,  // 173: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	74,  // 174: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	48,  // 175: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	49,  // 176: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	52,  // 177: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	59,  // 178: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
-	87,  // 179: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
-	89,  // 180: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
-	90,  // 181: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
-	64,  // 182: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
-	92,  // 183: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
-	93,  // 184: skerry.raftlog.v1.SnapshotRecord.image_name:type_name -> skerry.raftlog.v1.ImageName
-	75,  // 185: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	102, // 186: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
-	102, // 187: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
-	102, // 188: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
-	102, // 189: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
-	87,  // 190: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
-	90,  // 191: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
-	102, // 192: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
-	102, // 193: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
-	90,  // 194: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
-	55,  // 195: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
-	91,  // 196: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
-	102, // 197: skerry.raftlog.v1.ImageName.changed:type_name -> google.protobuf.Timestamp
-	102, // 198: skerry.raftlog.v1.ImageName.imports_until:type_name -> google.protobuf.Timestamp
-	93,  // 199: skerry.raftlog.v1.ChangeImageNames.given:type_name -> skerry.raftlog.v1.ImageName
-	93,  // 200: skerry.raftlog.v1.ChangeImageNames.deleted:type_name -> skerry.raftlog.v1.ImageName
-	93,  // 201: skerry.raftlog.v1.ChangeImageNames.imported:type_name -> skerry.raftlog.v1.ImageName
-	93,  // 202: skerry.raftlog.v1.ChangeImageNames.expired:type_name -> skerry.raftlog.v1.ImageName
-	96,  // 203: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
-	204, // [204:204] is the sub-list for method output_type
-	204, // [204:204] is the sub-list for method input_type
-	204, // [204:204] is the sub-list for extension type_name
-	204, // [204:204] is the sub-list for extension extendee
-	0,   // [0:204] is the sub-list for field type_name
+	95,  // 58: skerry.raftlog.v1.Command.change_image_names:type_name -> skerry.raftlog.v1.ChangeImageNames
+	48,  // 59: skerry.raftlog.v1.Command.advance_rerun:type_name -> skerry.raftlog.v1.AdvanceRerun
+	4,   // 60: skerry.raftlog.v1.PutMember.member:type_name -> skerry.raftlog.v1.Member
+	103, // 61: skerry.raftlog.v1.Member.changed:type_name -> google.protobuf.Timestamp
+	103, // 62: skerry.raftlog.v1.Member.removed:type_name -> google.protobuf.Timestamp
+	98,  // 63: skerry.raftlog.v1.RegisterRunner.labels:type_name -> skerry.raftlog.v1.RegisterRunner.LabelsEntry
+	96,  // 64: skerry.raftlog.v1.SetRunnerState.holdings:type_name -> skerry.raftlog.v1.Holdings
+	71,  // 65: skerry.raftlog.v1.CreateToken.token:type_name -> skerry.raftlog.v1.Token
+	12,  // 66: skerry.raftlog.v1.UpdateHeads.heads:type_name -> skerry.raftlog.v1.Head
+	54,  // 67: skerry.raftlog.v1.InitAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	54,  // 68: skerry.raftlog.v1.AdvanceAuthority.key:type_name -> skerry.raftlog.v1.AuthorityKey
+	56,  // 69: skerry.raftlog.v1.CreateJoinToken.token:type_name -> skerry.raftlog.v1.JoinToken
+	57,  // 70: skerry.raftlog.v1.IssueCertificate.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	71,  // 71: skerry.raftlog.v1.MintToken.token:type_name -> skerry.raftlog.v1.Token
+	103, // 72: skerry.raftlog.v1.PruneTokens.before:type_name -> google.protobuf.Timestamp
+	19,  // 73: skerry.raftlog.v1.ForkAgent.mint:type_name -> skerry.raftlog.v1.MintToken
+	72,  // 74: skerry.raftlog.v1.ForkAgent.workspace:type_name -> skerry.raftlog.v1.Workspace
+	99,  // 75: skerry.raftlog.v1.ForkAgent.environment_copies:type_name -> skerry.raftlog.v1.ForkAgent.EnvironmentCopiesEntry
+	52,  // 76: skerry.raftlog.v1.ForkAgent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	61,  // 77: skerry.raftlog.v1.ScheduleRunner.drain:type_name -> skerry.raftlog.v1.Drain
+	68,  // 78: skerry.raftlog.v1.CreateTimer.timer:type_name -> skerry.raftlog.v1.Timer
+	30,  // 79: skerry.raftlog.v1.RecordEnds.ends:type_name -> skerry.raftlog.v1.End
+	77,  // 80: skerry.raftlog.v1.CreateTransfer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	79,  // 81: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
+	76,  // 82: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
+	74,  // 83: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
+	12,  // 84: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 85: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	42,  // 86: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	74,  // 87: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	50,  // 88: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	50,  // 89: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
+	103, // 90: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	103, // 91: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	51,  // 92: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
+	100, // 93: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
+	54,  // 94: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	103, // 95: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	103, // 96: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	103, // 97: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	103, // 98: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	103, // 99: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	103, // 100: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	103, // 101: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	103, // 102: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	101, // 103: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	103, // 104: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	61,  // 105: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	96,  // 106: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
+	60,  // 107: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
+	103, // 108: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	103, // 109: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	103, // 110: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	63,  // 111: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
+	103, // 112: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	103, // 113: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	102, // 114: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	52,  // 115: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	64,  // 116: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
+	103, // 117: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
+	66,  // 118: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
+	103, // 119: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	103, // 120: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	103, // 121: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	103, // 122: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	103, // 123: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	103, // 124: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 125: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	103, // 126: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	74,  // 127: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	74,  // 128: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	73,  // 129: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	74,  // 130: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	74,  // 131: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	103, // 132: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	103, // 133: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	103, // 134: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	78,  // 135: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	79,  // 136: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	103, // 137: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	103, // 138: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	103, // 139: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	103, // 140: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	84,  // 141: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	58,  // 142: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	71,  // 143: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	72,  // 144: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	87,  // 145: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	85,  // 146: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 147: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	57,  // 148: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	55,  // 149: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	56,  // 150: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	62,  // 151: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	68,  // 152: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	83,  // 153: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	77,  // 154: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	75,  // 155: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	82,  // 156: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	49,  // 157: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	65,  // 158: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
+	49,  // 159: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	50,  // 160: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	87,  // 161: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	58,  // 162: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	62,  // 163: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	71,  // 164: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	72,  // 165: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	80,  // 166: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 167: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	57,  // 168: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	55,  // 169: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	56,  // 170: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	68,  // 171: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	69,  // 172: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	70,  // 173: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	77,  // 174: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	75,  // 175: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	49,  // 176: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	50,  // 177: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	53,  // 178: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	60,  // 179: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
+	88,  // 180: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	90,  // 181: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
+	91,  // 182: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
+	65,  // 183: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
+	93,  // 184: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	94,  // 185: skerry.raftlog.v1.SnapshotRecord.image_name:type_name -> skerry.raftlog.v1.ImageName
+	76,  // 186: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	103, // 187: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
+	103, // 188: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
+	103, // 189: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
+	103, // 190: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
+	88,  // 191: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
+	91,  // 192: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
+	103, // 193: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
+	103, // 194: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
+	91,  // 195: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
+	56,  // 196: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
+	92,  // 197: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
+	103, // 198: skerry.raftlog.v1.ImageName.changed:type_name -> google.protobuf.Timestamp
+	103, // 199: skerry.raftlog.v1.ImageName.imports_until:type_name -> google.protobuf.Timestamp
+	94,  // 200: skerry.raftlog.v1.ChangeImageNames.given:type_name -> skerry.raftlog.v1.ImageName
+	94,  // 201: skerry.raftlog.v1.ChangeImageNames.deleted:type_name -> skerry.raftlog.v1.ImageName
+	94,  // 202: skerry.raftlog.v1.ChangeImageNames.imported:type_name -> skerry.raftlog.v1.ImageName
+	94,  // 203: skerry.raftlog.v1.ChangeImageNames.expired:type_name -> skerry.raftlog.v1.ImageName
+	97,  // 204: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
+	205, // [205:205] is the sub-list for method output_type
+	205, // [205:205] is the sub-list for method input_type
+	205, // [205:205] is the sub-list for extension type_name
+	205, // [205:205] is the sub-list for extension extendee
+	0,   // [0:205] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }
@@ -10479,6 +10585,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Command_MoveInstance)(nil),
 		(*Command_ChangeRecipe)(nil),
 		(*Command_ChangeImageNames)(nil),
+		(*Command_AdvanceRerun)(nil),
 	}
 	file_skerry_raftlog_v1_raftlog_proto_msgTypes[47].OneofWrappers = []any{
 		(*ChangeRecipe_Keep)(nil),
@@ -10486,8 +10593,8 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*ChangeRecipe_Share)(nil),
 		(*ChangeRecipe_Release)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[51].OneofWrappers = []any{}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[80].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[52].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[81].OneofWrappers = []any{
 		(*Answer_Failure)(nil),
 		(*Answer_Runner)(nil),
 		(*Answer_Token)(nil),
@@ -10507,7 +10614,7 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*Answer_Artifact)(nil),
 		(*Answer_Deletion)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[85].OneofWrappers = []any{
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[86].OneofWrappers = []any{
 		(*SnapshotRecord_Header)(nil),
 		(*SnapshotRecord_Runner)(nil),
 		(*SnapshotRecord_Agent)(nil),
@@ -10534,14 +10641,14 @@ func file_skerry_raftlog_v1_raftlog_proto_init() {
 		(*SnapshotRecord_MovedInstance)(nil),
 		(*SnapshotRecord_ImageName)(nil),
 	}
-	file_skerry_raftlog_v1_raftlog_proto_msgTypes[88].OneofWrappers = []any{}
+	file_skerry_raftlog_v1_raftlog_proto_msgTypes[89].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_skerry_raftlog_v1_raftlog_proto_rawDesc), len(file_skerry_raftlog_v1_raftlog_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   102,
+			NumMessages:   103,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

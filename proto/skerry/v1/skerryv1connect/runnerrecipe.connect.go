@@ -25,6 +25,8 @@ const (
 	RecipeControlServiceName = "skerry.v1.RecipeControlService"
 	// RerunControlServiceName is the fully-qualified name of the RerunControlService service.
 	RerunControlServiceName = "skerry.v1.RerunControlService"
+	// ReplayControlServiceName is the fully-qualified name of the ReplayControlService service.
+	ReplayControlServiceName = "skerry.v1.ReplayControlService"
 )
 
 // These constants are the fully-qualified names of the RPCs defined in this package. They're
@@ -41,6 +43,12 @@ const (
 	// RerunControlServiceSearchInputProcedure is the fully-qualified name of the RerunControlService's
 	// SearchInput RPC.
 	RerunControlServiceSearchInputProcedure = "/skerry.v1.RerunControlService/SearchInput"
+	// ReplayControlServiceReplayChangeProcedure is the fully-qualified name of the
+	// ReplayControlService's ReplayChange RPC.
+	ReplayControlServiceReplayChangeProcedure = "/skerry.v1.ReplayControlService/ReplayChange"
+	// ReplayControlServiceCompareRerunProcedure is the fully-qualified name of the
+	// ReplayControlService's CompareRerun RPC.
+	ReplayControlServiceCompareRerunProcedure = "/skerry.v1.ReplayControlService/CompareRerun"
 )
 
 // RecipeControlServiceClient is a client for the skerry.v1.RecipeControlService service.
@@ -185,4 +193,104 @@ type UnimplementedRerunControlServiceHandler struct{}
 
 func (UnimplementedRerunControlServiceHandler) SearchInput(context.Context, *connect.Request[v1.SearchInputRequest]) (*connect.Response[v1.SearchInputResponse], error) {
 	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.RerunControlService.SearchInput is not implemented"))
+}
+
+// ReplayControlServiceClient is a client for the skerry.v1.ReplayControlService service.
+type ReplayControlServiceClient interface {
+	// ReplayChange repeats a recorded change of files in a rerun's fork, and commits it.
+	ReplayChange(context.Context, *connect.Request[v1.ReplayChangeRequest]) (*connect.Response[v1.ReplayChangeResponse], error)
+	// CompareRerun compares a snapshot of a rerun's fork with the original.
+	CompareRerun(context.Context, *connect.Request[v1.CompareRerunRequest]) (*connect.Response[v1.CompareRerunResponse], error)
+}
+
+// NewReplayControlServiceClient constructs a client for the skerry.v1.ReplayControlService service.
+// By default, it uses the Connect protocol with the binary Protobuf Codec, asks for gzipped
+// responses, and sends uncompressed requests. To use the gRPC or gRPC-Web protocols, supply the
+// connect.WithGRPC() or connect.WithGRPCWeb() options.
+//
+// The URL supplied here should be the base URL for the Connect or gRPC server (for example,
+// http://api.acme.com or https://acme.com/grpc).
+func NewReplayControlServiceClient(httpClient connect.HTTPClient, baseURL string, opts ...connect.ClientOption) ReplayControlServiceClient {
+	baseURL = strings.TrimRight(baseURL, "/")
+	replayControlServiceMethods := v1.File_skerry_v1_runnerrecipe_proto.Services().ByName("ReplayControlService").Methods()
+	return &replayControlServiceClient{
+		replayChange: connect.NewClient[v1.ReplayChangeRequest, v1.ReplayChangeResponse](
+			httpClient,
+			baseURL+ReplayControlServiceReplayChangeProcedure,
+			connect.WithSchema(replayControlServiceMethods.ByName("ReplayChange")),
+			connect.WithClientOptions(opts...),
+		),
+		compareRerun: connect.NewClient[v1.CompareRerunRequest, v1.CompareRerunResponse](
+			httpClient,
+			baseURL+ReplayControlServiceCompareRerunProcedure,
+			connect.WithSchema(replayControlServiceMethods.ByName("CompareRerun")),
+			connect.WithClientOptions(opts...),
+		),
+	}
+}
+
+// replayControlServiceClient implements ReplayControlServiceClient.
+type replayControlServiceClient struct {
+	replayChange *connect.Client[v1.ReplayChangeRequest, v1.ReplayChangeResponse]
+	compareRerun *connect.Client[v1.CompareRerunRequest, v1.CompareRerunResponse]
+}
+
+// ReplayChange calls skerry.v1.ReplayControlService.ReplayChange.
+func (c *replayControlServiceClient) ReplayChange(ctx context.Context, req *connect.Request[v1.ReplayChangeRequest]) (*connect.Response[v1.ReplayChangeResponse], error) {
+	return c.replayChange.CallUnary(ctx, req)
+}
+
+// CompareRerun calls skerry.v1.ReplayControlService.CompareRerun.
+func (c *replayControlServiceClient) CompareRerun(ctx context.Context, req *connect.Request[v1.CompareRerunRequest]) (*connect.Response[v1.CompareRerunResponse], error) {
+	return c.compareRerun.CallUnary(ctx, req)
+}
+
+// ReplayControlServiceHandler is an implementation of the skerry.v1.ReplayControlService service.
+type ReplayControlServiceHandler interface {
+	// ReplayChange repeats a recorded change of files in a rerun's fork, and commits it.
+	ReplayChange(context.Context, *connect.Request[v1.ReplayChangeRequest]) (*connect.Response[v1.ReplayChangeResponse], error)
+	// CompareRerun compares a snapshot of a rerun's fork with the original.
+	CompareRerun(context.Context, *connect.Request[v1.CompareRerunRequest]) (*connect.Response[v1.CompareRerunResponse], error)
+}
+
+// NewReplayControlServiceHandler builds an HTTP handler from the service implementation. It returns
+// the path on which to mount the handler and the handler itself.
+//
+// By default, handlers support the Connect, gRPC, and gRPC-Web protocols with the binary Protobuf
+// and JSON codecs. They also support gzip compression.
+func NewReplayControlServiceHandler(svc ReplayControlServiceHandler, opts ...connect.HandlerOption) (string, http.Handler) {
+	replayControlServiceMethods := v1.File_skerry_v1_runnerrecipe_proto.Services().ByName("ReplayControlService").Methods()
+	replayControlServiceReplayChangeHandler := connect.NewUnaryHandler(
+		ReplayControlServiceReplayChangeProcedure,
+		svc.ReplayChange,
+		connect.WithSchema(replayControlServiceMethods.ByName("ReplayChange")),
+		connect.WithHandlerOptions(opts...),
+	)
+	replayControlServiceCompareRerunHandler := connect.NewUnaryHandler(
+		ReplayControlServiceCompareRerunProcedure,
+		svc.CompareRerun,
+		connect.WithSchema(replayControlServiceMethods.ByName("CompareRerun")),
+		connect.WithHandlerOptions(opts...),
+	)
+	return "/skerry.v1.ReplayControlService/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case ReplayControlServiceReplayChangeProcedure:
+			replayControlServiceReplayChangeHandler.ServeHTTP(w, r)
+		case ReplayControlServiceCompareRerunProcedure:
+			replayControlServiceCompareRerunHandler.ServeHTTP(w, r)
+		default:
+			http.NotFound(w, r)
+		}
+	})
+}
+
+// UnimplementedReplayControlServiceHandler returns CodeUnimplemented from all methods.
+type UnimplementedReplayControlServiceHandler struct{}
+
+func (UnimplementedReplayControlServiceHandler) ReplayChange(context.Context, *connect.Request[v1.ReplayChangeRequest]) (*connect.Response[v1.ReplayChangeResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.ReplayControlService.ReplayChange is not implemented"))
+}
+
+func (UnimplementedReplayControlServiceHandler) CompareRerun(context.Context, *connect.Request[v1.CompareRerunRequest]) (*connect.Response[v1.CompareRerunResponse], error) {
+	return nil, connect.NewError(connect.CodeUnimplemented, errors.New("skerry.v1.ReplayControlService.CompareRerun is not implemented"))
 }

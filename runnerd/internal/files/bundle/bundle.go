@@ -3,7 +3,7 @@
 //
 //	environments.json  records of the environments
 //	head/              the workspace's tree
-//	image/             for the fork of a recipe, its image
+//	image/, image1/... for the fork of a recipe, its images
 //	history/           a history tree of the store
 //	revisions/ID/      the prefix of each ready revision
 //
@@ -20,6 +20,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"skerry.internal/cas"
 	"skerry.internal/envmgr"
@@ -103,27 +104,31 @@ func put(ctx context.Context, store *cas.Store, entries []cas.Entry) (cas.Digest
 	return store.PutDirectory(ctx, &cas.Directory{Entries: entries})
 }
 
-// WithImage stores a copy of the bundle that also has an image.
-func (b Bundle) WithImage(ctx context.Context, image cas.Digest) (cas.Digest, error) {
+// WithImages stores a copy of the bundle that also has images.
+func (b Bundle) WithImages(ctx context.Context, images []cas.Digest) (cas.Digest, error) {
 	root, err := b.Store.ReadDir(ctx, b.Root)
 	if err != nil {
 		return cas.Digest{}, err
 	}
-	return put(ctx, b.Store, append(slices.Clone(root.Entries), dir(imageName, image)))
+	entries := append(slices.Clone(root.Entries), dir(imageName, images[0]))
+	for i, image := range images[1:] {
+		entries = append(entries, dir(fmt.Sprint(imageName, i+1), image))
+	}
+	return put(ctx, b.Store, entries)
 }
 
-// Image returns the tree of the bundle's image, or zero if it has none.
-func (b Bundle) Image(ctx context.Context) (cas.Digest, error) {
+// Images returns the trees of the bundle's images.
+func (b Bundle) Images(ctx context.Context) (images []cas.Digest, _ error) {
 	root, err := b.Store.ReadDir(ctx, b.Root)
 	if err != nil {
-		return cas.Digest{}, err
+		return nil, err
 	}
 	for _, e := range root.Entries {
-		if e.Name == imageName {
-			return e.Digest, nil
+		if strings.HasPrefix(e.Name, imageName) {
+			images = append(images, e.Digest)
 		}
 	}
-	return cas.Digest{}, nil
+	return images, nil
 }
 
 // History returns the history tree, or cas.ErrNotFound unless it contains the

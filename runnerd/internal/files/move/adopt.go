@@ -78,7 +78,7 @@ func (m Mover) unpack(ctx context.Context, w *workspace.Workspace, req *skerryv1
 	if err := m.importEnvironments(ctx, b, w.Agent, req.GetForkOf() != ""); err != nil {
 		return err
 	}
-	if err := m.importImage(ctx, b, w.Agent); err != nil {
+	if err := m.importImages(ctx, b, w.Agent); err != nil {
 		return err
 	}
 	commit, err := digest("commit", req.GetCommit())

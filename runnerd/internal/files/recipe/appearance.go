@@ -14,7 +14,8 @@ import (
 
 // file is a regular file of a snapshot.
 type file struct {
-	path string
+	// path is the printed form of raw.
+	path, raw string
 	cas.Entry
 }
 
@@ -61,7 +62,7 @@ func eachWritten(ctx context.Context, store *cas.Store, c cas.Commit, all bool, 
 			return nil
 		}
 		if change.Old == nil || change.Old.Digest != change.New.Digest {
-			visit(file{workspace.Display(change.Path), *change.New})
+			visit(file{workspace.Display(change.Path), change.Path, *change.New})
 		}
 		return nil
 	})

@@ -47,6 +47,27 @@ func (k Keeper) searchInput(ctx context.Context, req *skerryv1.SearchInputReques
 	return holder(ctx, k.Store, input, result)
 }
 
+var errFound = errors.New("found")
+
+// holder returns a file of tree that has a content. It returns "" if there is none, or if the content
+// is empty. It does not open archives or repositories.
+func holder(ctx context.Context, store *cas.Store, tree cas.Digest, content cas.Entry) (found string, _ error) {
+	if tree.IsZero() || content.Size == 0 {
+		return "", nil
+	}
+	err := store.Walk(ctx, tree, "", func(path string, e cas.Entry) error {
+		if e.Type != cas.TypeFile || e.Digest != content.Digest {
+			return nil
+		}
+		found = path
+		return errFound
+	})
+	if errors.Is(err, errFound) {
+		return found, nil
+	}
+	return "", err
+}
+
 // inputOf returns the workspace's tree from before an execution, given a commit that it
 // contributed to. Every commit that is made while an execution runs names it.
 func inputOf(ctx context.Context, store *cas.Store, execution string, at cas.Digest) (cas.Digest, error) {

@@ -1,14 +1,15 @@
 package recipe
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/cas"
 	"skerry.internal/envmgr"
-	"skerry.internal/internal/base/starter"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/artifacts"
 	"skerry.internal/runnerd/internal/image/imagestore"
@@ -27,14 +28,15 @@ type Keeper struct {
 
 // KeepRecipe implements RecipeControlService.
 func (k Keeper) KeepRecipe(ctx context.Context, req *connect.Request[skerryv1.KeepRecipeRequest]) (*connect.Response[skerryv1.KeepRecipeResponse], error) {
-	records := &recordSet{local: k.Executions, agent: req.Msg.GetAgent(), given: req.Msg.GetExecutions()}
+	records := newRecordSet(k.Executions, req.Msg.GetAgent(), req.Msg.GetExecutions())
 	out, err := k.keep(ctx, req.Msg, records)
 	if none, ok := errors.AsType[*noRecipeError](err); ok {
-		return connect.NewResponse(&skerryv1.KeepRecipeResponse{Missing: none.why, UnknownExecutions: records.unknown, Candidates: none.candidates}), nil
+		out, err = &skerryv1.KeepRecipeResponse{Missing: none.why, Candidates: none.candidates}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
+	out.UnknownExecutions = records.unknown
 	return connect.NewResponse(out), nil
 }
 
@@ -52,106 +54,113 @@ func (k Keeper) keep(ctx context.Context, req *skerryv1.KeepRecipeRequest, recor
 		return nil, err
 	}
 	defer session.End()
-	c, err := k.collect(ctx, w, req, records)
+	s, err := k.newSearch(ctx, w, req, records)
 	if err != nil {
 		return nil, err
 	}
-	out, err := k.measure(ctx, c, req.GetBases())
+	made, err := s.author(ctx, req.GetExecutionId())
 	if err != nil {
 		return nil, err
 	}
-	c.Recipe.Bytes = out.GetBytes()
+	c, err := k.collect(ctx, s, made, req, records)
+	if err != nil {
+		return nil, err
+	}
+	out, err := k.measure(ctx, c, made.file, req.GetBases())
+	if err != nil {
+		return nil, err
+	}
 	tree, err := c.put(ctx, k.Store)
 	if err != nil {
 		return nil, err
 	}
 	out.Tree = tree.String()
+	if made.rewriter != nil {
+		out.Candidates = []*skerryv1.ResultAuthor{made.rewriter.describe()}
+	}
 	return out, k.Store.Pin(ctx, pin, tree)
 }
 
-// author returns the execution that made the requested content, and how that is known.
-func (k Keeper) author(ctx context.Context, w *workspace.Workspace, req *skerryv1.KeepRecipeRequest, records *recordSet) (candidate, string, error) {
-	log, err := k.Store.Log(ctx, w.Head().Commit, 0)
-	if err != nil {
-		return candidate{}, "", err
+func (k Keeper) newSearch(ctx context.Context, w *workspace.Workspace, req *skerryv1.KeepRecipeRequest, records *recordSet) (s search, err error) {
+	s = search{store: k.Store, path: req.GetPath(), raw: req.GetPath(), digest: req.GetDigest(), directory: req.GetDirectorySnapshot() != "", record: records.get}
+	if s.log, err = k.Store.Log(ctx, w.Head().Commit, 0); err != nil {
+		return s, err
 	}
-	s := search{store: k.Store, log: log, path: req.GetPath(), digest: req.GetDigest(), record: records.get}
-	s.existed = unchangedSince(ctx, k.Store, w, req.GetPath(), req.GetDigest())
-	o, err := s.trace(ctx)
+	v, err := w.View(ctx, req.GetDirectorySnapshot())
 	if err != nil {
-		return candidate{}, "", err
+		return s, err
 	}
-	return o.choose(req.GetExecutionId())
+	// A later command may have deleted a file since it was declared.
+	entry, raw, err := v.Lookup(ctx, "./"+s.path, false)
+	if err == nil {
+		s.raw = raw
+	}
+	if s.directory {
+		s.digest = entry.Digest.String()
+		return s, err
+	}
+	s.existed = unchangedSince(ctx, k.Store, w, s.raw, s.digest)
+	return s, nil
 }
 
-func (k Keeper) collect(ctx context.Context, w *workspace.Workspace, req *skerryv1.KeepRecipeRequest, records *recordSet) (Contents, error) {
-	made, identifiedBy, err := k.author(ctx, w, req, records)
-	if err != nil {
-		return Contents{}, err
-	}
-	e, output := made.record, made.file.path
-	if output != req.GetPath() && !req.GetAnyPath() {
+// collect gathers the parts of a recipe.
+func (k Keeper) collect(ctx context.Context, s search, made authorship, req *skerryv1.KeepRecipeRequest, records *recordSet) (Contents, error) {
+	if made.file.path != req.GetPath() && !req.GetAnyPath() {
 		return Contents{}, noRecipe("it was moved or copied, which the coordinators are too old to follow; upgrade them and declare the file again")
 	}
-	c := Contents{Recipe: &skerryv1.Recipe{ExecutionId: e.GetId(), Command: e.GetCommand(), Path: output, Environment: e.GetEnvironment(), ImageId: e.GetImageId(), Emulated: e.GetEmulated(),
-		Runner: e.GetRunner(), Devices: e.GetDevices(), Verdict: e.GetVerdict(), Started: e.GetTimes().GetStarted(), Overlapping: e.GetOverlapping(), IdentifiedBy: identifiedBy}}
-	if c.Input, err = inputOf(ctx, k.Store, e.GetId(), made.first.Digest); err != nil {
+	input, err := inputOf(ctx, k.Store, made.id, made.first.Digest)
+	if err != nil {
 		return Contents{}, err
 	}
-	if err := checkChanged(ctx, k.Store, c.Input, output, req.GetDigest()); err != nil {
-		return Contents{}, err
+	used := software{keeper: k, agent: req.GetAgent(), environments: map[string]*envmgr.Portable{}, images: map[string]cas.Digest{}}
+	c, ok, err := used.recipeOf(ctx, made.record)
+	if err == nil && !ok {
+		err = noRecipe(environmentExpired + runAgain)
 	}
-	c.Recipe.InputSnapshot = c.Input.String()
-	if c.Image, err = k.image(ctx, w.Agent, e.GetImageId()); err != nil {
-		return Contents{}, err
+	if err != nil {
+		return c, err
 	}
-	if c.Image.IsZero() {
-		c.Recipe.ImageId = ""
+	c.Recipe.Path, c.Recipe.IdentifiedBy, c.Recipe.InputSnapshot, c.Input = made.file.path, made.identifiedBy, input.String(), input
+	if made.rewrote {
+		c.Input, err = clearRewritten(ctx, k.Store, input, made.file)
 	}
-	return c, k.addEnvironment(ctx, w.Agent, &c)
+	if err == nil && !s.directory {
+		err = checkChanged(ctx, k.Store, c.Input, made.file.raw, s.digest)
+	}
+	if err != nil {
+		return c, err
+	}
+	links, path, err := s.chain(ctx, made, &c)
+	switch {
+	case errors.Is(err, cas.ErrNotFound): // collected since the log was read
+		return c, errExpired
+	case err != nil:
+		return c, err
+	case req.GetNoChain() == "":
+		c.Chain, err = used.chainOf(ctx, links, path, records)
+	}
+	if c.Chain == nil {
+		c.Recipe.NoChain = cmp.Or(req.GetNoChain(), "its commands are too long to keep")
+		return c, err
+	}
+	c.Recipe.Steps = uint32(len(links))
+	return c, err
 }
 
-// image returns the tree of a stored image, or zero.
-func (k Keeper) image(ctx context.Context, agent, id string) (cas.Digest, error) {
-	if k.Images == nil || id == "" {
-		return cas.Digest{}, nil
+// chain returns the steps that lead to the result, and where the last one leaves it. It ends with the
+// command that last wrote the declared path, if that is known, or else with the author.
+// It also notes the author's computed inputs in c.
+func (s search) chain(ctx context.Context, made authorship, c *Contents) (links []*link, path string, _ error) {
+	end, execution, path := made.first, made.id, made.file.path
+	latest := made.writes.latest()
+	if writers, others := latest.writers(ctx, s.store, latest.files[0]); len(writers) == 1 && !others {
+		end, execution, path = latest.commit, writers[0], s.path
 	}
-	if err := k.Images.Borrower.Complete(ctx, id); err != nil {
-		return cas.Digest{}, err
+	last, earlier := lastSpan(s.log, slices.IndexFunc(s.log, func(c cas.Commit) bool { return c.Digest == end.Digest }), execution)
+	links, computed, err := traceChain(ctx, s.store, last, earlier, made.id)
+	c.Recipe.ComputedInputs = computed
+	if err == nil && made.rewrote {
+		links, err = withClearing(ctx, s.store, links, c.Input)
 	}
-	found, _, err := k.Images.List(&skerryv1.ListStoredImagesRequest{Agent: agent, Image: id})
-	if err != nil || len(found) == 0 {
-		return cas.Digest{}, err
-	}
-	return cas.ParseDigest(found[0].GetTree())
-}
-
-func (k Keeper) addEnvironment(ctx context.Context, agent string, c *Contents) error {
-	use := c.Recipe.GetEnvironment()
-	if use == nil {
-		return nil
-	}
-	if k.Environments != nil {
-		// The record shows that the agent could use it, even if it belongs to its parent.
-		env, rev, err := k.Environments.Revision(ctx, envmgr.Caller{Agent: agent, Admin: true}, use.GetRevisionId())
-		if err == nil {
-			env.Head, rev.Shared = rev.ID, false
-			c.Environment = &envmgr.Portable{Environment: env, Revisions: []envmgr.Revision{rev}}
-			return nil
-		}
-		if !Expired(err) {
-			return err
-		}
-	}
-	if !starter.Is(use.GetName()) { // a starter stays on the runner that built it
-		return noRecipe("the environment revision of its command has expired (environments.keep_revisions), or is on another runner" + runAgain)
-	}
-	c.Recipe.EnvironmentByName = true
-	return nil
-}
-
-// Expired reports whether an error of envmgr.Service.Revision means that the revision is gone.
-func Expired(err error) bool {
-	refusal, ok := errors.AsType[*envmgr.Error](err)
-	return ok && refusal.Reason == envmgr.NotFound
+	return links, path, err
 }

@@ -1,7 +1,6 @@
 package recipe
 
 import (
-	"crypto/sha1" //nolint:gosec // Git names its objects with it
 	"errors"
 	"flag"
 	"fmt"
@@ -42,7 +41,6 @@ type world struct {
 	// committed is files at the last commit.
 	committed map[string]modelFile
 	stash     map[string]modelFile
-	objects   map[string]bool
 	records   map[string]*skerryv1.Execution
 	running   []string
 	// unusual are the texts that a script copied, that were made twice, or written beside another command.
@@ -140,12 +138,8 @@ func (w *world) tree(files map[string]modelFile, root bool) cas.Digest {
 }
 
 func (w *world) commit(kind, detail string) {
-	all := maps.Clone(w.files)
-	for object := range w.objects {
-		all[".git/objects/"+object] = modelFile{text: "compressed", modified: time.Unix(1, 0)}
-	}
 	source := strings.Join(append([]string{kind}, w.running...), "+") + ":" + detail
-	head, err := w.store.Commit(w.Context(), cas.CommitRequest{Head: w.name, Epoch: 1, Expect: w.head.Commit, Tree: w.tree(all, true), Source: source, Time: w.tick()})
+	head, err := w.store.Commit(w.Context(), cas.CommitRequest{Head: w.name, Epoch: 1, Expect: w.head.Commit, Tree: w.tree(w.files, true), Source: source, Time: w.tick()})
 	w.must(err)
 	w.head, w.committed = head, maps.Clone(w.files)
 	w.story = append(w.story, "commit "+source)
@@ -225,8 +219,7 @@ func (w *world) stashOrPop(path string) {
 		})
 	} else if f, ok := w.files[path]; ok {
 		w.run("git stash -u", func(string) {
-			id := sha1.Sum(fmt.Appendf(nil, "blob %d\x00%s", len(f.text), f.text)) //nolint:gosec // as above
-			w.objects[fmt.Sprintf("%x/%x", id[:1], id[1:])], w.stash[path] = true, f
+			w.stash[path] = f
 			delete(w.files, path)
 		})
 	}
@@ -237,7 +230,7 @@ func (w *world) check(path string, keep int) string {
 	f := w.files[path]
 	log, err := w.store.Log(w.Context(), w.head.Commit, keep)
 	w.must(err)
-	records := &recordSet{given: slices.Collect(maps.Values(w.records))}
+	records := &recordSet{known: w.records}
 	s := search{store: w.store, log: log, path: path, digest: w.entry(path, f).Digest.String(), record: records.get, existed: f.changed}
 	o, err := s.trace(w.Context())
 	w.must(err)
@@ -274,7 +267,7 @@ func TestRecipeIsTheTrueAuthorOrUnknown(t *testing.T) {
 	store, answers := openStore(t), map[string]int{}
 	for seed := range uint64(*histories) {
 		w := &world{T: t, random: rand.New(rand.NewPCG(seed, 65)), store: store, name: fmt.Sprint("seed", seed), now: time.Unix(1e9, 1), files: map[string]modelFile{},
-			stash: map[string]modelFile{}, objects: map[string]bool{}, records: map[string]*skerryv1.Execution{}, unusual: map[string]bool{}}
+			stash: map[string]modelFile{}, records: map[string]*skerryv1.Execution{}, unusual: map[string]bool{}}
 		for range 25 {
 			w.step(seed%2 == 0)
 		}

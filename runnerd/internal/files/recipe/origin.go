@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"skerry.internal/cas"
@@ -16,8 +17,10 @@ import (
 type search struct {
 	store *cas.Store
 	// log has the commits that are kept, newest first.
-	log          []cas.Commit
-	path, digest string
+	log []cas.Commit
+	// path is the printed form of raw. For a directory, digest is that of its tree.
+	path, raw, digest string
+	directory         bool
 	// record returns nil if the execution's record is gone.
 	record func(ctx context.Context, id string) (*skerryv1.Execution, error)
 	// existed is a time at which the file already had its content. Zero: none is known.
@@ -39,6 +42,10 @@ type candidate struct {
 type origin struct {
 	// candidates are the executions that may have made it, newest first.
 	candidates []candidate
+	// copiers are the commands of the oldest appearance in which any only copied it.
+	// copyDoubt is set if something else could write in that appearance.
+	copiers   []candidate
+	copyDoubt bool
 	// doubt is set if it may come from none of them.
 	doubt bool
 	// none says why there are no candidates.
@@ -78,6 +85,12 @@ func (s search) trace(ctx context.Context) (*origin, error) {
 	return o, s.checkInput(ctx, o)
 }
 
+// originIn returns the origin of a content as one commit shows it.
+func (s search) originIn(ctx context.Context, a appearance) (*origin, error) {
+	o := &origin{}
+	return o, s.visit(ctx, o, a, a.files[0])
+}
+
 // carriedFrom follows f, a file of the first appearance, through moves and copies that kept its time.
 // It returns the list from the oldest appearance of that very file, and the file there.
 func carriedFrom(list []appearance, f file) ([]appearance, file) {
@@ -99,8 +112,7 @@ func mayBeCoincidence(a appearance, later, older file) bool {
 // visit adds the executions that may have made f in an appearance.
 func (s search) visit(ctx context.Context, o *origin, a appearance, f file) error {
 	executions, others := a.writers(ctx, s.store, f)
-	var makers []candidate
-	copied := false
+	var makers, copiers []candidate
 	for _, id := range executions {
 		e, err := s.record(ctx, id)
 		switch {
@@ -108,13 +120,16 @@ func (s search) visit(ctx context.Context, o *origin, a appearance, f file) erro
 			return err
 		case s.cameLater(e):
 		case copycmd.OnlyCopies(e.GetCommand()):
-			copied = true
+			copiers = append(copiers, candidate{id: id, record: e, file: f, first: a.commit})
 		default:
 			makers = append(makers, candidate{id: id, record: e, file: f, first: a.commit})
 		}
 	}
+	copied := len(copiers) > 0
 	if len(makers) == 0 {
-		o.none = whyNoMaker(a, copied)
+		if o.none = whyNoMaker(a); copied {
+			o.copiers, o.copyDoubt = copiers, others
+		}
 		return nil
 	}
 	if len(o.candidates) == 0 && (others || copied || len(makers) > 1) {
@@ -140,7 +155,7 @@ func (o *origin) add(c candidate) {
 }
 
 // checkInput decides whether the latest candidate may have copied the content. If it had nothing to
-// copy from, earlier runs of the same command are no alternative to it.
+// copy from, earlier runs of the same command are no alternative to it, and neither is a git clone.
 func (s search) checkInput(ctx context.Context, o *origin) error {
 	latest := o.candidates[0]
 	from, err := holder(ctx, s.store, latest.first.ParentTree, latest.file.Entry)
@@ -152,9 +167,17 @@ func (s search) checkInput(ctx context.Context, o *origin) error {
 	}
 	o.doubt = o.doubt || from != ""
 	if !o.doubt {
-		o.candidates = slices.DeleteFunc(o.candidates, func(c candidate) bool { return c.id != latest.id && sameCommand(c.record, latest.record) })
+		o.candidates = slices.DeleteFunc(o.candidates, func(c candidate) bool {
+			return c.id != latest.id && (sameCommand(c.record, latest.record) || c.clones())
+		})
 	}
 	return nil
+}
+
+// clones reports whether the candidate's command fetches a Git repository, which may have published results.
+func (c candidate) clones() bool {
+	command := c.record.GetCommand()
+	return strings.Contains(command.GetShell()+strings.Join(command.GetArgv(), " "), "git clone ")
 }
 
 func sameCommand(x, y *skerryv1.Execution) bool {

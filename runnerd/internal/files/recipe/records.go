@@ -2,7 +2,6 @@ package recipe
 
 import (
 	"context"
-	"slices"
 
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -16,22 +15,30 @@ type records interface {
 type recordSet struct {
 	local records
 	agent string
-	// given are records from other runners.
-	given []*skerryv1.Execution
+	// known starts with the records from other runners. It has nil for one that is missing.
+	known map[string]*skerryv1.Execution
 	// unknown are the executions that were asked for in vain.
 	unknown []string
 }
 
+func newRecordSet(local records, agent string, given []*skerryv1.Execution) *recordSet {
+	r := &recordSet{local: local, agent: agent, known: map[string]*skerryv1.Execution{}}
+	for _, e := range given {
+		r.known[e.GetId()] = e
+	}
+	return r
+}
+
 // get returns nil if there is no record.
 func (r *recordSet) get(ctx context.Context, id string) (*skerryv1.Execution, error) {
-	if i := slices.IndexFunc(r.given, func(e *skerryv1.Execution) bool { return e.GetId() == id }); i >= 0 {
-		return r.given[i], nil
+	if e, ok := r.known[id]; ok {
+		return e, nil
 	}
 	e, err := r.local.Get(ctx, r.agent, id)
 	if problem.Of(err).GetReason() != problem.NotFound {
 		return e, err
 	}
-	if len(r.unknown) < maxCandidates && !slices.Contains(r.unknown, id) {
+	if r.known[id] = nil; len(r.unknown) < maxCandidates+maxSteps {
 		r.unknown = append(r.unknown, id)
 	}
 	return nil, nil //nolint:nilnil // as the comment says

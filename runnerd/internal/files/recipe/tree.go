@@ -1,7 +1,6 @@
 package recipe
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -34,6 +33,9 @@ type Contents struct {
 	// Environment has one revision, which is its head.
 	Environment *envmgr.Portable
 	Image       cas.Digest
+	// Chain is set in a new recipe that has one. OpenChain reads that of a stored recipe, from stored.
+	Chain  *Chain
+	stored []cas.Entry
 }
 
 // files lists the trees of the recipe.
@@ -75,14 +77,20 @@ func (c Contents) put(ctx context.Context, store *cas.Store) (cas.Digest, error)
 	if err != nil {
 		return cas.Digest{}, err
 	}
-	for name, text := range map[string][]byte{documentName: recipe, recordsName: records} {
-		file, err := store.PutFile(ctx, bytes.NewReader(text))
-		if err != nil {
+	texts, err := putTexts(ctx, store, map[string][]byte{documentName: recipe, recordsName: records})
+	if err != nil {
+		return cas.Digest{}, err
+	}
+	var chain []cas.Entry
+	if c.Chain != nil {
+		if chain, err = c.Chain.put(ctx, store); err != nil {
 			return cas.Digest{}, err
 		}
-		file.Name = name
-		entries = append(entries, file)
 	}
+	return putEntries(ctx, store, slices.Concat(entries, texts, chain))
+}
+
+func putEntries(ctx context.Context, store *cas.Store, entries []cas.Entry) (cas.Digest, error) {
 	slices.SortFunc(entries, func(a, b cas.Entry) int { return cmp.Compare(a.Name, b.Name) })
 	return store.PutDirectory(ctx, &cas.Directory{Entries: entries})
 }
@@ -101,7 +109,7 @@ func Open(ctx context.Context, store *cas.Store, id string) (Contents, error) {
 	if err != nil {
 		return Contents{}, err
 	}
-	c := Contents{Recipe: &skerryv1.Recipe{}}
+	c := Contents{Recipe: &skerryv1.Recipe{}, stored: dir.Entries}
 	for _, e := range dir.Entries {
 		if err := c.read(ctx, store, e); err != nil {
 			return Contents{}, fmt.Errorf("read %s of recipe %s: %w", e.Name, id, err)

@@ -4,18 +4,17 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
 	"skerry.internal/cas"
 	skerryv1 "skerry.internal/proto/skerry/v1"
-	"skerry.internal/runnerd/workspace"
+	"skerry.internal/runnerd/internal/files/filelist"
 )
 
 // maxEndangered limits the files that Endangered lists. The coordinator removes the declared ones.
 const maxEndangered = 2000
 
 // Endangered lists the files of a head that commands wrote, and whose recipes need more than the
-// latest keep commits. It leaves out Git's own files and those that may hold credentials.
+// latest keep commits. It leaves out tools' own files and those that may hold credentials.
 func Endangered(ctx context.Context, store *cas.Store, head cas.Head, keep int) (*skerryv1.UndeclaredResults, error) {
 	log, err := store.Log(ctx, head.Commit, 0)
 	if err != nil || len(log) <= keep {
@@ -27,7 +26,7 @@ func Endangered(ctx context.Context, store *cas.Store, head cas.Head, keep int) 
 	}
 	var files []file
 	err = eachWritten(ctx, store, log[0], true, func(f file) {
-		if _, ok := ages[contentOf(f)]; ok && isResult(f.path) {
+		if _, ok := ages[contentOf(f)]; ok && filelist.IsResult(f.path) {
 			files = append(files, f)
 		}
 	})
@@ -77,9 +76,4 @@ func endangeredContent(ctx context.Context, store *cas.Store, log []cas.Commit, 
 		}
 	}
 	return ages, nil
-}
-
-func isResult(path string) bool {
-	inner := "/" + path
-	return !strings.Contains(inner, "/.git/") && !strings.Contains(inner, "/__pycache__/") && (workspace.Floor{}).CheckRead("", path) == nil
 }

@@ -66,17 +66,19 @@ class ArtifactService:
         base_version_id: str = "",
         no_recipe: bool = False,
         execution_id: str = "",
+        no_chain: bool = False,
     ) -> m.DeclareArtifactsResponse:
         """DeclareArtifacts creates a version from each file's committed content. Each file
         succeeds or fails independently.
 
-        paths: 1..50 regular files of the workspace's last snapshot.
+        paths: 1..50 regular files or directories of the workspace's last snapshot.
         name: Of one path alone: the artifact's name; empty: the file's own.
         description: Of the artifacts; empty: as it is.
         base_version_id: Of one path alone: the latest version, which the new one follows. Needed to
             add to an artifact whose latest version came from another workspace or path.
         no_recipe: Do not keep the files' recipes.
         execution_id: The execution that made the files: one of the candidates that an earlier call returned.
+        no_chain: Keep only the last step of each recipe, without the chain from its sources.
         """
         return self._link.call(
             "skerry.v1.ArtifactService/DeclareArtifacts",
@@ -88,6 +90,7 @@ class ArtifactService:
                 "baseVersionId": base_version_id or None,
                 "noRecipe": no_recipe or None,
                 "executionId": execution_id or None,
+                "noChain": no_chain or None,
             },
             m.DeclareArtifactsResponse,
         )
@@ -2770,16 +2773,19 @@ class RecipeService:
         *,
         artifact: m.ArtifactSelector | None = None,
         shared: bool = False,
+        with_chain: bool = False,
     ) -> m.ShareRecipeResponse:
         """ShareRecipe lets all agents of the project read and rerun a recipe, or ends that.
 
         shared: False makes it private again.
+        with_chain: With shared: also share its chain, which has the earlier commands and versions of files.
         """
         return self._link.call(
             "skerry.v1.RecipeService/ShareRecipe",
             {
                 "artifact": artifact,
                 "shared": shared or None,
+                "withChain": with_chain or None,
             },
             m.ShareRecipeResponse,
         )
@@ -2808,6 +2814,8 @@ class RecipeService:
         wait_ms: int = 0,
         writable_volumes: bool = False,
         return_when_started: bool = False,
+        from_sources: bool = False,
+        skip: Sequence[int] = (),
     ) -> m.RerunArtifactResponse:
         """RerunArtifact runs a recipe in a new fork of its input, and compares the result
         with the version. It needs a token that may run any command.
@@ -2818,6 +2826,8 @@ class RecipeService:
         wait_ms: How long to wait for the outcome, 0..30000.
         writable_volumes: Let the command write to writable volumes, where it may replace the original's files.
         return_when_started: Wait only until the command is submitted or refused, to learn the rerun's id early.
+        from_sources: Run every step of the recipe's chain, starting from its sources.
+        skip: With from_sources: the numbers of steps to leave out. Their original files are reused.
         """
         return self._link.call(
             "skerry.v1.RecipeService/RerunArtifact",
@@ -2829,6 +2839,8 @@ class RecipeService:
                 "waitMs": wait_ms or None,
                 "writableVolumes": writable_volumes or None,
                 "returnWhenStarted": return_when_started or None,
+                "fromSources": from_sources or None,
+                "skip": skip or None,
             },
             m.RerunArtifactResponse,
         )
