@@ -46,7 +46,7 @@ func TestRerunGetsItsDevices(t *testing.T) {
 		return strings.Contains(a.CommandAs(ann, "artifact", "rerun", "--id", id, "--wait", "0s"), "waits for devices")
 	})
 	a.Cancel(c, busy.Id)
-	want("on one: the bytes are the same\ncommand: .*\ncompared: f\nnot fixed: the devices and their driver; the original had 2 x fake", "artifact", "rerun", "--id", id)
+	want("on one: the bytes are the same\ncommand: .*\ncompared: f\nchecked: one step\nnot fixed: the devices and their driver; the original had 2 x fake", "artifact", "rerun", "--id", id)
 
 	devtest.OperateJSON[skerryv1.CordonRunnerResponse](a, "runner", "cordon", "one")
 	want("on two: the bytes are the same", "artifact", "rerun", "f")

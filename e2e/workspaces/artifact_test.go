@@ -20,7 +20,7 @@ func TestArtifactsOutliveTheirRunner(t *testing.T) {
 	a := devtest.NewApart(t, "replication: {policy: on_commit}\n", "node1", "node2")
 	alice, bob, eve := a.Maker("alice", "lab"), a.Maker("bob", "lab"), a.Maker("eve", "other")
 	devtest.WantState(t, alice.On(t, "node1", `mkdir out; printf 'a,b\n1,2\n' > out/table.csv; head -c 5000000 /dev/zero > out/big; echo s > .env; ln -s out/big link`), "completed", "exited")
-	declared, err := alice.Art.DeclareArtifacts(t.Context(), connect.NewRequest(&skerryv1.DeclareArtifactsRequest{Paths: []string{"out/table.csv", "out/big", ".env", "link", "out"}}))
+	declared, err := alice.Art.DeclareArtifacts(t.Context(), connect.NewRequest(&skerryv1.DeclareArtifactsRequest{Paths: []string{"out/table.csv", "out/big", ".env", "link", "."}}))
 	if err != nil {
 		t.Fatal(err)
 	}

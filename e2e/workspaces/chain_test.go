@@ -7,9 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"connectrpc.com/connect"
+
 	"skerry.internal/e2e/internal/devtest"
 	"skerry.internal/internal/testkit/imagetest"
 	"skerry.internal/internal/testkit/tooltest"
+	skerryv1 "skerry.internal/proto/skerry/v1"
+	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
 // put uploads a file through the CLI.
@@ -47,8 +51,8 @@ func TestMakeProjectIsRerunFromItsSources(t *testing.T) {
 	s := d.MCPOverHTTP(t, ann)
 	s.Shows("get_recipe", `{"name":"figure.txt","first_step":4}`, `\nstep 4 \(command, .*exited with 2\): make\n  files: plotted, sim.csv\nstep 5`)
 	s.Shows("rerun_artifact", `{"name":"figure.txt","from_sources":true,"wait_ms":30000}`, differs)
-	s.Shows("rerun_artifact", `{"name":"figure.txt","from_sources":true,"skip_steps":[4],"wait_ms":30000}`, "(?s)the bytes are the same.*reused: plotted, sim.csv")
-	s.Shows("rerun_artifact", `{"name":"figure.txt","from_sources":true,"skip_steps":[9]}`, "skip_steps.*no step 9")
+	s.Shows("rerun_artifact", `{"name":"figure.txt","from_sources":true,"skip":["4"],"wait_ms":30000}`, "(?s)the bytes are the same.*reused: plotted, sim.csv")
+	s.Shows("rerun_artifact", `{"name":"figure.txt","from_sources":true,"skip":["9"]}`, "skip: .*from 1 to 6")
 	id := captured(t, d.Prints(ann, "", "artifact", "show", "figure.txt"), `(art_\w+)`)
 	d.Visitor(t, ann).Want("artifacts/"+id, http.StatusOK, "exited with 2", "--from-sources")
 }
@@ -103,7 +107,7 @@ func TestPublishedResultIsReproduced(t *testing.T) {
 	made := c.Sh(t, "echo 2 > computed").Id
 	touched := c.Sh(t, "touch published; echo 2 > computed").Id
 	d.Prints(ann, "(?s)computed was made by "+made+".*written again.*--execution "+touched, "artifact", "declare", "published", "computed")
-	d.Prints(ann, "(?s)the bytes differ.*published: is empty", "artifact", "rerun", "published")
+	d.Prints(ann, "did not change the file", "artifact", "rerun", "published")
 	d.Prints(ann, "(?s)clear .*the bytes differ.*published: is empty", "artifact", "rerun", "published", "--from-sources")
 	d.Prints(ann, "released", "artifact", "recipe", "computed", "--release")
 	d.Prints(ann, "computed was made by "+touched, "artifact", "declare", "computed", "--execution", touched)
@@ -152,7 +156,11 @@ func TestChainIsSharedSeparately(t *testing.T) {
 		t.Errorf("an earlier command is shared: %s", out)
 	}
 	other := d.MCPOverHTTP(t, bob)
-	other.Shows("rerun_artifact", `{"name":"listing","from_sources":true}`, "^PERMISSION_DENIED")
+	ask := &skerryv1.RerunArtifactRequest{Artifact: &skerryv1.ArtifactSelector{Name: "listing"}, FromSources: true}
+	recipes := rpc.NewRecipeServiceClient(&http.Client{Transport: devtest.Bearer(bob)}, d.Ready.Endpoint)
+	if _, err := recipes.RerunArtifact(t.Context(), connect.NewRequest(ask)); connect.CodeOf(err) != connect.CodePermissionDenied {
+		t.Errorf("a private chain is rerun: %v", err)
+	}
 	d.Prints(ann, "shared with its chain", "artifact", "recipe", "listing", "--share", "--with-chain")
 	other.Shows("get_recipe", `{"name":"listing"}`, "hunter2")
 	d.Prints(bob, `(?s)the bytes differ.*-1: \.env`, "artifact", "rerun", "listing", "--from-sources")

@@ -32,7 +32,7 @@ func TestArtifactIsRerunAfterItsHistoryExpires(t *testing.T) {
 	const fit = `echo "$SEED $(cat data)" > "$1"; echo "${KEY-}" > keyed; date +%s%N > clock`
 	d.Prints(ann, `--record-env: "SEDE" is not a variable`, "sh", "--env", "SEED=42", "--record-env", "SEDE", "true")
 	d.Prints(ann, "^$", "sh", "--cwd", "lab", "--env", "SEED=42", "--env", "KEY=hunter2", "--record-env", "SEED", fit, "fit")
-	d.Prints(ann, `^skerry: note: the recipe of lab/fit lacks the values of KEY,.*\nPATH.*\n.*fit +1 .*private, 2 ?B\n.*keyed +1 .*private, 2 ?B \(0 ?B counted\)`, "artifact", "declare", "lab/fit", "lab/keyed", "lab/clock")
+	d.Prints(ann, `^skerry: note: the recipe of lab/fit lacks the values of KEY,.*\nPATH.*\n.*fit +1 .*private, 30 ?B\n.*keyed +1 .*private, 27 ?B \(5 ?B counted\)`, "artifact", "declare", "lab/fit", "lab/keyed", "lab/clock")
 
 	head := c.Sh(t, "echo 4 > lab/data").Snapshot.Digest
 	d.Prints(ann, "snapshots removed", "workspace", "prune", "--keep", "1")
@@ -64,7 +64,7 @@ func TestArtifactIsRerunAfterItsHistoryExpires(t *testing.T) {
 
 	d.Prints(ann, "none: agent ann released it", "artifact", "recipe", "fit", "--release")
 	d.Prints(ann, "^42 3$", "artifact", "read", "fit")
-	d.Prints(ann, `version 1: private, 2 ?B\n`, "artifact", "recipe", "keyed") // it is now charged for the shared files
+	d.Prints(ann, `version 1: private, 27 ?B\n`, "artifact", "recipe", "keyed") // it is now charged for the shared files
 	d.Prints(ann, "the bytes differ", "artifact", "rerun", "clock")
 }
 

@@ -34,6 +34,9 @@ var costlyCalls = map[string]*decodelimit.Budget{
 	skerryv1connect.ContentServiceListInstanceProcessesProcedure: scans,
 	skerryv1connect.RecipeControlServiceKeepRecipeProcedure:      scans,
 	skerryv1connect.RerunControlServiceSearchInputProcedure:      scans,
+	skerryv1connect.ReplayControlServiceReplayChangeProcedure:    scans,
+	skerryv1connect.ReplayControlServiceCompareRerunProcedure:    scans,
+	skerryv1connect.ArtifactControlServiceKeepArtifactsProcedure: scans,
 	skerryv1connect.StorageServiceGetStorageProcedure:            scans,
 }
 

@@ -188,7 +188,11 @@ func (l localFiles) downloadArtifact(ctx context.Context, c Clients, a downloadA
 			v, err = filecopy.DownloadArtifact(ctx, skerryv1connect.NewArtifactServiceClient(c.API.Connection()), selector, w)
 			return err
 		})
-		return &skerryv1.FileInfo{Path: fmt.Sprintf("%s, version %d", a.Name+a.ID, v.GetNumber()), Size: v.GetSize(), Digest: v.GetDigest()}, &filecopy.Report{}, err
+		report := &filecopy.Report{}
+		if v.GetPreview() == skerryv1.PreviewDirectory {
+			report.Warnings = []string{"the artifact is a directory, and was saved as a tar archive; to get its files, use copy_artifact and download that path"}
+		}
+		return &skerryv1.FileInfo{Path: fmt.Sprintf("%s, version %d", a.Name+a.ID, v.GetNumber()), Size: v.GetSize(), Digest: v.GetDigest()}, report, err
 	})
 }
 

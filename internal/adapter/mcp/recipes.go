@@ -116,7 +116,7 @@ func changeRecipe(ctx context.Context, c Clients, a struct {
 type rerunArgs struct {
 	versionArgs
 	Sources  bool     `json:"from_sources,omitempty" jsonschema:"Run every step of the recipe. Read them with get_recipe first."`
-	Skip     []uint32 `json:"skip_steps,omitempty" max:"1000" jsonschema:"With from_sources: numbers of steps to leave out. Their original files are reused."`
+	Skip     []string `json:"skip,omitempty" max:"1000" jsonschema:"With from_sources: steps to leave out, each as a number or a range such as 5-7. Their original files are reused."`
 	Runner   string   `json:"runner_id,omitempty" jsonschema:"Runner to use. Default: the original's."`
 	Env      []string `json:"env,omitempty" max:"100" pairs:"true" jsonschema:"Variables whose values were not recorded, each as NAME=value."`
 	Network  string   `json:"network,omitempty" jsonschema:"Network policy. Default: the original's."`
@@ -167,18 +167,37 @@ func (a rerunArgs) startOrRead(ctx context.Context, recipes skerryv1connect.Reci
 	if err != nil {
 		return nil, err
 	}
-	if a.Sources {
-		known, err := invoke(ctx, recipes.GetRecipe, &skerryv1.GetRecipeRequest{Artifact: sel})
-		if err == nil && known.Chain == nil && known.NoChain == "" {
-			err = problem.Invalid("from_sources", "ask an admin to upgrade them", "the coordinators are too old, and would run only the last step")
-		}
-		if err != nil {
-			return nil, err
-		}
+	skip, err := a.skipped(ctx, recipes, sel)
+	if err != nil {
+		return nil, err
 	}
 	res, err := invoke(ctx, recipes.RerunArtifact, &skerryv1.RerunArtifactRequest{Artifact: sel, Runner: a.Runner, Env: env, Network: a.Network, WaitMs: wait, WritableVolumes: a.Writable,
-		FromSources: a.Sources, Skip: a.Skip})
+		FromSources: a.Sources, Skip: skip})
 	return res.GetRerun(), err
+}
+
+// skipped returns the steps to leave out. It also checks that the coordinators know chains.
+func (a rerunArgs) skipped(ctx context.Context, recipes skerryv1connect.RecipeServiceClient, sel *skerryv1.ArtifactSelector) ([]uint32, error) {
+	if !a.Sources {
+		if len(a.Skip) > 0 {
+			return nil, problem.Invalid("skip", "set from_sources, or omit it", "a plain rerun has only one step")
+		}
+		return nil, nil
+	}
+	r, err := invoke(ctx, recipes.GetRecipe, &skerryv1.GetRecipeRequest{Artifact: sel})
+	switch {
+	case err != nil:
+		return nil, err
+	case r.NoChain != "":
+		return nil, problem.Invalid("from_sources", "omit it to check the last step", "%s", toolWording.Reword(r.NoChain, action.ReleaseRecipe))
+	case r.Chain == nil:
+		return nil, problem.Invalid("from_sources", "ask an admin to upgrade them", "the coordinators are too old, and would run only the last step")
+	}
+	numbers, err := chain.ParseSteps(a.Skip, r.Chain)
+	if err != nil {
+		return nil, problem.Invalid("skip", "use the numbers that get_recipe shows", "%v", err)
+	}
+	return numbers, nil
 }
 
 func rerunText(ctx context.Context, r *skerryv1.Rerun) string {

@@ -1,5 +1,6 @@
 // Package chain has the rules for rerunning a recipe from its sources: the order of the work, and
 // which original files that reuses. It also words a chain and its results for the front ends.
+// Those texts may contain any text of a user.
 package chain
 
 import (

@@ -3,13 +3,34 @@ package chain
 import (
 	"cmp"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
-// All texts of this file may contain any text of a user.
+// ParseSteps reads numbers and ranges of a chain's steps, such as "3" and "5-7". It returns each number once.
+func ParseSteps(items []string, c *skerryv1.Chain) (numbers []uint32, _ error) {
+	named := make([]bool, len(c.GetSteps())+1)
+	for _, item := range items {
+		first, last, isRange := strings.Cut(item, "-")
+		if !isRange {
+			last = first
+		}
+		from, errFrom := strconv.Atoi(strings.TrimSpace(first))
+		to, errTo := strconv.Atoi(strings.TrimSpace(last))
+		if cmp.Or(errFrom, errTo) != nil || from < 1 || from > to || to >= len(named) {
+			return nil, fmt.Errorf("%.32q is not a step or a range of steps, such as 5-7; use numbers from 1 to %d", item, len(c.GetSteps()))
+		}
+		for n := from; n <= to; n++ {
+			if !named[n] {
+				named[n], numbers = true, append(numbers, uint32(n))
+			}
+		}
+	}
+	return numbers, nil
+}
 
 // Title names a step in at most about limit bytes.
 func Title(step *skerryv1.ChainStep, limit int) string {

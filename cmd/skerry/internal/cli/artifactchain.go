@@ -1,16 +1,14 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/cmd/skerry/internal/display"
+	"skerry.internal/internal/api/chain"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -27,8 +25,8 @@ func (f *rerunFlags) confirmChain(ctx context.Context, a *app, recipes skerryv1c
 		return errors.New("--from-sources: the coordinators are too old, and would run only the last step; upgrade them")
 	}
 	f.version = res.Msg.GetArtifact().GetVersion()
-	if f.request.Skip, err = parseSteps(f.skip, uint32(len(res.Msg.Chain.Steps))); err != nil {
-		return err
+	if f.request.Skip, err = chain.ParseSteps(f.skip, res.Msg.Chain); err != nil {
+		return fmt.Errorf("--skip: %w", err)
 	}
 	if err := display.Table(a.stderr, chainRows(res.Msg.Chain, f.request.Skip)); err != nil {
 		return err
@@ -41,23 +39,4 @@ func (f *rerunFlags) confirmChain(ctx context.Context, a *app, recipes skerryv1c
 		return errors.New("nothing was run; leave steps out with --skip")
 	}
 	return nil
-}
-
-// parseSteps reads numbers and ranges of a chain's steps, such as "3" and "5-7".
-func parseSteps(items []string, steps uint32) (numbers []uint32, _ error) {
-	for _, item := range items {
-		first, last, isRange := strings.Cut(item, "-")
-		if !isRange {
-			last = first
-		}
-		from, errFrom := strconv.ParseUint(strings.TrimSpace(first), 10, 32)
-		to, errTo := strconv.ParseUint(strings.TrimSpace(last), 10, 32)
-		if cmp.Or(errFrom, errTo) != nil || from == 0 || from > to || to > uint64(steps) {
-			return nil, fmt.Errorf("--skip: %q is not a step or a range of steps; use numbers from 1 to %d, as in 3,5-7", item, steps)
-		}
-		for n := from; n <= to; n++ {
-			numbers = append(numbers, uint32(n))
-		}
-	}
-	return numbers, nil
 }

@@ -32,8 +32,8 @@ const (
 	maxReason = 300
 	// maxCommandText limits the command in the response to a declaration.
 	maxCommandText = 1000
-	// maxRecordBytes limits the records of executions that are sent to a runner.
-	maxRecordBytes = 3 << 20
+	// maxRecordBytes limits the records of executions that are sent to a runner, and maxRounds the calls.
+	maxRecordBytes, maxRounds = 3 << 20, 3
 )
 
 // add gives a version that was just declared its recipe, or records why it has none. The version
@@ -143,31 +143,36 @@ func (r Recipes) fitsTwice(ctx context.Context, v *raftlogv1.ArtifactVersion, si
 	return fitsProject && 2*size <= r.StorageLeft(ctx) && r.Artifacts.artifactShare(auth.Caller(ctx), twice) == nil
 }
 
-// ask supplies the records that the runner lacks, because the workspace has moved since.
+// ask supplies the records that the runner lacks, because the workspace has moved since. The runner
+// asks for the author's first, and then for those of the chain.
 func (r Recipes) ask(ctx context.Context, to routing.Target, req *skerryv1.KeepRecipeRequest) (*skerryv1.KeepRecipeResponse, error) {
 	keep := rpc.NewRecipeControlServiceClient(to.Link.Conn, link.BaseURL, wire.ClientOptions()...).KeepRecipe
-	res, err := routing.Forward(ctx, to, req, keep, routing.Repeatable)
-	if err != nil {
-		return nil, err
+	for round := 1; ; round++ {
+		res, err := routing.Forward(ctx, to, req, keep, routing.Repeatable)
+		if err != nil {
+			return nil, err
+		}
+		if round == maxRounds || !r.addRecords(ctx, req, res.Msg.GetUnknownExecutions()) {
+			return res.Msg, nil
+		}
 	}
-	given, size := len(req.Executions), proto.Size(req)
-	for _, id := range res.Msg.GetUnknownExecutions() {
+}
+
+// addRecords reports whether it added any. An execution whose record is unreachable stays without its command.
+func (r Recipes) addRecords(ctx context.Context, req *skerryv1.KeepRecipeRequest, executions []string) (added bool) {
+	size := proto.Size(req)
+	for _, id := range executions {
 		e, err := r.Execution(ctx, id, 0)
-		if err != nil { // it stays a candidate, without its command
+		if err != nil {
 			continue
 		}
 		e.Stdout, e.Stderr, e.Changes, e.Snapshot, e.Usage = nil, nil, nil, nil, nil
-		if size += proto.Size(e); size > maxRecordBytes && len(req.Executions) > 0 {
+		if size += proto.Size(e); size > maxRecordBytes {
 			break
 		}
-		req.Executions = append(req.Executions, e)
+		req.Executions, added = append(req.Executions, e), true
 	}
-	if len(req.Executions) > given {
-		if res, err = routing.Forward(ctx, to, req, keep, routing.Repeatable); err != nil {
-			return nil, err
-		}
-	}
-	return res.Msg, nil
+	return added
 }
 
 // recipeBases lists the latest recipes of a version's agent and workspace that a runner has.

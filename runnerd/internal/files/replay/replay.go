@@ -9,13 +9,13 @@ package replay
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
 	"skerry.internal/cas"
+	"skerry.internal/internal/base/filetime"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/runnerd/internal/files/filelist"
@@ -126,13 +126,20 @@ func (f fork) replay(ctx context.Context, req *skerryv1.ReplayChangeRequest) (ca
 		asRecorded := treeedit.SameContent(present, c.Old)
 		// Of the changes during a concurrent step, those that the rerun has made itself were another step's.
 		unattributed := step.GetConcurrent() && step.GetOnlyPath() == ""
-		if unattributed && (!asRecorded || c.KeepsContent()) {
-			continue
-		}
-		changes = append(changes, c)
-		written.AddChange(c)
-		if !asRecorded && treeedit.IsFile(c.New) && !treeedit.SameContent(present, c.New) && filelist.IsResult(c.Path) {
-			hidden.Add(c.Path)
+		switch {
+		case unattributed && (!asRecorded || c.KeepsContent()):
+		case c.KeepsContent(): // the fork's own content gets the new time or mode
+			if present != nil && present.Type == c.New.Type {
+				touched := *present
+				touched.MTime, touched.Mode = c.New.MTime, c.New.Mode
+				changes = append(changes, treeedit.Change{Path: c.Path, New: &touched})
+			}
+		default:
+			changes = append(changes, c)
+			written.AddChange(c)
+			if !asRecorded && treeedit.IsFile(c.New) && !treeedit.SameContent(present, c.New) && filelist.IsResult(c.Path) {
+				hidden.Add(c.Path)
+			}
 		}
 	}
 	out := &skerryv1.ReplayChangeResponse{Snapshot: req.GetFork().GetSnapshot(), Written: written.List(), Hidden: hidden.List()}
@@ -167,23 +174,16 @@ func (f fork) root(ctx context.Context, like cas.Digest) (cas.Digest, error) {
 
 // renewTimes makes the changed files newer than those of earlier steps, as they were in the original,
 // and keeps their order. A file that is older than the chain keeps its time, so it stays older than all.
-// It returns when the clock of the file system has passed the new times.
 func renewTimes(changes []treeedit.Change, chainStarted time.Time) {
-	const step, coarseClock = time.Microsecond, 10 * time.Millisecond
 	var renewed []*cas.Entry
+	var files []filetime.File
 	for _, c := range changes {
 		if c.New != nil && c.New.MTime.After(chainStarted) {
-			renewed = append(renewed, c.New)
+			renewed, files = append(renewed, c.New), append(files, filetime.File{Time: c.New.MTime})
 		}
 	}
-	slices.SortFunc(renewed, func(a, b *cas.Entry) int { return a.MTime.Compare(b.MTime) })
-	var previous time.Time
-	next := time.Now()
+	schedule := filetime.NewSchedule(files)
 	for _, e := range renewed {
-		if !e.MTime.Equal(previous) {
-			previous, next = e.MTime, next.Add(step)
-		}
-		e.MTime = next
+		e.MTime = schedule.At(e.MTime)
 	}
-	time.Sleep(time.Until(next.Add(coarseClock)))
 }
