@@ -32,7 +32,7 @@ func TestArtifactIsRerunAfterItsHistoryExpires(t *testing.T) {
 	const fit = `echo "$SEED $(cat data)" > "$1"; echo "${KEY-}" > keyed; date +%s%N > clock`
 	d.Prints(ann, `--record-env: "SEDE" is not a variable`, "sh", "--env", "SEED=42", "--record-env", "SEDE", "true")
 	d.Prints(ann, "^$", "sh", "--cwd", "lab", "--env", "SEED=42", "--env", "KEY=hunter2", "--record-env", "SEED", fit, "fit")
-	d.Prints(ann, `^skerry: note: the recipe of lab/fit lacks the values of KEY,.*\nPATH.*\n.*fit +1 .*private, 30 ?B\n.*keyed +1 .*private, 27 ?B \(5 ?B counted\)`, "artifact", "declare", "lab/fit", "lab/keyed", "lab/clock")
+	d.Prints(ann, `^skerry: note: the recipe of lab/fit lacks the values of KEY,.*\nPATH.*\n.*fit +1 .*private, 30 ?B\n.*keyed +1 .*private, 27 ?B \(0 ?B counted\)`, "artifact", "declare", "lab/fit", "lab/keyed", "lab/clock")
 
 	head := c.Sh(t, "echo 4 > lab/data").Snapshot.Digest
 	d.Prints(ann, "snapshots removed", "workspace", "prune", "--keep", "1")

@@ -28,7 +28,7 @@ var knownTools = map[string]string{
 	"glob_files":            "branch limit live path pattern skip_ignored",
 	"read_tool_output":      "caseSensitive charLimit charOffset contextChars limit maxMatches offset query ref",
 	"get_file_provenance":   "cursor path",
-	"declare_artifact":      "base_version_id description execution_id name no_recipe path paths",
+	"declare_artifact":      "base_version_id description execution_id name no_chain no_recipe path paths",
 	"list_artifacts":        "cursor",
 	"read_artifact":         "artifact_id encoding limit name offset version",
 	"copy_artifact":         "artifact_id concurrent if_exists name path version",

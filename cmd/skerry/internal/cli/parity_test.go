@@ -49,7 +49,7 @@ var toolCommands = map[string]struct {
 	"declare_artifact":      {[]string{"artifact declare"}, []string{"*"}},
 	"list_artifacts":        {[]string{"artifact list"}, []string{"*"}},
 	"read_artifact":         {[]string{"artifact read"}, []string{"*"}},
-	"get_recipe":            {[]string{"artifact recipe"}, []string{"artifact_id", "name"}},
+	"get_recipe":            {[]string{"artifact recipe"}, []string{"artifact_id", "name", "first_step"}}, // the command prints all steps
 	"change_recipe":         {[]string{"artifact recipe"}, []string{"operation", "artifact_id", "name"}},
 	"rerun_artifact":        {[]string{"artifact rerun"}, []string{"artifact_id", "name"}},
 	"copy_artifact":         {[]string{"artifact copy"}, []string{"*"}},
