@@ -348,8 +348,8 @@ bench-sync: build ## Measure skerry file sync beside rsync over ssh, with a 20 m
 	@SKERRY_BIN='$(CURDIR)/bin' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/workspaces -run '^TestMeasureSync$$' $(ARGS)
 
 .PHONY: bench-declare
-bench-declare: build ## Measure skerry artifact declare after 10,000 commands (BIN=DIR measures other programs)
-	@SKERRY_BIN='$(or $(BIN),$(CURDIR)/bin)' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/workspaces -run '^TestMeasureDeclare$$' $(ARGS)
+bench-declare: build ## Measure skerry artifact declare after 10,000 commands (PROGRAMS=DIR measures a release)
+	@SKERRY_BIN='$(or $(PROGRAMS),$(CURDIR)/bin)' go test $(GOFLAGS_BUILD) $(ISOLATE) -vet=off -tags bench -count=1 -timeout 30m -v ./e2e/workspaces -run '^TestMeasureDeclare$$' $(ARGS)
 
 .PHONY: bench-network
 bench-network: build ## Measure the network of instances beside rootless Podman's (as root)
