@@ -113,7 +113,7 @@ func (k *Keeper) keep(ctx context.Context, v *workspace.View, f *skerryv1.Artifa
 func notRegular(path string, entry cas.Entry) error {
 	remedy := "name the symlink's target"
 	if entry.Type == cas.TypeDir {
-		remedy = "upgrade the coordinators to declare a directory, or pack it into an archive"
+		remedy = "pack it into an archive"
 	}
 	e := problem.Invalid("paths", remedy, "%s is a %s, not a regular file", workspace.Display(path), entry.Type)
 	e.Reason = problem.NotAFile

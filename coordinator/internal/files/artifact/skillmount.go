@@ -6,6 +6,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/coordinator/internal/exec/routing"
+	"skerry.internal/proto/problem"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -23,6 +24,9 @@ func (s *Skills) Mount(ctx context.Context, to routing.Target, project, artifact
 		_, v, err := s.Artifacts.findArtifact(ctx, &skerryv1.ArtifactSelector{Name: artifact})
 		if err != nil {
 			return "", err
+		}
+		if v.GetPreview() == skerryv1.PreviewDirectory {
+			return "", problem.Invalid("options.skillsArtifact", "declare a skill package instead", "artifact %.64q is a directory", artifact)
 		}
 		return s.prepare(ctx, to, project, []*raftlogv1.ArtifactVersion{v}, func(err error) error { return err })
 	}

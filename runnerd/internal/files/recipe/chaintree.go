@@ -71,9 +71,18 @@ func (c *Chain) put(ctx context.Context, store *cas.Store) (entries []cas.Entry,
 	if err != nil {
 		return nil, err
 	}
+	session, err := store.NewSession(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer session.End()
 	for name, list := range trees {
 		byName := map[string]cas.Entry{}
 		for _, tree := range list {
+			// One session checks each shared directory once. PutDirectory would walk every snapshot by itself.
+			if _, err := session.Complete(ctx, cas.KindDirectory, tree); err != nil {
+				return nil, err
+			}
 			byName[tree.Hex()] = cas.Entry{Name: tree.Hex(), Type: cas.TypeDir, Digest: tree}
 		}
 		dir, err := putEntries(ctx, store, slices.Collect(maps.Values(byName)))
