@@ -42,7 +42,7 @@ func TestMakeProjectIsRerunFromItsSources(t *testing.T) {
 	d.Prints(ann, "(?s)the bytes are the same.*checked: one step; it reused input files that earlier commands made: plotted, sim.csv\n", "artifact", "rerun", "figure.txt")
 
 	const differs = `the bytes differ; the first step whose output differs is step 4 \(make\)`
-	d.Prints(ann, "(?s)^STEP .*"+differs+`.*differs: sim.csv\n  sim.csv: first differs in line 2\n    -2: +\w+\n    \+2: .*\nfigure.txt: first differs in line 1`,
+	d.Prints(ann, "(?s)^STEP .*"+differs+`.*taken as given: Makefile, sim.sh, plot.sh\nfigure.txt: first differs in line 1.*differs: sim.csv\n  sim.csv: first differs in line 2\n    -2: +\w+\n    \+2: `,
 		"artifact", "rerun", "figure.txt", "--from-sources")
 	d.Prints(ann, `(?s)the bytes are the same.*step 4 \(make\) was left out; reused: plotted, sim.csv`, "artifact", "rerun", "figure.txt", "--from-sources", "--skip", "4")
 	d.Prints(ann, "the result itself would be reused", "artifact", "rerun", "figure.txt", "--from-sources", "--skip", "4-6")
@@ -67,7 +67,7 @@ func TestSnakemakeProjectIsRerunFromItsSources(t *testing.T) {
 		put(t, d, ann, "Snakefile", "rule plot:\n  input: 'sim.csv'\n  output: 'figure.txt'\n  shell: '"+plot+"'\nrule sim:\n  output: 'sim.csv'\n  shell: '"+simulate+"'\n")
 	}
 	for _, test := range []struct{ name, simulate, want string }{
-		{"seeded", "seq 3 > {output}", "the bytes are the same\ncompared: figure.txt\nchecked: from the sources; steps: 4, commands run: 2\nnot fixed"},
+		{"seeded", "seq 3 > {output}", "the bytes are the same\ncompared: figure.txt\nchecked: from the sources; steps: 4, commands run: 2; taken as given: Snakefile\nnot fixed"},
 		{"unseeded", "od -N8 /dev/urandom > {output}", `the first step whose output differs is step 6 \(snakemake -c1\).*differs: sim.csv`},
 	} {
 		snakefile(test.simulate, "false")
@@ -102,6 +102,13 @@ func TestPublishedResultIsReproduced(t *testing.T) {
 		d.Prints(ann, "the bytes are the same", "artifact", "rerun", name, "--from-sources")
 	}
 
+	c, lazy := d.Agent("lazy")
+	put(t, d, lazy, "repo/table.csv", "1\n")
+	c.Sh(t, "cd repo; "+commit)
+	c.Sh(t, "git clone -q repo clone")
+	d.Prints(lazy, "made by "+c.Sh(t, "touch clone/table.csv").Id, "artifact", "declare", "clone/table.csv", "--name", "lazy")
+	d.Prints(lazy, "(?s)the bytes differ.*table.csv: is empty", "artifact", "rerun", "lazy", "--from-sources")
+
 	c, ann := d.Agent("ann")
 	put(t, d, ann, "published", "1\n")
 	made := c.Sh(t, "echo 2 > computed").Id
@@ -132,6 +139,18 @@ func TestChainSaysWhatItReused(t *testing.T) {
 	c.Sh(t, "cksum < table > edited")
 	d.Prints(bob, "private", "artifact", "declare", "edited")
 	d.Prints(bob, `(?s)step 2 reused.*differs is step 1.*step 2 \(edit\) was not repeated.*; reused: table`, "artifact", "rerun", "edited", "--from-sources")
+
+	c, dee := d.Agent("dee")
+	c.Sh(t, "od -N8 /dev/urandom > log")
+	job := c.Start(t, `[ -n "${AGAIN-}" ] || until [ -e go ]; do sleep 0.05; done`, devtest.Beside())
+	d.Eventually("the job runs", func() bool { return strings.Contains(d.CommandAs(dee, "exec", "status", job.Id), "running") })
+	d.MCPOverHTTP(t, dee).Good("write_file", map[string]any{"path": "go", "content": "by hand", "concurrent": true})
+	c.Wait(t, job.Id)
+	c.Sh(t, "cksum < go > beside")
+	d.Prints(dee, "private", "artifact", "declare", "beside")
+	if out := d.Prints(dee, "the bytes are the same; the steps that differ did not", "artifact", "rerun", "beside", "--from-sources", "--env", "AGAIN=1"); strings.Contains(out, "older runner") {
+		t.Error(out)
+	}
 
 	c, cy := d.Agent("cy")
 	d.Prints(cy, "^$", "sh", "--env", "KEY=secret", `echo "${#KEY}" > length`)
@@ -237,6 +256,6 @@ func TestChainKeepsEachEnvironmentAndImageWithOneID(t *testing.T) {
 	d.Prints(m.Token, "private", "artifact", "declare", "all")
 	d.Prints(m.Token, "deleted", "image", "delete", "app")
 	d.Prints(m.Token, "deleted", "env", "delete", "science")
-	d.Prints(m.Token, "the bytes are the same\ncompared: all\nchecked: .*commands run: 5\nnot fixed", "artifact", "rerun", "all", "--from-sources")
+	d.Prints(m.Token, "the bytes are the same\ncompared: all\nchecked: .*commands run: 5; taken as given: fixed/data\nnot fixed", "artifact", "rerun", "all", "--from-sources")
 	d.Prints(m.Token, "the bytes are the same", "artifact", "rerun", "all", "--from-sources", "--skip", "1-5")
 }

@@ -106,3 +106,22 @@ func First(results []*skerryv1.StepResult, kind string) *skerryv1.StepResult {
 	}
 	return nil
 }
+
+// Sources lists the files that came from outside. A file that several steps wrote may be counted twice if it is not named.
+func Sources(c *skerryv1.Chain) *skerryv1.FileList {
+	out, seen := &skerryv1.FileList{}, map[string]bool{}
+	for _, step := range c.GetSteps() {
+		if step.GetKind() != Source {
+			continue
+		}
+		out.Total += step.GetFiles().GetTotal()
+		for _, path := range step.GetFiles().GetPaths() {
+			if seen[path] {
+				out.Total--
+			} else {
+				seen[path], out.Paths = true, append(out.Paths, path)
+			}
+		}
+	}
+	return out
+}

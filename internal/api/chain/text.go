@@ -80,7 +80,7 @@ func Note(step *skerryv1.ChainStep) string {
 		notes = append(notes, fmt.Sprintf("exited with %d", code))
 	}
 	if step.GetConcurrent() {
-		notes = append(notes, "concurrent")
+		notes = append(notes, "concurrent, so some files may be another step's")
 	}
 	if step.GetKind() == Delete && step.GetRun() != nil {
 		notes = append(notes, "its deletions are repeated, without the command")
@@ -94,11 +94,12 @@ func Note(step *skerryv1.ChainStep) string {
 // shownFiles limits the files in one line of a report.
 const shownFiles = 10
 
-// Report lists what a rerun checked, which steps differ or were not repeated, and how files differ.
+// Report lists what a rerun checked, how its result differs, and which steps differ or were not repeated.
 func Report(r *skerryv1.Rerun) (lines []string) {
 	if r.GetChecked() != "" {
 		lines = append(lines, "checked: "+r.GetChecked())
 	}
+	lines = appendDifferences(lines, "", r.GetDifferences())
 	untitled := 0
 	for _, result := range r.GetStepResults() {
 		if result.GetTitle() == "" {
@@ -121,7 +122,7 @@ func Report(r *skerryv1.Rerun) (lines []string) {
 	if untitled > 0 {
 		lines = append(lines, fmt.Sprintf("%d more steps differ or were not repeated", untitled))
 	}
-	return appendDifferences(lines, "", r.GetDifferences())
+	return lines
 }
 
 func appendDifferences(lines []string, indent string, list []*skerryv1.Difference) []string {

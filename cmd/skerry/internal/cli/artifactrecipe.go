@@ -88,7 +88,7 @@ func chainRows(c *skerryv1.Chain, skip []uint32) [][]string {
 			chips = fmt.Sprint(n)
 		}
 		if slices.Contains(skip, step.Number) {
-			note = "left out"
+			note = "left out, so its original files are used"
 		}
 		rows = append(rows, []string{fmt.Sprint(step.Number), step.Kind, display.Stamp(step.Started), display.OrDash(chain.Took(step)), chips,
 			chain.Title(step, shownTitle), display.OrDash(chain.Files(step.Files, shownFiles)), display.OrDash(note)})

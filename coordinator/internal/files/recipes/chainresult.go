@@ -36,7 +36,11 @@ func (r *Reruns) describeChain(ctx context.Context, want *raftlogv1.Rerun, p *sk
 		}
 		out.Outcome, out.Detail = judgeChain(want, out)
 	}
-	if first != nil && out.GetOutcome() != skerryv1.RerunSame {
+	switch {
+	case first == nil:
+	case out.GetOutcome() == skerryv1.RerunSame:
+		out.Detail += "; the steps that differ did not change the result"
+	default:
 		out.Detail += fmt.Sprintf("; the first step whose output differs is step %d (%s)", first.GetStep(), first.GetTitle())
 		out.StepDifferences = r.stepDifferences(ctx, out.GetId(), p, first)
 	}

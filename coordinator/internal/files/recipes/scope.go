@@ -38,6 +38,9 @@ func oneStep(r *artifact.Recipe, ask *skerryv1.RerunArtifactRequest) (scope, err
 		rerun.ExitCode = v.ExitCode
 	}
 	rerun.Unfixed[checkedKey] = "one step"
+	if r.Version.GetPreview() == skerryv1.PreviewDirectory {
+		rerun.Unfixed[checkedKey] += ", and only the directory's files that it writes"
+	}
 	switch computed := r.Document.GetComputedInputs(); {
 	case computed == nil:
 		rerun.Unfixed[checkedKey] += "; earlier commands may have made its input files"
@@ -68,6 +71,9 @@ func (s Service) allSteps(ctx context.Context, r *artifact.Recipe, ask *skerryv1
 	}
 	out.rerun.Unfixed = unfixedOfSteps(c, steps, ask, r.Own)
 	out.rerun.Unfixed[checkedKey] = fmt.Sprintf("from the sources; steps: %d, commands run: %d", len(c.GetSteps()), len(steps))
+	if sources := chain.Sources(c); sources.GetTotal() > 0 {
+		out.rerun.Unfixed[checkedKey] += "; taken as given: " + input.Clip(chain.Files(sources, 2*maxNamed), 2*input.MaxDetail)
+	}
 	return out, err
 }
 

@@ -99,12 +99,14 @@ func (b *backtrack) visit(ctx context.Context, s *span) error {
 	}
 	b.read += len(changes)
 	changes, onlyPath := ownChanges(s, changes)
+	if len(changes) == 0 && len(b.links) > 0 {
+		return nil
+	}
+	changes = b.withoutBrought(s, changes)
 	l := newLink(s, changes)
 	l.step.OnlyPath = onlyPath
 	b.noteInputs(l, changes)
 	switch {
-	case len(changes) == 0 && len(b.links) > 0:
-		return nil
 	case !s.concurrent && !slices.ContainsFunc(changes, func(c treeedit.Change) bool { return c.New != nil }):
 		for _, c := range changes {
 			b.gone[c.Path] = l
@@ -133,6 +135,19 @@ func ownChanges(s *span, changes []treeedit.Change) ([]treeedit.Change, string) 
 		return changes, ""
 	}
 	return own, named
+}
+
+// withoutBrought removes the files that came from outside while a command ran.
+func (b *backtrack) withoutBrought(s *span, changes []treeedit.Change) []treeedit.Change {
+	for _, later := range slices.Backward(b.links) {
+		if s.writer == "" || later.first > s.last {
+			break
+		}
+		if len(later.brought) > 0 {
+			changes = slices.DeleteFunc(changes, func(c treeedit.Change) bool { return treeedit.IsFile(c.New) && later.brought[c.Path] == c.New.Digest })
+		}
+	}
+	return changes
 }
 
 // leftNothing reports whether all that a command wrote was deleted before the next command started.

@@ -81,7 +81,7 @@ func (s search) author(ctx context.Context, named string) (a authorship, err err
 	}
 	// A command that writes its result twice has not rewritten its input.
 	again.candidates = slices.DeleteFunc(again.candidates, func(c candidate) bool { return made.has(c.id) })
-	onlyBrought := len(made.candidates) == 0 || made.known() && made.candidates[0].clones()
+	onlyBrought := !slices.ContainsFunc(made.candidates, func(c candidate) bool { return !c.clones() })
 	if again.has(named) || len(again.candidates) > 0 && onlyBrought && !made.has(named) {
 		a.rewrote = true
 		a.candidate, a.identifiedBy, err = again.choose(named)
@@ -94,6 +94,11 @@ func (s search) author(ctx context.Context, named string) (a authorship, err err
 		made.candidates, made.doubt = made.copiers, made.copyDoubt
 	}
 	a.candidate, a.identifiedBy, err = made.choose(named)
+	if asked, ok := errors.AsType[*noRecipeError](err); ok && len(asked.candidates) > 0 {
+		for _, c := range again.candidates[:min(len(again.candidates), maxCandidates-len(asked.candidates))] {
+			asked.candidates = append(asked.candidates, c.describe())
+		}
+	}
 	if err == nil && again.known() && !sameCommand(a.record, again.candidates[0].record) {
 		a.rewriter = &again.candidates[0]
 	}

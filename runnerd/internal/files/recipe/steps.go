@@ -136,6 +136,7 @@ func (s software) complete(ctx context.Context, out *Chain, l *link, records *re
 			return err
 		}
 		step.Run, step.Started = c.Recipe, cmp.Or(e.GetTimes().GetStarted(), step.GetStarted())
+		step.Run.IdentifiedBy = byHistory
 		step.Run.Overlapping = e.GetOverlapping()[:min(len(e.GetOverlapping()), stepOverlapping)]
 		if ended := e.GetTimes().GetEnded(); ended != nil {
 			step.DurationMs = uint64(max(0, ended.AsTime().Sub(step.GetStarted().AsTime()).Milliseconds()))

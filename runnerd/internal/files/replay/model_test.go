@@ -394,6 +394,12 @@ func TestWhatAChainLeavesOutOrCannotRepeat(t *testing.T) {
 			write("checkpoint")(l.dir)
 			l.commit("checkpoint:")
 		}, "command train: checkpoint it was still running when the last step started\n", "checkpoint"},
+		"upload beside a job": {func(l *lab) {
+			_, end := l.start("train", 0, nil)
+			write("log")(l.dir)
+			l.upload("in", "1")
+			end()
+		}, "command train: log\nsource upload: in\n", "log"},
 		"fork": {func(l *lab) {
 			write("x")(l.dir)
 			l.commit("fork:parent")
