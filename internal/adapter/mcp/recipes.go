@@ -71,7 +71,8 @@ func getRecipe(ctx context.Context, c Clients, a struct {
 func stepsText(ctx context.Context, r *skerryv1.GetRecipeResponse, first uint32) string {
 	const shownTitle, shownFiles, pageBytes = 200, 3, 12_000
 	steps := r.GetChain().GetSteps()
-	if r.Chain = nil; r.NoChain != "" {
+	r.Chain = nil
+	if r.NoChain != "" {
 		r.NoChain = toolWording.Reword(r.NoChain, action.ReleaseRecipe)
 		return "steps: " + pathText(r.NoChain) + "\n"
 	}

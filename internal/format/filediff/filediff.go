@@ -62,7 +62,8 @@ func describeText(original, other io.Reader) (d Difference, _ error) {
 		if bytes.Equal(x, y) {
 			continue
 		}
-		if pairs++; pairs == 1 {
+		pairs++
+		if pairs == 1 {
 			d.Summary = fmt.Sprintf("first differs in line %d", number)
 			if len(x) > 0 && len(y) > 0 && bytes.Equal(trimEnding(x), trimEnding(y)) {
 				d.Summary += ", in its line ending"

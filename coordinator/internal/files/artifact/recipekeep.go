@@ -167,7 +167,8 @@ func (r Recipes) addRecords(ctx context.Context, req *skerryv1.KeepRecipeRequest
 			continue
 		}
 		e.Stdout, e.Stderr, e.Changes, e.Snapshot, e.Usage = nil, nil, nil, nil, nil
-		if size += proto.Size(e); size > maxRecordBytes {
+		size += proto.Size(e)
+		if size > maxRecordBytes {
 			break
 		}
 		req.Executions, added = append(req.Executions, e), true

@@ -30,7 +30,8 @@ func (r *Reruns) describeChain(ctx context.Context, want *raftlogv1.Rerun, p *sk
 		}
 		return nil
 	}
-	if out.Outcome, out.Detail = p.GetOutcome(), p.GetDetail(); out.GetOutcome() == "" {
+	out.Outcome, out.Detail = p.GetOutcome(), p.GetDetail()
+	if out.GetOutcome() == "" {
 		if err := r.compareResult(ctx, want, p.GetSnapshot(), out); err != nil {
 			return err
 		}

@@ -107,7 +107,8 @@ func (c *chainRun) perform(ctx context.Context, plan []chain.Action) {
 	if failure := do(ctx, action); failure != nil {
 		c.end(skerryv1.RerunInconclusive, fmt.Sprintf("%s could not be repeated: %s", nameOf(action.Step), sentence(failure)))
 	}
-	if p.Done++; !p.GetEnded() && int(p.GetDone()) < len(plan) {
+	p.Done++
+	if !p.GetEnded() && int(p.GetDone()) < len(plan) {
 		p.Step = plan[p.GetDone()].Step.GetNumber()
 	}
 }

@@ -85,7 +85,8 @@ func (r *Reruns) compareResult(ctx context.Context, want *raftlogv1.Rerun, snaps
 	if !directory { // the outcome is known without the differences
 		return nil
 	}
-	if out.Digest = res.GetDigest(); res.GetSame() {
+	out.Digest = res.GetDigest()
+	if res.GetSame() {
 		out.Digest = want.GetDigest()
 	}
 	return err

@@ -111,7 +111,8 @@ func Send(ctx context.Context, store *cas.Store, dir cas.Entry, offset uint64, s
 	err := Write(ctx, store, dir, writerFunc(func(p []byte) (int, error) {
 		skipped := min(offset, uint64(len(p)))
 		offset -= skipped
-		for buffer.Write(p[skipped:]); buffer.Len() >= piece; {
+		buffer.Write(p[skipped:])
+		for buffer.Len() >= piece {
 			if err := send(buffer.Next(piece)); err != nil {
 				return 0, err
 			}

@@ -52,7 +52,8 @@ func (m Mover) recipeStart(ctx context.Context, c recipe.Contents, fork *skerryv
 	if !c.Image.IsZero() {
 		images = append(images, c.Image)
 	}
-	if input = c.Input; fork.GetOmitSensitive() {
+	input = c.Input
+	if fork.GetOmitSensitive() {
 		input, err = recipe.WithoutSensitive(ctx, m.Store, input)
 	}
 	return input, envs, images, err

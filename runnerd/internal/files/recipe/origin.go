@@ -127,7 +127,8 @@ func (s search) visit(ctx context.Context, o *origin, a appearance, f file) erro
 	}
 	copied := len(copiers) > 0
 	if len(makers) == 0 {
-		if o.none = whyNoMaker(a); copied {
+		o.none = whyNoMaker(a)
+		if copied {
 			o.copiers, o.copyDoubt = copiers, others
 		}
 		return nil

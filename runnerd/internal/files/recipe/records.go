@@ -38,7 +38,8 @@ func (r *recordSet) get(ctx context.Context, id string) (*skerryv1.Execution, er
 	if problem.Of(err).GetReason() != problem.NotFound {
 		return e, err
 	}
-	if r.known[id] = nil; len(r.unknown) < maxCandidates+maxSteps {
+	r.known[id] = nil
+	if len(r.unknown) < maxCandidates+maxSteps {
 		r.unknown = append(r.unknown, id)
 	}
 	return nil, nil //nolint:nilnil // as the comment says

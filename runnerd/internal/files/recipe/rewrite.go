@@ -35,7 +35,8 @@ func (s search) writes(ctx context.Context) (w writes, _ error) {
 		c, after := s.log[i], entry
 		found = found || after != nil && after.Digest.String() == s.digest
 		expired := i == len(s.log)-1 && !c.Parent.IsZero()
-		if entry = nil; !expired {
+		entry = nil
+		if !expired {
 			entry, err = lookup(ctx, s.store, c.ParentTree, s.raw)
 		}
 		if !found || err != nil {

@@ -105,7 +105,8 @@ func (s software) chainOf(ctx context.Context, links []*link, path string, recor
 		if err := s.complete(ctx, out, l, records, i == len(links)-1); err != nil {
 			return nil, err
 		}
-		if size += proto.Size(l.step); size > maxChainBytes {
+		size += proto.Size(l.step)
+		if size > maxChainBytes {
 			return nil, nil //nolint:nilnil // as the comment says
 		}
 	}
@@ -151,8 +152,8 @@ func (s software) complete(ctx context.Context, out *Chain, l *link, records *re
 			out.add(c)
 		}
 	}
-	if step.Unrepeatable = cmp.Or(step.GetUnrepeatable(), why); step.GetKind() == chain.Delete {
-		step.Unrepeatable = ""
+	if step.GetKind() != chain.Delete { // its command is not run
+		step.Unrepeatable = cmp.Or(step.GetUnrepeatable(), why)
 	}
 	return nil
 }

@@ -117,7 +117,8 @@ func (s Service) compareResult(ctx context.Context, f fork, printed string, out 
 	if err != nil {
 		return nil, err
 	}
-	if out.Same = result.Digest == version.Digest; out.GetSame() {
+	out.Same = result.Digest == version.Digest
+	if out.GetSame() {
 		return nil, nil
 	}
 	if result.Type == cas.TypeFile {
