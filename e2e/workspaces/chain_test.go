@@ -206,6 +206,15 @@ func TestChainCountsTowardTheQuota(t *testing.T) {
 	d.Prints(ann, "2.9 MiB", "quota", "list")
 }
 
+func TestChainComparesTheLastStepsOtherOutputWithoutKeepingIt(t *testing.T) {
+	t.Parallel()
+	d := devtest.New(t)
+	c, ann := d.Agent("ann")
+	c.Sh(t, "head -c 3000000 /dev/urandom > random; head -c 3000000 /dev/zero > steady; cksum < random > sum")
+	d.Prints(ann, "private, 0 ?B", "artifact", "declare", "sum")
+	d.Prints(ann, "differs: random, sum\n  random: differs\n  sum: first differs in line 1", "artifact", "rerun", "sum", "--from-sources")
+}
+
 func TestDirectoryIsAnArtifact(t *testing.T) {
 	t.Parallel()
 	d := devtest.New(t)

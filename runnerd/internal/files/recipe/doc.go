@@ -14,7 +14,7 @@
 // With a chain, it also has the following. Each tree is named after its digest.
 //
 //	chain             an encoded skerry.v1.Chain
-//	snapshots/        the workspace before and after each step
+//	snapshots/        the workspace before and after each step; see withoutOtherOutput
 //	revisions.json    the records of the steps' environments, one for each revision
 //	revisions/        their prefixes
 //	images/           the steps' images

@@ -151,16 +151,21 @@ func (k Keeper) collect(ctx context.Context, s search, made authorship, req *ske
 // command that last wrote the declared path, if that is known, or else with the author.
 // It also notes the author's computed inputs in c.
 func (s search) chain(ctx context.Context, made authorship, c *Contents) (links []*link, path string, _ error) {
-	end, execution, path := made.first, made.id, made.file.path
+	end, execution, result := made.first, made.id, made.file
 	latest := made.writes.latest()
 	if writers, others := latest.writers(ctx, s.store, latest.files[0]); len(writers) == 1 && !others {
-		end, execution, path = latest.commit, writers[0], s.path
+		end, execution, result = latest.commit, writers[0], latest.files[0]
 	}
 	last, earlier := lastSpan(s.log, slices.IndexFunc(s.log, func(c cas.Commit) bool { return c.Digest == end.Digest }), execution)
 	links, computed, err := traceChain(ctx, s.store, last, earlier, made.id)
+	if err != nil {
+		return nil, "", err
+	}
 	c.Recipe.ComputedInputs = computed
+	after, err := withoutOtherOutput(ctx, s.store, last, result.raw)
+	links[len(links)-1].step.After = after.String()
 	if err == nil && made.rewrote {
 		links, err = withClearing(ctx, s.store, links, c.Input)
 	}
-	return links, path, err
+	return links, result.path, err
 }

@@ -17,6 +17,7 @@ import (
 	"skerry.internal/runnerd/artifacts"
 	"skerry.internal/runnerd/internal/files/artifactdir"
 	"skerry.internal/runnerd/internal/files/filelist"
+	"skerry.internal/runnerd/internal/files/recipe"
 	"skerry.internal/runnerd/internal/files/treeedit"
 )
 
@@ -88,6 +89,7 @@ func (f fork) compareStep(ctx context.Context, step *skerryv1.ChainStep, snapsho
 		if c.New, err = rerun.find(ctx, p); err != nil {
 			return nil, err
 		}
+		c.Old = recipe.StandsFor(c.Old)
 		if !c.KeepsContent() && !onlyDirectory(c) {
 			differing = append(differing, c)
 		}
@@ -156,6 +158,7 @@ func describeAll(ctx context.Context, store *cas.Store, differing []treeedit.Cha
 			d.Summary = "is a " + c.New.Type.String() + ", and the original a " + c.Old.Type.String()
 		case c.KeepsContent():
 			d.Summary = "differs only in its executable bit"
+		case c.Old.Size < 0: // only its digest is kept
 		case treeedit.IsFile(c.New) && read < maxRead && min(c.Old.Size, c.New.Size) <= maxReadBytes:
 			if d, err = describeFiles(ctx, store, c); err != nil {
 				return nil, err
