@@ -48,7 +48,7 @@ func (largeAPI) Do(r *http.Request) (*http.Response, error) {
 }
 
 func enlarge(m protoreflect.Message, depth int) {
-	values := map[protoreflect.Name]string{"text": largeText, "detail": largeText, "description": largeText, "message": largeText, "content": largeText,
+	values := map[protoreflect.Name]string{"text": largeText, "detail": largeText, "description": largeText, "message": largeText, "content": largeText, "lines": largeText,
 		"state": "completed", "type": "file", "path": "a", "ref": "out_1", "output_ref": "out_2", "value": `{"a":1}`,
 		"hint": "a cause; set persistent_home; add it with environment_install; use run_shell"}
 	if m.Descriptor().Name() == "ReadOutputResponse" { // the runner returns one page
@@ -59,7 +59,7 @@ func enlarge(m protoreflect.Message, depth int) {
 		text, ok := values[f.Name()]
 		switch {
 		case f.IsMap(), f.Message() != nil && depth > 2, f.Name() == "failure", f.Name() == "error", f.Name() == "problem":
-		case f.Name() == "lines":
+		case f.Name() == "lines" && !f.IsList():
 			m.Set(f, protoreflect.ValueOfUint32(1))
 		case f.Message() != nil && f.IsList():
 			enlarge(m.Mutable(f).List().AppendMutable().Message(), depth+1)
