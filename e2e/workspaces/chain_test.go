@@ -130,6 +130,7 @@ func TestChainSaysWhatItReused(t *testing.T) {
 	d.Prints(ann, "snapshots removed", "workspace", "prune", "--keep", "1")
 	c.Sh(t, "cksum < cache > pruned")
 	d.Prints(ann, "private", "artifact", "declare", "pruned")
+	d.Prints(ann, "checked: one step; earlier commands may have made its input files", "artifact", "rerun", "pruned")
 	d.Prints(ann, `(?s)the bytes are equal, but step 1 reused.*no longer reaches the sources.*; reused: cache, other`, "artifact", "rerun", "pruned", "--from-sources")
 	d.Prints(ann, `(?s)the bytes are the same.*left out; reused: cache, other`, "artifact", "rerun", "pruned", "--from-sources", "--skip", "1")
 

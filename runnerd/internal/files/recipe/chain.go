@@ -70,13 +70,22 @@ func traceChain(ctx context.Context, store *cas.Store, last *span, earlier []cas
 	}
 	b.markReturned()
 	slices.Reverse(b.links)
+	return b.links, b.computedInputs(), nil
+}
+
+// computedInputs returns nil if it finds none, but the history does not show where all inputs came from.
+func (b *backtrack) computedInputs() *skerryv1.FileList {
 	computed := filelist.Set{}
 	for path, byCommand := range b.inputs {
 		if byCommand {
 			computed.Add(path)
 		}
 	}
-	return b.links, computed.List(), nil
+	hasUnknownFiles := slices.ContainsFunc(b.links, func(l *link) bool { return l.step.GetKind() == chain.Unknown })
+	if len(computed) == 0 && (b.inputs == nil || hasUnknownFiles) {
+		return nil
+	}
+	return computed.List()
 }
 
 func newLink(s *span, changes []treeedit.Change) *link {
