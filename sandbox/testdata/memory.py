@@ -58,6 +58,16 @@ def fork(rewrite: bool) -> None:
     os.read(ready, 1)
 
 
+def fork_and_remap() -> None:
+    """The child keeps dropping and mapping the shared pages, so each process's share keeps changing."""
+    if os.fork() == 0:
+        while True:
+            for memory in mapped:
+                memory.madvise(mmap.MADV_DONTNEED)
+            for memory in mapped:
+                read(memory)
+
+
 def start_threads() -> None:
     for _ in range(200):
         threading.Thread(target=time.sleep, args=(3600,), daemon=True).start()
@@ -92,6 +102,7 @@ STEPS: dict[str, Callable[[], object]] = {
     "file": map_large_file,
     "fork": lambda: fork(rewrite=False),
     "fork-and-write": lambda: fork(rewrite=True),
+    "fork-and-remap": fork_and_remap,
     "vfork": linger_in_vfork,
     "pause": lambda: time.sleep(0.3),
     "stay": lambda: time.sleep(3600),

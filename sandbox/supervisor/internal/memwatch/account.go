@@ -11,6 +11,10 @@ const (
 	cleanupBytes = 16 << 20
 	// A search for memfds follows the last after searchEvery, plus searchPause for each descriptor that it read.
 	searchEvery, searchPause = 250 * time.Millisecond, 200 * time.Microsecond
+	// A walk's result expires after walkEvery, plus walkPause times as long as the walk took.
+	walkEvery, walkPause = time.Second, 50
+	// repeats is how many more walks must confirm an excess that depends on the doubtful part of a total.
+	repeats = 3
 )
 
 // account follows a sandbox's use from check to check, and chooses the victims.
@@ -26,6 +30,11 @@ type account struct {
 	// nextSearch is when to search for memfds, if a process has run since the last time.
 	nextSearch time.Time
 	searchDue  bool
+	// nextWalk is when the last walk's result expires, if a process has changed since that walk began.
+	nextWalk time.Time
+	walkDue  bool
+	// sizes is the sum of the processes' sizes.
+	sizes int64
 	// inProcesses is an upper limit of their use, and inFiles is the rest.
 	inProcesses, inFiles int64
 	// excused is the part of inFiles that the kernel would have refused.
@@ -36,7 +45,7 @@ type account struct {
 
 // check returns a process to kill if the sandbox is over its limit. active says that it computes or grows.
 func (a *account) check(now time.Time) (victim string, active bool) {
-	grown, ran := a.update()
+	grown, ran := a.update(now)
 	active = grown >= growthStep || ran > 0 && ran >= now.Sub(a.checked)/10
 	a.checked, a.searchDue = now, a.searchDue || grown > 0 || ran > 0
 	if a.searchDue && now.After(a.nextSearch) {
@@ -65,7 +74,7 @@ func (a *account) check(now time.Time) (victim string, active bool) {
 func (a *account) free() int64 { return a.limit + a.excused - a.inProcesses - a.inFiles - a.outside }
 
 // update reads the processes. It returns how much they may have grown, and their CPU time since the last check.
-func (a *account) update() (grown int64, ran time.Duration) {
+func (a *account) update(now time.Time) (grown int64, ran time.Duration) {
 	known, dying := a.processes, a.dying
 	a.processes, a.dying = make(map[identity]process, len(known)), map[identity]time.Time{}
 	var sum int64
@@ -89,7 +98,11 @@ func (a *account) update() (grown int64, ran time.Duration) {
 		grown, ran, sum = grown+growth, ran+time.Duration(p.ticks-old.ticks)*tick, sum+p.size
 		a.processes[p.identity] = p
 	}
-	a.inProcesses = min(a.inProcesses+grown, sum)
+	changed := grown > 0 || ran > 0 || sum != a.sizes
+	a.inProcesses, a.sizes, a.walkDue = min(a.inProcesses+grown, sum), sum, a.walkDue || changed
+	if a.walkDue && now.After(a.nextWalk) {
+		a.inProcesses, a.walkDue = sum, changed
+	}
 	return grown, ran
 }
 
@@ -112,10 +125,21 @@ func (a *account) measure(now time.Time, largest process) int64 {
 	a.findMemfds(now)
 	a.inFiles = a.files.used()
 	a.excused = min(a.excused, a.inFiles)
-	if over := largest.anonymous + a.inFiles - a.limit - a.excused; over > 0 { // the walk would only delay the kill
+	before := largest.anonymous
+	a.proc.readSizes(&largest)                                                              // it may have moved memory into the files
+	if over := min(before, largest.anonymous) + a.inFiles - a.limit - a.excused; over > 0 { // the walk would only delay the kill
 		return over
 	}
-	a.inProcesses = sumShares(a.proc, a.files, a.processes)
+	began := time.Now()
+	sum := sumShares(a.proc, a.files, a.processes)
+	a.inProcesses, a.nextWalk = max(sum.seen, sum.certain), now.Add(walkEvery+walkPause*time.Since(began))
+	if a.free() < 0 && len(a.files.memfds) > 0 { // one may have been closed during the walk
+		a.findMemfds(now)
+	}
 	a.inFiles = min(a.inFiles, a.files.used())
-	return -a.free()
+	allowed := a.free() + a.inProcesses
+	for left := repeats; left > 0 && sum.certain > allowed && sum.certain-sum.doubtful <= allowed; left-- {
+		sum = sumShares(a.proc, a.files, a.processes)
+	}
+	return sum.certain - allowed
 }

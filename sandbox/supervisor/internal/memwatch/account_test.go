@@ -2,6 +2,7 @@ package memwatch
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
@@ -21,8 +22,9 @@ const mib = 1 << 20
 
 // region is memory that one or more processes map.
 type region struct {
-	size   int64
-	isFile bool
+	size             int64
+	isFile, isShared bool
+	inode            int
 }
 
 // model is a sandbox, which it writes out as /proc does.
@@ -31,6 +33,20 @@ type model struct {
 	regions map[int][]*region // by pid
 	faults  map[int]int64
 	lastPID int
+	inodes  int
+}
+
+const modelLimit = 95 * mib
+
+// watchModel returns an empty sandbox and its account.
+func watchModel(t rapid.TB, parent string) (_ *model, _ *account, closeProc func()) {
+	dir, _ := os.MkdirTemp(parent, "")
+	fd, err := unix.Open(dir, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := &model{dir: dir, regions: map[int][]*region{}, faults: map[int]int64{}, lastPID: 1}
+	return m, &account{limit: modelLimit, proc: newProcDir(fd), files: &files{sharedDevice: "00:01"}}, func() { unix.Close(fd) }
 }
 
 func (m *model) users(r *region) (n int64) {
@@ -68,13 +84,19 @@ func (m *model) end(pid int) {
 	_ = os.RemoveAll(filepath.Join(m.dir, strconv.Itoa(pid)))
 }
 
-func (m *model) write(t *rapid.T) {
+func (m *model) write(t rapid.TB) {
 	for pid, regions := range m.regions {
 		var smaps []byte
+		var shared int64
 		for _, r := range regions {
 			origin, anonymous := "00:00 0", r.size
 			if r.isFile {
 				origin, anonymous = "fe:01 77 /a: b", 0
+			}
+			if r.isShared {
+				m.inodes++
+				r.inode = cmp.Or(r.inode, m.inodes)
+				origin, anonymous, shared = fmt.Sprintf("00:01 %d /dev/zero (deleted)", r.inode), 0, shared+r.size
 			}
 			smaps = fmt.Appendf(smaps, "10-20 rw-p 00 %s\nRss: %d kB\nPss:   %d kB\nPss_Dirty: 9 kB\nAnonymous: %d kB\nVmFlags: rd\n",
 				origin, r.size>>10, r.size/m.users(r)>>10, anonymous>>10)
@@ -83,7 +105,7 @@ func (m *model) write(t *rapid.T) {
 		_ = os.Mkdir(dir, 0o700)
 		for name, text := range map[string]string{
 			"stat":   fmt.Sprintf("%d (a) b) S 1 0 0 0 0 0 %d 0 0 0 0 0 0 0 0 0 1 0 5 0 %d 0", pid, m.faults[pid], m.size(pid)/pageSize),
-			"status": fmt.Sprintf("Name:\ta\nRssAnon:\t %d kB\n", m.size(pid)>>10),
+			"status": fmt.Sprintf("Name:\ta\nRssAnon:\t %d kB\nRssShmem:\t %d kB\n", (m.size(pid)-shared)>>10, shared>>10),
 			"smaps":  string(smaps),
 		} {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -95,25 +117,45 @@ func (m *model) write(t *rapid.T) {
 
 func (m *model) step(t *rapid.T) {
 	pids := slices.Sorted(maps.Keys(m.regions))
-	action := rapid.SampledFrom([]string{"start", "allocate", "allocate", "map", "fork", "write", "free", "exit"}).Draw(t, "action")
-	if action == "start" || len(pids) == 0 {
-		m.lastPID++
-		m.regions[m.lastPID] = nil
+	if len(pids) == 0 {
+		m.start()
 		return
 	}
-	pid := rapid.SampledFrom(pids).Draw(t, "pid")
+	m.act(t, rapid.SampledFrom(pids).Draw(t, "pid"))
+}
+
+func (m *model) start(regions ...*region) int {
+	m.lastPID++
+	m.regions[m.lastPID] = regions
+	return m.lastPID
+}
+
+func (m *model) touch(pid int, r *region) {
+	m.regions[pid] = append(m.regions[pid], r)
+	m.faults[pid] += r.size / pageSize
+}
+
+func (m *model) act(t *rapid.T, pid int) {
+	actions := []string{"start", "allocate", "allocate", "share", "attach", "map", "fork", "write", "free", "exit"}
 	own := m.regions[pid]
-	switch action {
-	case "allocate", "map":
-		r := &region{size: 10 * mib * rapid.Int64Range(1, 6).Draw(t, "size"), isFile: action == "map"}
-		m.regions[pid] = append(own, r)
-		m.faults[pid] += r.size / pageSize
+	switch action := rapid.SampledFrom(actions).Draw(t, "action"); action {
+	case "start":
+		m.start()
+	case "allocate", "share", "map":
+		m.touch(pid, &region{size: 10 * mib * rapid.Int64Range(1, 6).Draw(t, "size"), isFile: action == "map", isShared: action == "share"})
+	case "attach":
+		for _, other := range slices.Sorted(maps.Keys(m.regions)) {
+			for _, r := range m.regions[other] {
+				if r.isShared && !slices.Contains(m.regions[pid], r) {
+					m.touch(pid, r)
+				}
+			}
+		}
 	case "fork":
-		m.lastPID++
-		m.regions[m.lastPID] = slices.Clone(own)
+		m.start(slices.Clone(own)...)
 	case "write":
 		for i, r := range own {
-			if !r.isFile && m.users(r) > 1 {
+			if !r.isFile && !r.isShared && m.users(r) > 1 {
 				own[i] = &region{size: r.size}
 				m.faults[pid] += r.size / pageSize
 			}
@@ -129,15 +171,8 @@ func (m *model) step(t *rapid.T) {
 func TestChecksKillOnlyOverTheLimit(t *testing.T) {
 	parent := suitetest.MemoryDir(t)
 	rapid.Check(t, func(t *rapid.T) {
-		const limit = 95 * mib
-		dir, _ := os.MkdirTemp(parent, "")
-		fd, err := unix.Open(dir, unix.O_PATH|unix.O_CLOEXEC, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer unix.Close(fd)
-		m := &model{dir: dir, regions: map[int][]*region{}, faults: map[int]int64{}, lastPID: 1}
-		a := account{limit: limit, proc: newProcDir(fd), files: &files{sharedDevice: "00:01"}}
+		m, a, closeProc := watchModel(t, parent)
+		defer closeProc()
 		for range 15 {
 			for range rapid.IntRange(1, 3).Draw(t, "steps") {
 				m.step(t)
@@ -145,7 +180,7 @@ func TestChecksKillOnlyOverTheLimit(t *testing.T) {
 			for {
 				m.write(t)
 				victim, _ := a.check(time.Now())
-				if (victim != "") != (m.used() > limit) {
+				if (victim != "") != (m.used() > modelLimit) {
 					t.Fatalf("the victim is %q at %d MiB", victim, m.used()/mib)
 				}
 				if victim == "" {
@@ -167,8 +202,8 @@ func FuzzParseShare(f *testing.F) {
 	own, _ := os.ReadFile("/proc/self/smaps")
 	f.Add(own)
 	f.Fuzz(func(t *testing.T, text []byte) {
-		share, _ := parseShare(bytes.NewReader(text), func(string, uint64) bool { return true })
-		if share != 0 && !bytes.Contains(text, []byte("Pss:")) {
+		h, _ := parseShare(bytes.NewReader(text), func(string, uint64) bool { return true })
+		if share := h.anonymous.share + h.shared.share; share != 0 && !bytes.Contains(text, []byte("Pss:")) {
 			t.Errorf("%d bytes without a Pss", share)
 		}
 	})

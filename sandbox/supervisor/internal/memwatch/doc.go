@@ -17,6 +17,16 @@
 //
 // A page fault raises no event that an ordinary user can wait for, so the watch polls; see Watch.pause.
 //
+// # Changes during a walk
+//
+// The processes keep running, and each one's share is read at another moment. If a child maps a page after
+// its parent was read, the shares add up to one and a half pages. A kill therefore counts only what each
+// process had both before and after the walk. A process can also drop shared memory and map it again in
+// between, which its size does not show. Shared memory beyond what one process maps therefore causes a kill
+// only if four walks in a row find the excess.
+//
+// A walk can also count too little, as when a process that shares pages ends. Its result expires for that reason.
+//
 // # Kills
 //
 // The victim is the largest process, as with the kernel. Memory that was written to a tmpfs between two

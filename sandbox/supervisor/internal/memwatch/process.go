@@ -12,13 +12,18 @@ import (
 type procDir struct {
 	fd  int
 	buf []byte
+	// open opens a file for reading.
+	open func(name string) (fd int, _ error)
 }
 
-func newProcDir(fd int) *procDir { return &procDir{fd: fd, buf: make([]byte, 4096)} }
+func newProcDir(fd int) *procDir {
+	open := func(name string) (int, error) { return unix.Openat(fd, name, unix.O_RDONLY|unix.O_CLOEXEC, 0) }
+	return &procDir{fd: fd, buf: make([]byte, 4096), open: open}
+}
 
 // read returns a file's content, which is valid until the next call. A process that has ended has empty files.
 func (d *procDir) read(name string) []byte {
-	fd, err := unix.Openat(d.fd, name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	fd, err := d.open(name)
 	if err != nil {
 		return nil
 	}
@@ -66,9 +71,11 @@ type process struct {
 	// dir has the files that describe its memory. It is a thread's if the main thread has exited.
 	dir                     string
 	ticks, faults, resident int64
-	// size is all that it may use, including what it shares. anonymous and tables are parts of that.
-	size, anonymous, tables int64
+	// size is all that it may use, including what it shares. anonymous, shared and tables are parts of that.
+	size, anonymous, shared, tables int64
 }
+
+func (p process) anonymousOrSwapped() int64 { return p.size - p.shared - p.tables }
 
 var pageSize = int64(os.Getpagesize())
 
@@ -89,7 +96,7 @@ func (d *procDir) process(pid string, known map[identity]process) (p process, al
 		}
 	}
 	if old, found := known[p.identity]; found && old.faults == p.faults && old.resident == p.resident && old.dir == p.dir {
-		p.size, p.anonymous, p.tables = old.size, old.anonymous, old.tables
+		p.size, p.anonymous, p.shared, p.tables = old.size, old.anonymous, old.shared, old.tables
 	} else {
 		d.readSizes(&p)
 	}
@@ -102,21 +109,40 @@ func (d *procDir) readSizes(p *process) {
 		_, rest, _ := bytes.Cut(status, []byte("\n"+key+":")) // the kernel escapes a line end in the process's name
 		return kilobytes(rest)
 	}
-	p.anonymous, p.tables = value("RssAnon"), value("VmPTE")
-	p.size = p.anonymous + p.tables + value("RssShmem") + value("VmSwap")
+	p.anonymous, p.shared, p.tables = value("RssAnon"), value("RssShmem"), value("VmPTE")
+	p.size = p.anonymous + p.shared + p.tables + value("VmSwap")
 }
 
 // inParentsMemory reports whether a process runs in its parent's address space, as between vfork and exec.
 // Both then report the same pages as their own. kcmp(2) would need the host's process ids, so this compares
 // the counters. Those of a forked child differ, because it starts without its parent's mapped files.
 func (d *procDir) inParentsMemory(child, parent process) bool {
-	for range 3 { // another thread of the parent may allocate between two reads
-		own := string(d.read(child.dir + "/statm"))
-		if own == string(d.read(parent.dir+"/statm")) {
+	for range 3 { // other threads of the parent may allocate and free between the reads
+		if first, own, last := d.statm(parent), d.statm(child), d.statm(parent); own.between(first, last) {
 			return true
 		}
 	}
 	return false
+}
+
+// counters are the numbers in /proc/PID/statm.
+type counters [7]int64
+
+func (d *procDir) statm(p process) (c counters) {
+	fields := bytes.Fields(d.read(p.dir + "/statm"))
+	for i := range min(len(c), len(fields)) {
+		c[i] = number(fields[i])
+	}
+	return c
+}
+
+func (c counters) between(first, last counters) bool {
+	for i, n := range c {
+		if n < min(first[i], last[i]) || n > max(first[i], last[i]) {
+			return false
+		}
+	}
+	return true
 }
 
 // number returns 0 for any other text.
