@@ -125,8 +125,9 @@ func (a *account) measure(now time.Time, largest process) int64 {
 	a.findMemfds(now)
 	a.inFiles = a.files.used()
 	a.excused = min(a.excused, a.inFiles)
+	// The largest process may have moved memory into the files since it was read.
 	before := largest.anonymous
-	a.proc.readSizes(&largest)                                                              // it may have moved memory into the files
+	a.proc.readSizes(&largest)
 	if over := min(before, largest.anonymous) + a.inFiles - a.limit - a.excused; over > 0 { // the walk would only delay the kill
 		return over
 	}
