@@ -20,6 +20,7 @@ import (
 	"sync"
 	"time"
 
+	"skerry.internal/internal/base/gate"
 	"skerry.internal/internal/linux/exitcause"
 	"skerry.internal/sandbox/supervisor"
 )
@@ -56,6 +57,8 @@ type Process struct {
 	cfg               Config
 	found             bool
 	started, stopping chan struct{}
+	// deliveries admits stops to the supervisor's directory until Release.
+	deliveries gate.Gate
 
 	mu     sync.Mutex
 	handle *supervisor.Handle
@@ -182,8 +185,12 @@ func (p *Process) Wait(ctx context.Context) (supervisor.Exit, bool) {
 	return exit, true
 }
 
-// Release frees the sandbox's resources. No process of it may be alive.
-func (p *Process) Release() { p.cfg.Sandbox.Release() }
+// Release frees the sandbox's resources. No process of it may be alive. Afterwards no stop
+// touches the supervisor's directory, which can then be removed or used again.
+func (p *Process) Release() {
+	p.deliveries.Close()
+	p.cfg.Sandbox.Release()
+}
 
 // Forget empties the spec in dir, which may hold secrets. That is cheaper than removing it.
 func (p *Process) Forget(dir string) {

@@ -107,3 +107,31 @@ func TestAttachResumesOnlyWhatRuns(t *testing.T) {
 	}
 	attach(&sleeper{}, Found{State: supervisor.StateExited})
 }
+
+// An instance's runs, and a tool's workers, use one directory in turn.
+func TestALateStopSparesTheNextSupervisor(t *testing.T) {
+	for _, kill := range []bool{false, true} {
+		first, next, dir := newProcess(&sleeper{}), newProcess(&sleeper{}), t.TempDir()
+		if err := first.Start(t.Context(), dir, spawn); err != nil {
+			t.Fatal(err)
+		}
+		first.Stop(t.Context(), Stop{Reason: "first"})
+		first.Wait(t.Context())
+		first.Release()
+		if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		err := first.TryStop(t.Context(), Stop{Kill: kill})
+		if left, _ := os.ReadDir(dir); err != nil || len(left) > 0 {
+			t.Errorf("kill %v: the emptied directory has %v: %v", kill, left, err)
+		}
+		if err := next.Start(t.Context(), dir, spawn); err != nil {
+			t.Fatal(err)
+		}
+		first.Stop(t.Context(), Stop{Kill: kill})
+		next.Stop(t.Context(), Stop{Reason: "next"})
+		if exit, _ := next.Wait(t.Context()); exit.CancelReason != "next" {
+			t.Errorf("kill %v: the next supervisor ended with %+v", kill, exit)
+		}
+	}
+}

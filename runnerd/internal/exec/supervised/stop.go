@@ -65,7 +65,12 @@ func (p *Process) deliver(ctx context.Context, kill bool) {
 	}
 }
 
-func (p *Process) notify(ctx context.Context, kill bool) error {
+func (p *Process) notify(ctx context.Context, kill bool) (err error) {
+	p.deliveries.Do(func() { err = p.cancelOrKill(ctx, kill) })
+	return err
+}
+
+func (p *Process) cancelOrKill(ctx context.Context, kill bool) error {
 	h := p.Handle()
 	first, _ := p.StopRequest()
 	if !kill {

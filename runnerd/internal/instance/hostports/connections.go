@@ -87,7 +87,5 @@ func (r *run) forward(ctx context.Context, conn *net.TCPConn, port uint16) {
 func (r *run) cutOff(since time.Time, detail string) { r.fail(ending.Unreachable, since, detail) }
 
 func (r *run) fail(cause string, since time.Time, detail string) {
-	if !r.ended.Load() {
-		r.Fail(cause, detail, since)
-	}
+	r.failures.Do(func() { r.Fail(cause, detail, since) })
 }

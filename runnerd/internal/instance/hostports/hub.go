@@ -142,13 +142,13 @@ func (h *Hub) Settle(id string) {
 	}
 }
 
-// End follows the end of an instance's sandbox.
+// End follows the end of an instance's sandbox. It waits for the faults that are being recorded, and drops later ones.
 func (h *Hub) End(id string) {
 	r := h.running(id)
 	if r == nil {
 		return
 	}
-	r.ended.Store(true)
+	r.failures.Close()
 	time.AfterFunc(afterRun, r.cancel)
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"skerry.internal/internal/api/ending"
@@ -208,4 +209,24 @@ func TestConnectionsHaveLimits(t *testing.T) {
 			b.await(through, func(f *tunnel.Frame) bool { return f.Notice == tunnel.TooMany })
 		}
 	}
+}
+
+// The instance's directory is removed or reused after End, and Run.Fail writes there.
+func TestNoFaultIsRecordedAfterTheEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		hub, recorded := New(t.Context(), slog.New(slog.DiscardHandler)), make(chan string, 2)
+		hub.Begin(Run{ID: "in", Agent: "ann", Supervisor: shim{}, Fail: func(_, detail string, _ time.Time) {
+			time.Sleep(time.Minute) // a slow disk, on the virtual clock
+			recorded <- detail
+		}})
+		r := hub.running("in")
+		go r.cutOff(time.Now(), "before")
+		synctest.Wait()
+		hub.End("in")
+		atEnd := len(recorded)
+		r.cutOff(time.Now(), "after")
+		if first := <-recorded; first != "before" || atEnd != 1 || len(recorded) > 0 {
+			t.Errorf("End returned after %d records, of %q and %d more", atEnd, first, len(recorded))
+		}
+	})
 }

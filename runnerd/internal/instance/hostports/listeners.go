@@ -9,9 +9,9 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
+	"skerry.internal/internal/base/gate"
 	"skerry.internal/internal/base/pause"
 	"skerry.internal/internal/format/decodelimit"
 	"skerry.internal/internal/linux/outage"
@@ -27,7 +27,8 @@ type run struct {
 	x      *instance
 	ctx    context.Context //nolint:containedctx // it outlasts the sandbox by afterRun
 	cancel context.CancelFunc
-	ended  atomic.Bool
+	// failures admits the calls of Run.Fail until the sandbox has ended.
+	failures gate.Gate
 
 	// instance.busy guards these. named says that sandboxnet.HostName resolves.
 	listeners       map[netip.AddrPort]*listener

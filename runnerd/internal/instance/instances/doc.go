@@ -13,6 +13,8 @@
 //	instancehost   the real sandboxes, layers and disk behind the interfaces of Config
 //
 // An instance's directory has "layer", its files, and "run", that of its latest supervisor.
+// Nothing that a run has begun writes there after the run's end, because a deletion or the next start
+// may then empty it.
 //
 // # Design
 //
