@@ -2,6 +2,7 @@ package instances
 
 import (
 	"fmt"
+	"path/filepath"
 	"testing"
 
 	"skerry.internal/e2e/internal/devtest"
@@ -33,6 +34,10 @@ func TestALeaseRunsLikeAChild(t *testing.T) {
 			checkLease(m.Start(&skerryv1.InstanceSpec{Image: m.Load("box", leaseImage(t)), User: "ann", LeaseNpu: 2}))
 			checkLease(m.Start(&skerryv1.InstanceSpec{LeaseNpu: 2}))
 			m.Start(&skerryv1.InstanceSpec{Image: "box", ReadOnlyRoot: true, LeaseNpu: 1}).Prints("PATH=/usr/local/bin:/bin; skerry-lease id -u", "0\n")
+			// A file that a lease made there could keep the instance from being deleted.
+			if held, _ := filepath.Glob(filepath.Join(d.Dir, "data/runner/instances/*/lease/held*")); len(held) != 3 {
+				t.Errorf("want one file for each instance: %v", held)
+			}
 		})
 	}
 }

@@ -30,8 +30,11 @@ func makeFiles(dir string) error {
 	return makeSparse(filepath.Join(dir, lease.HeldFile), 0)
 }
 
-// HeldFile returns the lease.HeldFile of a sandbox with devices.
+// HeldFile creates the lease.HeldFile of a sandbox with devices in dir, which need not exist.
 func HeldFile(dir string, devices int) (string, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
 	name := filepath.Join(dir, lease.HeldFile+strconv.Itoa(devices))
 	return name, makeSparse(name, devices)
 }

@@ -62,7 +62,8 @@ func hooks(c Config) []listedHook {
 		{inWorkspace | secondSandbox, cpuHook(c.CPUs)}, // after the devices; workers and instances are mostly idle
 		{instance, driverFilesHook(c.Devices, c.Host, c.Log)},
 		{instance, leaseSocketHook(c.Leases)},
-		{onInstanceRoot, leaseFilesHook()}, // after the devices, whose PATH it extends
+		{instance, leaseFilesHook(leaseDir)}, // after the devices, whose PATH it extends
+		{secondSandbox, leaseFilesHook(ownDir)},
 		{operatorJob, jobHook(c.DataDir, c.Log)},
 		{everyKind, identityHook(c.Accounts)}, // after the environment, which it makes readable
 		{everyKind, volumeHook(c.Accounts, c.Log)},

@@ -15,6 +15,9 @@ import (
 
 func leaseDir(r *request) string { return filepath.Join(filepath.Dir(r.Instance.Dir), "lease") }
 
+// ownDir takes a command's files, because its instance can be deleted while it is launched.
+func ownDir(r *request) string { return r.dir }
+
 // leaseSocketHook serves skerry-lease in an instance that may use it.
 func leaseSocketHook(server *leases.Server) hook {
 	if server == nil {
@@ -29,8 +32,8 @@ func leaseSocketHook(server *leases.Server) hook {
 	return hook{prepare: func(_ context.Context, r *request) error { return open(r) }, resume: open, release: server.Release}
 }
 
-// leaseFilesHook gives such an instance's sandboxes the program and the socket.
-func leaseFilesHook() hook {
+// leaseFilesHook gives such an instance's sandboxes the program and the socket. heldDir gets the file that counts a sandbox's devices.
+func leaseFilesHook(heldDir func(*request) string) hook {
 	return hook{apply: func(r *request, p *sandbox.Policy) error {
 		if !r.Instance.Sandbox.Leases {
 			return nil
@@ -44,7 +47,7 @@ func leaseFilesHook() hook {
 			return refuse("the chips need a group of the runner's user, which comes only together with this instance's group 0; " +
 				"run skerry-lease as root or as a member of group 0, or ask an admin for a root runner")
 		}
-		held, err := leases.HeldFile(leaseDir(r), r.Devices.Count)
+		held, err := leases.HeldFile(heldDir(r), r.Devices.Count)
 		p.ReadOnly = append(p.ReadOnly, sandbox.Bind{Source: held, Target: path.Join(lease.Dir, lease.HeldFile)})
 		return err
 	}}
