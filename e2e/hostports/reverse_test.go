@@ -51,13 +51,15 @@ func TestReverseForward(t *testing.T) {
 	m.D.ForwardTo(other.ID, g.Port+":8000", "--reverse")
 	other.Prints("curl -s "+gatewayURL, "hello\n")
 
-	streaming := m.Client().Start(t, "wget -qO- "+gatewayURL+"/stream", x.Options())
-	g.AwaitStreams(t, 1)
+	// BusyBox's wget ignores a reset that it reads together with data, so it must have the data first.
+	streaming := m.Client().Start(t, "wget -qO /tmp/part "+gatewayURL+"/stream", x.Options())
+	x.Prints("until grep -s hello /tmp/part; do sleep 0.02; done", "hello\n")
 	forward.Process.Signal(os.Interrupt)
 	if err := forward.Wait(); err != nil {
 		t.Error(err)
 	}
-	if e := m.Client().Wait(t, streaming.Id); e.Verdict.GetExitCode() == 0 || e.Verdict.Owner != ending.Task || x.Get().Fault != nil {
+	if e := m.Client().Wait(t, streaming.Id); e.Verdict.GetExitCode() == 0 || !strings.Contains(e.Stderr.GetText(), "reset by peer") ||
+		e.Verdict.Owner != ending.Task || x.Get().Fault != nil {
 		t.Errorf("after the client has left: %v, %v", e, x.Get().Fault)
 	}
 	x.Prints("wget "+gatewayURL+" 2>&1 | grep -c refused", "1\n")
