@@ -8,6 +8,7 @@ import (
 	"net"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -129,6 +130,34 @@ func TestBrokenForwardsLookBrokenHere(t *testing.T) {
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("port-forward: %v", err)
 	}
+}
+
+func TestAServersResetIsNoEndWhileItsClientSends(t *testing.T) {
+	t.Parallel()
+	d := devtest.New(t)
+	c := d.Admin()
+	e := d.Judge(c)
+	for i := range 100 {
+		s, err := d.OpenPort(t.Context(), d.Ready.Token, e.Id, 9002)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var sending sync.WaitGroup
+		sending.Go(func() {
+			for data := make([]byte, 64<<10); s.Send(&skerryv1.PortForwardRequest{Data: data}) == nil; {
+			}
+		})
+		msg, err := s.Receive()
+		for err == nil && !msg.End {
+			msg, err = s.Receive()
+		}
+		if problem.Of(err).GetReason() != problem.PortClosed {
+			t.Errorf("connection %d: got %v, %v", i, msg, err)
+		}
+		s.CloseResponse()
+		sending.Wait()
+	}
+	d.Cancel(c, e.Id)
 }
 
 // A connection that carries nothing is closed after a time.

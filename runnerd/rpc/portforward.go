@@ -11,6 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"skerry.internal/internal/api/action"
+	"skerry.internal/internal/base/tcpend"
 	"skerry.internal/proto/ids"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -37,7 +38,7 @@ func (s executions) PortForward(ctx context.Context, stream *forwardStream) erro
 	if err != nil {
 		return err
 	}
-	f := &forwarding{stream: stream, conn: conn, patience: s.current().ForwardIdle, gone: make(chan struct{})}
+	f := &forwarding{stream: stream, conn: conn, data: tcpend.New(conn), patience: s.current().ForwardIdle, gone: make(chan struct{})}
 	return f.run(ctx, first)
 }
 
@@ -62,6 +63,8 @@ func (s executions) connect(ctx context.Context, h http.Header, id string, port 
 type forwarding struct {
 	stream *forwardStream
 	conn   *execution.Forward
+	// data takes all reads and writes of conn.
+	data *tcpend.Conn
 	// idle cuts a connection that carried nothing for patience.
 	idle     *time.Timer
 	patience time.Duration
@@ -138,7 +141,7 @@ func (f *forwarding) toServer(msg *skerryv1.PortForwardRequest) (whole bool) {
 			return false
 		}
 		f.idle.Reset(f.patience)
-		if _, err := f.conn.Write(msg.Data); err != nil {
+		if _, err := f.data.Write(msg.Data); err != nil {
 			return false // the other direction sees it too
 		}
 		if msg.End {
@@ -155,7 +158,7 @@ func (f *forwarding) toServer(msg *skerryv1.PortForwardRequest) (whole bool) {
 func (f *forwarding) toClient(ctx context.Context) error {
 	buf := make([]byte, maxForwardData)
 	for {
-		n, err := f.conn.Read(buf)
+		n, err := f.data.Read(buf)
 		if n > 0 {
 			f.idle.Reset(f.patience)
 			if err := f.stream.Send(&skerryv1.PortForwardResponse{Data: buf[:n]}); err != nil {

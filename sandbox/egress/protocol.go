@@ -8,9 +8,11 @@ import (
 	"io"
 	"net"
 	"slices"
+	"syscall"
 	"time"
 
 	"skerry.internal/internal/base/lazyre"
+	"skerry.internal/internal/base/tcpend"
 )
 
 // briefPatience is the wait for a client that may itself be waiting for the server.
@@ -63,25 +65,28 @@ func (x *exchange) dialEarly(client bufferedConn, t target) (patience time.Durat
 	case err != nil:
 		return briefPatience, func() {}
 	}
-	x.early.server = awaitSpeaker(client, server, min(max(x.policy.IdleTimeout, headTimeout), x.policy.MaxDuration))
+	x.early.server, x.early.err = awaitSpeaker(client, server, min(max(x.policy.IdleTimeout, headTimeout), x.policy.MaxDuration))
 	return 0, func() { _ = server.Close() }
 }
 
-// awaitSpeaker waits until either side has sent something, and passes nothing on. It returns the server.
-func awaitSpeaker(client bufferedConn, server net.Conn, limit time.Duration) net.Conn {
+// awaitSpeaker waits until either side has sent something, and passes nothing on. It returns the server,
+// or its reset, which no later read would report.
+func awaitSpeaker(client bufferedConn, server net.Conn, limit time.Duration) (net.Conn, error) {
 	buffered := bufferedConn{server, bufio.NewReaderSize(server, 16)}
 	_ = client.SetReadDeadline(time.Now().Add(limit))
-	done := make(chan struct{})
+	done := make(chan error, 1)
 	go func() {
-		defer close(done)
-		_, _ = buffered.r.Peek(1)
+		_, err := buffered.r.Peek(1)
 		_ = client.SetReadDeadline(time.Now())
+		done <- err
 	}()
 	_, _ = client.r.Peek(1)
 	_ = server.SetReadDeadline(time.Now())
-	<-done
+	if err := <-done; errors.Is(err, syscall.ECONNRESET) {
+		return nil, err
+	}
 	_ = server.SetReadDeadline(time.Time{})
-	return buffered
+	return buffered, nil
 }
 
 var (
@@ -142,24 +147,34 @@ func (p *Policy) namesPort(t target) bool {
 // stream carries a protocol that the gateway does not know. Such a protocol may take the end of the
 // connection for the end of its data, so any other end is a reset, also when the daemon dies.
 func (x *exchange) stream(from, to *flowConn) {
-	setLinger(0, from, to)
-	from.Conn = &streamGuard{Conn: from.Conn}
+	client, server := from.Conn, to.Conn
+	setLinger(0, client, server)
+	from.Conn, to.Conn = &streamGuard{Conn: newStreamConn(client)}, newStreamConn(server)
 	err := join(from, to, func() error { return nil })
 	if err == nil {
-		setLinger(-1, from, to)
+		setLinger(-1, client, server)
 	}
 	x.ended(err)
 }
+
+// streamConn is a net.Conn that does not take a reset for an end of file.
+type streamConn struct {
+	net.Conn
+	data *tcpend.Conn
+}
+
+func newStreamConn(c net.Conn) streamConn { return streamConn{c, tcpend.New(c)} }
+
+func (c streamConn) Read(b []byte) (int, error)         { return c.data.Read(b) }
+func (c streamConn) Write(b []byte) (int, error)        { return c.data.Write(b) }
+func (c streamConn) SetWriteDeadline(t time.Time) error { return c.data.SetWriteDeadline(t) }
+func (c streamConn) CloseWrite() error                  { return closeWrite(c.Conn) }
 
 // setLinger is that of net.TCPConn, for connections that wrap one.
 func setLinger(seconds int, conns ...net.Conn) {
 	for _, conn := range conns {
 		switch c := conn.(type) {
-		case *flowConn:
-			setLinger(seconds, c.Conn)
 		case bufferedConn:
-			setLinger(seconds, c.Conn)
-		case *streamGuard:
 			setLinger(seconds, c.Conn)
 		case interface{ SetLinger(int) error }:
 			_ = c.SetLinger(seconds)

@@ -9,6 +9,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"skerry.internal/internal/base/tcpend"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 	"skerry.internal/proto/skerry/v1/skerryv1connect"
 )
@@ -22,7 +23,8 @@ func Forward(ctx context.Context, api skerryv1connect.ExecutionServiceClient, id
 		return err
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	err = carry(ctx, api, id, port, conn, conn, conn.CloseWrite)
+	data := tcpend.New(conn)
+	err = carry(ctx, api, id, port, data, data, conn.CloseWrite)
 	if errors.Is(err, errNotTaken) { // the local client went away
 		err = nil
 	}

@@ -8,6 +8,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"skerry.internal/internal/base/tcpend"
 )
 
 const (
@@ -90,10 +92,10 @@ func (c *Conn) close() {
 // or the cause of the tunnel's end. The caller closes the socket, which after an error resets it.
 func (c *Conn) Run(ctx context.Context, tcp *net.TCPConn) error {
 	_ = tcp.SetLinger(0) // a read reports a closed socket
-	s := &socket{tcp: tcp}
+	s := tcpend.New(tcp)
 	read, written := make(chan error, 1), make(chan error, 1)
 	go func() { read <- c.fromSocket(s) }()
-	go func() { written <- c.toSocket(s) }()
+	go func() { written <- c.toSocket(s, tcp.CloseWrite) }()
 	if err := c.await(ctx, read, written); err != nil {
 		c.Abort()
 		return err
@@ -127,9 +129,9 @@ func (c *Conn) await(ctx context.Context, read, written <-chan error) (result er
 	return result
 }
 
-func (c *Conn) fromSocket(s *socket) error {
+func (c *Conn) fromSocket(s io.Reader) error {
 	for buf := make([]byte, readSize); ; {
-		n, err := s.read(buf)
+		n, err := s.Read(buf)
 		if n > 0 {
 			if !c.spend(n) {
 				return ErrAborted
@@ -166,14 +168,14 @@ func (c *Conn) spend(n int) bool {
 	return !c.closed
 }
 
-func (c *Conn) toSocket(s *socket) error {
+func (c *Conn) toSocket(s io.Writer, closeWrite func() error) error {
 	for delivered := 0; ; {
 		data, err := c.take()
 		if errors.Is(err, io.EOF) {
-			return s.tcp.CloseWrite()
+			return closeWrite()
 		}
 		if err == nil {
-			err = s.write(data)
+			_, err = s.Write(data)
 		}
 		if err != nil {
 			return err

@@ -137,18 +137,6 @@ func TestAStalledReaderDelaysNoOtherConnection(t *testing.T) {
 	}
 }
 
-func TestAResetThatAWriteHasSeenIsNoEndOfFile(t *testing.T) {
-	outer, inner := pair(t)
-	defer inner.Close()
-	outer.SetLinger(0)
-	outer.Close()
-	s := &socket{tcp: inner}
-	waittest.Until(t, "the write fails", func() bool { return s.write([]byte("x")) != nil })
-	if _, err := s.read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("got %v", err)
-	}
-}
-
 func TestAPeerCannotExceedTheWindow(t *testing.T) {
 	for name, frames := range map[string][]*Frame{
 		"data":          {{Data: make([]byte, Window)}, {Data: []byte("x")}},

@@ -107,20 +107,27 @@ func (f *forwarder) serve(client *os.File) {
 		return
 	}
 	defer gateway.Close()
-	relay(client, request, gateway, gateway)
+	relay(side{client, request, client}, side{gateway, gateway, gateway})
 }
 
-// relay copies request, which reads from client, and response, which reads from server.
-func relay(client *os.File, request io.Reader, server *os.File, response io.Reader) {
+// side is a socket, with the way to read it and to write to it.
+type side struct {
+	socket *os.File
+	io.Reader
+	io.Writer
+}
+
+// relay copies in both directions.
+func relay(client, server side) {
 	up := make(chan struct{})
 	go func() {
 		defer close(up)
-		pipe(server, client, request)
+		pipe(server, client)
 	}()
-	pipe(client, server, response)
+	pipe(client, server)
 	// The server has said all. Closing now, with the client still sending, would
 	// reset its connection and lose what it has not read yet.
-	_ = client.SetReadDeadline(time.Now().Add(lingerTime))
+	_ = client.socket.SetReadDeadline(time.Now().Add(lingerTime))
 	<-up
 }
 
@@ -141,19 +148,19 @@ func (f *forwarder) dial() (*os.File, error) {
 
 // pipe moves bytes until from ends, and tells to so. What to does not take any
 // more is read all the same for a moment, see relay.
-func pipe(to, from *os.File, content io.Reader) {
+func pipe(to, from side) {
 	buf := make([]byte, forwardBuffer)
 	for taken := true; ; {
-		n, err := content.Read(buf)
+		n, err := from.Read(buf)
 		if n > 0 && taken {
 			if _, werr := to.Write(buf[:n]); werr != nil {
 				taken = false
-				_ = from.SetReadDeadline(time.Now().Add(lingerTime))
+				_ = from.socket.SetReadDeadline(time.Now().Add(lingerTime))
 			}
 		}
 		if err != nil {
 			break
 		}
 	}
-	withFD(to, func(fd int) { _ = unix.Shutdown(fd, unix.SHUT_WR) })
+	withFD(to.socket, func(fd int) { _ = unix.Shutdown(fd, unix.SHUT_WR) })
 }

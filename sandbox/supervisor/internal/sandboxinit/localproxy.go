@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"skerry.internal/internal/base/tcpend"
 )
 
 // localProxy serves the proxy requests for an instance's own names and those of its group. Programs
@@ -111,18 +113,23 @@ func relayLocal(client *os.File, r *bufio.Reader, server *os.File, q proxyReques
 	if err != nil {
 		return
 	}
-	response := resetting{server, client}
+	data := tcpend.New(server)
+	response := resetting{data, client}
 	if q.line == "" {
-		relay(client, r, server, io.MultiReader(strings.NewReader("HTTP/1.1 200 Connection established\r\n\r\n"), response))
+		established := strings.NewReader("HTTP/1.1 200 Connection established\r\n\r\n")
+		relay(side{client, r, client}, side{server, io.MultiReader(established, response), data})
 		return
 	}
 	upgrade := slices.ContainsFunc(fields, func(field string) bool { return fieldName(field) == "upgrade" })
 	head := strings.NewReader(joinHead(q.line, fields, upgrade))
-	relay(client, io.MultiReader(head, r), server, &lastResponse{from: bufio.NewReader(response)})
+	relay(side{client, io.MultiReader(head, r), client}, side{server, &lastResponse{from: bufio.NewReader(response)}, data})
 }
 
 // resetting reads from a server. It passes a reset on, so that the client does not take a part of a response for the whole.
-type resetting struct{ server, client *os.File }
+type resetting struct {
+	server *tcpend.Conn
+	client *os.File
+}
 
 func (r resetting) Read(b []byte) (int, error) {
 	n, err := r.server.Read(b)
