@@ -249,7 +249,7 @@ var supervisorParts = map[string][]string{
 	"execlog":     {"wire", "execdir"},
 	"memwatch":    {"wire", "proc"},
 	"shim":        {"wire", "proc", "memwatch", "execdir", "execlog", "fdwait", "binfmt", "exitcause", "diskquota", "layer", "outage", "ondemand", "sandboxnet", "userns"},
-	"sandboxinit": {"wire", "proc", "bindowner", "exitcause", "fdwait", "layer", "lease", "outage", "passwd", "ondemand", "safelink", "sandboxnet", "sudo", "userns"},
+	"sandboxinit": {"wire", "proc", "bindowner", "exitcause", "fdwait", "layer", "lease", "outage", "passwd", "ondemand", "safelink", "sandboxnet", "sudo", "tcpend", "userns"},
 }
 
 func TestSupervisorProcessesStayApart(t *testing.T) {
@@ -284,7 +284,8 @@ func TestShimDependsOnNothingLarge(t *testing.T) {
 		for _, dep := range p.Deps {
 			first, _, _ := strings.Cut(dep, "/")
 			standard := !strings.Contains(first, ".")
-			small := strings.HasPrefix(dep, supervisor) || dep == "golang.org/x/sys/unix" || dep == module+"sandbox/diskquota" || area(dep) == "linux"
+			small := strings.HasPrefix(dep, supervisor) || dep == "golang.org/x/sys/unix" || area(dep) == "linux" ||
+				dep == module+"sandbox/diskquota" || dep == module+"internal/base/tcpend"
 			// archive/tar brings in os/user, which is small without cgo.
 			if !standard && !small || slices.Contains([]string{"net", "crypto/tls"}, dep) {
 				t.Errorf("runnerd-shim depends on %s", dep)
