@@ -23,10 +23,10 @@ type Supervisor interface {
 // background, and can be repeated for a new router. If supervisor has a method Family that returns a name,
 // the executions with that name share one part of Config.MaxConnections.
 func (g *Gateway) Serve(execution string, supervisor Supervisor, peers func() []sandboxnet.Peer) {
+	if of, ok := supervisor.(interface{ Family() string }); ok && of.Family() != "" {
+		g.setFamily(execution, of.Family()) // not in the background, where a connection could come first
+	}
 	g.inSession(execution, func(s *session) {
-		if of, ok := supervisor.(interface{ Family() string }); ok && of.Family() != "" {
-			s.family.Store(new(of.Family()))
-		}
 		s.linking.Lock()
 		defer s.linking.Unlock()
 		waiting := s.attend(supervisor)
@@ -37,6 +37,14 @@ func (g *Gateway) Serve(execution string, supervisor Supervisor, peers func() []
 			s.resume(q)
 		}
 	})
+}
+
+func (g *Gateway) setFamily(execution, family string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if s := g.sessions[execution]; s != nil {
+		s.family.Store(&family)
+	}
 }
 
 // presence keeps the supervisor informed. A failed message means that it has ended.
