@@ -129,16 +129,17 @@ func TestSysShowsLeasedDevicesAndNoIdentifiers(t *testing.T) {
 }
 
 func TestCertificatesOfRHELAndSUSE(t *testing.T) {
+	suse, rhel := pemOf("CERTIFICATE", newCertificate(t)), pemOf("CERTIFICATE", newCertificate(t))
 	root := fakeHost(t, map[string]string{
 		"etc/ssl/ca-bundle.pem":                            "-> ../../var/lib/ca-certificates/ca-bundle.pem",
-		"var/lib/ca-certificates/ca-bundle.pem":            "suse",
+		"var/lib/ca-certificates/ca-bundle.pem":            suse,
 		"etc/pki/tls/cert.pem":                             "-> /etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-		"etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem": "rhel",
+		"etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem": rhel,
 		"etc/crypto-policies/back-ends/opensslcnf.config":  "policy",
 		"etc/pki/entitlement/1-key.pem":                    "hidden",
 	})
 	w := newWorld(t, func(c *Config) { c.hostRoot = root })
-	w.expect(t, w.policy, "cd /etc; cat ssl/ca-bundle.pem pki/tls/cert.pem crypto-policies/back-ends/*; grep -r hidden .", "suse\nrhel\npolicy\n")
+	w.expect(t, w.policy, "cd /etc; cat ssl/ca-bundle.pem pki/tls/cert.pem crypto-policies/back-ends/*; grep -r hidden .", suse+rhel+"policy\n")
 }
 
 func TestGrantedPathBelowVarTmp(t *testing.T) {

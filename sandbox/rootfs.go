@@ -192,8 +192,8 @@ func (b *rootfsBuilder) write(path string, content []byte) error {
 const maxEtcBytes = 64 << 20
 
 // copyPublic copies a file or tree as far as every user of the host may read
-// it. What isn't there is left out, what is neither file, directory nor link
-// too.
+// it, and of each file only its publicPart. Links are copied and never followed.
+// Missing entries and special files are left out.
 func (b *rootfsBuilder) copyPublic(path string) error {
 	info, err := os.Lstat(b.source(path))
 	if errors.Is(err, fs.ErrNotExist) || slices.Contains(privateEtc, path) {
@@ -240,6 +240,10 @@ func (b *rootfsBuilder) copyFile(path string, size int64) error {
 	content, err := os.ReadFile(b.source(path))
 	if err != nil {
 		return err
+	}
+	content, public := publicPart(path, content)
+	if !public {
+		return nil
 	}
 	return b.write(path, content)
 }
