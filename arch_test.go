@@ -152,6 +152,7 @@ var coordinatorParts = map[string][]string{
 	"transfer":    {"auth", "links", "routing"},
 	"replication": {"auth", "links", "routing", "scheduler"},
 	"artifact":    {"auth", "links", "routing"},
+	"backup":      {"auth", "links"},
 	"recipes":     {"artifact", "audit", "auth", "replication", "routing"},
 	"inbox":       {"auth", "links", "routing"},
 	"audit":       {"auth"},

@@ -25,10 +25,15 @@ import (
 var internal = []protoreflect.FullName{"skerry.v1.RunnerHistoryService", "skerry.v1.RunnerControlService", "skerry.v1.TransferControlService", "skerry.v1.ArtifactControlService", "skerry.v1.RecipeControlService", "skerry.v1.RerunControlService", "skerry.v1.ReplayControlService", "skerry.v1.StoreControlService", "skerry.v1.RepairControlService", "skerry.v1.UsageControlService", "skerry.v1.SkillControlService", "skerry.v1.ReclaimControlService",
 	"skerry.v1.HoldControlService", "skerry.v1.VolumeMoveService", "skerry.v1.PilotControlService", "skerry.v1.ImageControlService", "skerry.v1.ImageLoanService", "skerry.v1.InstanceControlService", "skerry.v1.GangControlService", "skerry.v1.ImageSupplyService"}
 
+func rangeAPIFiles(visit func(protoreflect.FileDescriptor) bool) {
+	protoregistry.GlobalFiles.RangeFilesByPackage("skerry.v1", visit)
+	protoregistry.GlobalFiles.RangeFilesByPackage("skerry.backup.v1", visit)
+}
+
 // procedures are all calls of the API's services, from the registry of protos.
 func procedures() []string {
 	var out []string
-	protoregistry.GlobalFiles.RangeFilesByPackage("skerry.v1", func(file protoreflect.FileDescriptor) bool {
+	rangeAPIFiles(func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
 			service := file.Services().Get(i)
 			if slices.Contains(internal, service.FullName()) {
@@ -55,7 +60,7 @@ func TestEveryCallHasARule(t *testing.T) {
 		}
 	}
 	for path, rule := range rules.All() {
-		if !rule.ForMetrics && path != link.Path && path != rules.MCPPath && path != rules.RecoveryPath && path != peerv1connect.PeerServiceFetchProcedure && !slices.Contains(all, path) {
+		if !rule.ForMetrics && path != link.Path && path != rules.MCPPath && path != rules.RecoveryPath && path != rules.BackupFetchPath && path != peerv1connect.PeerServiceFetchProcedure && !slices.Contains(all, path) {
 			t.Errorf("rule for %s, which is no call", path)
 		}
 	}

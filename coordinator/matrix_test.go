@@ -15,7 +15,6 @@ import (
 
 	"connectrpc.com/connect"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"skerry.internal/coordinator/internal/access/auth"
 	"skerry.internal/coordinator/internal/access/gateway"
@@ -83,6 +82,10 @@ var matrix = map[string]cell{
 	"ClusterService/GetClusterStatus":            forbidden,
 	"ClusterService/ListMembers":                 forbidden,
 	"ClusterService/RemoveMember":                forbidden,
+	"BackupService/AnswerFetch":                  forbidden,
+	"BackupService/ListItems":                    forbidden,
+	"BackupService/OfferItem":                    forbidden,
+	"BackupService/RestoreItem":                  forbidden,
 	"ClusterService/RestoreSnapshot":             forbidden,
 	"ClusterService/SaveSnapshot":                forbidden,
 	"ClusterService/TransferLeadership":          forbidden,
@@ -393,7 +396,7 @@ func reasonOf(data []byte) string {
 // methods are all calls of the API by their paths.
 func methods() map[string]protoreflect.MethodDescriptor {
 	out := make(map[string]protoreflect.MethodDescriptor)
-	protoregistry.GlobalFiles.RangeFilesByPackage("skerry.v1", func(file protoreflect.FileDescriptor) bool {
+	rangeAPIFiles(func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
 			service := file.Services().Get(i)
 			for j := range service.Methods().Len() {
@@ -427,7 +430,7 @@ func TestEveryCallIsInTheMatrix(t *testing.T) {
 		}
 	}
 	for name := range matrix {
-		if methods()["/skerry.v1."+name] == nil {
+		if methods()["/skerry.v1."+name] == nil && methods()["/skerry.backup.v1."+name] == nil {
 			t.Errorf("cell for %s, which is no call", name)
 		}
 	}

@@ -27,7 +27,7 @@ func restoreCut(t *testing.T, f *fleet, leader *node, cut func()) error {
 	info := &skerryv1.SnapshotInfo{ClusterId: leader.ClusterID(), Index: leader.node.Raft.LastIndex(), Term: leader.node.Raft.CurrentTerm()}
 	f.mustToken(skerryv1.RoleAgent, "after")
 	leader.restoring = cut
-	if _, err := leader.backups.Restore(t.Context(), spool, info); err == nil {
+	if _, err := leader.backups.Restore(t.Context(), spool, info, ""); err == nil {
 		t.Fatal("restored without the others")
 	}
 	if leader.state.Read().Agent("after") != nil {

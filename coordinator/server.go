@@ -17,6 +17,7 @@ import (
 	"skerry.internal/coordinator/internal/exec/inbox"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/monitor/console"
+	"skerry.internal/internal/api/backupwire"
 	"skerry.internal/proto/link"
 	"skerry.internal/proto/skerry/peer/v1/peerv1connect"
 	"skerry.internal/proto/wire"
@@ -33,7 +34,8 @@ func (c *Coordinator) routes() http.Handler {
 	opts = append(opts, connect.WithInterceptors(bodies, c.guard, c.instances.Images, c.history.collector.Observer(), gateway.KeepAlive{Interval: c.cfg.KeepAlive.D()}))
 	calls := c.services(opts)
 	routing.ForwardByRule(calls, c.router, c.executions, c.launcher, c.seen, opts...)
-	calls.Handle(peerv1connect.PeerServiceFetchProcedure, c.relay.ServeFetch())
+	calls.Handle(peerv1connect.PeerServiceFetchProcedure, c.dataBackups.Supplies.Before(c.relay.ServeFetch()))
+	calls.Handle(rules.BackupFetchPath, http.StripPrefix(backupwire.FetchPrefix, c.relay.ServeFetch()))
 	calls.Handle(rules.RecoveryPath, connect.NewUnaryHandler(rules.RecoveryPath, c.recovery.FromMember, opts...))
 	calls.Handle(link.Path, c.acceptor.ServeLink())
 	handleScrapes(c, calls)

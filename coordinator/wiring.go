@@ -23,6 +23,7 @@ import (
 	"skerry.internal/coordinator/internal/exec/inbox"
 	"skerry.internal/coordinator/internal/exec/routing"
 	"skerry.internal/coordinator/internal/files/artifact"
+	"skerry.internal/coordinator/internal/files/backup"
 	"skerry.internal/coordinator/internal/files/recipes"
 	"skerry.internal/coordinator/internal/files/reclaim"
 	"skerry.internal/coordinator/internal/files/replication"
@@ -40,6 +41,8 @@ import (
 	"skerry.internal/coordinator/internal/tools/toolservice"
 	"skerry.internal/internal/adapter/mcp"
 	"skerry.internal/internal/telemetry/tracing"
+	"skerry.internal/proto/skerry/backup/v1/backupv1connect"
+	skerryv1 "skerry.internal/proto/skerry/v1"
 	rpc "skerry.internal/proto/skerry/v1/skerryv1connect"
 )
 
@@ -78,6 +81,7 @@ type parts struct {
 	mover       *replication.Mover
 	restorer    *replication.Restorer
 	copies      *artifact.Copies
+	dataBackups *backup.Service
 	artifacts   *artifact.Service
 	skills      *artifact.Skills
 	reruns      *recipes.Reruns
@@ -111,7 +115,8 @@ func (c *Coordinator) wireCluster() {
 	c.quota = &auth.Quota{Store: c.node, Since: time.Since, Most: auth.FamilyBytes}
 	c.observer = &gateway.Observer{Logger: c.logger, Durations: c.metrics.rpc, Failed: c.metrics.failed, Panics: c.metrics.panics, Refused: c.metrics.refused, OnRefusal: c.auditor.Refused}
 	c.leadership = &consensus.Leadership{Node: c.node, Logger: c.logger, Advertise: c.cfg.Advertise}
-	c.backups = &consensus.Backups{Node: c.node, Logger: c.logger, Version: c.version, DataDir: c.cfg.DataDir, Restoring: c.hooks.restoring}
+	c.backups = &consensus.Backups{Node: c.node, Logger: c.logger, Version: c.version, DataDir: c.cfg.DataDir, Restoring: c.hooks.restoring,
+		CallerToken: func(ctx context.Context) string { return auth.Caller(ctx).TokenID }}
 	c.snapshots = &snapshots.Schedule{Open: c.backups.Open, ClusterID: c.ClusterID, Now: c.clock, Logger: c.logger,
 		Policy: func() snapshots.Policy { return c.settings.cfg.Load().snapshotPolicy() }}
 	c.reporter.snapshots = c.snapshots
@@ -162,6 +167,11 @@ func (c *Coordinator) wireRunners() {
 	c.guard = &usage.Guard{Store: c.node, Links: c.links, Collector: c.collector, Live: c.router.LiveWorkspace}
 	c.scrapes = &scrape.Runners{Store: c.node, Links: c.links, Logger: c.logger}
 	wireImages(c)
+	c.dataBackups = &backup.Service{Store: c.node, Links: c.links, Grants: c.grants, Kinds: map[string]backup.Kind{
+		skerryv1.CopyWorkspace: replication.Backups{Mover: c.mover, Restorer: c.restorer},
+		skerryv1.CopyArtifact:  artifact.Backups{Copies: c.copies},
+		skerryv1.CopyImage:     images.Backups{Replicas: c.imageReplicas},
+	}}
 	migrator := &replication.Migrator{Mover: c.mover, Restorer: c.restorer, Gate: &c.router.Gate, Artifacts: c.copies,
 		Instances: c.holdings.Mover, Names: c.holdings.Index, Images: c.imageReplicas, Holdings: c.holdings.Last}
 	c.pools = pools.New(pools.Config{Store: c.node, Links: c.links, Router: c.router, Mover: migrator, Logger: c.logger, Placer: c.placer, Scheduler: c.scheduler,
@@ -280,6 +290,7 @@ func (c *Coordinator) services(opts []connect.HandlerOption) *http.ServeMux {
 	calls.Handle(rpc.NewClusterServiceHandler(&membership.ClusterService{Backups: c.backups, Node: c.node, Authorizer: c.authorizer, Health: c.health, Members: c.members,
 		Name: c.cfg.Name}, opts...))
 	calls.Handle(rpc.NewDaemonServiceHandler(&daemons.Service{Store: c.node, Links: c.links, Peers: consensus.Client{RoundTripper: c.peers}, Name: c.cfg.Name, Self: c.reporter}, opts...))
+	calls.Handle(backupv1connect.NewBackupServiceHandler(c.dataBackups, opts...))
 	calls.Handle(rpc.NewDaemonControlServiceHandler(c.reporter, opts...))
 	calls.Handle(rpc.NewMemberServiceHandler(&membership.MemberService{Health: c.health}, opts...))
 	calls.Handle(rpc.NewTransferServiceHandler(&transfer.Service{Store: c.node, Links: c.links, Quota: c.quota, Router: c.router, Logger: c.logger, Started: c.director.Started,

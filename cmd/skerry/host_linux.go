@@ -22,6 +22,16 @@ func (delegate) Dev(context.Context, cli.DevOptions) error { return becomeDev() 
 // Doctor implements cli.Host.
 func (delegate) Doctor(context.Context) (any, bool, error) { return nil, false, becomeDev() }
 
+// Backup implements cli.Host.
+func (delegate) Backup(context.Context, cli.BackupOptions) (cli.BackupReport, error) {
+	return cli.BackupReport{}, becomeDev()
+}
+
+// Restore implements cli.Host.
+func (delegate) Restore(context.Context, cli.BackupOptions) (cli.BackupReport, error) {
+	return cli.BackupReport{}, becomeDev()
+}
+
 // becomeDev replaces the process and keeps its arguments. It returns only on failure.
 func becomeDev() error {
 	self, err := os.Executable()

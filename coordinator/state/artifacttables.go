@@ -110,6 +110,11 @@ func (r Reader) RemovedWithArtifacts() (out []string) {
 	}
 }
 
+// ArtifactVersions lists all versions and recipes.
+func (r Reader) ArtifactVersions() []*raftlogv1.ArtifactVersion {
+	return all[raftlogv1.ArtifactVersion](r.txn, tableArtifactVersions, indexID)
+}
+
 // ArtifactsBy lists the versions that an agent declared.
 func (r Reader) ArtifactsBy(agent string) []*raftlogv1.ArtifactVersion {
 	return all[raftlogv1.ArtifactVersion](r.txn, tableArtifactVersions, indexAgent, agent)

@@ -2,6 +2,7 @@ package state
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -43,6 +44,7 @@ func (s *State) KeepCluster(from Reader, lineage string) error {
 		p.keepRunnerTokens(from)
 	} else {
 		p.reopenImageNames()
+		p.keepJoinedRunners(from)
 	}
 	p.keepDeletions(from, same)
 	txn.Commit()
@@ -73,6 +75,45 @@ func (p processor) keepRunnerTokens(from Reader) {
 			p.put(tableTokens, token)
 		}
 	}
+}
+
+// keepJoinedRunners keeps the runners whose data belongs to the present cluster, because they refuse any other
+// number. Each takes the place of the snapshot's runners with its name or number.
+func (p processor) keepJoinedRunners(from Reader) {
+	joined := slices.DeleteFunc(from.Runners(), func(r *raftlogv1.Runner) bool { return r.GetStoreId() == "" })
+	for i, r := range joined {
+		if old := p.Runner(r.GetName()); old != nil {
+			joined[i] = proto.CloneOf(r)
+			joined[i].StoreId = old.GetStoreId() // the next check then finds what the runner lacks
+			p.remove(tableRunners, old)
+		}
+	}
+	for _, r := range joined {
+		if old := p.RunnerByNumber(r.GetNumber()); old != nil {
+			p.removeRunner(&raftlogv1.Command{Time: r.GetChanged()}, &raftlogv1.RemoveRunner{Name: old.GetName(), Force: true})
+		}
+		p.put(tableRunners, r)
+	}
+}
+
+// KeepTokens adds to a restored state the admin's token with an id, and the tokens of the present runners.
+func (s *State) KeepTokens(from Reader, admin string) {
+	txn := s.db.Load().Txn(true)
+	defer txn.Abort()
+	p := processor{Reader: Reader{txn: txn}, memory: s.memory}
+	for _, token := range from.Tokens() {
+		if token.GetId() != admin && token.GetRole() != skerryv1.RoleRunner {
+			continue
+		}
+		token = proto.CloneOf(token)
+		token.Parent, token.Depth = "", 0
+		p.put(tableTokens, token)
+		if agent := proto.CloneOf(from.Agent(token.GetSubject())); token.GetId() == admin && p.Agent(agent.GetName()) == nil {
+			agent.Parent, agent.DefaultRunner = "", ""
+			p.put(tableAgents, agent)
+		}
+	}
+	txn.Commit()
 }
 
 // maxFormer bounds the clusters that a state remembers to go on with.

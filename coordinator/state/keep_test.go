@@ -1,9 +1,13 @@
 package state
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"testing"
 	"time"
+
+	"pgregory.net/rapid"
 
 	"skerry.internal/proto/ids"
 	raftlogv1 "skerry.internal/proto/skerry/raftlog/v1"
@@ -122,4 +126,50 @@ func TestWorkspaceContinuesAboveTheEpochThatWasFound(t *testing.T) {
 			t.Errorf("version %d: workspace %v, branch %v", version, w, b)
 		}
 	}
+}
+
+// The rule: after a restore from another cluster, each runner that has data of the present one keeps its
+// number. A runner of the snapshot stays unless such a runner has its name or number.
+func TestRestoredStateKeepsTheRunnersThatJoined(t *testing.T) {
+	rapid.Check(t, func(r *rapid.T) {
+		fill := func(cluster string) (*log, map[string]uint32) {
+			l, numbers := newLog(t), map[string]uint32{}
+			l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_InitCluster{InitCluster: &raftlogv1.InitCluster{ClusterId: cluster}}})
+			for _, name := range rapid.SliceOfDistinct(rapid.SampledFrom([]string{"a", "b", "c", "d"}), rapid.ID).Draw(r, cluster) {
+				l.apply(register(name))
+				if cluster == "saved" || rapid.Bool().Draw(r, "attached") {
+					l.apply(&raftlogv1.Command{Op: &raftlogv1.Command_RecordStore{RecordStore: &raftlogv1.RecordStore{Runner: name, StoreId: cluster}}})
+					numbers[name] = l.s.Read().Runner(name).GetNumber()
+				}
+			}
+			return l, numbers
+		}
+		saved, before := fill("saved")
+		present, joined := fill("present")
+		saved.apply(create("tk_1", "agent", "ann", ""))
+		want := maps.Clone(joined)
+		for name, number := range before {
+			saved.apply(assign("ws_"+name, "ann", name))
+			if joined[name] == 0 && !slices.Contains(slices.Collect(maps.Values(joined)), number) {
+				want[name] = number
+			}
+		}
+		restored, again := New(), New()
+		if err := cmp.Or(restored.Restore(snapshotOf(t, saved.s)), restored.KeepCluster(present.s.Read(), "x"), again.Restore(snapshotOf(t, restored))); err != nil {
+			r.Fatal(err)
+		}
+		view, got := again.Read(), map[string]uint32{}
+		for _, runner := range view.Runners() {
+			got[runner.GetName()] = runner.GetNumber()
+		}
+		if !maps.Equal(got, want) {
+			r.Errorf("runners %v, want %v", got, want)
+		}
+		for name := range before {
+			// A workspace is either lost, or checked against the identity of the store that had it.
+			if lost := view.Workspace("ws_" + name).GetLost(); lost != (want[name] == 0) || !lost && view.Runner(name).GetStoreId() != "saved" {
+				r.Errorf("workspace on %s: lost is %v, runner %v", name, lost, view.Runner(name))
+			}
+		}
+	})
 }

@@ -35,6 +35,10 @@ func (p processor) reassignWorkspace(cmd *raftlogv1.Command, op *raftlogv1.Reass
 	}
 	p.noteVisit(cmd, w, op)
 	from := source(w)
+	if op.GetBackup() != nil {
+		from = proto.CloneOf(op.GetBackup())
+		w.Epoch = max(w.GetEpoch(), from.GetEpoch())
+	}
 	from.Visit = op.GetVisit()
 	if p.ActiveVersion() >= foundEpochVersion { // a state from an older snapshot can be behind the runner
 		w.Epoch = max(w.GetEpoch(), w.GetLoss().GetFound().GetEpoch())

@@ -53,6 +53,8 @@ const (
 	imageNameVersion = 11
 	// chainVersion has reruns from the sources, and shared chains.
 	chainVersion = 12
+	// backupVersion has workspaces that continue from a backup.
+	backupVersion = 12
 )
 
 // CommandVersion is the version of the cluster from which on a command may be
@@ -62,6 +64,9 @@ func CommandVersion(cmd *raftlogv1.Command) uint32 {
 	// These fields are newer than their commands.
 	if cmd.GetChangeRecipe().GetWithChain() || len(cmd.GetForkAgent().GetRerun().GetProgress()) > 0 {
 		return chainVersion
+	}
+	if cmd.GetReassignWorkspace().GetBackup() != nil {
+		return backupVersion
 	}
 	if cmd.GetReassignWorkspace().GetVisit() || cmd.GetForkAgent().GetWorkspace().GetStays() {
 		return visitVersion

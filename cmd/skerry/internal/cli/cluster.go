@@ -18,7 +18,7 @@ import (
 
 func clusterCommand(a *app) *cobra.Command {
 	c := &cobra.Command{Use: "cluster", Short: "Manage the coordinator cluster (admin only)", Example: "  skerry cluster status"}
-	return group(c, clusterStatus(a), clusterMembers(a), clusterRemove(a), clusterTransfer(a), clusterSnapshot(a), clusterSnapshots(a), clusterRestore(a),
+	return group(c, clusterStatus(a), clusterMembers(a), clusterRemove(a), clusterTransfer(a), clusterBackup(a), clusterSnapshot(a), clusterSnapshots(a), clusterRestore(a),
 		clusterJoinToken(a), clusterDeny(a), clusterCA(a), clusterRotateCA(a))
 }
 

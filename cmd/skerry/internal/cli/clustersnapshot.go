@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"skerry.internal/client"
+	"skerry.internal/internal/api/backupwire"
 	"skerry.internal/internal/base/clientfile"
 	"skerry.internal/internal/format/snapshotfile"
 	skerryv1 "skerry.internal/proto/skerry/v1"
@@ -24,7 +25,7 @@ const snapshotChunk = 256 << 10
 func clusterSnapshot(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "snapshot FILE", Short: "Back up the cluster state to a file", Args: cobra.ExactArgs(1),
-		Long:    "Back up the cluster state to a file. Workspace files are not included.\nKeep the file secret: it contains token hashes and the CA's private key.",
+		Long:    "Back up the cluster state to a file. For workspace files too, use skerry cluster backup.\nKeep the file secret: it contains token hashes and the CA's private key.",
 		Example: "  skerry cluster snapshot /backup/skerry-$(date +%F).snapshot",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
 			info, err := saveSnapshot(cmd.Context(), c, args[0])
@@ -76,26 +77,41 @@ func writeSnapshot(out io.Writer, stream *connect.ServerStreamForClient[skerryv1
 
 func clusterRestore(a *app) *cobra.Command {
 	var force bool
+	var o BackupOptions
 	c := &cobra.Command{
-		Use: "restore FILE", Short: "Restore the cluster state from a backup", Args: cobra.ExactArgs(1),
-		Long: "Replace all agents, tokens, transfers, timers and inboxes with those in a file\n" +
-			"from skerry cluster snapshot. Later changes are lost, including token revocations.\n" +
+		Use: "restore DIR|FILE", Short: "Restore a backup, or the state in a snapshot", Args: cobra.ExactArgs(1),
+		Long: "With a directory from skerry cluster backup, restore the workspaces, artifacts and named images that no connected runner has (Linux only).\n" +
+			"If the backup is of another cluster, --force first restores its state.\n\n" +
+			"With a file from skerry cluster snapshot, replace all agents, tokens, transfers, timers and inboxes. Later changes are lost, including token revocations.\n" +
 			"The coordinators, cluster name, CA, certificates, current runners and workspace locations are kept.",
-		Example: "  skerry cluster restore /backup/skerry-2026-01-31.snapshot",
+		Example: "  skerry cluster restore --force /backup/skerry\n  skerry cluster restore /backup/skerry-2026-01-31.snapshot",
 		RunE: a.connected(func(cmd *cobra.Command, c *client.Client, args []string) error {
-			res, err := restoreSnapshot(cmd.Context(), c, args[0], force)
-			if err != nil {
+			if info, err := os.Stat(args[0]); err != nil || !info.IsDir() {
+				res, err := a.restoreSnapshot(cmd.Context(), c, args[0], force, false)
+				if err != nil {
+					return err
+				}
+				return a.report(res, "restored, at entry %d\n", res.Index)
+			}
+			if err := a.needHost(cmd, args); err != nil {
 				return err
 			}
-			_, _ = fmt.Fprintln(a.stderr, "skerry: tokens revoked after the snapshot are valid again; revoke them again")
-			return a.report(res, "restored, at entry %d\n", res.Index)
+			o.Dir, o.Client = args[0], c
+			o.Snapshot = func(file string) error {
+				_, err := a.restoreSnapshot(cmd.Context(), c, file, force, true)
+				return err
+			}
+			return a.copyItems(cmd.Context(), a.Host.Restore, o, "follow the remedies and repeat the command, which skips what is done")
 		}),
 	}
-	c.Flags().BoolVar(&force, "force", false, "accept a snapshot of a different cluster")
+	c.Flags().BoolVar(&force, "force", false, "accept a backup or snapshot of a different cluster")
+	c.Flags().BoolVar(&o.AcceptLoss, "accept-loss", false, "with a directory, also restore workspaces that changed after the backup")
+	c.Flags().DurationVar(&o.Wait, "wait", backupWait, "with a directory, how long to wait for a runner or a leader that is unreachable")
 	return c
 }
 
-func restoreSnapshot(ctx context.Context, c *client.Client, path string, force bool) (*skerryv1.RestoreSnapshotResponse, error) {
+// restoreSnapshot replaces the state. With keepTokens, the caller and the runners stay signed in.
+func (a *app) restoreSnapshot(ctx context.Context, c *client.Client, path string, force, keepTokens bool) (*skerryv1.RestoreSnapshotResponse, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -107,6 +123,9 @@ func restoreSnapshot(ctx context.Context, c *client.Client, path string, force b
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	stream := c.Cluster.RestoreSnapshot(ctx)
+	if keepTokens {
+		stream.RequestHeader().Set(backupwire.KeepTokensHeader, "1")
+	}
 	err = stream.Send(&skerryv1.RestoreSnapshotRequest{Part: &skerryv1.RestoreSnapshotRequest_Start{Start: &skerryv1.RestoreStart{Info: info, Force: force}}})
 	chunk := make([]byte, snapshotChunk)
 	for err == nil {
@@ -125,5 +144,6 @@ func restoreSnapshot(ctx context.Context, c *client.Client, path string, force b
 	if err != nil {
 		return nil, err
 	}
+	_, _ = fmt.Fprintln(a.stderr, "skerry: tokens revoked after the snapshot are valid again; revoke them again")
 	return res.Msg, nil
 }

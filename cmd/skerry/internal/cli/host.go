@@ -18,6 +18,10 @@ type Host interface {
 	Dev(ctx context.Context, o DevOptions) error
 	// Doctor reports which sandbox features work, and whether any sandbox does.
 	Doctor(ctx context.Context) (report any, usable bool, err error)
+	// Backup copies a cluster to a directory.
+	Backup(ctx context.Context, o BackupOptions) (BackupReport, error)
+	// Restore copies from that directory what the cluster lacks.
+	Restore(ctx context.Context, o BackupOptions) (BackupReport, error)
 }
 
 // DevOptions are the settings of skerry dev.

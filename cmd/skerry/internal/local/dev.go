@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package local runs the daemons' code inside skerry, for skerry dev and skerry doctor.
+// Package local runs the daemons' code inside skerry, for skerry dev, skerry doctor and backups.
 package local
 
 import (

@@ -139,15 +139,17 @@ func actionOf(path string) string {
 // knownAction reports whether a record can have the action, ignoring case.
 func knownAction(action string) bool {
 	names := []string{actionCallTool, actionAdminToken, actionConnect, actionUnknown, actionPrune, actionRecover, actionDrop, origin.SignIn, origin.SignOut}
-	protoregistry.GlobalFiles.RangeFilesByPackage("skerry.v1", func(file protoreflect.FileDescriptor) bool {
-		for i := range file.Services().Len() {
-			methods := file.Services().Get(i).Methods()
-			for j := range methods.Len() {
-				names = append(names, string(methods.Get(j).Name()))
+	for _, pkg := range []protoreflect.FullName{"skerry.v1", "skerry.backup.v1"} {
+		protoregistry.GlobalFiles.RangeFilesByPackage(pkg, func(file protoreflect.FileDescriptor) bool {
+			for i := range file.Services().Len() {
+				methods := file.Services().Get(i).Methods()
+				for j := range methods.Len() {
+					names = append(names, string(methods.Get(j).Name()))
+				}
 			}
-		}
-		return true
-	})
+			return true
+		})
+	}
 	return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, action) })
 }
 

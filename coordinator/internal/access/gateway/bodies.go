@@ -52,7 +52,7 @@ type meterKey struct{}
 // Meter reserves each large message before next can read it, until next returns.
 func (b *Bodies) Meter(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == link.Path || r.URL.Path == peerv1connect.PeerServiceFetchProcedure { // only runners call these
+		if r.URL.Path == link.Path || r.URL.Path == peerv1connect.PeerServiceFetchProcedure || r.URL.Path == rules.BackupFetchPath { // these are relayed unread
 			next.ServeHTTP(w, r)
 			return
 		}

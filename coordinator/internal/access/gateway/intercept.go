@@ -84,7 +84,7 @@ func (o *Observer) log(ctx context.Context, procedure, code string, err error) {
 
 // MethodLabel is "ExecutionService/RunShell".
 func MethodLabel(procedure string) string {
-	return strings.TrimPrefix(procedure, "/skerry.v1.")
+	return strings.TrimPrefix(strings.TrimPrefix(procedure, "/skerry.v1."), "/skerry.backup.v1.")
 }
 
 // Recovered answers a call whose handler panicked; the daemon goes on.

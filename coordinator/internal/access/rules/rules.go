@@ -15,10 +15,12 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"skerry.internal/internal/api/backupwire"
 	"skerry.internal/internal/api/tokenrole"
 	pki "skerry.internal/proto/identity"
 	"skerry.internal/proto/link"
-	_ "skerry.internal/proto/skerry/peer/v1" // registers PeerService
+	_ "skerry.internal/proto/skerry/backup/v1" // registers BackupService
+	"skerry.internal/proto/skerry/peer/v1/peerv1connect"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
 
@@ -28,6 +30,8 @@ const (
 	// RecoveryPath issues an admin token. It is served on the admin socket, and on
 	// the API port to other coordinators.
 	RecoveryPath = "/skerry/v1/admin-token"
+	// BackupFetchPath relays an admin's fetches from runners.
+	BackupFetchPath = backupwire.FetchPrefix + peerv1connect.PeerServiceFetchProcedure
 )
 
 // Paths for Prometheus. They are all that a token with the role metrics may call.
@@ -106,6 +110,8 @@ func load() map[string]Rule {
 		MCPPath:      {Rule: &skerryv1.Rule{Role: skerryv1.Role_ROLE_AGENT}},
 		RecoveryPath: {Rule: &skerryv1.Rule{Role: skerryv1.Role_ROLE_COORDINATOR}},
 		link.Path:    {Rule: &skerryv1.Rule{Role: skerryv1.Role_ROLE_RUNNER}},
+
+		BackupFetchPath: {Rule: &skerryv1.Rule{Role: skerryv1.Role_ROLE_ADMIN, Effect: skerryv1.Effect_EFFECT_READ}},
 
 		CoordinatorTargetsPath: forMetrics(skerryv1.Route_ROUTE_LOCAL),
 		CoordinatorMetricsPath: forMetrics(skerryv1.Route_ROUTE_LOCAL),

@@ -22,9 +22,10 @@ var expected = map[access]string{
 		ArchiveAgent CordonRunner CreateJoinToken DenyMember DrainDevice DrainRunner
 		ReassignWorkspace RemoveMember RemoveRunner RestoreSnapshot RevokeJoinToken DeleteSkill PublishSkill
 		RotateAuthority SetQuota TransferLeadership UncordonRunner DecideApproval
-		UpdatePool DeletePool CreatePilot EndPilot`,
+		UpdatePool DeletePool CreatePilot EndPilot OfferItem RestoreItem`,
 	{"admin", "", true}: `ListPools ListDeletions GetDiagnostics ListDaemons ListScheduledSnapshots
-		ListAuditRecords VerifyAudit GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals ListStorage`,
+		ListAuditRecords VerifyAudit GetAuthority GetClusterStatus ListJoinTokens ListMembers SaveSnapshot ListApprovals ListStorage
+		ListItems AnswerFetch`,
 	{"agent admin", "", false}: `CancelTimer CopyArtifact CreateTimer CreateToken DeclareArtifacts DeleteArtifact
 		DeleteFile EditFile RepairWorkspace RestoreWorkspace RevokeToken SaveOutput DraftSkill
 		ReleaseRecipe ForkAgent SetAgentDefaults SetReplication UploadFile WriteFile CallWorker PostNotice PutRecord RequestApproval PruneStorage`,
@@ -52,7 +53,8 @@ var expected = map[access]string{
 }
 
 func TestRulesGrantTheExpectedAccess(t *testing.T) {
-	want := map[string]access{MCPPath: {roles: "agent admin"}, RecoveryPath: {roles: "coordinator"}, link.Path: {roles: "runner"}}
+	want := map[string]access{MCPPath: {roles: "agent admin"}, RecoveryPath: {roles: "coordinator"}, link.Path: {roles: "runner"},
+		BackupFetchPath: {roles: "admin", reads: true}}
 	for _, path := range []string{CoordinatorTargetsPath, CoordinatorMetricsPath, RunnerTargetsPath, RunnerMetricsPath} {
 		want[path] = access{roles: "metrics admin", reads: true}
 	}

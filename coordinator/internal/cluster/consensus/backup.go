@@ -21,6 +21,7 @@ import (
 
 	"skerry.internal/coordinator/internal/base/rpcerr"
 	"skerry.internal/coordinator/state"
+	"skerry.internal/internal/api/backupwire"
 	"skerry.internal/proto/problem"
 	skerryv1 "skerry.internal/proto/skerry/v1"
 )
@@ -40,6 +41,8 @@ type Backups struct {
 	Version   string
 	DataDir   string
 	Restoring func() // lets tests interrupt a restore; may be nil
+	// CallerToken returns the id of the token with which a call was made.
+	CallerToken func(context.Context) string
 }
 
 // SaveSnapshot implements ClusterServiceHandler.
@@ -150,7 +153,11 @@ func (b *Backups) RestoreSnapshot(ctx context.Context, in *connect.ClientStream[
 	if err := receive(in, info, spool); err != nil {
 		return nil, err
 	}
-	index, err := b.Restore(ctx, spool, info)
+	admin := ""
+	if in.RequestHeader().Get(backupwire.KeepTokensHeader) != "" {
+		admin = b.CallerToken(ctx)
+	}
+	index, err := b.Restore(ctx, spool, info, admin)
 	if err != nil {
 		return nil, err
 	}
@@ -205,15 +212,16 @@ func damaged(why string) *problem.Error {
 }
 
 // Restore makes the spooled snapshot the state of the whole cluster. Leadership
-// begins anew with it, so that nothing rests on the state before.
-func (b *Backups) Restore(ctx context.Context, spool *os.File, info *skerryv1.SnapshotInfo) (uint64, error) {
+// begins anew with it, so that nothing rests on the state before. If admin is
+// the id of a token, that token and those of the runners stay valid.
+func (b *Backups) Restore(ctx context.Context, spool *os.File, info *skerryv1.SnapshotInfo, admin string) (uint64, error) {
 	unlock, err := b.Node.Membership.Lock(ctx, "")
 	if err != nil {
 		return 0, err
 	}
 	defer unlock()
 	lineage := rand.Text()
-	fit, size, err := b.refit(spool, lineage)
+	fit, size, err := b.refit(spool, lineage, admin)
 	if err != nil {
 		return 0, err
 	}
@@ -249,7 +257,7 @@ func (b *Backups) Restore(ctx context.Context, spool *os.File, info *skerryv1.Sn
 
 // refit writes the state of the snapshot, which is checked by that, so that it
 // fits this cluster.
-func (b *Backups) refit(spool *os.File, lineage string) (*os.File, int64, error) {
+func (b *Backups) refit(spool *os.File, lineage, admin string) (*os.File, int64, error) {
 	if _, err := spool.Seek(0, io.SeekStart); err != nil {
 		return nil, 0, fmt.Errorf("spool snapshot: %w", err)
 	}
@@ -263,6 +271,9 @@ func (b *Backups) refit(spool *os.File, lineage string) (*os.File, int64, error)
 	}
 	if err := scratch.KeepCluster(b.Node.Read(), lineage); err != nil {
 		return nil, 0, err
+	}
+	if admin != "" {
+		scratch.KeepTokens(b.Node.Read(), admin)
 	}
 	out, err := os.CreateTemp(filepath.Dir(spool.Name()), ".restore-*")
 	if err != nil {

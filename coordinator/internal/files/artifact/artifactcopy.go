@@ -58,23 +58,25 @@ func (s *Copies) artifactSource(ctx context.Context, v *raftlogv1.ArtifactVersio
 	if state.HasCopy(v, to) && !s.damaged(v, to) {
 		return &skerryv1.PullSource{Runner: to}, nil
 	}
-	var source *skerryv1.PullSource
-	err := s.atCopies(ctx, v, func(at routing.Target) error {
-		if d := s.Damage.Of(at.Link.Name, skerryv1.CopyArtifact, v.GetId()); d != nil {
-			return problem.New(connect.CodeDataLoss, problem.StoreFailed, "start a runner that has a good copy, or declare the file again", "%s is damaged: %s", nameOf(v), d)
-		}
-		ctx, cancel := context.WithTimeout(ctx, links.AskTimeout)
-		defer cancel()
-		res, err := routing.Forward(ctx, at, &skerryv1.OfferArtifactRequest{VersionId: v.GetId()}, at.Link.Artifacts.OfferArtifact, routing.Reads)
-		if err != nil {
-			return err
-		}
-		source = &skerryv1.PullSource{Runner: at.Link.Name, Peer: res.Msg.GetPeer()}
-		source.Grant, err = s.Grants.SignGrant(v.GetTree(), at.Link.Name, to)
-		return err
-	})
+	source := &skerryv1.PullSource{}
+	err := s.atCopies(ctx, v, func(at routing.Target) error { return s.offer(ctx, v, at, source) })
 	if err != nil {
 		return nil, fmt.Errorf("find the bytes of %s: %w", v.GetId(), err)
 	}
-	return source, nil
+	source.Grant, err = s.Grants.SignGrant(v.GetTree(), source.GetRunner(), to)
+	return source, err
+}
+
+// offer checks that a runner has a good copy of a version, and puts its name and address into source.
+func (s *Copies) offer(ctx context.Context, v *raftlogv1.ArtifactVersion, at routing.Target, source *skerryv1.PullSource) error {
+	if d := s.Damage.Of(at.Link.Name, skerryv1.CopyArtifact, v.GetId()); d != nil {
+		return problem.New(connect.CodeDataLoss, problem.StoreFailed, "start a runner that has a good copy, or declare the file again", "%s is damaged: %s", nameOf(v), d)
+	}
+	ctx, cancel := context.WithTimeout(ctx, links.AskTimeout)
+	defer cancel()
+	res, err := routing.Forward(ctx, at, &skerryv1.OfferArtifactRequest{VersionId: v.GetId()}, at.Link.Artifacts.OfferArtifact, routing.Reads)
+	if err == nil {
+		source.Runner, source.Peer = at.Link.Name, res.Msg.GetPeer()
+	}
+	return err
 }

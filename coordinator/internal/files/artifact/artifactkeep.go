@@ -101,6 +101,7 @@ type Copies struct {
 	Logger     *slog.Logger
 	Damage     *links.Damage
 	declaring  declaring
+	settling   task.KeyLock // by runner
 }
 
 // KeepArtifacts is a leader's task.
@@ -165,6 +166,11 @@ func (k *artifactKeeper) settleAll(ctx context.Context, now time.Time) {
 // that the call that had it kept is one of its own, which it knows of, or one of a
 // leader before, whose last commands it has applied.
 func (s *Copies) SettleArtifacts(ctx context.Context, l *links.Link) error {
+	unlock, err := s.settling.Lock(ctx, l.Name)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	before := s.Store.Read().ArtifactsAt(l.Name) // kept before they were recorded
 	kept, err := listKept(ctx, l)
 	if err != nil {

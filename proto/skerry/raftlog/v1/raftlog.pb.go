@@ -3286,7 +3286,9 @@ type ReassignWorkspace struct {
 	// The old runner is connected and supplies its final head. Since version 5.
 	Handover bool `protobuf:"varint,6,opt,name=handover,proto3" json:"handover,omitempty"`
 	// The workspace keeps its home, or returns to it. Since version 10.
-	Visit         bool `protobuf:"varint,7,opt,name=visit,proto3" json:"visit,omitempty"`
+	Visit bool `protobuf:"varint,7,opt,name=visit,proto3" json:"visit,omitempty"`
+	// A copy from a backup, which the runner in to now has. It replaces any other source. Since version 12.
+	Backup        *Replica `protobuf:"bytes,8,opt,name=backup,proto3" json:"backup,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3368,6 +3370,13 @@ func (x *ReassignWorkspace) GetVisit() bool {
 		return x.Visit
 	}
 	return false
+}
+
+func (x *ReassignWorkspace) GetBackup() *Replica {
+	if x != nil {
+		return x.Backup
+	}
+	return nil
 }
 
 type EndRestore struct {
@@ -9645,7 +9654,7 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\n" +
 	"SetReplica\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x124\n" +
-	"\areplica\x18\x02 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\areplica\"\xc7\x01\n" +
+	"\areplica\x18\x02 \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\areplica\"\xfb\x01\n" +
 	"\x11ReassignWorkspace\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x0e\n" +
@@ -9654,7 +9663,8 @@ const file_skerry_raftlog_v1_raftlog_proto_rawDesc = "" +
 	"\vaccept_loss\x18\x05 \x01(\bR\n" +
 	"acceptLoss\x12\x1a\n" +
 	"\bhandover\x18\x06 \x01(\bR\bhandover\x12\x14\n" +
-	"\x05visit\x18\a \x01(\bR\x05visit\"\xde\x01\n" +
+	"\x05visit\x18\a \x01(\bR\x05visit\x122\n" +
+	"\x06backup\x18\b \x01(\v2\x1a.skerry.raftlog.v1.ReplicaR\x06backup\"\xde\x01\n" +
 	"\n" +
 	"EndRestore\x12\x1c\n" +
 	"\tworkspace\x18\x01 \x01(\tR\tworkspace\x12\x14\n" +
@@ -10393,132 +10403,133 @@ var file_skerry_raftlog_v1_raftlog_proto_depIdxs = []int32{
 	79,  // 81: skerry.raftlog.v1.UpdateTransfer.counts:type_name -> skerry.raftlog.v1.Counts
 	76,  // 82: skerry.raftlog.v1.AddGrantKey.key:type_name -> skerry.raftlog.v1.GrantKey
 	74,  // 83: skerry.raftlog.v1.SetReplica.replica:type_name -> skerry.raftlog.v1.Replica
-	12,  // 84: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
-	12,  // 85: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
-	42,  // 86: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
-	74,  // 87: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
-	50,  // 88: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	50,  // 89: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
-	103, // 90: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
-	103, // 91: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
-	51,  // 92: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
-	100, // 93: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
-	54,  // 94: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
-	103, // 95: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
-	103, // 96: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
-	103, // 97: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
-	103, // 98: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
-	103, // 99: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
-	103, // 100: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
-	103, // 101: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
-	103, // 102: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
-	101, // 103: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
-	103, // 104: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
-	61,  // 105: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
-	96,  // 106: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
-	60,  // 107: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
-	103, // 108: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
-	103, // 109: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
-	103, // 110: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
-	63,  // 111: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
-	103, // 112: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
-	103, // 113: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
-	102, // 114: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
-	52,  // 115: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
-	64,  // 116: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
-	103, // 117: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
-	66,  // 118: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
-	103, // 119: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
-	103, // 120: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
-	103, // 121: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
-	103, // 122: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
-	103, // 123: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
-	103, // 124: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
-	12,  // 125: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
-	103, // 126: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
-	74,  // 127: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
-	74,  // 128: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
-	73,  // 129: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
-	74,  // 130: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
-	74,  // 131: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
-	103, // 132: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
-	103, // 133: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
-	103, // 134: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
-	78,  // 135: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
-	79,  // 136: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
-	103, // 137: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
-	103, // 138: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
-	103, // 139: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
-	103, // 140: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
-	84,  // 141: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
-	58,  // 142: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
-	71,  // 143: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
-	72,  // 144: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
-	87,  // 145: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
-	85,  // 146: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
-	4,   // 147: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
-	57,  // 148: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	55,  // 149: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
-	56,  // 150: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	62,  // 151: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
-	68,  // 152: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
-	83,  // 153: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
-	77,  // 154: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
-	75,  // 155: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
-	82,  // 156: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
-	49,  // 157: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
-	65,  // 158: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
-	49,  // 159: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
-	50,  // 160: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	87,  // 161: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
-	58,  // 162: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
-	62,  // 163: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
-	71,  // 164: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
-	72,  // 165: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
-	80,  // 166: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
-	4,   // 167: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
-	57,  // 168: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
-	55,  // 169: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
-	56,  // 170: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
-	68,  // 171: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
-	69,  // 172: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
-	70,  // 173: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
-	77,  // 174: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
-	75,  // 175: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
-	49,  // 176: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
-	50,  // 177: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
-	53,  // 178: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
-	60,  // 179: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
-	88,  // 180: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
-	90,  // 181: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
-	91,  // 182: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
-	65,  // 183: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
-	93,  // 184: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
-	94,  // 185: skerry.raftlog.v1.SnapshotRecord.image_name:type_name -> skerry.raftlog.v1.ImageName
-	76,  // 186: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
-	103, // 187: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
-	103, // 188: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
-	103, // 189: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
-	103, // 190: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
-	88,  // 191: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
-	91,  // 192: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
-	103, // 193: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
-	103, // 194: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
-	91,  // 195: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
-	56,  // 196: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
-	92,  // 197: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
-	103, // 198: skerry.raftlog.v1.ImageName.changed:type_name -> google.protobuf.Timestamp
-	103, // 199: skerry.raftlog.v1.ImageName.imports_until:type_name -> google.protobuf.Timestamp
-	94,  // 200: skerry.raftlog.v1.ChangeImageNames.given:type_name -> skerry.raftlog.v1.ImageName
-	94,  // 201: skerry.raftlog.v1.ChangeImageNames.deleted:type_name -> skerry.raftlog.v1.ImageName
-	94,  // 202: skerry.raftlog.v1.ChangeImageNames.imported:type_name -> skerry.raftlog.v1.ImageName
-	94,  // 203: skerry.raftlog.v1.ChangeImageNames.expired:type_name -> skerry.raftlog.v1.ImageName
-	97,  // 204: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
-	205, // [205:205] is the sub-list for method output_type
-	205, // [205:205] is the sub-list for method input_type
-	205, // [205:205] is the sub-list for extension type_name
-	205, // [205:205] is the sub-list for extension extendee
-	0,   // [0:205] is the sub-list for field type_name
+	74,  // 84: skerry.raftlog.v1.ReassignWorkspace.backup:type_name -> skerry.raftlog.v1.Replica
+	12,  // 85: skerry.raftlog.v1.EndRestore.head:type_name -> skerry.raftlog.v1.Head
+	12,  // 86: skerry.raftlog.v1.UpdateBranches.heads:type_name -> skerry.raftlog.v1.Head
+	42,  // 87: skerry.raftlog.v1.RecordStore.findings:type_name -> skerry.raftlog.v1.Finding
+	74,  // 88: skerry.raftlog.v1.Finding.found:type_name -> skerry.raftlog.v1.Replica
+	50,  // 89: skerry.raftlog.v1.DeclareArtifact.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	50,  // 90: skerry.raftlog.v1.ChangeRecipe.keep:type_name -> skerry.raftlog.v1.ArtifactVersion
+	103, // 91: skerry.raftlog.v1.Artifact.created:type_name -> google.protobuf.Timestamp
+	103, // 92: skerry.raftlog.v1.ArtifactVersion.created:type_name -> google.protobuf.Timestamp
+	51,  // 93: skerry.raftlog.v1.ArtifactVersion.as_recipe:type_name -> skerry.raftlog.v1.RecipeRecord
+	100, // 94: skerry.raftlog.v1.Rerun.unfixed:type_name -> skerry.raftlog.v1.Rerun.UnfixedEntry
+	54,  // 95: skerry.raftlog.v1.Authority.keys:type_name -> skerry.raftlog.v1.AuthorityKey
+	103, // 96: skerry.raftlog.v1.Authority.changed:type_name -> google.protobuf.Timestamp
+	103, // 97: skerry.raftlog.v1.JoinToken.created:type_name -> google.protobuf.Timestamp
+	103, // 98: skerry.raftlog.v1.JoinToken.expires:type_name -> google.protobuf.Timestamp
+	103, // 99: skerry.raftlog.v1.JoinToken.revoked:type_name -> google.protobuf.Timestamp
+	103, // 100: skerry.raftlog.v1.JoinToken.used:type_name -> google.protobuf.Timestamp
+	103, // 101: skerry.raftlog.v1.CertificateHolder.issued:type_name -> google.protobuf.Timestamp
+	103, // 102: skerry.raftlog.v1.CertificateHolder.expires:type_name -> google.protobuf.Timestamp
+	103, // 103: skerry.raftlog.v1.CertificateHolder.denied:type_name -> google.protobuf.Timestamp
+	101, // 104: skerry.raftlog.v1.Runner.labels:type_name -> skerry.raftlog.v1.Runner.LabelsEntry
+	103, // 105: skerry.raftlog.v1.Runner.changed:type_name -> google.protobuf.Timestamp
+	61,  // 106: skerry.raftlog.v1.Runner.drain:type_name -> skerry.raftlog.v1.Drain
+	96,  // 107: skerry.raftlog.v1.Runner.holdings:type_name -> skerry.raftlog.v1.Holdings
+	60,  // 108: skerry.raftlog.v1.RecordUsage.rows:type_name -> skerry.raftlog.v1.DailyUsage
+	103, // 109: skerry.raftlog.v1.Drain.started:type_name -> google.protobuf.Timestamp
+	103, // 110: skerry.raftlog.v1.Drain.deadline:type_name -> google.protobuf.Timestamp
+	103, // 111: skerry.raftlog.v1.Drain.ended:type_name -> google.protobuf.Timestamp
+	63,  // 112: skerry.raftlog.v1.Drain.migration:type_name -> skerry.raftlog.v1.Migration
+	103, // 113: skerry.raftlog.v1.Agent.created:type_name -> google.protobuf.Timestamp
+	103, // 114: skerry.raftlog.v1.Agent.archived:type_name -> google.protobuf.Timestamp
+	102, // 115: skerry.raftlog.v1.Agent.environment_copies:type_name -> skerry.raftlog.v1.Agent.EnvironmentCopiesEntry
+	52,  // 116: skerry.raftlog.v1.Agent.rerun:type_name -> skerry.raftlog.v1.Rerun
+	64,  // 117: skerry.raftlog.v1.Migration.obstacles:type_name -> skerry.raftlog.v1.Obstacle
+	103, // 118: skerry.raftlog.v1.Deletion.due:type_name -> google.protobuf.Timestamp
+	66,  // 119: skerry.raftlog.v1.Deletion.erasures:type_name -> skerry.raftlog.v1.Erasure
+	103, // 120: skerry.raftlog.v1.Timer.due:type_name -> google.protobuf.Timestamp
+	103, // 121: skerry.raftlog.v1.Timer.created:type_name -> google.protobuf.Timestamp
+	103, // 122: skerry.raftlog.v1.InboxEntry.time:type_name -> google.protobuf.Timestamp
+	103, // 123: skerry.raftlog.v1.Token.created:type_name -> google.protobuf.Timestamp
+	103, // 124: skerry.raftlog.v1.Token.expires:type_name -> google.protobuf.Timestamp
+	103, // 125: skerry.raftlog.v1.Token.revoked:type_name -> google.protobuf.Timestamp
+	12,  // 126: skerry.raftlog.v1.Workspace.head:type_name -> skerry.raftlog.v1.Head
+	103, // 127: skerry.raftlog.v1.Workspace.created:type_name -> google.protobuf.Timestamp
+	74,  // 128: skerry.raftlog.v1.Workspace.replica:type_name -> skerry.raftlog.v1.Replica
+	74,  // 129: skerry.raftlog.v1.Workspace.restore:type_name -> skerry.raftlog.v1.Replica
+	73,  // 130: skerry.raftlog.v1.Workspace.loss:type_name -> skerry.raftlog.v1.Loss
+	74,  // 131: skerry.raftlog.v1.Workspace.missing_replica:type_name -> skerry.raftlog.v1.Replica
+	74,  // 132: skerry.raftlog.v1.Loss.found:type_name -> skerry.raftlog.v1.Replica
+	103, // 133: skerry.raftlog.v1.Replica.time:type_name -> google.protobuf.Timestamp
+	103, // 134: skerry.raftlog.v1.Branch.created:type_name -> google.protobuf.Timestamp
+	103, // 135: skerry.raftlog.v1.GrantKey.created:type_name -> google.protobuf.Timestamp
+	78,  // 136: skerry.raftlog.v1.Transfer.mappings:type_name -> skerry.raftlog.v1.Mapping
+	79,  // 137: skerry.raftlog.v1.Transfer.counts:type_name -> skerry.raftlog.v1.Counts
+	103, // 138: skerry.raftlog.v1.Transfer.created:type_name -> google.protobuf.Timestamp
+	103, // 139: skerry.raftlog.v1.Transfer.started:type_name -> google.protobuf.Timestamp
+	103, // 140: skerry.raftlog.v1.Transfer.ended:type_name -> google.protobuf.Timestamp
+	103, // 141: skerry.raftlog.v1.Applied.time:type_name -> google.protobuf.Timestamp
+	84,  // 142: skerry.raftlog.v1.Answer.failure:type_name -> skerry.raftlog.v1.Failure
+	58,  // 143: skerry.raftlog.v1.Answer.runner:type_name -> skerry.raftlog.v1.Runner
+	71,  // 144: skerry.raftlog.v1.Answer.token:type_name -> skerry.raftlog.v1.Token
+	72,  // 145: skerry.raftlog.v1.Answer.workspace:type_name -> skerry.raftlog.v1.Workspace
+	87,  // 146: skerry.raftlog.v1.Answer.cluster:type_name -> skerry.raftlog.v1.SnapshotHeader
+	85,  // 147: skerry.raftlog.v1.Answer.heads:type_name -> skerry.raftlog.v1.HeadsUpdated
+	4,   // 148: skerry.raftlog.v1.Answer.member:type_name -> skerry.raftlog.v1.Member
+	57,  // 149: skerry.raftlog.v1.Answer.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	55,  // 150: skerry.raftlog.v1.Answer.authority:type_name -> skerry.raftlog.v1.Authority
+	56,  // 151: skerry.raftlog.v1.Answer.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	62,  // 152: skerry.raftlog.v1.Answer.agent:type_name -> skerry.raftlog.v1.Agent
+	68,  // 153: skerry.raftlog.v1.Answer.timer:type_name -> skerry.raftlog.v1.Timer
+	83,  // 154: skerry.raftlog.v1.Answer.counted:type_name -> skerry.raftlog.v1.Counted
+	77,  // 155: skerry.raftlog.v1.Answer.transfer:type_name -> skerry.raftlog.v1.Transfer
+	75,  // 156: skerry.raftlog.v1.Answer.branch:type_name -> skerry.raftlog.v1.Branch
+	82,  // 157: skerry.raftlog.v1.Answer.artifact_declared:type_name -> skerry.raftlog.v1.ArtifactDeclared
+	49,  // 158: skerry.raftlog.v1.Answer.artifact:type_name -> skerry.raftlog.v1.Artifact
+	65,  // 159: skerry.raftlog.v1.Answer.deletion:type_name -> skerry.raftlog.v1.Deletion
+	49,  // 160: skerry.raftlog.v1.ArtifactDeclared.artifact:type_name -> skerry.raftlog.v1.Artifact
+	50,  // 161: skerry.raftlog.v1.ArtifactDeclared.version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	87,  // 162: skerry.raftlog.v1.SnapshotRecord.header:type_name -> skerry.raftlog.v1.SnapshotHeader
+	58,  // 163: skerry.raftlog.v1.SnapshotRecord.runner:type_name -> skerry.raftlog.v1.Runner
+	62,  // 164: skerry.raftlog.v1.SnapshotRecord.agent:type_name -> skerry.raftlog.v1.Agent
+	71,  // 165: skerry.raftlog.v1.SnapshotRecord.token:type_name -> skerry.raftlog.v1.Token
+	72,  // 166: skerry.raftlog.v1.SnapshotRecord.workspace:type_name -> skerry.raftlog.v1.Workspace
+	80,  // 167: skerry.raftlog.v1.SnapshotRecord.applied:type_name -> skerry.raftlog.v1.Applied
+	4,   // 168: skerry.raftlog.v1.SnapshotRecord.member:type_name -> skerry.raftlog.v1.Member
+	57,  // 169: skerry.raftlog.v1.SnapshotRecord.holder:type_name -> skerry.raftlog.v1.CertificateHolder
+	55,  // 170: skerry.raftlog.v1.SnapshotRecord.authority:type_name -> skerry.raftlog.v1.Authority
+	56,  // 171: skerry.raftlog.v1.SnapshotRecord.join_token:type_name -> skerry.raftlog.v1.JoinToken
+	68,  // 172: skerry.raftlog.v1.SnapshotRecord.timer:type_name -> skerry.raftlog.v1.Timer
+	69,  // 173: skerry.raftlog.v1.SnapshotRecord.inbox:type_name -> skerry.raftlog.v1.Inbox
+	70,  // 174: skerry.raftlog.v1.SnapshotRecord.inbox_entry:type_name -> skerry.raftlog.v1.InboxEntry
+	77,  // 175: skerry.raftlog.v1.SnapshotRecord.transfer:type_name -> skerry.raftlog.v1.Transfer
+	75,  // 176: skerry.raftlog.v1.SnapshotRecord.branch:type_name -> skerry.raftlog.v1.Branch
+	49,  // 177: skerry.raftlog.v1.SnapshotRecord.artifact:type_name -> skerry.raftlog.v1.Artifact
+	50,  // 178: skerry.raftlog.v1.SnapshotRecord.artifact_version:type_name -> skerry.raftlog.v1.ArtifactVersion
+	53,  // 179: skerry.raftlog.v1.SnapshotRecord.artifact_usage:type_name -> skerry.raftlog.v1.ArtifactUsage
+	60,  // 180: skerry.raftlog.v1.SnapshotRecord.daily_usage:type_name -> skerry.raftlog.v1.DailyUsage
+	88,  // 181: skerry.raftlog.v1.SnapshotRecord.stored:type_name -> skerry.raftlog.v1.Record
+	90,  // 182: skerry.raftlog.v1.SnapshotRecord.pool:type_name -> skerry.raftlog.v1.Pool
+	91,  // 183: skerry.raftlog.v1.SnapshotRecord.pilot:type_name -> skerry.raftlog.v1.Pilot
+	65,  // 184: skerry.raftlog.v1.SnapshotRecord.deletion:type_name -> skerry.raftlog.v1.Deletion
+	93,  // 185: skerry.raftlog.v1.SnapshotRecord.moved_instance:type_name -> skerry.raftlog.v1.MovedInstance
+	94,  // 186: skerry.raftlog.v1.SnapshotRecord.image_name:type_name -> skerry.raftlog.v1.ImageName
+	76,  // 187: skerry.raftlog.v1.SnapshotHeader.grant_keys:type_name -> skerry.raftlog.v1.GrantKey
+	103, // 188: skerry.raftlog.v1.SnapshotHeader.last_deletion:type_name -> google.protobuf.Timestamp
+	103, // 189: skerry.raftlog.v1.Record.created:type_name -> google.protobuf.Timestamp
+	103, // 190: skerry.raftlog.v1.Record.updated:type_name -> google.protobuf.Timestamp
+	103, // 191: skerry.raftlog.v1.Record.expires:type_name -> google.protobuf.Timestamp
+	88,  // 192: skerry.raftlog.v1.PutRecord.record:type_name -> skerry.raftlog.v1.Record
+	91,  // 193: skerry.raftlog.v1.Pool.ended:type_name -> skerry.raftlog.v1.Pilot
+	103, // 194: skerry.raftlog.v1.Pilot.created:type_name -> google.protobuf.Timestamp
+	103, // 195: skerry.raftlog.v1.Pilot.ended:type_name -> google.protobuf.Timestamp
+	91,  // 196: skerry.raftlog.v1.CreatePilot.pilot:type_name -> skerry.raftlog.v1.Pilot
+	56,  // 197: skerry.raftlog.v1.CreatePilot.token:type_name -> skerry.raftlog.v1.JoinToken
+	92,  // 198: skerry.raftlog.v1.CreatePilot.others:type_name -> skerry.raftlog.v1.CreatePilot
+	103, // 199: skerry.raftlog.v1.ImageName.changed:type_name -> google.protobuf.Timestamp
+	103, // 200: skerry.raftlog.v1.ImageName.imports_until:type_name -> google.protobuf.Timestamp
+	94,  // 201: skerry.raftlog.v1.ChangeImageNames.given:type_name -> skerry.raftlog.v1.ImageName
+	94,  // 202: skerry.raftlog.v1.ChangeImageNames.deleted:type_name -> skerry.raftlog.v1.ImageName
+	94,  // 203: skerry.raftlog.v1.ChangeImageNames.imported:type_name -> skerry.raftlog.v1.ImageName
+	94,  // 204: skerry.raftlog.v1.ChangeImageNames.expired:type_name -> skerry.raftlog.v1.ImageName
+	97,  // 205: skerry.raftlog.v1.Holdings.agents:type_name -> skerry.raftlog.v1.Holding
+	206, // [206:206] is the sub-list for method output_type
+	206, // [206:206] is the sub-list for method input_type
+	206, // [206:206] is the sub-list for extension type_name
+	206, // [206:206] is the sub-list for extension extendee
+	0,   // [0:206] is the sub-list for field type_name
 }
 
 func init() { file_skerry_raftlog_v1_raftlog_proto_init() }

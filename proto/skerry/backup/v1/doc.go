@@ -1,0 +1,2 @@
+// Package backupv1 has the messages with which the skerry command backs up and restores the runners' data.
+package backupv1
