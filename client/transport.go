@@ -13,6 +13,7 @@ import (
 	"skerry.internal/internal/api/bearer"
 	"skerry.internal/internal/api/origin"
 	"skerry.internal/internal/base/endpoint"
+	"skerry.internal/internal/base/envproxy"
 	"skerry.internal/internal/base/errorbody"
 	"skerry.internal/internal/format/textfile"
 	"skerry.internal/internal/telemetry/traceparent"
@@ -34,6 +35,7 @@ func newTransport(cfg Config) (*transport, error) {
 	if standard, ok := http.DefaultTransport.(*http.Transport); ok {
 		calls = standard.Clone()
 	}
+	calls.Proxy, calls.OnProxyConnectResponse = envproxy.ExceptLocal(calls.Proxy), envproxy.ExplainRefusal
 	calls.MaxIdleConnsPerHost = 64 // a listener makes many calls at a time
 	if cfg.CAFile != "" {
 		pem, err := textfile.Read(cfg.CAFile)

@@ -12,10 +12,9 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/net/http/httpproxy"
-
 	"skerry.internal/cas"
 	"skerry.internal/config"
+	"skerry.internal/internal/base/envproxy"
 	"skerry.internal/internal/base/lazyre"
 	"skerry.internal/runnerd/upkeep"
 )
@@ -305,7 +304,7 @@ const noProxy = "none"
 func (c Config) proxy() (func(*url.URL) (*url.URL, error), error) {
 	switch c.Proxy {
 	case "":
-		return httpproxy.FromEnvironment().ProxyFunc(), nil
+		return envproxy.ForURL, nil
 	case noProxy:
 		return nil, nil
 	}

@@ -9,9 +9,9 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/net/http/httpproxy"
 
 	"skerry.internal/cmd/internal/setup"
+	"skerry.internal/internal/base/envproxy"
 	"skerry.internal/proto/enroll"
 	"skerry.internal/proto/identity"
 	"skerry.internal/runnerd"
@@ -70,7 +70,7 @@ func (o *joinOptions) run(cmd *cobra.Command, args []string) error {
 func joinProxy(setting string) func(*url.URL) (*url.URL, error) {
 	switch setting {
 	case "":
-		return httpproxy.FromEnvironment().ProxyFunc()
+		return envproxy.ForURL
 	case "none":
 		return nil
 	}

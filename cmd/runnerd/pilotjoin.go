@@ -13,6 +13,7 @@ import (
 
 	"skerry.internal/cmd/runnerd/internal/pilot"
 	"skerry.internal/internal/base/endpoint"
+	"skerry.internal/internal/base/envproxy"
 	"skerry.internal/internal/format/textfile"
 	"skerry.internal/proto/enroll"
 	"skerry.internal/proto/identity"
@@ -38,6 +39,9 @@ func (o *pilotOptions) join(ctx context.Context, job pilot.Job, cfg *runnerd.Con
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(endpoints(), func(e string) bool { return usesProxy(transport, e) }) {
+		job.NetworkRemedy = "it uses an HTTP proxy, so set proxy: none in the pilots' configuration, or " + job.NetworkRemedy
+	}
 	reached, err := job.Reach(ctx, transport, endpoints)
 	if err != nil {
 		return err
@@ -58,11 +62,20 @@ func pinnedTransport(token, proxySetting string) (*http.Transport, error) {
 	if len(parts) != 4 {
 		return nil, enroll.ErrToken
 	}
-	transport := &http.Transport{TLSClientConfig: identity.PinnedTLS(parts[1]), DisableKeepAlives: true}
+	transport := &http.Transport{TLSClientConfig: identity.PinnedTLS(parts[1]), DisableKeepAlives: true, OnProxyConnectResponse: envproxy.ExplainRefusal}
 	if proxy := joinProxy(proxySetting); proxy != nil {
 		transport.Proxy = func(r *http.Request) (*url.URL, error) { return proxy(r.URL) }
 	}
 	return transport, nil
+}
+
+func usesProxy(transport *http.Transport, endpoint string) bool {
+	target, err := url.Parse(endpoint)
+	if err != nil || transport.Proxy == nil {
+		return false
+	}
+	proxy, _ := transport.Proxy(&http.Request{URL: target}) // the connection reports an error
+	return proxy != nil
 }
 
 // distinct keeps the first occurrence of each entry.

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import os
+import socket
 import threading
 import unittest
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from unittest import mock
 
 import skerry
 from between import Between
+from skerry._proxy import direct_mounts
 from skerry.messages import Interactive
 
 ENDPOINT = os.environ["SKERRY_ENDPOINT"]
@@ -99,6 +102,15 @@ class Endpoints(unittest.TestCase):
         self.addCleanup(os.environ.pop, "HTTP_PROXY")
         with skerry.Client() as client:
             self.assertEqual(client.run("echo direct").stdout.text, "direct\n")
+
+    def test_a_pod_reaches_services_without_the_proxy(self) -> None:
+        here = socket.gethostname().lower()
+        urls = [f"https://{host}:7420" for host in (here, "[::1]", "skerry.lab.svc", "c.lab.svc.cluster.local", "api.svc.example")]
+        local = ["all://" + here, "all://[::1]"]
+        with mock.patch.dict(os.environ, KUBERNETES_SERVICE_HOST=""):
+            self.assertEqual(list(direct_mounts(urls)), local)
+        with mock.patch.dict(os.environ, KUBERNETES_SERVICE_HOST="set"):
+            self.assertEqual(list(direct_mounts(urls)), [*local, "all://skerry.lab.svc", "all://c.lab.svc.cluster.local"])
 
 
 if __name__ == "__main__":

@@ -16,6 +16,7 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 
+	"skerry.internal/internal/base/envproxy"
 	"skerry.internal/internal/telemetry/traceparent"
 )
 
@@ -40,7 +41,7 @@ func New(ctx context.Context, endpoint string, service Service, logger *slog.Log
 	}
 	const path = "/v1/traces"
 	url := strings.TrimSuffix(strings.TrimSuffix(endpoint, "/"), path) + path
-	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(url))
+	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(url), otlptracehttp.WithProxy(envproxy.Default))
 	if err != nil {
 		return nil, fmt.Errorf("tracing.endpoint: %w", err)
 	}

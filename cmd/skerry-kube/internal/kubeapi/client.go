@@ -50,6 +50,7 @@ func New(cfg rest.Config, namespace string) (_ *Client, err error) {
 	}
 	cfg.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
 	cfg.Timeout, cfg.QPS, cfg.Burst, cfg.UserAgent = Timeout, 20, 50, "skerry-kube"
+	cfg.Proxy = http.ProxyURL(nil) // a site's proxy cannot reach the API server's address in the cluster
 	group := func(path string, version schema.GroupVersion) (*rest.RESTClient, error) {
 		cfg.APIPath, cfg.GroupVersion = path, &version
 		return rest.RESTClientFor(&cfg)

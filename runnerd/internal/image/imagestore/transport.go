@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"os"
 	"time"
+
+	"skerry.internal/internal/base/envproxy"
 )
 
 const (
@@ -19,7 +21,8 @@ const (
 // newTransport sets no limit on the wait for a response, because a caching registry may send nothing
 // until it has the whole layer. Each request has progressTimeout instead.
 func newTransport(caFile string) (*http.Transport, error) {
-	t := &http.Transport{Proxy: http.ProxyFromEnvironment, MaxIdleConnsPerHost: concurrentLayers, DisableCompression: true, ReadBufferSize: 64 << 10,
+	t := &http.Transport{Proxy: envproxy.Default, OnProxyConnectResponse: envproxy.ExplainRefusal,
+		MaxIdleConnsPerHost: concurrentLayers, DisableCompression: true, ReadBufferSize: 64 << 10,
 		DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, TLSHandshakeTimeout: handshakeTimeout}
 	if caFile == "" {
 		return t, nil

@@ -11,11 +11,11 @@ import httpx
 
 from .. import _archive
 from .._proof import UNPROVED, owner_problem
+from .._proxy import direct_mounts
 from .._watchdog import LONG_S, PROBE_S, Endpoint, Flight, Watchdog
 from ..context import Context
 from ..errors import UNAVAILABLE, SkerryError, lost
 
-_DIRECT = ("all://localhost", "all://127.0.0.1", "all://[::1]")
 # Methods that have the same effect when they are sent twice.
 _REPEATABLE = re.compile(r"/((Get|List|Read|Follow|Watch|Download|Grep|Glob|Diff|Explain)\w*|History|FileHistory|WriteInput|ResizeTerminal)$")
 # Methods that are silent for as long as an image takes.
@@ -31,8 +31,7 @@ class Failover:
         self._saved_by = context.saved_by
         self._pinned = context.urls() != context.endpoints
         self._first = 0
-        # No proxy of the environment gets what stays on this machine.
-        options: dict[str, Any] = {"verify": context.tls(), "mounts": dict.fromkeys(_DIRECT)}
+        options: dict[str, Any] = {"verify": context.tls(), "mounts": direct_mounts(context.urls())}
         self._watchdog = Watchdog(self._endpoints, lambda: httpx.Client(**options))
         self._http = httpx.AsyncClient(
             headers={"Authorization": f"Bearer {context.token}", "Connect-Protocol-Version": "1"},
