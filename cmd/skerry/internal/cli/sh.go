@@ -32,7 +32,7 @@ func (f *runFlags) register(c *cobra.Command) {
 	flags := c.Flags()
 	f.interactiveFlags.register(flags)
 	optionFlags(c, &f.request)
-	flags.DurationVar(&f.wait, "wait", 30*time.Second, "maximum time to wait, unlimited by default with -i, -t or --instance; then skerry exits with 124 and the command continues")
+	flags.DurationVar(&f.wait, "wait", 30*time.Second, "maximum time to wait, by default unlimited with -i, -t or --instance, and up to 10m longer while a pool starts a pilot; then skerry exits with 124 and the command continues")
 	flags.BoolVar(&f.background, "background", false, "do not wait; print the execution's ID")
 	flags.DurationVar(&f.timeout, "timeout", 0, "wall-clock limit of the command (default: the runner's)")
 	flags.StringVar(&f.request.Runner, "runner", "", "runner to use (default: the agent's current runner)")
@@ -222,7 +222,10 @@ func start(ctx context.Context, a *app, f *runFlags, call submit) error {
 	case f.any():
 		return interact(ctx, a, c, f, e)
 	case a.json:
-		if e, err = awaitUntil(ctx, c, e, deadline); err != nil {
+		e, err = f.waitRounds(e, deadline, func(e *skerryv1.Execution, until time.Time) (*skerryv1.Execution, error) {
+			return awaitUntil(ctx, c, e, until)
+		})
+		if err != nil {
 			return err
 		}
 		if err := a.printJSON(e); err != nil {
@@ -230,7 +233,10 @@ func start(ctx context.Context, a *app, f *runFlags, call submit) error {
 		}
 	default:
 		out := &logPrinter{app: a, api: c, id: e.Id}
-		if e, err = show(ctx, out, e, deadline); err != nil {
+		e, err = f.waitRounds(e, deadline, func(e *skerryv1.Execution, until time.Time) (*skerryv1.Execution, error) {
+			return show(ctx, out, e, until)
+		})
+		if err != nil {
 			return err
 		}
 		return out.exit(e)
